@@ -51,7 +51,7 @@ macro_rules! ask {
     }};
 }
 
-mod changes;
+pub(crate) mod changes;
 mod groups;
 mod partitions;
 mod placing;

@@ -14,8 +14,9 @@ use crate::options::ClientOptions;
 use crate::producer::{Producer, ProducerOptions};
 pub(crate) use crate::retry::Retry;
 use crate::retry::Tries;
+use crate::security::Security;
 use dlog_core::{ErrorCode, ErrorDetail, NodeId, Offset, Outcome, PartitionIndex, Stage, TopicId, TopicName};
-use dlog_protocol::tls::TlsClient;
+use dlog_protocol::token::Token;
 use dlog_protocol::{ClusterId, TopicRef, services, status, v1};
 use std::collections::{BTreeMap, BTreeSet};
 use std::future::Future;
@@ -42,7 +43,9 @@ pub struct Client {
 #[derive(Debug)]
 struct Inner {
     options: ClientOptions,
-    connections: Connections,
+    connections: Arc<Connections>,
+    /// Invariant: with a token, all connections are encrypted.
+    token: Option<Token>,
     view: Mutex<View>,
     /// Allows one refresh of metadata at a time. When hundreds of partitions fail over together,
     /// the others use the result of the first.
@@ -63,37 +66,63 @@ impl Client {
     /// address, `wrong_cluster` if the cluster's id differs from [`ClientOptions::cluster_id`], or
     /// `timeout` with the last failure as its cause.
     pub async fn connect(options: ClientOptions) -> Result<Client, Error> {
-        Client::open(options, None).await
+        Client::lazy(options, None)?.found().await
     }
 
-    /// As [`Client::connect`], but over TLS, and only to the login's cluster. If the options have
+    /// As [`Client::connect`], but over TLS, and as the login's user or admin. If the options have
     /// no servers, the client uses those of the login.
     ///
     /// # Errors
-    /// As [`Client::connect`]; a node of another cluster counts as `unavailable`.
-    pub async fn connect_with(mut options: ClientOptions, login: Login) -> Result<Client, Error> {
-        if options.servers.is_empty() {
-            options.servers = login.servers().to_vec();
-        }
-        Client::open(options, Some(login.tls)).await
+    /// As [`Client::connect`], and `unauthenticated` if the cluster refuses the login. A node of
+    /// another cluster counts as `unavailable`.
+    pub async fn connect_with(options: ClientOptions, login: Login) -> Result<Client, Error> {
+        Client::lazy(options, Some(login))?.found().await
     }
 
-    async fn open(options: ClientOptions, tls: Option<TlsClient>) -> Result<Client, Error> {
+    /// A client that connects at its first request.
+    ///
+    /// # Errors
+    /// `invalid_argument` if neither the options nor the login have a server.
+    pub fn lazy(mut options: ClientOptions, login: Option<Login>) -> Result<Client, Error> {
+        if options.servers.is_empty() {
+            options.servers.extend(login.iter().flat_map(Login::servers).cloned());
+        }
         if options.servers.is_empty() {
             return Err(Error::rejected(ErrorCode::InvalidArgument, "no server is given; give host:port of any node"));
         }
-        let view = View { cluster_id: options.cluster_id, ..View::default() };
+        let (tls, token) = login.map(|login| (login.tls, login.token)).unzip();
+        let connections = Arc::new(Connections::new(&options, tls));
+        Ok(Client::over(connections, options, token.flatten()))
+    }
+
+    /// A client for another user, as a gateway needs it. It shares this client's connections, but
+    /// no metadata. Its calls have the rights of `token` alone.
+    ///
+    /// # Errors
+    /// `invalid_argument` if this client has no login, and so would send the token in plain text.
+    pub fn as_caller(&self, token: Token) -> Result<Client, Error> {
+        if !self.connections().are_encrypted() {
+            return Err(Error::rejected(ErrorCode::InvalidArgument, "a token is never sent without TLS"));
+        }
+        Ok(Client::over(Arc::clone(&self.inner.connections), self.inner.options.clone(), Some(token)))
+    }
+
+    fn over(connections: Arc<Connections>, options: ClientOptions, token: Option<Token>) -> Client {
         let inner = Inner {
-            connections: Connections::new(&options, tls),
+            view: Mutex::new(View { cluster_id: options.cluster_id, ..View::default() }),
+            connections,
             options,
-            view: Mutex::new(view),
+            token,
             refreshing: tokio::sync::Mutex::default(),
             turn: AtomicUsize::new(0),
             renewing: AtomicBool::new(false),
         };
-        let client = Client { inner: Arc::new(inner) };
-        client.metadata(v1::MetadataRequest::default(), client.deadline()).await?;
-        Ok(client)
+        Client { inner: Arc::new(inner) }
+    }
+
+    async fn found(self) -> Result<Client, Error> {
+        self.metadata(v1::MetadataRequest::default(), self.deadline()).await?;
+        Ok(self)
     }
 
     /// The id of the cluster that this client is connected to.
@@ -105,6 +134,11 @@ impl Client {
     /// nodes.
     pub fn admin(&self) -> Admin {
         Admin::new(self.clone())
+    }
+
+    /// The client for users, tokens, grants and the audit.
+    pub fn security(&self) -> Security {
+        Security { client: self.clone() }
     }
 
     /// Creates a producer. The producer sends nothing before the first record.
@@ -185,11 +219,14 @@ impl Client {
         &self.inner.connections
     }
 
-    /// A request with the cluster's id in its headers.
+    /// A request with the cluster's id and the token in its headers.
     pub(crate) fn request<T>(&self, message: T) -> Request<T> {
         let mut request = Request::new(message);
         if let Some(cluster_id) = self.cluster_id() {
             cluster_id.attach(request.metadata_mut());
+        }
+        if let Some(token) = &self.inner.token {
+            token.attach(request.metadata_mut());
         }
         request
     }

@@ -74,6 +74,10 @@ impl Connections {
         }
     }
 
+    pub(crate) fn are_encrypted(&self) -> bool {
+        self.tls.is_some()
+    }
+
     /// The connection to an address, opened now if there is none. After an error, no request was
     /// sent.
     pub(crate) async fn get(&self, address: &str, deadline: Deadline) -> Result<Connection, Error> {

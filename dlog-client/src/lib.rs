@@ -36,6 +36,7 @@
 // Users read these pages without private items.
 #![deny(rustdoc::private_intra_doc_links)]
 
+#[macro_use]
 mod admin;
 mod backoff;
 mod client;
@@ -53,6 +54,7 @@ mod options;
 pub mod partitioner;
 mod producer;
 mod retry;
+mod security;
 mod stream_permits;
 
 /// The state machines of this crate, without sockets, tasks and clocks, so that the simulator runs
@@ -72,6 +74,7 @@ pub use admin::{Admin, NewTopic};
 pub use client::Client;
 pub use consumer::{ConsumedRecord, Consumer, ConsumerOptions, End, OnGap, ReadLevel, Start};
 pub use dlog_core::{Codec, ErrorCode, Header, Offset, Outcome, Record, Stage, TimestampMs};
+pub use dlog_protocol::token::{NotAToken, Token};
 pub use dlog_protocol::{Acks, ClusterId, v1};
 pub use error::Error;
 pub use group::GroupConsumer;
@@ -79,6 +82,7 @@ pub use login::Login;
 pub use offsets::OffsetsQuery;
 pub use options::ClientOptions;
 pub use producer::{Delivered, Deliveries, Delivery, Producer, ProducerOptions};
+pub use security::Security;
 
 /// Includes the guide, so that the documentation tests compile its code.
 #[cfg(doctest)]

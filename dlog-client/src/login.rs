@@ -1,20 +1,35 @@
-//! [`Login`]: the addresses of a cluster, and the CA certificate by which a client recognizes it.
+//! [`Login`]: the addresses of a cluster, its CA, and the proof of who calls.
 
 use crate::error::Error;
 use dlog_core::ErrorCode;
 use dlog_protocol::tls::TlsClient;
+use dlog_protocol::token::Token;
 use std::path::Path;
 
-/// The content of a login file: the addresses of a cluster, and the certificate of its CA. A client
-/// with a login encrypts its connections, and refuses nodes whose certificate is from another CA.
+/// The content of a login file: the addresses of a cluster, the certificate of its CA, and a user's
+/// token or an admin's certificate. A client with a login encrypts its connections, and refuses
+/// nodes whose certificate is from another CA. `Debug` shows no secret.
 #[derive(Clone, Debug)]
 pub struct Login {
     servers: Vec<String>,
+    ca: String,
+    user: Option<String>,
+    certificate: Option<String>,
+    pub(crate) token: Option<Token>,
     pub(crate) tls: TlsClient,
 }
 
 impl Login {
-    /// Reads a login file, as `dlog cert new` writes them.
+    /// A login without a file, from a CA's certificate in PEM form. It has no servers.
+    ///
+    /// # Errors
+    /// `invalid_argument` if `ca` has no certificate.
+    pub fn new(ca: &str, token: Option<Token>) -> Result<Login, Error> {
+        let tls = TlsClient::new(ca.as_bytes(), None).map_err(no_login)?;
+        Ok(Login { servers: Vec::new(), ca: ca.to_owned(), user: None, certificate: None, token, tls })
+    }
+
+    /// Reads a login file, as `dlog user create` and `dlog cert new` write them.
     ///
     /// # Errors
     /// `invalid_argument` if the file can't be read or isn't a valid login.
@@ -25,25 +40,60 @@ impl Login {
         Login::parse(&text).map_err(|error| wrong(error.detail().message.clone()))
     }
 
-    /// Parses the text of a login file: TOML with `servers`, a list of `host:port`, and `ca`, a
-    /// certificate in PEM form. Unknown keys are ignored.
+    /// Parses the text of a login file: TOML with `servers`, a list of `host:port`; `ca`, a
+    /// certificate in PEM form; and `user` and `token`, or `certificate` and `key` in PEM form.
+    /// Unknown keys are ignored.
     ///
     /// # Errors
     /// `invalid_argument` if the text isn't a valid login.
     pub fn parse(text: &str) -> Result<Login, Error> {
-        let wrong = |why: String| Error::rejected(ErrorCode::InvalidArgument, format!("this is no login: {why}"));
-        let table: toml::Table = text.parse().map_err(|error: toml::de::Error| wrong(error.message().to_owned()))?;
-        let servers = table.get("servers").and_then(toml::Value::as_array).cloned().unwrap_or_default();
-        let servers = servers.iter().filter_map(|server| Some(server.as_str()?.to_owned())).collect();
-        let ca = table.get("ca").and_then(toml::Value::as_str).ok_or_else(|| wrong("it has no `ca`".to_owned()))?;
-        let tls = TlsClient::new(ca.as_bytes()).map_err(|error| wrong(error.to_string()))?;
-        Ok(Login { servers, tls })
+        let table: toml::Table = text.parse().map_err(|error: toml::de::Error| no_login(error.message()))?;
+        let text = |key: &str| table.get(key).and_then(toml::Value::as_str);
+        let servers = table.get("servers").and_then(toml::Value::as_array).into_iter().flatten();
+        let ca = text("ca").ok_or_else(|| no_login("it has no `ca`"))?;
+        let own = match (text("certificate"), text("key")) {
+            (Some(certificate), Some(key)) => Some((certificate.as_bytes(), key.as_bytes())),
+            (None, None) => None,
+            _ => return Err(no_login("it has only one of `certificate` and `key`")),
+        };
+        Ok(Login {
+            servers: servers.filter_map(|server| Some(server.as_str()?.to_owned())).collect(),
+            ca: ca.to_owned(),
+            user: text("user").map(str::to_owned),
+            certificate: text("certificate").map(str::to_owned),
+            token: text("token").map(str::parse).transpose().map_err(no_login)?,
+            tls: TlsClient::new(ca.as_bytes(), own).map_err(no_login)?,
+        })
     }
 
     /// Addresses of nodes, `host:port`.
     pub fn servers(&self) -> &[String] {
         &self.servers
     }
+
+    /// The certificates of the CAs that it trusts, in PEM form.
+    pub fn ca(&self) -> &str {
+        &self.ca
+    }
+
+    /// The name of the user or admin, as the file says it.
+    pub fn user(&self) -> Option<&str> {
+        self.user.as_deref()
+    }
+
+    /// A user's token.
+    pub fn token(&self) -> Option<&Token> {
+        self.token.as_ref()
+    }
+
+    /// An admin's certificate in PEM form, without its key.
+    pub fn certificate(&self) -> Option<&str> {
+        self.certificate.as_deref()
+    }
+}
+
+fn no_login(why: impl std::fmt::Display) -> Error {
+    Error::rejected(ErrorCode::InvalidArgument, format!("this is no login: {why}"))
 }
 
 #[cfg(test)]

@@ -113,6 +113,10 @@ numbered! {
         UnknownGroup = 28, "unknown_group";
         /// Another reader has this consumer group.
         GroupInUse = 29, "group_in_use";
+        /// The caller has no login, or one that isn't valid.
+        Unauthenticated = 30, "unauthenticated";
+        /// The caller's login doesn't have the right for this request.
+        PermissionDenied = 31, "permission_denied";
     }
 }
 
@@ -182,7 +186,9 @@ impl ErrorCode {
             | ErrorCode::SingleNotAllowed
             | ErrorCode::UnknownNode
             | ErrorCode::UnknownGroup
-            | ErrorCode::GroupInUse => false,
+            | ErrorCode::GroupInUse
+            | ErrorCode::Unauthenticated
+            | ErrorCode::PermissionDenied => false,
         }
     }
 }
@@ -303,7 +309,8 @@ mod tests {
              8=invalid_argument 9=invalid_batch 10=batch_too_large 11=offset_out_of_range 12=not_yet_available 13=overloaded \
              14=out_of_order_sequence 15=invalid_producer_epoch 16=unknown_producer_id 17=timeout 18=unavailable \
              19=shutting_down 20=disk_full 21=corrupt_data 22=unsafe_refused 23=wrong_cluster 24=unsupported 25=not_in_sync \
-             26=single_not_allowed 27=unknown_node 28=unknown_group 29=group_in_use"
+             26=single_not_allowed 27=unknown_node 28=unknown_group 29=group_in_use 30=unauthenticated \
+             31=permission_denied"
         );
         let stages: Vec<String> = Stage::ALL.iter().map(|s| format!("{}={}", s.number(), s.name())).collect();
         assert_eq!(

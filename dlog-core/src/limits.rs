@@ -107,6 +107,27 @@ const _: () = assert!(PARTITIONS_PER_TOPIC_MAX <= PARTITIONS_MAX);
 const _: () =
     assert!(PARTITIONS_PER_TOPIC_MAX as usize * (REPLICAS_PER_PARTITION_MAX as usize * 12 + 16) <= COMMAND_BYTES_MAX);
 const _: () = assert!(COMMAND_BYTES_MAX <= FRAME_PAYLOAD_BYTES_MAX);
+
+/// Users of a cluster. With their tokens and grants they add some 6 MB to the catalogue.
+pub const USERS_MAX: usize = 10_000;
+/// Tokens of a cluster: two for each user, so that all can be replaced without a gap.
+pub const TOKENS_MAX: usize = 2 * USERS_MAX;
+/// Grants of a cluster.
+pub const GRANTS_MAX: usize = 20_000;
+/// Revoked certificates of a cluster.
+pub const REVOKED_CERTIFICATES_MAX: usize = 1000;
+/// Bytes of a user's name.
+pub const USER_NAME_BYTES_MAX: usize = 64;
+/// Bytes of the name in a grant.
+pub const GRANT_NAME_BYTES_MAX: usize = 255;
+/// Bytes of a token's id.
+pub const TOKEN_ID_BYTES: usize = 10;
+/// Bytes of a token's note.
+pub const TOKEN_NOTE_BYTES_MAX: usize = 100;
+/// Changes that the audit remembers. The nodes' logs have the older ones.
+pub const AUDIT_ENTRIES_MAX: usize = 4096;
+/// Bytes that describe one change in the audit. The node's log has the whole text.
+pub const AUDIT_TEXT_BYTES_MAX: usize = 512;
 const _: () = assert!(ERROR_MESSAGE_BYTES_MAX + ADDRESS_BYTES_MAX + NODE_NAME_BYTES_MAX <= 4 * KIB);
 
 // ---- Raft

@@ -6,7 +6,7 @@
 //! and back. [`services`] creates clients and servers with the same limits on message sizes, and
 //! [`codec`] encodes their messages. [`cluster_id`] sends the cluster's id with every call.
 //! [`peer_stream`] sends consensus messages, which don't use gRPC. [`tls`] encrypts all
-//! connections.
+//! connections, and a [`token`] says who calls.
 
 pub mod cluster_id;
 pub mod codec;
@@ -15,6 +15,7 @@ pub mod peer_stream;
 pub mod services;
 pub mod status;
 pub mod tls;
+pub mod token;
 pub mod v1;
 pub mod wire;
 

@@ -43,6 +43,8 @@ pub const fn grpc_code(code: ErrorCode) -> Code {
         | ErrorCode::NotInSync => Code::Unavailable,
         ErrorCode::CorruptData => Code::DataLoss,
         ErrorCode::Unsupported => Code::Unimplemented,
+        ErrorCode::Unauthenticated => Code::Unauthenticated,
+        ErrorCode::PermissionDenied => Code::PermissionDenied,
     }
 }
 
@@ -58,7 +60,8 @@ const fn error_code(code: Code) -> ErrorCode {
         Code::Unavailable | Code::Aborted | Code::Cancelled | Code::Unknown | Code::Internal => ErrorCode::Unavailable,
         Code::DataLoss => ErrorCode::CorruptData,
         Code::Unimplemented => ErrorCode::Unsupported,
-        Code::PermissionDenied | Code::Unauthenticated => ErrorCode::Unsupported,
+        Code::PermissionDenied => ErrorCode::PermissionDenied,
+        Code::Unauthenticated => ErrorCode::Unauthenticated,
         Code::Ok => ErrorCode::Internal,
     }
 }

@@ -6,6 +6,10 @@
 //! port mappings work. The host names in a certificate are for other clients, such as browsers.
 //! Sessions are never resumed, since that would skip the check of certificates.
 
+mod chain;
+
+pub use chain::{Chain, Fingerprint};
+
 use crate::wire::Wire;
 use hyper_util::rt::TokioIo;
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
@@ -13,9 +17,11 @@ use rustls::client::{Resumption, WebPkiServerVerifier};
 use rustls::crypto::{CryptoProvider, aws_lc_rs, verify_tls12_signature, verify_tls13_signature};
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName, UnixTime};
-use rustls::server::NoServerSessionStorage;
+use rustls::server::danger::ClientCertVerifier;
+use rustls::server::{NoServerSessionStorage, WebPkiClientVerifier};
 use rustls::version::{TLS12, TLS13};
 use rustls::{CertificateError, ClientConfig, DigitallySignedStruct, RootCertStore, ServerConfig, SignatureScheme};
+use std::collections::BTreeSet;
 use std::fmt;
 use std::future::Future;
 use std::io;
@@ -31,6 +37,9 @@ use tonic::transport::{Channel, Endpoint};
 /// The name that the certificate of every node has.
 pub const NODE_NAME: &str = "node.dlog.internal";
 
+/// The name that the certificate of every admin has.
+pub const ADMIN_NAME: &str = "admin.dlog.internal";
+
 /// The first byte of a TLS connection.
 pub const FIRST_BYTE: u8 = 0x16;
 
@@ -45,7 +54,7 @@ impl TlsError {
     }
 }
 
-fn provider() -> Arc<CryptoProvider> {
+pub(crate) fn provider() -> Arc<CryptoProvider> {
     Arc::new(aws_lc_rs::default_provider())
 }
 
@@ -56,6 +65,11 @@ fn certificates(what: &str, pem: &[u8]) -> Result<Vec<CertificateDer<'static>>, 
         Ok(_) => Err(TlsError::new(what, "it has no certificate in PEM form")),
         Err(error) => Err(TlsError::new(what, error)),
     }
+}
+
+fn private_key(pem: &[u8]) -> Result<PrivateKeyDer<'static>, TlsError> {
+    // The parser's error may quote the key.
+    PrivateKeyDer::from_pem_slice(pem).map_err(|_| TlsError::new("the key", "it is no private key in PEM form"))
 }
 
 fn roots(ca: &[u8]) -> Result<Arc<RootCertStore>, TlsError> {
@@ -72,6 +86,15 @@ pub struct TlsClient {
     config: Arc<ClientConfig>,
     /// Whether to use plain text with a server that has no TLS.
     falls_back: bool,
+    /// Fingerprints of certificates that it refuses.
+    revoked: Arc<BTreeSet<[u8; 32]>>,
+}
+
+/// Equal clients make the same connections.
+impl PartialEq for TlsClient {
+    fn eq(&self, other: &TlsClient) -> bool {
+        Arc::ptr_eq(&self.config, &other.config) && self.falls_back == other.falls_back && self.revoked == other.revoked
+    }
 }
 
 impl fmt::Debug for TlsClient {
@@ -82,18 +105,24 @@ impl fmt::Debug for TlsClient {
 
 impl TlsClient {
     /// A client that accepts only certificates from this CA. `ca` has the CA's certificate in PEM
-    /// form.
+    /// form. `own` is the certificate that the client shows, and its key.
     ///
     /// # Errors
-    /// If `ca` contains no valid certificate.
-    pub fn new(ca: &[u8]) -> Result<TlsClient, TlsError> {
+    /// If `ca` contains no valid certificate, or the parts of `own` don't belong together.
+    pub fn new(ca: &[u8], own: Option<(&[u8], &[u8])>) -> Result<TlsClient, TlsError> {
         let config = ClientConfig::builder_with_provider(provider())
             .with_protocol_versions(&[&TLS13])
             .map_err(|error| TlsError::new("TLS", error))?;
-        let mut config = config.with_root_certificates(roots(ca)?).with_no_client_auth();
+        let config = config.with_root_certificates(roots(ca)?);
+        let mut config = match own {
+            None => config.with_no_client_auth(),
+            Some((certificate, key)) => config
+                .with_client_auth_cert(certificates("the certificate", certificate)?, private_key(key)?)
+                .map_err(|error| TlsError::new("the certificate and its key", error))?,
+        };
         config.resumption = Resumption::disabled();
         config.alpn_protocols = vec![b"h2".to_vec()];
-        Ok(TlsClient { config: Arc::new(config), falls_back: false })
+        Ok(TlsClient { config: Arc::new(config), falls_back: false, revoked: Arc::default() })
     }
 
     /// Allows unencrypted connections to servers without TLS. Nodes need this while the nodes of a
@@ -104,17 +133,33 @@ impl TlsClient {
         self
     }
 
+    /// Refuses nodes whose certificate has one of these fingerprints.
+    #[must_use]
+    pub fn refusing(mut self, revoked: BTreeSet<[u8; 32]>) -> TlsClient {
+        self.revoked = Arc::new(revoked);
+        self
+    }
+
     /// Connects to a node.
     ///
     /// # Errors
     /// Those of the connection; [`io::ErrorKind::InvalidData`] if the node's certificate isn't from
-    /// this CA.
+    /// this CA, or is revoked.
     pub async fn connect(&self, address: &str) -> io::Result<Wire> {
         let stream = TcpStream::connect(address).await?;
         stream.set_nodelay(true)?;
         let name = ServerName::try_from(NODE_NAME).expect("a valid name");
         match TlsConnector::from(Arc::clone(&self.config)).connect(name, stream).await {
-            Ok(stream) => Ok(Wire::Tls(Box::new(stream.into()))),
+            Ok(stream) => {
+                let wire = Wire::Tls(Box::new(stream.into()));
+                match wire.chain().is_some_and(|chain| chain.is_among(&self.revoked)) {
+                    true => Err(io::Error::new(
+                        io::ErrorKind::InvalidData,
+                        format!("the certificate of {address} is revoked"),
+                    )),
+                    false => Ok(wire),
+                }
+            }
             Err(error) if self.falls_back && knows_no_tls(&error) => {
                 let stream = TcpStream::connect(address).await?;
                 stream.set_nodelay(true)?;
@@ -129,8 +174,14 @@ impl TlsClient {
 fn explained(address: &str, error: &io::Error) -> io::Error {
     let text = match error.get_ref().and_then(|inner| inner.downcast_ref::<rustls::Error>()) {
         Some(rustls::Error::InvalidCertificate(CertificateError::UnknownIssuer)) => {
-            format!("{address} isn't of the cluster that the login is for: another CA signed its certificate")
+            format!(
+                "{address} isn't of the cluster that the login is for: another CA signed its certificate. \
+                 Is the login file an old one?"
+            )
         }
+        Some(rustls::Error::InvalidCertificate(
+            dates @ (CertificateError::ExpiredContext { .. } | CertificateError::NotValidYetContext { .. }),
+        )) => format!("{address}: {dates}; compare `date -u` with `dlog cert show {address}`"),
         _ if knows_no_tls(error) => {
             format!("{address} answers without TLS, and with a login nothing is sent so: it may run without --certs")
         }
@@ -186,9 +237,13 @@ pub async fn connect(endpoint: &Endpoint, tls: Option<&TlsClient>) -> Result<Cha
     }
 }
 
-/// Accepts TLS connections with a node's certificate.
+/// Accepts TLS connections with a node's certificate. A caller may show a certificate of the same
+/// CA, or none; one of another CA ends the handshake.
 #[derive(Clone)]
-pub struct TlsServer(Arc<ServerConfig>);
+pub struct TlsServer {
+    config: Arc<ServerConfig>,
+    verifier: Arc<dyn ClientCertVerifier>,
+}
 
 impl fmt::Debug for TlsServer {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -209,9 +264,10 @@ impl TlsServer {
     ///
     /// # Errors
     /// If the certificate or the key can't be read, or they don't belong together.
-    pub fn new(certificate: &[u8], key: &[u8], callers: Callers) -> Result<TlsServer, TlsError> {
+    pub fn new(ca: &[u8], certificate: &[u8], key: &[u8], callers: Callers) -> Result<TlsServer, TlsError> {
         let chain = certificates("the certificate", certificate)?;
-        let key = PrivateKeyDer::from_pem_slice(key).map_err(|error| TlsError::new("the key", error))?;
+        let verifier = WebPkiClientVerifier::builder_with_provider(roots(ca)?, provider()).allow_unauthenticated();
+        let verifier = verifier.build().map_err(|error| TlsError::new("the CA's certificate", error))?;
         let (versions, protocols): (&[_], &[&[u8]]) = match callers {
             Callers::Clients => (&[&TLS13, &TLS12], &[b"h2", b"http/1.1"]),
             Callers::Nodes => (&[&TLS13], &[b"h2"]),
@@ -219,12 +275,21 @@ impl TlsServer {
         let config = ServerConfig::builder_with_provider(provider())
             .with_protocol_versions(versions)
             .map_err(|error| TlsError::new("TLS", error))?;
-        let config = config.with_no_client_auth().with_single_cert(chain, key);
+        let config = config.with_client_cert_verifier(Arc::clone(&verifier)).with_single_cert(chain, private_key(key)?);
         let mut config = config.map_err(|error| TlsError::new("the certificate and its key", error))?;
         config.alpn_protocols = protocols.iter().map(|protocol| protocol.to_vec()).collect();
         config.session_storage = Arc::new(NoServerSessionStorage {});
         config.send_tls13_tickets = 0;
-        Ok(TlsServer(Arc::new(config)))
+        Ok(TlsServer { config: Arc::new(config), verifier })
+    }
+
+    /// Checks a caller's certificates as a handshake would now.
+    ///
+    /// # Errors
+    /// The reason why they aren't valid for a caller.
+    pub fn verify(&self, chain: &Chain) -> Result<(), TlsError> {
+        let verified = self.verifier.verify_client_cert(&chain.first, &chain.others, UnixTime::now());
+        verified.map(drop).map_err(|error| TlsError::new("the certificate", error))
     }
 
     /// Accepts a connection whose first byte is [`FIRST_BYTE`].
@@ -232,25 +297,17 @@ impl TlsServer {
     /// # Errors
     /// Those of the connection, and of a failed handshake.
     pub async fn accept(&self, stream: TcpStream) -> io::Result<Wire> {
-        let stream = TlsAcceptor::from(Arc::clone(&self.0)).accept(stream).await?;
+        let stream = TlsAcceptor::from(Arc::clone(&self.config)).accept(stream).await?;
         Ok(Wire::Tls(Box::new(stream.into())))
     }
 }
 
-/// The certificates in a file in PEM form, each as DER.
-///
-/// # Errors
-/// If there is no certificate.
-pub fn ders(pem: &[u8]) -> Result<Vec<Vec<u8>>, TlsError> {
-    Ok(certificates("the file", pem)?.iter().map(|certificate| certificate.to_vec()).collect())
-}
-
-/// Reads a node's certificates, each as DER. The connection is closed after the handshake, and the
+/// Reads a node's certificates. The connection is closed after the handshake, and the
 /// certificates aren't checked.
 ///
 /// # Errors
 /// Those of the connection.
-pub async fn shown_by(address: &str) -> io::Result<Vec<Vec<u8>>> {
+pub async fn shown_by(address: &str) -> io::Result<Chain> {
     let config = ClientConfig::builder_with_provider(provider()).with_protocol_versions(&[&TLS13]);
     let config = config.map_err(io::Error::other)?.dangerous();
     let config = config.with_custom_certificate_verifier(Arc::new(Anybody(provider()))).with_no_client_auth();
@@ -258,7 +315,7 @@ pub async fn shown_by(address: &str) -> io::Result<Vec<Vec<u8>>> {
     let stream = TcpStream::connect(address).await?;
     let stream = TlsConnector::from(Arc::new(config)).connect(name, stream).await?;
     let shown = stream.get_ref().1.peer_certificates().unwrap_or_default();
-    Ok(shown.iter().map(|certificate| certificate.to_vec()).collect())
+    Chain::new(shown).ok_or_else(|| io::Error::other("its certificate can't be read"))
 }
 
 /// Accepts every certificate, only to read it.

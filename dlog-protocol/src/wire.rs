@@ -1,5 +1,6 @@
 //! [`Wire`]: a connection between two processes, encrypted or plain.
 
+use crate::tls::Chain;
 use std::io::{self, IoSlice};
 use std::pin::Pin;
 use std::task::{Context, Poll};
@@ -17,6 +18,14 @@ pub enum Wire {
 }
 
 impl Wire {
+    /// The certificates that the other side has shown, and that the handshake has verified.
+    pub fn chain(&self) -> Option<Chain> {
+        match self {
+            Wire::Plain(_) => None,
+            Wire::Tls(stream) => Chain::new(stream.get_ref().1.peer_certificates()?),
+        }
+    }
+
     /// The underlying TCP connection.
     pub fn tcp(&self) -> &TcpStream {
         match self {

@@ -173,7 +173,7 @@ impl BootstrapSet {
             directory: member.directory.to_vec(),
         };
         let (cluster, members) = (self.cluster_id().to_vec(), self.members().map(member).collect());
-        FoundCluster { cluster, members, level: LEVEL }
+        FoundCluster { cluster, members, level: LEVEL, closed: false }
     }
 }
 

@@ -7,36 +7,42 @@
 //! applied index, and a restart loads the same catalogue from them.
 
 mod added;
+mod audit;
 mod coordinators;
 mod deleted;
 mod ids;
 mod node_states;
 mod nodes;
 mod requests;
-mod state;
+pub(crate) mod state;
+mod storing;
 mod topics;
 mod voters;
 
+pub use audit::AuditEntry;
 pub use ids::PRODUCER_IDS_MAX;
 pub use nodes::{CLIENT_LISTENERS_MAX, DIRECTORY_ID_BYTES, NodeInfo};
 pub use requests::REQUESTS_MAX;
 pub use state::StateChange;
+pub use storing::LoadError;
 pub use topics::{NAMESPACE_DEFAULT, PartitionInfo, REPLICAS_DEFAULT, TopicInfo};
 pub use voters::MetadataVoters;
 
+use crate::access::{Access, ChangeAccess};
 use crate::bootstrap;
 use crate::command::{AdmitNode, Command, CommandBody, CommandId, FoundCluster, SetReplicas};
 use crate::node_state::NodeState;
 use crate::outcome::{CommandOutcome, Rejection, RejectionCode};
 use crate::placement::{self, PlacementError};
+use audit::Audit;
 use deleted::DeletedLogs;
 use dlog_core::{Frame, FrameKind, LogId, LogIndex, NodeId, PartitionIndex, ReplicaId, Term, TopicId};
 use ids::Ids;
 use nodes::Nodes;
 use nodes::admission::Admission;
-use prost::Message;
 use requests::Requests;
 use state::{Changes, ClusterValue, Key, LevelValue};
+use std::sync::Arc;
 use topics::Topics;
 use topics::intents::Arranger;
 
@@ -70,104 +76,15 @@ pub struct Catalogue {
     deleted: DeletedLogs,
     ids: Ids,
     requests: Requests,
-}
-
-/// The reason why stored entries aren't a valid catalogue: the state store is damaged, or a newer
-/// version wrote it. The node must not start with it.
-#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum LoadError {
-    /// A key that this version doesn't know.
-    #[error("the state store holds the key {key}, which this version doesn't know; start the version that wrote it")]
-    Key {
-        /// The key, escaped.
-        key: String,
-    },
-    /// A value that can't be read.
-    #[error("the value of {key} in the state store can't be read ({reason}); rebuild this node from its peers")]
-    Value {
-        /// The key, escaped.
-        key: String,
-        /// What is wrong.
-        reason: String,
-    },
-    /// Entries that contradict each other.
-    #[error("the state store contradicts itself: {reason}; rebuild this node from its peers")]
-    Inconsistent {
-        /// What is wrong.
-        reason: String,
-    },
+    /// Shared, because a node copies the catalogue for each batch of commands.
+    access: Arc<Access>,
+    audit: Audit,
 }
 
 impl Catalogue {
     /// The catalogue before the first command.
     pub fn new() -> Catalogue {
         Catalogue::default()
-    }
-
-    /// The catalogue as of `applied`, from every entry of the state store (or of a snapshot), in
-    /// any order.
-    ///
-    /// # Errors
-    /// [`LoadError`] if an entry can't be read or the entries contradict each other.
-    pub fn load<I, K, V>(applied: LogIndex, entries: I) -> Result<Catalogue, LoadError>
-    where
-        I: IntoIterator<Item = (K, V)>,
-        K: AsRef<[u8]>,
-        V: AsRef<[u8]>,
-    {
-        let mut catalogue = Catalogue { applied, ..Catalogue::default() };
-        for (key, value) in entries {
-            let (key, value) = (key.as_ref(), value.as_ref());
-            let shown = || key.escape_ascii().to_string();
-            let parsed = Key::decode(key).ok_or_else(|| LoadError::Key { key: shown() })?;
-            catalogue.load_entry(parsed, value).map_err(|reason| LoadError::Value { key: shown(), reason })?;
-        }
-        catalogue.topics.index();
-        catalogue.check().map_err(|reason| LoadError::Inconsistent { reason })?;
-        Ok(catalogue)
-    }
-
-    fn load_entry(&mut self, key: Key, value: &[u8]) -> Result<(), String> {
-        match key {
-            Key::Cluster => {
-                let value: ClusterValue = decode(value)?;
-                self.cluster = Some(value.cluster.try_into().map_err(|_| "a cluster id has 16 bytes".to_owned())?);
-                Ok(())
-            }
-            Key::Level => {
-                self.level = decode::<LevelValue>(value)?.level;
-                Ok(())
-            }
-            Key::Metadata => {
-                self.metadata.load(decode(value)?);
-                Ok(())
-            }
-            Key::Ids => self.ids.load(decode(value)?),
-            Key::Node(node) => self.nodes.load(node, decode(value)?),
-            Key::Topic(topic) => self.topics.load_topic(topic, decode(value)?),
-            Key::Partition(topic, index) => self.topics.load_partition(topic, index, decode(value)?),
-            Key::Deleted(first) => self.deleted.load(first, decode(value)?),
-            Key::Request(index) => self.requests.load(index, decode(value)?),
-        }
-    }
-
-    /// All entries of the catalogue, in key order. They are the content of a snapshot, and equal to
-    /// the entries in the state store after all changes.
-    pub fn entries(&self) -> Vec<(Vec<u8>, Vec<u8>)> {
-        let mut changes = Changes::default();
-        if let Some(cluster) = self.cluster {
-            changes.put(Key::Cluster, &ClusterValue { cluster: cluster.to_vec() });
-        }
-        if self.level > 0 {
-            changes.put(Key::Level, &LevelValue { level: self.level });
-        }
-        self.metadata.save(&mut changes);
-        self.ids.save(&mut changes);
-        self.nodes.save_all(&mut changes);
-        self.topics.save_all(&mut changes);
-        self.deleted.save_all(&mut changes);
-        self.requests.save_all(&mut changes);
-        changes.finish().into_iter().filter_map(|change| Some((change.key, change.value?))).collect()
     }
 
     /// Applies the commands in committed frames of group 0 whose index is above `before`. Returns
@@ -205,6 +122,9 @@ impl Catalogue {
             Ok(outcome) => outcome,
             Err(rejection) => CommandOutcome::Rejected(rejection),
         };
+        if let Some(entry) = command.audit.filter(|_| !changes.is_empty()) {
+            self.audit.insert(index, entry, &mut changes);
+        }
         self.requests.insert(index, command.id, outcome.clone(), &mut changes);
         Applied { outcome, changes: changes.finish() }
     }
@@ -270,11 +190,17 @@ impl Catalogue {
             CommandBody::SetMetadataVoters(set) => self.metadata.set(index, set, &self.nodes, changes),
             CommandBody::AdmitNode(admit) => self.admit(index, admit, changes),
             CommandBody::CreateCoordinators(_) => self.create_coordinators(index, changes),
+            CommandBody::ChangeAccess(change) => self.change_access(change, changes),
             CommandBody::RaiseLevel(raise) => {
                 self.raise_level(raise.level, changes);
                 Ok(CommandOutcome::LevelRaised { level: self.level })
             }
         }
+    }
+
+    fn change_access(&mut self, change: &ChangeAccess, changes: &mut Changes) -> Result<CommandOutcome, Rejection> {
+        self.access = Arc::new(self.access.changed(change, changes)?);
+        Ok(CommandOutcome::AccessChanged { version: self.access.version() })
     }
 
     fn raise_level(&mut self, level: u32, changes: &mut Changes) {
@@ -345,6 +271,9 @@ impl Catalogue {
         let voters = nodes.iter().copied().take(bootstrap::voter_count(nodes.len())).collect();
         self.metadata.found(index, voters, changes);
         self.raise_level(found.level, changes);
+        if found.closed {
+            self.change_access(&ChangeAccess { closed: Some(true), ..ChangeAccess::default() }, changes)?;
+        }
         self.cluster = Some(cluster);
         changes.put(Key::Cluster, &ClusterValue { cluster: cluster.to_vec() });
         Ok(CommandOutcome::ClusterFounded)
@@ -363,6 +292,16 @@ impl Catalogue {
     /// The level that every node supports (`level.rs`).
     pub fn level(&self) -> u32 {
         self.level
+    }
+
+    /// Who may use the cluster.
+    pub fn access(&self) -> &Arc<Access> {
+        &self.access
+    }
+
+    /// The newest changes that clients asked for, each with its index, the oldest first.
+    pub fn audit(&self) -> impl Iterator<Item = (LogIndex, &AuditEntry)> {
+        self.audit.iter()
     }
 
     /// The intended voters of group 0.
@@ -487,6 +426,7 @@ impl Catalogue {
 
     fn check(&self) -> Result<(), String> {
         self.nodes.check()?;
+        self.access.check()?;
         self.metadata.check(&self.nodes, self.applied)?;
         self.topics.check(&self.nodes, &self.ids, self.applied)?;
         self.deleted.check(&self.topics, &self.ids, self.applied)?;
@@ -504,10 +444,6 @@ fn refuse_placement(error: PlacementError) -> Rejection {
         PlacementError::NoReplicas => RejectionCode::InvalidArgument,
     };
     Rejection::new(code, error.to_string())
-}
-
-fn decode<M: Message + Default>(value: &[u8]) -> Result<M, String> {
-    M::decode(value).map_err(|error| error.to_string())
 }
 
 #[cfg(test)]

@@ -4,6 +4,7 @@
 //! | tag | field |
 //! |---|---|
 //! | 1, 2 | the command's id, upper and lower half, fixed64 |
+//! | 3 | [`AuditEntry`] |
 //! | 10 | [`FoundCluster`] |
 //! | 11 | [`RegisterNode`] |
 //! | 12 | [`CreateTopic`] |
@@ -20,6 +21,7 @@
 //! | 23 | [`RaiseLevel`] |
 //! | 26 | [`CreateCoordinators`] |
 //! | 27 | [`AddPartitions`] |
+//! | 28 | [`ChangeAccess`] |
 //!
 //! The logs of group 0 contain these tags, so they are never reused. A new kind of command gets the
 //! next tag and a level (`level.rs`). It is proposed only once every node of the cluster knows it,
@@ -27,6 +29,8 @@
 
 pub use crate::node_state::SetNodeState;
 
+use crate::access::ChangeAccess;
+use crate::catalogue::AuditEntry;
 use crate::outcome::{Rejection, RejectionCode};
 use crate::settings::TopicSettings;
 use bytes::Bytes;
@@ -54,6 +58,8 @@ pub struct Command {
     pub id: CommandId,
     /// What to change.
     pub body: CommandBody,
+    /// Who asks for it. The audit keeps this if the command changes something. Level 3.
+    pub audit: Option<AuditEntry>,
 }
 
 /// The change that a command makes.
@@ -107,6 +113,9 @@ pub enum CommandBody {
     /// Adds partitions to a topic.
     #[prost(message, tag = "27")]
     AddPartitions(AddPartitions),
+    /// Changes users, tokens and grants, or closes the cluster.
+    #[prost(message, tag = "28")]
+    ChangeAccess(ChangeAccess),
 }
 
 /// Adds the bootstrap set to the catalogue. So the catalogue has every node of the cluster before
@@ -123,6 +132,9 @@ pub struct FoundCluster {
     /// The level that all founding members support: the lowest [`LEVEL`](crate::LEVEL) among them.
     #[prost(uint32, tag = "3")]
     pub level: u32,
+    /// Whether callers need a login from the first moment. Level 3.
+    #[prost(bool, tag = "4")]
+    pub closed: bool,
 }
 
 /// One node of the bootstrap set.
@@ -392,20 +404,24 @@ struct Envelope {
     id_high: u64,
     #[prost(fixed64, tag = "2")]
     id_low: u64,
-    #[prost(oneof = "CommandBody", tags = "10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22, 23, 26, 27")]
+    #[prost(message, optional, tag = "3")]
+    audit: Option<AuditEntry>,
+    #[prost(oneof = "CommandBody", tags = "10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22, 23, 26, 27, 28")]
     body: Option<CommandBody>,
 }
 
 impl Command {
     /// A command with its id.
     pub fn new(id: CommandId, body: CommandBody) -> Command {
-        Command { id, body }
+        Command { id, body, audit: None }
     }
 
     /// The bytes that group 0 replicates.
     pub fn encode(&self) -> Bytes {
         let (id_high, id_low) = ((self.id.0 >> 64) as u64, self.id.0 as u64);
-        Bytes::from(Envelope { id_high, id_low, body: Some(self.body.clone()) }.encode_to_vec())
+        Bytes::from(
+            Envelope { id_high, id_low, audit: self.audit.clone(), body: Some(self.body.clone()) }.encode_to_vec(),
+        )
     }
 
     /// Decodes a command. This checks only the encoding; the catalogue checks the content when it
@@ -430,7 +446,7 @@ impl Command {
             let message = "the command is of a kind that this version doesn't know; run the same version on every node";
             return Err(Rejection::new(RejectionCode::UnknownCommand, message));
         };
-        Ok(Command { id, body })
+        Ok(Command { id, body, audit: envelope.audit })
     }
 }
 

@@ -10,7 +10,7 @@
 //! | 0 | commands up to tag 19 |
 //! | 1 | [`AdmitNode`](crate::command::AdmitNode), [`SetNodeState`](crate::command::SetNodeState), [`Rearrange`](crate::command::Rearrange) |
 //! | 2 | nodes that a new topic avoids ([`CreateTopic::avoid`](crate::command::CreateTopic)); version 0.1.0 |
-//! | 3 | [`RegisterNode::further_client_addresses`](crate::RegisterNode), [`CreateCoordinators`](crate::command::CreateCoordinators), [`DeleteTopic::greatest_term`](crate::command::DeleteTopic), [`AddPartitions`](crate::command::AddPartitions), names of topics that begin with `__`, the settings `cleanup.policy`, `delete.retention.ms` and `min.compaction.lag.ms`; version 0.2.0 |
+//! | 3 | [`RegisterNode::further_client_addresses`](crate::RegisterNode), [`CreateCoordinators`](crate::command::CreateCoordinators), [`DeleteTopic::greatest_term`](crate::command::DeleteTopic), [`AddPartitions`](crate::command::AddPartitions), [`ChangeAccess`](crate::access::ChangeAccess), [`FoundCluster::closed`](crate::FoundCluster), [`Command::audit`](crate::Command), names of topics that begin with `__`, the settings `cleanup.policy`, `delete.retention.ms` and `min.compaction.lag.ms`; version 0.2.0 |
 
 use crate::command::CommandBody;
 use crate::settings::need_level_3;
@@ -21,6 +21,8 @@ use crate::settings::need_level_3;
 pub const LEVEL: u32 = 3;
 /// The level that the release before supports.
 pub const LEVEL_BEFORE: u32 = 2;
+/// The level from which a cluster can be closed, and has an audit.
+pub const LEVEL_OF_ACCESS: u32 = 3;
 
 impl CommandBody {
     /// The level that the catalogue must have before such a command may be proposed.
@@ -31,7 +33,7 @@ impl CommandBody {
             CommandBody::AlterTopic(alter) if need_level_3(alter.settings.as_ref(), &alter.defaults) => 3,
             CommandBody::CreateTopic(create) if !create.avoid.is_empty() => 2,
             CommandBody::RegisterNode(register) if !register.further_client_addresses.is_empty() => 3,
-            CommandBody::CreateCoordinators(_) | CommandBody::AddPartitions(_) => 3,
+            CommandBody::CreateCoordinators(_) | CommandBody::AddPartitions(_) | CommandBody::ChangeAccess(_) => 3,
             CommandBody::DeleteTopic(delete) if delete.greatest_term != 0 => 3,
             // `RaiseLevel` is proposed only once every node has reported that it supports it.
             _ => 0,

@@ -6,11 +6,12 @@
 //! intended members of a log ([`intent`]), and the reports for operators ([`health`], [`quorum`],
 //! [`risk`]). [`placement`] chooses the replica sets of new partitions from [`copyset`]s, and the
 //! [`planner`] moves replicas when nodes join or leave. [`peers`] decides which starts of other
-//! nodes are admitted.
+//! nodes are admitted, and [`access`] what users may do.
 //!
 //! All functions return the same result on every node for the same input. So this crate reads no
 //! clock, uses only ordered maps, and computes the seeds of its random numbers from the catalogue.
 
+pub mod access;
 pub mod bootstrap;
 pub mod catalogue;
 pub mod command;

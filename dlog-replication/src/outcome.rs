@@ -81,6 +81,11 @@ pub enum CommandOutcome {
         /// The level.
         level: u32,
     },
+    /// Users, tokens and grants are as requested.
+    AccessChanged {
+        /// Their [version](crate::access::Access::version) after the command.
+        version: u64,
+    },
     /// Nothing was changed.
     Rejected(Rejection),
 }
@@ -205,7 +210,7 @@ pub(crate) fn shown(name: &str) -> String {
 pub(crate) struct OutcomeValue {
     /// 1 founded, 2 registered, 3 created, 4 deleted, 5 altered, 6 producer ids, 7 rejected, 8
     /// leader preferred, 9 replicas intended, 10 replicas confirmed, 21 node's state set, 22 level
-    /// raised, 23 partitions added.
+    /// raised, 23 partitions added, 24 access changed.
     #[prost(uint32, tag = "1")]
     kind: u32,
     /// The node, topic, first producer id, replica or intent.
@@ -258,6 +263,7 @@ impl CommandOutcome {
                 | (CommandOutcome::ReplicasConfirmed { .. }, CommandBody::ConfirmReplicas(_))
                 | (CommandOutcome::NodeStateSet { .. }, CommandBody::SetNodeState(_))
                 | (CommandOutcome::LevelRaised { .. }, CommandBody::RaiseLevel(_))
+                | (CommandOutcome::AccessChanged { .. }, CommandBody::ChangeAccess(_))
         )
     }
 
@@ -297,6 +303,7 @@ impl From<&CommandOutcome> for OutcomeValue {
                 OutcomeValue { kind: 21, id: u64::from(node.0), count: state.number(), ..empty }
             }
             CommandOutcome::LevelRaised { level } => OutcomeValue { kind: 22, id: u64::from(*level), ..empty },
+            CommandOutcome::AccessChanged { version } => OutcomeValue { kind: 24, id: *version, ..empty },
             CommandOutcome::Rejected(rejection) => {
                 OutcomeValue { kind: 7, code: rejection.code as u32, message: rejection.message.clone(), ..empty }
             }
@@ -325,6 +332,7 @@ impl OutcomeValue {
             },
             22 => CommandOutcome::LevelRaised { level: u32::try_from(self.id).ok()? },
             23 => CommandOutcome::PartitionsAdded { topic: TopicId(self.id), before: self.count },
+            24 => CommandOutcome::AccessChanged { version: self.id },
             _ => return None,
         })
     }

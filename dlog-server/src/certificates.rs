@@ -1,9 +1,14 @@
 //! A node's certificates: the folder of `--certs`.
 
-use anyhow::{Context, ensure};
-use dlog_protocol::tls::{self, Callers, NODE_NAME, TlsClient, TlsServer};
+pub mod fields;
+
+use anyhow::{Context, bail, ensure};
+use dlog_protocol::tls::{self, Callers, Chain, NODE_NAME, TlsClient, TlsServer};
+use fields::Fields;
+use jiff::{SignedDuration, Timestamp};
+use sha2::{Digest, Sha256};
 use std::os::unix::fs::MetadataExt;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 /// The CA's certificate, by which nodes and clients know each other.
 pub const CA: &str = "ca.crt";
@@ -12,6 +17,9 @@ pub const CERTIFICATE: &str = "tls.crt";
 /// Its key.
 pub const KEY: &str = "tls.key";
 
+/// How long before the end of a certificate or a token dlog warns of it.
+pub const WARN_AHEAD: SignedDuration = SignedDuration::from_hours(30 * 24);
+
 /// A node's certificate, and the CA that it trusts.
 #[derive(Clone, Debug)]
 pub struct Certificates {
@@ -19,8 +27,18 @@ pub struct Certificates {
     pub clients: TlsServer,
     /// For other nodes.
     pub peers: TlsServer,
-    /// How it connects to them: those that have no certificates yet get plain text.
+    /// How it connects to them.
     pub connect: TlsClient,
+    /// The CA's certificates in PEM form.
+    pub ca: String,
+    /// What the node shows.
+    pub chain: Chain,
+    /// When the node's certificate ends, or its CA if that is sooner.
+    pub until: Timestamp,
+    /// The folder.
+    pub dir: PathBuf,
+    /// The hash of the three files, by which a change is noticed.
+    digest: [u8; 32],
 }
 
 /// The name in the certificate of the node that is called so.
@@ -35,26 +53,73 @@ impl Certificates {
     /// What is missing, unreadable, past its date or another node's; a key that every user can
     /// read.
     pub fn read(dir: &Path, node: &str) -> anyhow::Result<Certificates> {
-        let read = |name: &str| {
-            let path = dir.join(name);
-            std::fs::read(&path).with_context(|| format!("--certs: can't read {}", path.display()))
-        };
-        let (ca, certificate, key) = (read(CA)?, read(CERTIFICATE)?, read(KEY)?);
-        let path = dir.join(KEY);
-        let mode = std::fs::metadata(&path).with_context(|| format!("--certs: can't read {}", path.display()))?.mode();
+        Files::read(dir)?.check(dir, node)
+    }
+
+    /// Reads the folder again; `None` if it hasn't changed.
+    ///
+    /// # Errors
+    /// As [`Certificates::read`].
+    pub fn renewed(&self, node: &str) -> anyhow::Result<Option<Certificates>> {
+        let files = Files::read(&self.dir)?;
+        (files.digest() != self.digest).then(|| files.check(&self.dir, node)).transpose()
+    }
+}
+
+/// The content of a folder.
+struct Files {
+    ca: Vec<u8>,
+    certificate: Vec<u8>,
+    key: Vec<u8>,
+}
+
+impl Files {
+    fn read(dir: &Path) -> anyhow::Result<Files> {
+        let unreadable = |name: &str| format!("--certs: can't read {}", dir.join(name).display());
+        let read = |name: &str| std::fs::read(dir.join(name)).with_context(|| unreadable(name));
+        let files = Files { ca: read(CA)?, certificate: read(CERTIFICATE)?, key: read(KEY)? };
+        let mode = std::fs::metadata(dir.join(KEY)).with_context(|| unreadable(KEY))?.mode();
         ensure!(
             mode & 0o007 == 0,
             "--certs: every user of this machine can read {0}: chmod 640 {0} (in Kubernetes, defaultMode: 0440)",
-            path.display()
+            dir.join(KEY).display()
         );
-        let wrong = || format!("--certs: {} can't be used", dir.display());
-        tls::check(&ca, &certificate, NODE_NAME).with_context(wrong)?;
-        tls::check(&ca, &certificate, &name_of(node))
-            .with_context(|| format!("--certs: {} is for another node than {node} (--name)", dir.display()))?;
+        Ok(files)
+    }
+
+    fn digest(&self) -> [u8; 32] {
+        Sha256::new().chain_update(&self.ca).chain_update(&self.certificate).chain_update(&self.key).finalize().into()
+    }
+
+    fn check(&self, dir: &Path, node: &str) -> anyhow::Result<Certificates> {
+        self.fit_together(dir, node).with_context(|| format!("--certs: {} can't be used", dir.display()))
+    }
+
+    fn fit_together(&self, dir: &Path, node: &str) -> anyhow::Result<Certificates> {
+        let Files { ca, certificate, key } = self;
+        let chain = Chain::from_pem(certificate)?;
+        let (Fields { from, until, names }, now) = (Fields::of(&chain)?, Timestamp::now());
+        ensure!(
+            (from..until).contains(&now),
+            "the certificate is valid from {from} to {until}, here it is {now:.0}: compare date -u"
+        );
+        tls::check(ca, certificate, NODE_NAME)?;
+        if !chain.is_for(&name_of(node)) {
+            let other = names.iter().find_map(|name| name.strip_suffix(&name_of(""))).unwrap_or("no node");
+            bail!("it is for {other}, and this node is {node} (--name)");
+        }
+        let peers = TlsServer::new(ca, certificate, key, Callers::Nodes)?;
+        peers.verify(&chain).context("a node shows its certificate as a client too")?;
+        let text = String::from_utf8_lossy(ca).into_owned();
         Ok(Certificates {
-            clients: TlsServer::new(&certificate, &key, Callers::Clients).with_context(wrong)?,
-            peers: TlsServer::new(&certificate, &key, Callers::Nodes).with_context(wrong)?,
-            connect: TlsClient::new(&ca).with_context(wrong)?.or_plain(),
+            clients: TlsServer::new(ca, certificate, key, Callers::Clients)?,
+            peers,
+            connect: TlsClient::new(ca, Some((certificate, key)))?,
+            until: until.min(fields::last_end(&text)?),
+            ca: text,
+            chain,
+            dir: dir.to_owned(),
+            digest: self.digest(),
         })
     }
 }

@@ -1,7 +1,9 @@
 //! The command line: one file for each verb. The common parts are here and in [`args`]: the tree of
 //! verbs, exit codes ([`exit`]), and the output of errors ([`problem`]).
 
+pub mod access;
 pub mod args;
+pub mod audit;
 pub mod base64;
 pub mod bench;
 pub mod cert;
@@ -15,7 +17,9 @@ pub mod exit;
 pub mod group;
 pub mod inspect;
 pub mod leading;
+pub mod login;
 pub mod meant;
+pub mod new_file;
 pub mod node;
 pub mod offsets;
 pub mod out;
@@ -29,8 +33,10 @@ pub mod serve;
 pub mod signals;
 pub mod similar;
 pub mod table;
+pub mod token;
 pub mod topic;
 pub mod units;
+pub mod user;
 pub mod variables;
 pub mod verify;
 pub mod waiting;
@@ -71,10 +77,21 @@ enum Verb {
     /// Show consumer groups, let one go on elsewhere, and delete them
     #[command(subcommand)]
     Group(group::GroupVerb),
-    /// Make and show the certificates that encrypt a cluster's connections
+    /// Make, show and revoke the certificates of nodes and admins
     #[command(subcommand)]
     Cert(cert::CertVerb),
-    /// Show how the cluster is, finish an upgrade, back up and restore
+    /// Let programs in, and say what they may do
+    #[command(subcommand)]
+    User(user::UserVerb),
+    /// Make, list and revoke the tokens of users
+    #[command(subcommand)]
+    Token(token::TokenVerb),
+    /// Show a login file, also as settings for other clients
+    #[command(subcommand)]
+    Login(login::LoginVerb),
+    /// Show who has changed what
+    Audit(audit::AuditArgs),
+    /// Show how the cluster is, close it, finish an upgrade, back up and restore
     #[command(subcommand)]
     Cluster(cluster::ClusterVerb),
     /// Show the nodes, and drain, decommission or remove one
@@ -129,6 +146,10 @@ pub fn run(cli: Cli) -> ExitCode {
         Verb::Offsets(args) => offsets::run(args),
         Verb::Group(verb) => group::run(verb),
         Verb::Cert(verb) => cert::run(verb),
+        Verb::User(verb) => user::run(verb),
+        Verb::Token(verb) => token::run(verb),
+        Verb::Login(verb) => login::run(verb),
+        Verb::Audit(args) => audit::run(args),
         Verb::Cluster(verb) => cluster::run(verb),
         Verb::Node(verb) => node::run(verb),
         Verb::Partition(verb) => partition::run(verb),

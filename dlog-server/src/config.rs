@@ -244,11 +244,12 @@ impl NodeConfig {
             }
         }
         if !self.insecure
+            && self.certificates.is_none()
             && let Some(open) = listeners.iter().find_map(|listener| listener.beyond_loopback())
         {
             bail!(
                 "{open} can be reached from other machines, and whoever reaches it may do everything: \
-                 listen on 127.0.0.1, or say --insecure if the network itself is trusted"
+                 listen on 127.0.0.1, give --certs (`dlog cert new`), or say --insecure if the network itself is trusted"
             );
         }
         if !self.initial_cluster.is_empty() {

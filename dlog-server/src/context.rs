@@ -3,6 +3,7 @@
 use crate::clock::Clock;
 use crate::clock::agreement::ClockAgreement;
 use crate::config::NodeConfig;
+use crate::gate::Gate;
 use crate::grouped_log::GroupedLog;
 use crate::groups::Groups;
 use crate::metadata::group_zero::GroupZero;
@@ -39,6 +40,8 @@ pub struct NodeContext {
     pub catalogue: watch::Receiver<Arc<Catalogue>>,
     /// Applies commands to the catalogue, from any node.
     pub group_zero: GroupZero,
+    /// Decides who gets in, and what they may do.
+    pub gate: Arc<Gate>,
     /// The coordinators of consumer groups on this node.
     pub groups: Arc<Groups>,
     /// The producer ids that the node has allocated and not yet assigned.

@@ -7,6 +7,7 @@ pub mod states;
 pub mod unread;
 
 use crate::context::NodeContext;
+use crate::gate::Caller;
 use crate::service::lookup;
 use coordinator::{Asked, Task, Waiting};
 use dlog_core::error::{ErrorCode, ErrorDetail, Stage};
@@ -110,7 +111,7 @@ impl Groups {
 pub async fn prepare(context: &Arc<NodeContext>) -> Result<(), ErrorDetail> {
     if context.catalogue().topic_by_name(COORDINATOR_TOPIC).is_none() {
         let body = CommandBody::CreateCoordinators(CreateCoordinators {});
-        crate::service::admin::execute(context, None, body).await?;
+        crate::service::admin::execute(context, &Caller::node(&context.gate), None, body).await?;
     }
     Ok(())
 }

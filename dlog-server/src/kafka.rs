@@ -4,6 +4,7 @@
 //! it. `apis` lists the supported requests, and each has a file of its own. They use the same
 //! shards, log readers and catalogue as dlog's own protocol.
 
+mod acls;
 mod alter_configs;
 mod alteration;
 mod api_versions;
@@ -31,6 +32,7 @@ mod produce;
 mod producer_id;
 mod questions;
 pub mod request;
+mod sasl;
 pub mod seen;
 mod shape;
 mod topic_ids;
@@ -41,6 +43,7 @@ mod tests;
 pub use connection::{Connection, begins_request};
 
 use crate::context::NodeContext;
+use crate::gate::{Caller, Direction, Need, Operation};
 use crate::replicas::ReplicaHandle;
 use crate::service::cluster::metadata::Metadata;
 use crate::service::log::LogService;
@@ -62,29 +65,37 @@ pub struct Broker {
     metadata: Arc<Metadata>,
     /// Limits the bytes of records that are in memory and not yet sent to their clients.
     answers: Arc<Semaphore>,
+    /// Whose request it answers. A connection sets this in its own clone.
+    caller: Caller,
 }
 
 impl Broker {
     /// Creates the broker of one listener. All listeners share `answers`, the memory for answers.
     pub fn new(log: LogService, metadata: Arc<Metadata>, answers: Arc<Semaphore>) -> Broker {
-        Broker { log, metadata, answers }
+        Broker { caller: Caller::stranger(&log.context.gate), log, metadata, answers }
     }
 
     fn context(&self) -> &Arc<NodeContext> {
         &self.log.context
     }
 
-    /// Returns this node's replica of a partition and its term, if it leads. `epoch` is the leader
-    /// epoch that the client knows.
+    /// Returns this node's replica of a partition and its term, if it leads and the caller may do
+    /// `operation`. `epoch` is the leader epoch that the client knows.
     ///
     /// # Errors
     /// Kafka's error code.
-    fn leading(&self, topic: &TopicName, index: i32, epoch: i32) -> Result<(Arc<ReplicaHandle>, Term), i16> {
+    fn leading(
+        &self,
+        operation: Operation,
+        topic: &TopicName,
+        index: i32,
+        epoch: i32,
+    ) -> Result<(Arc<ReplicaHandle>, Term), i16> {
         let context = self.context();
         let name = topic.parse().map_err(|_| ResponseError::UnknownTopicOrPartition.code())?;
         let index = PartitionIndex(u32::try_from(index).unwrap_or(u32::MAX));
         let catalogue = context.catalogue();
-        let found = lookup::topic(&catalogue, &TopicRef::Name(name))
+        let found = lookup::topic_for(&self.caller, operation, &catalogue, &TopicRef::Name(name))
             .and_then(|topic| lookup::partition(&catalogue, topic, index))
             .and_then(|partition| lookup::leading_replica(context, partition.log));
         let (replica, progress) = found.map_err(|error| self.number(&error))?;
@@ -92,6 +103,19 @@ impl Broker {
             Some(error) => Err(error.code()),
             None => Ok((replica, progress.term)),
         }
+    }
+
+    /// Checks a right of the caller.
+    ///
+    /// # Errors
+    /// Kafka's error for this kind of resource, and the reason.
+    fn may(&self, need: Need<'_>) -> Result<(), Refused> {
+        self.caller.may(need).map_err(|error| (errors::denied(need.resource).code(), error.message))
+    }
+
+    /// Counts bytes against the caller's quota. Returns the milliseconds that it must wait.
+    fn throttle_ms(&self, direction: Direction, bytes: usize) -> i32 {
+        i32::try_from(self.caller.charge(direction, bytes).as_millis()).unwrap_or(i32::MAX)
     }
 
     /// Counts an error that a client gets, and returns Kafka's code for it.

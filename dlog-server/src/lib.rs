@@ -13,6 +13,7 @@ pub mod clock;
 pub mod compare;
 pub mod config;
 pub mod context;
+pub mod gate;
 pub mod grouped_log;
 pub mod groups;
 pub mod handles;

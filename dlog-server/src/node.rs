@@ -2,6 +2,7 @@
 //! and back.
 
 mod engine;
+mod exposure;
 mod formation;
 mod leaders;
 pub mod notify;
@@ -10,6 +11,7 @@ use crate::clock::{Clock, agreement};
 use crate::compare;
 use crate::config::{ClientListener, NodeConfig};
 use crate::context::NodeContext;
+use crate::gate::{Gate, keeping};
 use crate::groups::{Groups, lag};
 use crate::listen_on::ListenOn;
 use crate::metadata::group_zero::GroupZero;
@@ -77,12 +79,12 @@ impl Node {
         config.validate()?;
         let lock = prepare(&config)?;
         let (clock, metrics, readiness) = (Clock::start(), Arc::<Metrics>::default(), Arc::<Readiness>::default());
-        let (shutdown, shutdown_seen) = watch::channel(false);
+        let ((shutdown, shutdown_seen), gate) = (watch::channel(false), Gate::new(config.certificates.clone()));
         let (mut listeners, peer_listeners) =
-            open_ports(&mut config, clock, &metrics, &readiness, &shutdown_seen).await?;
+            open_ports(&mut config, clock, &metrics, &readiness, &gate, &shutdown_seen).await?;
         let disk = OsDisk::bounded(&config.data_dir, config.handles()?.files)?;
         let stats = Arc::clone(&metrics.connections.peer);
-        let formation = Formation::begin(&config, &disk, peer_listeners, stats, shutdown_seen)?;
+        let formation = Formation::begin(&config, &disk, &gate, peer_listeners, stats, shutdown_seen)?;
         let (identity, peer_server, formed) = formation.finish(&config, &disk, &readiness).await?;
         listeners.push(peer_server);
         let book = Arc::new(AddressBook::default());
@@ -98,7 +100,8 @@ impl Node {
         tracing::info!(replicas = engine.replicas.all().len(), "the data directory is recovered");
         let Engine { clock_agreement, replicas, outboxes, catalogue, applied, coordinators, confirmed, local, threads } =
             engine;
-        let peers = Arc::new(PeerPool::new(identity.cluster, identity.node, Arc::clone(&book), config.tls_to_peers()));
+        let peers = Arc::new(PeerPool::new(identity.cluster, identity.node, Arc::clone(&book), Arc::clone(&gate)));
+        exposure::begin(&config, &gate, &catalogue.borrow(), &identity);
         let known = catalogue.clone();
         let context = Arc::new(NodeContext {
             group_zero: GroupZero::new(identity.node, Arc::clone(&replicas), Arc::clone(&peers), known, applied),
@@ -109,6 +112,7 @@ impl Node {
             replicas,
             catalogue: catalogue.clone(),
             peers,
+            gate,
             producer_ids: Arc::default(),
             groups: Arc::new(Groups::new(coordinators)),
             metrics,
@@ -227,8 +231,10 @@ impl Node {
 }
 
 /// The node's background tasks: they look after leaders, voters, replicas, the clock and the log.
-fn keepers(context: &Arc<NodeContext>) -> [JoinHandle<()>; 9] {
+fn keepers(context: &Arc<NodeContext>) -> [JoinHandle<()>; 11] {
     [
+        tokio::spawn(keeping::follow_catalogue(Arc::clone(context))),
+        tokio::spawn(keeping::follow_folder(Arc::clone(context))),
         tokio::spawn(Arc::clone(&context.grouped_log).run()),
         tokio::spawn(leaders::tell(Arc::clone(context))),
         tokio::spawn(compare::keep_comparing(Arc::clone(context))),
@@ -257,7 +263,7 @@ fn prepare(config: &NodeConfig) -> anyhow::Result<DirectoryLock> {
         .create(&config.data_dir)
         .with_context(|| format!("can't make the data directory {}", config.data_dir.display()))?;
     let lock = DirectoryLock::acquire(&config.data_dir)?;
-    if config.insecure {
+    if config.insecure && config.certificates.is_none() {
         tracing::warn!("--insecure: there are no logins; anyone who reaches the ports can read and write");
     }
     Ok(lock)
@@ -270,6 +276,7 @@ async fn open_ports(
     clock: Clock,
     metrics: &Arc<Metrics>,
     readiness: &Arc<Readiness>,
+    gate: &Arc<Gate>,
     shutdown: &watch::Receiver<bool>,
 ) -> anyhow::Result<(Vec<JoinHandle<anyhow::Result<()>>>, Vec<TcpListener>)> {
     let mut clients = Vec::with_capacity(config.clients.len());
@@ -283,8 +290,7 @@ async fn open_ports(
     };
     let (down, stats) = (until(shutdown.clone()), Arc::clone(&metrics.connections.client));
     let limiter = service::listener::limiter_for_clients(config, stats)?;
-    let tls = config.certificates.as_ref().map(|certificates| certificates.clients.clone());
-    let serving = service::listener::serve(clients, Arc::clone(readiness), limiter, tls, down);
+    let serving = service::listener::serve(clients, Arc::clone(readiness), limiter, Arc::clone(gate), down);
     let mut listeners = vec![tokio::spawn(serving)];
     if let Some(ops) = ops {
         let page = Page {
@@ -292,6 +298,7 @@ async fn open_ports(
             clock,
             metrics: Arc::clone(metrics),
             data_dir: config.data_dir.clone(),
+            gate: Arc::clone(gate),
             beyond_loopback: config.beyond_loopback(),
         };
         listeners.push(tokio::spawn(ops::serve(ops, page, config.handles()?.operators, until(shutdown.clone()))));
@@ -323,7 +330,7 @@ fn meet_peers(
     let inboxes: Vec<Inbox> = context.shards.iter().map(|shard| shard.inbox.clone()).collect();
     let (own, book, hello, outboxes) = (context.node_id(), Arc::clone(book), Arc::clone(hello), Arc::clone(outboxes));
     let (names, grouped_log) = (context.replicas.names.clone(), Arc::clone(&context.grouped_log));
-    let tls = context.config.tls_to_peers();
+    let gate = Arc::clone(&context.gate);
     let arrivals = Arrivals { replicas: Arc::clone(&context.replicas), clock: Arc::clone(&context.clock_agreement) };
     let runtime = tokio::runtime::Handle::current();
     move |node| {
@@ -333,7 +340,7 @@ fn meet_peers(
         for priority in Priority::ALL {
             if let Some(queue) = outboxes.open(node, priority) {
                 let stream = Outgoing {
-                    tls: tls.clone(),
+                    gate: Arc::clone(&gate),
                     node,
                     priority,
                     book: Arc::clone(&book),

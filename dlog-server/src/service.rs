@@ -6,6 +6,7 @@
 
 pub mod admin;
 pub mod admission;
+pub mod audit;
 pub mod cluster;
 pub mod consume;
 pub mod errors;
@@ -18,6 +19,7 @@ pub mod offsets;
 pub mod produce;
 pub mod reach;
 pub mod report;
+pub mod security;
 pub mod troubles;
 pub mod view;
 
@@ -25,3 +27,10 @@ pub mod view;
 pub(crate) mod testing;
 #[cfg(test)]
 mod tests;
+
+use crate::gate::Caller;
+
+/// Who makes a call. Both listeners add the caller to every call that they let in.
+fn caller<T>(request: &tonic::Request<T>) -> Caller {
+    request.extensions().get::<Caller>().expect("the listener has asked the gate").clone()
+}

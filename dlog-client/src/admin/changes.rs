@@ -104,7 +104,7 @@ pub(super) fn selector(topic: TopicId) -> v1::TopicSelector {
 }
 
 /// A random request id of 16 bytes, which are never all 0.
-pub(super) fn request_id() -> Bytes {
+pub(crate) fn request_id() -> Bytes {
     let id = fastrand::Rng::with_seed(random_seed()).u128(1..);
     Bytes::copy_from_slice(&id.to_be_bytes())
 }

@@ -12,10 +12,17 @@
 //! | `partition/` + topic id, u64 BE + partition, u32 BE | [`PartitionValue`] |
 //! | `deleted/` + first log id, u64 BE | [`DeletedValue`]: a run of log ids whose topics are deleted |
 //! | `request/` + group 0 index, u64 BE | [`RequestValue`]: a recent command and its outcome |
+//! | `change/` + group 0 index, u64 BE | [`AuditEntry`](super::AuditEntry) |
+//! | `access` | whether the cluster is closed, a version, the default quota; missing means open |
+//! | `user/` + name | [`Quota`](crate::access::Quota) |
+//! | `token/` + id | [`TokenInfo`](crate::access::TokenInfo) |
+//! | `grant/` + user + `/` + resource, operation, 1 for a prefix (a byte each) + name | empty |
+//! | `revoked/` + fingerprint, 32 bytes | empty |
 //!
 //! Keys sort in the order of their numbers. State stores contain the tags and prefixes, so they are
 //! never reused.
 
+use crate::access::AccessKey;
 use crate::outcome::OutcomeValue;
 use crate::settings::TopicSettings;
 use dlog_core::{LogId, LogIndex, NodeId, PartitionIndex, TopicId};
@@ -31,7 +38,7 @@ pub struct StateChange {
 }
 
 /// A decoded key.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Key {
     Cluster,
     Level,
@@ -42,6 +49,8 @@ pub(crate) enum Key {
     Partition(TopicId, PartitionIndex),
     Deleted(LogId),
     Request(LogIndex),
+    Audit(LogIndex),
+    Access(AccessKey),
 }
 
 const NODE: &[u8] = b"node/";
@@ -49,10 +58,11 @@ const TOPIC: &[u8] = b"topic/";
 const PARTITION: &[u8] = b"partition/";
 const DELETED: &[u8] = b"deleted/";
 const REQUEST: &[u8] = b"request/";
+const AUDIT: &[u8] = b"change/";
 
 impl Key {
     /// The key's bytes.
-    pub(crate) fn encode(self) -> Vec<u8> {
+    pub(crate) fn encode(&self) -> Vec<u8> {
         match self {
             Key::Cluster => b"cluster".to_vec(),
             Key::Level => b"level".to_vec(),
@@ -63,6 +73,8 @@ impl Key {
             Key::Partition(topic, index) => [PARTITION, &topic.0.to_be_bytes(), &index.0.to_be_bytes()].concat(),
             Key::Deleted(log) => [DELETED, &log.0.to_be_bytes()].concat(),
             Key::Request(index) => [REQUEST, &index.0.to_be_bytes()].concat(),
+            Key::Audit(index) => [AUDIT, &index.0.to_be_bytes()].concat(),
+            Key::Access(key) => key.encode(),
         }
     }
 
@@ -95,9 +107,19 @@ impl Key {
         if let Some(rest) = bytes.strip_prefix(DELETED) {
             return Some(Key::Deleted(LogId(u64_of(rest)?)));
         }
-        let rest = bytes.strip_prefix(REQUEST)?;
-        Some(Key::Request(LogIndex(u64_of(rest)?)))
+        if let Some(rest) = bytes.strip_prefix(REQUEST) {
+            return Some(Key::Request(LogIndex(u64_of(rest)?)));
+        }
+        if let Some(rest) = bytes.strip_prefix(AUDIT) {
+            return Some(Key::Audit(LogIndex(u64_of(rest)?)));
+        }
+        AccessKey::decode(bytes).map(Key::Access)
     }
+}
+
+/// Decodes a value.
+pub(crate) fn decode<M: Message + Default>(value: &[u8]) -> Result<M, String> {
+    M::decode(value).map_err(|error| error.to_string())
 }
 
 /// The changes of one command. If a key changes twice, the last change is kept.
@@ -111,6 +133,14 @@ impl Changes {
 
     pub(crate) fn delete(&mut self, key: Key) {
         self.0.push(StateChange { key: key.encode(), value: None });
+    }
+
+    pub(crate) fn append(&mut self, later: Changes) {
+        self.0.extend(later.0);
+    }
+
+    pub(crate) fn is_empty(&self) -> bool {
+        self.0.is_empty()
     }
 
     /// The changes in key order, one for each key.

@@ -30,7 +30,12 @@ fn commands_of_nodes() -> [(CommandBody, &'static str); 3] {
     let member = FoundingMember { node: 1, name: text("n1"), directory: vec![7; 16] };
     [
         (
-            CommandBody::FoundCluster(FoundCluster { cluster: vec![9; 16], members: vec![member], level: 1 }),
+            CommandBody::FoundCluster(FoundCluster {
+                cluster: vec![9; 16],
+                members: vec![member],
+                level: 1,
+                closed: false,
+            }),
             "522e0a10090909090909090909090909090909091218080112026e311a10070707070707070707070707070707071801",
         ),
         (

@@ -1,6 +1,6 @@
 //! Flags that many verbs share.
 
-use super::{out, units, wrong_port};
+use super::{login, out, units, wrong_port};
 use anyhow::Context;
 use dlog_client::{Client, ClientOptions, Login};
 use dlog_core::error::{ErrorCode, ErrorDetail, Stage};
@@ -27,7 +27,7 @@ pub struct ClientArgs {
     #[arg(short, long, env = "DLOG_SERVER", value_name = "HOST:PORT")]
     #[arg(value_delimiter = ',', value_parser = server)]
     pub(super) server: Option<Vec<String>>,
-    /// A login file, as `dlog cert new` writes it: all is encrypted, and sent to this cluster alone
+    /// A login file, as `dlog user create` and `dlog cert new` write them
     #[arg(long, env = "DLOG_LOGIN", value_name = "FILE")]
     pub(super) login: Option<PathBuf>,
     /// Bound of one request, retries included [default: 10s]
@@ -39,6 +39,14 @@ impl ClientArgs {
     /// The nodes to ask first, where the login doesn't say.
     pub fn servers(&self) -> Vec<String> {
         self.server.clone().unwrap_or_else(|| vec![SERVER_DEFAULT.to_owned()])
+    }
+
+    /// Reads the login file, if one is given.
+    ///
+    /// # Errors
+    /// As [`login::read`].
+    pub fn login(&self) -> anyhow::Result<Option<Login>> {
+        self.login.as_deref().map(login::read).transpose()
     }
 
     /// The bound of one request.
@@ -59,7 +67,7 @@ impl ClientArgs {
     /// # Errors
     /// That no node answered in time.
     pub async fn connect_within(&self, timeout: Duration) -> anyhow::Result<Client> {
-        let login = self.login.as_ref().map(Login::read).transpose()?;
+        let login = self.login()?;
         let of_login = login.as_ref().filter(|login| self.server.is_none() && !login.servers().is_empty());
         let asked = of_login.map_or_else(|| self.servers(), |login| login.servers().to_vec());
         let options = ClientOptions::new(asked.iter().cloned()).with_timeout(timeout);
@@ -81,6 +89,9 @@ impl ClientArgs {
             }
         };
         let Err(error) = connected else { return Ok(connected?) };
+        if error.code() == ErrorCode::Unauthenticated {
+            return Err(error.into());
+        }
         match wrong_port::explain(&asked, &error).await {
             Some(told) => Err(ErrorDetail::rejected(ErrorCode::Unavailable, Stage::Connection, told).into()),
             None => Err(error).with_context(|| format!("no cluster at {servers}")),

@@ -1,8 +1,9 @@
-//! `dlog cluster`: how the cluster is, the end of an upgrade, backup and restore.
+//! `dlog cluster`: how the cluster is, closing it, the end of an upgrade, backup and restore.
 
 mod archive;
 mod backup;
 mod choice;
+mod close;
 mod finish_upgrade;
 mod meter;
 mod replicas;
@@ -12,10 +13,10 @@ mod side_by_side;
 
 use super::args::{TIMEOUT_DEFAULT, WAIT_DEFAULT};
 use super::exit::Exit;
-use super::{ClientArgs, Output, out, runtime};
+use super::{ClientArgs, Output, access, out, runtime};
 use anyhow::Context;
-use dlog_client::Client;
 use dlog_client::v1::HealthResponse;
+use dlog_client::{Client, ErrorCode};
 use std::io::IsTerminal;
 use std::time::{Duration, Instant};
 
@@ -34,6 +35,10 @@ pub enum ClusterVerb {
     /// Say whether anything is wrong and what helps; ends with 10 if unhealthy, 1 if no node
     /// answers
     Health(HealthArgs),
+    /// Refuse everybody without a login from now on; every node must run with --certs
+    Close(close::CloseArgs),
+    /// Let everybody in again, without a login
+    Open(close::CloseArgs),
     /// Say that every node has the new version and keeps it; until then the old one can come back
     FinishUpgrade(finish_upgrade::FinishUpgradeArgs),
     /// Copy topics with their records and settings into a directory, or add to it what came since
@@ -77,6 +82,8 @@ pub fn run(verb: ClusterVerb) -> anyhow::Result<Exit> {
         ClusterVerb::FinishUpgrade(args) => {
             runtime::run_change("`dlog cluster status -o json`", finish_upgrade::finish_upgrade(args))
         }
+        ClusterVerb::Close(args) => runtime::run_change(access::LOOK, close::close(args)),
+        ClusterVerb::Open(args) => runtime::run_change(access::LOOK, close::open(args)),
         ClusterVerb::Backup(args) => runtime::run(backup::backup(args)),
         ClusterVerb::Restore(args) => runtime::run(restore::restore(args)),
     }
@@ -126,6 +133,9 @@ async fn ask(client: &Client) -> anyhow::Result<HealthResponse> {
 /// Asks until the answer is good, or time is over: then the last answer, whatever it is.
 async fn wait_for_health(args: &ClientArgs) -> anyhow::Result<HealthResponse> {
     let deadline = Instant::now() + args.timeout.unwrap_or(WAIT_DEFAULT);
+    // No waiting mends a login.
+    args.login()?;
+    let is_refused = |error| [ErrorCode::Unauthenticated, ErrorCode::PermissionDenied].map(Some).contains(&error);
     let mut told = String::new();
     loop {
         let left = deadline.saturating_duration_since(Instant::now()).max(Duration::from_millis(1));
@@ -134,7 +144,8 @@ async fn wait_for_health(args: &ClientArgs) -> anyhow::Result<HealthResponse> {
             Ok(client) => ask(&client).await,
             Err(error) => Err(error),
         };
-        if answer.as_ref().is_ok_and(|health| health.healthy) || Instant::now() >= deadline {
+        let code = answer.as_ref().err().and_then(|error| error.downcast_ref().map(dlog_client::Error::code));
+        if answer.as_ref().is_ok_and(|health| health.healthy) || is_refused(code) || Instant::now() >= deadline {
             return answer;
         }
         let state = match &answer {

@@ -1,8 +1,10 @@
 //! `dlog dev`: a whole cluster in one process on loopback, for trying things out.
 
+use super::cert::folder::{CA_KEY, FIRST_ADMIN, Folder};
 use super::exit::{Exit, ExitError};
 use super::out::note;
 use super::signals::StopSignals;
+use crate::certificates::Certificates;
 use crate::config::{ClientListener, NodeConfig};
 use crate::metrics::process;
 use crate::node::Node;
@@ -28,6 +30,9 @@ pub struct DevArgs {
     /// Node i listens on port-base+10(i-1)+1 for clients, +2 for peers, +3 for HTTP
     #[arg(long, default_value_t = 7410, value_parser = clap::value_parser!(u16).range(1024..=65400))]
     port_base: u16,
+    /// Use TLS and ask for logins, to try clients that way
+    #[arg(long)]
+    secure: bool,
 }
 
 impl DevArgs {
@@ -96,9 +101,11 @@ pub fn run(args: DevArgs) -> anyhow::Result<Exit> {
 
 async fn run_cluster(args: &DevArgs, data_dir: &Path) -> anyhow::Result<Exit> {
     let mut signals = StopSignals::listen()?;
+    let mut configs = args.configs(data_dir);
+    let login = args.secure.then(|| secure(&data_dir.join("certs"), &mut configs)).transpose()?;
     let work = async {
         let mut starting = tokio::task::JoinSet::new();
-        for config in args.configs(data_dir) {
+        for config in configs {
             starting.spawn(async move {
                 let name = config.name.clone();
                 Node::start(config).await.with_context(|| format!("node {name} can't start")).map_err(other_ports)
@@ -117,7 +124,7 @@ async fn run_cluster(args: &DevArgs, data_dir: &Path) -> anyhow::Result<Exit> {
         nodes = work => nodes?,
         exit = signals.stop() => return Ok(exit),
     };
-    print_welcome(args, data_dir);
+    print_welcome(args, data_dir, login.as_deref());
     crate::node::notify::ready();
     // Stopping is what Ctrl-C is for here: it went well.
     signals.stop().await;
@@ -134,6 +141,19 @@ async fn run_cluster(args: &DevArgs, data_dir: &Path) -> anyhow::Result<Exit> {
     signals.finish(stopped).await
 }
 
+/// Gives the nodes their certificates, which are made at the first start. Returns the admin's login.
+fn secure(dir: &Path, configs: &mut [NodeConfig]) -> anyhow::Result<PathBuf> {
+    let folder = if dir.join(CA_KEY).exists() {
+        Folder::open(dir)?
+    } else {
+        Folder::create(dir, &configs[0].initial_cluster, &[])?
+    };
+    for config in configs {
+        config.certificates = Some(Certificates::read(&dir.join(&config.name), &config.name)?);
+    }
+    Ok(std::path::absolute(folder.login_path(FIRST_ADMIN))?)
+}
+
 /// The flags of the listeners are not to be had here: says which one is.
 fn other_ports(error: anyhow::Error) -> anyhow::Error {
     let taken = |cause: &(dyn std::error::Error + 'static)| {
@@ -145,8 +165,11 @@ fn other_ports(error: anyhow::Error) -> anyhow::Error {
     }
 }
 
-fn print_welcome(args: &DevArgs, data_dir: &Path) {
-    note(format!("Look at it: http://{}/", args.address(1, 1)));
+fn print_welcome(args: &DevArgs, data_dir: &Path, login: Option<&Path>) {
+    match login {
+        Some(login) => note(format!("Look at it: dlog console --login {}", login.display())),
+        None => note(format!("Look at it: http://{}/", args.address(1, 1))),
+    }
     note(format!("A cluster of {} in this process; its data is in {}.", args.nodes, data_dir.display()));
     for i in 1..=args.nodes {
         let [client, peer, ops] = [1, 2, 3].map(|port| args.address(i, port));
@@ -155,6 +178,9 @@ fn print_welcome(args: &DevArgs, data_dir: &Path) {
     let server = args.address(1, 1);
     let flag = if server.port() == 7411 { String::new() } else { format!(" -s {server}") };
     note("Try, in another terminal:");
+    if let Some(login) = login {
+        note(format!("  export DLOG_LOGIN={}", login.display()));
+    }
     note(format!("  echo hello | dlog produce{flag} greetings"));
     note(format!("  dlog consume{flag} greetings"));
     note(format!("  dlog cluster status{flag}"));

@@ -66,6 +66,8 @@ pub fn next_command(code: ErrorCode) -> Option<&'static str> {
         | ErrorCode::OutOfOrderSequence
         | ErrorCode::InvalidProducerEpoch
         | ErrorCode::UnknownProducerId
+        | ErrorCode::Unauthenticated
+        | ErrorCode::PermissionDenied
         | ErrorCode::Unsupported => return None,
         ErrorCode::UnsafeRefused => "`dlog cluster health` says what is wrong and what helps",
     })

@@ -189,6 +189,11 @@ pub fn show_duration(duration: Duration) -> String {
     shown.join(" ")
 }
 
+/// Milliseconds since the epoch as an RFC 3339 time in UTC, to the second.
+pub fn show_time(ms: i64) -> String {
+    Timestamp::from_millisecond(ms).map_or_else(|_| ms.to_string(), |time| format!("{time:.0}"))
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -41,7 +41,8 @@ fn status(code: ErrorCode, outcome: Outcome) -> StatusCode {
         ErrorCode::OffsetOutOfRange => StatusCode::RANGE_NOT_SATISFIABLE,
         ErrorCode::Overloaded => StatusCode::TOO_MANY_REQUESTS,
         ErrorCode::DiskFull => StatusCode::INSUFFICIENT_STORAGE,
-        ErrorCode::SingleNotAllowed => StatusCode::FORBIDDEN,
+        ErrorCode::Unauthenticated => StatusCode::UNAUTHORIZED,
+        ErrorCode::SingleNotAllowed | ErrorCode::PermissionDenied => StatusCode::FORBIDDEN,
         ErrorCode::NotLeader
         | ErrorCode::NoLeader
         | ErrorCode::NotYetAvailable

@@ -2,6 +2,7 @@
 
 use super::errors::Refused;
 use super::{Broker, configs, errors};
+use crate::gate::{Need, Operation};
 use crate::service::admin;
 use dlog_core::error::{ErrorCode, ErrorDetail};
 use dlog_protocol::TopicRef;
@@ -26,6 +27,11 @@ impl Alteration {
     /// If the topic doesn't exist, or the resource isn't a topic.
     pub fn begin(broker: &Broker, resource_type: i8, name: &str) -> Result<Alteration, Refused> {
         let refused = |error: ResponseError, text: &str| Err((error.code(), text.to_owned()));
+        broker.may(if resource_type == configs::TOPIC {
+            Need::topic(Operation::AlterConfigs, name)
+        } else {
+            Need::OPERATOR
+        })?;
         match resource_type {
             configs::TOPIC => match broker.context().catalogue().topic_by_name(name).cloned() {
                 Some(info) => Ok(Alteration { info, named: BTreeSet::new(), config: BTreeMap::new() }),
@@ -92,7 +98,7 @@ impl Alteration {
                 _ => (errors::number(&error), error.message),
             }
         };
-        admin::alter(broker.context(), request).await.map(drop).map_err(told)
+        admin::alter(broker.context(), &broker.caller, request).await.map(drop).map_err(told)
     }
 }
 

@@ -307,7 +307,15 @@ pub const APIS: &[Api] = &[
         fields: &[always(Text), always(List(&[always(Text), always(List(&[always(Fixed(4))]))]))],
         brokers_tags: 0,
     },
+    Api { key: ApiKey::SaslHandshake, versions: 0..=1, announced_from: 0, fields: &[always(Text)], brokers_tags: 0 },
+    Api { key: ApiKey::SaslAuthenticate, versions: 0..=2, announced_from: 0, fields: &[always(Blob)], brokers_tags: 0 },
+    Api { key: ApiKey::DescribeAcls, versions: 1..=3, announced_from: 1, fields: ACL, brokers_tags: 0 },
+    Api { key: ApiKey::CreateAcls, versions: 1..=3, announced_from: 1, fields: &[always(List(ACL))], brokers_tags: 0 },
+    Api { key: ApiKey::DeleteAcls, versions: 1..=3, announced_from: 1, fields: &[always(List(ACL))], brokers_tags: 0 },
 ];
+
+/// The fields of an ACL, and of a filter for ACLs.
+const ACL: &[Field] = &[always(Fixed(1)), always(Text), always(Fixed(1)), always(Text), always(Text), always(Fixed(2))];
 
 /// The kind of request with this number.
 pub fn by_number(key: i16) -> Option<&'static Api> {

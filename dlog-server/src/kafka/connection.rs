@@ -3,20 +3,24 @@
 
 use super::groups::membership::Client;
 use super::request::{Answer, Fault, Parsed, Request, answer_in_first_version};
+use super::sasl::Login;
 use super::seen::{Connected, Program};
 use super::{Broker, api_versions, fetch, groups, order, produce, questions};
+use crate::gate::Direction;
 use crate::service::listener::ConnectionInfo;
 use crate::service::listener::limiter::ConnectionSlot;
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use dlog_core::limits;
 use dlog_protocol::wire::Wire;
 use kafka_protocol::messages::{ApiKey, ApiVersionsRequest};
+use std::convert::Infallible;
 use std::io::{self, IoSlice};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
-use tokio::sync::{OwnedSemaphorePermit, Semaphore};
+use tokio::sync::OwnedSemaphorePermit;
+use tokio::time::{Instant, timeout_at};
 use tokio_util::sync::CancellationToken;
 
 /// How long a client may send no request before its connection is closed. This is Kafka's default,
@@ -27,6 +31,10 @@ const IDLE_TIMEOUT: Duration = Duration::from_secs(600);
 const STALL_TIMEOUT: Duration = Duration::from_secs(30);
 /// The least bytes that a request counts for in the limit of bytes in flight.
 const REQUEST_BYTES_MIN: usize = 512;
+/// The longest request of a client that needs a login and has none yet.
+const STRANGER_BYTES_MAX: usize = 16 * 1024;
+/// The time within which such a client must log in.
+const LOGIN_TIMEOUT: Duration = Duration::from_secs(5);
 /// The most parts of an answer in one write.
 const PARTS_AT_ONCE: usize = 64;
 
@@ -56,12 +64,13 @@ pub struct Connection {
     info: ConnectionInfo,
     slot: ConnectionSlot,
     session: Session,
+    login: Login,
 }
 
 impl Connection {
     /// Creates a connection whose first four bytes were read already.
     pub fn new(stream: Wire, info: ConnectionInfo, slot: ConnectionSlot) -> Connection {
-        Connection { stream, info, slot, session: Session::default() }
+        Connection { stream, info, slot, session: Session::default(), login: Login::default() }
     }
 
     /// Answers requests until the client disconnects, another connection needs the slot, or the
@@ -76,7 +85,6 @@ impl Connection {
         match ended {
             Err(Fault::Refused(what)) => self.log_refused(&what, broker().as_ref()),
             Err(why) => tracing::debug!(remote = ?self.info.remote, %why, "a Kafka client's connection has ended"),
-            Ok(()) => {}
         }
     }
 
@@ -98,32 +106,69 @@ impl Connection {
         first: [u8; 4],
         broker: &impl Fn() -> Option<Broker>,
         closing: &CancellationToken,
-    ) -> Result<(), Fault> {
-        let mut length = first;
-        loop {
-            let running = broker();
-            let room = running.as_ref().map(|broker| &broker.log.in_flight);
-            let (bytes, room) = self.read_request(length, room).await?;
-            let answer = self.answer(bytes, running.as_ref()).await?;
-            drop(room);
-            self.info.settle();
-            if let Some(answer) = answer {
-                self.write(answer).await?;
+    ) -> Result<Infallible, Fault> {
+        let (mut first, deadline) = (Some(first), Instant::now() + LOGIN_TIMEOUT);
+        let caller = loop {
+            if let Login::Done(caller) = &self.login {
+                break caller.clone();
             }
-            let next = tokio::time::timeout(IDLE_TIMEOUT, self.stream.read_exact(&mut length));
+            let is_let_in = self.is_let_in(broker().as_ref());
+            let exchange = self.exchange(first.take(), broker, closing);
+            if is_let_in {
+                exchange.await?
+            } else {
+                timeout_at(deadline, exchange).await.map_err(|_| Fault::NoLogin)??
+            }
+        };
+        let mut logged_out = std::pin::pin!(caller.loses(None));
+        loop {
             tokio::select! {
                 biased;
-                () = closing.cancelled() => return Ok(()),
-                next = next => next.map_err(|_| idle())??,
-            };
+                _ = &mut logged_out => return Err(Fault::NoLogin),
+                exchanged = self.exchange(None, broker, closing) => exchanged?,
+            }
         }
     }
 
-    /// Reads a request after its length. It first waits until `room` has space for it.
+    /// Whether the client has logged in, or needs no SASL.
+    fn is_let_in(&self, broker: Option<&Broker>) -> bool {
+        matches!(self.login, Login::Done(_))
+            || broker.is_some_and(|broker| broker.context().gate.needs_no_token(&self.info.transport))
+    }
+
+    /// Reads one request and answers it. `length` is its length, if that was read already.
+    async fn exchange(
+        &mut self,
+        length: Option<[u8; 4]>,
+        broker: &impl Fn() -> Option<Broker>,
+        closing: &CancellationToken,
+    ) -> Result<(), Fault> {
+        let length = match length {
+            Some(length) => length,
+            None => {
+                let next = closing.run_until_cancelled(tokio::time::timeout(IDLE_TIMEOUT, self.stream.read_u32()));
+                next.await.ok_or(Fault::Later("the node stops"))?.map_err(|_| idle())??.to_be_bytes()
+            }
+        };
+        let mut running = broker();
+        let (bytes, room) = self.read_request(length, running.as_ref()).await?;
+        let answer = self.answer(bytes, running.as_mut()).await?;
+        drop(room);
+        if self.is_let_in(running.as_ref()) {
+            self.info.settle();
+        }
+        if let Some(answer) = answer {
+            self.write(answer).await?;
+        }
+        if matches!(self.login, Login::Failed) { Err(Fault::NoLogin) } else { Ok(()) }
+    }
+
+    /// Reads a request after its length. It first waits until the user's quota allows it, and the
+    /// node has room for it.
     async fn read_request(
         &mut self,
         length: [u8; 4],
-        room: Option<&Arc<Semaphore>>,
+        broker: Option<&Broker>,
     ) -> Result<(Bytes, Option<OwnedSemaphorePermit>), Fault> {
         let length = u32::from_be_bytes(length) as usize;
         let mut bytes = BytesMut::new();
@@ -133,7 +178,15 @@ impl Connection {
         if length > max {
             return Err(Fault::Refused(format!("a request of {length} bytes, and {max} are allowed")));
         }
-        let permit = match room {
+        let is_let_in = self.is_let_in(broker);
+        if length > STRANGER_BYTES_MAX && !is_let_in {
+            return Err(Fault::NoLogin);
+        }
+        let is_fetch = bytes[..] == (ApiKey::Fetch as i16).to_be_bytes();
+        if let (Login::Done(caller), true) = (&self.login, is_produce || is_fetch) {
+            caller.throttle(if is_fetch { Direction::Consume } else { Direction::Produce }, 0).await;
+        }
+        let permit = match broker.filter(|_| is_let_in).map(|broker| &broker.log.in_flight) {
             Some(room) => {
                 let permits = u32::try_from(length.max(REQUEST_BYTES_MIN)).expect("far less");
                 let taken = Arc::clone(room).acquire_many_owned(permits).await;
@@ -159,7 +212,10 @@ impl Connection {
         Ok(())
     }
 
-    async fn answer(&mut self, bytes: Bytes, broker: Option<&Broker>) -> Result<Option<Answer>, Fault> {
+    async fn answer(&mut self, bytes: Bytes, broker: Option<&mut Broker>) -> Result<Option<Answer>, Fault> {
+        if let (Login::AgreedBare, Some(broker)) = (&self.login, &broker) {
+            return self.login.authenticate_bare(&broker.context().gate, &self.info, &bytes).await.map(Some);
+        }
         let mut request = match Request::parse(bytes)? {
             Parsed::Known(request) => request,
             Parsed::NewerVersions { correlation } => {
@@ -173,7 +229,7 @@ impl Connection {
             let said: ApiVersionsRequest = request.decode()?;
             self.session.client = api_versions::client(&said, request.client_id());
             if let Some(broker) = broker {
-                let address = self.info.remote.map(|remote| remote.ip().to_canonical());
+                let address = self.info.address();
                 let program = Program { name: self.session.client.clone(), address };
                 let seen = &broker.context().metrics.kafka;
                 seen.request(ApiKey::ApiVersions);
@@ -184,6 +240,12 @@ impl Connection {
         let broker = broker.ok_or(Fault::Later("the node doesn't run yet"))?;
         let version = request.version();
         broker.context().metrics.kafka.request(request.key());
+        let gate = &broker.context().gate;
+        broker.caller = match request.key() {
+            ApiKey::SaslHandshake => return self.login.handshake(&self.info, &mut request).map(Some),
+            ApiKey::SaslAuthenticate => return self.login.authenticate(gate, &self.info, &mut request).await.map(Some),
+            _ => self.login.caller(gate, &self.info).await?,
+        };
         match request.key() {
             ApiKey::Produce => {
                 let sent = request.decode()?;

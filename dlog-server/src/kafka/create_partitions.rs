@@ -52,7 +52,7 @@ async fn add(broker: &Broker, topic: &CreatePartitionsTopic, validate_only: bool
         };
         (number, error.message)
     };
-    match add_partitions(context, request).await.map_err(told)?.before {
+    match add_partitions(context, &broker.caller, request).await.map_err(told)?.before {
         before if before == partitions => {
             refused(ResponseError::InvalidPartitions, format!("the topic has {partitions} partitions already"))
         }

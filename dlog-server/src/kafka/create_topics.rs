@@ -87,7 +87,7 @@ async fn make(broker: &Broker, topic: &CreatableTopic, validate_only: bool) -> R
         };
         (number, error.message)
     };
-    create(context, request).await.map(drop).map_err(told)
+    create(context, &broker.caller, request).await.map(drop).map_err(told)
 }
 
 fn details(

@@ -1,6 +1,7 @@
 //! DeleteRecords: deletes the oldest records of partitions. Each partition's leader does it.
 
 use super::Broker;
+use crate::gate::Operation;
 use crate::service::admin::trim::{self, Trimming};
 use dlog_core::Offset;
 use kafka_protocol::ResponseError;
@@ -45,6 +46,6 @@ fn begin(broker: &Broker, topic: &TopicName, partition: &DeleteRecordsPartition)
         offset => Some(Offset(u64::try_from(offset).map_err(|_| ResponseError::OffsetOutOfRange.code())?)),
     };
     // The request has no leader epoch.
-    let (replica, _) = broker.leading(topic, partition.partition_index, -1)?;
-    trim::begin(&replica, to).map_err(|error| broker.number(&error))
+    let (replica, _) = broker.leading(Operation::Delete, topic, partition.partition_index, -1)?;
+    trim::begin(broker.context(), &broker.caller, &replica, to).map_err(|error| broker.number(&error))
 }

@@ -46,7 +46,7 @@ async fn remove(broker: &Broker, topic: &DeleteTopicState) -> Result<(), Refused
             .ok_or_else(|| refused(ResponseError::UnknownTopicId, "this cluster has no topic with this id")),
     }?;
     let request = DeleteTopicRequest { topic: Some((&named).into()), ..DeleteTopicRequest::default() };
-    let deleted = delete(context, request).await;
+    let deleted = delete(context, &broker.caller, request).await;
     deleted.map(drop).map_err(|error| {
         context.metrics.error(error.code);
         (errors::number(&error), error.message)

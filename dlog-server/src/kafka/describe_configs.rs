@@ -2,7 +2,8 @@
 //! read all settings, change some, and write all back.
 
 use super::configs::{self, Config, Source};
-use super::{Broker, metadata};
+use super::{Broker, errors, metadata};
+use crate::gate::{Need, Operation};
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::describe_configs_request::DescribeConfigsResource;
 use kafka_protocol::messages::describe_configs_response::{
@@ -41,6 +42,13 @@ pub async fn answer(broker: &Broker, request: DescribeConfigsRequest, version: i
 }
 
 fn describe(broker: &Broker, resource: &DescribeConfigsResource) -> Result<Vec<Config>, (ResponseError, &'static str)> {
+    let of_topic = Need::topic(Operation::DescribeConfigs, &resource.resource_name);
+    let need = if resource.resource_type == configs::TOPIC {
+        of_topic
+    } else {
+        Need { operation: Operation::DescribeConfigs, ..Need::VIEWER }
+    };
+    broker.may(need).map_err(|_| (errors::denied(need.resource), "this login may not see these settings"))?;
     match resource.resource_type {
         configs::TOPIC => {
             let catalogue = broker.context().catalogue();

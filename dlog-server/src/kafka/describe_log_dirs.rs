@@ -1,6 +1,7 @@
 //! DescribeLogDirs: tells how many bytes this node stores of each partition.
 
 use super::Broker;
+use crate::gate::Need;
 use crate::metrics::process;
 use dlog_core::PartitionIndex;
 use kafka_protocol::messages::describe_log_dirs_request::DescribableLogDirTopic;
@@ -13,6 +14,9 @@ use std::collections::BTreeMap;
 
 /// Answers for the partitions in the request, or for all on this node.
 pub fn answer(broker: &Broker, request: DescribeLogDirsRequest) -> DescribeLogDirsResponse {
+    if let Err((error, _)) = broker.may(Need::VIEWER) {
+        return DescribeLogDirsResponse::default().with_error_code(error);
+    }
     let context = broker.context();
     let catalogue = context.catalogue();
     let mut topics: BTreeMap<&str, Vec<DescribeLogDirsPartition>> = BTreeMap::new();

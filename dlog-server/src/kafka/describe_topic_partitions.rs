@@ -2,6 +2,7 @@
 //! next page by the place where the last one ended.
 
 use super::{Broker, metadata};
+use crate::gate::{Need, Operation};
 use dlog_replication::Catalogue;
 use dlog_replication::catalogue::TopicInfo;
 use kafka_protocol::ResponseError;
@@ -31,8 +32,15 @@ pub async fn answer(broker: &Broker, request: DescribeTopicPartitionsRequest) ->
     let catalogue = context.catalogue();
     let mut names: BTreeSet<&str> = request.topics.iter().map(|topic| topic.name.as_str()).collect();
     if names.is_empty() {
-        names = catalogue.topics().map(|info| info.name.as_str()).collect();
+        names =
+            catalogue.topics().map(|info| info.name.as_str()).filter(|name| broker.caller.sees_topic(name)).collect();
     }
+    let denied: Vec<&str> =
+        names.extract_if(.., |name| broker.may(Need::topic(Operation::Describe, name)).is_err()).collect();
+    let refused = |topic: &str, error: ResponseError| {
+        broker.count_error(ApiKey::DescribeTopicPartitions, error.code());
+        DescribeTopicPartitionsResponseTopic::default().with_error_code(error.code()).with_name(Some(name(topic)))
+    };
     let begin = request.cursor.as_ref().map(|cursor| (cursor.topic_name.as_str(), cursor.partition_index));
     let limit = usize::try_from(request.response_partition_limit).unwrap_or_default().clamp(1, PARTITIONS_MAX);
     let (parts, next) = choose(&catalogue, &names, begin, limit);
@@ -40,12 +48,9 @@ pub async fn answer(broker: &Broker, request: DescribeTopicPartitionsRequest) ->
     let leaders = broker.metadata.leaders(&catalogue, &infos).await;
     let topics = parts.iter().map(|part| match part.info {
         Some(info) => told(metadata::topic_message(context, &catalogue, info, &leaders), part),
-        None => {
-            let error = ResponseError::UnknownTopicOrPartition.code();
-            broker.count_error(ApiKey::DescribeTopicPartitions, error);
-            DescribeTopicPartitionsResponseTopic::default().with_error_code(error).with_name(Some(name(part.name)))
-        }
+        None => refused(part.name, ResponseError::UnknownTopicOrPartition),
     });
+    let topics = topics.chain(denied.iter().map(|topic| refused(topic, ResponseError::TopicAuthorizationFailed)));
     let next = next.map(|(topic, partition)| {
         Cursor::default().with_topic_name(name(topic)).with_partition_index(partition as i32)
     });

@@ -2,6 +2,7 @@
 
 use dlog_core::Term;
 use dlog_core::error::{ErrorCode, ErrorDetail};
+use dlog_replication::access::Resource;
 use kafka_protocol::ResponseError;
 
 /// Why a request is refused: Kafka's error code, and a text.
@@ -30,9 +31,20 @@ pub fn number(error: &ErrorDetail) -> i16 {
         ErrorCode::InvalidArgument | ErrorCode::UnknownNode | ErrorCode::WrongCluster => ResponseError::InvalidRequest,
         ErrorCode::UnknownGroup => ResponseError::GroupIdNotFound,
         ErrorCode::GroupInUse => ResponseError::NonEmptyGroup,
+        ErrorCode::Unauthenticated | ErrorCode::PermissionDenied => denied(Resource::Topic),
         ErrorCode::Internal => ResponseError::UnknownServerError,
     };
     kafka.code()
+}
+
+/// The error for a missing right.
+pub fn denied(resource: Resource) -> ResponseError {
+    match resource {
+        Resource::Topic => ResponseError::TopicAuthorizationFailed,
+        Resource::Group => ResponseError::GroupAuthorizationFailed,
+        Resource::TransactionalId => ResponseError::TransactionalIdAuthorizationFailed,
+        Resource::Cluster | Resource::Unspecified => ResponseError::ClusterAuthorizationFailed,
+    }
 }
 
 /// Converts a term to Kafka's leader epoch, which has fewer bits.

@@ -6,12 +6,13 @@ use super::fetch_answer::{self, PartitionAnswer, TopicAnswer};
 use super::metadata::broker_id;
 use super::request::{Answer, Fault, Request};
 use super::{Broker, errors, topic_ids};
+use crate::gate::{Direction, Operation};
 use crate::replicas::{ReplicaHandle, ReplicaProgress};
 use crate::service::errors::from_storage;
 use crate::service::{lookup, offsets};
 use bytes::Bytes;
 use dlog_consensus::Role;
-use dlog_core::error::ErrorDetail;
+use dlog_core::error::{ErrorCode, ErrorDetail};
 use dlog_core::{LogId, Offset, PartitionIndex, Term, limits};
 use dlog_protocol::TopicRef;
 use dlog_storage::StorageError;
@@ -60,6 +61,9 @@ pub async fn answer(
     let deadline = Instant::now() + Duration::from_millis(asked.max_wait_ms.max(0) as u64).min(WAIT_MAX);
     let bytes_min = usize::try_from(asked.min_bytes).unwrap_or_default();
     let bytes_max = usize::try_from(asked.max_bytes).unwrap_or_default().min(limits::KAFKA_ANSWER_BYTES_MAX);
+    // An answer has the bytes of one second at most, so that the client's pauses stay short.
+    let bytes_max = broker.caller.quota(Direction::Consume).map_or(bytes_max, |rate| bytes_max.min(rate as usize));
+    let mut rights_changed = std::pin::pin!(broker.context().gate.changed());
     let mut parts = find(broker, request.version(), &asked);
     let _awaiting: Vec<_> = parts.iter().filter_map(|part| Some(part.replica.as_ref()?.0.inbox.await_news())).collect();
     let room = loop {
@@ -90,6 +94,9 @@ pub async fn answer(
         }
         drop(room);
         tokio::select! {
+            biased;
+            // The client asks again, and is judged again.
+            () = &mut rights_changed => break None,
             () = any_change(&mut parts) => {}
             () = tokio::time::sleep_until(deadline) => {}
             // When the node stops, the client continues at another one.
@@ -97,12 +104,14 @@ pub async fn answer(
         }
     };
     parts.iter().for_each(|part| part.count(broker));
+    let bytes = parts.iter().flat_map(|part| &part.answer.batches).map(Bytes::len).sum();
+    let throttle_ms = broker.throttle_ms(Direction::Consume, bytes);
     let mut parts = parts.into_iter();
     let topics = asked.topics.into_iter().map(|topic| {
         let partitions = topic.partitions.iter().zip(&mut parts).map(|(_, part)| part.answer).collect();
         TopicAnswer { name: topic.topic.0, id: topic.topic_id, partitions }
     });
-    fetch_answer::write(request, asked.isolation_level == 1, topics.collect(), room)
+    fetch_answer::write(request, asked.isolation_level == 1, throttle_ms, topics.collect(), room)
 }
 
 /// Reserves memory for an answer before anything is read for it. It waits if there is none, because
@@ -133,9 +142,9 @@ fn find(broker: &Broker, version: i16, asked: &FetchRequest) -> Vec<Part> {
             _ => topic.topic.parse().map(TopicRef::Name).map_err(|_| ResponseError::UnknownTopicOrPartition),
         };
         let info = named.map_err(|error| error.code()).and_then(|named| {
-            lookup::topic(&catalogue, &named).map_err(|error| match named {
-                TopicRef::Id(_) => ResponseError::UnknownTopicId.code(),
-                TopicRef::Name(_) => errors::number(&error),
+            lookup::topic_for(&broker.caller, Operation::Read, &catalogue, &named).map_err(|error| match named {
+                TopicRef::Id(_) if error.code != ErrorCode::PermissionDenied => ResponseError::UnknownTopicId.code(),
+                _ => errors::number(&error),
             })
         });
         for partition in &topic.partitions {

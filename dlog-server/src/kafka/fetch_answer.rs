@@ -48,13 +48,13 @@ pub struct TopicAnswer {
 pub fn write(
     request: &Request,
     committed_only: bool,
+    throttle_ms: i32,
     topics: Vec<TopicAnswer>,
     room: Option<OwnedSemaphorePermit>,
 ) -> Result<Answer, Fault> {
     let version = request.version();
     let mut out = Writer { parts: VecDeque::new(), open: request.begin_answer()?, version };
-    // The throttle time. dlog throttles no client.
-    out.open.put_i32(0);
+    out.open.put_i32(throttle_ms);
     if version >= 7 {
         out.open.put_i16(0);
         // The session id. 0 means none, so the client names all partitions each time.

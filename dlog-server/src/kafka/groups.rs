@@ -7,6 +7,7 @@ pub mod positions;
 
 use super::Broker;
 use super::request::{Answer as Reply, Fault, Request};
+use crate::gate::{Need, Operation};
 use dlog_core::error::{ErrorCode, ErrorDetail};
 use dlog_groups::{Answer, GroupError};
 use kafka_protocol::ResponseError;
@@ -69,7 +70,17 @@ pub async fn answer(broker: &Broker, client: Client<'_>, request: &mut Request) 
     reply.map(Some)
 }
 
-/// Sends a request to a group's coordinator.
+/// Checks the right on a group that a kind of request needs.
+fn check_right(broker: &Broker, key: ApiKey, group: &str) -> Result<(), ResponseError> {
+    let operation = match key {
+        ApiKey::FindCoordinator | ApiKey::DescribeGroups | ApiKey::OffsetFetch => Operation::Describe,
+        ApiKey::DeleteGroups | ApiKey::OffsetDelete => Operation::Delete,
+        _ => Operation::Read,
+    };
+    broker.may(Need::group(operation, group)).map_err(|_| ResponseError::GroupAuthorizationFailed)
+}
+
+/// Sends a request to a group's coordinator, if the caller may.
 ///
 /// # Errors
 /// Kafka's error code.
@@ -79,6 +90,7 @@ async fn ask(
     group: &str,
     request: dlog_groups::Request,
 ) -> Result<Answer, ResponseError> {
+    check_right(broker, key, group).inspect_err(|error| broker.count_error(key, error.code()))?;
     let context = broker.context();
     let answer = match context.groups.ask(context, group, request).await {
         Ok(Ok(answer)) => return Ok(answer),

@@ -2,6 +2,7 @@
 //! after a change of leader.
 
 use super::{Broker, errors};
+use crate::gate::Operation;
 use crate::service::offsets;
 use dlog_core::{Offset, Term};
 use kafka_protocol::messages::offset_for_leader_epoch_request::OffsetForLeaderPartition;
@@ -43,7 +44,7 @@ async fn end_of(
     asked: &OffsetForLeaderPartition,
     deadline: Instant,
 ) -> Result<Option<(Term, Offset)>, i16> {
-    let (replica, current) = broker.leading(topic, asked.partition, asked.current_leader_epoch)?;
+    let (replica, current) = broker.leading(Operation::Describe, topic, asked.partition, asked.current_leader_epoch)?;
     let told = |error| broker.number(&error);
     let Some(wanted) = u64::try_from(asked.leader_epoch).ok().map(Term).filter(|term| *term <= current) else {
         return Ok(None);

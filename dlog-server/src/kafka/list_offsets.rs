@@ -2,6 +2,7 @@
 //! answers, after a majority has confirmed it.
 
 use super::{Broker, errors};
+use crate::gate::Operation;
 use crate::replicas::ReplicaHandle;
 use crate::service::errors::{from_storage, shutting_down};
 use crate::service::offsets;
@@ -72,7 +73,8 @@ pub async fn answer(broker: &Broker, request: ListOffsetsRequest, version: i16) 
 }
 
 fn ask(broker: &Broker, topic: &TopicName, partition: &ListOffsetsPartition) -> Result<Asked, i16> {
-    let (replica, term) = broker.leading(topic, partition.partition_index, partition.current_leader_epoch)?;
+    let (replica, term) =
+        broker.leading(Operation::Describe, topic, partition.partition_index, partition.current_leader_epoch)?;
     let end = offsets::ask_for_end(&replica).map_err(|error| broker.number(&error))?;
     Ok(Asked { replica, end, term })
 }

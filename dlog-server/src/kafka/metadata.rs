@@ -3,6 +3,7 @@
 
 use super::{Broker, errors, topic_ids};
 use crate::context::NodeContext;
+use crate::gate::{Need, Operation};
 use crate::service::cluster::metadata::Leaders;
 use dlog_core::error::ErrorCode;
 use dlog_core::{LogId, NodeId, TopicName};
@@ -33,6 +34,9 @@ pub async fn answer(broker: &Broker, request: MetadataRequest, version: i16) -> 
     let asked = request.topics.filter(|topics| version > 0 || !topics.is_empty());
     let wanted: Option<Vec<(MetadataRequestTopic, Wanted)>> = asked.map(|topics| {
         let meant = |topic: &MetadataRequestTopic| match &topic.name {
+            Some(name) if broker.may(Need::topic(Operation::Describe, name)).is_err() => {
+                Err(ResponseError::TopicAuthorizationFailed)
+            }
             Some(name) => name.parse().map(TopicRef::Name).map_err(|_| ResponseError::InvalidTopicException),
             None => topic_ids::topic_of(cluster, topic.topic_id).map(TopicRef::Id).ok_or(ResponseError::UnknownTopicId),
         };
@@ -43,13 +47,14 @@ pub async fn answer(broker: &Broker, request: MetadataRequest, version: i16) -> 
         None => None,
     };
     let catalogue = context.catalogue();
+    let is_seen = |info: &&TopicInfo| broker.caller.sees_topic(info.name.as_str());
     let found = |topic: &TopicRef| match topic {
         TopicRef::Name(name) => catalogue.topic_by_name(name.as_str()),
-        TopicRef::Id(id) => catalogue.topic(*id),
+        TopicRef::Id(id) => catalogue.topic(*id).filter(is_seen),
     };
     let infos: Vec<&TopicInfo> = match &wanted {
         Some(wanted) => wanted.iter().filter_map(|(_, topic)| found(topic.as_ref().ok()?)).collect(),
-        None => catalogue.topics().collect(),
+        None => catalogue.topics().filter(is_seen).collect(),
     };
     let leaders = broker.metadata.leaders(&catalogue, &infos).await;
     let topics: Vec<MetadataResponseTopic> = match &wanted {
@@ -91,7 +96,7 @@ async fn find_missing(broker: &Broker, wanted: &[(MetadataRequestTopic, Wanted)]
     if !may_create || context.config.auto_create_topics.is_none() {
         return None;
     }
-    let refused = broker.metadata.create_missing(&names).await.err()?;
+    let refused = broker.metadata.create_missing(&broker.caller, &names).await.err()?;
     match refused.code {
         ErrorCode::TopicExists => None,
         _ => Some(errors::number(&refused)),

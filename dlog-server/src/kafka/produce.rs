@@ -5,6 +5,7 @@ use super::connection::Session;
 use super::metadata::{broker_id, endpoint};
 use super::request::Fault;
 use super::{Broker, errors, topic_ids};
+use crate::gate::Direction;
 use crate::service::produce::{Acked, Checked, Submission, Submitted, check, hand_over, successor};
 use dlog_core::batch::{self, BatchError, BatchHeader, BatchLimits, ProducerSequence};
 use dlog_core::error::{ErrorCode, ErrorDetail, Outcome};
@@ -135,6 +136,7 @@ pub async fn answer(
     if version >= LEADERS_SINCE {
         response.node_endpoints = leaders.into_iter().filter_map(|node| node_endpoint(broker, node)).collect();
     }
+    response.throttle_time_ms = broker.throttle_ms(Direction::Produce, 0);
     Ok((request.acks != 0).then_some(response))
 }
 
@@ -144,7 +146,7 @@ fn send(broker: &Broker, session: &Session, submission: Submission) -> Part {
         Ok(header) => header.producer(),
         Err(refusal) => return Part::refused(refusal),
     };
-    let mut checked = match check(broker.context(), &submission) {
+    let mut checked = match check(broker.context(), &broker.caller, &submission) {
         Ok(checked) => checked,
         Err(refused) => {
             let mut refusal = Refusal::of(broker, refused.log, &refused.error);

@@ -2,7 +2,7 @@
 
 use super::request::{Answer, Fault, Request};
 use super::{
-    Broker, alter_configs, create_partitions, create_topics, delete_records, delete_topics, describe_cluster,
+    Broker, acls, alter_configs, create_partitions, create_topics, delete_records, delete_topics, describe_cluster,
     describe_configs, describe_log_dirs, describe_topic_partitions, incremental_alter_configs, leader_epochs,
     list_offsets, metadata, producer_id,
 };
@@ -42,6 +42,9 @@ pub async fn answer(broker: &Broker, request: &mut Request) -> Result<Option<Ans
         ApiKey::DescribeTopicPartitions => {
             reply!(request, asked => describe_topic_partitions::answer(broker, asked).await)
         }
+        ApiKey::DescribeAcls => reply!(request, asked => acls::describe(broker, asked)),
+        ApiKey::CreateAcls => reply!(request, asked => acls::create(broker, asked).await),
+        ApiKey::DeleteAcls => reply!(request, asked => acls::delete(broker, asked).await),
         _ => Ok(None),
     }
 }

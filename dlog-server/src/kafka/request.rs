@@ -22,6 +22,9 @@ pub enum Fault {
     /// The client has to ask another node, or try again later.
     #[error("{0}")]
     Later(&'static str),
+    /// The gate has refused the client, and has logged why.
+    #[error("the client has no valid login")]
+    NoLogin,
 }
 
 /// A request that was checked and can be decoded.

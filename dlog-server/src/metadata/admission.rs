@@ -5,13 +5,15 @@ use super::registration::command;
 use super::upgrade::check_level;
 use crate::bootstrap;
 use crate::context::NodeContext;
+use crate::gate::Caller;
 use crate::peer::pool::chain;
 use crate::peer::pool::endpoint;
+use crate::service::audit;
 use dlog_core::error::{ErrorCode, ErrorDetail, Stage};
 use dlog_protocol::tls;
 use dlog_protocol::v1::peer_client::PeerClient;
 use dlog_protocol::v1::{BootstrapRequest, JoinRequest, JoinResponse};
-use dlog_replication::{AdmitNode, CommandBody, CommandOutcome};
+use dlog_replication::{AdmitNode, Command, CommandBody, CommandOutcome};
 use std::time::Duration;
 
 /// The newcomer waits for its answer and has nothing else to do.
@@ -40,7 +42,8 @@ pub async fn admit(context: &NodeContext, request: JoinRequest) -> Result<JoinRe
     let admit = CommandBody::AdmitNode(AdmitNode { name, directory: directory_id.into(), peer_address });
     // It asks again, until the upgrade is finished.
     check_level(&catalogue, &admit).map_err(|error| unavailable(error.message))?;
-    let outcome = context.group_zero.execute(&command(admit), COMMAND_TIMEOUT).await?;
+    let audit = audit::entry(context, &Caller::node(&context.gate), &audit::describe(&catalogue, &admit));
+    let outcome = context.group_zero.execute(&Command { audit, ..command(admit) }, COMMAND_TIMEOUT).await?;
     match outcome {
         CommandOutcome::NodeRegistered { node } => {
             tracing::info!(node = pending, "a node is let into the cluster");
@@ -62,7 +65,7 @@ fn unavailable(text: String) -> ErrorDetail {
 async fn try_address(context: &NodeContext, request: &JoinRequest) -> Result<(), ErrorDetail> {
     let (address, asked) = (&request.peer_address, &context.config.name);
     let call = async {
-        let tls = context.config.tls_to_peers();
+        let tls = context.gate.tls_to_peers();
         let channel = tls::connect(&endpoint(address)?, tls.as_ref()).await.map_err(|error| chain(&error))?;
         let answer = PeerClient::new(channel).bootstrap(BootstrapRequest::default()).await;
         answer.map(tonic::Response::into_inner).map_err(|status| status.message().to_string())

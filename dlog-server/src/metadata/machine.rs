@@ -108,6 +108,10 @@ impl<S: StateStore> StateMachine for CatalogueMachine<S> {
         let mut next = Catalogue::clone(&self.catalogue);
         if let Some((last, changes)) = next.apply_frames(before, frames) {
             self.store.write(changes, last)?;
+            if next.access().version() != self.catalogue.access().version() {
+                // A crash must not open a node again that has confirmed a revocation.
+                self.sync()?;
+            }
             self.catalogue = Arc::new(next);
             self.publish.send_replace(Arc::clone(&self.catalogue));
             self.applied.send_replace(last);

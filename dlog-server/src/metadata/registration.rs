@@ -6,6 +6,7 @@ use crate::context::NodeContext;
 use crate::random::random;
 use crate::version;
 use dlog_core::error::ErrorDetail;
+use dlog_replication::level::LEVEL_OF_ACCESS;
 use dlog_replication::{Command, CommandBody, CommandId, CommandOutcome, FoundCluster, RegisterNode, Rejection};
 use std::sync::Arc;
 use std::time::Duration;
@@ -47,7 +48,10 @@ pub async fn register(context: &Arc<NodeContext>, registered: &watch::Sender<boo
         && let Some(founders) = founders
     {
         let level = upgrade::founding_level(context, founders.members().map(|member| member.node)).await;
-        let found = FoundCluster { level, ..founders.found_command() };
+        // Founders with certificates have spoken TLS to each other, so none is of an older version.
+        let closed = context.config.certificates.is_some();
+        let level = if closed { level.max(LEVEL_OF_ACCESS) } else { level };
+        let found = FoundCluster { level, closed, ..founders.found_command() };
         insist(context, &command(CommandBody::FoundCluster(found))).await?;
     }
     let whole = CommandBody::RegisterNode(register.clone());

@@ -66,7 +66,11 @@ families! {
 
     CONNECTIONS = Gauge "dlog_connections", "Connections open now.";
     ACCEPTED = Counter "dlog_connections_accepted", "Connections that were let in.";
-    ENCRYPTED = Counter "dlog_connections_encrypted", "Connections that speak TLS, of those that were let in.";
+    PLAIN = Gauge "dlog_connections_plain", "Open connections without TLS.";
+    HANDSHAKES = Counter "dlog_tls_handshakes", "TLS handshakes, by whether they succeeded.";
+    CERTIFICATE_EXPIRES = Gauge "dlog_certificate_expires_timestamp_seconds", "When the certificate that the node serves ends, or its CA if that is sooner.";
+    LOGINS = Counter "dlog_logins", "Logins of gRPC calls and Kafka connections, by whether they were accepted.";
+    DENIED = Counter "dlog_denied", "Requests that lacked a right, by operation.";
     TURNED = Counter "dlog_connections_turned_away", "Connections that were refused or closed to keep a bound, by reason.";
 
     PRODUCE_BATCHES = Counter "dlog_produce_batches", "Batches acked to producers.";

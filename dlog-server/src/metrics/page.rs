@@ -6,6 +6,7 @@ use super::{ACKS, Metrics, process};
 use crate::clock::agreement::Verdict;
 use crate::clock::{Clock, wall_clock};
 use crate::context::NodeContext;
+use crate::gate::Gate;
 use crate::peer::outbox::{Outboxes, Priority};
 use crate::readiness::{Readiness, Running};
 use crate::replicas::ReplicaHandle;
@@ -34,6 +35,8 @@ pub struct Page {
     pub data_dir: PathBuf,
     /// Whether clients on other machines can reach it.
     pub beyond_loopback: bool,
+    /// Has the certificates, and counts logins.
+    pub gate: Arc<Gate>,
 }
 
 /// The samples so far.
@@ -60,6 +63,7 @@ impl Page {
         let mut samples = Samples::default();
         self.process(&mut samples);
         connections(&mut samples, &self.metrics);
+        logins(&mut samples, &self.gate);
         traffic(&mut samples, &self.metrics);
         if let Some(Running { context, outboxes, .. }) = self.readiness.running() {
             let agrees = context.clock_agreement.verdict() == Verdict::Agrees;
@@ -77,7 +81,7 @@ impl Page {
         let uptime = self.clock.now().0 as f64 / 1e9;
         samples.add(families::UPTIME, Vec::new(), Value::Real(uptime));
         samples.whole(families::READY, self.readiness.check().is_ok().into());
-        samples.whole(families::INSECURE, self.beyond_loopback.into());
+        samples.whole(families::INSECURE, (self.beyond_loopback && self.gate.is_open()).into());
         for (family, value) in [
             (families::RESIDENT, process::resident_bytes()),
             (families::OPEN_FDS, process::open_fds()),
@@ -238,7 +242,11 @@ fn connections(samples: &mut Samples, metrics: &Metrics) {
     for (listener, limiter) in connections {
         samples.labelled(families::CONNECTIONS, "listener", listener, limiter.open() as u64);
         samples.labelled(families::ACCEPTED, "listener", listener, limiter.accepted());
-        samples.labelled(families::ENCRYPTED, "listener", listener, limiter.encrypted());
+        samples.labelled(families::PLAIN, "listener", listener, limiter.plain() as u64);
+        for (result, succeeded) in [("ok", true), ("failed", false)] {
+            let labels = vec![("listener", listener.to_string()), ("result", result.to_string())];
+            samples.add(families::HANDSHAKES, labels, Value::Whole(limiter.handshakes(succeeded)));
+        }
         for why in Turned::ALL {
             let labels = vec![("listener", listener.to_string()), ("reason", why.name().to_string())];
             samples.add(families::TURNED, labels, Value::Whole(limiter.turned(why)));
@@ -286,5 +294,16 @@ fn traffic(samples: &mut Samples, metrics: &Metrics) {
     }
     for (kind, error, count) in metrics.kafka.errors() {
         samples.add(families::KAFKA_ERRORS, vec![("api", kind), ("error", error)], Value::Whole(count));
+    }
+}
+
+fn logins(samples: &mut Samples, gate: &Gate) {
+    if let Some(certificates) = gate.certificates() {
+        samples.whole(families::CERTIFICATE_EXPIRES, certificates.until.as_second().unsigned_abs());
+    }
+    samples.labelled(families::LOGINS, "result", "ok", gate.logins_accepted.get());
+    samples.labelled(families::LOGINS, "result", "refused", gate.logins_refused.get());
+    for (operation, count) in &gate.denied {
+        samples.labelled(families::DENIED, "operation", operation.name(), count.get());
     }
 }

@@ -119,9 +119,7 @@ pub fn start(
     found.insert(group_zero, StateFound { applied: store.applied(), origin: store.origin()? });
     let group_zero_inbox = inboxes[shard_of(group_zero, inboxes.len())].clone();
     let (machine, catalogue, applied) = CatalogueMachine::new(store, group_zero_inbox, disk_senders.clone())?;
-    if let Some(why) = version::too_old(catalogue.borrow().level()) {
-        return Err(ExitError::needs_operator(why));
-    }
+    check_catalogue(config, &catalogue.borrow())?;
     let replicas = Arc::new(Replicas::new(Names::new(catalogue.clone())));
     let (catalogue_sender, catalogue_queue) = mpsc::channel();
     let (coordinators_sender, coordinators_queue) = mpsc::channel();
@@ -170,6 +168,18 @@ pub fn start(
     }
     let threads = EngineThreads { shards, synced, apply, apply_handles, scrub, scrub_handle };
     Ok(Engine { clock_agreement, replicas, outboxes, catalogue, applied, coordinators, confirmed, local, threads })
+}
+
+/// Checks that this version, with these settings, may serve the cluster.
+fn check_catalogue(config: &NodeConfig, catalogue: &Catalogue) -> anyhow::Result<()> {
+    if let Some(why) = version::too_old(catalogue.level()) {
+        return Err(ExitError::needs_operator(why));
+    }
+    if catalogue.access().is_closed() && config.certificates.is_none() {
+        let dir = config.data_dir.display();
+        return Err(ExitError::usage(format!("{dir} belongs to a closed cluster: start the node with --certs DIR")));
+    }
+    Ok(())
 }
 
 fn spawn_apply(

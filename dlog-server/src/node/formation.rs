@@ -5,6 +5,7 @@
 use crate::bootstrap::{self, BootstrapState};
 use crate::cli::exit::ExitError;
 use crate::config::NodeConfig;
+use crate::gate::Gate;
 use crate::joining;
 use crate::peer::incoming;
 use crate::peer::service::{Formed, PeerService};
@@ -39,6 +40,7 @@ impl Formation {
     pub fn begin(
         config: &NodeConfig,
         disk: &OsDisk,
+        gate: &Arc<Gate>,
         peer_listeners: Vec<TcpListener>,
         stats: Arc<ConnectionStats>,
         shutdown: watch::Receiver<bool>,
@@ -52,16 +54,14 @@ impl Formation {
         };
         let state = Arc::new(BootstrapState::new(&identity, &config.initial_cluster, config.tls_to_peers()));
         let formed = Arc::new(OnceLock::new());
-        let service = PeerService::new(Arc::clone(&state), Arc::clone(&formed));
+        let service = PeerService::new(Arc::clone(&state), Arc::clone(&formed), Arc::clone(gate));
         let streams = {
             let formed = Arc::clone(&formed);
-            move |stream| incoming::serve(Arc::clone(&formed), stream)
+            move |stream, info| incoming::serve(Arc::clone(&formed), stream, info)
         };
         let shutdown = super::until(shutdown);
         let limiter = listener::limiter_for_peers(config.handles()?.peers, stats);
-        let tls = config.certificates.as_ref().map(|certificates| certificates.peers.clone());
-        let listeners = (peer_listeners, tls);
-        let server = tokio::spawn(listener::serve_peers(listeners, service, streams, limiter, shutdown));
+        let server = tokio::spawn(listener::serve_peers(peer_listeners, service, streams, limiter, shutdown));
         Ok(Formation { identity, state, formed, server })
     }
 

@@ -7,6 +7,7 @@ use super::hello::{Admitted, Refused};
 use super::removed;
 use super::service::Formed;
 use crate::context::NodeContext;
+use crate::service::listener::ConnectionInfo;
 use crate::shard::inbox::{FromPeers, Inbox};
 use dlog_consensus::PeerMessage;
 use dlog_core::error::{ErrorCode, ErrorDetail, Stage};
@@ -26,13 +27,26 @@ const NOTICES_QUEUED: usize = 16;
 const FIRST_BUNDLE_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// Serves a connection that has sent the preface, until either side ends it.
-pub async fn serve(formed: Arc<OnceLock<Formed>>, stream: Wire) {
+pub async fn serve(formed: Arc<OnceLock<Formed>>, stream: Wire, connection: ConnectionInfo) {
     let (mut bundles, mut notices) = peer_stream::halves(stream);
-    let Ok(Ok(Some(first))) = timeout(FIRST_BUNDLE_TIMEOUT, bundles.next::<PeerBundle>()).await else { return };
-    match admitted(&formed, &first) {
-        Ok((formed, peer)) => carry(formed, peer, first, (bundles, notices)).await,
+    // A stranger is refused before any of its bytes are kept.
+    let (first, admitted) = match certified(&formed, &connection, None) {
+        Err(refused) => (PeerBundle::default(), Err(refused)),
+        Ok(_) => {
+            connection.settle();
+            let Ok(Ok(Some(first))) = timeout(FIRST_BUNDLE_TIMEOUT, bundles.next::<PeerBundle>()).await else { return };
+            let admitted = admitted(&formed, &connection, &first);
+            (first, admitted)
+        }
+    };
+    match admitted {
+        Ok((formed, peer)) => tokio::select! {
+            biased;
+            _ = formed.context.gate.node_refused(&connection.transport) => {}
+            () = carry(formed, peer, first, (bundles, notices)) => {}
+        },
         Err(refused) => {
-            log_refused(formed.get(), &first, &refused);
+            log_refused(formed.get(), &connection, &first, &refused);
             let Refused { error, start } = refused;
             // It learns which start is meant, if one is, and that it is no error of the connection.
             let notice = PeerNotice { error: Some(to_message(&error)), refused: start, ..PeerNotice::default() };
@@ -45,7 +59,7 @@ pub async fn serve(formed: Arc<OnceLock<Formed>>, stream: Wire) {
 
 /// A refused node tries again and again. In normal operation only a node that joins, or one that
 /// was removed, is refused.
-fn log_refused(formed: Option<&Formed>, first: &PeerBundle, refused: &Refused) {
+fn log_refused(formed: Option<&Formed>, connection: &ConnectionInfo, first: &PeerBundle, refused: &Refused) {
     let node = first.hello.as_ref().map(|hello| hello.name.as_str());
     let error = &refused.error.message;
     let Some(formed) = formed else { return tracing::debug!(node, error, "a node was refused") };
@@ -53,12 +67,41 @@ fn log_refused(formed: Option<&Formed>, first: &PeerBundle, refused: &Refused) {
     if refused.start.as_ref().is_some_and(|start| start.removed) {
         tracing::info!(node, error, times, "a removed node was refused");
     } else {
-        tracing::warn!(node, error, times, "a node was refused");
+        tracing::warn!(
+            node,
+            address = connection.address().map(tracing::field::display),
+            error,
+            times,
+            "a node was refused"
+        );
     }
 }
 
-fn admitted<'a>(formed: &'a OnceLock<Formed>, first: &PeerBundle) -> Result<(&'a Formed, Admitted), Refused> {
-    let formed = formed.get().ok_or_else(|| Refused { error: Box::new(Formed::not_yet()), start: None })?;
+/// Checks that this node runs, and that the connection may be a node's, and that of `name`.
+fn certified<'a>(
+    formed: &'a OnceLock<Formed>,
+    connection: &ConnectionInfo,
+    name: Option<&str>,
+) -> Result<&'a Formed, Refused> {
+    let refused = |error| Refused { error: Box::new(error), start: None };
+    let formed = formed.get().ok_or_else(|| refused(Formed::not_yet()))?;
+    formed.context.gate.admit_node(&connection.transport, name).map_err(refused)?;
+    Ok(formed)
+}
+
+fn admitted<'a>(
+    formed: &'a OnceLock<Formed>,
+    connection: &ConnectionInfo,
+    first: &PeerBundle,
+) -> Result<(&'a Formed, Admitted), Refused> {
+    let formed = certified(formed, connection, first.hello.as_ref().map(|hello| hello.name.as_str()))?;
+    if let Some(hello) = &first.hello
+        && let Some(known) = formed.context.catalogue().node(NodeId(hello.node_id))
+    {
+        // The certificate must fit the id too, since messages are believed by it.
+        let error = formed.context.gate.admit_node(&connection.transport, Some(&known.name));
+        error.map_err(|error| Refused { error: Box::new(error), start: None })?;
+    }
     let peer = formed.hello.check(first.hello.as_ref())?;
     Ok((formed, removed::refuse(&formed.context.catalogue(), peer)?))
 }

@@ -9,6 +9,7 @@ use super::hello::HelloCheck;
 use super::outbox::{OutboxEnd, OutboxItem, Priority};
 use super::pool::CONNECT_TIMEOUT;
 use super::synced::Reported;
+use crate::gate::{Gate, Transport};
 use crate::grouped_log::GroupedLog;
 use crate::names::Names;
 use crate::shard::inbox::{Inbox, ShardMessage};
@@ -41,8 +42,8 @@ const MISSED_AFTER: Duration = Duration::from_secs(60);
 pub struct Outgoing {
     /// The peer.
     pub node: NodeId,
-    /// How it is encrypted, if it is.
-    pub tls: Option<TlsClient>,
+    /// Says how to connect, and checks the peer's certificate.
+    pub gate: Arc<Gate>,
     /// The messages that it carries.
     pub priority: Priority,
     /// Where peers are.
@@ -146,7 +147,7 @@ impl Outgoing {
         link: &mut Link,
     ) -> Result<(), Down> {
         let address = self.book.get(self.node).ok_or("no address is known")?;
-        let (mut notices, mut bundles) = connect(&address, self.tls.as_ref()).await?;
+        let (transport, (mut notices, mut bundles)) = connect(&address, self.gate.tls_to_peers().as_ref()).await?;
         let priority = match self.priority {
             Priority::Consensus => StreamPriority::Consensus,
             Priority::Bulk => StreamPriority::Bulk,
@@ -157,6 +158,8 @@ impl Outgoing {
         let first =
             answer.map_err(|_| format!("{address} did not answer the hello"))?.map_err(|error| ended(&error))?;
         let first = first.ok_or("the peer ended the stream")?;
+        let name = first.hello.as_ref().map(|hello| hello.name.as_str());
+        self.gate.admit_node(&transport, name).map_err(|error| Down::refused(error.message))?;
         if let Some(error) = &first.error {
             if let Some(start) = &first.refused {
                 self.hello.note_refused(&self.names.of_node(self.node), start, &error.message);
@@ -170,8 +173,7 @@ impl Outgoing {
         }
         link.is_up = true;
         if self.priority == Priority::Consensus {
-            let node = first.hello.as_ref().map(|hello| hello.name.as_str());
-            tracing::info!(node, address, "connected to a node");
+            tracing::info!(node = name, address, "connected to a node");
         }
         *backoff = BACKOFF_FIRST;
         let takes_heartbeats = first.hello.is_some_and(|hello| hello.takes_heartbeats);
@@ -180,6 +182,7 @@ impl Outgoing {
         tokio::select! {
             sent = self.send(queue, &mut bundles, takes_heartbeats) => sent?,
             why = self.hear(&mut notices) => return Err(why.into()),
+            error = self.gate.node_refused(&transport) => return Err(error.message.into()),
         }
         bundles.finish(notices).await;
         Ok(())
@@ -235,13 +238,13 @@ impl Outgoing {
 }
 
 /// A connection to a peer's listener that carries messages.
-async fn connect(address: &str, tls: Option<&TlsClient>) -> Result<Halves, Down> {
+async fn connect(address: &str, tls: Option<&TlsClient>) -> Result<(Transport, Halves), Down> {
     let begun = async {
         let wire = match tls {
             Some(tls) => tls.connect(address).await?,
             None => Wire::Plain(TcpStream::connect(address).await?),
         };
-        peer_stream::begin(wire).await
+        io::Result::Ok((Transport::of(&wire), peer_stream::begin(wire).await?))
     };
     let begun = timeout(CONNECT_TIMEOUT, begun).await.map_err(|_| format!("{address} takes no connection"))?;
     begun.map_err(|error| Down {

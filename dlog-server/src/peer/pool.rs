@@ -1,6 +1,7 @@
 //! Unary calls to other nodes' peer listeners, over connections that are kept.
 
 use super::address_book::AddressBook;
+use crate::gate::Gate;
 use bytes::Bytes;
 use dlog_core::error::{ErrorCode, ErrorDetail, Stage};
 use dlog_core::{LogIndex, NodeId, limits};
@@ -10,8 +11,8 @@ use dlog_protocol::tls::{self, TlsClient};
 use dlog_protocol::v1::groups_client::GroupsClient;
 use dlog_protocol::v1::peer_client::PeerClient;
 use dlog_protocol::v1::{
-    DigestsRequest, DigestsResponse, ForwardRequest, LogPlace, NodeReportRequest, NodeReportResponse, UnreadRequest,
-    UnreadResponse,
+    AccessReportRequest, AccessReportResponse, DigestsRequest, DigestsResponse, ForwardRequest, LogPlace,
+    NodeReportRequest, NodeReportResponse, UnreadRequest, UnreadResponse,
 };
 use dlog_replication::CommandOutcome;
 use dlog_storage::ClusterId;
@@ -28,8 +29,9 @@ pub struct PeerPool {
     cluster: ClusterId,
     node: NodeId,
     book: Arc<AddressBook>,
-    tls: Option<TlsClient>,
-    channels: Mutex<BTreeMap<String, Channel>>,
+    gate: Arc<Gate>,
+    /// The connections by address, each with the TLS settings that it was made with.
+    channels: Mutex<BTreeMap<String, (Option<TlsClient>, Channel)>>,
 }
 
 /// How every connection between nodes is set up.
@@ -52,8 +54,8 @@ pub fn endpoint(address: &str) -> Result<Endpoint, String> {
 
 impl PeerPool {
     /// A pool without connections.
-    pub fn new(cluster: ClusterId, node: NodeId, book: Arc<AddressBook>, tls: Option<TlsClient>) -> PeerPool {
-        PeerPool { cluster, node, book, tls, channels: Mutex::default() }
+    pub fn new(cluster: ClusterId, node: NodeId, book: Arc<AddressBook>, gate: Arc<Gate>) -> PeerPool {
+        PeerPool { cluster, node, book, gate, channels: Mutex::default() }
     }
 
     fn client(&self, node: NodeId) -> Result<PeerClient<Channel>, ErrorDetail> {
@@ -78,12 +80,14 @@ impl PeerPool {
     fn channel(&self, node: NodeId) -> Result<Channel, ErrorDetail> {
         let unavailable = |text: String| ErrorDetail::rejected(ErrorCode::Unavailable, Stage::Connection, text);
         let address = self.book.get(node).ok_or_else(|| unavailable(format!("node {node} has no known address")))?;
+        let tls = self.gate.tls_to_peers();
         let mut channels = self.channels.lock().expect("no holder panics");
         let channel = match channels.get(&address) {
-            Some(channel) => channel.clone(),
-            None => {
-                let channel = tls::connect_lazy(&endpoint(&address).map_err(unavailable)?, self.tls.as_ref());
-                channels.insert(address, channel.clone());
+            // A new certificate or a revocation needs a new handshake.
+            Some((made_with, channel)) if *made_with == tls => channel.clone(),
+            _ => {
+                let channel = tls::connect_lazy(&endpoint(&address).map_err(unavailable)?, tls.as_ref());
+                channels.insert(address, (tls, channel.clone()));
                 channel
             }
         };
@@ -145,6 +149,20 @@ impl PeerPool {
         let request = UnreadRequest { cluster_id: self.cluster.0.to_vec().into(), places };
         let mut client = self.client(node)?;
         answered(node, timeout, client.unread(tonic::Request::new(request))).await
+    }
+
+    /// Asks `node` for a report about logins.
+    ///
+    /// # Errors
+    /// As [`PeerPool::digests`].
+    pub async fn access_report(
+        &self,
+        node: NodeId,
+        with_callers: bool,
+        timeout: Duration,
+    ) -> Result<AccessReportResponse, ErrorDetail> {
+        let request = AccessReportRequest { cluster_id: self.cluster.0.to_vec().into(), with_callers };
+        answered(node, timeout, self.client(node)?.access_report(request)).await
     }
 
     /// Asks `node` for a report about its replicas.

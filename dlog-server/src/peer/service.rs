@@ -4,9 +4,11 @@ use super::hello::HelloCheck;
 use crate::bootstrap::BootstrapState;
 use crate::compare;
 use crate::context::NodeContext;
+use crate::gate::Gate;
 use crate::groups::unread;
 use crate::metadata::admission;
 use crate::service::groups::GroupsService;
+use crate::service::listener::ConnectionInfo;
 use crate::service::report;
 use dlog_core::error::{ErrorCode, ErrorDetail, Stage};
 use dlog_core::{LogId, NodeId};
@@ -55,12 +57,13 @@ impl Formed {
 pub struct PeerService {
     bootstrap: Arc<BootstrapState>,
     formed: Arc<OnceLock<Formed>>,
+    pub(crate) gate: Arc<Gate>,
 }
 
 impl PeerService {
     /// A service that answers bootstrap calls, and everything once `formed` is set.
-    pub fn new(bootstrap: Arc<BootstrapState>, formed: Arc<OnceLock<Formed>>) -> PeerService {
-        PeerService { bootstrap, formed }
+    pub fn new(bootstrap: Arc<BootstrapState>, formed: Arc<OnceLock<Formed>>, gate: Arc<Gate>) -> PeerService {
+        PeerService { bootstrap, formed, gate }
     }
 
     /// The groups that this node coordinates, for other nodes.
@@ -70,6 +73,26 @@ impl PeerService {
 
     fn formed(&self) -> Result<&Formed, Status> {
         self.formed.get().ok_or_else(|| to_status(&Formed::not_yet()))
+    }
+
+    /// Checks that a call comes from the node that it names.
+    fn check_name<T>(&self, request: &Request<T>, name: &str) -> Result<(), Status> {
+        let transport = ConnectionInfo::of(request.extensions()).transport;
+        self.gate.admit_node(&transport, Some(name)).map_err(|error| to_status(&error))
+    }
+
+    /// Checks the sender of a command. A node that this one doesn't know yet asks again.
+    fn check_sender(&self, formed: &Formed, request: &Request<v1::ForwardRequest>) -> Result<(), Status> {
+        if self.gate.is_open() {
+            return Ok(());
+        }
+        let (from, catalogue) = (NodeId(request.get_ref().from_node), formed.context.catalogue());
+        let founder = || (1..).zip(&formed.context.identity.bootstrap).find(|(number, _)| *number == from.0);
+        let name = catalogue.node(from).map(|info| &info.name).or_else(|| Some(&founder()?.1.name));
+        let unknown = || {
+            ErrorDetail::rejected(ErrorCode::Unavailable, Stage::Service, format!("node {from} is unknown or removed"))
+        };
+        self.check_name(request, name.filter(|_| !catalogue.was_removed(from)).ok_or_else(|| to_status(&unknown()))?)
     }
 
     fn same_cluster(formed: &Formed, cluster: &[u8]) -> Result<(), Status> {
@@ -92,12 +115,14 @@ impl Peer for PeerService {
 
     async fn join(&self, request: Request<v1::JoinRequest>) -> Result<Response<v1::JoinResponse>, Status> {
         let formed = self.formed()?;
+        self.check_name(&request, &request.get_ref().name)?;
         let answer = admission::admit(&formed.context, request.into_inner()).await;
         answer.map(Response::new).map_err(|error| to_status(&formed.context.complete_error(error)))
     }
 
     async fn forward(&self, request: Request<v1::ForwardRequest>) -> Result<Response<v1::ForwardResponse>, Status> {
         let formed = self.formed()?;
+        self.check_sender(formed, &request)?;
         let request = request.into_inner();
         Self::same_cluster(formed, &request.cluster_id)?;
         let timeout = Duration::from_millis(u64::from(request.timeout_ms)).min(FORWARD_TIMEOUT_MAX);
@@ -129,6 +154,15 @@ impl Peer for PeerService {
         Self::same_cluster(formed, &request.cluster_id)?;
         let places = unread::here(&formed.context, request.places).await;
         Ok(Response::new(v1::UnreadResponse { places }))
+    }
+
+    async fn access_report(
+        &self,
+        request: Request<v1::AccessReportRequest>,
+    ) -> Result<Response<v1::AccessReportResponse>, Status> {
+        let formed = self.formed()?;
+        Self::same_cluster(formed, &request.get_ref().cluster_id)?;
+        Ok(Response::new(self.gate.report(formed.context.node_id().0, request.get_ref().with_callers)))
     }
 
     async fn node_report(

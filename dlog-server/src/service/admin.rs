@@ -16,8 +16,9 @@ pub use alter::alter;
 pub use create::{create, create_missing};
 
 use super::errors::{invalid_argument, to_status};
-use super::{lookup, report};
+use super::{audit, caller, lookup, report};
 use crate::context::NodeContext;
+use crate::gate::{Caller, Operation};
 use crate::metadata::registration::command;
 use crate::service::view::ClusterView;
 use dlog_core::error::{ErrorCode, ErrorDetail, Stage};
@@ -42,19 +43,19 @@ pub struct AdminService {
 }
 
 /// Converts the rejection of a command to an error for the client, with outcome rejected.
-fn rejection(rejection: &Rejection) -> ErrorDetail {
+pub(super) fn rejection(rejection: &Rejection) -> ErrorDetail {
     ErrorDetail::rejected(rejection.code.error_code(), Stage::Apply, rejection.message.clone())
 }
 
 /// The error for an outcome that doesn't match the command.
-fn unexpected(outcome: &CommandOutcome) -> ErrorDetail {
+pub(super) fn unexpected(outcome: &CommandOutcome) -> ErrorDetail {
     let text = format!("the catalogue answered with {outcome:?}; do all nodes run the same version?");
     ErrorDetail::unknown(ErrorCode::Internal, Stage::Apply, text)
 }
 
 /// Applies a command to a copy of the catalogue. So a dry run is rejected for the same reasons as
 /// the real command.
-fn dry_run(catalogue: &Catalogue, body: CommandBody) -> (CommandOutcome, Catalogue) {
+pub(super) fn dry_run(catalogue: &Catalogue, body: CommandBody) -> (CommandOutcome, Catalogue) {
     let mut copy = catalogue.clone();
     let outcome = copy.apply(catalogue.applied().next(), &command(body).encode()).outcome;
     (outcome, copy)
@@ -66,12 +67,13 @@ impl AdminService {
         AdminService { context }
     }
 
-    async fn list(&self, request: v1::ListTopicsRequest) -> v1::ListTopicsResponse {
+    async fn list(&self, caller: &Caller, request: v1::ListTopicsRequest) -> v1::ListTopicsResponse {
         let reports = report::gather(&self.context, &NodeReportRequest::default()).await;
         let catalogue = self.context.catalogue();
         let view = ClusterView::new(reports, &catalogue);
         let shown = catalogue.topics().filter(|info| request.internal || !info.name.is_reserved());
         let mut topics: Vec<TopicSummary> = shown
+            .filter(|info| caller.sees_topic(info.name.as_str()))
             .map(|info| TopicSummary {
                 name: info.name.to_string(),
                 id: info.topic.0,
@@ -104,17 +106,21 @@ impl AdminService {
 /// `unknown_topic`; the rejection by the catalogue; `timeout` and other errors of group 0.
 pub async fn delete(
     context: &Arc<NodeContext>,
+    caller: &Caller,
     request: v1::DeleteTopicRequest,
 ) -> Result<v1::DeleteTopicResponse, ErrorDetail> {
     let wanted = TopicRef::try_from(request.topic)?;
     let mut catalogue = context.catalogue();
+    if matches!(wanted, TopicRef::Name(_)) {
+        lookup::check_right(caller, Operation::Delete, &catalogue, &wanted)?;
+    }
     if !request.dry_run && lookup::topic(&catalogue, &wanted).is_err() {
         // A node that lags may not know the topic yet, and so can't ask its replicas for their
         // terms.
         barrier(context, COMMAND_TIMEOUT).await?;
         catalogue = context.catalogue();
     }
-    let known = lookup::topic(&catalogue, &wanted);
+    let known = lookup::topic_for(caller, Operation::Delete, &catalogue, &wanted);
     let mut delete = match (&wanted, &known) {
         // If the topic is selected by name, the leader of group 0 finds it, even if this node
         // doesn't know it yet.
@@ -136,7 +142,7 @@ pub async fn delete(
     }
     let outcome = match request.dry_run {
         true => dry_run(&catalogue, CommandBody::DeleteTopic(delete)).0,
-        false => execute(context, id, CommandBody::DeleteTopic(delete)).await?,
+        false => execute(context, caller, id, CommandBody::DeleteTopic(delete)).await?,
     };
     match outcome {
         CommandOutcome::TopicDeleted { topic } => {
@@ -167,7 +173,7 @@ pub async fn allocate_producer_ids(context: &NodeContext, count: u32) -> Result<
 /// Allocates a block of producer ids in the catalogue.
 async fn take_block(context: &NodeContext) -> Result<(ProducerId, u32), ErrorDetail> {
     let allocate = CommandBody::AllocateProducerIds(AllocateProducerIds { count: PRODUCER_ID_BLOCK });
-    match execute(context, None, allocate).await? {
+    match context.group_zero.execute(&command(allocate), COMMAND_TIMEOUT).await? {
         CommandOutcome::ProducerIds { first, count } => Ok((first, count)),
         CommandOutcome::Rejected(why) => Err(rejection(&why)),
         other => Err(unexpected(&other)),
@@ -178,25 +184,31 @@ async fn take_block(context: &NodeContext) -> Result<(ProducerId, u32), ErrorDet
 ///
 /// # Errors
 /// `invalid_argument` if it doesn't have 16 bytes, or if it is 0.
-fn request_id(given: Option<&[u8]>) -> Result<Option<CommandId>, ErrorDetail> {
+pub(super) fn request_id(given: Option<&[u8]>) -> Result<Option<CommandId>, ErrorDetail> {
     let Some(bytes) = given else { return Ok(None) };
     let id = <[u8; 16]>::try_from(bytes).map(u128::from_be_bytes).ok().filter(|id| *id != 0);
     let refused = || invalid_argument("request_id must be 16 bytes, drawn at random and not all 0");
     id.map(|id| Some(CommandId(id))).ok_or_else(refused)
 }
 
-/// Executes a command. A command with the same `id` as an earlier one isn't applied again. Without
-/// an id, the command gets a new one.
+/// Executes a command, and notes in the audit who asked. A command with the same `id` as an earlier
+/// one isn't applied again. Without an id, the command gets a new one.
 ///
 /// # Errors
 /// As [`crate::metadata::group_zero::GroupZero::execute`].
 pub(crate) async fn execute(
     context: &NodeContext,
+    caller: &Caller,
     id: Option<CommandId>,
     body: CommandBody,
 ) -> Result<CommandOutcome, ErrorDetail> {
     let command = id.map_or_else(|| command(body.clone()), |id| Command::new(id, body.clone()));
-    let outcome = context.group_zero.execute(&command, COMMAND_TIMEOUT).await?;
+    let what = audit::describe(&context.catalogue(), &body);
+    let command = Command { audit: audit::entry(context, caller, &what), ..command };
+    let mut line = audit::Line::begin(caller, what);
+    let outcome =
+        context.group_zero.execute(&command, COMMAND_TIMEOUT).await.inspect_err(|error| line.failed(error))?;
+    line.answered(!matches!(outcome, CommandOutcome::Rejected(_)));
     match outcome.answers(&body) {
         true => Ok(outcome),
         false => Err(invalid_argument("the request id belongs to an earlier request of another kind; draw a new one")),
@@ -224,7 +236,7 @@ impl Admin for AdminService {
         &self,
         request: Request<v1::CreateTopicRequest>,
     ) -> Result<Response<v1::CreateTopicResponse>, Status> {
-        let created = create::create(&self.context, request.into_inner()).await;
+        let created = create::create(&self.context, &caller(&request), request.into_inner()).await;
         created.map(Response::new).map_err(|error| to_status(&self.context, error))
     }
 
@@ -232,7 +244,7 @@ impl Admin for AdminService {
         &self,
         request: Request<v1::DeleteTopicRequest>,
     ) -> Result<Response<v1::DeleteTopicResponse>, Status> {
-        let deleted = delete(&self.context, request.into_inner()).await;
+        let deleted = delete(&self.context, &caller(&request), request.into_inner()).await;
         deleted.map(Response::new).map_err(|error| to_status(&self.context, error))
     }
 
@@ -240,14 +252,14 @@ impl Admin for AdminService {
         &self,
         request: Request<v1::ListTopicsRequest>,
     ) -> Result<Response<v1::ListTopicsResponse>, Status> {
-        Ok(Response::new(self.list(request.into_inner()).await))
+        Ok(Response::new(self.list(&caller(&request), request.into_inner()).await))
     }
 
     async fn describe_topic(
         &self,
         request: Request<v1::DescribeTopicRequest>,
     ) -> Result<Response<v1::DescribeTopicResponse>, Status> {
-        let described = describe::describe(&self.context, request.into_inner().topic).await;
+        let described = describe::describe(&self.context, &caller(&request), request.into_inner().topic).await;
         described.map(Response::new).map_err(|error| to_status(&self.context, error))
     }
 
@@ -255,7 +267,7 @@ impl Admin for AdminService {
         &self,
         request: Request<v1::AlterTopicRequest>,
     ) -> Result<Response<v1::AlterTopicResponse>, Status> {
-        let altered = alter::alter(&self.context, request.into_inner()).await;
+        let altered = alter::alter(&self.context, &caller(&request), request.into_inner()).await;
         altered.map(Response::new).map_err(|error| to_status(&self.context, error))
     }
 
@@ -263,7 +275,7 @@ impl Admin for AdminService {
         &self,
         request: Request<v1::AddPartitionsRequest>,
     ) -> Result<Response<v1::AddPartitionsResponse>, Status> {
-        let added = add_partitions(&self.context, request.into_inner()).await;
+        let added = add_partitions(&self.context, &caller(&request), request.into_inner()).await;
         added.map(Response::new).map_err(|error| to_status(&self.context, error))
     }
 
@@ -271,7 +283,7 @@ impl Admin for AdminService {
         &self,
         request: Request<v1::TrimPartitionRequest>,
     ) -> Result<Response<v1::TrimPartitionResponse>, Status> {
-        let trimmed = trim::trim_partition(&self.context, request.into_inner()).await;
+        let trimmed = trim::trim_partition(&self.context, &caller(&request), request.into_inner()).await;
         trimmed.map(Response::new).map_err(|error| to_status(&self.context, error))
     }
 
@@ -279,7 +291,7 @@ impl Admin for AdminService {
         &self,
         request: Request<v1::ListPartitionsRequest>,
     ) -> Result<Response<v1::ListPartitionsResponse>, Status> {
-        let listed = describe::list_partitions(&self.context, request.into_inner().topic).await;
+        let listed = describe::list_partitions(&self.context, &caller(&request), request.into_inner().topic).await;
         listed.map(Response::new).map_err(|error| to_status(&self.context, error))
     }
 
@@ -287,7 +299,7 @@ impl Admin for AdminService {
         &self,
         request: Request<v1::TransferLeadershipRequest>,
     ) -> Result<Response<v1::TransferLeadershipResponse>, Status> {
-        let begun = transfer::transfer(&self.context, request.into_inner()).await;
+        let begun = transfer::transfer(&self.context, &caller(&request), request.into_inner()).await;
         begun.map(Response::new).map_err(|error| to_status(&self.context, error))
     }
 
@@ -295,7 +307,7 @@ impl Admin for AdminService {
         &self,
         request: Request<v1::MovePartitionRequest>,
     ) -> Result<Response<v1::MovePartitionResponse>, Status> {
-        let begun = relocate::relocate(&self.context, request.into_inner()).await;
+        let begun = relocate::relocate(&self.context, &caller(&request), request.into_inner()).await;
         begun.map(Response::new).map_err(|error| to_status(&self.context, error))
     }
 
@@ -303,7 +315,7 @@ impl Admin for AdminService {
         &self,
         request: Request<v1::ChangeNodeRequest>,
     ) -> Result<Response<v1::ChangeNodeResponse>, Status> {
-        let changed = change_node::change(&self.context, request.into_inner()).await;
+        let changed = change_node::change(&self.context, &caller(&request), request.into_inner()).await;
         changed.map(Response::new).map_err(|error| to_status(&self.context, error))
     }
 
@@ -311,7 +323,7 @@ impl Admin for AdminService {
         &self,
         request: Request<v1::FinishUpgradeRequest>,
     ) -> Result<Response<v1::FinishUpgradeResponse>, Status> {
-        let finished = finish_upgrade::finish(&self.context, request.into_inner()).await;
+        let finished = finish_upgrade::finish(&self.context, &caller(&request), request.into_inner()).await;
         finished.map(Response::new).map_err(|error| to_status(&self.context, error))
     }
 

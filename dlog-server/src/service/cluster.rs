@@ -8,7 +8,7 @@ mod status;
 
 use super::errors::to_status;
 use super::view::ClusterView;
-use super::{reach, report};
+use super::{caller, reach, report};
 use crate::context::NodeContext;
 use dlog_protocol::v1::cluster_server::Cluster;
 use dlog_protocol::v1::{self, NodeReportRequest};
@@ -39,7 +39,7 @@ impl ClusterService {
 #[tonic::async_trait]
 impl Cluster for ClusterService {
     async fn metadata(&self, request: Request<v1::MetadataRequest>) -> Result<Response<v1::MetadataResponse>, Status> {
-        let answer = self.metadata.answer(request.into_inner()).await;
+        let answer = self.metadata.answer(&caller(&request), request.into_inner()).await;
         answer.map(Response::new).map_err(|error| to_status(&self.context, error))
     }
 

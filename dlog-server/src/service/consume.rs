@@ -4,7 +4,7 @@
 //! Each stream is a task that reads chunks and passes them to the transport through a channel for
 //! one chunk. At the end of the log it waits for the replica's progress. It does so only if it has
 //! read everything up to the last bound that it saw, so it misses no record. The task ends when the
-//! client disconnects, the node stops, or the replica is deleted.
+//! client disconnects or loses its right, the node stops, or the replica is deleted.
 
 mod start;
 
@@ -12,10 +12,11 @@ use super::errors::{from_storage, shutting_down, to_status};
 use super::log::LogService;
 use super::lookup;
 use crate::context::NodeContext;
+use crate::gate::{Caller, Direction, Need, Operation};
 use crate::replicas::{ReplicaHandle, ReplicaProgress};
 use bytes::Bytes;
 use dlog_core::error::{ErrorCode, ErrorDetail, Stage};
-use dlog_core::{BatchHeader, Offset, limits};
+use dlog_core::{BatchHeader, Offset, TopicName, limits};
 use dlog_protocol::ConsumeInput;
 use dlog_protocol::v1::{ConsumeRequest, ConsumeResponse};
 use dlog_storage::{BatchRead, StorageError};
@@ -37,11 +38,16 @@ const BETWEEN: Duration = Duration::from_millis(2);
 /// yet. If the replica lacks records for another reason, the stream ends at its last readable one.
 const JUST_COMMITTED: Duration = Duration::from_millis(20);
 
+/// The longest silence of a stream that waits for its quota.
+const THROTTLED_SILENCE: Duration = Duration::from_millis(500);
+
 /// The request of one stream, and the replica that it reads.
 struct Consumer {
     context: Arc<NodeContext>,
     handle: Arc<ReplicaHandle>,
     input: ConsumeInput,
+    caller: Caller,
+    topic: TopicName,
 }
 
 /// The next action of a stream.
@@ -62,10 +68,11 @@ enum Step {
 /// too many streams are open.
 pub fn start(
     service: &LogService,
+    caller: Caller,
     request: ConsumeRequest,
 ) -> Result<ReceiverStream<Result<ConsumeResponse, Status>>, Status> {
     let context = &service.context;
-    let consumer = open(context, request).map_err(|error| to_status(context, error))?;
+    let consumer = open(context, caller, request).map_err(|error| to_status(context, error))?;
     let permit = Arc::clone(&service.consumers).try_acquire_owned().map_err(|_| {
         let text =
             format!("{} consume streams are open on this node; try another replica", limits::CONSUME_STREAMS_MAX);
@@ -74,10 +81,12 @@ pub fn start(
     let (answers, receiver) = mpsc::channel(ANSWERS_AHEAD);
     let closing = service.closing.clone();
     tokio::spawn(async move {
+        let need = Need::topic(Operation::Read, consumer.topic.as_str());
         let result = tokio::select! {
             biased;
             () = answers.closed() => Ok(()),
             () = closing.cancelled() => Err(shutting_down()),
+            error = consumer.caller.loses(Some(need)) => Err(error),
             result = consumer.serve(&answers) => result,
         };
         if let Err(error) = result {
@@ -95,16 +104,16 @@ pub fn start(
     Ok(ReceiverStream::new(receiver))
 }
 
-fn open(context: &Arc<NodeContext>, request: ConsumeRequest) -> Result<Consumer, ErrorDetail> {
+fn open(context: &Arc<NodeContext>, caller: Caller, request: ConsumeRequest) -> Result<Consumer, ErrorDetail> {
     let input = ConsumeInput::try_from(request)?;
     if context.is_stopping() {
         return Err(shutting_down());
     }
     let catalogue = context.catalogue();
-    let topic = lookup::topic(&catalogue, &input.topic)?;
+    let topic = lookup::topic_for(&caller, Operation::Read, &catalogue, &input.topic)?;
     let partition = lookup::partition(&catalogue, topic, input.partition)?;
     let handle = context.replica(partition.log)?;
-    Ok(Consumer { context: Arc::clone(context), handle, input })
+    Ok(Consumer { context: Arc::clone(context), handle, input, caller, topic: topic.name.clone() })
 }
 
 fn next_step(next: Offset, until: Option<Offset>, read_bound: Offset) -> Step {
@@ -148,6 +157,7 @@ impl Consumer {
                     }
                     inline = read.from_cache;
                     let (batches, after) = trim(read, until);
+                    self.throttle(&batches, next, answers).await;
                     self.count(&batches, after.0.saturating_sub(next.0));
                     next = after;
                     let Ok(()) = answers.send(Ok(self.answer(batches, next, &progress))).await else { return Ok(()) };
@@ -164,6 +174,16 @@ impl Consumer {
                     Err(_) => return Err(self.not_yet(next, progress.read_bound)),
                 },
             }
+        }
+    }
+
+    /// Waits until the caller's quota allows these batches. Empty answers tell the client meanwhile
+    /// that the stream lives.
+    async fn throttle(&self, batches: &[Bytes], next: Offset, answers: &mpsc::Sender<Result<ConsumeResponse, Status>>) {
+        let mut allowed =
+            std::pin::pin!(self.caller.throttle(Direction::Consume, batches.iter().map(Bytes::len).sum()));
+        while tokio::time::timeout(THROTTLED_SILENCE, &mut allowed).await.is_err() {
+            let _ = answers.try_send(Ok(self.answer(Vec::new(), next, &self.handle.progress())));
         }
     }
 

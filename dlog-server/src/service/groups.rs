@@ -7,10 +7,11 @@ mod positions;
 mod reader;
 mod show;
 
+use super::caller;
 use super::cluster::metadata::Metadata;
 use super::errors::{shutting_down, to_status};
-use super::listener::ConnectionInfo;
 use crate::context::NodeContext;
+use crate::gate::{Caller, Need, Operation};
 use crate::groups::{finding, partition_of};
 use dlog_core::error::{ErrorCode, ErrorDetail, Stage};
 use dlog_core::limits::COORDINATOR_TOPIC;
@@ -21,8 +22,8 @@ use dlog_protocol::v1::groups_client::GroupsClient;
 use dlog_protocol::v1::groups_server::Groups;
 use std::sync::Arc;
 use tokio::sync::mpsc;
-use tokio_stream::StreamExt;
 use tokio_stream::wrappers::ReceiverStream;
+use tokio_stream::{Stream, StreamExt};
 use tokio_util::sync::CancellationToken;
 use tonic::transport::Channel;
 use tonic::{Request, Response, Status, Streaming};
@@ -72,6 +73,19 @@ impl GroupsService {
     /// the coordinators.
     fn is_unused(&self) -> bool {
         self.context.catalogue().topic_by_name(COORDINATOR_TOPIC).is_none()
+    }
+
+    /// Checks a right on a group, and the right to read each of these topics.
+    fn check<'a>(
+        &self,
+        caller: &Caller,
+        operation: Operation,
+        group: &str,
+        topics: impl IntoIterator<Item = &'a String>,
+    ) -> Result<(), Status> {
+        let of_topics = topics.into_iter().map(|topic| Need::topic(Operation::Read, topic));
+        let mut needs = [Need::group(operation, group)].into_iter().chain(of_topics);
+        needs.try_for_each(|need| caller.may(need)).map_err(|error| self.status(error))
     }
 
     fn status(&self, error: ErrorDetail) -> Status {
@@ -125,62 +139,72 @@ impl Groups for GroupsService {
     type JoinGroupStream = Joined;
 
     async fn join_group(&self, request: Request<Streaming<v1::JoinGroupRequest>>) -> Result<Response<Joined>, Status> {
-        let remote = request.extensions().get::<ConnectionInfo>().and_then(|connection| connection.remote);
+        let caller = caller(&request);
         let mut requests = request.into_inner();
         let Some(mut first) = requests.message().await? else {
             return Err(self.status(super::errors::invalid_argument("the call ended before it named a group")));
         };
+        let group = first.group.clone();
+        self.check(&caller, Operation::Read, &group, &first.topics)?;
         if self.passes_on {
-            first.host = remote.map(|address| address.ip().to_canonical().to_string()).unwrap_or_default();
+            first.host = caller.address().map(|address| address.to_string()).unwrap_or_default();
         }
         let coordinator = self.coordinator(&first.group).await.map_err(|error| self.status(error))?;
         let Some(mut coordinator) = coordinator else {
             let joined = reader::join(self, first, requests).await;
-            return joined.map(Response::new).map_err(|error| self.status(error));
+            return joined.map(|answers| self.pass_back(caller, group, answers)).map_err(|error| self.status(error));
         };
         let requests = tokio_stream::once(first).chain(requests.map_while(Result::ok));
         let answers = coordinator.join_group(self.context.peers.request(requests)).await;
-        let answers = self.passed(answers)?.into_inner();
-        let (sender, receiver) = mpsc::channel(1);
-        tokio::spawn(self.clone().pass_back(answers, sender));
-        Ok(Response::new(ReceiverStream::new(receiver)))
+        Ok(self.pass_back(caller, group, self.passed(answers)?.into_inner()))
     }
 
     async fn commit_positions(
         &self,
         request: Request<v1::CommitPositionsRequest>,
     ) -> Result<Response<v1::CommitPositionsResponse>, Status> {
-        let request = request.into_inner();
+        let (caller, request) = (caller(&request), request.into_inner());
+        self.check(&caller, Operation::Read, &request.group, request.positions.iter().map(|position| &position.topic))?;
         match self.coordinator(&request.group).await.map_err(|error| self.status(error))? {
             Some(mut node) => self.passed(node.commit_positions(self.context.peers.request(request)).await),
             None => positions::commit(self, request).await.map(Response::new).map_err(|error| self.status(error)),
         }
     }
 
-    async fn list_groups(&self, _: Request<v1::ListGroupsRequest>) -> Result<Response<v1::ListGroupsResponse>, Status> {
+    async fn list_groups(
+        &self,
+        request: Request<v1::ListGroupsRequest>,
+    ) -> Result<Response<v1::ListGroupsResponse>, Status> {
         let listed = if self.passes_on { show::list_all(self).await } else { Ok(show::list_here(self).await) };
-        listed.map(Response::new).map_err(|error| self.status(error))
+        let (caller, mut listed) = (caller(&request), listed.map_err(|error| self.status(error))?);
+        listed.groups.retain(|summary| caller.sees_group(&summary.group));
+        Ok(Response::new(listed))
     }
 
     async fn describe_group(
         &self,
         request: Request<v1::DescribeGroupRequest>,
     ) -> Result<Response<v1::DescribeGroupResponse>, Status> {
-        let request = request.into_inner();
+        let (caller, request) = (caller(&request), request.into_inner());
+        self.check(&caller, Operation::Describe, &request.group, [])?;
         if self.is_unused() {
             return Err(self.status(unknown_group(&request.group)));
         }
-        match self.coordinator(&request.group).await.map_err(|error| self.status(error))? {
+        let mut described = match self.coordinator(&request.group).await.map_err(|error| self.status(error))? {
             Some(mut node) => self.passed(node.describe_group(self.context.peers.request(request)).await),
             None => show::describe(self, request).await.map(Response::new).map_err(|error| self.status(error)),
-        }
+        }?;
+        let positions = &mut described.get_mut().positions;
+        positions.retain(|lag| lag.position.as_ref().is_some_and(|position| caller.sees_topic(&position.topic)));
+        Ok(described)
     }
 
     async fn delete_group(
         &self,
         request: Request<v1::DeleteGroupRequest>,
     ) -> Result<Response<v1::DeleteGroupResponse>, Status> {
-        let request = request.into_inner();
+        let (caller, request) = (caller(&request), request.into_inner());
+        self.check(&caller, Operation::Delete, &request.group, &request.topics)?;
         if self.is_unused() {
             return Err(self.status(unknown_group(&request.group)));
         }
@@ -192,29 +216,29 @@ impl Groups for GroupsService {
 }
 
 impl GroupsService {
-    /// Passes the coordinator's answers to a reader. If the reader disconnects, the coordinator
-    /// sees this connection end.
-    async fn pass_back(
-        self,
-        mut answers: Streaming<v1::JoinGroupResponse>,
-        reader: mpsc::Sender<Result<v1::JoinGroupResponse, Status>>,
-    ) {
-        let error = loop {
-            let next = tokio::select! {
-                () = reader.closed() => return,
-                () = self.closing.cancelled() => break shutting_down(),
-                next = answers.message() => next,
-            };
-            match next {
-                Ok(Some(answer)) => {
-                    if reader.send(Ok(answer)).await.is_err() {
-                        return;
-                    }
+    /// Passes the coordinator's answers to a reader. If the reader disconnects or loses its right,
+    /// the coordinator sees the stream end.
+    fn pass_back(
+        &self,
+        caller: Caller,
+        group: String,
+        mut answers: impl Stream<Item = Result<v1::JoinGroupResponse, Status>> + Send + Unpin + 'static,
+    ) -> Response<Joined> {
+        let ((reader, receiver), service) = (mpsc::channel(1), self.clone());
+        tokio::spawn(async move {
+            let passing = async {
+                while let Some(answer) = answers.next().await {
+                    let _ = reader.send(answer.map_err(|status| service.status(from_status(&status)))).await;
                 }
-                Ok(None) => return,
-                Err(status) => break from_status(&status),
-            }
-        };
-        let _ = reader.send(Err(self.status(error))).await;
+            };
+            let error = tokio::select! {
+                () = reader.closed() => return,
+                () = passing => return,
+                () = service.closing.cancelled() => shutting_down(),
+                error = caller.loses(Some(Need::group(Operation::Read, &group))) => error,
+            };
+            let _ = reader.send(Err(service.status(error))).await;
+        });
+        Response::new(ReceiverStream::new(receiver))
     }
 }

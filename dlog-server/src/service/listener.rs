@@ -3,6 +3,7 @@
 
 pub mod incoming;
 pub mod limiter;
+mod methods;
 mod peer_routes;
 mod routes;
 pub mod settling;
@@ -12,17 +13,17 @@ pub use routes::SERVICES;
 
 use super::health::HealthService;
 use crate::config::NodeConfig;
+use crate::gate::Gate;
 use crate::http;
 use crate::peer::service::PeerService;
 use crate::readiness::Readiness;
 use dlog_core::limits;
-use dlog_protocol::tls::TlsServer;
+use dlog_protocol::tls::Callers;
 use dlog_protocol::wire::Wire;
 use dlog_protocol::{FILE_DESCRIPTOR_SET, peer_stream};
 use limiter::{Bounds, ConnectionLimiter, ConnectionStats};
 use peer_routes::PeerRoutes;
 use routes::{Own, Routes};
-use settling::Settling;
 use std::future::Future;
 use std::sync::Arc;
 use std::time::Duration;
@@ -83,7 +84,7 @@ pub async fn serve(
     listeners: Vec<Vec<TcpListener>>,
     readiness: Arc<Readiness>,
     limiter: Arc<ConnectionLimiter>,
-    tls: Option<TlsServer>,
+    gate: Arc<Gate>,
     shutdown: impl Future<Output = ()> + Send + 'static,
 ) -> anyhow::Result<()> {
     let closing = CancellationToken::new();
@@ -100,6 +101,7 @@ pub async fn serve(
     let routes = Routes {
         health: HealthServer::new(HealthService::new(readiness, closing.clone())),
         own: Arc::clone(&own),
+        gate: Arc::clone(&gate),
         reflection: described().build_v1()?,
         reflection_v1alpha: described().build_v1alpha()?,
     };
@@ -107,7 +109,7 @@ pub async fn serve(
     // connection ends.
     let (alive, mut all_ended) = mpsc::channel::<()>(1);
     let (kafka_closing, alive_here) = (closing.clone(), alive);
-    let incoming = incoming::accept(listeners, limiter, tls).filter_map(move |accepted| {
+    let incoming = incoming::accept(listeners, limiter, Some((gate, Callers::Clients))).filter_map(move |accepted| {
         let connection = match accepted {
             Ok(connection) if connection.speaks_http1() => {
                 let (own, closing, alive) = (Arc::clone(&own), kafka_closing.clone(), alive_here.clone());
@@ -135,8 +137,7 @@ pub async fn serve(
             closing.cancel();
         }
     };
-    let serving =
-        server(limits::STREAMS_PER_CONNECTION_MAX).serve_with_incoming_shutdown(Settling(routes), incoming, signal);
+    let serving = server(limits::STREAMS_PER_CONNECTION_MAX).serve_with_incoming_shutdown(routes, incoming, signal);
     let all_served = async {
         let served = serving.await;
         all_ended.recv().await;
@@ -167,9 +168,9 @@ pub fn limiter_for_peers(connections: usize, stats: Arc<ConnectionStats>) -> Arc
 /// # Errors
 /// If the server fails.
 pub async fn serve_peers<F: Future<Output = ()> + Send + 'static>(
-    (listeners, tls): (Vec<TcpListener>, Option<TlsServer>),
+    listeners: Vec<TcpListener>,
     service: PeerService,
-    streams: impl Fn(Wire) -> F + Send + 'static,
+    streams: impl Fn(Wire, ConnectionInfo) -> F + Send + 'static,
     limiter: Arc<ConnectionLimiter>,
     shutdown: impl Future<Output = ()> + Send + 'static,
 ) -> anyhow::Result<()> {
@@ -177,13 +178,13 @@ pub async fn serve_peers<F: Future<Output = ()> + Send + 'static>(
     // The streams end with the listener.
     let served = CancellationToken::new();
     let _end = served.clone().drop_guard();
+    let tls = Some((Arc::clone(&service.gate), Callers::Nodes));
     let incoming = incoming::accept([listeners], limiter, tls).filter_map(move |accepted| match accepted {
         Ok(connection) if connection.has_begun_with(&peer_stream::PREFACE) => {
-            let (stream, slot) = connection.into_bare();
-            let serving = streams(stream);
+            let (stream, info, slot) = connection.into_bare();
+            let serving = streams(stream, info);
             tokio::spawn(served.clone().run_until_cancelled_owned(async move {
-                serving.await;
-                drop(slot);
+                slot.leave().run_until_cancelled(serving).await;
             }));
             None
         }
@@ -196,7 +197,7 @@ pub async fn serve_peers<F: Future<Output = ()> + Send + 'static>(
             closing.cancel();
         }
     };
-    let service = Settling(PeerRoutes::new(service));
+    let service = PeerRoutes::new(service);
     let serving = server(PEER_STREAMS_MAX).serve_with_incoming_shutdown(service, incoming, signal);
     until_drained(serving, closing, PEER_DRAIN_TIMEOUT).await
 }

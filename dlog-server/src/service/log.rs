@@ -2,7 +2,7 @@
 //! module.
 
 use super::listener::ConnectionInfo;
-use super::{consume, offsets, produce};
+use super::{caller, consume, offsets, produce};
 use crate::context::NodeContext;
 use crate::metrics::Rooms;
 use dlog_core::limits;
@@ -48,26 +48,26 @@ impl Log for LogService {
         &self,
         request: Request<Streaming<ProduceRequest>>,
     ) -> Result<Response<Self::ProduceStream>, Status> {
-        let connection = request.extensions().get::<ConnectionInfo>().cloned().unwrap_or_default();
-        Ok(Response::new(produce::start(self.clone(), connection, request.into_inner())))
+        let connection = ConnectionInfo::of(request.extensions());
+        Ok(Response::new(produce::start(self.clone(), connection, caller(&request), request.into_inner())))
     }
 
     async fn produce_once(
         &self,
         request: Request<v1::ProduceOnceRequest>,
     ) -> Result<Response<v1::ProduceOnceResponse>, Status> {
-        let connection = request.extensions().get::<ConnectionInfo>().cloned().unwrap_or_default();
-        produce::once(self, &connection, request.into_inner()).await.map(Response::new)
+        let connection = ConnectionInfo::of(request.extensions());
+        produce::once(self, &connection, &caller(&request), request.into_inner()).await.map(Response::new)
     }
 
     async fn consume(&self, request: Request<v1::ConsumeRequest>) -> Result<Response<Self::ConsumeStream>, Status> {
-        consume::start(self, request.into_inner()).map(Response::new)
+        consume::start(self, caller(&request), request.into_inner()).map(Response::new)
     }
 
     async fn list_offsets(
         &self,
         request: Request<v1::ListOffsetsRequest>,
     ) -> Result<Response<v1::ListOffsetsResponse>, Status> {
-        offsets::list(&self.context, request.into_inner()).await.map(Response::new)
+        offsets::list(&self.context, &caller(&request), request.into_inner()).await.map(Response::new)
     }
 }

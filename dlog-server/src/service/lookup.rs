@@ -2,6 +2,7 @@
 
 use super::errors::not_leader;
 use crate::context::NodeContext;
+use crate::gate::{Caller, Need, Operation};
 use crate::replicas::{ReplicaHandle, ReplicaProgress};
 use dlog_consensus::Role;
 use dlog_core::error::{ErrorCode, ErrorDetail, Stage};
@@ -33,6 +34,46 @@ pub fn topic<'a>(catalogue: &'a Catalogue, topic: &TopicRef) -> Result<&'a Topic
             )),
             None => Err(unknown(format!("there is no topic with id {id}; it was deleted"))),
         },
+    }
+}
+
+/// The topic that a request names, if the caller may do `operation` on it.
+///
+/// # Errors
+/// Those of [`check_right`] and [`topic`].
+pub fn topic_for<'a>(
+    caller: &Caller,
+    operation: Operation,
+    catalogue: &'a Catalogue,
+    wanted: &TopicRef,
+) -> Result<&'a TopicInfo, ErrorDetail> {
+    check_right(caller, operation, catalogue, wanted)?;
+    topic(catalogue, wanted)
+}
+
+/// Checks a right on a topic. A name is judged without a lookup, so the answer doesn't say whether
+/// the topic exists. For an id, it doesn't name a topic that the caller may not see.
+///
+/// # Errors
+/// Those of [`Caller::may`]; for an id also those of [`topic`].
+pub fn check_right(
+    caller: &Caller,
+    operation: Operation,
+    catalogue: &Catalogue,
+    wanted: &TopicRef,
+) -> Result<(), ErrorDetail> {
+    match wanted {
+        TopicRef::Name(name) => caller.may(Need::topic(operation, name.as_str())),
+        TopicRef::Id(id) => {
+            let name = topic(catalogue, wanted)?.name.as_str();
+            caller.may(Need::topic(operation, name)).map_err(|error| match error.code {
+                ErrorCode::PermissionDenied if !caller.sees_topic(name) => {
+                    let text = format!("there is no topic with id {id} that {} may use", caller.name());
+                    ErrorDetail::rejected(ErrorCode::UnknownTopic, Stage::Service, text)
+                }
+                _ => error,
+            })
+        }
     }
 }
 

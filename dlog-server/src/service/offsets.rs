@@ -6,6 +6,7 @@
 use super::errors::{from_storage, to_status, to_wire};
 use super::lookup;
 use crate::context::NodeContext;
+use crate::gate::{Caller, Operation};
 use crate::replicas::ReplicaHandle;
 use crate::shard::inbox::{ReplyResult, ShardMessage};
 use dlog_consensus::Reply;
@@ -35,10 +36,14 @@ struct Asked {
 ///
 /// # Errors
 /// If the topic isn't known.
-pub async fn list(context: &Arc<NodeContext>, request: ListOffsetsRequest) -> Result<ListOffsetsResponse, Status> {
+pub async fn list(
+    context: &Arc<NodeContext>,
+    caller: &Caller,
+    request: ListOffsetsRequest,
+) -> Result<ListOffsetsResponse, Status> {
     let request = ListOffsetsInput::try_from(request).map_err(|error| to_status(context, error))?;
     let deadline = Instant::now() + READ_INDEX_TIMEOUT;
-    let wanted = wanted(context, &request).map_err(|error| to_status(context, error))?;
+    let wanted = wanted(context, caller, &request).map_err(|error| to_status(context, error))?;
     // Send all requests before waiting for an answer, so that their read indexes run in parallel.
     let asked: Vec<(PartitionIndex, Result<Asked, ErrorDetail>)> = wanted
         .into_iter()
@@ -66,10 +71,11 @@ pub async fn list(context: &Arc<NodeContext>, request: ListOffsetsRequest) -> Re
 #[expect(clippy::type_complexity, reason = "a list that only its caller takes apart")]
 fn wanted(
     context: &NodeContext,
+    caller: &Caller,
     request: &ListOffsetsInput,
 ) -> Result<Vec<(PartitionIndex, Result<LogId, ErrorDetail>)>, ErrorDetail> {
     let catalogue = context.catalogue();
-    let topic = lookup::topic(&catalogue, &request.topic)?;
+    let topic = lookup::topic_for(caller, Operation::Describe, &catalogue, &request.topic)?;
     if request.partitions.is_empty() {
         let all = catalogue.partitions_of(topic.topic);
         let here = all.filter(|p| !request.local || context.replicas.get(p.log).is_some());

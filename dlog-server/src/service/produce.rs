@@ -4,7 +4,8 @@
 //!
 //! Each request has three limits: the connection's bytes in flight (above the limit, the stream
 //! isn't read), the bytes in flight of the node and of the shard (above it, the producer gets
-//! `overloaded`), and its own deadline.
+//! `overloaded`), and its own deadline. The stream isn't read either while its user is over its
+//! quota.
 
 pub mod answer_order;
 mod once;
@@ -18,6 +19,7 @@ use super::log::LogService;
 use super::{admission, lookup};
 use crate::clock::wall_clock;
 use crate::context::NodeContext;
+use crate::gate::{Caller, Direction, Operation};
 use crate::metrics::Metrics;
 use crate::replicas::ReplicaHandle;
 use crate::shard::inbox::{ProposeRequest, ReplyResult, ShardMessage};
@@ -115,22 +117,24 @@ impl From<ErrorDetail> for Refused {
 pub async fn submit(
     service: &LogService,
     connection: &ConnectionInfo,
+    caller: &Caller,
     submission: Submission,
 ) -> Result<Submitted, Refused> {
-    let checked = check(&service.context, &submission)?;
+    let checked = check(&service.context, caller, &submission)?;
     let refused = |error| Refused { log: Some(checked.log), error };
     let bytes = submission.batch.len().max(REQUEST_BYTES_MIN);
     let in_flight = take_room(service, connection, bytes, submission.deadline).await.map_err(refused)?;
     hand_over(&service.context, submission, checked, Some(in_flight)).map_err(refused)
 }
 
-/// Checks a batch, and finds its log.
+/// Checks the caller's right and the batch, and finds its log. The batch then counts against the
+/// caller's quota.
 ///
 /// # Errors
 /// The reason for the refusal, with outcome rejected.
-pub fn check(context: &NodeContext, submission: &Submission) -> Result<Checked, Refused> {
+pub fn check(context: &NodeContext, caller: &Caller, submission: &Submission) -> Result<Checked, Refused> {
     let catalogue = context.catalogue();
-    let topic = lookup::topic(&catalogue, &submission.topic)?;
+    let topic = lookup::topic_for(caller, Operation::Write, &catalogue, &submission.topic)?;
     let log = lookup::partition(&catalogue, topic, submission.partition)?.log;
     let refused = |error| Refused { log: Some(log), error };
     if context.is_stopping() {
@@ -140,6 +144,7 @@ pub fn check(context: &NodeContext, submission: &Submission) -> Result<Checked, 
     // This comes before the batch is hashed, so that a request to the wrong node costs little.
     lookup::leading_replica(context, log).map_err(refused)?;
     admission::check_batch(&submission.batch, topic).map_err(refused)?;
+    caller.charge(Direction::Produce, submission.batch.len());
     let append_time = (topic.settings.timestamp_type() == TimestampType::Append).then(wall_clock);
     Ok(Checked { log, any_first_sequence: false, append_time })
 }
@@ -265,10 +270,11 @@ impl Submitted {
 pub fn start(
     service: LogService,
     connection: ConnectionInfo,
+    caller: Caller,
     requests: Streaming<ProduceRequest>,
 ) -> ReceiverStream<Result<ProduceResponse, Status>> {
     let (answers, receiver) = mpsc::channel(ANSWERS_QUEUED);
-    tokio::spawn(run(service, connection, requests, answers));
+    tokio::spawn(run(service, connection, caller, requests, answers));
     ReceiverStream::new(receiver)
 }
 
@@ -276,19 +282,26 @@ pub fn start(
 async fn run(
     service: LogService,
     connection: ConnectionInfo,
+    caller: Caller,
     mut requests: Streaming<ProduceRequest>,
     answers: mpsc::Sender<Result<ProduceResponse, Status>>,
 ) {
     let mut answer_order = AnswerOrder::new(answers.clone());
+    let mut logged_out = std::pin::pin!(caller.loses(None));
     let end = loop {
+        let reading = async {
+            caller.throttle(Direction::Produce, 0).await;
+            requests.message().await
+        };
         let next = tokio::select! {
             biased;
             () = answers.closed() => return,
             () = service.closing.cancelled() => break Some(to_status(&service.context, shutting_down())),
-            next = requests.message() => next,
+            error = &mut logged_out => break Some(to_status(&service.context, error)),
+            next = reading => next,
         };
         match next {
-            Ok(Some(request)) => take(&service, &connection, &mut answer_order, &answers, request).await,
+            Ok(Some(request)) => take(&service, &connection, &caller, &mut answer_order, &answers, request).await,
             Ok(None) => break None,
             Err(status) => break Some(status),
         }
@@ -304,6 +317,7 @@ async fn run(
 async fn take(
     service: &LogService,
     connection: &ConnectionInfo,
+    caller: &Caller,
     answer_order: &mut AnswerOrder,
     answers: &mpsc::Sender<Result<ProduceResponse, Status>>,
     request: ProduceRequest,
@@ -313,7 +327,7 @@ async fn take(
     let submitted = match ProduceInput::try_from(request) {
         Ok(ProduceInput { topic, partition, batch, acks, timeout, .. }) => {
             let submission = Submission { topic, partition, batch, acks, deadline: Instant::now() + timeout };
-            submit(service, connection, submission).await
+            submit(service, connection, caller, submission).await
         }
         Err(error) => Err(Refused { log: log_of(&service.context, named), error }),
     };

@@ -6,6 +6,7 @@ use super::lookup::tests::catalogue;
 use crate::clock::Clock;
 use crate::config::{NodeConfig, ServeArgs};
 use crate::context::NodeContext;
+use crate::gate::Gate;
 use crate::groups::Groups;
 use crate::groups::states::States;
 use crate::metadata::group_zero::GroupZero;
@@ -169,7 +170,7 @@ impl TestNode {
         Shard::play(Arc::clone(&shard), queue);
 
         let (catalogue, catalogue_watch) = watch::channel(Arc::new(known));
-        let peers = Arc::new(PeerPool::new(CLUSTER, NodeId(1), Arc::default(), None));
+        let peers = Arc::new(PeerPool::new(CLUSTER, NodeId(1), Arc::default(), Gate::new(None)));
         let handle = ShardHandle {
             inbox,
             status: Arc::default(),
@@ -193,6 +194,7 @@ impl TestNode {
             replicas,
             catalogue: catalogue_watch,
             peers,
+            gate: Gate::new(None),
             groups: groups_in(dir.path()),
             producer_ids: Arc::default(),
             metrics: Arc::default(),
@@ -208,9 +210,8 @@ impl TestNode {
         let limiter = ConnectionLimiter::new(Bounds::of_clients(), Arc::clone(&context.metrics.connections.client));
         let registered = watch::channel(true).1;
         readiness.set_running(Running { context: Arc::clone(&context), outboxes: Arc::default(), registered });
-        let server = tokio::spawn(super::listener::serve(listeners, Arc::clone(&readiness), limiter, None, async {
-            let _ = down.await;
-        }));
+        let (gate, down) = (Arc::clone(&context.gate), async { drop(down.await) });
+        let server = tokio::spawn(super::listener::serve(listeners, Arc::clone(&readiness), limiter, gate, down));
         TestNode { context, readiness, catalogue, shard, addresses, shutdown: Some(shutdown), server, _dir: dir }
     }
 

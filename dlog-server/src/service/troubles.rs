@@ -1,6 +1,8 @@
 //! This node's own problems and warnings, with the same fields as the reasons in the cluster's
 //! health.
 
+use crate::certificates::WARN_AHEAD;
+use crate::cli::units::show_time;
 use crate::clock::agreement::Verdict;
 use crate::compare::Difference;
 use crate::context::NodeContext;
@@ -8,15 +10,19 @@ use crate::groups::lag::TopicLag;
 use crate::metrics::process;
 use crate::names::name_of_log;
 use crate::replicas::ReplicaHandle;
-use dlog_consensus::Status;
-use dlog_core::Space;
+use dlog_consensus::{Role, Status};
+use dlog_core::{LogId, Space};
 use dlog_protocol::v1::NodeTrouble;
+use dlog_replication::health::REASONS_PER_CODE_MAX;
+use jiff::{SignedDuration, Timestamp};
 use std::sync::Arc;
 use std::time::Duration;
 
 /// The code for a listener beyond loopback without logins. It is only a warning, but versions
 /// without the field `warning` send it as a problem.
 pub const INSECURE: &str = "insecure";
+/// How long before the end of a node's certificate the cluster is unhealthy.
+const UNHEALTHY_AHEAD: SignedDuration = SignedDuration::from_hours(3 * 24);
 /// A disk is nearly full while less than this many reserves are free. So an operator has time to
 /// act before records are refused.
 const RESERVES_NEARLY_FULL: u64 = 3;
@@ -28,7 +34,56 @@ const SLOW_SYNC: Duration = Duration::from_millis(200);
 pub fn troubles(context: &NodeContext) -> Vec<NodeTrouble> {
     let of_disk = disk(context).or_else(|| nearly_full(context));
     let all = insecure(context).into_iter().chain(clock(context)).chain(of_disk).chain(slow_disk(context));
+    let all = all.chain(certificate_ends(context)).chain(bad_certificate(context)).chain(tokens_end(context));
     all.chain(damaged(context)).chain(different(context)).chain(lost(context)).collect()
+}
+
+fn certificate_ends(context: &NodeContext) -> Option<NodeTrouble> {
+    let (name, until) = (&context.config.name, context.gate.certificates()?.until);
+    let left = Timestamp::now().duration_until(until);
+    (left < WARN_AHEAD).then(|| NodeTrouble {
+        code: "certificate_expires".into(),
+        subject: name.clone(),
+        detail: format!("its certificate or its CA ends at {until}; then nobody can connect to it"),
+        next: format!("copy a new one into its folder (dlog cert node DIR {name}); if the CA ends, make a new CA"),
+        warning: left >= UNHEALTHY_AHEAD,
+    })
+}
+
+fn bad_certificate(context: &NodeContext) -> Option<NodeTrouble> {
+    Some(NodeTrouble {
+        code: "certificate_bad".into(),
+        subject: context.config.name.clone(),
+        detail: format!(
+            "it keeps its old certificates, and couldn't start again: {}",
+            context.gate.certificate_problem()?
+        ),
+        next: "copy ca.crt, tls.crt and tls.key into its folder again; it needs no restart".into(),
+        warning: false,
+    })
+}
+
+/// Tokens that end soon. Only the leader of group 0 reports them, so each is listed once.
+fn tokens_end(context: &NodeContext) -> Vec<NodeTrouble> {
+    if context.replicas.get(LogId::GROUP_ZERO).is_none_or(|replica| replica.progress().role != Role::Leader) {
+        return Vec::new();
+    }
+    let (catalogue, now) = (context.catalogue(), Timestamp::now());
+    let soon = now.as_millisecond()..(now + WARN_AHEAD).as_millisecond();
+    let troubles = catalogue.access().tokens().filter_map(|token| {
+        let end = token.expires_ms.filter(|end| soon.contains(end) && !token.is_revoked)?;
+        Some(NodeTrouble {
+            code: "token_expires".into(),
+            subject: format!("token {}", token.id),
+            detail: format!("this token of {} ends at {}", token.user, show_time(end)),
+            next: format!(
+                "dlog token create {}, hand the new login out, then dlog token revoke {}",
+                token.user, token.id
+            ),
+            warning: true,
+        })
+    });
+    troubles.take(REASONS_PER_CODE_MAX).collect()
 }
 
 /// Warnings for consumer groups that lost unread records to retention, according to the last
@@ -50,11 +105,11 @@ fn lost(context: &NodeContext) -> Vec<NodeTrouble> {
 }
 
 fn insecure(context: &NodeContext) -> Option<NodeTrouble> {
-    context.config.beyond_loopback().then(|| NodeTrouble {
+    (context.config.beyond_loopback() && context.gate.is_open()).then(|| NodeTrouble {
         code: INSECURE.into(),
         subject: context.config.name.clone(),
         detail: "the node listens beyond loopback, and whoever reaches it may do everything (--insecure)".into(),
-        next: "keep its ports inside a network that you trust".into(),
+        next: "keep its ports inside a network that you trust, or close the cluster (dlog cluster close --help)".into(),
         warning: true,
     })
 }

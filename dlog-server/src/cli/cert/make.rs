@@ -1,10 +1,11 @@
 //! Creates keys and certificates.
 
-use crate::certificates::name_of;
+use crate::certificates::{fields, name_of};
 use crate::cli::base64;
-use anyhow::Context;
-use dlog_protocol::tls::NODE_NAME;
-use jiff::{ToSpan, Zoned};
+use anyhow::{Context, ensure};
+use dlog_protocol::tls::{ADMIN_NAME, Chain, NODE_NAME};
+use jiff::tz::TimeZone;
+use jiff::{SignedDuration, Timestamp};
 use rcgen::{
     BasicConstraints, CertificateParams, DistinguishedName, DnType, ExtendedKeyUsagePurpose, IsCa, Issuer, KeyPair,
     KeyUsagePurpose, SanType,
@@ -12,16 +13,18 @@ use rcgen::{
 use sha2::{Digest, Sha256};
 use std::net::IpAddr;
 
-/// How long certificates are valid. It is long, because an expired certificate that nobody noticed
+/// How long a CA and its nodes are valid. It is long, because an end that nobody noticed
 /// would stop the cluster.
-const YEARS: i32 = 10;
+const CA_LIFE: SignedDuration = SignedDuration::from_hours(3653 * 24);
+/// How long an admin's certificate is valid.
+const ADMIN_LIFE: SignedDuration = SignedDuration::from_hours(366 * 24);
 
 pub struct Authority {
     issuer: Issuer<'static, KeyPair>,
     certificate_pem: String,
 }
 
-/// A node's key and certificate, in PEM form.
+/// A key and its certificate, in PEM form.
 pub struct Issued {
     pub certificate: String,
     pub key: String,
@@ -34,12 +37,13 @@ fn pem(label: &str, der: &[u8]) -> String {
 }
 
 /// Certificate parameters with their dates. They are valid since yesterday, because clocks differ.
-fn dated() -> CertificateParams {
-    let date = |at: Zoned| rcgen::date_time_ymd(at.year().into(), at.month() as u8, at.day() as u8);
+fn dated(until: Timestamp) -> CertificateParams {
+    let date = |at: Timestamp| {
+        let day = TimeZone::UTC.to_datetime(at);
+        rcgen::date_time_ymd(day.year().into(), day.month() as u8, day.day() as u8)
+    };
     let mut params = CertificateParams::default();
-    let now = Zoned::now();
-    params.not_before = date(now.saturating_sub(1.day()));
-    params.not_after = date(now.saturating_add(YEARS.years()));
+    (params.not_before, params.not_after) = (date(Timestamp::now() - SignedDuration::from_hours(24)), date(until));
     params
 }
 
@@ -47,7 +51,7 @@ fn dated() -> CertificateParams {
 fn authority(key: &KeyPair) -> CertificateParams {
     let digest = Sha256::digest(key.public_key_raw());
     let number: String = digest[..4].iter().map(|byte| format!("{byte:02x}")).collect();
-    let mut params = dated();
+    let mut params = dated(Timestamp::now() + CA_LIFE);
     params.distinguished_name = named(&format!("dlog CA {number}"));
     params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
     params.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign];
@@ -93,10 +97,31 @@ impl Authority {
     ///
     /// # Errors
     /// If a host name isn't valid in a certificate.
-    pub fn issue(&self, node: &str, hosts: &[String]) -> anyhow::Result<Issued> {
+    pub fn issue_node(&self, node: &str, hosts: &[String]) -> anyhow::Result<Issued> {
         let own = [NODE_NAME, &name_of(node), "localhost", "127.0.0.1", "::1"].map(str::to_owned);
+        let purposes = vec![ExtendedKeyUsagePurpose::ServerAuth, ExtendedKeyUsagePurpose::ClientAuth];
+        self.issue(node, &[&own, hosts].concat(), purposes, CA_LIFE)
+    }
+
+    /// Issues the key and certificate of an admin.
+    ///
+    /// # Errors
+    /// If the name isn't valid in a certificate.
+    pub fn issue_admin(&self, name: &str) -> anyhow::Result<Issued> {
+        let names = [ADMIN_NAME.to_owned(), format!("{name}.{ADMIN_NAME}")];
+        self.issue(name, &names, vec![ExtendedKeyUsagePurpose::ClientAuth], ADMIN_LIFE)
+    }
+
+    /// The second of `hosts` has the holder's name. No certificate outlives its CA.
+    fn issue(
+        &self,
+        holder: &str,
+        hosts: &[String],
+        purposes: Vec<ExtendedKeyUsagePurpose>,
+        life: SignedDuration,
+    ) -> anyhow::Result<Issued> {
         let mut names: Vec<SanType> = Vec::new();
-        for host in own.iter().chain(hosts) {
+        for host in hosts {
             let name = match host.parse::<IpAddr>() {
                 Ok(address) => SanType::IpAddress(address),
                 Err(_) => SanType::DnsName(host.as_str().try_into().with_context(|| format!("{host:?} is no host"))?),
@@ -105,14 +130,18 @@ impl Authority {
                 names.push(name);
             }
         }
-        let mut params = dated();
-        params.distinguished_name = named(node);
+        let mut params = dated(fields::last_end(&self.certificate_pem)?.min(Timestamp::now() + life));
+        params.distinguished_name = named(holder);
         params.subject_alt_names = names;
         params.key_usages = vec![KeyUsagePurpose::DigitalSignature];
-        params.extended_key_usages = vec![ExtendedKeyUsagePurpose::ServerAuth, ExtendedKeyUsagePurpose::ClientAuth];
+        params.extended_key_usages = purposes;
         params.use_authority_key_identifier_extension = true;
         let key = KeyPair::generate()?;
-        let certificate = params.signed_by(&key, &self.issuer)?;
-        Ok(Issued { certificate: pem("CERTIFICATE", certificate.der()), key: pem("PRIVATE KEY", &key.serialize_der()) })
+        let certificate = pem("CERTIFICATE", params.signed_by(&key, &self.issuer)?.der());
+        ensure!(
+            Chain::from_pem(certificate.as_bytes())?.covers(&hosts[1]),
+            "{holder:?} can't stand in a certificate: use 1 to 63 of A-Z a-z 0-9 _ -, without - at either end"
+        );
+        Ok(Issued { certificate, key: pem("PRIVATE KEY", &key.serialize_der()) })
     }
 }

@@ -3,6 +3,7 @@
 //! ```text
 //! cluster.json                 which cluster it is of
 //! groups.json                  how far consumer groups had come
+//! users.json                   users, their grants and quotas
 //! topics/NAME/topic.json       settings, and how much of each file below counts
 //! topics/NAME/PARTITION.batches   Kafka's record batches, byte for byte as the cluster has them
 //! ```
@@ -12,6 +13,7 @@
 
 pub mod batches;
 pub mod groups;
+mod users;
 
 use crate::cli::out;
 use anyhow::{Context, bail};

@@ -90,6 +90,9 @@ async fn all_topics(args: &BackupArgs, client: &Client, archive: &Arc<Archive>) 
     meter.finish();
     let copied: Vec<&str> = done.iter().map(|one| one.topic.name.as_str()).collect();
     archive.write_groups(&groups, &copied)?;
+    if args.topic.is_empty() {
+        archive.back_up_users(client).await?;
+    }
     choice::print_left_out(&left_out, "since --topic names others");
     choice::print_left_out(&gone, "since the cluster has them no more; what the backup has of them stays");
     report(args, &done, &left_out, &failed)?;

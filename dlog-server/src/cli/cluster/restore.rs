@@ -81,6 +81,9 @@ impl Restore {
                 out::note(format!("consumer groups that go on where they were: {moved}"));
             }
         }
+        if self.args.topic.is_empty() {
+            self.archive.restore_users(&self.client, self.args.dry_run).await?;
+        }
         self.report(&plans, &damaged)?;
         for damage in &damaged {
             out::note(format!("error: {damage}"));

@@ -36,6 +36,7 @@ pub async fn list(broker: &Broker, request: ListGroupsRequest) -> ListGroupsResp
     };
     groups.retain(|group| is_one_of(&request.states_filter, group.phase.name()));
     groups.retain(|_| is_one_of(&request.types_filter, "classic"));
+    groups.retain(|group| broker.caller.sees_group(&group.group));
     let listed = |group: Listed| {
         ListedGroup::default()
             .with_group_id(StrBytes::from_string(group.group).into())

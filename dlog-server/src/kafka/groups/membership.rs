@@ -54,7 +54,6 @@ pub async fn join(broker: &Broker, client: Client<'_>, request: JoinGroupRequest
     };
     let member = request.member_id;
     let context = broker.context();
-    let answer = context.groups.ask(context, &group, Request::Join(join)).await;
     let refused = |error: ResponseError, member: StrBytes| {
         broker.count_error(ApiKey::JoinGroup, error.code());
         let protocol = (version < NO_PROTOCOL_SINCE).then(StrBytes::default);
@@ -64,7 +63,10 @@ pub async fn join(broker: &Broker, client: Client<'_>, request: JoinGroupRequest
             .with_protocol_name(protocol)
             .with_member_id(member)
     };
-    match answer {
+    if let Err(error) = super::check_right(broker, ApiKey::JoinGroup, &group) {
+        return refused(error, member);
+    }
+    match context.groups.ask(context, &group, Request::Join(join)).await {
         Ok(Ok(Answer::Joined(joined))) => joined_response(joined, version),
         Ok(Err(GroupError::IdRequired(id))) => refused(ResponseError::MemberIdRequired, StrBytes::from_string(id)),
         Ok(Err(error)) => refused(super::number(&error), member),

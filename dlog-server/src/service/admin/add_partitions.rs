@@ -3,6 +3,7 @@
 use super::create::{placements, silent_nodes, wait_for_leaders};
 use super::{dry_run, execute, rejection, request_id, unexpected};
 use crate::context::NodeContext;
+use crate::gate::{Caller, Operation};
 use crate::metadata::upgrade::check_level;
 use crate::service::lookup;
 use dlog_core::TopicId;
@@ -21,14 +22,17 @@ use std::sync::Arc;
 /// errors of group 0.
 pub async fn add_partitions(
     context: &Arc<NodeContext>,
+    caller: &Caller,
     request: AddPartitionsRequest,
 ) -> Result<AddPartitionsResponse, ErrorDetail> {
     let id = request_id(request.request_id.as_deref())?;
     let catalogue = context.catalogue();
+    let topic = TopicRef::try_from(request.topic)?;
+    lookup::check_right(caller, Operation::Alter, &catalogue, &topic)?;
     let add = AddPartitions {
         partitions: request.partitions,
         avoid: silent_nodes(context).await,
-        ..of_topic(&catalogue, &TopicRef::try_from(request.topic)?)?
+        ..of_topic(&catalogue, &topic)?
     };
     let body = CommandBody::AddPartitions(add);
     if request.dry_run {
@@ -37,7 +41,7 @@ pub async fn add_partitions(
         let (topic, before) = added(outcome)?;
         return Ok(response(&plan, topic, before));
     }
-    let (topic, before) = added(execute(context, id, body).await?)?;
+    let (topic, before) = added(execute(context, caller, id, body).await?)?;
     if before < request.partitions {
         wait_for_leaders(context, topic).await;
     }

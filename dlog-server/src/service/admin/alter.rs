@@ -2,6 +2,7 @@
 
 use super::{dry_run, execute, invalid_argument, rejection, request_id, unexpected};
 use crate::context::NodeContext;
+use crate::gate::{Caller, Operation};
 use crate::service::lookup;
 use dlog_core::TopicId;
 use dlog_core::error::{ErrorCode, ErrorDetail, Stage};
@@ -15,15 +16,20 @@ use std::sync::Arc;
 ///
 /// # Errors
 /// The rejection by the catalogue; `timeout` and other errors of group 0.
-pub async fn alter(context: &Arc<NodeContext>, request: AlterTopicRequest) -> Result<AlterTopicResponse, ErrorDetail> {
+pub async fn alter(
+    context: &Arc<NodeContext>,
+    caller: &Caller,
+    request: AlterTopicRequest,
+) -> Result<AlterTopicResponse, ErrorDetail> {
     let id = request_id(request.request_id.as_deref())?;
     let catalogue = context.catalogue();
+    lookup::check_right(caller, Operation::AlterConfigs, &catalogue, &TopicRef::try_from(request.topic.clone())?)?;
     let body = CommandBody::AlterTopic(to_command(&catalogue, &request)?);
     if request.dry_run {
         let (outcome, plan) = dry_run(&catalogue, body);
         return response(&plan, altered(outcome)?);
     }
-    let topic = altered(execute(context, id, body).await?)?;
+    let topic = altered(execute(context, caller, id, body).await?)?;
     response(&context.catalogue(), topic)
 }
 

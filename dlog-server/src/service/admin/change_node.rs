@@ -4,6 +4,7 @@
 use super::node_risks::{check_dead, check_places, check_stop};
 use super::{dry_run, execute, invalid_argument, rejection, request_id, unexpected};
 use crate::context::NodeContext;
+use crate::gate::Caller;
 use crate::metadata::upgrade::check_level;
 use crate::service::view::ClusterView;
 use crate::service::{lookup, report};
@@ -22,7 +23,11 @@ use std::sync::Arc;
 /// # Errors
 /// `unknown_node`; `unsafe_refused` with the reason; `invalid_argument` if the node's state doesn't
 /// allow the change; those of group 0.
-pub async fn change(context: &Arc<NodeContext>, request: ChangeNodeRequest) -> Result<ChangeNodeResponse, ErrorDetail> {
+pub async fn change(
+    context: &Arc<NodeContext>,
+    caller: &Caller,
+    request: ChangeNodeRequest,
+) -> Result<ChangeNodeResponse, ErrorDetail> {
     let id = request_id(request.request_id.as_deref())?;
     let catalogue = context.catalogue();
     if let Some(CommandOutcome::NodeStateSet { state, .. }) = id.and_then(|id| catalogue.outcome(id)) {
@@ -56,7 +61,7 @@ pub async fn change(context: &Arc<NodeContext>, request: ChangeNodeRequest) -> R
         check_places(&catalogue, &to_come, node)?;
     }
     if !request.dry_run {
-        match execute(context, id, body).await? {
+        match execute(context, caller, id, body).await? {
             CommandOutcome::NodeStateSet { .. } => {}
             CommandOutcome::Rejected(why) => return Err(rejection(&why)),
             other => return Err(unexpected(&other)),

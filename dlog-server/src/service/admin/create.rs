@@ -3,9 +3,10 @@
 use super::{dry_run, execute, invalid_argument, rejection, request_id, unexpected};
 use crate::clock::wall_clock;
 use crate::context::NodeContext;
+use crate::gate::{Caller, Need, Operation};
 use crate::service::report;
 use crate::service::view::ClusterView;
-use dlog_core::error::ErrorDetail;
+use dlog_core::error::{ErrorCode, ErrorDetail};
 use dlog_core::{TopicId, TopicName};
 use dlog_protocol::v1::{CreateTopicRequest, CreateTopicResponse, NodeReportRequest, Placement};
 use dlog_replication::catalogue::PartitionInfo;
@@ -27,8 +28,10 @@ const LEADERS_CHECK_INTERVAL: Duration = Duration::from_millis(25);
 /// The rejection by the catalogue; `timeout` and other errors of group 0.
 pub async fn create(
     context: &Arc<NodeContext>,
+    caller: &Caller,
     request: CreateTopicRequest,
 ) -> Result<CreateTopicResponse, ErrorDetail> {
+    caller.may(Need::topic(Operation::Create, &request.name))?;
     let id = request_id(request.request_id.as_deref())?;
     let mut settings = TopicSettings::default();
     for (key, value) in &request.config {
@@ -56,7 +59,7 @@ pub async fn create(
         let topic_id = if created { 0 } else { topic.0 };
         return Ok(CreateTopicResponse { topic_id, created: false, placements: placements(&plan, topic) });
     }
-    let (topic, created) = made(execute(context, id, CommandBody::CreateTopic(create)).await?)?;
+    let (topic, created) = made(execute(context, caller, id, CommandBody::CreateTopic(create)).await?)?;
     if created {
         wait_for_leaders(context, topic).await;
     }
@@ -121,11 +124,15 @@ fn is_settled(partition: &PartitionInfo, view: &ClusterView) -> bool {
 ///
 /// # Errors
 /// As [`create`].
-pub async fn create_missing(context: &Arc<NodeContext>, name: &TopicName) -> Result<(), ErrorDetail> {
+pub async fn create_missing(context: &Arc<NodeContext>, caller: &Caller, name: &TopicName) -> Result<(), ErrorDetail> {
     let partitions = context.config.auto_create_topics.unwrap_or_default();
     let name = name.to_string();
     let request = CreateTopicRequest { name, partitions, if_not_exists: true, ..CreateTopicRequest::default() };
-    create(context, request).await.map(drop)
+    match create(context, caller, request).await {
+        // For a caller that may only use it, the topic stays unknown.
+        Err(error) if error.code == ErrorCode::PermissionDenied => Ok(()),
+        created => created.map(drop),
+    }
 }
 
 #[cfg(test)]

@@ -1,6 +1,7 @@
 //! Describes topics and partitions, from the catalogue and the reports of the leaders.
 
 use crate::context::NodeContext;
+use crate::gate::{Caller, Operation};
 use crate::service::view::ClusterView;
 use crate::service::{lookup, report};
 use dlog_core::ReplicaId;
@@ -20,11 +21,12 @@ use std::sync::Arc;
 /// If it isn't known.
 pub async fn describe(
     context: &Arc<NodeContext>,
+    caller: &Caller,
     selector: Option<TopicSelector>,
 ) -> Result<DescribeTopicResponse, ErrorDetail> {
     let wanted = TopicRef::try_from(selector)?;
     let catalogue = context.catalogue();
-    let topic = lookup::topic(&catalogue, &wanted)?;
+    let topic = lookup::topic_for(caller, Operation::Describe, &catalogue, &wanted)?;
     let logs = catalogue.partitions_of(topic.topic).map(|partition| partition.log.0).collect();
     let request = NodeReportRequest { logs, ..NodeReportRequest::default() };
     let view = ClusterView::new(report::gather(context, &request).await, &catalogue);
@@ -37,16 +39,18 @@ pub async fn describe(
 /// If the topic isn't known.
 pub async fn list_partitions(
     context: &Arc<NodeContext>,
+    caller: &Caller,
     selector: Option<TopicSelector>,
 ) -> Result<ListPartitionsResponse, ErrorDetail> {
     if selector.is_some() {
-        let described = describe(context, selector).await?;
+        let described = describe(context, caller, selector).await?;
         return Ok(ListPartitionsResponse { topics: described.topic.into_iter().collect() });
     }
     let reports = report::gather(context, &NodeReportRequest::default()).await;
     let catalogue = context.catalogue();
     let view = ClusterView::new(reports, &catalogue);
     let mut topics: Vec<&TopicInfo> = catalogue.topics().filter(|info| !info.name.is_reserved()).collect();
+    topics.retain(|info| caller.sees_topic(info.name.as_str()));
     topics.sort_by(|a, b| a.name.cmp(&b.name));
     Ok(ListPartitionsResponse { topics: topics.into_iter().map(|t| description(&catalogue, t, &view)).collect() })
 }

@@ -3,6 +3,7 @@
 
 use super::{execute, rejection, unexpected};
 use crate::context::NodeContext;
+use crate::gate::Caller;
 use crate::metadata::upgrade::{finished_level, levels};
 use dlog_core::error::ErrorDetail;
 use dlog_protocol::v1::{FinishUpgradeRequest, FinishUpgradeResponse};
@@ -16,13 +17,14 @@ use std::sync::Arc;
 /// `unsafe_refused`, with the name of the node that prevents it; those of group 0.
 pub async fn finish(
     context: &Arc<NodeContext>,
+    caller: &Caller,
     request: FinishUpgradeRequest,
 ) -> Result<FinishUpgradeResponse, ErrorDetail> {
     let levels = levels(context).await;
     let catalogue = context.catalogue();
     let (before, level) = (catalogue.level(), finished_level(&catalogue, &levels)?);
     if level > before && !request.dry_run {
-        match execute(context, None, CommandBody::RaiseLevel(RaiseLevel { level })).await? {
+        match execute(context, caller, None, CommandBody::RaiseLevel(RaiseLevel { level })).await? {
             CommandOutcome::LevelRaised { .. } => {}
             CommandOutcome::Rejected(why) => return Err(rejection(&why)),
             other => return Err(unexpected(&other)),

@@ -7,6 +7,7 @@
 
 use super::{dry_run, execute, invalid_argument, rejection, request_id, unexpected};
 use crate::context::NodeContext;
+use crate::gate::Caller;
 use crate::service::view::ClusterView;
 use crate::service::{lookup, report};
 use dlog_core::error::{ErrorCode, ErrorDetail, Stage};
@@ -25,6 +26,7 @@ use std::sync::Arc;
 /// the partition has no leader; those of group 0.
 pub async fn transfer(
     context: &Arc<NodeContext>,
+    caller: &Caller,
     request: TransferLeadershipRequest,
 ) -> Result<TransferLeadershipResponse, ErrorDetail> {
     let id = request_id(request.request_id.as_deref())?;
@@ -40,7 +42,7 @@ pub async fn transfer(
     let body = CommandBody::PreferLeader(prefer);
     let outcome = match request.dry_run {
         true => dry_run(&catalogue, body).0,
-        false => execute(context, id, body).await?,
+        false => execute(context, caller, id, body).await?,
     };
     match outcome {
         CommandOutcome::LeaderPreferred { .. } => {

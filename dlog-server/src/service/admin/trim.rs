@@ -2,9 +2,10 @@
 //! retention.
 
 use crate::context::NodeContext;
+use crate::gate::{Caller, Operation};
 use crate::replicas::ReplicaHandle;
 use crate::service::errors::shutting_down;
-use crate::service::lookup;
+use crate::service::{audit, lookup};
 use crate::shard::inbox::{ReplyResult, ShardMessage};
 use dlog_consensus::Reply;
 use dlog_core::error::{ErrorCode, ErrorDetail, Outcome, Stage};
@@ -24,15 +25,16 @@ const TIMEOUT: Duration = Duration::from_secs(5);
 /// If the partition is unknown or isn't led here; those of [`begin`] and [`Trimming::log_start`].
 pub async fn trim_partition(
     context: &NodeContext,
+    caller: &Caller,
     request: TrimPartitionRequest,
 ) -> Result<TrimPartitionResponse, ErrorDetail> {
     let (replica, _) = {
         let catalogue = context.catalogue();
-        let topic = lookup::topic(&catalogue, &TopicRef::try_from(request.topic)?)?;
+        let topic = lookup::topic_for(caller, Operation::Delete, &catalogue, &TopicRef::try_from(request.topic)?)?;
         let partition = lookup::partition(&catalogue, topic, PartitionIndex(request.partition))?;
         lookup::leading_replica(context, partition.log)?
     };
-    let log_start = begin(&replica, request.to.map(Offset))?.log_start().await?;
+    let log_start = begin(context, caller, &replica, request.to.map(Offset))?.log_start().await?;
     Ok(TrimPartitionResponse { log_start: log_start.0 })
 }
 
@@ -40,6 +42,7 @@ pub async fn trim_partition(
 pub struct Trimming {
     answer: oneshot::Receiver<ReplyResult>,
     deadline: Instant,
+    line: audit::Line,
 }
 
 /// Asks a leader to delete the records below `to`, without waiting for the result. Without `to`, it
@@ -47,11 +50,18 @@ pub struct Trimming {
 ///
 /// # Errors
 /// `shutting_down`.
-pub fn begin(replica: &ReplicaHandle, to: Option<Offset>) -> Result<Trimming, ErrorDetail> {
+pub fn begin(
+    context: &NodeContext,
+    caller: &Caller,
+    replica: &ReplicaHandle,
+    to: Option<Offset>,
+) -> Result<Trimming, ErrorDetail> {
     let to = to.unwrap_or_else(|| replica.progress().high_watermark);
+    let line =
+        audit::Line::begin(caller, format!("trim {} to offset {to}", context.replicas.names.of_log(replica.log)));
     let (reply, answer) = oneshot::channel();
     match replica.inbox.send(ShardMessage::MoveLogStart { replica: replica.replica, to, reply }) {
-        true => Ok(Trimming { answer, deadline: Instant::now() + TIMEOUT }),
+        true => Ok(Trimming { answer, deadline: Instant::now() + TIMEOUT, line }),
         false => Err(shutting_down()),
     }
 }
@@ -62,15 +72,21 @@ impl Trimming {
     /// # Errors
     /// `not_leader`; `offset_out_of_range` above the high watermark; `timeout` and `shutting_down`
     /// with outcome unknown.
-    pub async fn log_start(self) -> Result<Offset, ErrorDetail> {
+    pub async fn log_start(mut self) -> Result<Offset, ErrorDetail> {
         match tokio::time::timeout_at(self.deadline, self.answer).await {
-            Ok(Ok(Ok(Reply::LogStart { log_start }))) => Ok(log_start),
+            Ok(Ok(Ok(Reply::LogStart { log_start }))) => {
+                self.line.answered(true);
+                Ok(log_start)
+            }
             Ok(Ok(Ok(other))) => {
                 let text =
                     format!("the shard answered a move of the log start with {other:?}; this is a fault in dlog");
                 Err(ErrorDetail::rejected(ErrorCode::Internal, Stage::Replication, text))
             }
-            Ok(Ok(Err(error))) => Err(error),
+            Ok(Ok(Err(error))) => {
+                self.line.failed(&error);
+                Err(error)
+            }
             Ok(Err(_)) => Err(ErrorDetail { outcome: Outcome::Unknown, ..shutting_down() }),
             Err(_) => {
                 let text =

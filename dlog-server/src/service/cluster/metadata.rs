@@ -4,6 +4,7 @@
 
 use super::status::node_message;
 use crate::context::NodeContext;
+use crate::gate::{Caller, Need, Operation};
 use crate::service::view::ClusterView;
 use crate::service::{admin, lookup, report};
 use dlog_core::error::{ErrorCode, ErrorDetail};
@@ -47,26 +48,35 @@ impl Metadata {
     /// # Errors
     /// An invalid topic; with `fresh`, the errors of group 0; with `create_missing`, the rejection
     /// of a topic.
-    pub(super) async fn answer(&self, request: MetadataRequest) -> Result<MetadataResponse, ErrorDetail> {
+    pub(super) async fn answer(
+        &self,
+        caller: &Caller,
+        request: MetadataRequest,
+    ) -> Result<MetadataResponse, ErrorDetail> {
         let wanted: Vec<TopicRef> =
             request.topics.into_iter().map(|selector| TopicRef::try_from(Some(selector))).collect::<Result<_, _>>()?;
+        for topic in &wanted {
+            if let TopicRef::Name(name) = topic {
+                caller.may(Need::topic(Operation::Describe, name.as_str()))?;
+            }
+        }
         if request.fresh {
             self.catch_up(Instant::now()).await?;
         }
         if request.create_missing && self.context.config.auto_create_topics.is_some() {
-            self.create_missing(&wanted).await?;
+            self.create_missing(caller, &wanted).await?;
         }
         let catalogue = self.context.catalogue();
         let mut found: Vec<&TopicInfo> = Vec::new();
         let mut unknown_topics: Vec<TopicSelector> = Vec::new();
         for topic in &wanted {
             match lookup::topic(&catalogue, topic) {
-                Ok(info) => found.push(info),
-                Err(_) => unknown_topics.push(topic.into()),
+                Ok(info) if caller.sees_topic(info.name.as_str()) => found.push(info),
+                _ => unknown_topics.push(topic.into()),
             }
         }
         if request.all_topics && wanted.is_empty() {
-            found = catalogue.topics().collect();
+            found = catalogue.topics().filter(|info| caller.sees_topic(info.name.as_str())).collect();
         }
         let mut seen = BTreeSet::new();
         found.retain(|info| seen.insert(info.topic));
@@ -134,12 +144,12 @@ impl Metadata {
     ///
     /// # Errors
     /// The first rejection.
-    pub async fn create_missing(&self, wanted: &[TopicRef]) -> Result<(), ErrorDetail> {
+    pub async fn create_missing(&self, caller: &Caller, wanted: &[TopicRef]) -> Result<(), ErrorDetail> {
         for topic in wanted {
             let missing =
                 lookup::topic(&self.context.catalogue(), topic).is_err_and(|e| e.code == ErrorCode::UnknownTopic);
             match topic {
-                TopicRef::Name(name) if missing => admin::create_missing(&self.context, name).await?,
+                TopicRef::Name(name) if missing => admin::create_missing(&self.context, caller, name).await?,
                 _ => {}
             }
         }

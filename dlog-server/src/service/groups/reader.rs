@@ -101,8 +101,10 @@ async fn hold(
     let group = membership.group.clone();
     let error = loop {
         tokio::select! {
-            () = answers.closed() => break None,
+            // The reader stays a member if its stream ends because the node stops.
+            biased;
             () = service.closing.cancelled() => break Some(shutting_down()),
+            () = answers.closed() => break None,
             next = requests.message() => if !matches!(next, Ok(Some(_))) { break None },
             () = tokio::time::sleep(HEARTBEAT_EVERY) => {
                 if let Err(error) = service.ask(&group, Request::Heartbeat(membership.clone())).await {

@@ -5,13 +5,14 @@
 //! descriptors left.
 
 use super::limiter::{Bounds, ConnectionLimiter, ConnectionSlot, PendingConnection, Turned};
+use crate::gate::{Gate, Transport};
 use crate::service::produce::connection_room;
 use crate::{http, kafka};
 use dlog_core::limits;
-use dlog_protocol::tls::{self, TlsServer};
+use dlog_protocol::tls::{self, Callers};
 use dlog_protocol::wire::Wire;
 use std::io;
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll};
@@ -21,6 +22,7 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::{Semaphore, mpsc};
 use tokio_stream::wrappers::ReceiverStream;
 use tokio_util::sync::WaitForCancellationFutureOwned;
+use tonic::Extensions;
 use tonic::transport::server::Connected;
 
 /// The length of HTTP/2's preface, which a client sends first. Until it has arrived, the server
@@ -64,6 +66,8 @@ pub struct ConnectionInfo {
     pub remote: Option<SocketAddr>,
     /// The number of the listener that accepted it, from 0.
     pub listener: usize,
+    /// Whether it is encrypted, and the certificate that it has shown.
+    pub transport: Transport,
     /// The permits for the bytes of its produce requests in flight.
     pub in_flight: Arc<Semaphore>,
     /// The reason if the connection is refused. All its requests get this error.
@@ -72,7 +76,17 @@ pub struct ConnectionInfo {
 }
 
 impl ConnectionInfo {
-    /// Notes that the connection has made a request.
+    /// The connection of a request with these extensions.
+    pub fn of(extensions: &Extensions) -> ConnectionInfo {
+        extensions.get().cloned().unwrap_or_default()
+    }
+
+    /// The IP address of the client.
+    pub fn address(&self) -> Option<IpAddr> {
+        self.remote.map(|remote| remote.ip().to_canonical())
+    }
+
+    /// Notes that the gate has let a request of the connection in.
     pub fn settle(&self) {
         if let Some(pending) = &self.pending {
             pending.settle();
@@ -82,7 +96,14 @@ impl ConnectionInfo {
 
 impl Default for ConnectionInfo {
     fn default() -> ConnectionInfo {
-        ConnectionInfo { remote: None, listener: 0, in_flight: connection_room(), refused: None, pending: None }
+        ConnectionInfo {
+            remote: None,
+            listener: 0,
+            transport: Transport::Plain,
+            in_flight: connection_room(),
+            refused: None,
+            pending: None,
+        }
     }
 }
 
@@ -97,15 +118,20 @@ pub struct Connection {
     /// The first bytes, which were already read.
     first: Vec<u8>,
     leave: Option<Pin<Box<WaitForCancellationFutureOwned>>>,
+    /// Ends a plain connection when the cluster is closed.
+    cut: Option<Pin<Box<WaitForCancellationFutureOwned>>>,
     slot: ConnectionSlot,
 }
 
+/// Where a listener gets its certificates, and for whom it is.
+pub type Tls = (Arc<Gate>, Callers);
+
 /// Accepts connections on the sockets of each listener until the stream is dropped; then they are
-/// closed at once. With `tls` each may be encrypted or plain.
+/// closed at once. With certificates each may be encrypted or plain.
 pub fn accept(
     listeners: impl IntoIterator<Item = Vec<TcpListener>>,
     limiter: Arc<ConnectionLimiter>,
-    tls: Option<TlsServer>,
+    tls: Option<Tls>,
 ) -> ReceiverStream<io::Result<Connection>> {
     // Room for one connection is enough, since the server takes each at once.
     let (sender, receiver) = mpsc::channel(1);
@@ -126,7 +152,7 @@ pub fn accept(
 async fn run(
     (listener, socket): (usize, TcpListener),
     limiter: &Arc<ConnectionLimiter>,
-    tls: Option<&TlsServer>,
+    tls: Option<&Tls>,
     accepted: &mpsc::Sender<io::Result<Connection>>,
 ) {
     let lobby = ConnectionLimiter::new(limiter.bounds().of_refused(), Arc::default());
@@ -181,20 +207,21 @@ async fn run(
 /// Waits for a connection's first bytes, then passes it to the server. Until then, the connection
 /// costs only this task.
 async fn greet(
-    (stream, tls): (TcpStream, Option<TlsServer>),
-    info: ConnectionInfo,
-    slot: ConnectionSlot,
+    (stream, tls): (TcpStream, Option<Tls>),
+    mut info: ConnectionInfo,
+    mut slot: ConnectionSlot,
     limiter: &ConnectionLimiter,
     accepted: &mpsc::Sender<io::Result<Connection>>,
 ) {
     let bounds = limiter.bounds();
     let mut first = Vec::with_capacity(bounds.first_bytes);
     let reading = async {
-        let mut stream = match tls {
-            Some(tls) if begins_with_tls(&stream).await? => {
-                let encrypted = tls.accept(stream).await?;
-                limiter.stats().encrypt();
-                encrypted
+        let mut stream = match tls.as_ref().and_then(|(gate, callers)| Some((gate.certificates()?, *callers))) {
+            Some((certificates, callers)) if begins_with_tls(&stream).await? => {
+                let server = if callers == Callers::Nodes { &certificates.peers } else { &certificates.clients };
+                let encrypted = server.accept(stream).await;
+                limiter.stats().handshake(encrypted.is_ok());
+                encrypted?
             }
             _ => Wire::Plain(stream),
         };
@@ -214,8 +241,14 @@ async fn greet(
         Err(_) => return limiter.stats().turn(Turned::Silent),
     };
     let leave = Some(Box::pin(slot.leave().clone().cancelled_owned()));
+    info.transport = Transport::of(&stream);
+    let mut cut = None;
+    if info.transport.is_plain() {
+        slot.count_as_plain();
+        cut = tls.and_then(|(gate, _)| gate.while_open()).map(|open| Box::pin(open.cancelled_owned()));
+    }
     // Sending fails only if the server has ended.
-    let _ = accepted.send(Ok(Connection { stream, info, first, leave, slot })).await;
+    let _ = accepted.send(Ok(Connection { stream, info, first, leave, cut, slot })).await;
 }
 
 async fn begins_with_tls(stream: &TcpStream) -> io::Result<bool> {
@@ -262,9 +295,8 @@ impl Connection {
 
     /// The underlying connection after its first bytes, and its slot. This is for protocols other
     /// than HTTP.
-    pub(super) fn into_bare(self) -> (Wire, ConnectionSlot) {
-        self.info.settle();
-        (self.stream, self.slot)
+    pub(super) fn into_bare(self) -> (Wire, ConnectionInfo, ConnectionSlot) {
+        (self.stream, self.info, self.slot)
     }
 }
 
@@ -292,6 +324,9 @@ impl AsyncRead for Connection {
                 let text = "the connection made no request, and another one needed its place";
                 return Poll::Ready(Err(io::Error::new(io::ErrorKind::ConnectionAborted, text)));
             }
+        }
+        if this.cut.as_mut().is_some_and(|cut| cut.as_mut().poll(cx).is_ready()) {
+            return Poll::Ready(Err(io::Error::new(io::ErrorKind::ConnectionAborted, "the cluster was closed")));
         }
         Pin::new(&mut this.stream).poll_read(cx, buffer)
     }

@@ -81,7 +81,8 @@ impl Turned {
 pub struct ConnectionStats {
     open: AtomicUsize,
     accepted: AtomicU64,
-    encrypted: AtomicU64,
+    plain: AtomicUsize,
+    handshakes: [AtomicU64; 2],
     turned: [AtomicU64; Turned::ALL.len()],
 }
 
@@ -96,14 +97,19 @@ impl ConnectionStats {
         self.accepted.load(Ordering::Relaxed)
     }
 
-    /// The number of accepted connections with encryption.
-    pub fn encrypted(&self) -> u64 {
-        self.encrypted.load(Ordering::Relaxed)
+    /// Open connections without TLS.
+    pub fn plain(&self) -> usize {
+        self.plain.load(Ordering::Relaxed)
     }
 
-    /// Counts an encrypted connection.
-    pub fn encrypt(&self) {
-        self.encrypted.fetch_add(1, Ordering::Relaxed);
+    /// The TLS handshakes so far that succeeded, or those that failed.
+    pub fn handshakes(&self, succeeded: bool) -> u64 {
+        self.handshakes[usize::from(succeeded)].load(Ordering::Relaxed)
+    }
+
+    /// Counts a TLS handshake.
+    pub fn handshake(&self, succeeded: bool) {
+        self.handshakes[usize::from(succeeded)].fetch_add(1, Ordering::Relaxed);
     }
 
     /// The number of connections that were refused or closed for this reason.
@@ -202,7 +208,7 @@ impl ConnectionLimiter {
         self.stats.accepted.fetch_add(1, Ordering::Relaxed);
         let pending =
             Arc::new(PendingConnection { limiter: Arc::clone(self), number, settled: AtomicBool::new(false) });
-        Ok(ConnectionSlot { pending, address, leave })
+        Ok(ConnectionSlot { pending, address, leave, is_plain: false })
     }
 }
 
@@ -234,9 +240,16 @@ pub struct ConnectionSlot {
     pending: Arc<PendingConnection>,
     address: IpAddr,
     leave: CancellationToken,
+    is_plain: bool,
 }
 
 impl ConnectionSlot {
+    /// Counts the connection among those without TLS, until it ends. Call it once at most.
+    pub fn count_as_plain(&mut self) {
+        self.is_plain = true;
+        self.pending.limiter.stats.plain.fetch_add(1, Ordering::Relaxed);
+    }
+
     /// The connection's pending state, which its first request ends.
     pub fn pending(&self) -> &Arc<PendingConnection> {
         &self.pending
@@ -251,6 +264,7 @@ impl ConnectionSlot {
 impl Drop for ConnectionSlot {
     fn drop(&mut self) {
         let limiter = &self.pending.limiter;
+        limiter.stats.plain.fetch_sub(self.is_plain.into(), Ordering::Relaxed);
         let mut inside = limiter.inside();
         let was_newcomer = inside.pending_max.remove(&self.pending.number).is_some();
         // The slot of a connection that was closed for a newer one is already released.

@@ -1,12 +1,16 @@
-//! Routes the requests of other nodes to their services.
+//! Routes the requests of other nodes to their services, once the gate has admitted them.
 
-use super::routes::service_of;
+use super::ConnectionInfo;
+use super::routes::{refuse, service_of};
+use crate::gate::Caller;
 use crate::peer::service::PeerService;
 use crate::service::groups::GroupsService;
+use dlog_core::error::{ErrorDetail, Outcome};
 use dlog_protocol::services;
 use dlog_protocol::v1::groups_server::GroupsServer;
 use dlog_protocol::v1::peer_server::PeerServer;
 use std::convert::Infallible;
+use std::sync::Arc;
 use std::task::{Context, Poll};
 use tonic::body::Body;
 use tonic::codegen::http::{Request, Response};
@@ -24,6 +28,16 @@ impl PeerRoutes {
     pub(super) fn new(service: PeerService) -> PeerRoutes {
         PeerRoutes { peer: services::peer_server(service.clone()), service }
     }
+
+    fn route(&mut self, request: Request<Body>) -> BoxFuture<Response<Body>, Infallible> {
+        if service_of(request.uri().path()) != <GroupsServer<GroupsService> as NamedService>::NAME {
+            return self.peer.call(request);
+        }
+        match self.service.groups() {
+            Ok(mut groups) => groups.call(request),
+            Err(status) => Box::pin(std::future::ready(Ok(status.into_http()))),
+        }
+    }
 }
 
 impl Service<Request<Body>> for PeerRoutes {
@@ -36,13 +50,22 @@ impl Service<Request<Body>> for PeerRoutes {
         Poll::Ready(Ok(()))
     }
 
-    fn call(&mut self, request: Request<Body>) -> Self::Future {
-        if service_of(request.uri().path()) != <GroupsServer<GroupsService> as NamedService>::NAME {
-            return self.peer.call(request);
+    fn call(&mut self, mut request: Request<Body>) -> Self::Future {
+        let (connection, gate) = (ConnectionInfo::of(request.extensions()), Arc::clone(&self.service.gate));
+        if let Err(error) = gate.admit_node(&connection.transport, None) {
+            return refuse(&error);
         }
-        match self.service.groups() {
-            Ok(mut groups) => groups.call(request),
-            Err(status) => Box::pin(std::future::ready(Ok(status.into_http()))),
-        }
+        connection.settle();
+        request.extensions_mut().insert(Caller::node(&gate));
+        let answer = self.route(request);
+        Box::pin(async move {
+            tokio::select! {
+                biased;
+                error = gate.node_refused(&connection.transport) => {
+                    refuse(&ErrorDetail { outcome: Outcome::Unknown, ..error }).await
+                }
+                answer = answer => answer,
+            }
+        })
     }
 }

@@ -1,7 +1,9 @@
-//! Routes the requests of clients to their services. First checks that the node runs, and that the
-//! request has this cluster's id or none.
+//! Routes the requests of clients to their services. First checks the caller's login, that the
+//! node runs, and that the request has this cluster's id or none.
 
 use super::ConnectionInfo;
+use super::methods::{self, Entry};
+use crate::gate::{Caller, Gate, REFUSAL_DELAY};
 use crate::http::Gateway;
 use crate::kafka::Broker;
 use crate::readiness::{Readiness, Running};
@@ -11,14 +13,17 @@ use crate::service::cluster::metadata::Metadata;
 use crate::service::groups::GroupsService;
 use crate::service::health::HealthService;
 use crate::service::log::LogService;
-use dlog_core::error::{ErrorCode, ErrorDetail, Stage};
+use crate::service::security::SecurityService;
+use dlog_core::error::{ErrorCode, ErrorDetail, Outcome, Stage};
 use dlog_core::limits;
 use dlog_protocol::cluster_id::CLUSTER_ID_HEADER;
 use dlog_protocol::status;
+use dlog_protocol::token::Token;
 use dlog_protocol::v1::admin_server::AdminServer;
 use dlog_protocol::v1::cluster_server::ClusterServer;
 use dlog_protocol::v1::groups_server::GroupsServer;
 use dlog_protocol::v1::log_server::LogServer;
+use dlog_protocol::v1::security_server::SecurityServer;
 use dlog_protocol::{ClusterId, services};
 use std::convert::Infallible;
 use std::sync::{Arc, OnceLock};
@@ -27,7 +32,7 @@ use tokio::sync::Semaphore;
 use tokio_util::sync::CancellationToken;
 use tonic::Status;
 use tonic::body::Body;
-use tonic::codegen::http::{Request, Response};
+use tonic::codegen::http::{Request, Response, header};
 use tonic::codegen::{BoxFuture, Service};
 use tonic::metadata::MetadataMap;
 use tonic::server::NamedService;
@@ -38,6 +43,7 @@ use tonic_health::pb::health_server::HealthServer;
 #[derive(Clone)]
 pub(super) struct Routes<R, A> {
     pub(super) own: Arc<Own>,
+    pub(super) gate: Arc<Gate>,
     pub(super) health: HealthServer<HealthService>,
     pub(super) reflection: R,
     pub(super) reflection_v1alpha: A,
@@ -51,6 +57,7 @@ struct Services {
     admin: AdminServer<AdminService>,
     cluster: ClusterServer<ClusterService>,
     groups: GroupsServer<GroupsService>,
+    security: SecurityServer<SecurityService>,
 }
 
 /// dlog's own services, which are available once the node runs.
@@ -88,6 +95,7 @@ impl Own {
                         Arc::clone(&metadata),
                         self.closing.clone(),
                     )),
+                    security: services::security_server(SecurityService::new(Arc::clone(&context))),
                     cluster: services::cluster_server(ClusterService::new(context, metadata)),
                 }
             };
@@ -111,28 +119,40 @@ impl Own {
     }
 
     /// The services for a call, if the node runs and the cluster id is right.
-    fn services(&self, request: &Request<Body>) -> Result<&Services, Status> {
-        let refused = |error: ErrorDetail| status::to_status(&error);
+    fn services(&self, request: &Request<Body>) -> Result<&Services, ErrorDetail> {
         let listener = request.extensions().get::<ConnectionInfo>().map_or(0, |connection| connection.listener);
         let Some(services) = self.running(listener) else {
             let why = self.readiness.check().err().unwrap_or_default();
             let text = format!("this node can't answer yet: {why}");
-            return Err(refused(ErrorDetail::rejected(ErrorCode::Unavailable, Stage::Service, text)));
+            return Err(ErrorDetail::rejected(ErrorCode::Unavailable, Stage::Service, text));
         };
         let headers = request.headers();
         if headers.contains_key(CLUSTER_ID_HEADER) {
-            services.of.check(&MetadataMap::from_headers(headers.clone())).map_err(refused)?;
+            services.of.check(&MetadataMap::from_headers(headers.clone()))?;
         }
         Ok(services)
     }
 }
 
+impl Services {
+    fn call(&self, request: Request<Body>) -> Answer {
+        match service_of(request.uri().path()) {
+            <LogServer<LogService> as NamedService>::NAME => self.log.clone().call(request),
+            <AdminServer<AdminService> as NamedService>::NAME => self.admin.clone().call(request),
+            <GroupsServer<GroupsService> as NamedService>::NAME => self.groups.clone().call(request),
+            <SecurityServer<SecurityService> as NamedService>::NAME => self.security.clone().call(request),
+            _ => self.cluster.clone().call(request),
+        }
+    }
+}
+
 /// The names under which the services report their health.
-pub const SERVICES: [&str; 4] = [
+pub const SERVICES: [&str; 5] = [
     <LogServer<LogService> as NamedService>::NAME,
     <AdminServer<AdminService> as NamedService>::NAME,
     <ClusterServer<ClusterService> as NamedService>::NAME,
     <GroupsServer<GroupsService> as NamedService>::NAME,
+    <SecurityServer<SecurityService> as NamedService>::NAME,
 ];
 
 /// The name of the health service.
@@ -143,11 +163,45 @@ pub(super) fn service_of(path: &str) -> &str {
     path.strip_prefix('/').and_then(|rest| rest.split_once('/')).map_or("", |(service, _)| service)
 }
 
-/// All requests of a refused connection get the reason as their error.
-fn check_place(request: &Request<Body>) -> Result<(), Status> {
-    let connection = request.extensions().get::<ConnectionInfo>();
-    let Some(why) = connection.and_then(|connection| connection.refused.as_deref()) else { return Ok(()) };
-    Err(status::to_status(&ErrorDetail::rejected(ErrorCode::Unavailable, Stage::Connection, why)))
+type Answer = BoxFuture<Response<Body>, Infallible>;
+
+/// Answers a call with an error, without reading its request.
+pub(super) fn refuse(error: &ErrorDetail) -> Answer {
+    let (response, is_of_login) = (status::to_status(error).into_http(), error.code == ErrorCode::Unauthenticated);
+    Box::pin(async move {
+        if is_of_login {
+            tokio::time::sleep(REFUSAL_DELAY).await;
+        }
+        Ok(response)
+    })
+}
+
+/// Checks a call by its headers. Returns the caller, and what the method needs if there is one.
+fn admit(
+    gate: &Arc<Gate>,
+    connection: &ConnectionInfo,
+    request: &Request<Body>,
+) -> Result<(Caller, Option<Entry>), ErrorDetail> {
+    let token = request.headers().get(header::AUTHORIZATION).map(|value| Token::from_header(value.as_bytes()));
+    let caller = gate.log_in(&connection.transport, connection.address(), token)?;
+    connection.settle();
+    let entry = methods::entry(request.uri().path());
+    entry.and_then(Entry::need).map_or(Ok(()), |need| caller.may(need))?;
+    Ok((caller, entry))
+}
+
+/// Drops a call when its caller loses the login or the role. Else a caller could send the headers
+/// now, and the request after a revocation.
+fn while_allowed(caller: Caller, entry: Entry, answer: Answer) -> Answer {
+    Box::pin(async move {
+        tokio::select! {
+            biased;
+            error = caller.loses(entry.need()), if entry != Entry::ChangesLogins => {
+                refuse(&ErrorDetail { outcome: Outcome::Unknown, ..error }).await
+            }
+            answer = answer => answer,
+        }
+    })
 }
 
 impl<R, A> Service<Request<Body>> for Routes<R, A>
@@ -166,33 +220,35 @@ where
         Poll::Ready(Ok(()))
     }
 
-    fn call(&mut self, request: Request<Body>) -> Self::Future {
-        if let Err(status) = check_place(&request) {
-            return Box::pin(std::future::ready(Ok(status.into_http())));
+    fn call(&mut self, mut request: Request<Body>) -> Self::Future {
+        let connection = ConnectionInfo::of(request.extensions());
+        if let Some(why) = connection.refused.as_deref() {
+            return refuse(&ErrorDetail::rejected(ErrorCode::Unavailable, Stage::Connection, why));
         }
-        let service = service_of(request.uri().path());
-        if SERVICES.contains(&service) {
-            match self.own.services(&request) {
-                Err(status) => Box::pin(std::future::ready(Ok(status.into_http()))),
-                Ok(own) if service == <LogServer<LogService> as NamedService>::NAME => own.log.clone().call(request),
-                Ok(own) if service == <AdminServer<AdminService> as NamedService>::NAME => {
-                    own.admin.clone().call(request)
-                }
-                Ok(own) if service == <GroupsServer<GroupsService> as NamedService>::NAME => {
-                    own.groups.clone().call(request)
-                }
-                Ok(own) => own.cluster.clone().call(request),
+        if service_of(request.uri().path()) == HEALTH {
+            // Probes need no login, but without one they keep no place on a closed cluster.
+            if self.gate.is_open() {
+                connection.settle();
             }
-        } else if service == HEALTH {
-            self.health.call(request)
-        } else if service == R::NAME {
-            Box::pin(self.reflection.call(request))
-        } else if service == A::NAME {
-            Box::pin(self.reflection_v1alpha.call(request))
-        } else {
-            let status =
-                Status::unimplemented("no such service here; clients use dlog.v1.Log, Admin, Cluster and Groups");
-            Box::pin(std::future::ready(Ok(status.into_http())))
+            return self.health.call(request);
+        }
+        let (caller, entry) = match admit(&self.gate, &connection, &request) {
+            Ok((caller, Some(entry))) => (caller, entry),
+            Ok((_, None)) => {
+                let text =
+                    "no such service or method here; clients use dlog.v1.Log, Admin, Cluster, Groups and Security";
+                return Box::pin(std::future::ready(Ok(Status::unimplemented(text).into_http())));
+            }
+            Err(error) => return refuse(&error),
+        };
+        request.extensions_mut().insert(caller.clone());
+        match service_of(request.uri().path()) {
+            service if service == R::NAME => Box::pin(self.reflection.call(request)),
+            service if service == A::NAME => Box::pin(self.reflection_v1alpha.call(request)),
+            _ => match self.own.services(&request) {
+                Ok(services) => while_allowed(caller, entry, services.call(request)),
+                Err(error) => refuse(&error),
+            },
         }
     }
 }
@@ -204,7 +260,7 @@ mod tests {
     #[test]
     fn paths_name_a_service() {
         assert_eq!(service_of("/dlog.v1.Log/Produce"), "dlog.v1.Log");
-        assert_eq!(SERVICES, ["dlog.v1.Log", "dlog.v1.Admin", "dlog.v1.Cluster", "dlog.v1.Groups"]);
+        assert_eq!(SERVICES, ["dlog.v1.Log", "dlog.v1.Admin", "dlog.v1.Cluster", "dlog.v1.Groups", "dlog.v1.Security"]);
         for odd in ["", "/", "dlog.v1.Log/Produce", "/dlog.v1.Log", "//"] {
             assert!(!SERVICES.contains(&service_of(odd)), "{odd:?}");
         }

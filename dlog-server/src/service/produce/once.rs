@@ -3,6 +3,7 @@
 use super::{ONCE_TIMEOUT, Refused, Submission, submit, successor};
 use crate::clock::wall_clock;
 use crate::context::NodeContext;
+use crate::gate::{Caller, Direction, Operation};
 use crate::service::errors::{invalid_argument, to_status};
 use crate::service::listener::ConnectionInfo;
 use crate::service::log::LogService;
@@ -10,7 +11,7 @@ use crate::service::lookup;
 use bytes::Bytes;
 use dlog_client::partitioner::partition_for_key;
 use dlog_consensus::Role;
-use dlog_core::error::{ErrorDetail, Stage};
+use dlog_core::error::{ErrorCode, ErrorDetail, Stage};
 use dlog_core::{BatchBuilder, Codec, PartitionIndex, Record};
 use dlog_protocol::{OnceBody, ProduceOnceInput, TopicRef, v1};
 use dlog_replication::Catalogue;
@@ -25,18 +26,22 @@ use tonic::Status;
 pub async fn once(
     service: &LogService,
     connection: &ConnectionInfo,
+    caller: &Caller,
     request: v1::ProduceOnceRequest,
 ) -> Result<v1::ProduceOnceResponse, Status> {
-    produce(service, connection, request).await.map_err(|error| to_status(&service.context, error))
+    produce(service, connection, caller, request).await.map_err(|error| to_status(&service.context, error))
 }
 
 async fn produce(
     service: &LogService,
     connection: &ConnectionInfo,
+    caller: &Caller,
     request: v1::ProduceOnceRequest,
 ) -> Result<v1::ProduceOnceResponse, ErrorDetail> {
     let deadline = Instant::now() + ONCE_TIMEOUT;
     let ProduceOnceInput { topic, partition, body, acks } = ProduceOnceInput::from_request(request, wall_clock())?;
+    lookup::check_right(caller, Operation::Write, &service.context.catalogue(), &topic)?;
+    check_quota(caller)?;
     let (partition, batch) = match body {
         OnceBody::Batch(batch) => {
             let partition = partition.ok_or_else(|| invalid_argument("a batch needs its partition given"))?;
@@ -51,7 +56,7 @@ async fn produce(
         }
     };
     let submission = Submission { topic, partition, batch, acks, deadline };
-    let submitted = match submit(service, connection, submission).await {
+    let submitted = match submit(service, connection, caller, submission).await {
         Ok(submitted) => submitted,
         Err(Refused { log: Some(log), error }) => return Err(successor::named(&service.context, log, error).await),
         Err(Refused { log: None, error }) => return Err(error),
@@ -67,6 +72,17 @@ async fn produce(
         last_offset: acked.last_offset.0,
         duplicate: acked.duplicate,
     })
+}
+
+/// A user that is over its quota is refused, since waiting calls would hold their batches.
+fn check_quota(caller: &Caller) -> Result<(), ErrorDetail> {
+    match u32::try_from(caller.charge(Direction::Produce, 0).as_millis()).unwrap_or(u32::MAX) {
+        0 => Ok(()),
+        wait_ms => {
+            let text = format!("{} has used up its quota; send again in {wait_ms} ms", caller.name());
+            Err(ErrorDetail::rejected(ErrorCode::Overloaded, Stage::Admission, text).with_retry_after_ms(wait_ms))
+        }
+    }
 }
 
 /// Chooses the partition for records without one.
@@ -124,7 +140,6 @@ mod tests {
     use super::*;
     use dlog_core::TimestampMs;
     use dlog_core::batch::decode_records;
-    use dlog_core::error::ErrorCode;
 
     fn keyed(key: Option<&'static str>) -> Record {
         let record = Record::new(TimestampMs(5), &b"value"[..]);

@@ -70,6 +70,7 @@ fn bodies() -> Vec<CommandBody> {
         ..AlterTopic::default()
     };
     let mut bodies = vec![CommandBody::FoundCluster(FoundCluster {
+        closed: false,
         cluster: vec![9; 16],
         members: (1..=3).map(member).collect(),
         level: 1,

@@ -1,0 +1,231 @@
+//! Who may use the cluster: users, their tokens and [`Grant`]s, and revoked certificates.
+//!
+//! A cluster is *open* (whoever reaches it may do everything) or *closed* (a caller needs a login).
+//! There are no denials: what no grant allows is refused. Nothing here is a secret, since the
+//! catalogue knows only the hashes of tokens.
+
+mod change;
+mod grant;
+mod rights;
+
+pub use change::{ChangeAccess, EndToken, SetQuota};
+pub use grant::{EVERY_USER, Grant, Operation, Resource};
+
+use crate::catalogue::state::{Changes, Key, decode};
+use prost::Message;
+use rights::Rights;
+use std::collections::{BTreeMap, BTreeSet};
+
+/// A SHA-256: of a token, or of a certificate's key.
+pub type Digest = [u8; 32];
+
+/// A user's limits on each node, in bytes a second. 0 means that there is none.
+#[derive(Clone, Copy, PartialEq, Eq, Message)]
+pub struct Quota {
+    #[prost(uint64, tag = "1")]
+    pub produce: u64,
+    #[prost(uint64, tag = "2")]
+    pub consume: u64,
+}
+
+/// What the cluster knows of a token.
+#[derive(Clone, PartialEq, Eq, Message)]
+pub struct TokenInfo {
+    /// The public part of the token: 10 letters and digits.
+    #[prost(string, tag = "1")]
+    pub id: String,
+    #[prost(string, tag = "2")]
+    pub user: String,
+    /// The SHA-256 of the token.
+    #[prost(bytes = "vec", tag = "3")]
+    pub hash: Vec<u8>,
+    /// When it was made, in milliseconds since the epoch.
+    #[prost(int64, tag = "4")]
+    pub made_ms: i64,
+    /// When it ends, in milliseconds since the epoch.
+    #[prost(int64, optional, tag = "5")]
+    pub expires_ms: Option<i64>,
+    #[prost(string, tag = "6")]
+    pub note: String,
+    /// Whether an admin has revoked it as of `expires_ms`. Health doesn't warn of such an end.
+    #[prost(bool, tag = "7")]
+    pub is_revoked: bool,
+}
+
+/// The value of the key `access`.
+#[derive(Clone, Copy, PartialEq, Eq, Message)]
+struct Head {
+    #[prost(bool, tag = "1")]
+    closed: bool,
+    #[prost(uint64, tag = "2")]
+    version: u64,
+    /// The quota of users without their own.
+    #[prost(message, required, tag = "3")]
+    quota: Quota,
+}
+
+/// The catalogue's part about logins and rights.
+///
+/// Invariant: every token and every grant belongs to a known user; a grant also to [`EVERY_USER`].
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Access {
+    head: Head,
+    users: BTreeMap<String, Quota>,
+    tokens: BTreeMap<String, TokenInfo>,
+    /// The grants by user. A user without grants has no entry.
+    rights: BTreeMap<String, Rights>,
+    revoked: BTreeSet<Digest>,
+}
+
+impl Access {
+    /// Whether callers need a login.
+    pub fn is_closed(&self) -> bool {
+        self.head.closed
+    }
+
+    /// A number that rises with every change; 0 before the first.
+    pub fn version(&self) -> u64 {
+        self.head.version
+    }
+
+    /// All users by name, each with its own quota.
+    pub fn users(&self) -> impl Iterator<Item = (&str, Quota)> {
+        self.users.iter().map(|(name, quota)| (name.as_str(), *quota))
+    }
+
+    /// The quota that holds for a user: its own, or else that of [`EVERY_USER`].
+    pub fn quota(&self, user: &str) -> Quota {
+        let own = self.users.get(user).copied().unwrap_or_default();
+        let or = |own, default| if own > 0 { own } else { default };
+        Quota { produce: or(own.produce, self.head.quota.produce), consume: or(own.consume, self.head.quota.consume) }
+    }
+
+    /// The token with this id, even if it has expired.
+    pub fn token(&self, id: &str) -> Option<&TokenInfo> {
+        self.tokens.get(id)
+    }
+
+    /// All tokens, by id.
+    pub fn tokens(&self) -> impl Iterator<Item = &TokenInfo> {
+        self.tokens.values()
+    }
+
+    /// All grants, by user.
+    pub fn grants(&self) -> impl Iterator<Item = Grant> {
+        self.rights.iter().flat_map(|(user, rights)| rights.grants(user))
+    }
+
+    /// The grants that name this user.
+    pub fn grants_of(&self, user: &str) -> impl Iterator<Item = Grant> {
+        self.rights.get_key_value(user).into_iter().flat_map(|(user, rights)| rights.grants(user))
+    }
+
+    /// The fingerprints of revoked certificates.
+    pub fn revoked(&self) -> &BTreeSet<Digest> {
+        &self.revoked
+    }
+
+    /// Whether a user may do this. The cluster's `name` is empty.
+    pub fn allows(&self, user: &str, operation: Operation, resource: Resource, name: &str) -> bool {
+        // Names of users have no dot, so no other user owns these names.
+        let owns = matches!(resource, Resource::Group | Resource::TransactionalId)
+            && name.strip_prefix(user).is_some_and(|rest| rest.is_empty() || rest.starts_with('.'));
+        let granted = |user| self.rights.get(user).is_some_and(|rights| rights.allows(operation, resource, name));
+        owns || granted(user) || granted(EVERY_USER)
+    }
+
+    /// Takes one entry of the state store.
+    pub(crate) fn load(&mut self, key: AccessKey, value: &[u8]) -> Result<(), String> {
+        match key {
+            AccessKey::Head => self.head = decode(value)?,
+            AccessKey::User(name) => _ = self.users.insert(name, decode(value)?),
+            AccessKey::Token(id) => _ = self.tokens.insert(id, decode(value)?),
+            AccessKey::Grant(grant) => {
+                grant.check()?;
+                self.rights.entry(grant.user.clone()).or_default().insert(&grant);
+            }
+            AccessKey::Revoked(fingerprint) => _ = self.revoked.insert(fingerprint),
+        }
+        Ok(())
+    }
+
+    pub(crate) fn save_all(&self, changes: &mut Changes) {
+        if self.head != Head::default() {
+            changes.put(AccessKey::Head.into(), &self.head);
+        }
+        self.users.iter().for_each(|(name, quota)| changes.put(AccessKey::User(name.clone()).into(), quota));
+        self.tokens.iter().for_each(|(id, token)| changes.put(AccessKey::Token(id.clone()).into(), token));
+        self.grants().for_each(|grant| changes.put(AccessKey::Grant(grant).into(), &()));
+        self.revoked.iter().for_each(|fingerprint| changes.put(AccessKey::Revoked(*fingerprint).into(), &()));
+    }
+
+    pub(crate) fn check(&self) -> Result<(), String> {
+        let granted = self.rights.keys().filter(|user| *user != EVERY_USER);
+        match self.tokens().map(|token| &token.user).chain(granted).find(|user| !self.users.contains_key(*user)) {
+            Some(user) => Err(format!("a token or a grant belongs to the unknown user {user:?}")),
+            None => Ok(()),
+        }
+    }
+}
+
+/// A key of the state store that belongs to [`Access`].
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum AccessKey {
+    Head,
+    User(String),
+    Token(String),
+    Grant(Grant),
+    Revoked(Digest),
+}
+
+impl From<AccessKey> for Key {
+    fn from(key: AccessKey) -> Key {
+        Key::Access(key)
+    }
+}
+
+impl AccessKey {
+    pub(crate) fn encode(&self) -> Vec<u8> {
+        match self {
+            AccessKey::Head => b"access".to_vec(),
+            AccessKey::User(name) => [b"user/", name.as_bytes()].concat(),
+            AccessKey::Token(id) => [b"token/", id.as_bytes()].concat(),
+            AccessKey::Grant(grant) => {
+                let numbers = [grant.resource as u8, grant.operation as u8, grant.is_prefix.into()];
+                [b"grant/", grant.user.as_bytes(), b"/", &numbers, grant.name.as_bytes()].concat()
+            }
+            AccessKey::Revoked(fingerprint) => [b"revoked/", &fingerprint[..]].concat(),
+        }
+    }
+
+    pub(crate) fn decode(bytes: &[u8]) -> Option<AccessKey> {
+        fn split(bytes: &[u8]) -> Option<(&[u8], &[u8])> {
+            let slash = bytes.iter().position(|byte| *byte == b'/')?;
+            Some((&bytes[..slash], &bytes[slash + 1..]))
+        }
+        let text = |bytes: &[u8]| String::from_utf8(bytes.to_vec()).ok();
+        if bytes == b"access" {
+            return Some(AccessKey::Head);
+        }
+        Some(match split(bytes)? {
+            (b"user", name) => AccessKey::User(text(name)?),
+            (b"token", id) => AccessKey::Token(text(id)?),
+            (b"revoked", fingerprint) => AccessKey::Revoked(fingerprint.try_into().ok()?),
+            (b"grant", rest) => {
+                let (user, [resource, operation, is_prefix @ (0 | 1), name @ ..]) = split(rest)? else { return None };
+                let (resource, operation) = (i32::from(*resource), i32::from(*operation));
+                AccessKey::Grant(Grant {
+                    user: text(user)?,
+                    operation,
+                    resource,
+                    name: text(name)?,
+                    is_prefix: *is_prefix == 1,
+                })
+            }
+            _ => return None,
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,56 @@
+//! Who changed what. A command carries its own entry, so the audit has no gap and no double.
+
+use super::state::{Changes, Key};
+use dlog_core::LogIndex;
+use dlog_core::limits::AUDIT_ENTRIES_MAX;
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+/// One change, as the node that was asked describes it. Level 3.
+#[derive(Clone, PartialEq, Eq, prost::Message)]
+pub struct AuditEntry {
+    /// The name of the user or admin; empty for a caller without a login.
+    #[prost(string, tag = "1")]
+    pub user: String,
+    /// The token's id, or the fingerprint of the certificate.
+    #[prost(string, tag = "2")]
+    pub login: String,
+    /// When it was asked for, in milliseconds since the epoch.
+    #[prost(int64, tag = "3")]
+    pub at_ms: i64,
+    /// The name of the node that was asked.
+    #[prost(string, tag = "4")]
+    pub node: String,
+    /// The change in words.
+    #[prost(string, tag = "5")]
+    pub what: String,
+}
+
+/// The newest [`AUDIT_ENTRIES_MAX`] entries, by the index of their command. Copies of the catalogue
+/// share them.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(super) struct Audit(Arc<BTreeMap<LogIndex, Arc<AuditEntry>>>);
+
+impl Audit {
+    pub(super) fn load(&mut self, index: LogIndex, entry: AuditEntry) {
+        Arc::make_mut(&mut self.0).insert(index, Arc::new(entry));
+    }
+
+    pub(super) fn insert(&mut self, index: LogIndex, entry: AuditEntry, changes: &mut Changes) {
+        changes.put(Key::Audit(index), &entry);
+        self.load(index, entry);
+        if self.0.len() > AUDIT_ENTRIES_MAX
+            && let Some((oldest, _)) = Arc::make_mut(&mut self.0).pop_first()
+        {
+            changes.delete(Key::Audit(oldest));
+        }
+    }
+
+    pub(super) fn save_all(&self, changes: &mut Changes) {
+        self.iter().for_each(|(index, entry)| changes.put(Key::Audit(index), entry));
+    }
+
+    pub(super) fn iter(&self) -> impl Iterator<Item = (LogIndex, &AuditEntry)> {
+        self.0.iter().map(|(index, entry)| (*index, &**entry))
+    }
+}

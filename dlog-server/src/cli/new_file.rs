@@ -1,0 +1,47 @@
+//! [`NewFile`]: a file with a key or a login. It gets its name only once it is whole.
+
+use anyhow::Context;
+use std::fs::OpenOptions;
+use std::io::Write;
+use std::os::unix::fs::OpenOptionsExt;
+use std::path::{Path, PathBuf};
+
+/// A file that is written and synced beside its place. Dropping it removes it.
+pub struct NewFile {
+    draft: PathBuf,
+    path: PathBuf,
+}
+
+impl NewFile {
+    /// Writes the text. Only its owner can read a secret file.
+    ///
+    /// # Errors
+    /// If the folder can't be written.
+    pub fn write(path: &Path, text: &str, is_secret: bool) -> anyhow::Result<NewFile> {
+        let new = NewFile {
+            draft: path.with_added_extension(format!("{:x}", crate::random::random_seed())),
+            path: path.to_owned(),
+        };
+        let file = OpenOptions::new()
+            .write(true)
+            .create_new(true)
+            .mode(if is_secret { 0o600 } else { 0o644 })
+            .open(&new.draft);
+        let written = file.and_then(|mut file| file.write_all(text.as_bytes()).and_then(|()| file.sync_all()));
+        written.with_context(|| format!("can't write {}", path.display())).map(|()| new)
+    }
+
+    /// Gives the file its name, in place of any file that had it.
+    ///
+    /// # Errors
+    /// If it can't be renamed.
+    pub fn keep(self) -> anyhow::Result<()> {
+        std::fs::rename(&self.draft, &self.path).with_context(|| format!("can't write {}", self.path.display()))
+    }
+}
+
+impl Drop for NewFile {
+    fn drop(&mut self) {
+        let _ = std::fs::remove_file(&self.draft);
+    }
+}

@@ -1,0 +1,129 @@
+//! SaslHandshake and SaslAuthenticate: a client logs in by SASL/PLAIN over TLS, with its user's
+//! name and a token as the password.
+
+use super::request::{Answer, Fault, Request};
+use crate::gate::{Caller, Gate, REFUSAL_DELAY};
+use crate::service::listener::ConnectionInfo;
+use bytes::BytesMut;
+use dlog_core::error::{ErrorCode, ErrorDetail};
+use kafka_protocol::ResponseError;
+use kafka_protocol::messages::{
+    SaslAuthenticateRequest, SaslAuthenticateResponse, SaslHandshakeRequest, SaslHandshakeResponse,
+};
+use kafka_protocol::protocol::StrBytes;
+use std::collections::VecDeque;
+use std::sync::Arc;
+
+/// The only mechanism.
+const PLAIN: &str = "PLAIN";
+
+/// How far a connection's login is.
+#[derive(Debug, Default)]
+pub(super) enum Login {
+    #[default]
+    NotBegun,
+    /// SaslAuthenticate comes next.
+    Agreed,
+    /// After version 0 of the handshake, the password comes next without a header.
+    AgreedBare,
+    /// The connection ends after the answer.
+    Failed,
+    /// The caller of all further requests. On an open cluster it may have no login.
+    Done(Caller),
+}
+
+impl Login {
+    /// The caller of an ordinary request. One that hasn't begun SASL is who its connection says.
+    ///
+    /// # Errors
+    /// If it isn't let in. Kafka's protocol has no answer for that, so the connection ends.
+    pub(super) async fn caller(&mut self, gate: &Arc<Gate>, connection: &ConnectionInfo) -> Result<Caller, Fault> {
+        if let Login::NotBegun = self
+            && let Ok(caller) = gate.log_in(&connection.transport, connection.address(), None)
+        {
+            *self = Login::Done(caller);
+        }
+        if let Login::Done(caller) = self {
+            return Ok(caller.clone());
+        }
+        tokio::time::sleep(REFUSAL_DELAY).await;
+        Err(Fault::NoLogin)
+    }
+
+    pub(super) fn handshake(&mut self, connection: &ConnectionInfo, request: &mut Request) -> Result<Answer, Fault> {
+        let asked: SaslHandshakeRequest = request.decode()?;
+        // Without TLS there is no mechanism, so the client doesn't send its token.
+        let offered = Vec::from_iter((!connection.transport.is_plain()).then(|| StrBytes::from_static_str(PLAIN)));
+        let error = match self {
+            Login::NotBegun if offered.contains(&asked.mechanism) => {
+                *self = if request.version() == 0 { Login::AgreedBare } else { Login::Agreed };
+                0
+            }
+            Login::NotBegun => ResponseError::UnsupportedSaslMechanism.code(),
+            _ => ResponseError::IllegalSaslState.code(),
+        };
+        request.answer(&SaslHandshakeResponse::default().with_error_code(error).with_mechanisms(offered))
+    }
+
+    pub(super) async fn authenticate(
+        &mut self,
+        gate: &Arc<Gate>,
+        connection: &ConnectionInfo,
+        request: &mut Request,
+    ) -> Result<Answer, Fault> {
+        let asked: SaslAuthenticateRequest = request.decode()?;
+        let (error, text) = match self {
+            Login::Agreed => match self.finish(gate, connection, &asked.auth_bytes).await {
+                Ok(()) => (0, None),
+                // Clients give up after a failed login, but come again after a closed connection.
+                Err(error) if error.code == ErrorCode::Unavailable => {
+                    return Err(Fault::Later("the node has just started"));
+                }
+                Err(error) => {
+                    (ResponseError::SaslAuthenticationFailed.code(), Some(StrBytes::from_string(error.message)))
+                }
+            },
+            _ => (ResponseError::IllegalSaslState.code(), None),
+        };
+        request.answer(&SaslAuthenticateResponse::default().with_error_code(error).with_error_message(text))
+    }
+
+    /// Takes a password without a header. The answer is an empty message.
+    pub(super) async fn authenticate_bare(
+        &mut self,
+        gate: &Arc<Gate>,
+        connection: &ConnectionInfo,
+        message: &[u8],
+    ) -> Result<Answer, Fault> {
+        self.finish(gate, connection, message).await.map_err(|_| Fault::NoLogin)?;
+        Ok(Answer::of(VecDeque::new(), BytesMut::zeroed(4), None))
+    }
+
+    async fn finish(
+        &mut self,
+        gate: &Arc<Gate>,
+        connection: &ConnectionInfo,
+        message: &[u8],
+    ) -> Result<(), ErrorDetail> {
+        let checked = check(gate, connection, message);
+        *self = checked.clone().map_or(Login::Failed, Login::Done);
+        if checked.is_err() {
+            tokio::time::sleep(REFUSAL_DELAY).await;
+        }
+        checked.map(drop)
+    }
+}
+
+/// Checks a message of PLAIN: whom to act for, the user and the password, parted by zeros.
+fn check(gate: &Arc<Gate>, connection: &ConnectionInfo, message: &[u8]) -> Result<Caller, ErrorDetail> {
+    let mut parts = str::from_utf8(message).unwrap_or_default().splitn(3, '\0');
+    let [acts_for, user, password] = std::array::from_fn(|_| parts.next().unwrap_or_default());
+    let caller = gate.log_in(&connection.transport, connection.address(), Some(password.parse()))?;
+    if user != caller.name() || !(acts_for.is_empty() || acts_for == user) {
+        let (id, owner) = (caller.login_id(), caller.name());
+        return Err(
+            caller.refuse_login(format!("token {id} logs in as {owner} and nobody else: give that as the user's name"))
+        );
+    }
+    Ok(caller)
+}

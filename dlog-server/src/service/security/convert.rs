@@ -1,0 +1,56 @@
+//! Converts between the messages of `security.proto` and the catalogue's types.
+
+use dlog_core::LogIndex;
+use dlog_protocol::v1;
+use dlog_replication::access::{ChangeAccess, EndToken, Grant, Quota, SetQuota, TokenInfo};
+use dlog_replication::catalogue::AuditEntry;
+
+/// The grant in a message. The catalogue rejects one with unknown numbers.
+pub fn grant(message: &v1::Grant) -> Grant {
+    let (operation, resource) = (message.operation.try_into(), message.resource.try_into());
+    Grant::new(&message.user, operation.unwrap_or_default(), resource.unwrap_or_default(), &message.pattern)
+}
+
+pub fn grant_message(grant: Grant) -> v1::Grant {
+    v1::Grant { pattern: grant.pattern(), user: grant.user, operation: grant.operation, resource: grant.resource }
+}
+
+/// `None` if neither limit is set.
+pub(super) fn quota_message(user: &str, quota: Quota) -> Option<v1::Quota> {
+    let [produce, consume] = [quota.produce, quota.consume].map(|rate| (rate > 0).then_some(rate));
+    produce.or(consume).map(|_| v1::Quota { user: user.to_owned(), produce, consume })
+}
+
+pub(super) fn audit_message(
+    index: LogIndex,
+    AuditEntry { user, login, at_ms, node, what }: AuditEntry,
+) -> v1::AuditEntry {
+    v1::AuditEntry { index: index.0, at_ms, user, login, node, what }
+}
+
+/// The command for a request. Its durations count from `now_ms`.
+pub(super) fn command(request: v1::ChangeAccessRequest, now_ms: i64) -> ChangeAccess {
+    let after = |ms| now_ms.saturating_add_unsigned(ms);
+    let token = |new: v1::NewToken| TokenInfo {
+        id: new.id,
+        user: new.user,
+        hash: new.hash.into(),
+        made_ms: now_ms,
+        expires_ms: new.life_ms.map(after),
+        note: new.note,
+        is_revoked: false,
+    };
+    let end = |v1::TokenRevocation { id, after_ms }| EndToken { id, at_ms: (after_ms > 0).then(|| after(after_ms)) };
+    let quota = |v1::Quota { user, produce, consume }| SetQuota { user, produce, consume };
+    ChangeAccess {
+        delete_users: request.delete_users,
+        create_users: request.create_users,
+        set_quotas: request.set_quotas.into_iter().map(quota).collect(),
+        revoke_grants: request.revoke_grants.iter().map(grant).collect(),
+        create_grants: request.create_grants.iter().map(grant).collect(),
+        end_tokens: request.revoke_tokens.into_iter().map(end).collect(),
+        create_tokens: request.create_tokens.into_iter().map(token).collect(),
+        revoke_certificates: request.revoke_certificates.into_iter().map(Vec::from).collect(),
+        closed: request.closed,
+    }
+}
