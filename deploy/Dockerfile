@@ -14,16 +14,17 @@ ARG BINARY=target/debug/dlog
 # A fixed number, so that volumes keep their owner. The folder's owner is what a new volume takes over.
 RUN groupadd --system --gid 7411 dlog \
     && useradd --system --uid 7411 --gid dlog --home-dir /var/lib/dlog --no-create-home --shell /usr/sbin/nologin dlog \
-    && install -d -m 0700 -o dlog -g dlog /var/lib/dlog
+    && install -d -m 0700 -o dlog -g dlog /var/lib/dlog /etc/dlog
 COPY ${BINARY} /usr/local/bin/dlog
 USER 7411:7411
 ENV DLOG_DATA_DIR=/var/lib/dlog
 VOLUME /var/lib/dlog
 EXPOSE 7411 7412 7413
 STOPSIGNAL SIGTERM
-# Whether this node answers. 10 says that something else in the cluster is wrong: no reason to call this container ill.
+# Whether this node answers. It needs no login, and what is wrong elsewhere in the cluster doesn't make this container ill.
 HEALTHCHECK --interval=10s --timeout=8s --start-period=60s --retries=3 \
-    CMD dlog cluster health -s "${DLOG_LISTEN:-127.0.0.1:7411}" --timeout 5s >/dev/null 2>&1; case $? in 0 | 10) ;; *) exit 1 ;; esac
+    CMD bash -c 'ops=${DLOG_OPS_LISTEN:-127.0.0.1:7413}; host=${ops%:*}; exec 3<>"/dev/tcp/${host//[][]/}/${ops##*:}" \
+        && printf "GET /livez HTTP/1.0\r\n\r\n" >&3 && head -n 1 <&3 | grep -q " 200"'
 ENTRYPOINT ["dlog"]
 CMD ["serve"]
 
@@ -38,7 +39,7 @@ RUN make dist
 FROM debian:bookworm-slim
 RUN groupadd --system --gid 7411 dlog \
     && useradd --system --uid 7411 --gid dlog --home-dir /var/lib/dlog --no-create-home --shell /usr/sbin/nologin dlog \
-    && install -d -m 0700 -o dlog -g dlog /var/lib/dlog
+    && install -d -m 0700 -o dlog -g dlog /var/lib/dlog /etc/dlog
 COPY --from=build /src/target/dist/dlog /usr/local/bin/dlog
 USER 7411:7411
 ENV DLOG_DATA_DIR=/var/lib/dlog
@@ -46,6 +47,7 @@ VOLUME /var/lib/dlog
 EXPOSE 7411 7412 7413
 STOPSIGNAL SIGTERM
 HEALTHCHECK --interval=10s --timeout=8s --start-period=60s --retries=3 \
-    CMD dlog cluster health -s "${DLOG_LISTEN:-127.0.0.1:7411}" --timeout 5s >/dev/null 2>&1; case $? in 0 | 10) ;; *) exit 1 ;; esac
+    CMD bash -c 'ops=${DLOG_OPS_LISTEN:-127.0.0.1:7413}; host=${ops%:*}; exec 3<>"/dev/tcp/${host//[][]/}/${ops##*:}" \
+        && printf "GET /livez HTTP/1.0\r\n\r\n" >&3 && head -n 1 <&3 | grep -q " 200"'
 ENTRYPOINT ["dlog"]
 CMD ["serve"]

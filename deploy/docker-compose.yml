@@ -9,6 +9,9 @@
 # Clients connect to the addresses that they are told, and n1 means nothing on the host. So each node has two listeners: one for the
 # network of the containers, and one behind the published port (7414 inside). Each tells its clients addresses that they can reach.
 #
+# The cluster is closed: the service `certs` makes a CA, the nodes' certificates and an admin's login. All nodes read one volume with
+# all of them but the CA's key. That is right only on one machine; elsewhere each node gets its own folder alone.
+#
 #   variable              default    what
 #   DLOG_COMPOSE_IMAGE    dlog       the image's name; without --build it must be there
 #   DLOG_COMPOSE_HOST     localhost  the host under which clients outside the containers are told to reach the nodes
@@ -27,6 +30,12 @@ x-node: &node
   restart: on-failure
   # SIGTERM hands leadership over and finishes what is in flight.
   stop_grace_period: 30s
+  depends_on:
+    certs:
+      condition: service_completed_successfully
+  # A core dump would have records, the node's key and tokens.
+  ulimits:
+    core: 0
   read_only: true
   tmpfs:
     - /tmp
@@ -44,8 +53,7 @@ x-environment: &environment
   # What `docker compose exec n1 dlog …` asks, whichever node is down.
   DLOG_SERVER: n1:${DLOG_COMPOSE_PORTS:-74}11,n2:${DLOG_COMPOSE_PORTS:-74}21,n3:${DLOG_COMPOSE_PORTS:-74}31
   DLOG_CLUSTER_NAME: compose
-  # There are no logins yet: the network of these containers is the one that is trusted.
-  DLOG_INSECURE: "true"
+  DLOG_LOGIN: /etc/dlog/admin.login
 
 # These three form the cluster.
 x-founders: &founders
@@ -53,12 +61,36 @@ x-founders: &founders
   DLOG_INITIAL_CLUSTER: n1=n1:7412,n2=n2:7412,n3=n3:7412
 
 services:
+  # Runs at each `up`, and renews admin.login, which ends after a year.
+  certs:
+    <<: *node
+    restart: "no"
+    depends_on: []
+    network_mode: none
+    entrypoint: [bash, -ec]
+    environment:
+      HOST: ${DLOG_COMPOSE_HOST:-localhost}
+      PORTS: ${DLOG_COMPOSE_PORTS:-74}
+    command:
+      - |
+        cd /var/lib/dlog
+        [ -e ca.key ] || dlog cert new . --initial-cluster n1=n1:$${PORTS}12,n2=n2:$${PORTS}22,n3=n3:$${PORTS}32
+        for node in n1 n2 n3 n4; do
+          [ -e $$node ] && dlog cert show $$node/tls.crt -o json | grep -qF "\"$$HOST\"" || dlog cert node . $$node --host $$node --host "$$HOST"
+        done
+        dlog cert admin . admin
+        cp --update --parents admin.login n?/ca.crt n?/tls.* /etc/dlog
+    volumes:
+      - ca:/var/lib/dlog
+      - certs:/etc/dlog
+
   n1:
     <<: *node
     hostname: n1
     environment:
       <<: *founders
       DLOG_NAME: n1
+      DLOG_CERTS: /etc/dlog/n1
       DLOG_LISTEN: n1:${DLOG_COMPOSE_PORTS:-74}11,n1:7414
       DLOG_ADVERTISE: n1:${DLOG_COMPOSE_PORTS:-74}11,${DLOG_COMPOSE_HOST:-localhost}:${DLOG_COMPOSE_PORTS:-74}11
       DLOG_PEER_LISTEN: n1:7412
@@ -69,6 +101,7 @@ services:
       - "${DLOG_COMPOSE_BIND:-127.0.0.1}:${DLOG_COMPOSE_PORTS:-74}13:7413"
     volumes:
       - n1:/var/lib/dlog
+      - certs:/etc/dlog:ro
 
   n2:
     <<: *node
@@ -76,6 +109,7 @@ services:
     environment:
       <<: *founders
       DLOG_NAME: n2
+      DLOG_CERTS: /etc/dlog/n2
       DLOG_LISTEN: n2:${DLOG_COMPOSE_PORTS:-74}21,n2:7414
       DLOG_ADVERTISE: n2:${DLOG_COMPOSE_PORTS:-74}21,${DLOG_COMPOSE_HOST:-localhost}:${DLOG_COMPOSE_PORTS:-74}21
       DLOG_PEER_LISTEN: n2:7412
@@ -86,6 +120,7 @@ services:
       - "${DLOG_COMPOSE_BIND:-127.0.0.1}:${DLOG_COMPOSE_PORTS:-74}23:7413"
     volumes:
       - n2:/var/lib/dlog
+      - certs:/etc/dlog:ro
 
   n3:
     <<: *node
@@ -93,6 +128,7 @@ services:
     environment:
       <<: *founders
       DLOG_NAME: n3
+      DLOG_CERTS: /etc/dlog/n3
       DLOG_LISTEN: n3:${DLOG_COMPOSE_PORTS:-74}31,n3:7414
       DLOG_ADVERTISE: n3:${DLOG_COMPOSE_PORTS:-74}31,${DLOG_COMPOSE_HOST:-localhost}:${DLOG_COMPOSE_PORTS:-74}31
       DLOG_PEER_LISTEN: n3:7412
@@ -103,6 +139,7 @@ services:
       - "${DLOG_COMPOSE_BIND:-127.0.0.1}:${DLOG_COMPOSE_PORTS:-74}33:7413"
     volumes:
       - n3:/var/lib/dlog
+      - certs:/etc/dlog:ro
 
   # Not among the founders: it asks them to be let in, once. Started again, it goes on as a member.
   n4:
@@ -114,6 +151,7 @@ services:
       <<: *environment
       DLOG_JOIN: n1:7412,n2:7412,n3:7412
       DLOG_NAME: n4
+      DLOG_CERTS: /etc/dlog/n4
       DLOG_LISTEN: n4:${DLOG_COMPOSE_PORTS:-74}41,n4:7414
       DLOG_ADVERTISE: n4:${DLOG_COMPOSE_PORTS:-74}41,${DLOG_COMPOSE_HOST:-localhost}:${DLOG_COMPOSE_PORTS:-74}41
       DLOG_PEER_LISTEN: n4:7412
@@ -124,8 +162,11 @@ services:
       - "${DLOG_COMPOSE_BIND:-127.0.0.1}:${DLOG_COMPOSE_PORTS:-74}43:7413"
     volumes:
       - n4:/var/lib/dlog
+      - certs:/etc/dlog:ro
 
 volumes:
+  ca:
+  certs:
   n1:
   n2:
   n3:

@@ -124,13 +124,17 @@ say "the engine calls all three healthy"
 
 # Whoever asks is told addresses that he can reach. dlog's own client has gone to them in the tour, on the host and in containers.
 knows_three() {
-    brokers=$(timeout 20 kcat -b "localhost:${ports}11" -L | sed -n 's/^  broker [0-9]* at \([^ ]*\).*/\1/p')
+    brokers=$(timeout 20 kcat -F "$top/kcat.conf" -b "localhost:${ports}11" -L | sed -n 's/^  broker [0-9]* at \([^ ]*\).*/\1/p')
     [ "$(wc -w <<<"$brokers")" -eq 3 ]
 }
+docker exec "$n1" dlog user create kcat --save - >"$top/kcat.login"
+"$binary" login show --for librdkafka --login "$top/kcat.login" >"$top/kcat.conf"
+if "$binary" topic list -s "localhost:${ports}11" 2>/dev/null; then die "the cluster is open"; fi
+[ -z "$(docker exec "$n1" find /etc/dlog /var/lib/dlog -name ca.key)" ] || die "a node can read the CA's key"
 if command -v kcat >/dev/null; then
     until_true "a Kafka client on the host is told of three nodes" knows_three
     for broker in $brokers; do
-        timeout 20 kcat -b "$broker" -L >/dev/null || die "a Kafka client on the host is told of $broker, and can't reach it"
+        timeout 20 kcat -F "$top/kcat.conf" -b "$broker" -L >/dev/null || die "a Kafka client on the host is told of $broker, and can't reach it"
     done
     say "a Kafka client on the host reaches ${brokers//$'\n'/, }"
 fi
@@ -163,7 +167,7 @@ fi
 "${compose[@]}" stop n3 >/dev/null 2>&1
 [ "$(state "$n3" .State.ExitCode)" = 0 ] || die "a stop ended with $(state "$n3" .State.ExitCode)"
 policy=$(state "$n3" .HostConfig.RestartPolicy.Name)
-volume=$(docker inspect --format '{{range .Mounts}}{{.Name}}{{end}}' "$n3")
+volume=$(docker inspect --format '{{range .Mounts}}{{if .RW}}{{.Name}}{{end}}{{end}}' "$n3")
 # Under the same policy, but another name: its data directory is not for it.
 docker run --detach --name "$project-refused" --restart "$policy" --volume "$volume:/var/lib/dlog" "$image" serve --name other >/dev/null
 was_refused() { [ "$(state "$project-refused" .State.ExitCode)" = 12 ]; }
