@@ -13,6 +13,11 @@ mod quotas;
 mod refusals;
 mod transport;
 
+#[cfg(test)]
+pub(crate) mod testing;
+#[cfg(test)]
+mod tests;
+
 pub use caller::Caller;
 pub use dlog_replication::access::Operation;
 pub use need::Need;

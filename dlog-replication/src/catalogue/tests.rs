@@ -14,6 +14,7 @@ use dlog_core::ProducerId;
 use dlog_core::limits::PARTITIONS_PER_TOPIC_MAX;
 use dlog_core::topic_name::RESERVED_NAMES;
 use proptest::prelude::*;
+use prost::Message;
 use std::collections::{BTreeMap, BTreeSet};
 
 type Store = BTreeMap<Vec<u8>, Vec<u8>>;

@@ -100,7 +100,8 @@ pub(super) async fn create(args: &CreateArgs, mut change: ChangeAccessRequest) -
         life_ms: args.expires.map(millis),
         note: args.note.clone().unwrap_or_default(),
     });
-    let servers = if own.servers().is_empty() { client.servers() } else { own.servers().to_vec() };
+    let servers =
+        if client.server.is_some() || own.servers().is_empty() { client.servers() } else { own.servers().to_vec() };
     let text = login::text(&servers, own.ca(), user, &[("token", token.reveal())]);
     let usual = Some(PathBuf::from(format!("{user}.login"))).filter(|path| !path.exists());
     let path = args.save.clone().or(usual).unwrap_or_else(|| format!("{user}-{}.login", token.id()).into());

@@ -98,6 +98,7 @@ fn configs_of_a() -> DescribeConfigsRequest {
 }
 
 mod groups;
+mod rights;
 mod topics;
 
 fn alter_a(name: &str, value: Option<&str>) -> AlterConfigsRequest {
@@ -169,7 +170,7 @@ fn sample(key: ApiKey, version: i16) -> Bytes {
         ApiKey::DescribeTopicPartitions => partitions_of_a(1).encode(&mut bytes, version),
         ApiKey::CreatePartitions => topics::partitions_for_a(3).encode(&mut bytes, version),
         ApiKey::DeleteRecords => topics::records_of_a(1).encode(&mut bytes, version),
-        other => return groups::sample(other, version),
+        other => return rights::sample(other, version).unwrap_or_else(|| groups::sample(other, version)),
     };
     encoded.unwrap_or_else(|error| panic!("{key:?} {version}: {error}"));
     bytes.freeze()
@@ -236,12 +237,12 @@ fn single_versions_stay_announced() {
 }
 
 struct Client {
-    stream: TcpStream,
+    stream: dlog_protocol::wire::Wire,
 }
 
 impl Client {
     async fn of(node: &TestNode) -> Client {
-        Client { stream: TcpStream::connect(node.address(0)).await.expect("it listens") }
+        Client { stream: TcpStream::connect(node.address(0)).await.expect("it listens").into() }
     }
 
     async fn send(&mut self, key: i16, version: i16, body: &[u8]) {

@@ -16,6 +16,8 @@ const SHOWN_LINES: usize = 60;
 pub struct Cluster {
     /// The nodes, in order of name: n1, n2, …
     pub nodes: Vec<Node>,
+    /// The login file that commands use unless they name another.
+    pub login: Option<PathBuf>,
 }
 
 impl Cluster {
@@ -52,7 +54,7 @@ impl Cluster {
     pub fn form(mut options: Vec<NodeOptions>) -> Cluster {
         let list: Vec<String> = options.iter().map(|o| format!("{}={}:{}", o.name, o.host, o.peer)).collect();
         options.iter_mut().for_each(|o| o.initial_cluster = Some(list.join(",")));
-        let mut cluster = Cluster { nodes: options.into_iter().map(Node::new).collect() };
+        let mut cluster = Cluster { nodes: options.into_iter().map(Node::new).collect(), login: None };
         cluster.nodes.iter_mut().for_each(Node::start);
         cluster.nodes.iter_mut().for_each(Node::wait_ready);
         cluster
@@ -85,7 +87,7 @@ impl Cluster {
 
     /// A command line that may ask every node.
     pub fn dlog<S: AsRef<OsStr>>(&self, args: impl IntoIterator<Item = S>) -> Verb {
-        Verb::new(&self.servers(), args)
+        Verb::new(&self.servers(), args).env("DLOG_LOGIN", self.login.clone().unwrap_or_default())
     }
 
     /// The place of the node with this name.

@@ -36,7 +36,7 @@ fn makes_a_cluster_of_one_a_cluster_of_three() {
     let mut random = Random::new("joining");
     let input = Input::sample().first(2_000);
     // Its own start has neither --initial-cluster nor --join.
-    let mut cluster = Cluster { nodes: vec![Node::new(NodeOptions::new(turn.dir(), "n1"))] };
+    let mut cluster = Cluster { nodes: vec![Node::new(NodeOptions::new(turn.dir(), "n1"))], login: None };
     cluster.restart(0);
     let produce = |cluster: &Cluster, topic: &str| {
         cluster

@@ -25,7 +25,7 @@ fn unpack(archive: &Path, into: &Path) {
 fn open(archive: &Path, dir: &Path) {
     unpack(archive, dir);
     let input = Input::sample().first(RECORDS);
-    let mut cluster = Cluster { nodes: vec![Node::new(NodeOptions::new(dir, "n1"))] };
+    let mut cluster = Cluster { nodes: vec![Node::new(NodeOptions::new(dir, "n1"))], login: None };
     cluster.restart(0);
     cluster.wait_healthy();
     let topics = cluster.dlog(["topic", "list", "-o", "json"]).ok().json();

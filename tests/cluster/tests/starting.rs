@@ -45,7 +45,7 @@ fn a_founder_lives_and_names_whom_it_waits_for() {
     let mut options: Vec<NodeOptions> = ["n1", "n2", "n3"].map(|name| NodeOptions::new(turn.dir(), name)).into();
     let list: Vec<String> = options.iter().map(|o| format!("{}=127.0.0.1:{}", o.name, o.peer)).collect();
     options.iter_mut().for_each(|o| o.initial_cluster = Some(list.join(",")));
-    let mut cluster = Cluster { nodes: options.into_iter().map(Node::new).collect() };
+    let mut cluster = Cluster { nodes: options.into_iter().map(Node::new).collect(), login: None };
     cluster.nodes[0].start();
     assert_waits(&cluster.nodes[0], &["n2", "n3"], &["n1"]);
     // A client is told at once, and why.

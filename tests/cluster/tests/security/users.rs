@@ -1,0 +1,108 @@
+//! Users in the audit and in backups, and their quotas.
+
+use super::Secured;
+use dlog_cluster_tests::{Turn, full, short_or_full};
+use serde_json::Value;
+
+#[test]
+fn a_backup_has_users_and_grants_but_no_secret() {
+    let turn = Turn::take("users-backup");
+    let [first, second] = ["first", "second"].map(|name| Secured::start(&turn.dir().join(name), 1, true));
+    first.cluster.create_topic("orders", 1, &[]);
+    first.user("shop", "--write orders* --group billing --role viewer --expires 7d");
+    assert!(first.dlog("cluster health").ok().text().contains("WARNING token_expires"));
+    first.dlog("user create shop --save ./twice.login").run().expect_code(1).expect_says(&["exists"]);
+    first.dlog("user create dry --dry-run --save ./twice.login").ok();
+    assert!(!std::path::Path::new(&first.path("twice.login")).exists());
+    first.dlog("user grant * --read orders").ok();
+    first.dlog("user quota shop --produce 1MiB/s").ok();
+    assert!(
+        first.dlog("user describe shop --login ./shop.login").ok().text().contains("read topic orders (every user)")
+    );
+    first.dlog("cluster backup ./backup --login ./shop.login").ok().expect_says(&["left out", "users"]);
+    first.dlog("cluster backup ./backup").ok();
+
+    let restore = || second.dlog("cluster restore").args([first.path("backup")]).ok();
+    restore().expect_says(&["dlog token create"]);
+    let users = |secured: &Secured| secured.dlog("user list -o json").ok().json();
+    let mut expected = users(&first);
+    expected["users"][1]["tokens"] = Value::Array(Vec::new());
+    assert_eq!(users(&second), expected);
+    second.dlog("token create shop --save ./shop.login").ok();
+    second.dlog("produce orders --login ./shop.login").stdin("one\n").ok();
+    second.dlog("topic delete orders --yes").ok();
+    second.dlog("user revoke shop --write orders*").ok();
+    restore();
+    second
+        .dlog("produce orders --login ./shop.login")
+        .stdin("two\n")
+        .run()
+        .expect_code(1)
+        .expect_says(&["shop may not write to topic orders."]);
+    first.finish();
+    second.finish();
+}
+
+#[test]
+fn each_change_is_in_the_audit_once_while_leaders_die() {
+    let turn = Turn::take("audit");
+    let mut secured = Secured::closed(&turn, 3);
+    secured.user("maker", "--admin t*");
+    let mut expected = Vec::new();
+    for round in 0..short_or_full(2, 20) {
+        secured.cluster.wait_healthy();
+        let health = secured.dlog("cluster health -o json").run().json();
+        let leader =
+            health["nodes"].as_array().expect("nodes").iter().position(|node| node["role"] == "leader").unwrap_or(0);
+        let names = Vec::from_iter((0..5).map(|number| format!("t{round:02}-{number}")));
+        let verbs =
+            names.iter().map(|name| secured.dlog(&format!("topic create {name} --timeout 60s --login ./maker.login")));
+        let makers = Vec::from_iter(verbs.map(|verb| std::thread::spawn(|| verb.ok())));
+        // Each round meets the commands at another point of their way.
+        std::thread::sleep(std::time::Duration::from_millis(40 + 7 * round));
+        secured.cluster.nodes[leader].kill();
+        makers.into_iter().for_each(|maker| drop(maker.join().expect("made")));
+        secured.cluster.restart(leader);
+        expected.extend(names.iter().map(|name| format!("create topic {name}")));
+    }
+    let audit = secured.dlog("audit --user maker -o json").ok().json();
+    let mut noted = Vec::from_iter(
+        audit["changes"].as_array().expect("a list").iter().filter_map(|change| change["what"].as_str()),
+    );
+    noted.sort_unstable();
+    assert_eq!(noted, expected);
+    secured.finish();
+}
+
+/// A busy machine can only make the limited user slower, so the short form checks that bound alone.
+#[test]
+fn a_user_gets_its_quota_and_others_are_not_held_back() {
+    const RATE: usize = 1 << 20;
+    let turn = Turn::take("quota");
+    let secured = Secured::closed(&turn, 1);
+    let seconds = short_or_full(2, 30);
+    // The first second is free.
+    let input = format!("{}\n", "x".repeat(4095)).repeat((seconds + 1) * RATE / 4096);
+    for user in ["limited", "free"] {
+        secured.cluster.create_topic(user, 2, &[]);
+        secured.user(user, &format!("--read {user} --write {user}"));
+    }
+    secured.dlog(&format!("user quota limited --produce {RATE} --consume {RATE}")).ok();
+    for verb in ["produce --compression none", "consume"] {
+        let runs = ["limited", "free"].map(|user| {
+            let verb =
+                secured.dlog(&format!("{verb} {user} --timeout 90s --login ./{user}.login")).stdin(input.clone());
+            std::thread::spawn(|| verb.ok())
+        });
+        let [limited, free] = runs.map(|run| run.join().expect("no error"));
+        assert_eq!(limited.stdout.len(), free.stdout.len());
+        let [share, of_free] = [limited, free].map(|ran| seconds as f64 / ran.took.as_secs_f64());
+        eprintln!(
+            "{verb}: the limited user got {:.0} % of its quota, the other {:.0} %",
+            100.0 * share,
+            100.0 * of_free
+        );
+        assert!(share < short_or_full(1.5, 1.1) && (!full() || (share > 0.9 && of_free > 2.0)));
+    }
+    secured.finish();
+}
