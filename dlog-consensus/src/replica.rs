@@ -445,9 +445,11 @@ impl Replica {
     fn reached(&self) -> Reached {
         let (quorum, leader) = match (self.driver.commit(), self.driver.persisted()) {
             (_, leader) if mutants::is(Mutant::AckedOnLeader) => (leader, leader),
+            (commit, leader) if mutants::is(Mutant::LearnerCounted) => {
+                (self.membership.learners.iter().map(|id| self.matched(*id).min(leader)).fold(commit, Ord::max), leader)
+            }
             reached => reached,
         };
-        let quorum = if mutants::is(Mutant::LearnerCounted) { self.reached_with_learners(leader) } else { quorum };
         let mut all = quorum.min(leader);
         for voter in self.membership.voting().filter(|voter| *voter != self.replica) {
             let matched = self.matched(voter);
@@ -456,15 +458,6 @@ impl Replica {
             }
         }
         Reached { quorum, leader, all }
-    }
-
-    /// The index that enough members have for a majority, if learners are counted as well. Only for
-    /// a mutant.
-    fn reached_with_learners(&self, leader: LogIndex) -> LogIndex {
-        let has = |member: ReplicaId| if member == self.replica { leader } else { self.matched(member) };
-        let mut reached: Vec<LogIndex> = self.membership.members().into_iter().map(has).collect();
-        reached.sort_unstable_by(|one, other| other.cmp(one));
-        reached[self.membership.voters.len() / 2]
     }
 
     fn matched(&self, member: ReplicaId) -> LogIndex {

@@ -224,7 +224,9 @@ impl<D: Disk> Log<D> {
         let parts: Vec<&[u8]> =
             headers.iter().zip(frames).flat_map(|(header, frame)| [&header[..], &frame.payload[..]]).collect();
         (live.unsynced, live.shared) = (true, false);
-        if !mutants::is(Mutant::EqualBytesSkipped) || !holds(&open.file, &parts, live.at.end) {
+        if !mutants::is(Mutant::EqualBytesSkipped)
+            || open.file.read_vec(parts.concat().len(), live.at.end).ok() != Some(parts.concat())
+        {
             open.file.write_at(&parts, live.at.end).map_err(|e| StorageError::io("write", &open.path, e))?;
         }
         self.unsynced_bytes += parts.iter().map(|part| part.len() as u64).sum::<u64>();
@@ -458,13 +460,6 @@ impl<D: Disk> Live<D> {
         self.index_owed = self.open.is_some();
         self.shared = false;
     }
-}
-
-/// Whether a read at this position returns exactly these bytes.
-fn holds<F: DiskFile>(file: &F, parts: &[&[u8]], position: u64) -> bool {
-    let wanted = parts.concat();
-    let mut found = vec![0; wanted.len()];
-    file.read_at(&mut found, position).is_ok_and(|count| count == wanted.len() && found == wanted)
 }
 
 /// Writes an index. An error is only traced, because a missing index is rebuilt from the segment.

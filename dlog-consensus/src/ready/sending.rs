@@ -27,7 +27,10 @@ impl Driver {
             }
             let promises_nothing =
                 matches!(kind, MessageKind::HeartbeatResponse | MessageKind::ReadIndex | MessageKind::SnapshotResponse);
-            let at_once = term_is_durable && (leads || promises_nothing) || leaves_early(kind, leads);
+            let at_once = term_is_durable && (leads || promises_nothing)
+                || mutants::is(Mutant::AnswerBeforeSync) && kind == MessageKind::AppendResponse
+                || mutants::is(Mutant::VoteBeforeSync) && kind == MessageKind::RequestVoteResponse
+                || mutants::is(Mutant::LeadsBeforeTerm) && leads;
             match self.outstanding.back_mut() {
                 Some(newest) if !at_once => {
                     if newest.messages.len() < HELD_MESSAGES_MAX {
@@ -53,14 +56,5 @@ impl Driver {
         let records = message.entries.iter().position(|entry| entry.kind == FrameKind::Records);
         message.entries.truncate(records.unwrap_or(message.entries.len()));
         records != Some(0)
-    }
-}
-
-/// Whether an active mutant sends this message before the write that it depends on is durable.
-fn leaves_early(kind: MessageKind, leads: bool) -> bool {
-    match kind {
-        MessageKind::AppendResponse => mutants::is(Mutant::AnswerBeforeSync),
-        MessageKind::RequestVoteResponse => mutants::is(Mutant::VoteBeforeSync),
-        _ => leads && mutants::is(Mutant::LeadsBeforeTerm),
     }
 }

@@ -174,7 +174,12 @@ impl<D: Disk> Scanner<'_, D> {
                     format!("frame {} of replica {} does not match its checksum", damage.index, damage.replica);
                 return Ok(ChainEnd { position, bad: Some(copy), damage: Some(damage) });
             }
-            if mutants::is(Mutant::UnprovedGroupDropped) && !self.is_followed(generation, bytes, &copy) {
+            if mutants::is(Mutant::UnprovedGroupDropped)
+                && !blocks(copy.end(), bytes)
+                    .take(1)
+                    .flat_map(|at| self.copies_in(generation, bytes, at))
+                    .any(|next| next.is_some_and(|next| proves(&next, copy.header.number)))
+            {
                 return Ok(ChainEnd { position, bad: None, damage: None });
             }
             self.take(generation, &copy, &writes);
@@ -225,12 +230,6 @@ impl<D: Disk> Scanner<'_, D> {
             }
         }
         Ok(())
-    }
-
-    /// Whether a seal or another group follows this one directly.
-    fn is_followed(&self, generation: u64, bytes: &Bytes, group: &GroupCopy) -> bool {
-        let behind = blocks(group.end(), bytes).next().map(|at| self.copies_in(generation, bytes, at));
-        behind.into_iter().flatten().flatten().any(|copy| proves(&copy, group.header.number))
     }
 
     /// Refuses a journal in which a file that doesn't continue the chain proves that a group is
