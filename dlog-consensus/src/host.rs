@@ -411,3 +411,7 @@ impl Host {
         statuses.extend(self.damaged.iter().map(|(id, damaged)| (*id, damaged.status())));
     }
 }
+
+#[cfg(test)]
+#[path = "host_tests.rs"]
+mod tests;

@@ -82,8 +82,6 @@
 //!   replica that has just fallen silent delays these acks by up to that time.
 //! * Committed commands go to their state machine's apply thread at once. That queue has no bound.
 
-#[cfg(test)]
-mod cluster_tests;
 mod configuration;
 pub mod damaged;
 #[doc(hidden)]

@@ -3,7 +3,7 @@
 use crate::clients::Clients;
 use crate::cluster::{Cluster, Weather};
 use dlog_consensus::{Input, Refusal, ReplicaOptions};
-use dlog_core::{LogId, LogIndex, Offset, ReplicaId};
+use dlog_core::{ErrorCode, LogId, LogIndex, Offset, Outcome, ReplicaId};
 
 /// Seeds of one test. Each takes some milliseconds.
 const SEEDS: u64 = 60;
@@ -22,7 +22,7 @@ pub fn fault(cluster: &mut Cluster) {
     let ids = cluster.ids();
     let one = ids[cluster.random.usize(0..ids.len())];
     let other = ids[cluster.random.usize(0..ids.len())];
-    match cluster.random.u32(0..16) {
+    match cluster.random.u32(0..17) {
         0..=2 if cluster.is_up(one) => cluster.crash(one),
         0..=4 if !cluster.is_up(one) => cluster.start(one),
         5 => {
@@ -46,6 +46,8 @@ pub fn fault(cluster: &mut Cluster) {
         13 => cluster.step(one, Input::Campaign),
         14 => cluster.step(one, Input::Unreachable { peer: other }),
         15 => cluster.weather = weather(cluster),
+        // Like a broken connection, this may be said for no reason.
+        16 => cluster.step(one, Input::Ended { peer: other }),
         _ => {}
     }
     if cluster.random.u32(0..4) == 0 && cluster.is_up(one) {
@@ -182,6 +184,33 @@ fn a_lone_voter_with_learners() {
 #[test]
 fn two_voters_and_a_learner() {
     run_seeds(4000, 2, 1);
+}
+
+/// Small bounds, so that catch-up by reads, several appends in flight and refusals for want of room
+/// all happen.
+#[test]
+fn tight_bounds_in_clusters_of_every_size() {
+    let options = ReplicaOptions {
+        append_bytes_max: 300,
+        in_flight_bytes_max: 900,
+        batch_bytes_max: 300,
+        uncommitted_bytes_max: 2000,
+        pinned_bytes_max: 6000,
+        ..options()
+    };
+    let sizes = [(1, 0), (2, 0), (1, 1), (3, 0), (3, 0), (3, 0), (3, 1), (5, 0)];
+    let (mut acked, mut fetches, mut errors) = (0, 0, Vec::new());
+    for (seed, (voters, learners)) in (8000..8200).zip(sizes.into_iter().cycle()) {
+        println!("seed {seed}: {voters} voters, {learners} learners");
+        let (cluster, clients) = run_cluster(Cluster::new(seed, LogId(5), voters, learners, options.clone()), false);
+        acked += clients.acked();
+        fetches += cluster.fetches;
+        errors.extend(clients.errors);
+    }
+    assert!(acked > 2000 && fetches > 200, "{acked} acks, {fetches} reads");
+    for wanted in [(ErrorCode::Overloaded, Outcome::Rejected), (ErrorCode::NotLeader, Outcome::Unknown)] {
+        assert!(errors.iter().filter(|error| **error == wanted).count() > 10, "too few of {wanted:?}");
+    }
 }
 
 #[test]

@@ -4,7 +4,7 @@ use crate::cluster::Cluster;
 use bytes::Bytes;
 use dlog_consensus::{Acks, Input, Reply};
 use dlog_core::batch::{BatchBuilder, BatchHeader, decode_records};
-use dlog_core::error::Outcome;
+use dlog_core::error::{ErrorCode, Outcome};
 use dlog_core::limits::PRODUCER_WINDOW_BATCHES;
 use dlog_core::{Codec, FrameKind, Offset, ProducerId, Record, ReplicaId, RequestId, TimestampMs};
 use std::collections::{BTreeMap, VecDeque};
@@ -16,13 +16,25 @@ pub fn batch(producer: Option<(i64, i16, i32)>, first: u64, count: u32) -> Bytes
 
 /// The same with values of `bytes` bytes.
 pub fn sized_batch(producer: Option<(i64, i16, i32)>, first: u64, count: u32, bytes: usize) -> Bytes {
+    let value = |number: u64| {
+        let mut value = number.to_be_bytes().to_vec();
+        value.resize(bytes.max(8), 0);
+        value
+    };
+    batch_of(producer, (first..first + u64::from(count)).map(value))
+}
+
+/// A batch of one record, told apart by `text`.
+pub fn named(text: &str, producer: Option<(i64, i16, i32)>) -> Bytes {
+    batch_of(producer, [text.as_bytes().to_vec()])
+}
+
+fn batch_of(producer: Option<(i64, i16, i32)>, values: impl IntoIterator<Item = Vec<u8>>) -> Bytes {
     let mut builder = BatchBuilder::new(Codec::None);
     if let Some((id, epoch, sequence)) = producer {
         builder = builder.producer(ProducerId(id), epoch, sequence);
     }
-    for number in first..first + u64::from(count) {
-        let mut value = number.to_be_bytes().to_vec();
-        value.resize(bytes.max(8), 0);
+    for value in values {
         let record = Record { timestamp: TimestampMs(1), value: Some(Bytes::from(value)), ..Record::default() };
         builder.push(&record).expect("fits");
     }
@@ -46,6 +58,8 @@ struct Batch {
     count: u32,
     acks: Acks,
     request: Option<RequestId>,
+    /// All earlier batches were acked when it was last sent.
+    in_order: bool,
 }
 
 /// An idempotent producer: at most five batches in flight, sent again until they are acked.
@@ -88,6 +102,8 @@ pub struct Clients {
     /// Where the log was said to start, at least.
     log_start: Offset,
     pub reads_done: u64,
+    /// The errors that requests ended with.
+    pub errors: Vec<(ErrorCode, Outcome)>,
 }
 
 impl Clients {
@@ -104,6 +120,7 @@ impl Clients {
             acked_end: Offset::ZERO,
             log_start: Offset::ZERO,
             reads_done: 0,
+            errors: Vec::new(),
         }
     }
 
@@ -159,7 +176,15 @@ impl Clients {
             self.next_number += u64::from(count);
             producer.next_sequence += i32::try_from(count).expect("small");
             self.sequences.insert(number, (producer.id, sequence));
-            producer.waiting.push_back(Batch { number, place: producer.sent, sequence, count, acks, request: None });
+            producer.waiting.push_back(Batch {
+                number,
+                place: producer.sent,
+                sequence,
+                count,
+                acks,
+                request: None,
+                in_order: false,
+            });
             producer.sent += 1;
         }
         // A request whose node crashed has no answer; some clients don't wait for one, either.
@@ -169,14 +194,17 @@ impl Clients {
                 waiting.request = None;
             }
         }
+        let oldest = producer.waiting.front().map(|batch| batch.number);
         let Some(next) = producer.waiting.iter_mut().find(|batch| batch.request.is_none()) else { return };
         let bytes = batch(Some((producer.id, 0, next.sequence)), next.number, next.count);
+        next.in_order = oldest == Some(next.number);
         next.request = Some(cluster.propose(target, bytes, next.acks));
     }
 
     /// Takes the answers.
     pub fn listen(&mut self, cluster: &mut Cluster) {
         for answer in std::mem::take(&mut cluster.answers) {
+            self.errors.extend(answer.result.as_ref().err().map(|error| (error.code, error.outcome)));
             if let Some(end) = self.reads.remove(&answer.request) {
                 if let Ok(Reply::ReadIndex { high_watermark, .. }) = answer.result {
                     assert!(high_watermark >= end, "everything acked before the read lies below its answer");
@@ -209,6 +237,10 @@ impl Clients {
         for producer in &mut self.producers {
             let Some(at) = producer.waiting.iter().position(|batch| batch.request == Some(request)) else { continue };
             let Ok(Reply::Appended(appended)) = result else {
+                let blames =
+                    [ErrorCode::OutOfOrderSequence, ErrorCode::UnknownProducerId, ErrorCode::InvalidProducerEpoch];
+                let is_blamed = result.as_ref().is_err_and(|error| blames.contains(&error.code));
+                assert!(!(is_blamed && producer.waiting[at].in_order), "an honest producer was told {result:?}");
                 producer.waiting[at].request = None;
                 return;
             };

@@ -3,14 +3,16 @@
 
 mod checks;
 mod members;
+mod requests;
+mod steps;
 
 use crate::node::{ApplyJob, Job, Node, Read};
 use bytes::Bytes;
-use dlog_consensus::{Acks, Input, Membership, Output, PeerMessage, Proposal, Replica, ReplicaLoader, ReplicaOptions};
+use dlog_consensus::{Acks, Input, Membership, Output, PeerMessage, Replica, ReplicaOptions};
 use dlog_consensus::{FetchError, Intent, Reply, Role};
 use dlog_core::error::ErrorDetail;
 use dlog_core::write::{Create, LogPoint, WriteOp};
-use dlog_core::{Frame, LogId, LogIndex, MonotonicTime, NodeId, Offset, ReplicaId, RequestId, Term};
+use dlog_core::{Frame, LogId, LogIndex, MonotonicTime, NodeId, ReplicaId, RequestId, Term};
 use fastrand::Rng;
 use members::Confirmation;
 use std::collections::{BTreeMap, BTreeSet};
@@ -69,6 +71,7 @@ pub struct Cluster {
     pub tables: BTreeMap<LogIndex, Bytes>,
     pub asked: BTreeMap<RequestId, Asked>,
     pub answers: Vec<Answer>,
+    proposed: BTreeMap<RequestId, (Bytes, Acks)>,
     pub refusals: Vec<(ReplicaId, dlog_consensus::Refusal)>,
     /// A number that depends on every output, if wanted.
     pub trace: Option<u32>,
@@ -94,6 +97,13 @@ pub fn replica(node: u32) -> ReplicaId {
 pub fn three(seed: u64, options: ReplicaOptions) -> (Cluster, ReplicaId) {
     let mut cluster = Cluster::new(seed, LogId(5), 3, 0, options);
     let leader = cluster.elect();
+    (cluster, leader)
+}
+
+/// The same with the default options, once nothing is on the way any more.
+pub fn three_at_rest(seed: u64) -> (Cluster, ReplicaId) {
+    let (mut cluster, leader) = three(seed, ReplicaOptions::default());
+    cluster.settle();
     (cluster, leader)
 }
 
@@ -127,6 +137,7 @@ impl Cluster {
             tables: BTreeMap::new(),
             asked: BTreeMap::new(),
             answers: Vec::new(),
+            proposed: BTreeMap::new(),
             refusals: Vec::new(),
             trace: None,
             fetches: 0,
@@ -162,6 +173,10 @@ impl Cluster {
         self.node(id).machine.as_ref().expect("the node runs")
     }
 
+    pub fn leads(&self, id: ReplicaId) -> bool {
+        self.node(id).machine.as_ref().is_some_and(Replica::is_leader)
+    }
+
     /// The leader of the highest term that still thinks so.
     pub fn leader(&self) -> Option<ReplicaId> {
         let machines = self.nodes.values().filter_map(|node| node.machine.as_ref());
@@ -177,25 +192,14 @@ impl Cluster {
         let node = self.node_mut(id);
         node.last_write = dlog_consensus::WriteId(0);
         let mut out = Vec::new();
-        let machine = match node.durable.restored(log, id) {
-            None => {
-                let create = Create { intent: LogIndex(7), membership, start: LogPoint::default() };
-                Replica::create(options, id, log, create, seed, now, &mut out).expect("a new replica")
-            }
-            Some(restored) => {
-                let state = node.store.found();
-                let mut loader = ReplicaLoader::with_state(restored, state, &options).expect("own state");
-                let wanted = loader.wanted();
-                for index in wanted.start.0..wanted.end.0 {
-                    let frame = node.durable.frame(LogIndex(index)).expect("a wanted frame is there");
-                    loader.replay(frame.clone()).expect("frames in order");
-                }
-                loader.finish(options, seed).expect("everything was replayed")
-            }
-        };
+        let machine = node.load(log, options.clone(), seed).unwrap_or_else(|| {
+            let create = Create { intent: LogIndex(7), membership, start: LogPoint::default() };
+            Replica::create(options, id, log, create, seed, now, &mut out).expect("a new replica")
+        });
         machine.assert_invariants();
         let (membership, known) = (machine.membership().clone(), machine.status().as_of.max(machine.progress().commit));
         node.written = node.durable.last().index;
+        node.flushed = node.written;
         node.progress = machine.progress();
         node.checked = LogIndex::ZERO;
         let restarted = machine.status().local_start > node.said.start.index;
@@ -332,34 +336,6 @@ impl Cluster {
         self.node_mut(id).jobs.push_back(Job::Producers(index, bytes));
     }
 
-    /// A number for a request to `node`.
-    pub fn ask(&mut self, node: ReplicaId, acks: Acks) -> RequestId {
-        self.next_request += 1;
-        let request = RequestId(self.next_request);
-        self.asked.insert(request, Asked { node, acks });
-        request
-    }
-
-    pub fn propose(&mut self, node: ReplicaId, batch: Bytes, acks: Acks) -> RequestId {
-        let request = self.ask(node, acks);
-        self.step(
-            node,
-            Input::Propose(Proposal { request, batch, append_time: None, any_first_sequence: false, acks }),
-        );
-        request
-    }
-
-    pub fn move_log_start(&mut self, node: ReplicaId, to: Offset) -> RequestId {
-        let request = self.ask(node, Acks::Quorum);
-        self.step(node, Input::MoveLogStart { request, to });
-        request
-    }
-
-    pub fn take_answer(&mut self, request: RequestId) -> Option<Result<Reply, ErrorDetail>> {
-        let at = self.answers.iter().position(|answer| answer.request == request)?;
-        Some(self.answers.swap_remove(at).result)
-    }
-
     fn chance(&mut self, percent: u32) -> bool {
         self.random.u32(0..100) < percent
     }
@@ -394,7 +370,8 @@ impl Cluster {
         self.read(id);
     }
 
-    fn read(&mut self, id: ReplicaId) {
+    /// Answers the oldest read for a lagging peer.
+    pub fn read(&mut self, id: ReplicaId) {
         let Some(read) = self.node_mut(id).reads.pop_front() else { return };
         self.fetches += 1;
         let fails = self.weather.drop > 0 && self.random.u32(0..10) == 0;

@@ -4,7 +4,9 @@
 use crate::model::Model;
 use crate::state::StateStore;
 use bytes::Bytes;
-use dlog_consensus::{FetchError, FetchId, Input, Replica, ReplicaProgress, StateImage, WriteId};
+use dlog_consensus::{
+    FetchError, FetchId, Input, Replica, ReplicaLoader, ReplicaOptions, ReplicaProgress, StateImage, WriteId,
+};
 use dlog_core::write::{ReplicaWrite, WriteOp};
 use dlog_core::{Frame, LogId, LogIndex, ReplicaId};
 use std::collections::VecDeque;
@@ -17,17 +19,20 @@ pub enum Job {
 }
 
 impl Job {
+    pub fn ops(&self) -> &[WriteOp] {
+        match self {
+            Job::Write(_, write) => &write.ops,
+            Job::Producers(..) => &[],
+        }
+    }
+
     /// The entries whose memberships it writes down.
     pub fn memberships(&self) -> Vec<LogIndex> {
-        let ops = match self {
-            Job::Write(_, write) => &write.ops[..],
-            Job::Producers(..) => &[],
-        };
         let index = |op: &WriteOp| match op {
             WriteOp::Configuration { index, .. } => Some(*index),
             _ => None,
         };
-        ops.iter().filter_map(index).collect()
+        self.ops().iter().filter_map(index).collect()
     }
 }
 
@@ -56,6 +61,8 @@ pub struct Node {
     pub checked: LogIndex,
     /// What the machine was told to be in segments.
     pub written: LogIndex,
+    /// How far segments really hold the durable log.
+    pub flushed: LogIndex,
     /// Group 0: what waits for the apply thread, and its store.
     pub apply: VecDeque<ApplyJob>,
     pub store: StateStore,
@@ -83,9 +90,22 @@ impl Node {
             progress: ReplicaProgress::default(),
             checked: LogIndex::ZERO,
             written: LogIndex::ZERO,
+            flushed: LogIndex::ZERO,
             apply: VecDeque::new(),
             store: StateStore::default(),
         }
+    }
+
+    /// A machine made of what is durable, if the replica's creation is.
+    pub fn load(&self, log: LogId, options: ReplicaOptions, seed: u64) -> Option<Replica> {
+        let restored = self.durable.restored(log, self.id)?;
+        let mut loader = ReplicaLoader::with_state(restored, self.store.found(), &options).expect("own state");
+        let wanted = loader.wanted();
+        for index in wanted.start.0..wanted.end.0 {
+            let frame = self.durable.frame(LogIndex(index)).expect("a wanted frame is there");
+            loader.replay(frame.clone()).expect("frames in order");
+        }
+        Some(loader.finish(options, seed).expect("everything was replayed"))
     }
 
     /// One group: the first `count` jobs become durable under one sync, and are told of.
@@ -99,6 +119,11 @@ impl Node {
                     self.durable.apply(log, &write);
                     appended |= write.ops.iter().any(|op| matches!(op, WriteOp::Append(_)));
                     last = Some(id);
+                    for op in &write.ops {
+                        if let WriteOp::Truncate { from } = op {
+                            self.flushed = self.flushed.min(LogIndex(from.0 - 1));
+                        }
+                    }
                 }
                 Job::Producers(index, bytes) => self.durable.keep_producers(index, bytes),
             }
@@ -112,6 +137,7 @@ impl Node {
     /// Segments have everything that is durable.
     pub fn write_out(&mut self) {
         let last = self.durable.last();
+        self.flushed = last.index;
         if last.index > self.durable.start.index {
             self.told.push_back(Input::WrittenOut { index: last.index, next_offset: last.next_offset });
         }

@@ -6,12 +6,6 @@ use dlog_consensus::{Acks, Input, MessageKind, PeerMessage, ReplicaOptions, Repl
 use dlog_core::error::{ErrorCode, ErrorDetail, Outcome};
 use dlog_core::{Offset, ReplicaId, RequestId};
 
-fn read(cluster: &mut Cluster, node: ReplicaId) -> RequestId {
-    let request = cluster.ask(node, Acks::Quorum);
-    cluster.step(node, Input::ReadIndex { request });
-    request
-}
-
 fn answer(cluster: &mut Cluster, request: RequestId) -> Result<Reply, ErrorDetail> {
     cluster.run_until("an answer", |cluster| cluster.answers.iter().any(|answer| answer.request == request));
     cluster.take_answer(request).expect("just seen")
@@ -41,7 +35,7 @@ fn a_follower_that_lags_answers_once_it_knows_that_much_to_be_committed() {
     append(&mut cluster, leader, 1);
     cluster.blocked.clear();
     let before = cluster.node(late).progress.high_watermark;
-    let request = read(&mut cluster, late);
+    let request = cluster.read_index(late);
     assert!(before < Offset(2));
     assert!(end_of(answer(&mut cluster, request)) >= Offset(2));
     assert!(cluster.node(late).progress.high_watermark >= Offset(2));
@@ -56,7 +50,7 @@ fn a_question_does_not_wait_for_the_followers_disk() {
     cluster.run_until("known", |cluster| cluster.node(follower).progress.high_watermark >= Offset(2));
     cluster.stuck.insert(follower);
     append(&mut cluster, leader, 3);
-    let request = read(&mut cluster, follower);
+    let request = cluster.read_index(follower);
     // Its own copy of the second batch isn't durable: the answer names an end that isn't readable
     // here yet.
     assert_eq!(end_of(answer(&mut cluster, request)), Offset(4));
@@ -68,7 +62,7 @@ fn lost_questions_and_answers_are_asked_again_under_another_context() {
     for lost in [MessageKind::ReadIndex, MessageKind::ReadIndexResponse] {
         let (mut cluster, leader) = three(3, ReplicaOptions::default());
         append(&mut cluster, leader, 1);
-        let request = read(&mut cluster, others(leader)[0]);
+        let request = cluster.read_index(others(leader)[0]);
         let mut contexts = Vec::new();
         for _ in 0..30 {
             for id in cluster.ids() {
@@ -107,7 +101,7 @@ fn a_read_waits_for_a_new_leaders_first_entry() {
     for _ in 0..12 {
         cluster.network.retain(|message| message.kind != MessageKind::AppendResponse);
         if asked.is_none() && cluster.machine(follower).progress().leader == Some(target) {
-            asked = Some(read(&mut cluster, follower));
+            asked = Some(cluster.read_index(follower));
         }
         cluster.round();
     }
@@ -122,12 +116,12 @@ fn without_a_leader_a_read_is_refused_at_once_and_without_a_majority_in_time() {
     let [one, two] = others(leader)[..] else { panic!("three") };
     append(&mut cluster, leader, 1);
     cluster.blocked.extend([(leader, one), (leader, two), (one, leader), (two, leader)]);
-    let request = read(&mut cluster, leader);
+    let request = cluster.read_index(leader);
     let error = answer(&mut cluster, request).expect_err("nobody confirms it");
     assert!(error.is_retryable() && error.outcome == Outcome::Rejected, "{error}");
     cluster.crash(two);
     cluster.run_until("one knows no leader", |cluster| cluster.machine(one).progress().leader.is_none());
-    let request = read(&mut cluster, one);
+    let request = cluster.read_index(one);
     let error = cluster.take_answer(request).expect("at once").expect_err("no leader");
     assert_eq!((error.code, error.is_retryable()), (ErrorCode::NoLeader, true));
     // A follower that hears its leader and nobody else's confirmation: told in time, and why.
@@ -142,7 +136,7 @@ fn without_a_leader_a_read_is_refused_at_once_and_without_a_majority_in_time() {
         cluster.network.retain(|message| !append_is_lost(message));
         cluster.round();
         if asked.is_none() && cluster.take_answer(request).is_some() {
-            asked = Some(read(&mut cluster, lagging));
+            asked = Some(cluster.read_index(lagging));
         }
     }
     let asked = asked.expect("the others have it");
@@ -170,7 +164,7 @@ fn no_read_is_stale_across_changes_of_leader() {
                 cluster.blocked.clear();
             }
             let any = replica(cluster.random.u32(1..=3));
-            reads.push((read(&mut cluster, any), acked));
+            reads.push((cluster.read_index(any), acked));
             if let Some(leader) = cluster.leader() {
                 writes.push(cluster.propose(leader, batch(None, number, 2), Acks::Quorum));
                 number += 2;

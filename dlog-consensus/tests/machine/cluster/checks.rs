@@ -12,6 +12,7 @@ impl Cluster {
         assert_eq!(message.from, id);
         assert_eq!(message.validate(), Ok(()), "an honest message is valid: {message:?}");
         let durable = &self.node(id).durable;
+        assert!(durable.created.is_some(), "a replica speaks only once it is durable");
         let is_candidacy = matches!(message.kind, MessageKind::RequestPreVote | MessageKind::RequestPreVoteResponse);
         assert!(is_candidacy || message.term <= durable.term, "a term is told of only once it is durable: {message:?}");
         match message.kind {
@@ -50,8 +51,12 @@ impl Cluster {
         );
         assert!(now.log_start >= before.log_start, "the log start never goes back");
         if now.read_bound > before.read_bound {
-            let written = node.written.min(node.durable.last().index).max(node.durable.start.index);
+            let written = node.written.min(node.flushed).min(node.durable.last().index).max(node.durable.start.index);
             assert!(now.read_bound <= node.durable.offset_after(written), "what is read is in a segment");
+            let is_read = |frame: &&Frame| frame.record_count > 0 && frame.next_offset() <= now.read_bound;
+            if let Some(last) = node.durable.frames.iter().rfind(is_read) {
+                assert_eq!(node.said.frame(last.index), Some(last), "what is read is not about to be cut");
+            }
         }
     }
 

@@ -1,13 +1,16 @@
 //! Three hosts with one replica each, where every write is durable and every message there at once.
 
-use super::cluster::{batch, replica_id};
-use super::scenes::{others, three};
 use crate::host::HostOutputs;
 use crate::{Acks, Host, Input, Membership, MessageKind, Output, PeerMessage, Proposal, ReplicaOptions};
+use dlog_core::batch::BatchBuilder;
 use dlog_core::write::{Create, LogPoint};
-use dlog_core::{LogId, LogIndex, MonotonicTime, RequestId};
+use dlog_core::{Codec, LogId, LogIndex, MonotonicTime, NodeId, Record, ReplicaId, RequestId};
 use std::collections::BTreeMap;
 use std::time::Duration;
+
+fn replica_id(number: usize) -> ReplicaId {
+    ReplicaId::new(NodeId(number as u32 + 1), 7)
+}
 
 struct Hosts {
     hosts: Vec<Host>,
@@ -85,9 +88,11 @@ impl Hosts {
     }
 
     fn append(&mut self) {
+        let mut batch = BatchBuilder::new(Codec::None);
+        batch.push(&Record::default()).expect("fits");
         let proposal = Proposal {
             request: RequestId(1),
-            batch: batch("a", None),
+            batch: batch.build().expect("a batch"),
             append_time: None,
             any_first_sequence: false,
             acks: Acks::Quorum,
@@ -172,19 +177,17 @@ fn at_rest_the_same_is_said_as_if_every_tick_were_stepped() {
 /// next record.
 #[test]
 fn a_follower_at_rest_is_heard_without_a_step_after_a_broken_connection() {
-    let (mut cluster, leader) = three(31);
-    let follower = others(leader)[0];
-    cluster.settle(&[], |_, _| true);
-    let (from, to) = (replica_id(follower), replica_id(leader));
+    let mut hosts = Hosts { plain: true, ..Hosts::new(&ReplicaOptions::default()) };
+    hosts.step(0, Input::Campaign);
+    let (from, to) = (replica_id(1), replica_id(0));
     for is_broken in [false, true] {
         if is_broken {
-            cluster.step(leader, Input::Unreachable { peer: from });
+            hosts.step(0, Input::Unreachable { peer: from });
         }
         for _ in 0..ReplicaOptions::default().heartbeat_ticks {
-            cluster.tick(leader);
+            hosts.tick();
         }
-        cluster.settle(&[], |_, _| true);
-        let replica = cluster.nodes[leader].replica.as_mut().expect("up");
+        let replica = &mut hosts.hosts[0].replicas.get_mut(&to).expect("here").replica;
         let status = replica.status();
         let parties = (status.log, from, to);
         let answer = PeerMessage::blank(MessageKind::HeartbeatResponse, parties, status.term, LogIndex::ZERO);

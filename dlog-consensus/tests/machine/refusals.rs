@@ -1,19 +1,19 @@
-//! Forged, damaged and misdirected messages: none may panic the machine, and a refused one changes
-//! nothing.
+//! Damaged and misdirected messages to a member of a cluster: which rule refuses them, and that
+//! nothing committed is replaced.
 
-use super::cluster::{Cluster, batch, replica_id};
-use crate::message::{MessageKind, PeerMessage, WireEntry, WireSnapshot};
-use crate::producers::ProducerTable;
-use crate::snapshot::Snapshot;
-use crate::{Acks, Input, Membership, Output, Refusal, ReplicaOptions};
+use crate::clients::named;
+use crate::cluster::{Cluster, others, replica};
+use crate::node::{Job, Node};
 use bytes::Bytes;
-use dlog_core::write::LogPoint;
+use dlog_consensus::{
+    Acks, Input, Membership, MessageKind, Output, PeerMessage, Refusal, ReplicaOptions, WireEntry, WireSnapshot,
+};
 use dlog_core::{FrameKind, LogId, LogIndex, MonotonicTime, NodeId, Offset, ReplicaId, Term};
 use proptest::prelude::*;
 
 /// Numbers near what the cluster has, and extreme ones.
 fn number() -> impl Strategy<Value = u64> {
-    prop_oneof![8 => 0u64..8, 1 => any::<u64>(), 1 => Just(u64::MAX), 1 => Just(crate::NUMBER_MAX)]
+    prop_oneof![8 => 0u64..8, 1 => any::<u64>(), 1 => Just(u64::MAX), 1 => Just(dlog_consensus::NUMBER_MAX)]
 }
 
 fn entry() -> impl Strategy<Value = WireEntry> {
@@ -21,7 +21,7 @@ fn entry() -> impl Strategy<Value = WireEntry> {
     let payload = prop_oneof![
         Just(Bytes::new()),
         proptest::collection::vec(any::<u8>(), 0..80).prop_map(Bytes::from),
-        Just(batch("forged", None)),
+        Just(named("forged", None)),
     ];
     (number(), number(), kind, payload).prop_map(|(term, index, kind, payload)| WireEntry {
         term: Term(term),
@@ -32,7 +32,7 @@ fn entry() -> impl Strategy<Value = WireEntry> {
 }
 
 fn sender() -> impl Strategy<Value = ReplicaId> {
-    prop_oneof![4 => (0usize..3).prop_map(replica_id), 1 => Just(ReplicaId(0)), 1 => any::<u64>().prop_map(ReplicaId)]
+    prop_oneof![4 => (1u32..=3).prop_map(replica), 1 => Just(ReplicaId(0)), 1 => any::<u64>().prop_map(ReplicaId)]
 }
 
 fn message() -> impl Strategy<Value = PeerMessage> {
@@ -72,9 +72,9 @@ fn message() -> impl Strategy<Value = PeerMessage> {
                     }
                 }
                 PeerMessage {
-                    log: LogId(9),
+                    log: LogId(5),
                     from,
-                    to: replica_id(0),
+                    to: replica(1),
                     kind,
                     term: Term(term),
                     log_term: Term(log_term),
@@ -93,17 +93,56 @@ fn message() -> impl Strategy<Value = PeerMessage> {
         )
 }
 
-/// A snapshot that may well be taken: its numbers are near what the cluster has.
+/// An empty producer table: its version alone.
+const NO_PRODUCERS: &[u8] = &[8, 1];
+
+/// A snapshot's data, as `docs/developers/format.md` has it.
+#[derive(prost::Message)]
+struct SnapshotData {
+    #[prost(uint32, tag = "1")]
+    version: u32,
+    #[prost(uint64, tag = "2")]
+    as_of: u64,
+    #[prost(uint64, tag = "3")]
+    log_start: u64,
+    #[prost(uint64, tag = "4")]
+    next_offset: u64,
+    #[prost(fixed32, tag = "5")]
+    crc: u32,
+    #[prost(bytes = "vec", tag = "6")]
+    producers: Vec<u8>,
+}
+
+/// A snapshot that may well be taken: its numbers are near what the cluster has. `as_of` also
+/// chooses how many voters it names: all three if it is 59 or 62.
 fn forged_snapshot([term, log_term, index, as_of, offset]: [u64; 5]) -> WireSnapshot {
-    let snapshot = Snapshot {
-        point: LogPoint { index: LogIndex(index), term: Term(log_term.min(term)), next_offset: Offset(offset), crc: 7 },
-        as_of: LogIndex(index.max(as_of)),
-        log_start: Offset(offset),
-        membership: Membership::of_voters((0..(1 + as_of % 3) as usize).map(replica_id)),
-        table: ProducerTable::new(10),
-        state: None,
+    let data = SnapshotData {
+        version: 1,
+        as_of: index.max(as_of),
+        log_start: offset,
+        next_offset: offset,
+        crc: 7,
+        producers: NO_PRODUCERS.to_vec(),
     };
-    snapshot.encode()
+    WireSnapshot {
+        index: LogIndex(index),
+        term: Term(log_term.min(term)),
+        membership: Membership::of_voters((1..=1 + (as_of % 3) as u32).map(replica)).encode(),
+        data: prost::Message::encode_to_vec(&data).into(),
+    }
+}
+
+/// Steps a node without the cluster's checks, which hold only among honest members.
+fn step_alone(node: &mut Node, input: Input) {
+    let machine = node.machine.as_mut().expect("up");
+    let mut out = Vec::new();
+    machine.step(MonotonicTime(0), input, &mut out);
+    machine.assert_invariants();
+    for output in out {
+        if let Output::Write { id, write } = output {
+            node.jobs.push_back(Job::Write(id, write));
+        }
+    }
 }
 
 proptest! {
@@ -112,74 +151,57 @@ proptest! {
     /// Whatever is sent, in whatever role and state: no panic, no hole, nothing committed is
     /// replaced.
     #[test]
-    fn no_message_panics(seed in 0u64..6, members in prop::sample::select(vec![1usize, 3]), messages in proptest::collection::vec((message(), 0u8..4), 1..30)) {
-        let mut cluster = Cluster::new(members, &ReplicaOptions::default(), seed);
+    fn no_message_panics(seed in 0u64..6, members in prop::sample::select(vec![1u32, 3]), messages in proptest::collection::vec((message(), 0u8..4), 1..30)) {
+        let mut cluster = Cluster::new(seed, LogId(5), members, 0, ReplicaOptions::default());
         if seed % 2 == 0 {
-            let leader = cluster.elect();
-            for text in ["a", "b"] {                cluster.propose(leader, Acks::Quorum, batch(text, None));            }
+            let leader = cluster.elect_and_settle();
+            for text in ["a", "b"] {
+                cluster.propose(leader, named(text, None), Acks::Quorum);
+            }
             if seed % 3 == 0 {
-                cluster.settle(&[], |_, _| true);
+                cluster.settle();
             }
         }
         cluster.network.clear();
-        let committed: Vec<_> = cluster.committed.values().cloned().collect();
-        let mut out = Vec::new();
+        let committed = cluster.ledger.clone();
+        let node = cluster.node_mut(replica(1));
         for (message, then) in messages {
-            let node = &mut cluster.nodes[0];
-            let replica = node.replica.as_mut().expect("up");
-            replica.step(MonotonicTime(0), Input::Peer(message), &mut out);
-            replica.assert_invariants();
-            for output in out.drain(..) {
-                if let Output::Write { id, write } = output {
-                    node.take_write(id, write);
-                }
-            }
+            step_alone(node, Input::Peer(message));
             match then {
-                0 => node.sync(usize::MAX),
+                0 => node.sync(LogId(5), usize::MAX, false),
                 1 => node.told.push_back(Input::Tick),
                 2 => node.write_out(),
                 _ => {}
             }
             while let Some(input) = node.told.pop_front() {
-                let replica = node.replica.as_mut().expect("up");
-                replica.step(MonotonicTime(0), input, &mut out);
-                replica.assert_invariants();
-                for output in out.drain(..) {
-                    if let Output::Write { id, write } = output {
-                        node.take_write(id, write);
-                    }
-                }
+                step_alone(node, input);
             }
         }
-        cluster.nodes[0].sync(usize::MAX);
-        let disk = &cluster.nodes[0].disk;
-        for frame in committed.iter().filter(|frame| frame.index > disk.start.index) {
-            let at = (frame.index.0 - disk.start.index.0) as usize - 1;
-            prop_assert_eq!(&disk.frames[at], frame, "a committed frame was replaced");
+        node.lose_power(LogId(5), usize::MAX);
+        for frame in committed.iter().filter(|frame| frame.index > node.durable.start.index) {
+            prop_assert_eq!(node.durable.frame(frame.index), Some(frame), "a committed frame was replaced");
         }
-        // What it has now can be loaded again.
-        cluster.crash(0);
-        cluster.start(0);
+        node.load(LogId(5), ReplicaOptions::default(), seed).expect("it was created").assert_invariants();
     }
 }
 
 struct Scene {
     cluster: Cluster,
-    follower: usize,
+    follower: ReplicaId,
     good: PeerMessage,
 }
 
 /// A follower with two records, and the append that a leader would send it next.
 fn scene() -> Scene {
-    let mut cluster = Cluster::new(3, &ReplicaOptions::default(), 3);
-    let leader = cluster.elect();
+    let mut cluster = Cluster::new(3, LogId(5), 3, 0, ReplicaOptions::default());
+    let leader = cluster.elect_and_settle();
     for text in ["a", "b"] {
-        cluster.propose(leader, Acks::Quorum, batch(text, None));
+        cluster.propose(leader, named(text, None), Acks::Quorum);
     }
-    cluster.settle(&[], |_, _| true);
-    cluster.propose(leader, Acks::Quorum, batch("c", None));
-    let follower = (leader + 1) % 3;
-    let is_it = |message: &&PeerMessage| message.to == replica_id(follower) && message.kind == MessageKind::Append;
+    cluster.settle();
+    cluster.propose(leader, named("c", None), Acks::Quorum);
+    let follower = others(leader)[0];
+    let is_it = |message: &&PeerMessage| message.to == follower && message.kind == MessageKind::Append;
     let good = cluster.network.iter().find(is_it).expect("an append").clone();
     cluster.network.clear();
     assert_eq!(good.entries.len(), 1);
@@ -190,7 +212,7 @@ fn scene() -> Scene {
 fn refusal_of(change: impl FnOnce(&mut PeerMessage)) -> Option<Refusal> {
     let mut scene = scene();
     change(&mut scene.good);
-    let replica = scene.cluster.nodes[scene.follower].replica.as_mut().expect("up");
+    let replica = scene.cluster.node_mut(scene.follower).machine.as_mut().expect("up");
     let before = replica.status();
     let mut out = Vec::new();
     replica.step(MonotonicTime(0), Input::Peer(scene.good), &mut out);
@@ -213,59 +235,29 @@ fn a_good_append_is_taken() {
 /// A peer that claims more than the log has would be counted for entries that don't exist yet.
 #[test]
 fn an_ack_beyond_the_log_is_refused() {
-    let mut cluster = Cluster::new(3, &ReplicaOptions::default(), 3);
-    let leader = cluster.elect();
-    let last = cluster.nodes[leader].disk.last();
-    let follower = replica_id((leader + 1) % 3);
-    let ack = PeerMessage {
-        log: LogId(9),
-        from: follower,
-        to: replica_id(leader),
-        kind: MessageKind::AppendResponse,
-        term: last.term,
-        log_term: Term(0),
-        index: last.index.next(),
-        commit: LogIndex(0),
-        commit_term: Term(0),
-        entries: Vec::new(),
-        reject: false,
-        reject_hint: LogIndex(0),
-        context: Bytes::new(),
-        priority: 0,
-        snapshot: None,
-    };
+    let mut cluster = Cluster::new(3, LogId(5), 3, 0, ReplicaOptions::default());
+    let leader = cluster.elect_and_settle();
+    let last = cluster.node(leader).durable.last();
+    let follower = others(leader)[0];
+    let ack =
+        PeerMessage::blank(MessageKind::AppendResponse, (LogId(5), follower, leader), last.term, last.index.next());
     cluster.step(leader, Input::Peer(ack.clone()));
-    assert_eq!(cluster.refused, 1);
+    assert_eq!(cluster.refusals.len(), 1);
     cluster
         .step(leader, Input::Peer(PeerMessage { reject: true, reject_hint: LogIndex(99), index: last.index, ..ack }));
-    assert_eq!(cluster.refused, 2);
+    assert_eq!(cluster.refusals.len(), 2);
 }
 
 /// The raft crate panics when it is to answer with term 0.
 #[test]
 fn a_replica_of_term_zero_is_not_asked_to_reject_a_vote() {
-    let mut cluster = Cluster::new(3, &ReplicaOptions::default(), 1);
-    let blank = PeerMessage {
-        log: LogId(9),
-        from: replica_id(1),
-        to: replica_id(0),
-        kind: MessageKind::RequestPreVote,
-        term: Term(1),
-        log_term: Term(0),
-        index: LogIndex(0),
-        commit: LogIndex(0),
-        commit_term: Term(0),
-        entries: Vec::new(),
-        reject: false,
-        reject_hint: LogIndex(0),
-        context: Bytes::new(),
-        priority: 0,
-        snapshot: None,
-    };
-    cluster.step(0, Input::Peer(PeerMessage { priority: -1, ..blank.clone() }));
-    assert_eq!(cluster.refused, 1);
-    cluster.step(0, Input::Peer(blank));
-    assert_eq!(cluster.refused, 1);
+    let mut cluster = Cluster::new(1, LogId(5), 3, 0, ReplicaOptions::default());
+    let blank =
+        PeerMessage::blank(MessageKind::RequestPreVote, (LogId(5), replica(2), replica(1)), Term(1), LogIndex(0));
+    cluster.step(replica(1), Input::Peer(PeerMessage { priority: -1, ..blank.clone() }));
+    assert_eq!(cluster.refusals.len(), 1);
+    cluster.step(replica(1), Input::Peer(blank));
+    assert_eq!(cluster.refusals.len(), 1);
 }
 
 /// A new leader may have applied less than the one before: with its older table the batches in
@@ -273,7 +265,7 @@ fn a_replica_of_term_zero_is_not_asked_to_reject_a_vote() {
 #[test]
 fn a_snapshot_never_takes_the_state_back() {
     let Scene { mut cluster, follower, good } = scene();
-    let replica = cluster.nodes[follower].replica.as_mut().expect("up");
+    let replica = cluster.node_mut(follower).machine.as_mut().expect("up");
     let snapshot = |numbers: [u64; 5]| {
         let (kind, snapshot) = (MessageKind::Snapshot, Some(Box::new(forged_snapshot(numbers))));
         Input::Peer(PeerMessage { kind, entries: Vec::new(), snapshot, ..good.clone() })
@@ -297,7 +289,7 @@ fn a_snapshot_never_takes_the_state_back() {
 
 #[test]
 fn each_rule_refuses() {
-    assert!(matches!(refusal_of(|m| m.to = replica_id(8)), Some(Refusal::NotForUs(_))));
+    assert!(matches!(refusal_of(|m| m.to = replica(9)), Some(Refusal::NotForUs(_))));
     assert!(matches!(refusal_of(|m| m.log = LogId(8)), Some(Refusal::AnotherLog(_))));
     assert!(matches!(refusal_of(|m| m.from = ReplicaId(5)), Some(Refusal::Sender(_))));
     assert!(matches!(refusal_of(|m| m.from = m.to), Some(Refusal::Sender(_))));
@@ -314,12 +306,12 @@ fn each_rule_refuses() {
                 (MessageKind::Snapshot, Vec::new(), Some(Box::new(forged_snapshot(numbers))));
         }
     };
-    assert_eq!(refusal_of(snapshot([1, 1, 50, 60, 70])), None, "a good one");
-    assert!(matches!(refusal_of(snapshot([1, 1, 0, 60, 70])), Some(Refusal::Snapshot(_))));
-    assert!(matches!(refusal_of(snapshot([1, 1, 50, 60, 1])), Some(Refusal::Snapshot(_))), "offsets go back");
-    assert!(matches!(refusal_of(snapshot([1, 1, 50, 60, u64::MAX])), Some(Refusal::Snapshot(_))));
+    assert_eq!(refusal_of(snapshot([1, 1, 50, 62, 70])), None, "a good one");
+    assert!(matches!(refusal_of(snapshot([1, 1, 0, 62, 70])), Some(Refusal::Snapshot(_))));
+    assert!(matches!(refusal_of(snapshot([1, 1, 50, 62, 1])), Some(Refusal::Snapshot(_))), "offsets go back");
+    assert!(matches!(refusal_of(snapshot([1, 1, 50, 62, u64::MAX])), Some(Refusal::Snapshot(_))));
     let newer = |m: &mut PeerMessage| {
-        snapshot([1, 1, 50, 60, 70])(m);
+        snapshot([1, 1, 50, 62, 70])(m);
         m.snapshot.as_mut().expect("just put there").term = Term(m.term.0 + 1);
     };
     assert_eq!(refusal_of(newer), Some(Refusal::Field("snapshot")));
