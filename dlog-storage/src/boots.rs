@@ -13,8 +13,6 @@
 //!                 refused: boot number u64, random value u64, both 0 if there was none
 //!      end     4  CRC32C over all before
 //! ```
-//!
-//! Version 1, without the shards, is still read.
 
 use crate::Disk;
 use crate::error::StorageError;
@@ -25,8 +23,6 @@ use std::collections::BTreeMap;
 const FILE: &str = "boots";
 const MAGIC: &[u8; 8] = b"DLOGBTS\0";
 const VERSION: u32 = 2;
-/// The oldest version that is read.
-const VERSION_FIRST: u32 = 1;
 
 /// Reads the known starts from the directory `root`. Empty if there is no file yet.
 ///
@@ -73,15 +69,14 @@ fn encode(peers: &BTreeMap<NodeId, PeerStarts>) -> Vec<u8> {
 }
 
 fn decode(bytes: &[u8]) -> Result<BTreeMap<NodeId, PeerStarts>, String> {
-    let body = whole_file::open(bytes, MAGIC, VERSION_FIRST..=VERSION)?;
-    let with_shards = whole_file::u32_at(body, 8) > VERSION_FIRST;
+    let body = whole_file::open(bytes, MAGIC, VERSION)?;
     let mut rest = body.get(12..).ok_or("it ends too early")?;
     let count = u32::from_le_bytes(take(&mut rest)?);
     let mut peers = BTreeMap::new();
     for _ in 0..count {
         let node = NodeId(u32::from_le_bytes(take(&mut rest)?));
         let boot = take_boot(&mut rest)?;
-        let shards = if with_shards { u32::from_le_bytes(take(&mut rest)?) } else { 0 };
+        let shards = u32::from_le_bytes(take(&mut rest)?);
         let mut synced = BTreeMap::new();
         for _ in 0..shards {
             let shard = ShardId(u16::from_le_bytes(take(&mut rest)?));
@@ -90,7 +85,7 @@ fn decode(bytes: &[u8]) -> Result<BTreeMap<NodeId, PeerStarts>, String> {
         if synced.len() != shards as usize {
             return Err("a node's count of shards is wrong".to_string());
         }
-        let barred = if with_shards { take_boot(&mut rest)? } else { Boot::default() };
+        let barred = take_boot(&mut rest)?;
         let barred = (barred.number > 0).then_some(barred);
         peers.insert(node, PeerStarts { boot, synced, barred });
     }

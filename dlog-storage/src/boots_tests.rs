@@ -46,24 +46,12 @@ fn golden_bytes() {
     assert_eq!(&bytes[bytes.len() - 4..], crc32c::crc32c(&bytes[..bytes.len() - 4]).to_le_bytes());
 }
 
-/// A file as versions before this one wrote it.
 #[test]
-fn version_1_is_read() {
-    let mut bytes = b"DLOGBTS\0".to_vec();
-    for word in [1u32, 1, 7] {
-        bytes.extend_from_slice(&word.to_le_bytes());
+fn another_version_is_not_read() {
+    for version in [1, 3] {
+        let bytes = whole_file::seal([MAGIC.as_slice(), &[version, 0, 0, 0], &[0; 4]].concat());
+        assert!(decode(&bytes).expect_err("not known").contains(&format!("version {version}")));
     }
-    for number in [1u64, 2] {
-        bytes.extend_from_slice(&number.to_le_bytes());
-    }
-    let expected = PeerStarts { boot: Boot { number: 1, random: 2 }, ..PeerStarts::default() };
-    assert_eq!(decode(&whole_file::seal(bytes)), Ok(BTreeMap::from([(NODE, expected)])));
-}
-
-#[test]
-fn a_later_version_is_not_read() {
-    let bytes = whole_file::seal([MAGIC.as_slice(), &[3, 0, 0, 0], &[0; 4]].concat());
-    assert!(decode(&bytes).expect_err("not known").contains("version 3"));
 }
 
 #[test]

@@ -24,8 +24,6 @@
 //!         is as of, if it is here 4 length, table, then its log state (see `log_state`)
 //!       4 count of marks, then each: 8 replica, 8 until, 1 kind (1 deleted, 2 retired)
 //! ```
-//!
-//! Version 1 has every table in a file of its own; it is still read.
 
 use crate::disk::{Disk, DiskFile};
 use crate::error::StorageError;
@@ -40,8 +38,6 @@ use std::io::ErrorKind;
 
 const MAGIC: [u8; 8] = *b"DLOGCKPT";
 const VERSION: u16 = 2;
-/// The first version that is still read.
-const VERSION_MIN: u16 = 1;
 const HEADER_BYTES: usize = 64;
 const CRC_AT: usize = 60;
 /// The bound of all counters in a checkpoint. No real counter reaches it, and adding to a value
@@ -195,7 +191,7 @@ impl Checkpoint {
             return bad(&format!("checksum is {found:#010x}, the header says {stored:#010x}"));
         }
         let version = u16::from_le_bytes([header[8], header[9]]);
-        if !(VERSION_MIN..=VERSION).contains(&version) {
+        if version != VERSION {
             return Err(NoCheckpoint::Unknown(format!("version {version} is not known")));
         }
         if header[12..28] != cluster.0 || header[10..12] != shard.0.to_le_bytes() {

@@ -69,20 +69,6 @@ fn golden_bytes() {
     assert!(hex.ends_with(&tombstones.concat()), "{hex}");
 }
 
-/// A version 1 that has all cases: no table, and one in a file of its own.
-#[test]
-fn version_1_is_read() {
-    let mut checkpoint = checkpoint(11);
-    checkpoint.replicas[0].table = None;
-    let mut without = ReplicaCheckpoint { producers: None, ..checkpoint.replicas[0].clone() };
-    without.state.replica = ReplicaId(0x1_0000_0002);
-    checkpoint.replicas.push(without);
-    let mut bytes = checkpoint.encode(CLUSTER, SHARD);
-    bytes[8] = 1;
-    reseal(&mut bytes);
-    assert_eq!(Checkpoint::decode(&bytes, CLUSTER, SHARD), Ok(checkpoint));
-}
-
 fn hex_u64(value: u64) -> String {
     value.to_le_bytes().iter().map(|byte| format!("{byte:02x}")).collect()
 }

@@ -20,8 +20,6 @@
 //!                 then the boots before: count u16, their random values, u64 each, the latest first
 //!      end     4  CRC32C over all before
 //! ```
-//!
-//! Version 1, without the boots before, is still read.
 
 use crate::Disk;
 use crate::error::StorageError;
@@ -31,8 +29,6 @@ use dlog_core::{Boot, BootstrapMember, ClusterId, DirectoryId, EarlierBoots, Ide
 const IDENTITY_FILE: &str = "identity";
 const IDENTITY_MAGIC: &[u8; 8] = b"DLOGIDN\0";
 const VERSION: u32 = 2;
-/// The oldest version that is read.
-const VERSION_FIRST: u32 = 1;
 const FIXED_BYTES: usize = 72;
 const CRC_BYTES: usize = 4;
 
@@ -102,7 +98,7 @@ fn encode(identity: &Identity) -> Vec<u8> {
 }
 
 fn decode(bytes: &[u8]) -> Result<Identity, String> {
-    let body = whole_file::open(bytes, IDENTITY_MAGIC, VERSION_FIRST..=VERSION)?;
+    let body = whole_file::open(bytes, IDENTITY_MAGIC, VERSION)?;
     if body.len() < FIXED_BYTES || whole_file::u32_at(body, 12) as usize != bytes.len() {
         return Err("the identity has another length than it says".to_string());
     }
@@ -114,8 +110,7 @@ fn decode(bytes: &[u8]) -> Result<Identity, String> {
         let name = take_name(&mut rest)?;
         bootstrap.push(BootstrapMember { name, directory: DirectoryId(take(&mut rest)?) });
     }
-    let with_earlier = whole_file::u32_at(body, 8) > VERSION_FIRST;
-    let count = if with_earlier { u16::from_le_bytes(take(&mut rest)?) } else { 0 };
+    let count = u16::from_le_bytes(take(&mut rest)?);
     let mut earlier = Vec::new();
     for _ in 0..count {
         earlier.push(u64::from_le_bytes(take(&mut rest)?));

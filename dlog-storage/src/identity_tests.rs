@@ -47,20 +47,6 @@ fn golden_bytes() {
     assert_eq!(&bytes[bytes.len() - 4..], crc32c::crc32c(&bytes[..bytes.len() - 4]).to_le_bytes());
 }
 
-/// A file as versions before this one wrote it.
-#[test]
-fn version_1_is_read() {
-    let mut bytes = encode(&Identity { earlier: EarlierBoots::default(), ..sample() });
-    bytes.truncate(bytes.len() - CRC_BYTES - 2);
-    let length = (bytes.len() + CRC_BYTES) as u32;
-    bytes[8..12].copy_from_slice(&1u32.to_le_bytes());
-    bytes[12..16].copy_from_slice(&length.to_le_bytes());
-    let mut identity = decode(&whole_file::seal(bytes)).expect("it is read");
-    assert_eq!(identity, Identity { earlier: EarlierBoots::default(), ..sample() });
-    identity.begin_boot(7);
-    assert_eq!(identity.earlier.values(), [6]);
-}
-
 #[test]
 fn an_identity_survives_power_loss_once_saved() {
     let disk = SimDisk::with_seed(1);

@@ -19,8 +19,7 @@
 //! ```
 //!
 //! The CRC of the frame before shows whether the frame at the position belongs to this log. So a
-//! seek reads the index and the frames, but not the segment's header. An index of version 1 has no
-//! such CRC and is built again.
+//! seek reads the index and the frames, but not the segment's header.
 
 use crate::error::StorageError;
 use dlog_core::write::DirectFrame;
@@ -217,16 +216,6 @@ impl SparseIndex {
         }
         Ok((name, index))
     }
-}
-
-/// Whether these bytes are an intact index of an earlier version. That is no damage: the index is
-/// rebuilt when it is needed.
-pub(crate) fn is_outdated(bytes: &[u8]) -> bool {
-    let Some((body, crc)) = bytes.split_last_chunk::<4>().filter(|(body, _)| body.len() >= HEADER_BYTES) else {
-        return false;
-    };
-    let version = u32::from_le_bytes(body[8..12].try_into().expect("four bytes"));
-    &body[..8] == MAGIC && version < VERSION && crc32c::crc32c(body).to_le_bytes() == *crc
 }
 
 /// The position of the greatest timestamp in Kafka's batch header, i64 big-endian.

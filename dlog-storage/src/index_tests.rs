@@ -42,7 +42,7 @@ fn golden_bytes() {
 }
 
 #[test]
-fn an_older_version_is_no_damage() {
+fn another_version_is_not_read() {
     let whole = SparseIndex::new(100, TimestampMs::NONE).encode(&NAME);
     let of_version = |version: u8| {
         let mut bytes = whole[..whole.len() - 4].to_vec();
@@ -50,11 +50,7 @@ fn an_older_version_is_no_damage() {
         let crc = crc32c::crc32c(&bytes);
         [&bytes[..], &crc.to_le_bytes()].concat()
     };
-    assert!(is_outdated(&of_version(1)) && SparseIndex::decode(&of_version(1), 1).is_err(), "it is made anew");
-    assert!(!is_outdated(&whole) && !is_outdated(&of_version(3)) && !is_outdated(&whole[..20]));
-    let mut damaged = of_version(1);
-    damaged[20] ^= 1;
-    assert!(!is_outdated(&damaged));
+    assert_eq!([1, 2, 3].map(|version| SparseIndex::decode(&of_version(version), 1).is_ok()), [false, true, false]);
 }
 
 fn any_index() -> impl Strategy<Value = SparseIndex> {

@@ -34,7 +34,7 @@
 //! | 28 | damage below the checkpoint that a start doesn't read: a frame, the end or the header of an ended segment | reported when it is read, never returned to readers, never dropped: a start reads no records |
 //! | 29 | an index or the manifest of a clean stop is missing or damaged | the index is rebuilt; the stop counts as a crash |
 //! | 30 | the creation or reuse of a journal file was interrupted | started again; an unneeded file of another length is removed |
-//! | 31 | a checkpoint of version 1: every producer table has a file of its own | read; the next checkpoints include the small tables |
+//! | 31 | a small producer table has a file of its own | read; the next checkpoints include it |
 //! | 32 | the journal says that frames are in a segment | adopted without reading them; a file that is missing, short or foreign is reported as damage of that replica |
 //!
 //! Crashes in the middle of a roll (rows 14, 17), a truncation or reset (16, 17, 19), a create or

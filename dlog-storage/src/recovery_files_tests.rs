@@ -56,24 +56,21 @@ fn set_checkpoint_version(disk: &SimDisk, path: &str, version: u8) {
     });
 }
 
-/// Where every table has a file of its own, the two versions differ in their number alone.
 #[test]
-fn row_31_a_checkpoint_of_version_1() {
+fn row_31_a_small_table_in_a_file_of_its_own() {
     let disk = disk();
     let (mut store, _) = store(&disk, 3);
     for index in [2, 3] {
         store.checkpoint(vec![(REPLICA, LogIndex(index), Bytes::from(format!("as of {index}")))]).expect("made");
     }
     drop(store);
-    let slots = [Slot::A, Slot::B];
-    slots.iter().for_each(|slot| set_checkpoint_version(&disk, &format!("shard-3/{}", slot.name()), 1));
     let with_room = StoreOptions { checkpoint_table_bytes: 100, ..options() };
     let open = || ShardStore::open(disk.clone(), "", IDENTITY, with_room).expect("opens");
     let (mut store, restored) = open();
     assert_eq!(label(&restored), Some(3));
     store.checkpoint(Vec::new()).expect("made");
     drop(store);
-    for slot in slots {
+    for slot in [Slot::A, Slot::B] {
         let state = read_slot(&disk, "shard-3", slot, (IDENTITY.cluster, IDENTITY.shard)).expect("read");
         let SlotState::Good(checkpoint) = state else { panic!("{state:?}") };
         assert_eq!(checkpoint.replicas[0].table.as_deref(), Some(&b"as of 3"[..]), "{slot:?}");
@@ -84,7 +81,7 @@ fn row_31_a_checkpoint_of_version_1() {
 
 #[test]
 fn row_24_a_checkpoint_of_another_version() {
-    for version in [0u8, 3] {
+    for version in [0u8, 1, 3] {
         for slot in ["checkpoint-a", "checkpoint-b"] {
             let disk = disk();
             let (mut store, _) = store(&disk, 2);

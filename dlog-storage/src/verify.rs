@@ -3,7 +3,7 @@
 
 use crate::disk::Disk;
 use crate::error::StorageError;
-use crate::index::{self, SparseIndex};
+use crate::index::SparseIndex;
 use crate::inspect::{Damage, inspect_replica, replica_pictures};
 use crate::log_state::{LogIdentity, SegmentName};
 use crate::producers;
@@ -113,7 +113,6 @@ impl VerifyReport {
         for name in names.iter().filter(|name| name.ends_with(".index") && SegmentName::parse(name).is_some()) {
             let path = format!("{folder}/{name}");
             if let Some(bytes) = whole_file::read(disk, &path)?
-                && !index::is_outdated(&bytes)
                 && let Err(error) = SparseIndex::decode(&bytes, 1)
             {
                 let damage = told(error)?;

@@ -3,7 +3,6 @@
 use crate::disk::{Disk, DiskFile};
 use crate::error::StorageError;
 use std::io;
-use std::ops::RangeInclusive;
 
 /// The largest valid file. It bounds the memory that a damaged length can cost.
 const BYTES_MAX: u64 = 16 << 20;
@@ -51,7 +50,7 @@ pub(crate) fn seal(mut bytes: Vec<u8>) -> Vec<u8> {
 }
 
 /// Checks magic, version (at position 8) and checksum. Returns the bytes before the checksum.
-pub(crate) fn open<'a>(bytes: &'a [u8], magic: &[u8; 8], versions: RangeInclusive<u32>) -> Result<&'a [u8], String> {
+pub(crate) fn open<'a>(bytes: &'a [u8], magic: &[u8; 8], version: u32) -> Result<&'a [u8], String> {
     if bytes.len() < 16 || &bytes[..8] != magic {
         return Err("it does not begin with its magic number".to_string());
     }
@@ -60,7 +59,7 @@ pub(crate) fn open<'a>(bytes: &'a [u8], magic: &[u8; 8], versions: RangeInclusiv
         return Err("its checksum does not match".to_string());
     }
     match u32_at(body, 8) {
-        found if versions.contains(&found) => Ok(body),
+        found if found == version => Ok(body),
         found => Err(format!("its version {found} is not known; use the dlog that wrote it")),
     }
 }

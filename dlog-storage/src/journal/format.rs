@@ -36,7 +36,7 @@
 //!           5 log start      8 offset
 //!           6 reset          28 point
 //!           7 create         8 intent, 28 point, 4 length, membership
-//!           8 delete as earlier builds wrote it, without its index; read only
+//!           8 not used
 //!           9 direct write   8 generation of a segment, 8 position in it, 4 count of frames, then for each its 44-byte header and
 //!                            8 greatest time: they stand there, and have no payload here
 //!          10 producers      8 index
@@ -322,8 +322,6 @@ impl Reader<'_> {
                 let (intent, start) = (LogIndex(self.u64()?), self.point()?);
                 WriteOp::Create(Create { intent, start, membership: self.bytes()? })
             }
-            // The index is unknown, so the replica's tombstone stays forever.
-            8 => WriteOp::Delete { ended: LogIndex(u64::MAX) },
             9 => {
                 let (generation, position, count) = (self.u64()?, self.u64()?, self.u32()?);
                 let frames = (0..count).map(|_| self.direct()).collect::<Result<_, String>>()?;

@@ -101,19 +101,6 @@ fn golden_table() {
     assert_eq!(decode_table(&table, &Bytes::new()), Ok(vec![write]));
 }
 
-/// Earlier builds did not note as of when: the mark of such a replica is kept for ever.
-#[test]
-fn a_delete_without_its_index_is_read() {
-    let mut table = Vec::new();
-    let ops = vec![WriteOp::Delete { ended: LogIndex(3) }];
-    let write = ReplicaWrite { replica: ReplicaId(10), log: LogId(9), commit: LogIndex(11), ops };
-    encode_write(&mut table, &write, write.commit);
-    table.truncate(table.len() - 9);
-    table.push(8);
-    let read = decode_table(&table, &Bytes::new()).expect("an old delete");
-    assert_eq!(read[0].ops, [WriteOp::Delete { ended: LogIndex(u64::MAX) }]);
-}
-
 fn any_op() -> impl Strategy<Value = WriteOp> {
     let bytes = || proptest::collection::vec(any::<u8>(), 0..40).prop_map(Bytes::from);
     let point = || {
