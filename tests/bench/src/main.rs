@@ -3,6 +3,7 @@
 
 mod arguments;
 mod counted;
+mod flusher_thread;
 mod frames;
 mod machine;
 mod node;
@@ -11,6 +12,7 @@ mod page;
 mod rows;
 mod scale;
 mod shard;
+mod spent;
 
 use arguments::{Arguments, USAGE};
 use cap::Cap;

@@ -3,7 +3,6 @@
 //! does. No code of dlog's is in it.
 
 use crate::Result;
-use crate::node::HELD_BYTES_MAX;
 use crate::place::Place;
 use crate::raw::micros;
 use dlog_core::limits::{KIB, SEGMENT_UNSYNCED_BYTES_MAX};
@@ -13,6 +12,9 @@ use std::os::unix::fs::FileExt;
 use std::path::PathBuf;
 use std::sync::mpsc;
 use std::time::Instant;
+
+/// Bytes that go to the other thread together, as from a committer to its flusher.
+const HELD_BYTES_MAX: usize = 64 << 10;
 
 /// The work of both threads.
 #[derive(Clone, Copy, Debug)]

@@ -3,7 +3,6 @@
 use crate::figure::{Bar, Figure, Unit, median, quantile};
 use crate::node::Node;
 use crate::raw::micros;
-use crate::shard::Shard;
 use crate::{Bench, Result};
 use dlog_core::limits::KIB;
 
@@ -21,8 +20,7 @@ pub fn run(bench: &Bench) -> Result<Vec<Figure>> {
 }
 
 fn logs(bench: &Bench, logs: usize) -> Result<Figure> {
-    let shard = Shard::new(bench.place.fresh_disk("checkpoint")?, bench.scale.options(), logs, KIB)?;
-    let mut node = Node::start(shard, bench.scale.run_bytes);
+    let mut node = Node::start(bench, "checkpoint", logs, KIB)?;
     node.warm(QUEUED)?;
     let (mut values, mut p99) = (Vec::new(), (Vec::new(), Vec::new()));
     for _ in 0..bench.rounds {
@@ -50,7 +48,7 @@ fn logs(bench: &Bench, logs: usize) -> Result<Figure> {
 /// Acks during checkpoints and without, in microseconds: groups without one until a journal file is
 /// full, then groups until the checkpoint that is due by then is finished. An ack waits for what
 /// the round before left to do.
-fn turn(bench: &Bench, node: &mut Node<dlog_storage::OsDisk>) -> Result<(Vec<f64>, Vec<f64>)> {
+fn turn(bench: &Bench, node: &mut Node) -> Result<(Vec<f64>, Vec<f64>)> {
     let enough = ACKS_MIN.min(bench.scale.small_writes);
     let (mut during, mut without) = (Vec::new(), Vec::new());
     while during.len() < enough || without.len() < enough {
@@ -59,21 +57,17 @@ fn turn(bench: &Bench, node: &mut Node<dlog_storage::OsDisk>) -> Result<(Vec<f64
         let mut quiet = 0;
         acks(node, &mut without, |node| {
             quiet += 1;
-            node.journal.wants_checkpoint() && quiet >= enough
+            node.wants_checkpoint() && quiet >= enough
         })?;
         node.hold_checkpoints = false;
-        let before = node.checkpoints;
-        acks(node, &mut during, |node| node.checkpoints > before)?;
+        let before = node.checkpoints();
+        acks(node, &mut during, |node| node.checkpoints() > before)?;
     }
     Ok((during, without))
 }
 
 /// Rounds until `is_over`, asked after each.
-fn acks(
-    node: &mut Node<dlog_storage::OsDisk>,
-    each: &mut Vec<f64>,
-    mut is_over: impl FnMut(&Node<dlog_storage::OsDisk>) -> bool,
-) -> Result<()> {
+fn acks(node: &mut Node, each: &mut Vec<f64>, mut is_over: impl FnMut(&Node) -> bool) -> Result<()> {
     let (mut left, mut over) = (0.0, false);
     while !over {
         for writes in node.deal(QUEUED, DEALT_BYTES) {

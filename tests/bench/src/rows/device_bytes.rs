@@ -2,7 +2,6 @@
 
 use crate::figure::{Bar, Figure, Unit, median};
 use crate::node::Node;
-use crate::shard::Shard;
 use crate::{Bench, Result};
 use dlog_core::limits::KIB;
 use std::time::{Duration, Instant};
@@ -22,10 +21,7 @@ pub fn run(bench: &Bench) -> Result<Vec<Figure>> {
 }
 
 fn logs(bench: &Bench, logs: usize, bar: Bar) -> Result<Figure> {
-    let mut node = Node::start(
-        Shard::new(bench.place.fresh_disk("device")?, bench.scale.options(), logs, KIB)?,
-        bench.scale.run_bytes,
-    );
+    let mut node = Node::start(bench, "device", logs, KIB)?;
     node.warm(QUEUED)?;
     let (mut values, mut others, mut shares) = (Vec::new(), Vec::new(), Vec::new());
     for _ in 0..bench.rounds {

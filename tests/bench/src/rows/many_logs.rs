@@ -1,12 +1,11 @@
 //! Many logs against one: frames that arrive evenly, the same number of them queued.
 
 use crate::figure::{Bar, Figure, Unit, median};
-use crate::node::{Node, Spent};
+use crate::node::Node;
 use crate::overlap::Overlap;
-use crate::shard::Shard;
+use crate::spent::Spent;
 use crate::{Bench, Result};
 use dlog_core::limits::{CHECKPOINT_LOGS_PER_FILE, JOURNAL_FILES_MAX, KIB};
-use dlog_storage::OsDisk;
 
 /// Journal files that a checkpoint may wait for at most, as the engine has it.
 const JOURNAL_FILES_BETWEEN: usize = (JOURNAL_FILES_MAX - 2) / 2;
@@ -61,12 +60,7 @@ fn bound(bench: &Bench, queued: usize) -> Result<Figure> {
 
 fn queue(bench: &Bench, queued: usize) -> Result<Figure> {
     let logs = bench.scale.many_logs;
-    let node = |name, logs| -> Result<Node<OsDisk>> {
-        Ok(Node::start(
-            Shard::new(bench.place.fresh_disk(name)?, bench.scale.options(), logs, KIB)?,
-            bench.scale.run_bytes,
-        ))
-    };
+    let node = |name, logs| Node::start(bench, name, logs, KIB);
     let (mut one, mut many) = (node("one-log", 1)?, node("many-logs", logs)?);
     one.warm(queued)?;
     many.warm(queued)?;

@@ -4,17 +4,12 @@ use crate::figure::{Bar, Figure, Unit, median};
 use crate::node::Node;
 use crate::overlap::Overlap;
 use crate::raw::{LAYOUTS, RawRounds, RawSample, micros};
-use crate::shard::Shard;
 use crate::{Bench, Result};
 use dlog_core::limits::{JOURNAL_GROUP_ALIGN, KIB};
 
 /// Pairs it with raw writes of the same bytes.
 pub fn run(bench: &Bench) -> Result<Vec<Figure>> {
-    let mut node = Node::start(
-        Shard::new(bench.place.fresh_disk("one-frame")?, bench.scale.options(), 1, KIB)?,
-        bench.scale.run_bytes,
-    );
-    while !node.journal.prepare(u64::MAX)? {}
+    let mut node = Node::start(bench, "one-frame", 1, KIB)?;
     let mut raw = RawRounds::default();
     let (mut acks, mut commits, mut plain) = (Vec::new(), Vec::new(), Vec::new());
     let group_bytes = JOURNAL_GROUP_ALIGN as usize;

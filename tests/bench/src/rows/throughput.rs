@@ -1,11 +1,11 @@
 //! One log, durable bytes a second: groups of 64 KiB, and frames of 1 MiB.
 
 use crate::figure::{Bar, Figure, Unit, median};
-use crate::node::{Node, Spent};
+use crate::node::Node;
 use crate::overlap::Overlap;
 use crate::place::Place;
 use crate::raw::{LAYOUTS, Layout, RawRounds, RawSample, measure};
-use crate::shard::Shard;
+use crate::spent::Spent;
 use crate::{Bench, Result};
 use dlog_core::limits::{JOURNAL_GROUP_ALIGN, KIB, MIB};
 use std::fs::File;
@@ -87,8 +87,7 @@ fn bound_of_overlap(bench: &Bench, payload_bytes: usize, layouts: &[Layout], of:
 }
 
 fn against_raw(bench: &Bench, load: &Load) -> Result<Figure> {
-    let disk = bench.place.fresh_disk("throughput")?;
-    let mut node = Node::start(Shard::new(disk, bench.scale.options(), 1, load.frame_bytes)?, bench.scale.run_bytes);
+    let mut node = Node::start(bench, "throughput", 1, load.frame_bytes)?;
     node.warm(load.frames)?;
     let group_bytes = load.frame_bytes * load.frames;
     let mut raw = RawRounds::default();

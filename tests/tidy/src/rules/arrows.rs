@@ -38,7 +38,7 @@ const PLACES: &[Place] = &[
         runtime: true,
     },
     Place { name: "dlog-sim", uses: &[CORE, STORAGE, REPLICATION, CONSENSUS, SHARD, GROUPS, CLIENT], runtime: false },
-    Place { name: "dlog-storage-bench", uses: &[CORE, STORAGE], runtime: false },
+    Place { name: "dlog-storage-bench", uses: &[CORE, STORAGE, CONSENSUS, SHARD], runtime: false },
     Place { name: "dlog-cluster-bench", uses: &["dlog-cluster-tests", "dlog-storage-bench"], runtime: false },
     Place { name: "dlog-cluster-tests", uses: &[CORE, REPLICATION, PROTOCOL, CLIENT], runtime: true },
     Place {
