@@ -10,7 +10,7 @@ use crate::many::Seeds;
 use crate::options::Shape;
 use crate::report::Failure;
 use crate::run::guarded;
-use crate::scenes::Scene;
+use crate::scenes::decay;
 use bounds::bound;
 use std::collections::BTreeMap;
 use std::fmt;
@@ -24,8 +24,8 @@ pub const SHORT_SEEDS: u64 = 80;
 pub enum Place {
     /// Of the simulated cluster, with this shape.
     Cluster(Shape),
-    /// Of a small world.
-    Scene(Scene),
+    /// Of one store whose synced bytes decay.
+    Decay,
     /// Of a scenario, which draws nothing: one seed is all seeds.
     Scenario(&'static str),
 }
@@ -35,7 +35,7 @@ impl Place {
     pub const fn name(self) -> &'static str {
         match self {
             Place::Cluster(shape) => shape.name(),
-            Place::Scene(scene) => scene.name(),
+            Place::Decay => "decay",
             Place::Scenario(name) => name,
         }
     }
@@ -45,8 +45,9 @@ impl Place {
     fn first_failure(self, broken: Broken, seeds: Range<u64>, threads: usize) -> Option<(u64, Failure)> {
         let shape = match self {
             Place::Cluster(shape) => shape,
-            Place::Scene(scene) => {
-                let fails = |seed| Some((seed, guarded(broken, || scene.play(seed)).err()?));
+            Place::Decay => {
+                let fails =
+                    |seed| Some((seed, guarded(broken, || decay::play(&mut fastrand::Rng::with_seed(seed))).err()?));
                 return seeds.into_iter().find_map(fails);
             }
             Place::Scenario(name) => {

@@ -5,8 +5,6 @@ use super::Place;
 use crate::Broken;
 use crate::options::Shape;
 #[cfg(feature = "mutants")]
-use crate::scenes::Scene;
-#[cfg(feature = "mutants")]
 use dlog_core::mutants::Mutant;
 
 /// The runs that find it, and how many must do. `None` of what is not wrong.
@@ -27,11 +25,10 @@ pub fn bound(broken: Broken) -> Option<(Place, u64)> {
 fn bound_of_mutant(mutant: Mutant) -> (Place, u64) {
     let [mixed, splits, bad_disks, asked, moves] =
         [Shape::Mixed, Shape::Splits, Shape::BadDisks, Shape::Asked, Shape::Moves].map(Place::Cluster);
-    let [decay, lone_voter] = [Scene::Decay, Scene::LoneVoter].map(Place::Scene);
     match mutant {
         Mutant::AnswerBeforeSync | Mutant::VoteBeforeSync | Mutant::MustSyncIgnored => (mixed, 60),
         Mutant::OwnCopyBeforeSync => (bad_disks, 60),
-        Mutant::LeadsBeforeTerm => (lone_voter, 60),
+        Mutant::LeadsBeforeTerm => (Place::Scenario("lone_voter"), 1),
         Mutant::AckedOnLeader => (mixed, 30),
         Mutant::DuplicateAckedAtOnce => (splits, 40),
         Mutant::OverlayKept => (asked, 200),
@@ -59,7 +56,7 @@ fn bound_of_mutant(mutant: Mutant) -> (Place, u64) {
         Mutant::PlacedUnsynced => (Place::Cluster(Shape::PowerLoss), 60),
         Mutant::EqualBytesSkipped => (bad_disks, 150),
         Mutant::UnprovedGroupDropped => (mixed, 20),
-        Mutant::RecycledTooSoon | Mutant::BadGroupDropped => (decay, 400),
-        Mutant::NoSeal => (decay, 600),
+        Mutant::RecycledTooSoon | Mutant::BadGroupDropped => (Place::Decay, 400),
+        Mutant::NoSeal => (Place::Decay, 600),
     }
 }

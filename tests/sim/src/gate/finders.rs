@@ -9,7 +9,6 @@ const FINDERS: &[(&str, &str)] = &[
     ("the members as of", "members"),
     ("belongs to its log", "members: deleted too soon"),
     ("is bad", "decay"),
-    ("and the learner has", "log matching"),
     ("has two leaders", "leaders"),
     ("voted for", "promises"),
     ("answered in term", "promises"),

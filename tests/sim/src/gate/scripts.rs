@@ -8,6 +8,7 @@ const SCRIPTS: &[(&str, &str)] = &[
     ("wiped_node", include_str!("../../scenarios/wiped_node.txt")),
     ("led_again", include_str!("../../scenarios/led_again.txt")),
     ("leader_leaves", include_str!("../../scenarios/leader_leaves.txt")),
+    ("lone_voter", include_str!("../../scenarios/lone_voter.txt")),
 ];
 
 /// Plays a scenario.
