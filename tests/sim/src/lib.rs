@@ -33,6 +33,7 @@ pub mod run;
 pub mod scenario;
 pub mod scenes;
 pub mod schedule;
+pub mod store;
 pub mod trace;
 pub mod world;
 

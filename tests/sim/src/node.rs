@@ -3,6 +3,7 @@
 pub mod states;
 
 use crate::clients::Asker;
+use crate::store::Store;
 use crate::world::coordinators::Coordinators;
 use crate::world::peer_check::PeerCheck;
 use bytes::Bytes;
@@ -11,9 +12,9 @@ use dlog_core::write::LogPoint;
 use dlog_core::{DiskState, Fault, Frame, LogId, LogIndex, MonotonicTime, NodeId, Repaired, ReplicaId, Term};
 use dlog_replication::leadership::Balancer;
 use dlog_replication::{Catalogue, Intent, LocalReplicas};
-use dlog_shard::{Committer, CommitterMessage, CommitterOutput, Flusher, FlusherMessage, Loaded, Next, Replicator};
+use dlog_shard::{CommitterOutput, Loaded, Next, Replicator};
 use dlog_storage::state_store::memory::MemoryStateStore;
-use dlog_storage::{GroupNumber, LogReader, LoseUnsynced, SimDisk, StallWatch, WrittenOut};
+use dlog_storage::{GroupNumber, LoseUnsynced, SimDisk, StallWatch, WrittenOut};
 use states::States;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::rc::Rc;
@@ -169,8 +170,6 @@ pub enum DiskStep {
 /// The shell around a committer.
 #[derive(Debug, Default)]
 pub struct DiskThread {
-    /// Not yet taken.
-    pub queue: VecDeque<CommitterMessage>,
     /// What is scheduled.
     pub step: DiskStep,
     /// Names the scheduled step; events with an older one are void.
@@ -282,12 +281,8 @@ pub struct Process {
     pub balancer: Balancer,
     /// What the reconciler takes for standing here.
     pub local: LocalReplicas,
-    /// Its journal.
-    pub committer: Committer<SimDisk>,
-    /// Its segments.
-    pub flusher: Flusher<SimDisk>,
-    /// Readers of the logs that are written out.
-    pub readers: BTreeMap<ReplicaId, LogReader<SimDisk>>,
+    /// Its files.
+    pub store: Store,
     /// As published to readers.
     pub progress: BTreeMap<ReplicaId, ReplicaProgress>,
     /// Replicas with damage that is known.
@@ -304,9 +299,7 @@ pub struct Process {
     pub tick_due: bool,
     /// The committer.
     pub disk: DiskThread,
-    /// What waits for the flusher.
-    pub following: VecDeque<FlusherMessage>,
-    /// When that has its next turn, in nanoseconds; events for another time are void.
+    /// When the flusher has its next turn, in nanoseconds; events for another time are void.
     pub segments_at: Option<u64>,
     /// Until then it has no turn, in nanoseconds.
     pub segments_still_until: u64,

@@ -53,7 +53,7 @@ impl Stage {
     fn check_leader(&mut self, wanted: ReplicaId) -> Result<(), String> {
         let mut term = None;
         for process in self.nodes.values().filter_map(|node| node.process.as_ref()) {
-            for machine in process.host.replicas() {
+            for machine in process.replicator.host().replicas() {
                 let (id, role) = (machine.id(), machine.progress());
                 if (role.role == Role::Leader) != (id == wanted) || role.leader != Some(wanted) {
                     return Err(format!("{} {}", words::replica(id), words::role(&role)));
@@ -68,13 +68,13 @@ impl Stage {
 
     fn check_no_leader(&mut self) -> Result<(), String> {
         let machines = self.nodes.values().filter_map(|node| node.process.as_ref());
-        let led: Vec<ReplicaId> = machines.flat_map(|process| process.host.led()).collect();
+        let led: Vec<ReplicaId> = machines.flat_map(|process| process.replicator.host().led()).collect();
         if led.is_empty() { Ok(()) } else { Err(format!("{} leads", words::replicas(&led))) }
     }
 
     fn check_term(&mut self, term: u64) -> Result<(), String> {
         let processes = self.nodes.values().filter_map(|node| node.process.as_ref());
-        let mut machines = processes.flat_map(|process| process.host.replicas());
+        let mut machines = processes.flat_map(|process| process.replicator.host().replicas());
         match machines.find(|machine| machine.progress().term.0 != term) {
             Some(other) => Err(format!("{} is in term {}", words::replica(other.id()), other.progress().term.0)),
             None => Ok(()),
@@ -95,11 +95,11 @@ impl Stage {
             if !named.is_empty() && !named.contains(id) {
                 continue;
             }
-            for machine in process.host.replicas() {
+            for machine in process.replicator.host().replicas() {
                 let (replica, status) = (machine.id(), machine.status());
                 let mut frames = Vec::new();
                 let (mut next, to) = (status.local_start.next(), status.progress.commit.min(status.written).next());
-                let reader = process.store.reader(replica);
+                let reader = process.store.readers.get(&replica);
                 while let (Some(reader), true) = (&reader, next < to) {
                     let read = reader.read_frames(next, to, READ_BYTES);
                     frames.extend(read.map_err(|error| format!("{}: {error}", words::replica(replica)))?);
@@ -204,7 +204,7 @@ impl Stage {
 
     fn check_start(&mut self, replica: ReplicaId, index: &str) -> Result<(), String> {
         let node = self.node(replica.node().0)?;
-        let machine = node.process.as_ref().and_then(|process| process.host.get(replica));
+        let machine = node.process.as_ref().and_then(|process| process.replicator.host().get(replica));
         let start = machine.ok_or_else(|| format!("{} isn't up", words::replica(replica)))?.status().local_start;
         if start.0.to_string() == index { Ok(()) } else { Err(format!("it keeps its log after {start}")) }
     }

@@ -186,7 +186,8 @@ fn time_out(stage: &mut Stage, node: u32, past: &[&str]) -> Result<(), String> {
             return Ok(());
         }
     }
-    let writes = stage.node(node)?.process.as_ref().is_some_and(|process| !process.writes.is_empty());
+    let writes =
+        stage.node(node)?.process.as_ref().is_some_and(|process| process.store.queued_writes().next().is_some());
     let hint = if writes { ": its timer stands still until its writes are synced" } else { "" };
     Err(format!("{node} asks nobody in {TIMEOUT_TICKS} ticks{hint}"))
 }

@@ -3,58 +3,78 @@
 use super::node::{CLUSTER, directory, name};
 use super::stage::{Sort, Stage};
 use super::words;
-use dlog_consensus::{Input, WriteId};
-use dlog_core::{ReplicaId, ShardId};
+use crate::checkers::promises::Promises;
+use dlog_consensus::Input;
+use dlog_core::write::LogPoint;
+use dlog_core::{MonotonicTime, ReplicaId, ShardId, TimestampMs};
+use dlog_shard::{Committed, CommitterMessage, CommitterOutput, FlusherOutput, Next};
 use dlog_storage::{Disk, DiskFile, Identity, LoseUnsynced, SimDisk, SimDiskOptions, identity, inspect};
-use std::collections::BTreeMap;
 use std::io;
 
 impl Stage {
     /// One journal group of all that a node has said: durable, told, and in segments.
     pub(super) fn sync(&mut self, node: u32) -> Result<(), String> {
-        let Some(writes) = self.commit(node)? else { return Ok(()) };
-        let last: BTreeMap<ReplicaId, WriteId> = writes.into_iter().collect();
-        for (replica, write) in last {
-            // A replica that was deleted with it is gone.
-            if self.has(node, replica) {
-                self.step(replica, Input::Persisted { write })?;
-            }
+        if self.process(node)?.store.to_committer.is_empty() {
+            return Ok(());
         }
-        let Some(process) = self.node(node)?.process.as_mut() else { return Ok(()) };
-        let written = process.store.write_out().map_err(|error| error.to_string())?;
-        for out in written.into_iter().filter(|out| out.replica.node().0 == node) {
-            if self.has(node, out.replica) {
-                self.step(out.replica, Input::WrittenOut { index: out.index, next_offset: out.next_offset })?;
-            }
+        let Some(groups) = self.commit(node)? else { return Ok(()) };
+        for Committed { group, writes, truncated, .. } in groups {
+            self.turn(node, |replicator, now| replicator.committed(now, group, writes, truncated))?;
         }
-        Ok(())
+        self.flush(node)
     }
 
-    fn has(&self, node: u32, replica: ReplicaId) -> bool {
-        self.nodes[&node].process.as_ref().is_some_and(|process| process.host.contains(replica))
-    }
-
-    /// Makes what a node has said durable, and tells nobody. `None`: the power went in the middle
-    /// of it.
-    pub(super) fn commit(&mut self, node: u32) -> Result<Option<Vec<(ReplicaId, WriteId)>>, String> {
-        self.must_be_awake(node)?;
-        let process = self.node(node)?.process.as_mut().expect("it is awake");
-        let (mut ids, mut writes) = (Vec::new(), Vec::new());
-        let before = process.store.last_group();
-        for (id, write) in process.writes.drain(..) {
-            ids.push((write.replica, id));
-            writes.push(write);
-        }
-        match process.store.commit(writes) {
-            Ok(group) if group > before => self.say(Sort::Disk, format!("{node} syncs group {}", group.0)),
-            Ok(_) => {}
-            Err(error) => {
-                self.say(Sort::Event, format!("{node} dies in the middle of a group: {error}"));
-                self.die(node, LoseUnsynced::Random)?;
-                return Ok(None);
+    /// The committer makes what a node has said durable, and nobody is told. `None`: the power went
+    /// in the middle of it.
+    pub(super) fn commit(&mut self, node: u32) -> Result<Option<Vec<Committed>>, String> {
+        let (now, mut groups) = (self.now(), Vec::new());
+        loop {
+            let (outputs, next) = self.process(node)?.store.commit(now, true, 0);
+            for output in outputs {
+                match output {
+                    CommitterOutput::Committed(committed) => {
+                        if committed.synced {
+                            self.say(Sort::Disk, format!("{node} syncs group {}", committed.group.0));
+                        }
+                        groups.push(committed);
+                    }
+                    CommitterOutput::Flush(message) => self.process(node)?.store.to_flusher.push_back(message),
+                    // Only a script asks for checkpoints, and its disks have room.
+                    _ => {}
+                }
+            }
+            match next {
+                Err(error) => {
+                    self.say(Sort::Event, format!("{node} dies in the middle of a group: {error}"));
+                    return self.die(node, LoseUnsynced::Random).map(|()| None);
+                }
+                Ok(next) if next == Next::Now || !self.process(node)?.store.to_committer.is_empty() => {}
+                Ok(_) => return Ok(Some(groups)),
             }
         }
-        Ok(Some(ids))
+    }
+
+    /// The flusher does all that it has to do.
+    fn flush(&mut self, node: u32) -> Result<(), String> {
+        let now = self.now();
+        loop {
+            let (outputs, next) = self.process(node)?.store.flush(now, wall_clock(now), usize::MAX);
+            for output in outputs {
+                match output {
+                    FlusherOutput::Written { as_of, written } => {
+                        self.turn(node, |replicator, now| replicator.written(now, as_of, written))?;
+                    }
+                    FlusherOutput::LocalStarts(starts) => self.tell_local_starts(starts)?,
+                    FlusherOutput::Report(report) => {
+                        self.process(node)?.store.to_committer.push_back(CommitterMessage::Flusher(report));
+                    }
+                    FlusherOutput::Repaired { .. } => return Err("scenarios repair no replica".to_owned()),
+                }
+            }
+            if next.map_err(|error| error.to_string())? != Next::Now {
+                return Ok(());
+            }
+        }
     }
 
     /// Ends a node's process.
@@ -65,7 +85,7 @@ impl Stage {
         one.disk.crash();
         one.paused = false;
         if let Some(process) = process {
-            let unsynced = process.writes.iter().filter(|(_, write)| !write.ops.is_empty()).count();
+            let unsynced = process.store.queued_writes().filter(|write| !write.ops.is_empty()).count();
             let text = if unsynced > 0 { format!(" with {unsynced} unsynced writes") } else { String::new() };
             self.say(Sort::Event, format!("{node} is down{text}"));
         }
@@ -74,14 +94,15 @@ impl Stage {
 
     /// A checkpoint, with what it drops below the log start.
     pub(super) fn checkpoint(&mut self, node: u32) -> Result<(), String> {
-        self.must_be_awake(node)?;
-        // What was said before must be durable before the tables that include it.
         self.sync(node)?;
-        let Some(process) = self.node(node)?.process.as_mut() else { return Ok(()) };
-        let tables = process.host.producer_tables();
-        process.store.checkpoint(tables).map_err(|error| error.to_string())?;
-        let starts = process.store.take_local_starts();
+        let process = self.process(node)?;
+        let tables = process.replicator.host_mut().producer_tables();
+        process.store.to_committer.push_back(CommitterMessage::Producers(tables));
         self.say(Sort::Disk, format!("{node} makes a checkpoint"));
+        self.sync(node)
+    }
+
+    fn tell_local_starts(&mut self, starts: Vec<(ReplicaId, LogPoint)>) -> Result<(), String> {
         for (replica, start) in starts {
             let who = words::replica(replica);
             let text =
@@ -94,9 +115,13 @@ impl Stage {
 
     /// The proof that the last sync had returned.
     pub(super) fn seal(&mut self, node: u32) -> Result<(), String> {
-        self.must_be_awake(node)?;
-        let process = self.node(node)?.process.as_mut().expect("it is awake");
-        process.store.seal().map_err(|error| error.to_string())
+        let now = self.now();
+        let store = &mut self.process(node)?.store;
+        // A committer seals when it finds nothing to do.
+        let queued = std::mem::take(&mut store.to_committer);
+        let (_, next) = store.commit(now, true, 0);
+        store.to_committer = queued;
+        next.map(drop).map_err(|error| error.to_string())
     }
 
     /// Decay: both headers of a node's last journal group lose a bit.
@@ -140,7 +165,7 @@ impl Stage {
         let copy = one.copy.as_ref().ok_or("there is no copy")?;
         one.disk = copy_of(copy, u64::from(node) + 2_000).map_err(|error| error.to_string())?;
         // What the copy doesn't know is what its peers must notice.
-        one.told.clear();
+        one.promises = Promises::default();
         self.say(Sort::Event, format!("{node}'s directory is replaced by its copy"));
         Ok(())
     }
@@ -153,7 +178,7 @@ impl Stage {
         let Identity { cluster, node: number, bootstrap, .. } = one.identity.clone();
         one.identity = Identity { cluster, node: number, bootstrap, ..identity };
         identity::save(&one.disk, "", &one.identity).map_err(|error| error.to_string())?;
-        one.told.clear();
+        one.promises = Promises::default();
         self.say(Sort::Event, format!("{node}'s directory is wiped, and set up again under its old name and number"));
         Ok(())
     }
@@ -162,6 +187,11 @@ impl Stage {
         let one = self.node(node)?;
         if one.process.is_some() { Err(format!("{node} is up")) } else { Ok(one) }
     }
+}
+
+/// Nobody sets a wall clock in a scenario.
+pub(super) fn wall_clock(now: MonotonicTime) -> TimestampMs {
+    TimestampMs((now.0 / 1_000_000) as i64)
 }
 
 /// A disk with the same files, all of them durable.

@@ -5,45 +5,65 @@ use super::node::Fetch;
 use super::requests::Asked;
 use super::stage::{Sort, Stage};
 use super::words;
-use dlog_consensus::{HostOutputs, Input, MessageKind, Output, PeerMessage, ReplicaProgress, Reply, WriteId};
+use dlog_consensus::{Input, MessageKind, Output, PeerMessage, Replica, ReplicaProgress, Reply};
 use dlog_core::error::ErrorDetail;
-use dlog_core::write::ReplicaWrite;
-use dlog_core::{Frame, ReplicaId, RequestId};
+use dlog_core::{Frame, MonotonicTime, ReplicaId};
+use dlog_shard::{CommitterMessage, Replicator, ReplicatorOutput};
 
 impl Stage {
-    /// Carries out what a node's replicas said, in order.
-    pub(super) fn execute(&mut self, node: u32, outputs: HostOutputs) {
-        for (replica, output) in outputs {
-            let who = words::replica(replica);
+    /// One turn of a node's replicator: `act` gives it its input, and what it says is carried out.
+    pub(super) fn turn<T>(
+        &mut self,
+        node: u32,
+        act: impl FnOnce(&mut Replicator<Asked>, MonotonicTime) -> T,
+    ) -> Result<T, String> {
+        let (now, mut outputs) = (self.now(), Vec::new());
+        let replicator = &mut self.process(node)?.replicator;
+        let result = act(replicator, now);
+        replicator.end_turn(now, &mut |output| outputs.push(output));
+        replicator.host().replicas().for_each(Replica::assert_invariants);
+        // Writes first: a command is applied at once here, and its turn must not overtake them.
+        outputs.sort_by_key(|output| !matches!(output, ReplicatorOutput::Disk(_)));
+        for output in outputs {
             match output {
-                Output::Write { id, write } => self.queue_write(node, id, write),
-                Output::Send { message } => self.send(node, message),
-                Output::ReadEntries { fetch, from, to, max_bytes, peer } => {
-                    if let Some(process) = self.nodes.get_mut(&node).and_then(|node| node.process.as_mut()) {
-                        process.fetches.push(Fetch { replica, fetch, from, to, max_bytes, peer });
-                    }
-                    let peer = words::replica(peer);
-                    self.say(Sort::Disk, format!("{who} wants {}..{} read for {peer}", from.0, to.0));
-                }
-                Output::Progress(progress) => {
-                    self.say(Sort::Progress, format!("{who} is at {}", words_of(&progress)));
-                }
-                Output::Reply { request, result } => self.reply(node, request, result),
-                Output::Role(change) => self.say(Sort::Event, format!("{who} {}", words::role(&change))),
-                Output::Refused { from, refusal } => {
-                    let from = words::replica(from);
-                    self.say(Sort::Event, format!("{who} refuses a message of {from}: {refusal}"));
-                }
-                Output::Fatal { reason } => {
-                    self.say(Sort::Event, format!("{who} stops: {reason}"));
-                    self.breaks(format!("{who} stops: {reason}"));
-                }
-                Output::Confirmed { intent, membership_index, membership } => {
-                    self.take_confirmation(replica, intent, membership_index, &membership);
-                }
-                Output::Apply { frames } => self.apply(replica, &frames),
-                other => self.say(Sort::Event, format!("{who} says {other:?}")),
+                ReplicatorOutput::Disk(message) => self.queue_for_disk(node, message)?,
+                ReplicatorOutput::Reply { caller, result, .. } => self.reply(node, caller, result),
+                ReplicatorOutput::FromReplica(replica, output) => self.execute(node, replica, output),
+                ReplicatorOutput::Load { .. } => return Err("scenarios repair no replica".to_owned()),
+                ReplicatorOutput::Received(_) | ReplicatorOutput::StateEnded { .. } => {}
             }
+        }
+        Ok(result)
+    }
+
+    fn execute(&mut self, node: u32, replica: ReplicaId, output: Output) {
+        let who = words::replica(replica);
+        match output {
+            Output::Send { message } => self.send(node, message),
+            Output::ReadEntries { fetch, from, to, max_bytes, peer } => {
+                if let Some(process) = self.nodes.get_mut(&node).and_then(|node| node.process.as_mut()) {
+                    process.fetches.push(Fetch { replica, fetch, from, to, max_bytes, peer });
+                }
+                let peer = words::replica(peer);
+                self.say(Sort::Disk, format!("{who} wants {}..{} read for {peer}", from.0, to.0));
+            }
+            Output::Progress(progress) => {
+                self.say(Sort::Progress, format!("{who} is at {}", words_of(&progress)));
+            }
+            Output::Role(change) => self.say(Sort::Event, format!("{who} {}", words::role(&change))),
+            Output::Refused { from, refusal } => {
+                let from = words::replica(from);
+                self.say(Sort::Event, format!("{who} refuses a message of {from}: {refusal}"));
+            }
+            Output::Fatal { reason } => {
+                self.say(Sort::Event, format!("{who} stops: {reason}"));
+                self.breaks(format!("{who} stops: {reason}"));
+            }
+            Output::Confirmed { intent, membership_index, membership } => {
+                self.take_confirmation(replica, intent, membership_index, &membership);
+            }
+            Output::Apply { frames } => self.apply(replica, &frames),
+            other => self.say(Sort::Event, format!("{who} says {other:?}")),
         }
     }
 
@@ -58,25 +78,21 @@ impl Stage {
         }
     }
 
-    fn queue_write(&mut self, node: u32, id: WriteId, write: ReplicaWrite) {
-        if !write.ops.is_empty() {
-            let ops: Vec<String> = write.ops.iter().map(|op| words::write_op(&self.requests, op)).collect();
-            let who = words::replica(write.replica);
-            self.say(Sort::Disk, format!("{who} writes {}, commit {}", ops.join(", "), write.commit.0));
+    fn queue_for_disk(&mut self, node: u32, message: CommitterMessage) -> Result<(), String> {
+        if let CommitterMessage::Writes { writes, .. } = &message {
+            for (_, write) in writes.iter().filter(|(_, write)| !write.ops.is_empty()) {
+                let ops: Vec<String> = write.ops.iter().map(|op| words::write_op(&self.requests, op)).collect();
+                let who = words::replica(write.replica);
+                self.say(Sort::Disk, format!("{who} writes {}, commit {}", ops.join(", "), write.commit.0));
+            }
         }
-        if let Some(process) = self.nodes.get_mut(&node).and_then(|node| node.process.as_mut()) {
-            process.writes.push((id, write));
-        }
+        self.process(node)?.store.to_committer.push_back(message);
+        Ok(())
     }
 
     fn send(&mut self, node: u32, message: PeerMessage) {
-        // Questions about a term to come promise nothing.
-        let asks = [MessageKind::RequestPreVote, MessageKind::RequestPreVoteResponse];
-        if !asks.contains(&message.kind)
-            && let Some(node) = self.nodes.get_mut(&node)
-        {
-            let told = node.told.entry(message.from).or_default();
-            *told = (*told).max(message.term);
+        if let Some(Err(what)) = self.nodes.get_mut(&node).map(|node| node.promises.sent(&message)) {
+            self.breaks(what);
         }
         self.note_leader(&message);
         let text = words::message(&self.requests, &message);
@@ -91,20 +107,13 @@ impl Stage {
         let leads = [MessageKind::Append, MessageKind::Heartbeat, MessageKind::Snapshot, MessageKind::TimeoutNow];
         if leads.contains(&message.kind) {
             let life = self.nodes.get(&message.from.node().0).map_or(0, |node| node.lives);
-            let leader = *self.leaders.entry(message.term).or_insert((message.from, life));
-            if leader != (message.from, life) {
-                let (who, other) = (words::replica(message.from), words::replica(leader.0));
-                self.breaks(format!("{who} leads term {}, which {other} led before", message.term.0));
+            if let Err(what) = self.leaders.leads(message.log, message.term, message.from, life) {
+                self.breaks(what);
             }
         }
     }
 
-    fn reply(&mut self, node: u32, request: RequestId, result: Result<Reply, ErrorDetail>) {
-        let waiting = self.nodes.get_mut(&node).and_then(|node| node.process.as_mut());
-        let Some(asked) = waiting.and_then(|process| process.waiting.remove(&request)) else {
-            self.breaks(format!("{node} answers request {} twice, or unasked", request.0));
-            return;
-        };
+    fn reply(&mut self, node: u32, asked: Asked, result: Result<Reply, ErrorDetail>) {
         match (asked, result) {
             (Asked::Append(value), Ok(Reply::Appended(appended))) => {
                 let again = if appended.duplicate { ", which was there already" } else { "" };

@@ -49,7 +49,7 @@ impl Stage {
         self.must_be_awake(node)?;
         let intent = self.catalogue.intent.clone().ok_or("the catalogue intends nothing")?;
         let process = self.node(node)?.process.as_ref().expect("it is awake");
-        let replicas: Vec<ReplicaId> = process.host.replicas().map(dlog_consensus::Replica::id).collect();
+        let replicas: Vec<ReplicaId> = process.replicator.host().replicas().map(dlog_consensus::Replica::id).collect();
         replicas.into_iter().try_for_each(|replica| self.step(replica, Input::Intend(intent.clone())))
     }
 
@@ -90,7 +90,9 @@ impl Stage {
     pub(super) fn check_members(&mut self, wanted: &Membership) -> Result<(), String> {
         let mut looked = 0;
         for process in self.nodes.values().filter_map(|node| node.process.as_ref()) {
-            for machine in process.host.replicas().filter(|machine| wanted.members().contains(&machine.id())) {
+            for machine in
+                process.replicator.host().replicas().filter(|machine| wanted.members().contains(&machine.id()))
+            {
                 looked += 1;
                 let has = machine.membership();
                 if has.is_joint() || (&has.voters, &has.learners) != (&wanted.voters, &wanted.learners) {
@@ -110,6 +112,6 @@ impl Stage {
         let line = |machine: &dlog_consensus::Replica| {
             format!("{} has {}", words::replica(machine.id()), words::members(machine.membership()))
         };
-        process.host.replicas().map(line).collect()
+        process.replicator.host().replicas().map(line).collect()
     }
 }

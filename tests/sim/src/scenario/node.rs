@@ -1,13 +1,15 @@
 //! `Node` of a scenario: a disk that outlives its processes, and at most one process.
 
 use super::requests::Asked;
-use dlog_consensus::{FetchId, Host, WriteId};
-use dlog_core::write::ReplicaWrite;
+use crate::checkers::promises::Promises;
+use crate::store::Store;
+use dlog_consensus::FetchId;
 use dlog_core::{Boot, BootstrapMember, ClusterId, DirectoryId, GroupNumber, Identity};
-use dlog_core::{LogIndex, NodeId, ReplicaId, RequestId, Term};
+use dlog_core::{LogIndex, NodeId, ReplicaId};
 use dlog_replication::PeerTable;
-use dlog_storage::{ShardStore, SimDisk, SimDiskOptions, identity};
-use std::collections::BTreeMap;
+use dlog_shard::Replicator;
+use dlog_storage::{SimDisk, SimDiskOptions, identity};
+use std::collections::{BTreeMap, BTreeSet};
 
 /// The cluster's name.
 pub const CLUSTER: ClusterId = ClusterId([0x5c; 16]);
@@ -31,18 +33,14 @@ pub struct Fetch {
 
 /// A running process.
 pub struct Process {
-    /// Its replicas.
-    pub host: Host,
+    /// Its replicas, and who waits for an answer.
+    pub replicator: Replicator<Asked>,
     /// Its files.
-    pub store: ShardStore<SimDisk>,
-    /// Said, but not yet durable.
-    pub writes: Vec<(WriteId, ReplicaWrite)>,
+    pub store: Store,
+    /// The replicas that its disk knew at the start, deleted or not, and those created since.
+    pub used: BTreeSet<ReplicaId>,
     /// Frames to read for peers that lag.
     pub fetches: Vec<Fetch>,
-    /// Who waits for an answer.
-    pub waiting: BTreeMap<RequestId, Asked>,
-    /// The next request's id.
-    pub next_request: u64,
     /// The boots that were admitted in this life, and those that were told to go away.
     pub met: BTreeMap<u32, (Boot, bool)>,
 }
@@ -65,8 +63,8 @@ pub struct Node {
     pub paused: bool,
     /// Syncs only when a command says so.
     pub slow: bool,
-    /// The highest term it has answered or led in: a promise that must outlive its process.
-    pub told: BTreeMap<ReplicaId, Term>,
+    /// The terms and votes that must outlive its process.
+    pub promises: Promises,
     /// A copy of its directory.
     pub copy: Option<SimDisk>,
     /// Counts its lives and its disks, so that no two use the same seed.
@@ -86,7 +84,7 @@ impl Node {
             process: None,
             paused: false,
             slow: false,
-            told: BTreeMap::new(),
+            promises: Promises::default(),
             copy: None,
             lives: 0,
         }

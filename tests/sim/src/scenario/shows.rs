@@ -27,7 +27,7 @@ impl Stage {
                 status.progress.read_bound.0,
             )
         };
-        process.host.replicas().map(line).collect()
+        process.replicator.host().replicas().map(line).collect()
     }
 
     /// What stands in the segments of a node, also what isn't committed.
@@ -36,9 +36,9 @@ impl Stage {
             return vec![format!("{node} is down")];
         };
         let mut lines = Vec::new();
-        for machine in process.host.replicas() {
+        for machine in process.replicator.host().replicas() {
             let who = words::replica(machine.id());
-            let Some(reader) = process.store.reader(machine.id()) else {
+            let Some(reader) = process.store.readers.get(&machine.id()) else {
                 lines.push(format!("{who} has no segments"));
                 continue;
             };

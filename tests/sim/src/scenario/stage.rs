@@ -2,12 +2,14 @@
 //! command says.
 
 use super::members::Catalogue;
-use super::node::Node;
+use super::node::{Node, Process};
 use super::requests::{Asked, Requests};
 use super::wire::{Selection, Sent, Wire};
 use super::words;
+use crate::checkers::leaders::Leaders;
 use dlog_consensus::{FetchError, Input, Membership, Proposal, ReplicaOptions};
-use dlog_core::{LogId, MonotonicTime, ReplicaId, RequestId, Term};
+use dlog_core::{LogId, MonotonicTime, ReplicaId, RequestId};
+use dlog_shard::Replicator;
 use dlog_storage::{JournalOptions, LogOptions, StoreOptions};
 use std::collections::BTreeMap;
 
@@ -48,7 +50,7 @@ pub struct Stage {
     pub(super) options: ReplicaOptions,
     pub(super) store: StoreOptions,
     /// Who led a term, and in which life.
-    pub(super) leaders: BTreeMap<Term, (ReplicaId, u64)>,
+    pub(super) leaders: Leaders,
     now: u64,
     lines: Vec<(Sort, String)>,
     broken: Vec<String>,
@@ -85,7 +87,7 @@ impl Default for Stage {
             catalogue: Catalogue::default(),
             options,
             store: StoreOptions { journal, log, tail_cache_bytes: 0, ..StoreOptions::default() },
-            leaders: BTreeMap::new(),
+            leaders: Leaders::default(),
             now: 0,
             lines: Vec::new(),
             broken: Vec::new(),
@@ -147,32 +149,30 @@ impl Stage {
         }
     }
 
+    /// The process of a node that is awake.
+    pub(super) fn process(&mut self, node: u32) -> Result<&mut Process, String> {
+        self.must_be_awake(node)?;
+        Ok(self.node(node)?.process.as_mut().expect("it is awake"))
+    }
+
+    /// The node of a replica that a script names.
+    fn home_of(&mut self, replica: ReplicaId) -> Result<u32, String> {
+        let node = replica.node().0;
+        let is_there = self.process(node)?.replicator.host().contains(replica);
+        if is_there { Ok(node) } else { Err(format!("there is no replica {}", words::replica(replica))) }
+    }
+
     /// Steps one replica, and carries out what it says.
     pub(super) fn step(&mut self, replica: ReplicaId, input: Input) -> Result<(), String> {
-        let (now, node) = (self.now(), replica.node().0);
-        self.must_be_awake(node)?;
-        let process = self.node(node)?.process.as_mut().expect("it is awake");
-        let mut outputs = Vec::new();
-        if !process.host.step(now, replica, input, &mut outputs) {
-            return Err(format!("there is no replica {}", words::replica(replica)));
-        }
-        if let Some(machine) = process.host.get(replica) {
-            machine.assert_invariants();
-        }
-        self.execute(node, outputs);
-        Ok(())
+        let node = self.home_of(replica)?;
+        self.turn(node, |replicator, now| replicator.step(now, replica, input))
     }
 
     /// One tick on each of these nodes.
     pub(super) fn tick(&mut self, nodes: &[u32]) -> Result<(), String> {
         self.now += TICK_NS;
-        let now = self.now();
         for node in nodes {
-            self.must_be_awake(*node)?;
-            let process = self.node(*node)?.process.as_mut().expect("it is awake");
-            let mut outputs = Vec::new();
-            process.host.tick_all(now, &mut outputs);
-            self.execute(*node, outputs);
+            self.turn(*node, Replicator::tick)?;
             self.tell_synced(*node);
         }
         Ok(())
@@ -185,28 +185,18 @@ impl Stage {
         asked: Asked,
         input: impl FnOnce(RequestId) -> Input,
     ) -> Result<(), String> {
-        let node = replica.node().0;
-        self.must_be_awake(node)?;
-        let process = self.node(node)?.process.as_mut().expect("it is awake");
-        let request = RequestId(process.next_request);
-        process.next_request += 1;
-        process.waiting.insert(request, asked);
-        self.step(replica, input(request))
+        let node = self.home_of(replica)?;
+        self.turn(node, |replicator, now| replicator.ask(now, replica, asked, input))
     }
 
     /// Several proposals arrive at once.
     pub(super) fn ask_all(&mut self, replica: ReplicaId, proposals: Vec<(String, Proposal)>) -> Result<(), String> {
-        let node = replica.node().0;
-        self.must_be_awake(node)?;
-        let process = self.node(node)?.process.as_mut().expect("it is awake");
-        let mut all = Vec::new();
-        for (value, proposal) in proposals {
-            let request = RequestId(process.next_request);
-            process.next_request += 1;
-            process.waiting.insert(request, Asked::Append(value));
-            all.push(Proposal { request, ..proposal });
-        }
-        self.step(replica, Input::ProposeAll(all))
+        let node = self.home_of(replica)?;
+        self.turn(node, |replicator, now| {
+            for (value, proposal) in proposals {
+                replicator.propose(now, replica, proposal, Asked::Append(value));
+            }
+        })
     }
 
     /// Delivers what is meant. Messages to a paused node wait in its socket.
@@ -222,41 +212,32 @@ impl Stage {
             }
             let text = words::message(&self.requests, &sent.message);
             self.say(Sort::Message, format!("arrives: {text}"));
-            self.arrive(sent);
+            self.arrive(sent)?;
         }
         Ok(())
     }
 
     /// A message arrives, with what its sender had synced: at a process that believes its sender,
     /// or nowhere.
-    fn arrive(&mut self, sent: Sent) {
+    fn arrive(&mut self, sent: Sent) -> Result<(), String> {
         let Sent { message, synced, .. } = sent;
-        let (from, to, now) = (message.from.node().0, message.to.node().0, self.now());
+        let (from, to) = (message.from.node().0, message.to.node().0);
         if self.wire.is_cut(from, to) || !self.admits(to, from) {
-            return;
+            return Ok(());
         }
         self.hear_synced(to, from, synced);
-        let Some(process) = self.nodes.get_mut(&to).and_then(|node| node.process.as_mut()) else { return };
-        let mut outputs = Vec::new();
-        if !process.host.receive(now, message.clone(), &mut outputs) {
+        if !self.process(to)?.replicator.host().contains(message.to) {
             self.say(Sort::Event, format!("{to} has no replica {}", words::replica(message.to)));
-            return;
         }
-        if let Some(machine) = process.host.get(message.to) {
-            machine.assert_invariants();
-        }
-        self.execute(to, outputs);
+        self.turn(to, |replicator, now| replicator.receive(now, message))
     }
 
     /// Reads what lagging peers wait for.
     pub(super) fn fetch(&mut self, node: u32) -> Result<bool, String> {
-        self.must_be_awake(node)?;
-        let process = self.node(node)?.process.as_mut().expect("it is awake");
-        let fetches = std::mem::take(&mut process.fetches);
+        let fetches = std::mem::take(&mut self.process(node)?.fetches);
         let some = !fetches.is_empty();
         for fetch in fetches {
-            let process = self.node(node)?.process.as_mut().expect("it is awake");
-            let result = match process.store.reader(fetch.replica) {
+            let result = match self.process(node)?.store.readers.get(&fetch.replica) {
                 Some(reader) => reader.read_frames(fetch.from, fetch.to, fetch.max_bytes as usize),
                 None => return Err(format!("{node} has no segments")),
             };
@@ -300,7 +281,7 @@ impl Stage {
             while !self.has_seen()
                 && let Some(sent) = self.wire.take_next(|node| !paused.contains(&node))
             {
-                self.arrive(sent);
+                self.arrive(sent)?;
                 moved = true;
             }
             for node in self.awake() {
@@ -308,7 +289,7 @@ impl Stage {
                     return Ok(());
                 }
                 let one = &self.nodes[&node];
-                let writes = one.process.as_ref().is_some_and(|process| !process.writes.is_empty());
+                let writes = one.process.as_ref().is_some_and(|process| process.store.queued_writes().next().is_some());
                 if writes && !one.slow {
                     self.sync(node)?;
                     moved = true;

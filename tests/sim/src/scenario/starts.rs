@@ -1,14 +1,17 @@
 //! A node's start (recovery, replay, a new boot), the replicas it is told to create, and whom it
 //! believes.
 
+use super::disks::wall_clock;
 use super::node::{CLUSTER, Node, Process};
 use super::stage::{Sort, Stage};
 use super::words;
-use dlog_consensus::{Host, Membership, ReplicaLoader, encode_membership};
+use crate::store::Store;
+use dlog_consensus::{Host, Membership, encode_membership};
 use dlog_core::write::{Create, LogPoint, ReplicaState, RestoredReplica};
 use dlog_core::{Boot, GroupNumber, LogIndex, NodeId, ReplicaId, ShardId};
 use dlog_replication::{PeerIdentity, PeerTable};
-use dlog_storage::{ShardIdentity, ShardStore, SimDisk, boots, identity};
+use dlog_shard::{Loaded, Replicator, RestoreOptions, restore};
+use dlog_storage::{ShardIdentity, ShardStore, SpaceKeeper, SpaceOptions, boots, identity};
 use std::collections::BTreeMap;
 
 /// Bytes of frames replayed at once; small, so that several reads are needed.
@@ -51,33 +54,22 @@ impl Stage {
     /// the node had, or has, is not created: what it had promised is gone, or is here.
     pub(super) fn create(&mut self, replica: ReplicaId) -> Result<(), String> {
         let (node, who) = (replica.node().0, words::replica(replica));
-        self.must_be_awake(node)?;
-        let (now, options, log) = (self.now(), self.options.clone(), self.log);
+        let (options, log) = (self.options.clone(), self.log);
         let membership = encode_membership(&self.membership);
         let create = Create { intent: LogIndex(1), membership, start: LogPoint::default() };
-        let process = self.node(node)?.process.as_mut().expect("it is awake");
-        let here = process.store.replicas().any(|known| known == replica);
-        if here || process.store.known_tombstones().any(|(known, _)| known == replica) {
+        if !self.process(node)?.used.insert(replica) {
             self.say(Sort::Event, format!("{node} doesn't create {who}: it was started here before"));
             return Ok(());
         }
-        let mut outputs = Vec::new();
-        let made = process.host.create(now, options, replica, log, create, &mut outputs);
-        made.map_err(|error| error.to_string())?;
-        self.execute(node, outputs);
-        Ok(())
+        let made = self.turn(node, |replicator, now| replicator.start(now, options, (replica, log), create, false))?;
+        made.map_err(|error| error.to_string())
     }
 
     /// Ends a replica for good.
     pub(super) fn delete(&mut self, replica: ReplicaId) -> Result<(), String> {
         let node = replica.node().0;
-        self.must_be_awake(node)?;
         let ended = self.catalogue.intent.as_ref().map_or(LogIndex(1), |intent| intent.version).next();
-        let process = self.node(node)?.process.as_mut().expect("it is awake");
-        let mut outputs = Vec::new();
-        process.host.delete(replica, ended, &mut outputs);
-        self.execute(node, outputs);
-        Ok(())
+        self.turn(node, |replicator, now| replicator.delete(now, replica, ended)).map(drop)
     }
 
     /// Starts a node's process.
@@ -103,7 +95,8 @@ impl Stage {
             }
         };
         one.recovered = store.last_group();
-        let told = one.told.clone();
+        let keeper = SpaceKeeper::open(one.disk.clone(), SHARD, SpaceOptions::of_reserve(0, 1));
+        let keeper = keeper.map_err(|error| error.to_string())?;
         let mut host = Host::new(boot.random);
         let torn = if store.found_torn_group() { ", a torn group dropped" } else { "" };
         self.say(
@@ -113,19 +106,22 @@ impl Stage {
         for (replica, error) in store.damage() {
             self.say(Sort::Event, format!("{} is damaged: {error}", words::replica(replica)));
         }
+        let used = store.replicas().chain(store.known_tombstones().map(|(replica, _)| replica)).collect();
+        let store = Store::new(store, keeper, self.now(), wall_clock(self.now()));
+        let options = RestoreOptions { states: &BTreeMap::new(), replica: options, read_bytes: REPLAY_BYTES };
         for replica in restored {
-            let (id, term) = (replica.state.replica, replica.state.term);
-            let promised = told.get(&id).copied().unwrap_or_default();
-            if term < promised {
-                let who = words::replica(id);
-                self.breaks(format!("{who} comes back in term {term}, and had spoken in {}", promised.0));
+            if let Err(what) = self.nodes[&node].promises.restored(&replica) {
+                self.breaks(what);
             }
             self.say(Sort::Event, words_of(&replica));
-            restore(&store, &mut host, replica, &options)?;
+            let reader = store.readers.get(&replica.state.replica);
+            match restore(reader, replica, &options, host.draw_seed(), |_, _| {}).map_err(|error| error.to_string())? {
+                Loaded::Running(replica) => host.add(*replica),
+                Loaded::Waits(_) => return Err("scenarios repair no replica".to_owned()),
+            }
         }
-        let (writes, fetches) = (Vec::new(), Vec::new());
-        let (waiting, met) = (BTreeMap::new(), BTreeMap::new());
-        self.node(node)?.process = Some(Process { host, store, writes, fetches, waiting, next_request: 1, met });
+        let replicator = Replicator::new(host, usize::MAX);
+        self.node(node)?.process = Some(Process { replicator, store, used, fetches: Vec::new(), met: BTreeMap::new() });
         self.greet_all(node);
         Ok(())
     }
@@ -164,7 +160,7 @@ impl Stage {
     /// What a node says to be synced when it sends something.
     pub(super) fn synced(&self, node: u32) -> (Boot, GroupNumber) {
         let node = &self.nodes[&node];
-        let group = node.process.as_ref().map_or(GroupNumber(0), |process| process.store.last_group());
+        let group = node.process.as_ref().map_or(GroupNumber(0), |process| process.store.committer.last_group());
         (node.identity.boot, group)
     }
 
@@ -197,30 +193,6 @@ impl Stage {
             }
         }
     }
-}
-
-/// Loads a replica that storage knows.
-fn restore(
-    store: &ShardStore<SimDisk>,
-    host: &mut Host,
-    restored: RestoredReplica,
-    options: &dlog_consensus::ReplicaOptions,
-) -> Result<(), String> {
-    let id = restored.state.replica;
-    let mut loader = ReplicaLoader::new(restored, LogIndex::ZERO, options).map_err(|error| error.to_string())?;
-    let wanted = loader.wanted();
-    let mut next = wanted.start;
-    while next < wanted.end {
-        let reader = store.reader(id).ok_or("its segments are gone")?;
-        let frames = reader.read_frames(next, wanted.end, REPLAY_BYTES).map_err(|error| error.to_string())?;
-        for frame in frames {
-            next = frame.index.next();
-            loader.replay(frame).map_err(|error| error.to_string())?;
-        }
-    }
-    let machine = loader.finish(options.clone(), host.draw_seed()).map_err(|error| error.to_string())?;
-    host.add(machine);
-    Ok(())
 }
 
 fn words_of(restored: &RestoredReplica) -> String {

@@ -10,47 +10,12 @@ use crate::report::Failure;
 use crate::schedule::{MICROSECOND, MILLISECOND};
 use dlog_core::mutants::{self, Mutant};
 use dlog_core::write::{ReplicaWrite, WriteOp};
-use dlog_shard::{Committed, CommitterMessage, CommitterOptions, CommitterOutput, CommitterPort, Next};
+use dlog_shard::{Committed, CommitterMessage, CommitterOutput, Next};
 use dlog_storage::{LoseUnsynced, StorageError};
-use std::collections::VecDeque;
 use std::time::Duration;
 
 /// How late a build syncs that does so in the background.
 const BACKGROUND_SYNC: u64 = 100 * MILLISECOND;
-
-/// Small and soon, as the files are small and runs short.
-pub(crate) const COMMITTER: CommitterOptions = CommitterOptions {
-    group_bytes: 64 << 10,
-    slice_bytes: 64 << 10,
-    removal_every: Duration::ZERO,
-    ballast_after: Duration::ZERO,
-};
-
-/// What surrounds a committer in its turn.
-struct Port<'a> {
-    queue: &'a mut VecDeque<CommitterMessage>,
-    outputs: Vec<CommitterOutput>,
-    is_awaited: bool,
-    owed: usize,
-}
-
-impl CommitterPort for Port<'_> {
-    fn receive(&mut self) -> Option<CommitterMessage> {
-        self.queue.pop_front()
-    }
-
-    fn send(&mut self, output: CommitterOutput) {
-        self.outputs.push(output);
-    }
-
-    fn is_awaited(&self) -> bool {
-        self.is_awaited
-    }
-
-    fn owed_bytes(&self) -> u64 {
-        self.owed as u64
-    }
-}
 
 impl World {
     /// Puts a message into the committer's queue.
@@ -62,7 +27,7 @@ impl World {
 
     /// The same, for whoever holds the process. A thread that rests begins.
     pub(crate) fn tell_disk(&mut self, node: usize, process: &mut Process, message: CommitterMessage) {
-        process.disk.queue.push_back(message);
+        process.store.to_committer.push_back(message);
         if matches!(process.disk.step, DiskStep::Rest) {
             self.begin_turn(node, process, false);
         }
@@ -73,7 +38,7 @@ impl World {
     fn begin_turn(&mut self, node: usize, process: &mut Process, more: bool) {
         let writes = |message: &CommitterMessage| matches!(message, CommitterMessage::Writes { .. });
         let mut delay = 20 * MICROSECOND;
-        let syncs = more || process.disk.queue.iter().any(writes);
+        let syncs = more || process.store.to_committer.iter().any(writes);
         if syncs {
             delay += self.sync_time(node);
         }
@@ -167,10 +132,7 @@ impl World {
     fn commit(&mut self, node: usize, process: &mut Process) -> Result<(), StorageError> {
         self.interrupt_cut(node, process)?;
         let (now, ballast) = (self.nodes[node].clock(self.schedule.now()), self.has_ballast(node));
-        let (is_awaited, owed) = (self.random.bool(), process.disk.owed);
-        let mut port = Port { queue: &mut process.disk.queue, outputs: Vec::new(), is_awaited, owed };
-        let turned = process.committer.turn(now, &mut port);
-        let outputs = port.outputs;
+        let (outputs, turned) = process.store.commit(now, self.random.bool(), process.disk.owed);
         let next = match turned {
             Ok(next) => next,
             Err(error) => {
@@ -201,7 +163,7 @@ impl World {
                 }
                 CommitterOutput::Finished { received, .. } => process.disk.owed -= received,
                 CommitterOutput::Flush(message) => {
-                    process.following.push_back(message);
+                    process.store.to_flusher.push_back(message);
                     self.wake_segments(node, process);
                 }
                 CommitterOutput::WantsProducers => process.inbox.push_back(Inbound::TakeProducers),
@@ -212,7 +174,7 @@ impl World {
         match next {
             Next::Never => process.disk.closed = true,
             Next::Now => self.begin_turn(node, process, true),
-            Next::After(_) if !process.disk.queue.is_empty() => self.begin_turn(node, process, false),
+            Next::After(_) if !process.store.to_committer.is_empty() => self.begin_turn(node, process, false),
             Next::After(pause) => self.next_step(node, process, DiskStep::Rest, pause.as_nanos() as u64),
         }
     }
@@ -220,14 +182,10 @@ impl World {
     /// A group that takes frames away is rare, and so is a fault in its middle: sometimes one is
     /// made.
     fn interrupt_cut(&mut self, node: usize, process: &mut Process) -> Result<(), StorageError> {
-        let queued = process.disk.queue.iter().filter_map(|message| match message {
-            CommitterMessage::Writes { writes, .. } => Some(writes.iter().map(|(_, write)| write)),
-            _ => None,
-        });
         let cuts = |write: &&ReplicaWrite| {
             write.ops.iter().any(|op| matches!(op, WriteOp::Truncate { .. } | WriteOp::Reset(_)))
         };
-        let Some(write) = queued.flatten().find(cuts) else { return Ok(()) };
+        let Some(write) = process.store.queued_writes().find(cuts).cloned() else { return Ok(()) };
         let may = self.phase == Phase::Safety && self.options.faults.iter().any(|fault| fault.0 == Fault::PowerSoon);
         if may && self.fault_random.u8(0..4) > 0 {
             self.nodes[node].disk.cut_power_after(self.fault_random.u64(1..8));
@@ -235,7 +193,7 @@ impl World {
             self.nodes[node].disk_faulted = true;
         }
         if mutants::is(Mutant::TruncateBeforeGroup) {
-            process.flusher.truncate_before_group(std::slice::from_ref(write))?;
+            process.store.flusher.truncate_before_group(&[write])?;
         }
         Ok(())
     }

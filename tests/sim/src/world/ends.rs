@@ -30,7 +30,8 @@ impl World {
         }
         let Some(process) = &self.nodes[node].process else { return Ok(()) };
         let Some(&replica) = process.by_log.get(&log) else { return Ok(()) };
-        let (Some(segments), Some(progress)) = (process.readers.get(&replica), process.progress.get(&replica)) else {
+        let (Some(segments), Some(progress)) = (process.store.readers.get(&replica), process.progress.get(&replica))
+        else {
             return Ok(());
         };
         let (bound, log_start) = (progress.read_bound, progress.log_start.max(segments.log_start()));

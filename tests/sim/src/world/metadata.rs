@@ -280,7 +280,7 @@ impl World {
         self.counts.deletions += 1;
         process.by_log.retain(|_, here| *here != replica);
         process.progress.remove(&replica);
-        process.readers.remove(&replica);
+        process.store.readers.remove(&replica);
         process.faulty.remove(&replica);
         process.observed.remove(&replica);
         Ok(())

@@ -18,7 +18,7 @@ impl World {
         if known && process.faulty.contains(&replica) {
             return true;
         }
-        let Some(faults) = process.readers.get(&replica).and_then(|reader| faults_of(reader, error)) else {
+        let Some(faults) = process.store.readers.get(&replica).and_then(|reader| faults_of(reader, error)) else {
             return false;
         };
         process.faulty.insert(replica);
@@ -30,7 +30,9 @@ impl World {
 
     /// A start found a segment missing or short.
     pub(crate) fn report_damage(&mut self, process: &mut Process, replica: ReplicaId, error: &StorageError) {
-        let Some(faults) = process.readers.get(&replica).and_then(|reader| faults_of(reader, error)) else { return };
+        let Some(faults) = process.store.readers.get(&replica).and_then(|reader| faults_of(reader, error)) else {
+            return;
+        };
         self.note_of(replica, format_args!("{replica} starts without {faults:?}"));
         if process.faulty.insert(replica) {
             self.counts.faults += faults.len() as u64;
@@ -45,7 +47,7 @@ impl World {
         }
         let Some(process) = &self.nodes[node].process else { return };
         let mut found = Vec::new();
-        for (replica, reader) in &process.readers {
+        for (replica, reader) in &process.store.readers {
             for name in reader.segment_names() {
                 match reader.faults_in(name, &mut |_| true) {
                     Ok(faults) if !faults.is_empty() => found.push((*replica, faults)),
@@ -92,7 +94,7 @@ impl World {
     fn is_kept(&self, node: usize, log: LogId, fault: &FaultStatus) -> bool {
         (0..self.nodes.len()).filter(|other| *other != node && self.is_sound(*other)).any(|other| {
             let Some(process) = &self.nodes[other].process else { return true };
-            let Some(reader) = process.by_log.get(&log).and_then(|replica| process.readers.get(replica)) else {
+            let Some(reader) = process.by_log.get(&log).and_then(|replica| process.store.readers.get(replica)) else {
                 return false;
             };
             let last = reader.read_frames(fault.last, fault.last.next(), 1);

@@ -224,7 +224,7 @@ impl World {
             return Ok(());
         };
         let Some(&replica) = process.by_log.get(&log) else { return Ok(()) };
-        let Some(segments) = process.readers.get(&replica) else { return Ok(()) };
+        let Some(segments) = process.store.readers.get(&replica) else { return Ok(()) };
         let mut bound = process.progress.get(&replica).map_or(Offset::ZERO, |progress| progress.read_bound);
         if self.options.broken == Broken::UncommittedRead {
             bound = segments.log_end();

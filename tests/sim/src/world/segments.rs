@@ -5,40 +5,8 @@ use super::{Event, Phase, World};
 use crate::node::{Inbound, Process};
 use crate::report::Failure;
 use crate::schedule::{MICROSECOND, MILLISECOND};
-use dlog_core::ReplicaId;
-use dlog_shard::{CommitterMessage, FlusherMessage, FlusherOutput, FlusherPort, FlusherReport, Next};
-use dlog_storage::{LogReader, SimDisk, StorageError, WrittenOut};
-use std::collections::{BTreeMap, VecDeque};
-
-/// What surrounds a flusher in its turn.
-struct Port<'a> {
-    queue: &'a mut VecDeque<FlusherMessage>,
-    /// How many messages it takes at most.
-    most: usize,
-    outputs: Vec<FlusherOutput>,
-    readers: &'a mut BTreeMap<ReplicaId, LogReader<SimDisk>>,
-}
-
-impl FlusherPort<SimDisk> for Port<'_> {
-    fn receive(&mut self) -> Option<FlusherMessage> {
-        self.most = self.most.checked_sub(1)?;
-        self.queue.pop_front()
-    }
-
-    fn send(&mut self, output: FlusherOutput) {
-        self.outputs.push(output);
-    }
-
-    fn add_readers(&mut self, written: &[WrittenOut], open: impl Fn(ReplicaId) -> Option<LogReader<SimDisk>>) {
-        for replica in written.iter().map(|written| written.replica) {
-            if !self.readers.contains_key(&replica)
-                && let Some(reader) = open(replica)
-            {
-                self.readers.insert(replica, reader);
-            }
-        }
-    }
-}
+use dlog_shard::{CommitterMessage, FlusherMessage, FlusherOutput, FlusherReport, Next};
+use dlog_storage::StorageError;
 
 impl World {
     /// There is a message for the thread. Now and then it is busy elsewhere, and groups pile up.
@@ -86,14 +54,12 @@ impl World {
     }
 
     fn flush(&mut self, node: usize, process: &mut Process) -> Result<(), StorageError> {
-        let waiting = process.following.len();
+        let waiting = process.store.to_flusher.len();
         let most = if self.random.u8(0..4) == 0 { self.random.usize(0..=waiting) } else { waiting };
         let most = self.stand_still(process).unwrap_or(most);
         let (now, wall) = (self.nodes[node].clock(self.schedule.now()), self.wall_clock(node));
-        let (queue, readers) = (&mut process.following, &mut process.readers);
-        let mut port = Port { queue, most, outputs: Vec::new(), readers };
-        let turned = process.flusher.turn(now, wall, &mut port);
-        for output in port.outputs {
+        let (outputs, turned) = process.store.flush(now, wall, most);
+        for output in outputs {
             match output {
                 FlusherOutput::Written { as_of, written } => process.inbox.push_back(Inbound::Written(as_of, written)),
                 FlusherOutput::LocalStarts(starts) => {
@@ -117,7 +83,7 @@ impl World {
                 let took = self.sync_time(node);
                 self.segments_after(node, process, took);
             }
-            Next::After(_) if !process.following.is_empty() => {
+            Next::After(_) if !process.store.to_flusher.is_empty() => {
                 self.segments_after(node, process, 30 * MICROSECOND);
             }
             Next::After(pause) => self.segments_after(node, process, pause.as_nanos() as u64),
@@ -138,7 +104,7 @@ impl World {
             FlusherMessage::Follow(group) => group.shortened().next().is_some(),
             _ => false,
         };
-        let before = process.following.iter().position(shortens).filter(|before| *before > 0);
+        let before = process.store.to_flusher.iter().position(shortens).filter(|before| *before > 0);
         if before.is_some() || self.fault_random.u8(0..100) == 0 {
             process.segments_still_until = self.schedule.now() + self.fault_random.u64(0..=still_ms) * MILLISECOND;
         }

@@ -2,25 +2,24 @@
 //! `start_shard` does it.
 
 use super::coordinators::Coordinators;
-use super::disks::COMMITTER;
 use super::turns::PROPOSED_BYTES_PER_STEP;
 use super::{Event, Phase, World, full_disks};
 use crate::node::{ApplyThread, DiskThread, Lost, Process, StatesThread, id_of};
 use crate::options::Fault;
 use crate::report::Failure;
 use crate::schedule::MILLISECOND;
+use crate::store::Store;
 use dlog_consensus::{Host, LoadError, StateFound};
 use dlog_core::write::RestoredReplica;
 use dlog_core::{LogId, ReplicaId, ShardId};
 use dlog_replication::LocalReplicas;
 use dlog_replication::leadership::Balancer;
 use dlog_replication::reconcile::LocalReplica;
-use dlog_shard::{Backlog, Committer, Flusher, Loaded, Replicator, RestoreError, RestoreOptions, restore};
+use dlog_shard::{Loaded, Replicator, RestoreError, RestoreOptions, restore};
 use dlog_storage::space_keeper::open_store;
 use dlog_storage::{ClusterId, LoseUnsynced, ShardIdentity, StateStore, StorageError};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::rc::Rc;
-use std::sync::Arc;
 
 /// The simulated cluster's name.
 pub(crate) const CLUSTER: ClusterId = ClusterId([0xd1; 16]);
@@ -28,8 +27,6 @@ pub(crate) const CLUSTER: ClusterId = ClusterId([0xd1; 16]);
 pub(crate) const SHARD: ShardIdentity = ShardIdentity { cluster: CLUSTER, shard: ShardId(0) };
 /// Bytes of frames read at once; small, so that several reads are needed.
 const REPLAY_BYTES: usize = 16 << 10;
-/// Bytes that segments may be behind the journal: some groups.
-const BEHIND_BYTES_MAX: usize = 128 << 10;
 /// Ticks between two looks at who leads: a second.
 const TICKS_PER_LOOK: u64 = 20;
 
@@ -123,12 +120,10 @@ impl World {
         let catalogue = self.load_catalogue(node).map_err(Failed::Broken)?;
         let untold = |one: &RestoredReplica| LocalReplica::untold(one.state.replica, one.state.log, one.state.intent);
         let standing: Vec<LocalReplica> = restored.iter().map(untold).collect();
-        let readers = standing.iter().filter_map(|one| Some((one.replica, store.reader(one.replica)?))).collect();
         let local = LocalReplicas::new(id_of(node), standing, store.known_tombstones().map(|(replica, _)| replica));
         let synced = store.last_group();
         self.nodes[node].states.keep(|replica| local.get(replica).is_some());
-        let (journal, segments) = store.split();
-        let (backlog, now) = (Arc::new(Backlog::new(BEHIND_BYTES_MAX)), self.nodes[node].clock(self.schedule.now()));
+        let now = self.nodes[node].clock(self.schedule.now());
         let mut process = Process {
             peer_check,
             replicator: Replicator::new(Host::new(self.random.u64(..)), PROPOSED_BYTES_PER_STEP),
@@ -140,9 +135,7 @@ impl World {
             reconcile_due: false,
             balancer: Balancer::default(),
             local,
-            committer: Committer::new((journal, keeper), Arc::clone(&backlog), COMMITTER, now),
-            flusher: Flusher::new(segments, backlog, now, self.wall_clock(node)),
-            readers,
+            store: Store::new(store, keeper, now, self.wall_clock(node)),
             progress: BTreeMap::new(),
             faulty: BTreeSet::new(),
             observed: BTreeMap::new(),
@@ -151,7 +144,6 @@ impl World {
             notice_turn: None,
             tick_due: false,
             disk: DiskThread { synced, ..DiskThread::default() },
-            following: VecDeque::new(),
             segments_at: None,
             segments_still_until: 0,
             watch: full_disks::watch(),
@@ -198,7 +190,8 @@ impl World {
         }
         let options = RestoreOptions { states: &states, replica: options, read_bytes: REPLAY_BYTES };
         let mut missing = Vec::new();
-        let loaded = restore(process.readers.get(&id), restored, &options, seed, |_, faults| missing = faults.to_vec());
+        let loaded =
+            restore(process.store.readers.get(&id), restored, &options, seed, |_, faults| missing = faults.to_vec());
         let loaded = loaded.map_err(|error| match error {
             RestoreError::Storage(error) => Failed::Storage(error),
             RestoreError::Load(error) => Failed::Load(error),

@@ -393,7 +393,7 @@ impl World {
         }
         self.counts.catch_up_reads += 1;
         let Some(process) = &self.nodes[node].process else { return };
-        let read = process.readers.get(&replica).map(|reader| {
+        let read = process.store.readers.get(&replica).map(|reader| {
             let read = reader.read_frames(range.start, range.end, max_bytes as usize);
             read.map_err(|error| (self.is_damage(node, &error), error))
         });
@@ -446,7 +446,7 @@ impl World {
             return Ok(());
         }
         let Some(process) = &mut self.nodes[node].process else { return Ok(()) };
-        let reader = process.readers.get(&replica).cloned();
+        let reader = process.store.readers.get(&replica).cloned();
         let status = process.replicator.host().get(replica).map(dlog_consensus::Replica::status);
         if let (Some(log), Some(status)) = (self.directory.log_of(replica), &status) {
             let seen = self.checkers.of(log).members.seen(status.membership_index, &status.membership);
