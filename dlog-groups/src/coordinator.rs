@@ -184,7 +184,10 @@ impl<C: Caller> Coordinator<C> {
         if !group.is_empty() {
             return Err(GroupError::HasMembers);
         }
-        let positions = state.scan(&positions_prefix(name));
+        let prefix = positions_prefix(name);
+        // Commits of this step aren't in the state yet.
+        changes.retain(|(key, _)| !key.starts_with(&prefix));
+        let positions = state.scan(&prefix);
         changes.extend(positions.into_iter().map(|(key, _)| (key.to_vec(), None)));
         self.forget(name, changes);
         Ok(())
@@ -244,6 +247,10 @@ impl<C: Caller> Coordinator<C> {
         let groups: Vec<(String, Option<i64>)> =
             self.groups.iter().map(|(name, group)| (name.clone(), group.empty_since_ms())).collect();
         for (name, empty_since_ms) in groups {
+            // The state lacks what this step has committed, so a new position would look old.
+            if empty_since_ms.is_some() && self.touched.contains(&name) {
+                continue;
+            }
             let times = (now.wall_ms, empty_since_ms);
             let is_left = crate::positions::expire(state, &name, times, &exists, &mut outcome.changes);
             let kept_ms = crate::positions::KEPT.as_millis() as i64;

@@ -384,6 +384,40 @@ fn what_nobody_reads_any_more_is_forgotten() {
     assert_eq!(world.state.0.len(), 1, "the topic is gone, and its position");
 }
 
+/// Begins a step with a commit, which the stored state doesn't have until the step ends.
+fn step_with_commit(world: &mut World) -> Outcome<Waiting> {
+    let positions = vec![((TopicId(9), PartitionIndex(0)), Position::default())];
+    let commit = Request::Commit(Commit { from: outside("g"), positions });
+    let mut outcome = Outcome::default();
+    world.requests += 1;
+    world.coordinator.take(world.now, &world.state, commit, Waiting(world.requests, Rc::default()), &mut outcome);
+    outcome
+}
+
+#[test]
+fn a_position_does_not_expire_in_the_step_that_commits_it() {
+    let mut world = World::new();
+    for _ in 0..2 {
+        let mut outcome = step_with_commit(&mut world);
+        world.coordinator.expire(world.now, &world.state, |_| true, &mut outcome);
+        world.coordinator.finish(world.now, &mut outcome);
+        world.keep(outcome);
+        assert_eq!(world.state.0.len(), 2, "the group and its position");
+        world.now.wall_ms += crate::positions::KEPT.as_millis() as i64;
+    }
+}
+
+#[test]
+fn a_deleted_group_leaves_no_position_of_the_same_step() {
+    let mut world = World::new();
+    let mut outcome = step_with_commit(&mut world);
+    let delete = Request::Delete { group: "g".to_owned() };
+    world.coordinator.take(world.now, &world.state, delete, Waiting(0, Rc::default()), &mut outcome);
+    world.coordinator.finish(world.now, &mut outcome);
+    world.keep(outcome);
+    assert_eq!(world.state.0.len(), 0);
+}
+
 /// Members join, leave, hang and restart while coordinators die. In the end all members must be in
 /// one generation, and the group must be stable.
 #[test]
