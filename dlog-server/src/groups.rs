@@ -4,21 +4,26 @@ pub mod coordinator;
 pub mod finding;
 pub mod lag;
 pub mod states;
+#[cfg(test)]
+pub(crate) mod testing;
 pub mod unread;
 
 use crate::context::NodeContext;
+use crate::service::cluster::metadata::Metadata;
 use crate::service::lookup;
 use coordinator::{Asked, Task, Waiting};
 use dlog_core::error::{ErrorCode, ErrorDetail, Stage};
 use dlog_core::limits::{COORDINATOR_TOPIC, COORDINATORS};
-use dlog_core::{LogId, PartitionIndex, ReplicaId};
+use dlog_core::{LogId, PartitionIndex, ReplicaId, Term};
 use dlog_groups::{Answer, GroupError, Request, coordinator_of};
+use dlog_replication::Catalogue;
 use dlog_replication::command::{CommandBody, CreateCoordinators};
 use lag::TopicLag;
 use states::States;
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 use tokio::sync::{mpsc, oneshot};
+use tokio::time::Instant;
 
 /// The coordinators on this node. Each runs while the node leads its log.
 ///
@@ -26,6 +31,8 @@ use tokio::sync::{mpsc, oneshot};
 pub struct Groups {
     states: States,
     queues: Mutex<BTreeMap<ReplicaId, mpsc::UnboundedSender<Asked>>>,
+    /// For each log, the term in which this node led it and caught up with group 0.
+    caught_up: Mutex<BTreeMap<LogId, Term>>,
     lags: Mutex<Arc<Vec<TopicLag>>>,
 }
 
@@ -37,7 +44,7 @@ pub fn log_of(coordinator: u32) -> LogId {
 impl Groups {
     /// Creates the coordinators over the stored states of this node's replicas.
     pub fn new(states: States) -> Groups {
-        Groups { states, queues: Mutex::default(), lags: Mutex::default() }
+        Groups { states, queues: Mutex::default(), caught_up: Mutex::default(), lags: Mutex::default() }
     }
 
     /// The lag of the groups that this node coordinates, as last measured.
@@ -99,6 +106,36 @@ impl Groups {
         };
         tokio::spawn(task.run(queue));
         Ok(sender)
+    }
+}
+
+/// The catalogue by which a group's coordinator translates between names and ids of topics.
+///
+/// A new coordinator may know less than the one before, above all just after its start. It would
+/// miss the positions of new topics, or take a deleted topic for its successor. So it catches up
+/// once in each term, and again if `is_enough` misses something.
+///
+/// # Errors
+/// As [`Groups::ask`], and `no_leader` if group 0 doesn't answer.
+pub async fn catalogue_for(
+    context: &NodeContext,
+    metadata: &Metadata,
+    group: &str,
+    is_enough: impl FnOnce(&Catalogue) -> bool,
+) -> Result<Arc<Catalogue>, ErrorDetail> {
+    let log = log_of(coordinator_of(group));
+    let caught_up = || context.groups.caught_up.lock().expect("no holder panics");
+    let mut is_enough = is_enough(&context.catalogue());
+    // The term can change during the wait.
+    loop {
+        let term = lookup::leading_replica(context, log)?.1.term;
+        if is_enough && caught_up().get(&log) == Some(&term) {
+            return Ok(context.catalogue());
+        }
+        let done = metadata.catch_up(Instant::now()).await;
+        done.map_err(|error| ErrorDetail::rejected(ErrorCode::NoLeader, Stage::Service, error.message))?;
+        caught_up().insert(log, term);
+        is_enough = true;
     }
 }
 

@@ -2,6 +2,7 @@
 //! dlog stores their ids. So a topic that is created again under an old name has no positions.
 
 use super::ask;
+use crate::groups::catalogue_for;
 use crate::kafka::Broker;
 use dlog_core::{PartitionIndex, TopicId};
 use dlog_groups::request::{Commit, Membership, Partition, Position};
@@ -22,7 +23,6 @@ use kafka_protocol::messages::{
 use kafka_protocol::protocol::StrBytes;
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use tokio::time::Instant;
 
 /// From this version on, a request can name several groups.
 const SEVERAL_SINCE: i16 = 8;
@@ -51,17 +51,24 @@ pub async fn commit(broker: &Broker, request: OffsetCommitRequest) -> OffsetComm
             topic.partitions.iter().all(|p| partition_of(catalogue, &topic.name, p.partition_index).is_some())
         })
     };
-    let catalogue = catalogue(broker, knows_all).await.unwrap_or_else(|_| broker.context().catalogue());
+    let catalogue = catalogue(broker, ApiKey::OffsetCommit, &group, knows_all).await;
     let known: Vec<Vec<Option<Partition>>> = request
         .topics
         .iter()
         .map(|topic| {
-            topic.partitions.iter().map(|p| partition_of(&catalogue, &topic.name, p.partition_index)).collect()
+            topic
+                .partitions
+                .iter()
+                .map(|p| partition_of(catalogue.as_ref().ok()?, &topic.name, p.partition_index))
+                .collect()
         })
         .collect();
     let said = request.topics.iter().flat_map(|topic| &topic.partitions).zip(known.iter().flatten());
     let positions = said.filter_map(|(said, partition)| Some(((*partition)?, position(said)))).collect();
-    let answer = ask(broker, ApiKey::OffsetCommit, &group, Request::Commit(Commit { from, positions })).await;
+    let answer = match catalogue {
+        Ok(_) => ask(broker, ApiKey::OffsetCommit, &group, Request::Commit(Commit { from, positions })).await,
+        Err(error) => Err(error),
+    };
     let mut results = match &answer {
         Ok(Answer::Committed(results)) => results.iter(),
         _ => [].iter(),
@@ -163,25 +170,19 @@ fn told(position: Option<Position>) -> (i64, i32, StrBytes) {
     (offset, epoch, StrBytes::from_string(metadata))
 }
 
-/// The catalogue, or a newer one if it lacks something. A node that has just started may not know a
-/// topic yet. A client that got no position for it would read the topic from its beginning.
-async fn catalogue(broker: &Broker, is_complete: impl Fn(&Catalogue) -> bool) -> Result<Arc<Catalogue>, ResponseError> {
-    let catalogue = broker.context().catalogue();
-    if is_complete(&catalogue) {
-        return Ok(catalogue);
-    }
-    broker.metadata.catch_up(Instant::now()).await.map_err(|_| ResponseError::NotCoordinator)?;
-    Ok(broker.context().catalogue())
+/// Like [`catalogue_for`], with Kafka's error code.
+async fn catalogue(
+    broker: &Broker,
+    key: ApiKey,
+    group: &str,
+    is_enough: impl FnOnce(&Catalogue) -> bool,
+) -> Result<Arc<Catalogue>, ResponseError> {
+    let found = catalogue_for(broker.context(), &broker.metadata, group, is_enough).await;
+    found.map_err(|error| super::not_here(&error)).inspect_err(|error| broker.count_error(key, error.code()))
 }
 
 async fn find(broker: &Broker, group: &str, wanted: Wanted) -> Result<Found, ResponseError> {
-    let knows_wanted = |catalogue: &Catalogue| {
-        let knows = |(topic, indexes): &(TopicName, Vec<i32>)| {
-            indexes.iter().all(|index| partition_of(catalogue, topic, *index).is_some())
-        };
-        wanted.iter().flatten().all(knows)
-    };
-    let catalogue = catalogue(broker, knows_wanted).await?;
+    let catalogue = catalogue(broker, ApiKey::OffsetFetch, group, |_| true).await?;
     let partitions = wanted.as_ref().map(|topics| {
         let known = |(topic, indexes): &(TopicName, Vec<i32>)| {
             indexes.iter().filter_map(|index| partition_of(&catalogue, topic, *index)).collect::<Vec<_>>()
@@ -192,10 +193,7 @@ async fn find(broker: &Broker, group: &str, wanted: Wanted) -> Result<Found, Res
     let Answer::Positions(known) = ask(broker, ApiKey::OffsetFetch, group, request).await? else {
         return Err(ResponseError::UnknownServerError);
     };
-    let Some(wanted) = wanted else {
-        let knows_found = |now: &Catalogue| known.iter().all(|((topic, _), _)| now.topic(*topic).is_some());
-        return Ok(by_topic(&*self::catalogue(broker, knows_found).await?, known));
-    };
+    let Some(wanted) = wanted else { return Ok(by_topic(&catalogue, known)) };
     let known: BTreeMap<Partition, Position> = known.into_iter().collect();
     let find = |(topic, indexes): (TopicName, Vec<i32>)| {
         let position = |index: i32| known.get(&partition_of(&catalogue, &topic, index)?).cloned();
@@ -220,8 +218,11 @@ fn by_topic(catalogue: &Catalogue, known: Vec<(Partition, Position)>) -> Found {
 
 /// Deletes positions.
 pub async fn delete(broker: &Broker, request: OffsetDeleteRequest) -> OffsetDeleteResponse {
-    let catalogue = broker.context().catalogue();
     let group = request.group_id.to_string();
+    let catalogue = match catalogue(broker, ApiKey::OffsetDelete, &group, |_| true).await {
+        Ok(catalogue) => catalogue,
+        Err(error) => return OffsetDeleteResponse::default().with_error_code(error.code()),
+    };
     let known = request.topics.iter().flat_map(|topic| {
         topic.partitions.iter().filter_map(|said| partition_of(&catalogue, &topic.name, said.partition_index))
     });

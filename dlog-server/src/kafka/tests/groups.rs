@@ -1,5 +1,7 @@
 //! Requests about consumer groups whose lists all have an element.
 
+mod behind;
+
 use super::text;
 use bytes::{Bytes, BytesMut};
 use kafka_protocol::messages::join_group_request::JoinGroupRequestProtocol;

@@ -2,6 +2,7 @@
 //! topic is deleted and created again, it begins without positions.
 
 use super::{GroupsService, refusal, unexpected};
+use crate::groups::catalogue_for;
 use crate::service::{errors, lookup};
 use dlog_core::PartitionIndex;
 use dlog_core::error::{ErrorCode, ErrorDetail};
@@ -11,7 +12,6 @@ use dlog_groups::{Answer, Request};
 use dlog_protocol::TopicRef;
 use dlog_protocol::v1::{self, GroupPosition};
 use dlog_replication::Catalogue;
-use tokio::time::Instant;
 
 /// The partition of a topic by name.
 fn partition_of(catalogue: &Catalogue, topic: &str, index: u32) -> Result<Partition, ErrorDetail> {
@@ -50,19 +50,15 @@ pub(super) async fn commit(
     service: &GroupsService,
     request: v1::CommitPositionsRequest,
 ) -> Result<v1::CommitPositionsResponse, ErrorDetail> {
-    let resolve = || -> Result<Vec<(Partition, Position)>, ErrorDetail> {
-        let catalogue = service.context.catalogue();
-        let one = |said: &GroupPosition| Ok((partition_of(&catalogue, &said.topic, said.partition)?, position(said)?));
+    let resolve = |catalogue: &Catalogue| -> Result<Vec<(Partition, Position)>, ErrorDetail> {
+        let one = |said: &GroupPosition| Ok((partition_of(catalogue, &said.topic, said.partition)?, position(said)?));
         request.positions.iter().map(one).collect()
     };
-    let positions = match resolve() {
-        Err(error) if matches!(error.code, ErrorCode::UnknownTopic | ErrorCode::UnknownPartition) => {
-            // The topic may have just been created through another node.
-            service.metadata.catch_up(Instant::now()).await?;
-            resolve()?
-        }
-        resolved => resolved?,
-    };
+    // A topic may have just been created through another node.
+    let is_unknown = |error: ErrorDetail| matches!(error.code, ErrorCode::UnknownTopic | ErrorCode::UnknownPartition);
+    let knows_all = |catalogue: &Catalogue| !resolve(catalogue).is_err_and(is_unknown);
+    let catalogue = catalogue_for(&service.context, &service.metadata, &request.group, knows_all).await?;
+    let positions = resolve(&catalogue)?;
     let from = match request.membership {
         Some(v1::GroupMembership { member, generation }) => {
             Membership { group: request.group.clone(), generation, member, instance: None }
@@ -84,9 +80,10 @@ pub(super) async fn of_group(
     service: &GroupsService,
     group: &str,
 ) -> Result<Vec<(GroupPosition, Partition, i64)>, ErrorDetail> {
+    let catalogue = catalogue_for(&service.context, &service.metadata, group, |_| true).await?;
     let request = Request::Positions { group: group.to_owned(), partitions: None };
     match service.ask(group, request).await? {
-        Answer::Positions(known) => Ok(named(&service.context.catalogue(), known)),
+        Answer::Positions(known) => Ok(named(&catalogue, known)),
         _ => Err(unexpected()),
     }
 }
