@@ -17,6 +17,7 @@ use tokio::time::Instant;
 #[derive(Clone, Debug)]
 pub struct Admin {
     client: Client,
+    max_age_ms: u32,
 }
 
 /// The options of a new topic.
@@ -51,15 +52,25 @@ macro_rules! ask {
     }};
 }
 
+mod batches;
 mod changes;
 mod groups;
+mod leader;
 mod partitions;
 mod placing;
 mod trimming;
 
 impl Admin {
     pub(crate) fn new(client: Client) -> Admin {
-        Admin { client }
+        Admin { client, max_age_ms: 0 }
+    }
+
+    /// Lets health, status and the lists of nodes, topics and partitions rest on reports of the
+    /// nodes that are up to `age` old. A node shares them among all who allow that, so frequent
+    /// questions cost little. Default 0: each call asks every node.
+    #[must_use]
+    pub fn with_max_age(self, age: Duration) -> Admin {
+        Admin { max_age_ms: u32::try_from(age.as_millis()).unwrap_or(u32::MAX), ..self }
     }
 
     /// Creates a topic. The cluster applies the request once, however often the client repeats it.
@@ -85,13 +96,16 @@ impl Admin {
     /// # Errors
     /// `timeout`.
     pub async fn list_topics(&self) -> Result<Vec<v1::TopicSummary>, Error> {
-        let answer = ask!(
-            self,
-            "listing the topics",
-            Retry::Always,
-            admin_client.list_topics(v1::ListTopicsRequest { internal: false })
-        );
-        Ok(answer.map_err(Error::of_read)?.topics)
+        Ok(self.page_of_topics(v1::ListTopicsRequest::default()).await?.topics)
+    }
+
+    /// The topics that `request` selects. A node of version 0.1 returns all.
+    ///
+    /// # Errors
+    /// `timeout`.
+    pub async fn page_of_topics(&self, mut request: v1::ListTopicsRequest) -> Result<v1::ListTopicsResponse, Error> {
+        request.max_age_ms = request.max_age_ms.max(self.max_age_ms);
+        ask!(self, "listing the topics", Retry::Always, admin_client.list_topics(request)).map_err(Error::of_read)
     }
 
     /// One topic with the state of its partitions.
@@ -128,6 +142,22 @@ impl Admin {
     /// `unknown_topic`, `timeout`.
     pub async fn partition_count(&self, name: &str) -> Result<u32, Error> {
         let topic = self.client.topic(&topic_name(name)?, false, self.client.deadline()).await?;
+        Ok(topic.partitions.len() as u32)
+    }
+
+    /// As [`Admin::partition_count`], but asks a node if what the client knows of the topic is
+    /// older than `age`. Later calls, producers and consumers of this client use the answer.
+    ///
+    /// # Errors
+    /// `unknown_topic`, `timeout`.
+    pub async fn refresh_topic(&self, name: &str, age: Duration) -> Result<u32, Error> {
+        let (client, name) = (&self.client, topic_name(name)?);
+        let known = client.view().topics.get(&name).filter(|topic| topic.asked_at.elapsed() < age).cloned();
+        let since = Instant::now().checked_sub(age).unwrap_or_else(Instant::now);
+        let topic = match known {
+            Some(topic) => topic,
+            None => client.refresh(&name, false, since, client.deadline()).await?,
+        };
         Ok(topic.partitions.len() as u32)
     }
 
@@ -191,7 +221,8 @@ impl Admin {
     /// # Errors
     /// `timeout` if no node answers.
     pub async fn health(&self) -> Result<v1::HealthResponse, Error> {
-        let answer = ask!(self, "asking for health", Retry::Always, cluster_client.health(v1::HealthRequest {}));
+        let request = v1::HealthRequest { max_age_ms: self.max_age_ms };
+        let answer = ask!(self, "asking for health", Retry::Always, cluster_client.health(request));
         answer.map_err(Error::of_read)
     }
 
@@ -200,7 +231,8 @@ impl Admin {
     /// # Errors
     /// `timeout` if no node answers.
     pub async fn status(&self) -> Result<v1::StatusResponse, Error> {
-        let answer = ask!(self, "asking for the status", Retry::Always, cluster_client.status(v1::StatusRequest {}));
+        let request = v1::StatusRequest { max_age_ms: self.max_age_ms };
+        let answer = ask!(self, "asking for the status", Retry::Always, cluster_client.status(request));
         answer.map_err(Error::of_read)
     }
 
@@ -209,7 +241,8 @@ impl Admin {
     /// # Errors
     /// `timeout` if no node answers.
     pub async fn nodes(&self) -> Result<Vec<v1::NodeStatus>, Error> {
-        let answer = ask!(self, "listing the nodes", Retry::Always, cluster_client.list_nodes(v1::ListNodesRequest {}));
+        let request = v1::ListNodesRequest { max_age_ms: self.max_age_ms };
+        let answer = ask!(self, "listing the nodes", Retry::Always, cluster_client.list_nodes(request));
         Ok(answer.map_err(Error::of_read)?.nodes)
     }
 
@@ -236,11 +269,23 @@ impl Admin {
     /// # Errors
     /// `unknown_node`; `timeout` or `unavailable` if the node doesn't answer.
     pub async fn node_stats(&self, name: &str) -> Result<v1::NodeStatsResponse, Error> {
+        self.node_stats_with(name, v1::NodeStatsRequest::default()).await
+    }
+
+    /// As [`Admin::node_stats`], with the last hour of the topics and groups that `request` names.
+    ///
+    /// # Errors
+    /// As [`Admin::node_stats`].
+    pub async fn node_stats_with(
+        &self,
+        name: &str,
+        request: v1::NodeStatsRequest,
+    ) -> Result<v1::NodeStatsResponse, Error> {
         let client = &self.client;
         let deadline = client.deadline();
         let node = client.node(name, deadline).await?;
         let within = deadline.remaining(LONGEST_CALL);
-        let request = client.timed_request(v1::NodeStatsRequest {}, within);
+        let request = client.timed_request(request, within);
         let call = |connection: Connection| async move {
             services::cluster_client(connection.channel).node_stats(request).await
         };

@@ -10,6 +10,7 @@ use crate::metadata::producer_ids::ProducerIds;
 use crate::metrics::Metrics;
 use crate::peer::pool::PeerPool;
 use crate::replicas::{ReplicaHandle, Replicas};
+use crate::service::look::Looks;
 use crate::shard::ShardHandle;
 use dlog_core::error::{ErrorCode, ErrorDetail, Stage};
 use dlog_core::{LogId, NodeId};
@@ -47,6 +48,8 @@ pub struct NodeContext {
     pub peers: Arc<PeerPool>,
     /// The node's counters.
     pub metrics: Arc<Metrics>,
+    /// The reports of all nodes that callers share.
+    pub looks: Arc<Looks>,
     /// Groups log lines that concern many partitions.
     pub grouped_log: Arc<GroupedLog>,
     /// Set when the node begins to stop. It then accepts no new requests.

@@ -112,6 +112,7 @@ impl Node {
             producer_ids: Arc::default(),
             groups: Arc::new(Groups::new(coordinators)),
             metrics,
+            looks: Arc::default(),
             grouped_log: Arc::default(),
             stopping: Arc::default(),
             identity: identity.clone(),
@@ -237,7 +238,7 @@ fn keepers(context: &Arc<NodeContext>) -> [JoinHandle<()>; 9] {
         tokio::spawn(planner::keep_placed(Arc::clone(context))),
         tokio::spawn(agreement::compare(Arc::clone(context))),
         tokio::spawn(lag::keep_measuring(Arc::clone(context))),
-        tokio::spawn(recent::keep(Arc::clone(&context.metrics))),
+        tokio::spawn(recent::keep(Arc::clone(context))),
     ]
 }
 

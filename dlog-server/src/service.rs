@@ -13,6 +13,7 @@ pub mod groups;
 pub mod health;
 pub mod listener;
 pub mod log;
+pub mod look;
 pub mod lookup;
 pub mod offsets;
 pub mod produce;

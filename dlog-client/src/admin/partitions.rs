@@ -17,19 +17,33 @@ impl Admin {
     /// # Errors
     /// `unknown_topic`, `timeout`.
     pub async fn list_partitions(&self, topic: Option<&str>) -> Result<Vec<v1::TopicDescription>, Error> {
+        Ok(self.page_of_partitions(topic, v1::ListPartitionsRequest::default()).await?.topics)
+    }
+
+    /// Those partitions of [`Admin::list_partitions`] that `request` selects; its own `topic` is
+    /// ignored. A node of version 0.1 returns all.
+    ///
+    /// # Errors
+    /// `unknown_topic`, `timeout`.
+    pub async fn page_of_partitions(
+        &self,
+        topic: Option<&str>,
+        request: v1::ListPartitionsRequest,
+    ) -> Result<v1::ListPartitionsResponse, Error> {
         let topic = topic.map(topic_name).transpose()?;
         let client = &self.client;
         let deadline = client.deadline();
         let mut backoff = Backoff::new(random_seed());
         let selector = topic.as_ref().map(|name| (&TopicRef::Name(name.clone())).into());
-        let request = v1::ListPartitionsRequest { topic: selector };
+        let max_age_ms = request.max_age_ms.max(self.max_age_ms);
+        let request = v1::ListPartitionsRequest { topic: selector, max_age_ms, ..request };
         let call = |connection: Connection, within: Duration| {
             let request = client.timed_request(request.clone(), within);
             async move { services::admin_client(connection.channel).list_partitions(request).await }
         };
         loop {
             match client.any_node(0, "listing the partitions", deadline, Retry::Always, call).await {
-                Ok(answer) => return Ok(answer.topics),
+                Ok(answer) => return Ok(answer),
                 Err(error) if error.code() == ErrorCode::UnknownTopic && !deadline.has_passed() => {
                     let Some(name) = &topic else { return Err(error.of_read()) };
                     // This node may not know a new topic yet. Only the metadata group can say for

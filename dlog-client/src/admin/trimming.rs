@@ -1,13 +1,11 @@
 //! Deleting the oldest records of partitions.
 
 use super::{Admin, topic_name};
-use crate::backoff::random_seed;
-use crate::client::{Client, Retry};
+use crate::client::Client;
 use crate::connection::Connection;
 use crate::deadline::Deadline;
 use crate::error::Error;
 use crate::metadata::Topic;
-use crate::retry::{Next, Tries};
 use dlog_core::{Offset, PartitionIndex};
 use dlog_protocol::{TopicRef, services, v1};
 use std::collections::BTreeMap;
@@ -18,8 +16,6 @@ use tokio::time::Instant;
 
 /// Number of partitions that are trimmed at the same time.
 const TOGETHER: usize = 32;
-/// The longest wait for one leader's answer before the client looks for the leader again.
-const ATTEMPT: Duration = Duration::from_secs(6);
 
 impl Admin {
     /// Deletes the records below the given offset of each of these partitions for good. Returns
@@ -66,37 +62,12 @@ impl Client {
         to: Offset,
         deadline: Deadline,
     ) -> Result<Offset, Error> {
-        let mut tries = Tries::new(Retry::Always, random_seed());
-        let mut stale_since = None;
-        let what = format!("trimming {}/{partition}", topic.name);
-        loop {
-            let error = match self.try_trim(topic, partition, to, stale_since, deadline).await {
-                Ok(log_start) => return Ok(log_start),
-                Err(error) => tries.judge(error)?,
-            };
-            let failed_at = Instant::now();
-            let hinted = self.take_hint(&topic.name, partition, &error);
-            let next = tries.pause(error, hinted, &what, deadline).await?;
-            stale_since = (next == Next::Ask).then_some(failed_at);
-        }
-    }
-
-    async fn try_trim(
-        &self,
-        topic: &Topic,
-        partition: PartitionIndex,
-        to: Offset,
-        stale_since: Option<Instant>,
-        deadline: Deadline,
-    ) -> Result<Offset, Error> {
-        let node = self.leader(&topic.name, topic.id, partition, stale_since, deadline).await?;
-        let within = deadline.remaining(ATTEMPT);
         let selector = Some((&TopicRef::Id(topic.id)).into());
         let request = v1::TrimPartitionRequest { topic: selector, partition: partition.0, to: Some(to.0) };
-        let request = self.timed_request(request, within);
-        let call = |connection: Connection| async move {
-            services::admin_client(connection.channel).trim_partition(request).await
+        let call = |connection: Connection, within: Duration| {
+            let request = self.timed_request(request.clone(), within);
+            async move { services::admin_client(connection.channel).trim_partition(request).await }
         };
-        Ok(Offset(self.call(&node.address, within, call).await?.log_start))
+        Ok(Offset(self.ask_leader(topic, partition, "trimming", deadline, call).await?.log_start))
     }
 }

@@ -1,10 +1,17 @@
-//! The last hour of a node: a few figures, noted every ten seconds.
+//! The last hour of a node, of its topics and of its groups: a few figures, noted every ten
+//! seconds. They take at most 6 MB.
 
-use super::Metrics;
 use super::histogram::Reading;
+use super::{Metrics, process};
+use crate::context::NodeContext;
+use crate::groups::lag::TopicLag;
+use dlog_consensus::Role;
+use dlog_core::{ReplicaId, TopicId};
 use dlog_protocol::Acks;
-use dlog_protocol::v1::RecentFigures;
-use std::collections::VecDeque;
+use dlog_protocol::v1::{NodeStatsRequest, NodeStatsResponse, RecentFigures, RecentGroup, RecentTopic};
+use dlog_replication::Catalogue;
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
@@ -12,10 +19,41 @@ use std::time::Duration;
 const EVERY: Duration = Duration::from_secs(10);
 /// An hour.
 const SAMPLES_MAX: usize = 360;
+/// The most topics with a series, and the most groups.
+const SERIES_MAX: usize = 1000;
+/// A lag that this node doesn't know.
+const UNKNOWN: i64 = -1;
 
 /// The figures, newest first.
 #[derive(Debug, Default)]
-pub struct Recent(Mutex<VecDeque<RecentFigures>>);
+pub struct Recent(Mutex<Hour>);
+
+#[derive(Debug, Default)]
+struct Hour {
+    node: VecDeque<RecentFigures>,
+    /// Records in and out.
+    topics: BTreeMap<TopicId, VecDeque<(u32, u32)>>,
+    lags: BTreeMap<String, VecDeque<i64>>,
+}
+
+/// Adds a sample to each series; `nothing` to those that `new` lacks. Of too many series, those
+/// with the largest samples stay.
+fn note<K: Ord + Clone, T: Ord + Copy>(all: &mut BTreeMap<K, VecDeque<T>>, new: BTreeMap<K, T>, nothing: T) {
+    let mut peaks = new.clone();
+    for (key, series) in all.iter_mut() {
+        series.truncate(SAMPLES_MAX - 1);
+        let peak = peaks.entry(key.clone()).or_insert(nothing);
+        *peak = series.iter().copied().fold(*peak, T::max);
+    }
+    let mut peaks: Vec<(K, T)> = peaks.into_iter().filter(|(_, peak)| *peak != nothing).collect();
+    peaks.sort_by_key(|(_, peak)| Reverse(*peak));
+    let mut old = std::mem::take(all);
+    for (key, _) in peaks.into_iter().take(SERIES_MAX) {
+        let mut series = old.remove(&key).unwrap_or_else(|| VecDeque::with_capacity(SAMPLES_MAX));
+        series.push_front(new.get(&key).copied().unwrap_or(nothing));
+        all.insert(key, series);
+    }
+}
 
 /// Counts since the start.
 struct Counts {
@@ -23,7 +61,9 @@ struct Counts {
     records_out: u64,
     bytes_in: u64,
     bytes_out: u64,
+    errors: u64,
     acks: Reading,
+    syncs: Reading,
 }
 
 impl Counts {
@@ -34,21 +74,27 @@ impl Counts {
             bytes_in: metrics.produced.bytes.get(),
             bytes_out: metrics.consumed.bytes.get(),
             acks: metrics.ack(Acks::Quorum).read(),
+            syncs: metrics.journal_sync.read(),
+            errors: metrics.errors().map(|(_, count)| count).sum(),
         }
     }
 
-    fn since(&self, before: &Counts) -> RecentFigures {
+    fn since(&self, before: &Counts, context: &NodeContext) -> RecentFigures {
         RecentFigures {
             records_in: self.records_in - before.records_in,
             records_out: self.records_out - before.records_out,
             bytes_in: self.bytes_in - before.bytes_in,
             bytes_out: self.bytes_out - before.bytes_out,
             ack_p99_us: p99_us(&before.acks, &self.acks),
+            sync_p99_us: p99_us(&before.syncs, &self.syncs),
+            errors: self.errors - before.errors,
+            memory_bytes: process::resident_bytes(),
+            disk_free_bytes: process::disk(&context.config.data_dir).map(|(free, _)| free),
         }
     }
 }
 
-/// The bound below which 99 of 100 acks between two readings came.
+/// The bound below which 99 of 100 durations between two readings were.
 fn p99_us(before: &Reading, after: &Reading) -> Option<u64> {
     let counts = after.buckets.iter().zip(&before.buckets).map(|((bound, now), (_, then))| (*bound, now - then));
     let all: u64 = counts.clone().map(|(_, count)| count).sum();
@@ -64,23 +110,92 @@ fn p99_us(before: &Reading, after: &Reading) -> Option<u64> {
 }
 
 impl Recent {
-    /// All that is known, newest first.
-    pub fn all(&self) -> Vec<RecentFigures> {
-        self.0.lock().expect("no holder panics").iter().copied().collect()
+    /// The series that a request asks for. All other fields of the answer are empty.
+    pub fn read(&self, catalogue: &Catalogue, request: &NodeStatsRequest) -> NodeStatsResponse {
+        let samples = if request.samples_max == 0 { SAMPLES_MAX } else { request.samples_max as usize };
+        let topics: BTreeSet<&str> = request.topics.iter().map(String::as_str).collect();
+        let groups: BTreeSet<&String> = request.groups.iter().collect();
+        let hour = self.0.lock().expect("no holder panics");
+        let topic = |(id, series): (&TopicId, &VecDeque<(u32, u32)>)| {
+            let name = catalogue.topic(*id)?.name.as_str();
+            (topics.contains(name) || topics.contains("*")).then(|| {
+                let (records_in, records_out) = series.iter().take(samples).copied().unzip();
+                RecentTopic { topic: name.to_owned(), records_in, records_out }
+            })
+        };
+        let group = |group: &String| {
+            let lag = hour.lags.get(group)?.iter().take(samples).copied().collect();
+            Some(RecentGroup { group: group.clone(), lag })
+        };
+        NodeStatsResponse {
+            recent: hour.node.iter().take(samples).copied().collect(),
+            recent_topics: hour.topics.iter().filter_map(topic).collect(),
+            recent_groups: groups.into_iter().filter_map(group).collect(),
+            ..NodeStatsResponse::default()
+        }
     }
 }
 
+/// How far the replicas were at the last sample.
+#[derive(Default)]
+struct Marks {
+    /// The high watermark if the replica had a leader, and the records read.
+    replicas: BTreeMap<ReplicaId, (Option<u64>, u64)>,
+    /// The greatest id of a topic; `None` if the node may not have known all.
+    newest: Option<u64>,
+}
+
+impl Marks {
+    /// The records in and out of each topic since the last call.
+    fn advance(&mut self, context: &NodeContext) -> BTreeMap<TopicId, (u32, u32)> {
+        let (catalogue, before) = (context.catalogue(), std::mem::take(&mut self.replicas));
+        let mut topics: BTreeMap<TopicId, (u32, u32)> = BTreeMap::new();
+        let more = |sum: u32, records: u64| sum.saturating_add(u32::try_from(records).unwrap_or(u32::MAX));
+        for handle in context.replicas.all() {
+            let Some(partition) = catalogue.partition_of_log(handle.log) else { continue };
+            let (progress, read) = (handle.progress(), handle.reads.records.get());
+            let end = progress.high_watermark.0;
+            self.replicas.insert(handle.replica, (progress.leader.map(|_| end), read));
+            let (end_before, read_before) = before.get(&handle.replica).copied().unwrap_or_default();
+            // What a replica has when it is first seen may be of any age, unless its topic is new.
+            let end_before = end_before.or(self.newest.filter(|newest| partition.topic.0 > *newest).map(|_| 0));
+            let led = end_before.filter(|_| progress.role == Role::Leader).map_or(0, |then| end.saturating_sub(then));
+            let sum = topics.entry(partition.topic).or_default();
+            *sum = (more(sum.0, led), more(sum.1, read.saturating_sub(read_before)));
+        }
+        self.newest = catalogue.topics().map(|info| info.topic.0).max().or(Some(0));
+        topics
+    }
+}
+
+/// The lag of each group in all its topics.
+fn lags(of_topics: &[TopicLag]) -> BTreeMap<String, i64> {
+    let mut sums = BTreeMap::new();
+    for lag in of_topics {
+        let sum: &mut i64 = sums.entry(lag.group.clone()).or_default();
+        *sum = if lag.is_partial || *sum == UNKNOWN { UNKNOWN } else { sum.saturating_add_unsigned(lag.records) };
+    }
+    sums
+}
+
 /// Notes figures as long as the node runs.
-pub async fn keep(metrics: Arc<Metrics>) {
+pub async fn keep(context: Arc<NodeContext>) {
     let mut tick = tokio::time::interval(EVERY);
     tick.tick().await;
-    let mut before = Counts::of(&metrics);
+    let (mut before, mut marks) = (Counts::of(&context.metrics), Marks::default());
+    // A node that joins has yet to learn of the topics.
+    if context.config.join.is_empty() {
+        marks.advance(&context);
+    }
     loop {
         tick.tick().await;
-        let now = Counts::of(&metrics);
-        let mut samples = metrics.recent.0.lock().expect("no holder panics");
-        samples.push_front(now.since(&before));
-        samples.truncate(SAMPLES_MAX);
+        let now = Counts::of(&context.metrics);
+        let (node, topics) = (now.since(&before, &context), marks.advance(&context));
+        let mut hour = context.metrics.recent.0.lock().expect("no holder panics");
+        hour.node.push_front(node);
+        hour.node.truncate(SAMPLES_MAX);
+        note(&mut hour.topics, topics, (0, 0));
+        note(&mut hour.lags, lags(&context.groups.lags()), UNKNOWN);
         before = now;
     }
 }
@@ -89,6 +204,26 @@ pub async fn keep(metrics: Arc<Metrics>) {
 mod tests {
     use super::*;
     use crate::metrics::histogram::Histogram;
+
+    #[test]
+    fn the_largest_series_stay_and_end_after_an_hour_of_nothing() {
+        let mut all = BTreeMap::new();
+        note(&mut all, (0..=SERIES_MAX + 5).map(|key| (key, key)).collect(), 0);
+        assert_eq!((all.len(), all.keys().next()), (SERIES_MAX, Some(&6)));
+        all.retain(|key, _| *key < 8);
+        note(&mut all, BTreeMap::from([(6, 1)]), 0);
+        assert_eq!((&all[&6], &all[&7]), (&[1, 6].into(), &[0, 7].into()));
+        (1..SAMPLES_MAX).for_each(|_| note(&mut all, BTreeMap::new(), 0));
+        assert_eq!((all.len(), all[&6].len(), all[&6].capacity()), (1, SAMPLES_MAX, SAMPLES_MAX));
+    }
+
+    #[test]
+    fn a_lag_with_a_part_missing_is_unknown() {
+        let lag =
+            |group: &str, is_partial| TopicLag { group: group.into(), records: 4, is_partial, ..TopicLag::default() };
+        let found = lags(&[lag("a", false), lag("a", false), lag("b", true), lag("b", false)]);
+        assert_eq!((found["a"], found["b"]), (8, UNKNOWN));
+    }
 
     #[test]
     fn one_slow_ack_of_a_hundred_is_left_out() {

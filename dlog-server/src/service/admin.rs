@@ -25,7 +25,7 @@ use dlog_core::limits::PRODUCER_ID_BLOCK;
 use dlog_core::{LogId, ProducerId, TopicId};
 use dlog_protocol::TopicRef;
 use dlog_protocol::v1::admin_server::Admin;
-use dlog_protocol::v1::{self, NodeReportRequest, TopicSummary};
+use dlog_protocol::v1::{self, NodeReportRequest};
 use dlog_replication::command::{AllocateProducerIds, DeleteTopic};
 use dlog_replication::{Catalogue, Command, CommandBody, CommandId, CommandOutcome, Rejection};
 use std::sync::Arc;
@@ -64,28 +64,6 @@ impl AdminService {
     /// A service of this node.
     pub fn new(context: Arc<NodeContext>) -> AdminService {
         AdminService { context }
-    }
-
-    async fn list(&self, request: v1::ListTopicsRequest) -> v1::ListTopicsResponse {
-        let reports = report::gather(&self.context, &NodeReportRequest::default()).await;
-        let catalogue = self.context.catalogue();
-        let view = ClusterView::new(reports, &catalogue);
-        let shown = catalogue.topics().filter(|info| request.internal || !info.name.is_reserved());
-        let mut topics: Vec<TopicSummary> = shown
-            .map(|info| TopicSummary {
-                name: info.name.to_string(),
-                id: info.topic.0,
-                partitions: info.partitions,
-                replicas: info.replicas,
-                bytes: catalogue
-                    .partitions_of(info.topic)
-                    .filter_map(|partition| view.best(partition.log))
-                    .map(|replica| replica.bytes)
-                    .sum(),
-            })
-            .collect();
-        topics.sort_by(|a, b| a.name.cmp(&b.name));
-        v1::ListTopicsResponse { topics }
     }
 
     async fn allocate(
@@ -240,7 +218,7 @@ impl Admin for AdminService {
         &self,
         request: Request<v1::ListTopicsRequest>,
     ) -> Result<Response<v1::ListTopicsResponse>, Status> {
-        Ok(Response::new(self.list(request.into_inner()).await))
+        Ok(Response::new(describe::list_topics(&self.context, request.into_inner()).await))
     }
 
     async fn describe_topic(
@@ -279,7 +257,7 @@ impl Admin for AdminService {
         &self,
         request: Request<v1::ListPartitionsRequest>,
     ) -> Result<Response<v1::ListPartitionsResponse>, Status> {
-        let listed = describe::list_partitions(&self.context, request.into_inner().topic).await;
+        let listed = describe::list_partitions(&self.context, request.into_inner()).await;
         listed.map(Response::new).map_err(|error| to_status(&self.context, error))
     }
 

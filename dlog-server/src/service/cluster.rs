@@ -7,11 +7,10 @@ mod stats;
 mod status;
 
 use super::errors::to_status;
-use super::view::ClusterView;
-use super::{reach, report};
+use super::{look, reach};
 use crate::context::NodeContext;
+use dlog_protocol::v1;
 use dlog_protocol::v1::cluster_server::Cluster;
-use dlog_protocol::v1::{self, NodeReportRequest};
 use metadata::Metadata;
 use std::sync::Arc;
 use tonic::{Request, Response, Status};
@@ -28,12 +27,6 @@ impl ClusterService {
     pub fn new(context: Arc<NodeContext>, metadata: Arc<Metadata>) -> ClusterService {
         ClusterService { context, metadata }
     }
-
-    /// The present reports of all nodes.
-    async fn view(&self) -> ClusterView {
-        let reports = report::gather(&self.context, &NodeReportRequest::default()).await;
-        ClusterView::new(reports, &self.context.catalogue())
-    }
 }
 
 #[tonic::async_trait]
@@ -43,9 +36,10 @@ impl Cluster for ClusterService {
         answer.map(Response::new).map_err(|error| to_status(&self.context, error))
     }
 
-    async fn health(&self, _: Request<v1::HealthRequest>) -> Result<Response<v1::HealthResponse>, Status> {
-        let (view, unreachable) = tokio::join!(self.view(), reach::unreachable(&self.context));
-        let mut health = view.health(&self.context.catalogue());
+    async fn health(&self, request: Request<v1::HealthRequest>) -> Result<Response<v1::HealthResponse>, Status> {
+        let look = look::take(&self.context, request.get_ref().max_age_ms);
+        let (look, unreachable) = tokio::join!(look, reach::unreachable(&self.context));
+        let (view, mut health) = (&look.view, look.health().clone());
         // Nodes that don't send reports either are already reported as down, so leave out their
         // warnings.
         health.warnings.extend(unreachable.into_iter().filter_map(|(node, why)| view.node(node).map(|_| why)));
@@ -55,14 +49,17 @@ impl Cluster for ClusterService {
         Ok(Response::new(status::health(&health)))
     }
 
-    async fn status(&self, _: Request<v1::StatusRequest>) -> Result<Response<v1::StatusResponse>, Status> {
-        Ok(Response::new(status::status(&self.context, &self.view().await)))
+    async fn status(&self, request: Request<v1::StatusRequest>) -> Result<Response<v1::StatusResponse>, Status> {
+        let look = look::take(&self.context, request.get_ref().max_age_ms).await;
+        Ok(Response::new(status::status(&self.context, &look)))
     }
 
-    async fn list_nodes(&self, _: Request<v1::ListNodesRequest>) -> Result<Response<v1::ListNodesResponse>, Status> {
-        let view = self.view().await;
-        let catalogue = self.context.catalogue();
-        let nodes = status::nodes(&catalogue, &view.health(&catalogue), &view, self.context.listener);
+    async fn list_nodes(
+        &self,
+        request: Request<v1::ListNodesRequest>,
+    ) -> Result<Response<v1::ListNodesResponse>, Status> {
+        let look = look::take(&self.context, request.get_ref().max_age_ms).await;
+        let nodes = status::nodes(&look.catalogue, look.health(), &look.view, self.context.listener);
         Ok(Response::new(v1::ListNodesResponse { nodes }))
     }
 
@@ -70,7 +67,10 @@ impl Cluster for ClusterService {
         Ok(Response::new(placement::placement(&self.context.catalogue())))
     }
 
-    async fn node_stats(&self, _: Request<v1::NodeStatsRequest>) -> Result<Response<v1::NodeStatsResponse>, Status> {
-        Ok(Response::new(stats::node_stats(&self.context)))
+    async fn node_stats(
+        &self,
+        request: Request<v1::NodeStatsRequest>,
+    ) -> Result<Response<v1::NodeStatsResponse>, Status> {
+        Ok(Response::new(stats::node_stats(&self.context, request.get_ref())))
     }
 }

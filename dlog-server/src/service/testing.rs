@@ -196,6 +196,7 @@ impl TestNode {
             groups: groups_in(dir.path()),
             producer_ids: Arc::default(),
             metrics: Arc::default(),
+            looks: Arc::default(),
             grouped_log: Arc::default(),
             stopping: Arc::default(),
             listener: 0,

@@ -69,6 +69,11 @@ impl ClusterView {
         self.leader(log).or_else(furthest)
     }
 
+    /// The number of a log's replicas that its leader calls in sync; 0 without a leader.
+    pub fn in_sync(&self, log: LogId) -> usize {
+        self.leader(log).map_or(0, |leader| leader.in_sync.len())
+    }
+
     /// The highest term that any replica of a log reports.
     pub fn term(&self, log: LogId) -> u64 {
         self.by_log.get(&log).into_iter().flatten().map(|replica| replica.term).max().unwrap_or(0)

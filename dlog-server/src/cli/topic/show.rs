@@ -120,7 +120,8 @@ mod tests {
 
     #[test]
     fn the_keys_of_list_are_the_contract() {
-        let topics = [TopicSummary { name: "t".into(), id: 4, partitions: 6, replicas: 3, bytes: 9 }];
+        let topics =
+            [TopicSummary { name: "t".into(), id: 4, partitions: 6, replicas: 3, bytes: 9, ..TopicSummary::default() }];
         assert_eq!(
             list_json(&topics).to_string(),
             "[{\"name\":\"t\",\"id\":4,\"partitions\":6,\"replicas\":3,\"bytes\":9}]"

@@ -1,17 +1,19 @@
 //! Describes topics and partitions, from the catalogue and the reports of the leaders.
 
 use crate::context::NodeContext;
+use crate::service::look::{self, Look};
+use crate::service::lookup;
 use crate::service::view::ClusterView;
-use crate::service::{lookup, report};
 use dlog_core::ReplicaId;
 use dlog_core::error::ErrorDetail;
 use dlog_protocol::TopicRef;
 use dlog_protocol::v1::{
-    DescribeTopicResponse, ListPartitionsResponse, NodeReportRequest, PartitionDescription, PartitionMove,
-    TopicDescription, TopicSelector,
+    DescribeTopicResponse, ListPartitionsRequest, ListPartitionsResponse, ListTopicsRequest, ListTopicsResponse,
+    PartitionDescription, PartitionMove, TopicDescription, TopicSelector, TopicSummary,
 };
 use dlog_replication::Catalogue;
 use dlog_replication::catalogue::{PartitionInfo, TopicInfo};
+use std::cmp::Reverse;
 use std::sync::Arc;
 
 /// Describes a topic.
@@ -23,40 +25,75 @@ pub async fn describe(
     selector: Option<TopicSelector>,
 ) -> Result<DescribeTopicResponse, ErrorDetail> {
     let wanted = TopicRef::try_from(selector)?;
-    let catalogue = context.catalogue();
+    let Look { catalogue, view, .. } = look::at_topic(context, &wanted).await?;
     let topic = lookup::topic(&catalogue, &wanted)?;
-    let logs = catalogue.partitions_of(topic.topic).map(|partition| partition.log.0).collect();
-    let request = NodeReportRequest { logs, ..NodeReportRequest::default() };
-    let view = ClusterView::new(report::gather(context, &request).await, &catalogue);
-    Ok(DescribeTopicResponse { topic: Some(description(&catalogue, topic, &view)) })
+    let partitions = catalogue.partitions_of(topic.topic);
+    Ok(DescribeTopicResponse { topic: Some(description(&catalogue, topic, partitions, &view)) })
 }
 
-/// The partitions of one topic, or of all topics except dlog's internal ones.
+/// The topics that a request selects.
+pub async fn list_topics(context: &Arc<NodeContext>, request: ListTopicsRequest) -> ListTopicsResponse {
+    let look = look::take(context, request.max_age_ms).await;
+    let shown = look.topics().iter().filter(|(name, _)| request.internal || !name.is_reserved());
+    let mut topics: Vec<&TopicSummary> =
+        shown.map(|(_, topic)| topic).filter(|topic| topic.name.starts_with(&request.prefix)).collect();
+    let total = topics.len() as u32;
+    topics.retain(|topic| topic.name > request.after);
+    if request.by_size {
+        topics.sort_by_key(|topic| Reverse(topic.bytes));
+    }
+    ListTopicsResponse { topics: topics.into_iter().take(at_most(request.limit)).cloned().collect(), total }
+}
+
+fn at_most(limit: u32) -> usize {
+    if limit == 0 { usize::MAX } else { limit as usize }
+}
+
+/// The partitions that a request selects, of one topic or of all except dlog's internal ones.
 ///
 /// # Errors
 /// If the topic isn't known.
 pub async fn list_partitions(
     context: &Arc<NodeContext>,
-    selector: Option<TopicSelector>,
+    mut request: ListPartitionsRequest,
 ) -> Result<ListPartitionsResponse, ErrorDetail> {
-    if selector.is_some() {
-        let described = describe(context, selector).await?;
-        return Ok(ListPartitionsResponse { topics: described.topic.into_iter().collect() });
-    }
-    let reports = report::gather(context, &NodeReportRequest::default()).await;
-    let catalogue = context.catalogue();
-    let view = ClusterView::new(reports, &catalogue);
-    let mut topics: Vec<&TopicInfo> = catalogue.topics().filter(|info| !info.name.is_reserved()).collect();
+    let wanted = request.topic.take().map(|selector| TopicRef::try_from(Some(selector))).transpose()?;
+    let look = match &wanted {
+        Some(wanted) if request.max_age_ms == 0 => Arc::new(look::at_topic(context, wanted).await?),
+        _ => look::take(context, request.max_age_ms).await,
+    };
+    let (catalogue, view) = (&*look.catalogue, &look.view);
+    let mut topics: Vec<&TopicInfo> = match &wanted {
+        Some(wanted) => vec![lookup::topic(catalogue, wanted)?],
+        None => catalogue.topics().filter(|info| !info.name.is_reserved()).collect(),
+    };
     topics.sort_by(|a, b| a.name.cmp(&b.name));
-    Ok(ListPartitionsResponse { topics: topics.into_iter().map(|t| description(&catalogue, t, &view)).collect() })
+    let (mut answer, mut room) = (ListPartitionsResponse::default(), at_most(request.limit));
+    for topic in topics {
+        let mut found: Vec<&PartitionInfo> = catalogue.partitions_of(topic.topic).collect();
+        found.retain(|info| !request.moving || !info.is_confirmed());
+        found.retain(|info| !request.troubled || view.in_sync(info.log) < topic.replicas as usize);
+        let page = found.iter().copied().skip(request.skip.saturating_sub(answer.total) as usize).take(room);
+        answer.total += found.len() as u32;
+        if page.len() > 0 {
+            room -= page.len();
+            answer.topics.push(description(catalogue, topic, page, view));
+        }
+    }
+    Ok(answer)
 }
 
-fn description(catalogue: &Catalogue, topic: &TopicInfo, view: &ClusterView) -> TopicDescription {
+fn description<'a>(
+    catalogue: &Catalogue,
+    topic: &TopicInfo,
+    partitions: impl Iterator<Item = &'a PartitionInfo>,
+    view: &ClusterView,
+) -> TopicDescription {
     TopicDescription {
         name: topic.name.to_string(),
         id: topic.topic.0,
         config: topic.settings.effective().into_iter().map(|(key, value)| (key.to_string(), value)).collect(),
-        partitions: catalogue.partitions_of(topic.topic).map(|p| partition(catalogue, p, view)).collect(),
+        partitions: partitions.map(|p| partition(catalogue, p, view)).collect(),
     }
 }
 
@@ -124,7 +161,7 @@ mod tests {
         let leader = catalogue.node_name(info.preferred.node());
         let led = info.intended.iter().position(|r| *r == info.preferred).expect("a replica") as u64 + 40;
         let view = ClusterView::new(nodes.clone(), &catalogue);
-        let described = description(&catalogue, topic, &view);
+        let described = description(&catalogue, topic, catalogue.partitions_of(topic.topic), &view);
         assert_eq!(described.config["timestamp.type"], "create");
         let first = &described.partitions[0];
         assert_eq!((first.leader.as_deref(), &first.in_sync), (Some(leader.as_str()), &vec![leader.clone()]));

@@ -2,6 +2,7 @@
 
 use crate::context::NodeContext;
 use crate::kafka::seen::Program;
+use crate::metrics::process;
 use dlog_protocol::v1::{self, NodeStatsResponse};
 use hdrhistogram::Histogram;
 
@@ -13,10 +14,11 @@ const BUCKETS_PER_DOUBLING: u32 = 16;
 const LONGEST_US: f64 = 60_000_000.0;
 
 /// This node's statistics.
-pub(super) fn node_stats(context: &NodeContext) -> NodeStatsResponse {
+pub(super) fn node_stats(context: &NodeContext, request: &v1::NodeStatsRequest) -> NodeStatsResponse {
     let sizes = context.shards.iter().map(|shard| shard.sync_times.sizes());
     let (data_bytes, journal_bytes) = sizes.fold((0, 0), |(d, j), s| (d + s.segments.data_bytes, j + s.journal_bytes));
     let syncs: Vec<Histogram<u64>> = context.shards.iter().map(|shard| shard.sync_times.histogram()).collect();
+    let (disk_free_bytes, disk_size_bytes) = process::disk(&context.config.data_dir).unzip();
     NodeStatsResponse {
         node_id: context.node_id().0,
         name: context.config.name.clone(),
@@ -25,8 +27,10 @@ pub(super) fn node_stats(context: &NodeContext) -> NodeStatsResponse {
         data_bytes,
         journal_bytes,
         shards: u32::try_from(context.shards.len()).unwrap_or(u32::MAX),
-        recent: context.metrics.recent.all(),
+        disk_size_bytes,
+        disk_free_bytes,
         kafka_clients: context.metrics.kafka.clients().into_iter().map(kafka_client).collect(),
+        ..context.metrics.recent.read(&context.catalogue(), request)
     }
 }
 

@@ -1,6 +1,7 @@
 //! Converts health, status and nodes to messages.
 
 use crate::context::NodeContext;
+use crate::service::look::Look;
 use crate::service::view::ClusterView;
 use dlog_core::{LogId, NodeId, ReplicaId};
 use dlog_protocol::v1;
@@ -124,14 +125,13 @@ pub(super) fn nodes(
 }
 
 /// The summary of the cluster's state.
-pub(super) fn status(context: &NodeContext, view: &ClusterView) -> v1::StatusResponse {
-    let catalogue = context.catalogue();
-    let health = view.health(&catalogue);
+pub(super) fn status(context: &NodeContext, look: &Look) -> v1::StatusResponse {
+    let (catalogue, view, health) = (&look.catalogue, &look.view, look.health());
     let leader = health.nodes.iter().find(|node| node.role == NodeRole::Leader);
     v1::StatusResponse {
         cluster_id: context.identity.cluster.0.to_vec().into(),
         cluster_name: context.config.cluster_name.clone(),
-        nodes: nodes(&catalogue, &health, view, context.listener),
+        nodes: nodes(catalogue, health, view, context.listener),
         metadata_leader: leader.map(|node| node.name.clone()),
         metadata_term: view.term(LogId::GROUP_ZERO),
         topics: u32::try_from(catalogue.topics().len()).unwrap_or(u32::MAX),
