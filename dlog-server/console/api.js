@@ -2,25 +2,54 @@
 // works under a path of a proxy.
 
 export class Problem extends Error {
-  constructor(said) {
-    super(said.detail);
-    this.next = said.next;
-    this.status = said.status;
+  constructor({ detail, next, status, code }) {
+    super(detail);
+    Object.assign(this, { next, status, code });
   }
-}
-
-export async function ask(path, { method = "GET", body } = {}) {
-  const headers = body === undefined ? {} : { "content-type": "application/json" };
-  const request = { method, headers, body: body === undefined ? undefined : JSON.stringify(body), signal: AbortSignal.timeout(15000) };
-  let answer;
-  try {
-    answer = await fetch(`v1/${path}`, request);
-  } catch {
-    throw new Problem({ detail: "This node doesn't answer.", next: "Look at its log, or open another node's page." });
-  }
-  const said = await answer.json().catch(() => ({ detail: `The node answered with ${answer.status}.` }));
-  if (!answer.ok) throw new Problem(said);
-  return said;
 }
 
 export const segment = encodeURIComponent;
+
+// A path with those parameters that have a value.
+export function address(path, parameters = {}) {
+  const query = String(new URLSearchParams(Object.entries(parameters).filter(([, value]) => value)));
+  return query ? `${path}?${query}` : path;
+}
+
+export async function request(path, { method = "GET", body, headers = {} } = {}) {
+  const json = body && { body: JSON.stringify(body), headers: { "content-type": "application/json" } };
+  let answer;
+  try {
+    answer = await fetch(`v1/${path}`, { method, headers, ...json, signal: AbortSignal.timeout(15000) });
+  } catch {
+    const doubt = method === "GET" ? "" : " What you asked for may or may not have been done.";
+    throw new Problem({ detail: `${location.host} does not answer.${doubt}` });
+  }
+  if (answer.ok) return answer;
+  const { status } = answer;
+  throw new Problem(await answer.json().catch(() => ({ detail: `The answer has status ${status}.`, status })));
+}
+
+export const ask = async (path, parameters) => (await request(address(path, parameters))).json();
+export const post = async (path, body) => (await request(path, { method: "POST", body })).json();
+
+export const ROWS = 200;
+
+// One page of a list, and the length of the whole list.
+export async function list(path, parameters) {
+  const answer = await request(address(path, { limit: ROWS, ...parameters }));
+  const rows = await answer.json();
+  return { rows: rows.slice(0, ROWS), total: Number(answer.headers.get("x-total-count")) || rows.length };
+}
+
+// What all pages know: who is logged in, and the nodes as last seen.
+export const known = { session: null, nodes: [] };
+
+const ROLES = ["viewer", "operator", "admin"];
+export const hasRole = (role) => ROLES.indexOf(known.session?.role) >= ROLES.indexOf(role);
+
+// Whether the user may "read", "write" or "admin" a topic. It only hides what the nodes refuse.
+export function may(right, topic) {
+  const fits = (pattern) => (pattern.endsWith("*") ? topic.startsWith(pattern.slice(0, -1)) : topic === pattern);
+  return known.session[right].some(fits) || known.session.admin.some(fits);
+}

@@ -1,79 +1,173 @@
-// Shows the page of an address such as #/topics/orders, and refreshes it.
+// Shows the page of an address such as #/topics/orders, and keeps it fresh.
+//
+// A page is a function of its address. It returns `load`, which asks for data; `draw`, which makes
+// elements of it; and `every`, which says after how many milliseconds to ask again, if at all.
 
-import { ask } from "./api.js";
+import { ask, hasRole, known, may } from "./api.js";
 import { h, patch } from "./dom.js";
+import { age, visible } from "./format.js";
 import { group, groups } from "./groups.js";
+import { login, logout, useLink } from "./login.js";
 import { nodes } from "./nodes.js";
 import { overview } from "./overview.js";
+import { button, dialog, heading, problem } from "./parts.js";
 import { records } from "./records.js";
-import { topic, topics } from "./topics.js";
+import { partitions, settings, topics, troubled } from "./topics.js";
 
-const pages = [
+const PAGES = [
   [/^$/, overview],
   [/^topics$/, topics],
-  [/^topics\/([^/]+)$/, topic],
+  [/^topics\/([^/]+)$/, (query, name) => (may("read", name) ? records : partitions)(query, name)],
   [/^topics\/([^/]+)\/records$/, records],
+  [/^topics\/([^/]+)\/partitions$/, partitions],
+  [/^topics\/([^/]+)\/settings$/, settings],
+  [/^partitions$/, troubled],
   [/^groups$/, groups],
   [/^groups\/([^/]+)$/, group],
   [/^nodes$/, nodes],
 ];
+// The path, name and least role of each part.
+const PARTS = [["", "Overview", "viewer"], ["topics", "Topics"], ["groups", "Groups"], ["nodes", "Nodes", "viewer"]];
+const STALE_MS = 15000;
 
-const page = document.getElementById("page");
-const trouble = document.getElementById("trouble");
-let shown = 0;
+const [top, main, notice] = ["top", "page", "notice"].map((id) => document.getElementById(id));
+const path = () => location.hash.replace(/^#\/?/, "").split("?")[0];
+const parts = () => PARTS.filter(([, , role]) => known.session && hasRole(role));
+
+// The page of the address, and the one on the screen. They differ until the first has its data.
+let wanted, shown;
+let timer, trouble, message, messageTimer;
 
 function find() {
-  const [path, query = ""] = location.hash.replace(/^#\/?/, "").split("?");
-  for (const [pattern, make] of pages) {
-    const found = pattern.exec(path);
-    if (found) return { path, make, parts: found.slice(1).map(decodeURIComponent), query: new URLSearchParams(query) };
+  const query = Object.fromEntries(new URLSearchParams(location.hash.split("?")[1]));
+  if (!path() && !hasRole("viewer")) history.replaceState(null, "", "#/topics");
+  for (const [pattern, make] of PAGES) {
+    const found = pattern.exec(path());
+    if (found) return make(query, ...found.slice(1).map(decodeURIComponent));
   }
-  return { path, make: async () => ({ body: [h("p", {}, "There is no such page. ", h("a", { href: "#/" }, "Overview"))] }), parts: [], query: new URLSearchParams() };
+  throw Object.assign(new Error("There is no such page."), { status: 404 });
 }
 
-function mark(path) {
-  for (const link of document.querySelectorAll("nav a")) {
-    const of = link.getAttribute("href").slice(2);
-    const isHere = of === "" ? path === "" : path.split("/")[0] === of;
-    if (isHere) link.setAttribute("aria-current", "page"); else link.removeAttribute("aria-current");
-  }
+function drawTop() {
+  const { cluster, user, logout: mayLeave } = known.session ?? {};
+  const link = ([to, name]) => h("a", { href: `#/${to}`, "aria-current": path().split("/")[0] === to && "page" }, name);
+  patch(top, [
+    h("a.brand", { href: "#/" }, h("img", { src: "icon.svg", alt: "" }), "dlog"),
+    known.session && h("nav", { "aria-label": "Pages" }, parts().map(link)),
+    h("span.who", {}, [cluster, user].filter(Boolean).join(" · ")),
+    mayLeave && button("Log out", logout, "plain"),
+  ]);
 }
 
-async function show(isNew) {
-  const turn = ++shown;
-  const { path, make, parts, query } = find();
-  if (isNew) mark(path);
+function drawNotice() {
+  const lines = message ? [h("p", {}, message)] : trouble;
+  patch(notice, [lines && h("div.card", {}, lines)]);
+}
+
+function show(next) {
+  const isOther = !shown?.at || shown.path !== next.path;
+  shown = next;
+  document.title = next.title ? `${visible(next.title)} · dlog` : "dlog";
+  if (isOther) main.replaceChildren();
+  patch(main, next.draw());
+  main.classList.remove("stale");
+  if (isOther) { (main.querySelector("[autofocus]") ?? main).focus({ preventScroll: true }); scrollTo(0, 0); }
+}
+
+function otherNodes() {
+  const others = known.nodes.filter((node) => node.address && node.address !== location.host);
+  const link = (node) => [" ", h("a", { href: `${location.protocol}//${node.address}/${location.hash}` }, node.name)];
+  return others.length > 0 && h("p.others", {}, "Open the console of another node:", others.slice(0, 12).map(link));
+}
+
+// Shows what went wrong. Returns whether it makes sense to ask again.
+function fail(error) {
+  if (error.status === 401) {
+    const hadSession = known.session != null;
+    Object.assign(known, { session: null, nodes: [] });
+    document.querySelector("dialog")?.close();
+    show(login(error, hadSession));
+    return false;
+  }
+  const lines = [problem(error), !(error.status < 500) && otherNodes()];
+  const title = { 403: "Not allowed", 404: "Not found" }[error.status];
+  if (shown?.at && shown.path === path() && !title) {
+    const ms = Date.now() - shown.at;
+    trouble = [lines, h("p.quiet", {}, `What you see is from ${new Date(shown.at).toLocaleTimeString("sv")}, ${age(ms / 1000)} ago.`)];
+    main.classList.toggle("stale", ms >= STALE_MS);
+  } else {
+    const back = path().startsWith("groups/") ? "groups" : "topics";
+    const link = error.status < 500 && h("p", {}, h("a", { href: `#/${back}` }, `Show all ${back}`));
+    show({ title, draw: () => [heading(title ?? "This page can't be shown"), h("div.card.reason", {}, lines, link)] });
+  }
+  return !(error.status < 500) || error.status === 429;
+}
+
+async function load() {
+  const turn = wanted;
+  clearTimeout(timer);
+  turn.isDue = document.hidden || turn.isLoading;
+  if (turn.isDue) return;
+  turn.isLoading = true;
+  const slow = setTimeout(() => {
+    // A refresh may take as long as a node that is down, without a word each time.
+    if (turn === wanted) { trouble ??= [h("p.quiet", {}, `Asking ${location.host}…`)]; drawNotice(); }
+  }, turn.page?.at ? 3000 : 1000);
+  let pause;
   try {
-    const { body, title, every } = await make(...parts, query);
-    if (turn !== shown) return;
-    if (isNew) page.replaceChildren(...body); else patch(page, body);
-    if (isNew) { document.title = title ? `${title} · dlog` : "dlog"; page.focus({ preventScroll: true }); scrollTo(0, 0); }
-    page.classList.remove("stale");
-    trouble.hidden = true;
-    if (every) wait(turn, every);
+    if (!known.session) {
+      known.session = await ask("session");
+      if (hasRole("viewer")) ask("nodes").then((all) => { known.nodes = all; }, () => {});
+    }
+    const page = turn.page ??= find();
+    drawTop();
+    const data = await page.load();
+    if (turn !== wanted) return;
+    [trouble, page.at, pause] = [null, Date.now(), page.every ? page.every() : 5000];
+    show({ path: path(), at: page.at, title: page.title, draw: () => page.draw(data) });
   } catch (error) {
-    if (turn !== shown) return;
-    // The old content stays, but is marked as out of date.
-    trouble.textContent = [error.message, error.next].filter(Boolean).join(" Next: ").replaceAll("`", "");
-    trouble.hidden = false;
-    if (isNew) page.replaceChildren(h("p.quiet", {}, "Nothing to show.")); else page.classList.add("stale");
-    wait(turn, 5000);
+    if (turn !== wanted) return;
+    trouble = null;
+    pause = fail(error) && 3000;
+  } finally {
+    clearTimeout(slow);
+    turn.isLoading = false;
   }
+  drawTop();
+  drawNotice();
+  if (pause || turn.isDue) timer = setTimeout(load, turn.isDue ? 0 : pause);
 }
 
-// Refreshes the page after a pause. It waits longer while the page is hidden, or while the user
-// types or has a form open.
-function wait(turn, milliseconds) {
-  setTimeout(() => {
-    if (turn !== shown) return;
-    const isBusy = page.contains(document.activeElement) && document.activeElement.matches("input, textarea, select");
-    if (document.hidden || isBusy || page.querySelector("details[open], [data-busy]")) wait(turn, 1000); else show(false);
-  }, milliseconds);
+async function open() {
+  await useLink();
+  wanted = {};
+  load();
 }
 
-addEventListener("hashchange", () => show(true));
-addEventListener("refresh", () => show(false));
-show(true);
-ask("status").then((status) => {
-  document.getElementById("cluster").textContent = status.cluster_name || `cluster ${status.cluster_id.slice(0, 8)}`;
-}, () => {});
+function keys() {
+  const all = [["/", "Find"], ...parts().map(([, name], at) => [at + 1, name]), ["Esc", "Close a dialog"], ["?", "This list"]];
+  dialog("Keys", h("dl.pairs", {}, all.map(([key, does]) => [h("dt", {}, h("kbd", {}, key)), h("dd", {}, does)])));
+}
+
+addEventListener("keydown", (event) => {
+  if (event.ctrlKey || event.metaKey || event.altKey || event.target.closest("input, textarea, select, dialog")) return;
+  const part = parts()[event.key - 1];
+  if (part) location.hash = `#/${part[0]}`;
+  else if (event.key === "/") main.querySelector("[type=search]")?.focus();
+  else if (event.key === "?") keys();
+  else return;
+  event.preventDefault();
+});
+addEventListener("tell", ({ detail }) => {
+  message = detail;
+  clearTimeout(messageTimer);
+  messageTimer = setTimeout(() => { message = null; drawNotice(); }, 4000);
+  drawNotice();
+});
+addEventListener("hashchange", open);
+addEventListener("login", open);
+addEventListener("refresh", load);
+addEventListener("redraw", () => shown.at && patch(main, shown.draw()));
+document.addEventListener("visibilitychange", () => wanted?.isDue && load());
+drawTop();
+open();

@@ -1,40 +1,66 @@
-import { ask, segment } from "./api.js";
-import { age, command, count, h, table } from "./dom.js";
+// Consumer groups, how far behind they are, and whether that grows.
 
-const state = (group) => (group.state === "stable" || group.state === "empty" ? group.state : h("span.warn", {}, group.state));
+import { ROWS, ask, hasRole, list, may, segment } from "./api.js";
+import { h } from "./dom.js";
+import { age, count, visible, word } from "./format.js";
+import { chart, command, empty, figure, finder, heading, pager, plot, state, table, topicLink } from "./parts.js";
 
-export async function groups() {
-  const all = await ask("groups");
-  const rows = all.toSorted((a, b) => (b.lag ?? 0) - (a.lag ?? 0)).slice(0, 500).map((group) => [
-    h("a", { href: `#/groups/${segment(group.group)}` }, group.group), state(group),
-    count(Array.isArray(group.members) ? group.members.length : group.members), count(group.lag),
-  ]);
-  return {
-    title: "Groups",
-    every: 10000,
-    body: [h("h1", {}, "Consumer groups"),
-      table(["Group", "State", "#Members", "#Records behind"], rows, "Nobody reads as a group yet. Try: dlog consume TOPIC --group NAME")],
-  };
+const phase = (group) => state({ stable: "good", empty: "quiet" }[group.state] ?? "warn", group.state === "empty" ? "no reader" : group.state);
+
+// Where the lag went in the last minute. That of a reader who keeps up goes up and down.
+function trend(recent = [], now) {
+  const values = [...recent.slice(-6), now].filter((value) => value != null);
+  const steps = values.slice(1).map((value, at) => Math.sign(value - values[at]));
+  if (steps.includes(1) === steps.includes(-1) || !now) return "";
+  return steps.includes(1) ? state("warn.aside", "grows") : state("good.aside", "shrinks");
 }
 
-export async function group(name) {
-  const found = await ask(`groups/${segment(name)}`);
-  const readers = new Map(found.members.map((member) => [member.member, `${member.client} at ${member.host}`]));
-  const rows = found.positions.map((at) => [
-    h("a", { href: `#/topics/${segment(at.topic)}` }, at.topic), count(at.partition),
-    `${count(at.committed)} of ${count(at.high_watermark)}`,
-    at.lost ? h("span.bad", {}, `${count(at.lag)}, lost ${count(at.lost)}`) : count(at.lag),
-    age(at.lag_seconds), readers.get(at.member) ?? "–",
-  ]);
-  const topic = found.positions[0]?.topic ?? "TOPIC";
+export function groups(query) {
+  const { prefix, after, sort = "name" } = query;
+  const recent = hasRole("viewer");
+  const row = (one) => [
+    h("a", { href: `#/groups/${segment(one.group)}` }, visible(one.group)), phase(one), count(one.members), count(one.lag),
+    ...(recent ? [plot([...one.recent, one.lag]), trend(one.recent, one.lag)] : []),
+  ];
+  const columns = ["Group:name", "State:spark.extra", "Members:number.extra", "Records behind:number", ...(recent ? ["Last 5 min:spark.extra", "Trend:short.unnamed"] : [])];
+  const none = () => (prefix ? empty(`No group begins with “${prefix}”`) : empty("Nobody reads as a group yet",
+    h("p.quiet", {}, "A group remembers how far it has read:"), command("dlog consume TOPIC --group NAME")));
   return {
-    title: name,
-    every: 5000,
-    body: [
-      h("h1", {}, name),
-      h("p", {}, ...(found.members.length ? [state(found), `, ${count(found.members.length)} ${found.members.length === 1 ? "member" : "members"}`] : ["Nobody reads as this group."])),
-      table(["Topic", "#Partition", "#Committed", "#Records behind", "#Oldest", "Read by"], rows, "No positions yet."),
-      command(`dlog group seek ${name} --topic ${topic} --to @-1h --dry-run`),
+    title: "Groups",
+    every: () => 10000,
+    load: () => list("groups", { prefix, after, sort, recent }),
+    draw: (found) => [
+      heading("Consumer groups"),
+      (found.total > 0 || prefix) && finder("group", query, ["name", "lag"]),
+      found.rows.length ? table("Groups", columns, found.rows.map(row)) : none(),
+      pager(query, found, sort === "name" && { after: found.rows.at(-1)?.group }),
     ],
   };
 }
+
+export const group = (query, name) => ({
+  title: name,
+  every: () => 10000,
+  load: () => Promise.all([ask(`groups/${segment(name)}`), hasRole("viewer") && ask("recent", { group: name })]),
+  draw([found, recent]) {
+    const { members, positions, lag } = found;
+    const readers = new Map(members.map((member) => [member.member, visible(`${member.client} at ${member.host}`)]));
+    const rows = positions.slice(Number(query.skip) || 0).slice(0, ROWS).map((at) => [
+      [topicLink(at.topic), ` / ${at.partition} `, at.lost > 0 && state("bad.aside", `${count(at.lost)} deleted unread`)],
+      readers.get(at.member) ?? "–", count(at.committed), count(at.high_watermark), count(at.lag), age(at.lag_seconds),
+    ]);
+    const oldest = positions.reduce((most, at) => Math.max(most, at.lag_seconds ?? 0), 0);
+    const topic = positions[0]?.topic;
+    return [
+      heading(visible(name)),
+      h("dl.figures", {},
+        figure("State", phase(found)), figure("Members", count(members.length)),
+        figure("Records behind", [count(lag), " ", trend(recent.lag, lag)]), figure("Oldest unread", lag ? age(oldest) : "–")),
+      recent && h("dl.figures.alone", {}, chart("Records behind over time", { ...recent, lag: [...recent.lag, lag] }, "lag", count)),
+      rows.length ? table("Positions", ["Partition:name", "Read by:name.extra", "Position:number.extra", "End:number.extra", "Behind:number", "Oldest:number"], rows)
+        : empty("It has no position yet"),
+      pager(query, { rows, total: positions.length }, {}),
+      topic && may("read", topic) && [h("h2", {}, "Let it go on elsewhere"), command(`dlog group seek ${word(name)} --topic ${word(topic)} --to @-1h --dry-run`)],
+    ];
+  },
+});

@@ -1,38 +1,46 @@
-import { ask, segment } from "./api.js";
-import { bytes, count, h, table } from "./dom.js";
+// The nodes, and draining one.
 
-// Creates the button that drains or undrains a node. It shows what would move and asks first.
-function change(node) {
-  const told = () => document.getElementById("told");
-  const verb = node.state === "active" ? "drain" : "undrain";
-  if (!["active", "drained", "draining"].includes(node.state) || !node.alive) return "";
-  return h("button", { type: "button", onclick: async () => {
-    try {
-      const plan = await ask(`nodes/${segment(node.name)}/${verb}?dry_run`, { method: "POST" });
-      const go = h("button.main", { type: "button", onclick: async () => {
-        await ask(`nodes/${segment(node.name)}/${verb}`, { method: "POST" }).then(() => told().replaceChildren(), (error) => { told().textContent = error.message; });
-        dispatchEvent(new Event("refresh"));
-      } }, verb === "drain" ? "Drain it" : "Undrain it");
-      const back = h("button", { type: "button", onclick: () => told().replaceChildren() }, "Cancel");
-      const moves = plan.steps.length === 1 ? "1 leadership goes" : `${count(plan.steps.length)} leaderships go`;
-      told().replaceChildren(h("div.card.reason.warning", { "data-busy": true }, h("p", {}, `${node.name}: ${moves} to another node.`), h("p.bar", {}, go, back)));
-      go.focus();
-    } catch (error) { told().textContent = error.message; }
-  } }, verb === "drain" ? "Drain" : "Undrain");
+import { ask, hasRole, known, post, segment } from "./api.js";
+import { h, refresh, tell } from "./dom.js";
+import { bytes, count, milliseconds, some } from "./format.js";
+import { button, dialog, heading, state, table } from "./parts.js";
+
+// The button that drains or undrains a node. It shows the dry run first.
+function change({ name, state, alive }) {
+  const verb = { active: "Drain", draining: "Undrain" }[state];
+  const path = `nodes/${segment(name)}/${verb?.toLowerCase()}`;
+  const confirm = ({ steps }) => dialog(`${verb} ${name}?`, [
+    h("p", {}, verb === "Drain" ? `${name} hands over ${some(steps.length, "leadership")} and keeps its data.` : `${name} may lead partitions again.`),
+    steps.length > 0 && h("ul.card.lines", {},
+      steps.slice(0, 5).map((step) => h("li", {}, `${step.topic} / ${step.partition} goes to ${step.to}`)),
+      steps.length > 5 && h("li.quiet", {}, `and ${count(steps.length - 5)} more`)),
+  ], `${verb} ${name}`, () => post(path).then(refresh));
+  return verb && alive && button(verb, () => post(`${path}?dry_run`).then(confirm, (error) => tell(error.message)), "plain");
 }
 
-export async function nodes() {
-  const all = await ask("nodes");
-  const rows = all.map((node) => [
-    h("strong", {}, node.name),
-    node.alive ? (node.state === "active" ? h("span.good", {}, "up") : h("span.warn", {}, node.state)) : h("span.bad", {}, "does not answer"),
-    node.address ? h("a", { href: `http://${node.address}/`, rel: "noreferrer" }, node.address) : "–",
-    node.rack || "–", count(node.leaders), count(node.replicas), bytes(node.bytes), node.version, change(node),
-  ]);
-  return {
-    title: "Nodes",
-    every: 5000,
-    body: [h("h1", {}, "Nodes"), h("div", { id: "told", role: "status" }),
-      table(["Node", "State", "Client address", "Rack", "#Leaders", "#Replicas", "#Size", "Version", ""], rows, "")],
-  };
+function condition(node) {
+  if (!node.alive) return state("bad", "does not answer");
+  if (node.state === "active") return state("good", "up");
+  return state("warn", node.state === "draining" && !node.leaders ? "drained" : node.state);
 }
+
+export const nodes = () => ({
+  title: "Nodes",
+  load: () => Promise.all([ask("nodes"), ask("recent")]),
+  draw([all, recent]) {
+    known.nodes = all;
+    const rows = all.map((node) => {
+      const own = recent.nodes.find(({ name }) => name === node.name) ?? {};
+      return [
+        [h("strong", {}, node.name), h("small", {}, [node.address, node.rack].filter(Boolean).join(" · "))],
+        [condition(node), h("small", {}, `version ${node.version}`)],
+        [node.alive ? count(node.leaders) : "–", h("small", {}, `holds ${count(node.replicas)}`)],
+        node.alive ? bytes(node.bytes) : "–",
+        [bytes(own.disk_free_bytes), own.disk_size_bytes && h("small", {}, `of ${bytes(own.disk_size_bytes)}`)],
+        bytes(own.memory_bytes), milliseconds(own.sync_p99_ms), ...(hasRole("operator") ? [change(node)] : []),
+      ];
+    });
+    const columns = ["Node", "State:spark", "Leads:number.extra", "Data:number.extra", "Free disk:number.extra", "Memory:number.extra", "Sync p99:number.extra"];
+    return [heading("Nodes"), table("Nodes", [...columns, ...(hasRole("operator") ? ["Action:number.unnamed"] : [])], rows)];
+  },
+});

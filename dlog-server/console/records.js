@@ -1,111 +1,132 @@
-import { ask, segment } from "./api.js";
-import { bytes, count, h, visible } from "./dom.js";
+// A topic's records: the newest, those from some point on, a search, and what comes live. No stream
+// is held open, since a browser has only six connections to a host for all its tabs.
 
-const SHOWN_BYTES = 65536;
+import { ROWS, address, ask, list, request, segment } from "./api.js";
+import { h, redraw, refresh, tell } from "./dom.js";
+import { count, moment, some } from "./format.js";
+import { button, choice, empty, field, here } from "./parts.js";
+import { ROW_BYTES, row, toggle } from "./record.js";
+import { topicHead } from "./topics.js";
 
-// The text of a key or value. Bytes that aren't text are in base64.
-const text = (value) => (value == null ? null : typeof value === "string" ? value : `base64:${value.base64}`);
+const PAGE = 50;
+// The most partitions that a node merges.
+const MERGED = 100;
+const STARTS = [["", "newest first"], ["earliest", "oldest first"], ["@-5m", "from 5 min ago"], ["@-1h", "from 1 h ago"], ["@-1d", "from 1 day ago"]];
 
-// Indents JSON without parsing it into numbers, which would lose digits of large ones.
-export function indented(json) {
-  try { JSON.parse(json); } catch { return json; }
-  if (!/^\s*[[{]/.test(json)) return json;
-  let out = "", depth = 0, isText = false;
-  for (let at = 0; at < json.length; at += 1) {
-    const letter = json[at];
-    if (isText) {
-      out += letter;
-      if (letter === "\\") out += json[++at]; else if (letter === '"') isText = false;
-    } else if (letter === '"') { isText = true; out += letter; }
-    else if ("[{".includes(letter)) {
-      const rest = /^\s*[\]}]/.exec(json.slice(at + 1, at + 50));
-      if (rest) { out += letter + rest[0].trim(); at += rest[0].length; } else { depth += 1; out += `${letter}\n${"  ".repeat(Math.min(depth, 40))}`; }
-    } else if ("]}".includes(letter)) { depth -= 1; out += `\n${"  ".repeat(Math.min(depth, 40))}${letter}`; }
-    else if (letter === ",") out += `,\n${"  ".repeat(Math.min(depth, 40))}`;
-    else if (letter === ":") out += ": ";
-    else if (!/\s/.test(letter)) out += letter;
+// Each run of partitions that can be merged, and the single ones of the chosen run.
+function partitionChoices(total, chosen) {
+  const numbers = (from, to, step) => Array.from({ length: Math.ceil((to - from) / step) }, (_, at) => from + at * step);
+  const first = Math.floor((parseInt(chosen) || 0) / MERGED) * MERGED;
+  const runs = total > MERGED ? numbers(0, total, MERGED).map((from) => [`${from}-${Math.min(total, from + MERGED) - 1}`]) : [["", "all"]];
+  return [...runs, ...numbers(first, Math.min(total, first + MERGED), 1).map((one) => [String(one)])];
+}
+
+// Saves the whole records of which the page shows the beginnings.
+async function download(path, filter, shown) {
+  const parts = [...Map.groupBy(shown, (record) => record.partition)];
+  const side = (pick) => parts.map(([partition, all]) => `${partition}:${pick(all.map((record) => record.offset))}`).join();
+  const span = { from: side((offsets) => Math.min(...offsets)), to: side((offsets) => Math.max(...offsets) + 1) };
+  const answer = await request(address(path, { ...filter, ...span }), { headers: { accept: "application/x-ndjson" } });
+  const href = URL.createObjectURL(await answer.blob());
+  h("a", { href, download: `${shown[0].topic}.ndjson` }).click();
+  setTimeout(() => URL.revokeObjectURL(href), 60000);
+}
+
+export function records(query, topic) {
+  const { from = "", key, contains, header } = query;
+  const path = `topics/${segment(topic)}/records`;
+  const filter = { key, contains, header: header && (header.includes(":") ? header : `${header}:`) };
+  const [isSearch, isHead] = [Boolean(key || contains || header), !from && !query.page];
+  let isLive = isHead && Boolean(query.live), isStopped = false;
+  let shown = [], partitions, partition, last, end, searched = 0, skipped = 0;
+
+  const read = (span) => ask(path, { partition, value_max: ROW_BYTES, ...filter, ...span });
+  const isFilling = () => !last || (last.left > 0 && shown.length < PAGE && !isStopped && isSearch && !isLive);
+
+  async function readOn() {
+    const [at, most] = [last?.next ?? query.page, PAGE - shown.length];
+    last = await read(from ? { from: at ?? from, count: most } : { to: at, newest: most });
+    end ??= last.end;
+    searched += last.searched?.records ?? 0;
+    shown.push(...last.records);
   }
-  return out;
-}
 
-function item(topic, record) {
-  const value = text(record.value);
-  const isLong = value != null && value.length > SHOWN_BYTES;
-  const shown = value == null ? "null" : visible(isLong ? value.slice(0, SHOWN_BYTES) : indented(value));
-  const time = new Date(record.timestamp);
-  const own = `v1/topics/${segment(topic)}/records/${record.partition}/${record.offset}/value`;
-  const headers = record.headers.map((header) => `${header.key}=${text(header.value) ?? ""}`).join(" ");
-  return h("li", {},
-    h("div.place", {},
-      h("span", { title: Number.isNaN(time.valueOf()) ? "" : time.toISOString() }, Number.isNaN(time.valueOf()) ? "no time" : time.toLocaleString("en-GB")),
-      h("span", {}, `${record.partition} / ${count(record.offset)}`),
-      record.key != null && h("strong", {}, visible(text(record.key).slice(0, 200))),
-      headers && h("span.mono", {}, visible(headers.slice(0, 500))),
-      value != null && h("a", { href: own, download: "" }, `${bytes(value.length)}${isLong ? ", cut here" : ""}`)),
-    h(value == null ? "pre.quiet" : "pre", {}, shown));
-}
+  // Reads only the partitions whose ends have moved. If more has come than a page holds, the page
+  // jumps to the newest, so that it never has a hidden gap.
+  async function readNew() {
+    const page = await read({ from: end, newest: ROWS }).catch((error) => {
+      if (error.status !== 416) throw error;
+      shown = [];
+      return read({ newest: PAGE });
+    });
+    end = page.end;
+    searched += page.searched?.records ?? 0;
+    skipped += page.left ?? 0;
+    shown = [...page.records, ...(page.left ? [] : shown)];
+    const next = new Map((page.left ? page : last).next.split(",").map((part) => part.split(":").map(Number)));
+    const dropped = shown.splice(ROWS);
+    for (const record of dropped.toReversed()) next.set(record.partition, record.offset + 1);
+    last = { ...last, next: [...next].map((part) => part.join(":")).join(), left: (last.left ?? 0) + (page.left ?? 0) + dropped.length };
+  }
 
-function send(topic, partitions) {
-  const told = h("span", { role: "status" });
-  const form = h("form", { onsubmit: async (event) => {
-    event.preventDefault();
-    const said = new FormData(form);
-    const record = { value: said.get("value") };
-    if (said.get("key")) record.key = said.get("key");
-    if (said.get("partition")) record.partition = Number(said.get("partition"));
-    try {
-      const { results: [at] } = await ask(`topics/${segment(topic)}/records`, { method: "POST", body: record });
-      told.className = "good";
-      told.textContent = `It is at ${at.partition} / ${count(at.offset)}, on the disks of a majority.`;
-    } catch (error) { told.className = "bad"; told.textContent = error.message; }
-  } },
-  h("label.grows", {}, "Value", h("textarea", { name: "value" })),
-  h("label", {}, "Key", h("input", { name: "key", autocomplete: "off" })),
-  h("label", {}, "Partition", h("select", { name: "partition" }, h("option", { value: "" }, "by key"),
-    ...Array.from({ length: Math.min(partitions, 1000) }, (_, at) => h("option", {}, String(at))))),
-  h("button.main", {}, "Send"), told);
-  return h("details", {}, h("summary", {}, "Send a record"), form);
-}
+  async function load() {
+    partitions ??= (await list(`topics/${segment(topic)}/partitions`, { limit: 1 })).total;
+    partition = query.partition ?? partitionChoices(partitions)[0][0];
+    const isFirst = !last;
+    if (isFilling()) await readOn(); else if (isHead) await readNew();
+    if (isFirst && query.open && shown.length) await toggle(shown[0]);
+  }
 
-export async function records(topic, query) {
-  const fields = ["key", "header", "contains"];
-  const isSearch = fields.some((name) => query.get(name));
-  const isLive = query.get("live") === "1";
-  const asked = new URLSearchParams();
-  if (query.get("partition")) asked.set("partition", query.get("partition"));
-  if (isSearch) {
-    for (const name of fields) if (query.get(name)) asked.set(name, query.get(name));
-    asked.set("from", query.get("from") ?? "earliest");
-  } else if (query.get("from")) { asked.set("from", query.get("from")); asked.set("count", "50"); } else asked.set("newest", "50");
-  const [found, described] = await Promise.all([ask(`topics/${segment(topic)}/records?${asked}`), ask(`topics/${segment(topic)}`)]);
-  const go = (changes) => {
-    const next = new URLSearchParams([...query, ...Object.entries(changes)].filter(([name]) => !(name in changes) || changes[name]));
-    for (const [name, value] of Object.entries(changes)) if (value) next.set(name, value); else next.delete(name);
-    location.hash = `#/topics/${segment(topic)}/records?${next}`;
-  };
-  const filter = (name, label) => h("label.grows", {}, label,
-    h("input", { value: query.get(name) ?? "", onchange: (event) => go({ [name]: event.target.value, from: "" }) }));
-  const { searched, next } = found;
-  const note = searched && (searched.complete ? `Looked at all ${count(searched.records)} records.`
-    : `Looked at ${count(searched.records)} records, up to ${new Date(searched.until).toLocaleString("en-GB")}.`);
-  const hasMore = searched ? !searched.complete : query.get("from") && found.records.length === 50;
-  return {
-    title: topic,
-    every: isLive ? 1000 : null,
-    body: [
-      h("h1", {}, h("a", { href: `#/topics/${segment(topic)}` }, topic), " records"),
-      send(topic, described.partitions.length),
-      h("div.bar", {},
-        h("label", {}, "Partition", h("select", { onchange: (event) => go({ partition: event.target.value, from: "" }) },
-          h("option", { value: "" }, "all"),
-          ...described.partitions.slice(0, 1000).map((one) => h("option", { selected: query.get("partition") === String(one.partition) }, String(one.partition))))),
-        filter("key", "Key"), filter("contains", "Value has"), filter("header", "Header (name:beginning)"),
-        h("button", { type: "button", "aria-pressed": String(isLive), onclick: () => go({ live: isLive ? "" : "1", from: "" }) }, isLive ? "Live: stop" : "Live"),
-        h("button", { type: "button", onclick: () => go({ from: query.get("from") ? "" : "earliest", live: "" }) }, query.get("from") ? "Newest first" : "From the beginning")),
-      found.records.length ? h("div.card", {}, h("ol.records", {}, ...found.records.map((record) => item(topic, record))))
-        : h("p.quiet", {}, isSearch ? "None found." : "No record yet."),
-      note && h("p.quiet", {}, note),
-      hasMore && h("p", {}, h("button", { type: "button", onclick: () => go({ from: next }) }, searched ? "Look further" : "Next page")),
-    ].filter(Boolean),
-  };
+  function switchLive() {
+    if (!isHead) return location.assign(here({ live: 1, from: "", page: "", open: "" }));
+    isLive = !isLive;
+    history.replaceState(null, "", here({ live: isLive && 1 }));
+    redraw();
+    if (isLive) refresh();
+  }
+
+  function bar() {
+    const go = (changes) => location.assign(here({ ...changes, page: "", open: "" }));
+    const onsubmit = (event) => { event.preventDefault(); go(Object.fromEntries(new FormData(event.target))); };
+    const starts = STARTS.some(([value]) => value === from) ? STARTS : [...STARTS, [from, `from ${from}`]];
+    return h("form.bar", { onsubmit },
+      choice("Order", from, starts, (value) => go({ from: value, live: "" })),
+      choice("Partition", partition, partitionChoices(partitions, partition), (value) => go({ partition: value, from: starts === STARTS && from })),
+      field("Value has", "contains", { type: "search", value: contains }),
+      field("Key is", "key", { value: key }),
+      field("Header", "header", { value: header, placeholder: "name:beginning" }),
+      h("button", {}, "Find"),
+      h("button.live", { type: "button", "aria-pressed": String(isLive), onclick: switchLive }, "Live"));
+  }
+
+  function progress() {
+    if (isLive) return skipped ? `Live. More came than a page holds, so it has jumped over ${some(skipped, "record")}.` : "Live: new records appear at the top.";
+    if (!isSearch) return shown.length > 0 && `${some(shown.length, "record")}${last.left ? ` of ${count(shown.length + last.left)}` : ""}.`;
+    if (!last.left) return `Found ${count(shown.length)} in ${query.page ? "the remaining" : "all"} ${some(searched, "record")}.`;
+    return `Looked at ${count(searched)} of ${count(searched + last.left)} records, ${from ? "up" : "back"} to ${moment(last.searched.until)}.`;
+  }
+
+  function none() {
+    if (isSearch) return empty(last.left ? "None found so far" : "None found");
+    return isHead ? empty("No record yet", h("p.quiet", {}, "Waiting… The first one shows here by itself.")) : empty("No record from there on");
+  }
+
+  function draw() {
+    const further = !isFilling() && !isLive && last.left > 0;
+    const next = () => further && h("a", { href: here({ page: last.next, open: "" }) }, isSearch ? "Look further" : "Next page");
+    const names = [h("span", {}, "Time"), h("span", {}, "Partition / offset"), h("span", {}, "Key"), h("span", {}, "Value"), h("span.size", {}, "Size")];
+    return [
+      topicHead(topic, "Records"),
+      bar(),
+      h("p.foot", {}, h("span", {}, progress()),
+        isFilling() && button("Stop", () => { isStopped = true; redraw(); }, "plain"),
+        shown.length > 0 && button("Download as NDJSON", () => download(path, filter, shown).catch((error) => tell(error.message)), "plain"),
+        next()),
+      shown.length ? h("div.card", {}, h("div.record.names", { "aria-hidden": "true" }, names), h("ol.records", {}, shown.map(row))) : none(),
+      further && shown.length > 15 && h("p.foot", {}, h("span"), next()),
+    ];
+  }
+
+  const every = () => (isFilling() ? 1 : (isLive || (isHead && !isSearch && !shown.length)) && 1000);
+  return { title: topic, load, draw, every };
 }

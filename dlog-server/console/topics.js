@@ -1,86 +1,123 @@
-import { ask, segment } from "./api.js";
-import { bytes, command, count, h, table } from "./dom.js";
+// The list of topics, and a topic's partitions and settings.
 
-const ROWS = 200;
+import { ask, hasRole, known, list, may, post, segment } from "./api.js";
+import { h } from "./dom.js";
+import { age, bytes, count, rate, some, word } from "./format.js";
+import { button, chart, command, dialog, empty, field, finder, heading, pager, plot, state, table, topicLink } from "./parts.js";
+import { send } from "./record.js";
 
-function newTopic() {
-  const told = h("span.bad", { role: "alert" });
-  const form = h("form", { onsubmit: async (event) => {
-    event.preventDefault();
-    const said = new FormData(form);
-    try {
-      await ask("topics", { method: "POST", body: { name: said.get("name"), partitions: Number(said.get("partitions")) } });
-      location.hash = `#/topics/${segment(said.get("name"))}/records`;
-    } catch (error) { told.textContent = error.message; }
-  } },
-  h("label", {}, "Name", h("input", { name: "name", required: true, maxlength: 249, autocomplete: "off" })),
-  h("label", {}, "Partitions", h("input", { name: "partitions", type: "number", min: 1, max: 10000, value: 1, required: true })),
-  h("button.main", {}, "Create topic"), told);
-  return h("details", {}, h("summary", {}, "New topic"), form);
+export function newTopic() {
+  const open = () => dialog("New topic", [
+    field("Name", "name", { required: true, maxlength: 249 }),
+    field("Partitions", "partitions", { type: "number", min: 1, max: 10000, value: 1, required: true }),
+  ], "Create topic", async ({ name, partitions }) => {
+    await post("topics", { name, partitions: Number(partitions) });
+    location.hash = `#/topics/${segment(name)}/records`;
+  });
+  return known.session.admin.length > 0 && button("New topic", open, "main");
 }
 
-export async function topics(query) {
-  const all = await ask("topics");
-  const find = query.get("find") ?? "";
-  const bySize = query.get("by") === "size";
-  const found = all.filter((topic) => topic.name.includes(find));
-  if (bySize) found.sort((a, b) => b.bytes - a.bytes);
-  const go = (changes) => { location.hash = `#/topics?${new URLSearchParams({ find, by: bySize ? "size" : "name", ...changes })}`; };
-  const rows = found.slice(0, ROWS).map((topic) => [
-    h("a", { href: `#/topics/${segment(topic.name)}` }, topic.name), count(topic.partitions), count(topic.replicas), bytes(topic.bytes),
-    h("a", { href: `#/topics/${segment(topic.name)}/records` }, "Records"),
-  ]);
+function trouble({ without_leader: silent, under_replicated: thin }) {
+  if (silent) return state("bad.aside", `${some(silent, "takes", "take")} no writes`);
+  return thin > 0 && state("warn.aside", `${some(thin, "misses", "miss")} a replica`);
+}
+
+export function topicTable(rows) {
+  const recent = rows[0].recent ? ["Records in:number", "Last 5 min:spark.extra"] : [];
+  return table("Topics", ["Topic:name", "Partitions:number.extra", "Replicas:number.extra", "Size:number", ...recent],
+    rows.map((topic) => [
+      [topicLink(topic.name), " ", trouble(topic)], count(topic.partitions), count(topic.replicas), bytes(topic.bytes),
+      ...(topic.recent ? [rate(topic.recent.at(-1)), plot(topic.recent)] : []),
+    ]));
+}
+
+export function topics(query) {
+  const { prefix, after, sort = "name" } = query;
+  const none = () => (prefix ? empty(`No topic begins with “${prefix}”`)
+    : empty(hasRole("viewer") ? "No topic yet" : "No topic that you may use", h("p.quiet", {}, "A topic is a named stream of records.")));
   return {
     title: "Topics",
-    every: 5000,
-    body: [
-      h("h1", {}, "Topics"),
-      newTopic(),
-      h("div.bar", {},
-        h("label.grows", {}, "Find a topic", h("input", { type: "search", value: find, onchange: (event) => go({ find: event.target.value }) })),
-        h("label", {}, "Sorted by", h("select", { onchange: (event) => go({ by: event.target.value }) },
-          h("option", { value: "name", selected: !bySize }, "name"), h("option", { value: "size", selected: bySize }, "size")))),
-      table(["Topic", "#Partitions", "#Replicas", "#Size", ""], rows, find ? `No topic has “${find}” in its name.` : "No topic yet."),
-      found.length > ROWS && h("p.quiet", {}, `${count(ROWS)} of ${count(found.length)}: type a part of the name to find others.`),
-    ].filter(Boolean),
-  };
-}
-
-const before = new Map();
-
-// Records per second since the last refresh; null the first time.
-function rate(key, end) {
-  const now = performance.now();
-  const last = before.get(key);
-  before.set(key, { end, now });
-  return last && now > last.now ? Math.max(0, ((end - last.end) * 1000) / (now - last.now)) : null;
-}
-
-export async function topic(name) {
-  const found = await ask(`topics/${segment(name)}`);
-  const rows = found.partitions.slice(0, 1000).map((one) => {
-    const perSecond = rate(`${found.id}/${one.partition}`, one.high_watermark);
-    const missing = one.replicas.filter((node) => !one.in_sync.includes(node));
-    return [
-      h("a", { href: `#/topics/${segment(name)}/records?partition=${one.partition}` }, String(one.partition)),
-      one.leader ?? h("strong.bad", {}, "nobody leads"),
-      missing.length ? h("span.warn", {}, `${one.replicas.join(" ")}; behind: ${missing.join(" ")}`) : one.replicas.join(" "),
-      `${count(one.log_start)} … ${count(one.high_watermark)}`,
-      perSecond == null ? "–" : count(Math.round(perSecond)),
-      bytes(one.bytes),
-    ];
-  });
-  const settings = Object.entries(found.config).map(([key, value]) => [h("code", {}, key), h("code", {}, value)]);
-  return {
-    title: name,
-    every: 5000,
-    body: [
-      h("h1", {}, name),
-      h("p", {}, h("a", { href: `#/topics/${segment(name)}/records` }, "Look at its records")),
-      table(["Partition", "Leader", "Replicas", "#Offsets", "#Records/s", "#Size"], rows, ""),
-      h("h2", {}, "Settings"),
-      table(["Setting", "Value"], settings, ""),
-      command(`dlog topic alter ${name} --config retention.ms=7d --dry-run`),
+    load: () => list("topics", { prefix, after, sort, recent: hasRole("viewer") }),
+    draw: (found) => [
+      heading("Topics", newTopic()),
+      (found.total > 0 || prefix) && finder("topic", query, hasRole("viewer") ? ["name", "size", "rate"] : ["name", "size"]),
+      found.rows.length ? topicTable(found.rows) : none(),
+      pager(query, found, sort === "name" && { after: found.rows.at(-1)?.name }),
     ],
   };
 }
+
+// What stands above each of a topic's pages.
+export function topicHead(name, current) {
+  const tabs = [may("read", name) && "Records", "Partitions", "Settings"].filter(Boolean);
+  const link = (tab) => h("a", { href: `#/topics/${segment(name)}/${tab.toLowerCase()}`, "aria-current": tab === current && "page" }, tab);
+  return [
+    heading(name, may("write", name) && button("Send a record", () => send(name), "main")),
+    h("nav.tabs", { "aria-label": "This topic" }, tabs.map(link)),
+  ];
+}
+
+const leader = (one) => one.leader ?? state("bad", "nobody");
+
+function replicas(one) {
+  const behind = one.leader ? one.replicas.filter((node) => !one.in_sync.includes(node)) : [];
+  return [one.replicas.toSorted().join(" "), " ", behind.length > 0 && state("warn.aside", `${behind.join(", ")} behind`)];
+}
+
+export function partitions(query, name) {
+  // The ends of the last half minute. Figures may be two seconds old, so a shorter time would
+  // give rates that jump.
+  let seen = [];
+  const speed = (one) => {
+    const [first, last] = [seen[0], seen.at(-1)];
+    const records = one.high_watermark - first.ends.get(one.partition);
+    return last.at - first.at > 4000 && records >= 0 ? rate(Math.round((records * 10000) / (last.at - first.at))) : "–";
+  };
+  const link = ({ partition }) => (may("read", name) ? h("a", { href: `#/topics/${segment(name)}/records?partition=${partition}` }, partition) : partition);
+  return {
+    title: name,
+    async load() {
+      const all = await Promise.all([list(`topics/${segment(name)}/partitions`, { skip: query.skip }), hasRole("viewer") && ask("recent", { topic: name })]);
+      seen = [...seen.slice(-6), { at: performance.now(), ends: new Map(all[0].rows.map((one) => [one.partition, one.high_watermark])) }];
+      return all;
+    },
+    draw: ([found, recent]) => [
+      topicHead(name, "Partitions"),
+      recent && h("dl.figures", {}, chart("Records in", recent, "records_in", rate), chart("Records out", recent, "records_out", rate)),
+      table("Partitions", ["Partition:short", "Leader:short", "Replicas", "First offset:number.extra", "Next offset:number.extra", "Records in:number.extra", "Size:number"],
+        found.rows.map((one) => [link(one), leader(one), replicas(one), count(one.log_start), count(one.high_watermark), speed(one), bytes(one.bytes)])),
+      pager(query, found, {}),
+    ],
+  };
+}
+
+export const troubled = (query) => ({
+  title: "Partitions in trouble",
+  load: () => list("partitions", { troubled: true, skip: query.skip }),
+  draw: (found) => [
+    heading("Partitions in trouble"),
+    found.rows.length
+      ? table("Partitions", ["Partition:name", "Leader", "Replicas", "Size:number.extra"],
+        found.rows.map((one) => [[topicLink(one.topic), ` / ${one.partition}`], leader(one), replicas(one), bytes(one.bytes)]))
+      : empty("Every partition of your topics has a leader and all its replicas"),
+    pager(query, found, {}),
+    h("p.foot", {}, "The overview also counts the 32 partitions in which dlog keeps consumer groups."),
+  ],
+});
+
+function meaning(key, value) {
+  if (!/\.(ms|bytes)$/.test(key) || !(value > 0)) return "";
+  return key.endsWith(".ms") ? age(value / 1000) : bytes(Number(value));
+}
+
+export const settings = (_, name) => ({
+  title: name,
+  every: () => null,
+  load: () => ask(`topics/${segment(name)}`),
+  draw: ({ config }) => [
+    topicHead(name, "Settings"),
+    table("Settings", ["Setting", "Value", "That is:extra"], Object.entries(config).map(([key, value]) =>
+      [h("code", {}, key), h("code", {}, value), h("span.quiet", {}, meaning(key, value))])),
+    may("admin", name) && [h("h2", {}, "Change a setting"), command(`dlog topic alter ${word(name)} --config retention.ms=7d --dry-run`)],
+  ],
+});

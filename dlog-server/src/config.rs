@@ -7,8 +7,10 @@
 
 mod client_listeners;
 pub mod file;
+mod http;
 
 pub use client_listeners::ClientListener;
+pub use http::{HttpConfig, HttpMode, Origins};
 
 use crate::certificates::Certificates;
 use crate::cli::units;
@@ -74,11 +76,14 @@ pub struct ServeArgs {
     #[arg(long, env = "DLOG_INSECURE", num_args = 0..=1, default_missing_value = "true", value_name = "BOOL")]
     #[arg(value_parser = units::switch)]
     pub insecure: Option<bool>,
-    /// Whether clients' ports also answer HTTP, for curl and programs without a library [default:
-    /// true]
-    #[arg(long, env = "DLOG_HTTP", num_args = 0..=1, default_missing_value = "true", value_name = "BOOL")]
-    #[arg(value_parser = units::switch)]
-    pub http: Option<bool>,
+    /// What clients' ports answer over HTTP: the API and the console, the API alone, or nothing
+    /// [default: on]
+    #[arg(long, env = "DLOG_HTTP", num_args = 0..=1, default_missing_value = "on", value_name = "on|api|off")]
+    pub http: Option<HttpMode>,
+    /// Web sites whose pages may call the HTTP API, and the addresses of reverse proxies:
+    /// SCHEME://HOST[:PORT],…
+    #[arg(long, env = "DLOG_HTTP_ORIGINS", value_name = "LIST")]
+    pub http_origins: Option<Origins>,
     /// A cluster of one beyond loopback takes writes only with this
     #[arg(long, env = "DLOG_SINGLE", num_args = 0..=1, default_missing_value = "true", value_name = "BOOL")]
     #[arg(value_parser = units::switch)]
@@ -129,8 +134,8 @@ pub struct NodeConfig {
     pub certificates: Option<Certificates>,
     /// Listening beyond loopback was asked for.
     pub insecure: bool,
-    /// Clients' listeners answer HTTP/1, too.
-    pub http: bool,
+    /// What clients' listeners answer over HTTP.
+    pub http: HttpConfig,
     /// A cluster of one takes writes beyond loopback.
     pub single: bool,
     /// Bytes that stay free on the disk; `None`: a part of it.
@@ -188,7 +193,7 @@ impl ServeArgs {
             shards: self.shards.unwrap_or_else(default_shards),
             auto_create_topics: None,
             insecure: self.insecure.unwrap_or(false),
-            http: self.http.unwrap_or(true),
+            http: HttpConfig { mode: self.http.unwrap_or_default(), origins: self.http_origins.unwrap_or_default() },
             single: self.single.unwrap_or(false),
             disk_reserve: parsed("--disk-reserve", self.disk_reserve, units::size)?,
             disk_stall: StallBounds {

@@ -295,7 +295,13 @@ async fn open_ports(
             data_dir: config.data_dir.clone(),
             beyond_loopback: config.beyond_loopback(),
         };
-        listeners.push(tokio::spawn(ops::serve(ops, page, config.handles()?.operators, until(shutdown.clone()))));
+        listeners.push(tokio::spawn(ops::serve(
+            ops,
+            page,
+            config.console_address(),
+            config.handles()?.operators,
+            until(shutdown.clone()),
+        )));
     }
     Ok((listeners, peers))
 }

@@ -29,20 +29,24 @@ const PLAIN: &str = "text/plain; charset=utf-8";
 /// Connections left open at the end are cut off after this.
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// Serves until `shutdown`.
+/// Serves until `shutdown`. `console` is the address of the node's console, if it has one.
 ///
 /// # Errors
 /// If the server fails.
 pub async fn serve(
     listeners: Vec<TcpListener>,
     page: Page,
+    console: Option<String>,
     connections: usize,
     shutdown: impl Future<Output = ()> + Send + 'static,
 ) -> anyhow::Result<()> {
     let limiter = ConnectionLimiter::new(bounds(connections), Arc::clone(&page.metrics.connections.ops));
     let readiness = Arc::clone(&page.readiness);
-    let pages =
-        Pages { ready: Arc::new(move || readiness.check()), metrics: Arc::new(move |format| page.text(format)) };
+    let pages = Pages {
+        ready: Arc::new(move || readiness.check()),
+        metrics: Arc::new(move |format| page.text(format)),
+        console,
+    };
     let (closing, closed) = watch::channel(false);
     let signal = async move {
         shutdown.await;
@@ -81,6 +85,7 @@ fn bounds(connections: usize) -> Bounds {
 struct Pages {
     ready: Arc<dyn Fn() -> Result<(), String> + Send + Sync>,
     metrics: Arc<dyn Fn(Format) -> String + Send + Sync>,
+    console: Option<String>,
 }
 
 /// An answer: status, type and text.
@@ -101,6 +106,9 @@ impl Pages {
             "/metrics" => {
                 let format = Format::wanted(accept);
                 (StatusCode::OK, format.content_type(), (self.metrics)(format))
+            }
+            "/" if let Some(console) = &self.console => {
+                plain(StatusCode::OK, &format!("the console is at {console}; here are /livez, /readyz and /metrics"))
             }
             _ => plain(StatusCode::NOT_FOUND, "there are /livez, /readyz and /metrics"),
         }
@@ -135,7 +143,7 @@ mod tests {
 
     fn pages(ready: Result<(), String>) -> Pages {
         let metrics = |format| format!("{format:?}");
-        Pages { ready: Arc::new(move || ready.clone()), metrics: Arc::new(metrics) }
+        Pages { ready: Arc::new(move || ready.clone()), metrics: Arc::new(metrics), console: None }
     }
 
     #[test]

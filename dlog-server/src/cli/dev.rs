@@ -55,7 +55,7 @@ impl DevArgs {
             shards: 1,
             auto_create_topics: Some(self.partitions),
             certificates: None,
-            http: true,
+            http: crate::config::HttpConfig::default(),
             insecure: false,
             single: true,
             disk_reserve: None,

@@ -1,7 +1,7 @@
 //! `dlog node`: the nodes of the cluster.
 
 mod change;
-mod describe;
+pub mod describe;
 mod watch;
 
 use super::args::ShowArgs;

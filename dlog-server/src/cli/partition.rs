@@ -67,7 +67,7 @@ async fn list(args: ListArgs) -> anyhow::Result<Exit> {
 }
 
 /// A partition as in `topic describe`, with its topic.
-fn list_json(topics: &[TopicDescription]) -> Value {
+pub fn list_json(topics: &[TopicDescription]) -> Value {
     let mut list = Vec::new();
     for topic in topics {
         for partition in &topic.partitions {

@@ -62,6 +62,7 @@ impl ServeArgs {
             certs: self.certs.or(file.certs.map(|dir| path.parent().unwrap_or(Path::new(".")).join(dir))),
             insecure: self.insecure.or(file.insecure),
             http: self.http.or(file.http),
+            http_origins: self.http_origins.or(file.http_origins),
             single: self.single.or(file.single),
             disk_reserve: self.disk_reserve.or(file.disk_reserve),
             disk_stuck_after: self.disk_stuck_after.or(file.disk_stuck_after),

@@ -1,32 +1,21 @@
 //! The web console, whose files are part of the binary. It uses the same HTTP calls as any other
 //! client.
 
-use super::text;
+use super::answer::Answer;
+use bytes::Bytes;
 use sha2::{Digest, Sha256};
-use tonic::body::Body;
-use tonic::codegen::http::{HeaderMap, HeaderValue, Method, Response, StatusCode, header};
+use tonic::codegen::http::{HeaderMap, Method, StatusCode, header};
 
-/// Builds the table of files from their names and types.
 macro_rules! files {
-    ($($path:literal = $name:literal, $kind:literal;)+) => {
-        /// The path, content type and content of each file.
-        const FILES: &[(&str, &str, &[u8])] =
-            &[$(($path, $kind, include_bytes!(concat!("../../console/", $name)))),+];
+    ($($name:literal)+) => {
+        /// The name and content of each file.
+        const FILES: &[(&str, &[u8])] = &[$(($name, include_bytes!(concat!("../../console/", $name)))),+];
     };
 }
 
 files! {
-    "/" = "index.html", "text/html; charset=utf-8";
-    "/app.css" = "app.css", "text/css; charset=utf-8";
-    "/icon.svg" = "icon.svg", "image/svg+xml";
-    "/api.js" = "api.js", "text/javascript; charset=utf-8";
-    "/app.js" = "app.js", "text/javascript; charset=utf-8";
-    "/dom.js" = "dom.js", "text/javascript; charset=utf-8";
-    "/groups.js" = "groups.js", "text/javascript; charset=utf-8";
-    "/nodes.js" = "nodes.js", "text/javascript; charset=utf-8";
-    "/overview.js" = "overview.js", "text/javascript; charset=utf-8";
-    "/records.js" = "records.js", "text/javascript; charset=utf-8";
-    "/topics.js" = "topics.js", "text/javascript; charset=utf-8";
+    "index.html" "app.css" "icon.svg" "api.js" "app.js" "dom.js" "format.js" "groups.js" "login.js" "nodes.js"
+    "overview.js" "parts.js" "record.js" "records.js" "topics.js"
 }
 
 /// The content security policy. It lets the browser run only these files, so text from users can't
@@ -36,23 +25,32 @@ const POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self'; i
                       trusted-types 'none'";
 
 /// Returns a file of the console, or `None` if it has none at this path.
-pub fn answer(method: &Method, path: &str, headers: &HeaderMap) -> Option<Response<Body>> {
-    let (_, kind, contents) = FILES.iter().find(|(of, ..)| *of == path && method.is_safe())?;
-    let digest: String = Sha256::digest(contents)[..8].iter().map(|byte| format!("{byte:02x}")).collect();
-    let tag = format!("\"{digest}\"");
-    let is_known = headers.get(header::IF_NONE_MATCH).is_some_and(|known| known.as_bytes() == tag.as_bytes());
-    let mut response = match is_known {
-        true => text(StatusCode::NOT_MODIFIED, kind, ""),
-        false => text(StatusCode::OK, kind, *contents),
+pub fn answer(method: &Method, path: &str, headers: &HeaderMap) -> Option<Answer> {
+    let wanted = if path == "/" { "index.html" } else { path.strip_prefix('/')? };
+    let (name, built_in) = FILES.iter().find(|(name, _)| *name == wanted && method.is_safe())?;
+    let kind = match name.rsplit('.').next() {
+        Some("html") => "text/html; charset=utf-8",
+        Some("css") => "text/css; charset=utf-8",
+        Some("svg") => "image/svg+xml",
+        _ => "text/javascript; charset=utf-8",
     };
-    let headers = response.headers_mut();
-    headers.insert(header::ETAG, HeaderValue::from_str(&tag).expect("digits"));
+    let contents = edited(name).unwrap_or(Bytes::from_static(built_in));
+    let digest: String = Sha256::digest(&contents)[..8].iter().map(|byte| format!("{byte:02x}")).collect();
+    // The tag is weak since the file may be sent compressed or not.
+    let tag = format!("W/\"{digest}\"");
+    let answer = match headers.get(header::IF_NONE_MATCH).is_some_and(|known| *known == tag) {
+        true => Answer::empty().with_status(StatusCode::NOT_MODIFIED),
+        false => Answer::new(kind, contents),
+    };
     // Browsers must check for a new version each time, so that an upgrade shows at once.
-    headers.insert(header::CACHE_CONTROL, HeaderValue::from_static("no-cache"));
-    headers.insert(header::CONTENT_SECURITY_POLICY, HeaderValue::from_static(POLICY));
-    headers.insert(header::X_CONTENT_TYPE_OPTIONS, HeaderValue::from_static("nosniff"));
-    headers.insert(header::REFERRER_POLICY, HeaderValue::from_static("no-referrer"));
-    Some(response)
+    let answer = answer.with("etag", tag).with("cache-control", "no-cache");
+    Some(answer.with("content-security-policy", POLICY).with("referrer-policy", "no-referrer"))
+}
+
+/// A debug build takes the files from the folder `DLOG_CONSOLE_FILES`, so a change needs no build.
+fn edited(name: &str) -> Option<Bytes> {
+    let folder = std::env::var_os("DLOG_CONSOLE_FILES").filter(|_| cfg!(debug_assertions))?;
+    std::fs::read(std::path::Path::new(&folder).join(name)).ok().map(Bytes::from)
 }
 
 #[cfg(test)]
@@ -64,7 +62,7 @@ mod tests {
     fn it_stays_small_and_makes_no_html_of_data() {
         let bytes: usize = FILES.iter().map(|(.., contents)| contents.len()).sum();
         assert!(bytes <= 100 * KIB, "{bytes} bytes");
-        for (path, _, contents) in FILES {
+        for (path, contents) in FILES {
             let text = str::from_utf8(contents).expect("text");
             for way in [
                 "innerHTML",
@@ -88,9 +86,9 @@ mod tests {
     #[test]
     fn what_a_browser_has_is_not_sent_again() {
         let first = answer(&Method::GET, "/", &HeaderMap::new()).expect("a page");
-        let tag = first.headers()[header::ETAG].clone();
+        let tag = first.headers[header::ETAG].clone();
         let again = answer(&Method::GET, "/", &HeaderMap::from_iter([(header::IF_NONE_MATCH, tag)])).expect("a page");
-        assert_eq!((first.status(), again.status()), (StatusCode::OK, StatusCode::NOT_MODIFIED));
+        assert_eq!((first.status, again.status), (StatusCode::OK, StatusCode::NOT_MODIFIED));
         assert!(answer(&Method::POST, "/", &HeaderMap::new()).is_none());
         assert!(answer(&Method::GET, "/v1/health", &HeaderMap::new()).is_none());
     }

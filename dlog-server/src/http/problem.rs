@@ -1,12 +1,12 @@
 //! [`Problem`]: an error in the form of RFC 9457, with all details that dlog has.
 
-use super::text;
+use super::answer::Answer;
 use crate::cli::problem::next_command;
 use dlog_client::{Error, Outcome};
 use dlog_core::error::{ErrorCode, ErrorDetail, Stage};
 use serde_json::{Value, json};
-use tonic::body::Body;
-use tonic::codegen::http::{HeaderValue, Response, StatusCode, header};
+use std::error::Error as _;
+use tonic::codegen::http::StatusCode;
 
 /// How long a client should wait before it asks a busy node again.
 const RETRY_AFTER_SECONDS: &str = "1";
@@ -47,8 +47,8 @@ fn status(code: ErrorCode, outcome: Outcome) -> StatusCode {
         | ErrorCode::NotYetAvailable
         | ErrorCode::Unavailable
         | ErrorCode::ShuttingDown
+        | ErrorCode::Timeout
         | ErrorCode::NotInSync => StatusCode::SERVICE_UNAVAILABLE,
-        ErrorCode::Timeout => StatusCode::GATEWAY_TIMEOUT,
         ErrorCode::Unsupported => StatusCode::NOT_IMPLEMENTED,
         ErrorCode::CorruptData | ErrorCode::Internal => StatusCode::INTERNAL_SERVER_ERROR,
     }
@@ -56,7 +56,12 @@ fn status(code: ErrorCode, outcome: Outcome) -> StatusCode {
 
 impl From<Error> for Problem {
     fn from(error: Error) -> Problem {
-        Problem { status: status(error.code(), error.outcome()), detail: error.detail().clone().into(), more: None }
+        let mut detail = Box::new(error.detail().clone());
+        // A timeout alone doesn't say what was in the way.
+        if let Some(cause) = error.source().and_then(|cause| cause.downcast_ref::<Error>()) {
+            detail.message = format!("{}: {}", detail.message, cause.detail().message);
+        }
+        Problem { status: status(error.code(), error.outcome()), detail, more: None }
     }
 }
 
@@ -71,8 +76,7 @@ impl Problem {
         Problem { status, detail: ErrorDetail::rejected(code, Stage::Service, text).into(), more: None }
     }
 
-    pub fn too_large(bytes_max: usize) -> Problem {
-        let text = format!("a request has at most {bytes_max} bytes; send several smaller ones, or use `dlog produce`");
+    pub fn too_large(text: &str) -> Problem {
         Problem::new(StatusCode::PAYLOAD_TOO_LARGE, ErrorCode::BatchTooLarge, text)
     }
 
@@ -84,6 +88,30 @@ impl Problem {
 
     pub fn unavailable(why: &str) -> Problem {
         Problem::new(StatusCode::SERVICE_UNAVAILABLE, ErrorCode::Unavailable, why)
+    }
+
+    /// The error after the request's timeout.
+    pub fn late(outcome: Outcome) -> Problem {
+        let text = "the cluster didn't answer within the timeout";
+        Error::new(ErrorDetail::new(ErrorCode::Timeout, Stage::Service, outcome, text)).into()
+    }
+
+    pub fn outcome(&self) -> Outcome {
+        self.detail.outcome
+    }
+
+    /// Makes the error of one record that of its request. If others were or may have been written,
+    /// the request must not look as if it could be repeated.
+    pub fn after_writing(mut self, has_written: bool) -> Problem {
+        if has_written {
+            (self.status, self.detail.outcome) = (StatusCode::GATEWAY_TIMEOUT, Outcome::Unknown);
+        }
+        self
+    }
+
+    /// The form for one record of many.
+    pub fn brief(&self) -> Value {
+        json!({"code": self.detail.code.name(), "outcome": self.outcome().name(), "detail": self.detail.message})
     }
 
     /// Adds a field to the answer.
@@ -110,12 +138,17 @@ impl Problem {
         value
     }
 
-    pub fn into_response(self) -> Response<Body> {
-        let mut response = text(self.status, "application/problem+json", format!("{}\n", self.to_json()));
-        if [StatusCode::SERVICE_UNAVAILABLE, StatusCode::TOO_MANY_REQUESTS].contains(&self.status) {
-            response.headers_mut().insert(header::RETRY_AFTER, HeaderValue::from_static(RETRY_AFTER_SECONDS));
+    pub fn into_answer(self) -> Answer {
+        let json = self.to_json();
+        let answer = Answer::new("application/problem+json", format!("{json}\n")).with_status(self.status);
+        match self.status {
+            StatusCode::SERVICE_UNAVAILABLE | StatusCode::TOO_MANY_REQUESTS => {
+                answer.with("retry-after", RETRY_AFTER_SECONDS)
+            }
+            StatusCode::METHOD_NOT_ALLOWED => answer.with("allow", json["allow"].as_str().unwrap_or_default()),
+            StatusCode::UNAUTHORIZED => answer.with("www-authenticate", "Bearer"),
+            _ => answer,
         }
-        response
     }
 }
 

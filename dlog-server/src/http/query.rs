@@ -3,6 +3,8 @@
 
 use super::problem::Problem;
 use std::collections::BTreeMap;
+use std::fmt::Display;
+use std::ops::RangeInclusive;
 use std::str::FromStr;
 
 /// Names and values. A name may occur several times.
@@ -65,12 +67,31 @@ impl Query {
         }
     }
 
-    /// Takes the value of a name and parses it.
+    pub fn has(&self, name: &str) -> bool {
+        self.0.contains_key(name)
+    }
+
+    /// Takes a whole number.
     ///
     /// # Errors
-    /// If there are several, or the value can't be parsed.
-    pub fn parsed<T: FromStr>(&mut self, name: &str) -> Result<Option<T>, Problem> {
-        self.read(name, |text| text.parse().map_err(|_| format!("{text:?} is none")))
+    /// If there are several, or it isn't one of the `allowed`.
+    pub fn number<T: FromStr + PartialOrd + Display>(
+        &mut self,
+        name: &str,
+        allowed: RangeInclusive<T>,
+    ) -> Result<Option<T>, Problem> {
+        let wrong = |text: &str| format!("{text:?} is no number from {} to {}", allowed.start(), allowed.end());
+        self.read(name, |text| text.parse().ok().filter(|number| allowed.contains(number)).ok_or_else(|| wrong(text)))
+    }
+
+    /// Takes one of these words; the first if there is none.
+    ///
+    /// # Errors
+    /// If there are several, or another word.
+    pub fn choice(&mut self, name: &str, words: &[&'static str]) -> Result<&'static str, Problem> {
+        let wrong = |text: &str| format!("{text:?} is none of {}", words.join(", "));
+        let find = |text: &str| words.iter().copied().find(|word| *word == text).ok_or_else(|| wrong(text));
+        Ok(self.read(name, find)?.unwrap_or(words[0]))
     }
 
     /// Takes the value of a name and parses it with `read`, whose error says what is allowed.
@@ -95,12 +116,12 @@ impl Query {
     ///
     /// # Errors
     /// If there are any.
-    pub fn end(self) -> Result<(), Problem> {
-        match self.0.into_keys().next() {
+    pub fn end(&self) -> Result<(), Problem> {
+        match self.0.keys().next() {
             None => Ok(()),
-            Some(name) => {
-                Err(Problem::wrong(format!("this call has no parameter {name}; docs/http.md lists those that it has")))
-            }
+            Some(name) => Err(Problem::wrong(format!(
+                "this call has no parameter {name}; /v1/openapi.json lists those that it has"
+            ))),
         }
     }
 }

@@ -1,188 +1,255 @@
-//! Finds the call for a method and a path.
+//! The table of all calls, and [`Call`]: what each of them gets.
 
+use super::answer::{Answer, Answered, JSON};
+use super::body::Upload;
+use super::callers::Caller;
 use super::problem::Problem;
 use super::query::{Query, segment};
-use super::{Gateway, cluster, follow, read, recent, search, text, topics, write};
-use bytes::Bytes;
+use super::{Gateway, cluster, read, recent, session, topics, write};
+use crate::cli::units;
+use dlog_client::{Admin, Error, Outcome};
 use dlog_core::error::ErrorCode;
+use std::pin::Pin;
+use std::sync::Arc;
+use std::time::Duration;
 use tonic::body::Body;
 use tonic::codegen::http::request::Parts;
-use tonic::codegen::http::{HeaderMap, Method, Response, StatusCode, header};
-
-/// A call of the HTTP API.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Call {
-    OpenApi,
-    Health,
-    Status,
-    Recent,
-    Nodes,
-    Node(String),
-    Drain(String),
-    Undrain(String),
-    Groups,
-    Group(String),
-    Topics,
-    CreateTopic,
-    Topic(String),
-    AlterTopic(String),
-    DeleteTopic(String),
-    Partitions(String),
-    Offsets(String),
-    Records(String),
-    Produce(String),
-    Record(String, u32, u64),
-    Value(String, u32, u64),
-}
+use tonic::codegen::http::{HeaderMap, Method, StatusCode};
 
 /// The OpenAPI description of all calls.
 const OPENAPI: &str = include_str!("openapi.json");
+/// How old the nodes' reports behind an answer about the cluster may be.
+const REPORTS_AGE: Duration = Duration::from_secs(2);
+/// How long a caller's requests share such an answer.
+const ANSWER_AGE: Duration = Duration::from_secs(1);
+/// `?timeout` if there is none. It is longer than the client's own, whose error says more.
+const TIMEOUT_DEFAULT: Duration = Duration::from_secs(30);
+/// How old the client's knowledge of a topic may be. It lives as long as the node.
+const TOPIC_AGE: Duration = Duration::from_secs(5);
 
-/// Finds the call of a request. `HEAD` is handled like `GET`, without the answer's body.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Kind {
+    /// Changes nothing.
+    Read,
+    /// Changes nothing, and may rest on reports that are [`REPORTS_AGE`] old.
+    List,
+    /// As `List`, and the whole answer is shared.
+    Look,
+    /// Changes the cluster.
+    Change,
+    /// Appends records. It keeps the timeout itself, to say what became of each record.
+    Write,
+}
+
+#[derive(Debug)]
+pub struct Route {
+    method: &'static str,
+    /// Below `/v1/`.
+    path: &'static str,
+    kind: Kind,
+    handler: fn(Call) -> Pin<Box<dyn Future<Output = Answered> + Send>>,
+}
+
+macro_rules! routes {
+    ($($method:ident $path:literal $kind:ident $handler:path;)+) => {
+        const ROUTES: &[Route] = &[$(Route {
+            method: stringify!($method),
+            path: $path,
+            kind: Kind::$kind,
+            handler: |call| Box::pin($handler(call)),
+        }),+];
+    };
+}
+
+routes! {
+    GET    "openapi.json"                                      Read   openapi;
+    GET    "session"                                           Read   session::show;
+    GET    "health"                                            Look   cluster::health;
+    GET    "status"                                            Look   cluster::status;
+    GET    "recent"                                            Look   recent::show;
+    GET    "moves"                                             Look   cluster::moves;
+    GET    "nodes"                                             Look   cluster::nodes;
+    GET    "nodes/{node}"                                      Read   cluster::node;
+    POST   "nodes/{node}/drain"                                Change cluster::drain;
+    POST   "nodes/{node}/undrain"                              Change cluster::undrain;
+    GET    "groups"                                            List   cluster::groups;
+    GET    "groups/{group}"                                    Read   cluster::group;
+    GET    "partitions"                                        List   topics::partitions;
+    POST   "producers"                                         Change write::producer;
+    GET    "topics"                                            List   topics::list;
+    POST   "topics"                                            Change topics::create;
+    GET    "topics/{topic}"                                    Read   topics::describe;
+    PATCH  "topics/{topic}"                                    Change topics::alter;
+    DELETE "topics/{topic}"                                    Change topics::delete;
+    GET    "topics/{topic}/partitions"                         List   topics::partitions;
+    GET    "topics/{topic}/offsets"                            Read   topics::offsets;
+    GET    "topics/{topic}/records"                            Read   read::records;
+    POST   "topics/{topic}/records"                            Write  write::records;
+    GET    "topics/{topic}/records/{partition}/{offset}"       Read   read::record;
+    GET    "topics/{topic}/records/{partition}/{offset}/value" Read   read::value;
+}
+
+async fn openapi(call: Call) -> Answered {
+    call.query.end()?;
+    Ok(Answer::new(JSON, OPENAPI))
+}
+
+/// One request of a known caller.
+pub struct Call {
+    pub gateway: Arc<Gateway>,
+    pub caller: Arc<Caller>,
+    /// What stands in the path for the route's `{…}`.
+    pub names: Vec<String>,
+    pub query: Query,
+    pub headers: HeaderMap,
+    pub body: Upload,
+    pub timeout: Duration,
+    target: String,
+    reports_age: Duration,
+}
+
+impl Call {
+    pub fn new(
+        gateway: Arc<Gateway>,
+        caller: Arc<Caller>,
+        names: Vec<String>,
+        head: &Parts,
+        body: Body,
+    ) -> Result<Call, Problem> {
+        let mut query = Query::parse(head.uri.query())?;
+        let timeout = query.read("timeout", units::duration)?.unwrap_or(TIMEOUT_DEFAULT).min(TIMEOUT_DEFAULT);
+        if timeout.is_zero() {
+            return Err(Problem::wrong("timeout is 0; write it like 5s"));
+        }
+        let body = Upload::new(&head.headers, body, &gateway.bodies)?;
+        let (headers, target) = (head.headers.clone(), head.uri.to_string());
+        Ok(Call { gateway, caller, names, query, headers, body, timeout, target, reports_age: Duration::ZERO })
+    }
+
+    pub fn admin(&self) -> Admin {
+        self.caller.client.admin().with_max_age(self.reports_age)
+    }
+
+    /// The topic, node or group that the path names.
+    pub fn name(&self) -> &str {
+        &self.names[0]
+    }
+
+    /// Does something with the path's topic, and once more if the client's knowledge was old: the
+    /// topic may have been made anew, or got more partitions.
+    pub async fn with_topic<T, F: Future<Output = Result<T, Error>>>(&self, act: impl Fn() -> F) -> Result<T, Error> {
+        // A missing topic is for `act` to report, or to create.
+        match self.admin().refresh_topic(self.name(), TOPIC_AGE).await {
+            Err(error) if error.code() == ErrorCode::UnknownTopic => return act().await,
+            known => known?,
+        };
+        match act().await {
+            Err(error) if is_outdated(&error) => {
+                let _ = self.admin().refresh_topic(self.name(), Duration::ZERO).await;
+                act().await
+            }
+            done => done,
+        }
+    }
+}
+
+/// Whether newer knowledge of the topic may help against this error.
+pub fn is_outdated(error: &Error) -> bool {
+    error.outcome() == Outcome::Rejected
+        && matches!(error.code(), ErrorCode::UnknownTopic | ErrorCode::UnknownPartition)
+}
+
+impl Route {
+    pub async fn run(&self, mut call: Call) -> Answered {
+        let may_be_old = matches!(self.kind, Kind::List | Kind::Look) && !call.query.switch("fresh")?;
+        if may_be_old {
+            call.reports_age = REPORTS_AGE;
+        }
+        // A list with the last minutes asks every node, as a look does.
+        let is_shared = may_be_old && (self.kind == Kind::Look || call.query.has("recent"));
+        let (caller, target, timeout) = (Arc::clone(&call.caller), call.target.clone(), call.timeout);
+        let answering = (self.handler)(call);
+        match self.kind {
+            Kind::Write => answering.await,
+            Kind::Change => {
+                let answered = within(timeout, Outcome::Unknown, answering).await;
+                caller.answers.clear();
+                answered
+            }
+            _ if is_shared => {
+                let make = async { answering.await.map(|answer| (answer.headers, answer.bytes)) };
+                let shared = caller.answers.get(&target, ANSWER_AGE, make);
+                within(timeout, Outcome::Rejected, shared).await.map(|(headers, bytes)| Answer::whole(headers, bytes))
+            }
+            _ => within(timeout, Outcome::Rejected, answering).await,
+        }
+    }
+}
+
+/// Gives up after `timeout`, with this outcome.
+pub async fn within<T, E: Into<Problem>>(
+    timeout: Duration,
+    outcome: Outcome,
+    work: impl Future<Output = Result<T, E>>,
+) -> Result<T, Problem> {
+    tokio::time::timeout(timeout, work).await.map_err(|_| Problem::late(outcome))?.map_err(Into::into)
+}
+
+/// Finds the route of a request, and the names in its path. `HEAD` is handled like `GET`.
 ///
 /// # Errors
 /// 404 if the path is unknown, 405 if it has other methods only.
-pub fn find(method: &Method, path: &str) -> Result<Call, Problem> {
-    let unknown = || {
+pub fn find(method: &Method, path: &str) -> Result<(&'static Route, Vec<String>), Problem> {
+    let parts: Vec<&str> = path.strip_prefix("/v1/").unwrap_or_default().split('/').collect();
+    let method = if method == Method::HEAD { "GET" } else { method.as_str() };
+    let mut allowed = Vec::new();
+    for route in ROUTES {
+        let pairs = route.path.split('/').zip(&parts);
+        let fits = |(own, given): (&str, &&str)| own == *given || (own.starts_with('{') && !given.is_empty());
+        if !pairs.clone().all(fits) || route.path.split('/').count() != parts.len() {
+            continue;
+        }
+        if route.method == method {
+            let names = pairs.filter(|(own, _)| own.starts_with('{')).map(|(_, given)| segment(given));
+            return Ok((route, names.collect::<Result<_, _>>()?));
+        }
+        allowed.push(route.method);
+    }
+    if allowed.is_empty() {
         let text = format!("there is nothing at {path}; /v1/openapi.json lists all calls");
-        Problem::new(StatusCode::NOT_FOUND, ErrorCode::Unsupported, text)
-    };
-    let rest = path.strip_prefix("/v1/").ok_or_else(unknown)?;
-    let parts = rest.split('/').map(segment).collect::<Result<Vec<String>, Problem>>()?;
-    let parts: Vec<&str> = parts.iter().map(String::as_str).collect();
-    let own = |text: &str| text.to_owned();
-    let method = if method == Method::HEAD { &Method::GET } else { method };
-    let place = |partition: &str, offset: &str| Some((partition.parse().ok()?, offset.parse().ok()?));
-    Ok(match (method.as_str(), &parts[..]) {
-        ("GET", ["openapi.json"]) => Call::OpenApi,
-        ("GET", ["health"]) => Call::Health,
-        ("GET", ["status"]) => Call::Status,
-        ("GET", ["recent"]) => Call::Recent,
-        ("GET", ["nodes"]) => Call::Nodes,
-        ("GET", ["nodes", node]) => Call::Node(own(node)),
-        ("POST", ["nodes", node, "drain"]) => Call::Drain(own(node)),
-        ("POST", ["nodes", node, "undrain"]) => Call::Undrain(own(node)),
-        ("GET", ["groups"]) => Call::Groups,
-        ("GET", ["groups", group]) => Call::Group(own(group)),
-        ("GET", ["topics"]) => Call::Topics,
-        ("POST", ["topics"]) => Call::CreateTopic,
-        ("GET", ["topics", topic]) => Call::Topic(own(topic)),
-        ("PATCH", ["topics", topic]) => Call::AlterTopic(own(topic)),
-        ("DELETE", ["topics", topic]) => Call::DeleteTopic(own(topic)),
-        ("GET", ["topics", topic, "partitions"]) => Call::Partitions(own(topic)),
-        ("GET", ["topics", topic, "offsets"]) => Call::Offsets(own(topic)),
-        ("GET", ["topics", topic, "records"]) => Call::Records(own(topic)),
-        ("POST", ["topics", topic, "records"]) => Call::Produce(own(topic)),
-        ("GET", ["topics", topic, "records", partition, offset]) => {
-            let (partition, offset) = place(partition, offset).ok_or_else(unknown)?;
-            Call::Record(own(topic), partition, offset)
-        }
-        ("GET", ["topics", topic, "records", partition, offset, "value"]) => {
-            let (partition, offset) = place(partition, offset).ok_or_else(unknown)?;
-            Call::Value(own(topic), partition, offset)
-        }
-        (method, _) => {
-            let others = ["GET", "POST", "PATCH", "DELETE"].into_iter().filter(|other| *other != method);
-            let mut allowed = others.filter(|other| is_call(other, path));
-            return Err(match allowed.next() {
-                Some(other) => {
-                    let text = format!("{path} takes {other}, not {method}");
-                    Problem::new(StatusCode::METHOD_NOT_ALLOWED, ErrorCode::InvalidArgument, text)
-                }
-                None => unknown(),
-            });
-        }
-    })
-}
-
-/// Whether a path has this method. It must not check other methods, or it would call itself for
-/// ever.
-fn is_call(method: &str, path: &str) -> bool {
-    let parts: Vec<&str> = path.trim_start_matches("/v1/").split('/').collect();
-    match method {
-        "POST" => matches!(parts[..], ["topics"] | ["topics", _, "records"] | ["nodes", _, "drain" | "undrain"]),
-        "PATCH" | "DELETE" => matches!(parts[..], ["topics", _]),
-        _ => matches!(
-            parts[..],
-            ["openapi.json" | "health" | "status" | "recent" | "nodes" | "groups" | "topics"]
-                | ["nodes" | "groups" | "topics", _]
-                | ["topics", _, "partitions" | "offsets" | "records"]
-        ),
+        return Err(Problem::new(StatusCode::NOT_FOUND, ErrorCode::Unsupported, text));
     }
-}
-
-fn wants(headers: &HeaderMap, kind: &str) -> bool {
-    let accept = headers.get(header::ACCEPT).and_then(|value| value.to_str().ok()).unwrap_or_default();
-    accept.split(',').any(|one| one.split(';').next().is_some_and(|one| one.trim() == kind))
-}
-
-/// Runs a call, and returns its answer.
-///
-/// # Errors
-/// If the request is invalid, or the cluster refuses it.
-pub async fn run(gateway: &Gateway, call: Call, parts: &Parts, body: Bytes) -> Result<Response<Body>, Problem> {
-    let mut query = Query::parse(parts.uri.query())?;
-    if let Call::OpenApi = call {
-        return Ok(text(StatusCode::OK, "application/json", OPENAPI));
-    }
-    match call {
-        Call::Records(topic) if wants(&parts.headers, "text/event-stream") => {
-            follow::records(gateway, &topic, query, &parts.headers).await
-        }
-        Call::Records(topic) => match search::Filter::take(&mut query)? {
-            Some(filter) => search::records(gateway, &topic, query, &filter).await,
-            None => read::records(gateway, &topic, query).await,
-        },
-        Call::Record(topic, partition, offset) => read::record(gateway, &topic, partition, offset, query).await,
-        Call::Value(topic, partition, offset) => read::value(gateway, &topic, partition, offset, query).await,
-        Call::Produce(topic) => write::records(gateway, &topic, query, &parts.headers, body).await,
-        Call::Topics
-        | Call::CreateTopic
-        | Call::Topic(_)
-        | Call::AlterTopic(_)
-        | Call::DeleteTopic(_)
-        | Call::Partitions(_)
-        | Call::Offsets(_) => topics::answer(gateway, call, query, &body).await,
-        Call::Recent => recent::answer(gateway).await,
-        _ => cluster::answer(gateway, call, query).await,
-    }
+    let allowed = allowed.join(", ");
+    let text = format!("{path} takes {allowed}, not {method}");
+    Err(Problem::new(StatusCode::METHOD_NOT_ALLOWED, ErrorCode::InvalidArgument, text).with("allow", allowed.into()))
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
     use serde_json::Value;
-
-    fn described() -> Vec<(Method, String)> {
-        let published: Value = serde_json::from_str(OPENAPI).expect("JSON");
-        let mut calls = Vec::new();
-        for (path, methods) in published["paths"].as_object().expect("paths") {
-            let names = methods.as_object().expect("methods").keys().filter(|name| *name != "parameters");
-            let path = path.replace("{partition}", "0").replace("{offset}", "7").replace(['{', '}'], "");
-            calls.extend(names.map(|name| (name.to_uppercase().parse().expect("a method"), path.clone())));
-        }
-        calls
-    }
+    use std::collections::BTreeSet;
 
     #[test]
     fn every_call_is_described_and_every_description_is_a_call() {
-        let mut found: Vec<String> = described()
-            .iter()
-            .map(|(method, path)| format!("{:?}", find(method, path).unwrap_or_else(|_| panic!("{method} {path}"))))
-            .map(|call| call.split('(').next().unwrap_or_default().to_owned())
-            .collect();
-        found.sort_unstable();
-        found.dedup();
-        assert_eq!(found.len(), 21, "each variant of `Call` once: {found:?}");
+        let published: Value = serde_json::from_str(OPENAPI).expect("JSON");
+        let mut described = BTreeSet::new();
+        for (path, methods) in published["paths"].as_object().expect("paths") {
+            let names = methods.as_object().expect("methods").keys();
+            described.extend(names.map(|name| format!("{} {path}", name.to_uppercase())));
+        }
+        assert_eq!(described, ROUTES.iter().map(|route| format!("{} /v1/{}", route.method, route.path)).collect());
     }
 
     #[test]
     fn what_is_no_call_says_what_would_be() {
-        let status = |method: Method, path: &str| find(&method, path).expect_err("none").status.as_u16();
-        assert_eq!(status(Method::GET, "/"), 404);
-        assert_eq!(status(Method::PUT, "/v1/topics/t"), 405);
-        assert_eq!(status(Method::POST, "/v1/health"), 405);
-        assert_eq!(status(Method::GET, "/v1/topics/t/records/x/1"), 404);
-        assert_eq!(find(&Method::HEAD, "/v1/topics/a%20b").expect("a call"), Call::Topic("a b".into()));
+        let refused = |method: Method, path: &str| find(&method, path).expect_err("none").into_answer();
+        for path in ["/", "/health", "/v1/topics/", "/v1/health/more"] {
+            assert_eq!(refused(Method::GET, path).status, 404, "{path}");
+        }
+        let answer = refused(Method::PUT, "/v1/topics/t");
+        assert_eq!(answer.status, 405);
+        assert_eq!(answer.headers["allow"], "GET, PATCH, DELETE");
+        assert_eq!(find(&Method::HEAD, "/v1/groups/a%2Fb").expect("a call").1, ["a/b"]);
     }
 }

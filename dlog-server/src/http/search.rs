@@ -1,22 +1,9 @@
-//! Searches records. There is no index, so a search reads all records in its range until a limit is
-//! reached. The answer says where the next search has to continue.
+//! [`Filter`]: what a search looks for. There is no index, so it is held against each record.
 
-use super::Gateway;
 use super::problem::Problem;
 use super::query::Query;
-use super::read::{List, PAGE_BYTES, Wish, page, token};
-use dlog_client::{Record, Start};
-use dlog_core::limits::MIB;
-use std::sync::Arc;
-use std::time::Duration;
-use tokio::time::Instant;
-use tonic::body::Body;
-use tonic::codegen::http::Response;
-
-/// The time after which a search returns what it has found.
-const TIME_MAX: Duration = Duration::from_secs(2);
-/// The bytes of records after which a search returns as well.
-const BYTES_MAX: usize = 64 * MIB;
+use dlog_client::Record;
+use memchr::memmem::Finder;
 
 /// The conditions of a search. A record must meet all of them.
 #[derive(Debug, Default)]
@@ -25,7 +12,7 @@ pub struct Filter {
     key_prefix: Option<String>,
     /// A header's name and the beginning of its value.
     header: Option<(String, String)>,
-    contains: Option<String>,
+    contains: Option<Finder<'static>>,
 }
 
 impl Filter {
@@ -39,14 +26,14 @@ impl Filter {
             key: query.one("key")?,
             key_prefix: query.one("key_prefix")?,
             header: query.read("header", header)?,
-            contains: query.one("contains")?,
+            contains: query.one("contains")?.map(|text| Finder::new(&text).into_owned()),
         };
         let Filter { key, key_prefix, header, contains } = &filter;
         let is_empty = key.is_none() && key_prefix.is_none() && header.is_none() && contains.is_none();
         Ok((!is_empty).then_some(filter))
     }
 
-    fn takes(&self, record: &Record) -> bool {
+    pub fn takes(&self, record: &Record) -> bool {
         let key = record.key.as_deref().unwrap_or_default();
         let value = record.value.as_deref().unwrap_or_default();
         let has_header = |(name, beginning): &(String, String)| {
@@ -56,49 +43,8 @@ impl Filter {
         self.key.as_ref().is_none_or(|wanted| record.key.is_some() && key == wanted.as_bytes())
             && self.key_prefix.as_ref().is_none_or(|wanted| key.starts_with(wanted.as_bytes()))
             && self.header.as_ref().is_none_or(has_header)
-            && self.contains.as_ref().is_none_or(|wanted| has(value, wanted.as_bytes()))
+            && self.contains.as_ref().is_none_or(|wanted| wanted.find(value).is_some())
     }
-}
-
-fn has(text: &[u8], part: &[u8]) -> bool {
-    part.is_empty() || text.windows(part.len()).any(|window| window == part)
-}
-
-/// Returns a page of records that match a filter.
-pub async fn records(
-    gateway: &Gateway,
-    topic: &str,
-    mut query: Query,
-    filter: &Filter,
-) -> Result<Response<Body>, Problem> {
-    let wish = Wish::take(topic, &mut query, Start::Earliest)?;
-    query.end()?;
-    let _place = Arc::clone(&gateway.searches).try_acquire_owned().map_err(|_| Problem::busy("searches"))?;
-    let mut consumer = wish.open(gateway).await?;
-    let (mut list, mut searched, mut bytes, mut until_ms) = (List::default(), 0u64, 0, None);
-    let (deadline, mut is_complete) = (Instant::now() + TIME_MAX, false);
-    while list.records < wish.count && list.text.len() < PAGE_BYTES && bytes < BYTES_MAX {
-        let found = match tokio::time::timeout_at(deadline, consumer.next()).await {
-            Ok(Some(found)) => found?,
-            Ok(None) => {
-                is_complete = true;
-                break;
-            }
-            Err(_) => break,
-        };
-        searched += 1;
-        bytes += found.record.value.as_ref().map_or(0, bytes::Bytes::len) + 100;
-        until_ms = Some(found.record.timestamp.0).max(until_ms);
-        if filter.takes(&found.record) {
-            list.push(topic, &found);
-        }
-    }
-    let until = until_ms.map_or_else(|| "null".to_owned(), |ms| ms.to_string());
-    let told = format!(
-        ",\"searched\":{{\"records\":{searched},\"until\":{until},\"complete\":{is_complete}}},\"next\":\"{}\"",
-        token(&consumer.positions())
-    );
-    Ok(page(list, &told))
 }
 
 #[cfg(test)]

@@ -112,7 +112,7 @@ pub async fn serve(
             Ok(connection) if connection.speaks_http1() => {
                 let (own, closing, alive) = (Arc::clone(&own), kafka_closing.clone(), alive_here.clone());
                 tokio::spawn(async move {
-                    http::serve(connection, own.gateway(), closing).await;
+                    http::serve(connection.info().clone(), connection, move || own.gateway(), closing).await;
                     drop(alive);
                 });
                 return None;

@@ -25,7 +25,7 @@ pub struct DescribeArgs {
 }
 
 /// What is known of a node.
-struct Described {
+pub struct Described {
     status: NodeStatus,
     /// What it says of itself, if it answers.
     stats: Option<NodeStatsResponse>,
@@ -56,7 +56,11 @@ pub async fn describe(args: DescribeArgs) -> anyhow::Result<Exit> {
     Ok(exit)
 }
 
-async fn describe_one(client: &Client, name: &str) -> anyhow::Result<Described> {
+/// Asks for all that is known of a node.
+///
+/// # Errors
+/// `unknown_node`; the cluster's.
+pub async fn describe_one(client: &Client, name: &str) -> anyhow::Result<Described> {
     let cannot = || format!("can't describe node {name}");
     let nodes = client.admin().nodes().await.with_context(cannot)?;
     let names: Vec<String> = nodes.iter().filter_map(|status| Some(status.node.as_ref()?.name.clone())).collect();
@@ -94,7 +98,7 @@ impl Described {
     }
 
     /// The keys of `node list`, and more.
-    fn to_json(&self) -> Value {
+    pub fn to_json(&self) -> Value {
         let mut node = show::node_json(&self.status);
         let held =
             |h: &Held| json!({"topic": h.topic, "partition": h.partition, "leads": h.leads, "in_sync": h.in_sync});

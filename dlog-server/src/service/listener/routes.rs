@@ -101,13 +101,10 @@ impl Own {
         self.running(listener).map(|services| services.broker.clone())
     }
 
-    /// The handler for HTTP/1 requests; `None` until the node runs, or if HTTP is disabled.
+    /// The handler for HTTP requests; `None` until the node runs.
     pub(super) fn gateway(&self) -> Option<Arc<Gateway>> {
         let Running { context, .. } = self.readiness.running()?;
-        if !context.config.http {
-            return None;
-        }
-        Some(Arc::clone(self.gateway.get_or_init(|| Arc::new(Gateway::new(Arc::clone(context), self.closing.clone())))))
+        Some(Arc::clone(self.gateway.get_or_init(|| Arc::new(Gateway::of_node(context, self.closing.clone())))))
     }
 
     /// The services for a call, if the node runs and the cluster id is right.

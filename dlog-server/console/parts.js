@@ -1,0 +1,128 @@
+// The parts that pages are made of: tables, plots, fields and dialogs.
+
+import { ROWS, address, segment } from "./api.js";
+import { h, patch, tell } from "./dom.js";
+import { age, count, visible } from "./format.js";
+
+export const button = (text, onclick, kind = "") => h(`button.${kind}`, { type: "button", onclick }, text);
+export const heading = (title, ...actions) => h("div.heading", {}, h("h1", {}, title), actions);
+export const state = (kind, text) => h(`span.state.${kind}`, {}, text);
+export const empty = (title, ...more) => h("div.card.empty", {}, h("p", {}, h("strong", {}, title)), more);
+export const topicLink = (name) => h("a", { href: `#/topics/${segment(name)}` }, name);
+
+// A node's text, in which `commands` are marked.
+export const prose = (text) => visible(text).split("`").map((part, at) => (at % 2 ? h("code", {}, part) : part));
+
+export const problem = (error) => [
+  h("p.bad", {}, visible(error.message)), error.next && h("p.quiet", {}, "Next: ", prose(error.next)),
+];
+
+// The address of this page with some parameters changed.
+export function here(changes) {
+  const [path, query] = location.hash.split("?");
+  return address(path, { ...Object.fromEntries(new URLSearchParams(query)), ...changes });
+}
+
+// A column is "Heading:classes". Its width is given by a class, so that it stays while figures
+// change. Those of class "extra" are left out on phones.
+export function table(name, columns, rows) {
+  const kinds = columns.map((column) => column.split(":")[1] ?? "");
+  const head = columns.map((column, at) => h(`th.${kinds[at]}`, { scope: "col" }, h("span", {}, column.split(":")[0])));
+  const body = rows.map((row) => h("tr", {}, row.map((cell, at) => h(`td.${kinds[at]}`, {}, cell))));
+  return h("div.card.wide", { role: "group", "aria-label": name, tabindex: 0 },
+    h("table", {}, h("thead", {}, h("tr", {}, head)), h("tbody", {}, body)));
+}
+
+// Says which rows are shown. `next` has the parameters of the next page, if there can be one.
+export function pager(query, { rows, total }, next) {
+  const skip = Number(query.skip) || 0, end = skip + rows.length;
+  return (total > ROWS || skip > 0) && h("p.foot", {},
+    h("span", {}, `${count(skip + 1)}–${count(end)} of ${count(total)}`),
+    skip > 0 && h("a", { href: here({ skip: 0, after: "" }) }, "First page"),
+    next && end < total && h("a", { href: here({ ...next, skip: end }) }, "Next page"));
+}
+
+export function choice(label, chosen, options, change) {
+  return h("label", {}, label, h("select", { onchange: (event) => change(event.target.value) },
+    options.map(([value, text = value]) => h("option", { value, selected: value === chosen }, text))));
+}
+
+export const field = (label, name, more = {}) =>
+  h("label.grows", {}, label, h("input", { name, autocomplete: "off", spellcheck: "false", ...more }));
+
+let typing;
+
+// The fields above a list of topics or groups.
+export function finder(what, query, orders) {
+  const go = (changes) => location.replace(here({ ...changes, after: "", skip: 0 }));
+  const oninput = ({ target }) => {
+    clearTimeout(typing);
+    typing = setTimeout(() => target.isConnected && go({ prefix: target.value }), 200);
+  };
+  return h("div.bar", {},
+    field(`Find a ${what}`, "prefix", { type: "search", value: query.prefix, placeholder: "Its name begins with…", oninput }),
+    choice("Sorted by", query.sort, orders.map((order) => [order]), (sort) => go({ sort })));
+}
+
+// Draws values from 0 up, the newest at the right. A null is a gap. All but the newest `complete`
+// values lack the figures of some node, and are dashed.
+export function plot(values, complete = values.length) {
+  const [most, places] = [Math.max(...values, 0) || 1, Math.max(7, values.length)];
+  const x = (at) => (((at + places - values.length) / (places - 1)) * 200).toFixed(1);
+  const line = (from, to) => values.map((value, at) => {
+    if (value == null || at < from || at > to) return "";
+    const point = `${x(at)},${(39 - (value / most) * 36).toFixed(1)}`;
+    return at === from || values[at - 1] == null ? `M${point}h0` : `L${point}`;
+  }).join("");
+  const whole = values.length - complete;
+  return h("svg", { viewBox: "0 0 200 40", preserveAspectRatio: "none", "aria-hidden": "true" },
+    h("path.axis", { d: "M0,39H200" }), h("path.partial", { d: line(0, whole) }), h("path", { d: line(whole, values.length) }));
+}
+
+export const figure = (name, value, kind = "") => h("div.card", {}, h("dt", {}, name), h(`dd.value.${kind}`, {}, value));
+
+// One series of /v1/recent with its newest and its highest value.
+export function chart(name, recent, series, shown) {
+  const values = recent[series];
+  const note = values.some((value) => value != null)
+    ? [`last ${age(Math.max(60, values.length * recent.every_seconds))}`, `peak ${shown(Math.max(...values))}`] : ["nothing measured yet"];
+  return h("div.card", {}, h("dt", {}, name), h("dd.value", {}, shown(values.at(-1))),
+    h("dd", {}, plot(values, series === "lag" ? values.length : recent.complete)),
+    h("dd.scale", {}, note.map((text) => h("span", {}, text))));
+}
+
+export async function copy(text) {
+  try {
+    await navigator.clipboard.writeText(text);
+    tell("Copied.");
+  } catch {
+    // Pages without TLS have no clipboard, except on the user's own machine.
+    dialog("Copy this", h("textarea", { readonly: true, "aria-label": "Text to copy" }, text)).querySelector("textarea").select();
+  }
+}
+
+export const command = (text) => h("div.command", {}, h("code", {}, text), button("Copy", () => copy(text), "plain"));
+
+// A form that stays, with the error, if `act` fails.
+export function form(content, buttons, act) {
+  const told = h("div", { role: "alert" });
+  let isBusy = false;
+  const onsubmit = async (event) => {
+    event.preventDefault();
+    if (isBusy) return;
+    isBusy = true;
+    await act(Object.fromEntries(new FormData(event.target))).catch((error) => patch(told, problem(error)));
+    isBusy = false;
+  };
+  return h("form.fields", { onsubmit }, content, told, h("div.buttons", {}, buttons));
+}
+
+// Opens a dialog. It stands outside the page, which goes on refreshing behind it.
+export function dialog(title, content, verb, act) {
+  const buttons = [button(verb ? "Cancel" : "Close", () => box.close()), verb && h("button.main", {}, verb)];
+  const box = h("dialog", { "aria-label": title, onclose: () => box.remove() },
+    h("h2", {}, title), form(content, buttons, async (said) => { await act(said); box.close(); }));
+  document.body.append(box);
+  box.showModal();
+  return box;
+}

@@ -1,0 +1,81 @@
+// One record: its row, all of it when the row is opened, and the form that sends one.
+
+import { address, ask, may, post, segment } from "./api.js";
+import { h, redraw, refresh, tell } from "./dom.js";
+import { bytes, count, indented, moment, some, visible } from "./format.js";
+import { button, copy, dialog, field } from "./parts.js";
+
+// Bytes of a value in a row, and in an opened one.
+export const ROW_BYTES = 400;
+const OPEN_BYTES = 65536;
+
+const text = (value) => (typeof value === "string" ? value : value.base64);
+const pathOf = (record) => `topics/${segment(record.topic)}/records/${record.partition}/${record.offset}`;
+
+// The beginning of a key or value. Bytes that aren't text are in base64.
+function shown(value, most) {
+  if (!value) return h("span.tag", {}, value == null ? "null" : "empty");
+  return [value.base64 != null && h("span.tag", {}, "base64"), visible(text(value).slice(0, most)), text(value).length > most && "…"];
+}
+
+// Opens the form, filled with `model` to send that again.
+export function send(topic, model = { key: null, value: "", headers: [] }) {
+  const isEditable = (value) => value == null || (typeof value === "string" && value.length <= OPEN_BYTES);
+  const hint = (value) => (isEditable(value) ? {} : { placeholder: "as in the first record" });
+  const box = dialog(`Send a record to ${topic}`, [
+    h("label", {}, "Value", h("textarea", { name: "value", spellcheck: "false", ...hint(model.value) }, isEditable(model.value) && model.value)),
+    h("div.bar", {},
+      field("Key", "key", { value: isEditable(model.key) && model.key, placeholder: "none", ...hint(model.key) }),
+      field("Partition", "partition", { type: "number", min: 0, value: model.partition, placeholder: "by its key" })),
+    model.headers.length > 0 && h("p.quiet", {}, `With the ${some(model.headers.length, "header")} of the first record.`),
+  ], "Send", async (said) => {
+    // Fields change line breaks, so what wasn't edited is sent as it was read.
+    const { results: [at] } = await post(`topics/${segment(topic)}/records`, {
+      key: said.key === before.get("key") ? model.key : said.key || null,
+      value: said.value === before.get("value") ? model.value : said.value,
+      headers: model.headers,
+      partition: said.partition ? Number(said.partition) : undefined,
+    });
+    tell(`Sent: partition ${at.partition}, offset ${count(at.offset)}, on the disks of a majority.`);
+    refresh();
+  });
+  const before = new FormData(box.querySelector("form"));
+}
+
+export async function toggle(record) {
+  if (record.value_bytes > ROW_BYTES && !record.longer) record.longer = (await ask(pathOf(record), { value_max: OPEN_BYTES })).value;
+  record.isOpen = !record.isOpen;
+}
+
+const safely = (act) => () => act().catch((error) => tell(error.message));
+
+function details(record) {
+  const { topic, partition, offset } = record;
+  const [value, isCut] = [record.longer ?? record.value, record.value_bytes > OPEN_BYTES];
+  record.neat ??= typeof value === "string" && !isCut ? indented(value) : value;
+  const pair = (name, content) => [h("dt", {}, name), h("dd", {}, content)];
+  return h("div.details", {},
+    h("pre", { tabindex: 0 }, shown(record.isRaw ? value : record.neat, Infinity)),
+    isCut && h("p.quiet", {}, `These are the first ${bytes(OPEN_BYTES)} of ${bytes(record.value_bytes)}. The download has all.`),
+    h("dl.pairs", {},
+      pair("Time", new Date(record.timestamp).toJSON() ?? record.timestamp),
+      pair("Key", shown(record.key, 2000)),
+      record.headers.map((header) => pair("Header", [shown(header.key, 200), " = ", shown(header.value, 2000)]))),
+    h("div.actions", {},
+      record.neat !== value && button(record.isRaw ? "Show indented" : "Show as it is", () => { record.isRaw = !record.isRaw; redraw(); }, "plain"),
+      value && !isCut && button("Copy", () => copy(text(value)), "plain"),
+      value && h("a", { href: `v1/${pathOf(record)}/value`, download: `${topic}-${partition}-${offset}` }, "Download"),
+      may("write", topic) && button("Send again", safely(async () => send(topic, await ask(pathOf(record)))), "plain"),
+      h("a", { href: address(`#/topics/${segment(topic)}/records`, { partition: String(partition), from: String(offset), open: 1 }) }, "Link")));
+}
+
+export function row(record) {
+  return h("li", { "data-key": `${record.partition}/${record.offset}` },
+    h("button.record", { type: "button", "aria-expanded": String(Boolean(record.isOpen)), onclick: safely(() => toggle(record).then(redraw)) },
+      h("span.quiet", {}, moment(record.timestamp)),
+      h("span.quiet", {}, `${record.partition} / ${count(record.offset)}`),
+      h("code.key", {}, record.key == null ? "–" : shown(record.key, 100)),
+      h("code.text", {}, shown(record.value, ROW_BYTES)),
+      h("span.quiet.size", {}, bytes(record.value_bytes))),
+    record.isOpen && details(record));
+}
