@@ -15,7 +15,7 @@ GATE ?=
 WITH_FULL_ROCKSDB = full=$$(scripts/rocksdb.sh --full) && ROCKSDB_LIB_DIR=$$full ROCKSDB_STATIC=1
 
 .DEFAULT_GOAL := help
-.PHONY: help map setup build check dist package install-test demo test slow full soak lint docs chaos compose interop sim sim-many mutants state-store fuzz fuzz-corpus kafka bench bench-storage fresh-machine
+.PHONY: help map setup build check dist package install-test demo test slow full soak lint docs chaos compose interop console console-load sim sim-many mutants state-store fuzz fuzz-corpus kafka bench bench-storage fresh-machine
 
 help: ## list the verbs
 	@grep -E '^[a-z-]+:.*## ' $(MAKEFILE_LIST) | sed -E 's/^([a-z-]+):.*## /  make \1\t/' | expand -t 24
@@ -86,6 +86,13 @@ compose: build ## bring deploy/docker-compose.yml up for real (skips where there
 
 interop: build ## batches against kafka-python, the API against a client in Python
 	@scripts/interop.sh
+
+console: build ## the console in a real browser, and openapi.json against other people's tools; pictures in target/console
+	@scripts/interop.sh --console
+
+console-load: dist ## time and memory of HTTP with 10,000 partitions, 1,000 tabs and batches that unpack to 64 MiB
+	DLOG_TEST_FULL=1 DLOG_BIN=$$(realpath "$${CARGO_TARGET_DIR:-target}/dist/dlog") \
+		$(CARGO) test --workspace --locked --test cluster http::load -- --nocapture
 
 sim: setup ## one simulated cluster: make sim SEED=42
 	$(CARGO) run --locked -p dlog-sim -- --seed $(SEED)

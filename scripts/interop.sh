@@ -3,6 +3,7 @@
 # the published .proto files. Brings what it needs: Python by apt where it is missing, packages of exact versions into target/python.
 #
 #   scripts/interop.sh [PATTERN]        all test files, or those of this name; DLOG_BIN names another binary than target/debug/dlog
+#   scripts/interop.sh --console [ARG…] the console in a browser and openapi.json instead; ARGs are for unittest, like -k hostile
 #   scripts/interop.sh --make-golden    writes tests/interop/golden anew
 #
 # Where the package index can't be reached, it says so in a line that begins with SKIPPED, and passes.
@@ -14,6 +15,12 @@ say() { printf 'interop: %s\n' "$*" >&2; }
 build_dir=$(realpath -m "${CARGO_TARGET_DIR:-target}")
 venv=$PWD/target/python
 wanted=tests/interop/requirements.txt
+options=()
+if [ "${1:-}" = --console ]; then
+    venv=$build_dir/python-console
+    wanted=tests/interop/requirements-console.txt
+    options=(--no-deps)
+fi
 # Nothing is written beside the sources.
 export PYTHONDONTWRITEBYTECODE=1
 
@@ -27,12 +34,12 @@ install_packages() {
     python3 -m venv "$venv"
     say "fetching the packages of $wanted"
     # Only what is built already: a compiler's errors would tell nobody anything.
-    if said=$("$venv/bin/pip" install --quiet --only-binary :all: --retries 2 --timeout 20 --requirement "$wanted" 2>&1); then
+    if said=$("$venv/bin/pip" install --quiet --only-binary :all: --retries 2 --timeout 20 "${options[@]}" --requirement "$wanted" 2>&1); then
         printf '%s\n' "$stamp" >"$venv/installed"
         return 0
     fi
     if grep -qiE 'connection broken|NewConnectionError|NameResolutionError|ConnectTimeout|ReadTimeout|ProxyError|Temporary failure in name|Network is unreachable' <<<"$said"; then
-        say "SKIPPED: the Python package index can't be reached, so nothing was tested against kafka-python and grpcio"
+        say "SKIPPED: the Python package index can't be reached, so nothing was tested with the packages of $wanted"
         exit 0
     fi
     printf '%s\n' "$said" >&2
@@ -52,6 +59,14 @@ DLOG_BIN=$(realpath -m "${DLOG_BIN:-$build_dir/debug/dlog}")
     say "there is no dlog binary at $DLOG_BIN: run \`make build\` first (or set DLOG_BIN)"
     exit 1
 }
+
+if [ "${1:-}" = --console ]; then
+    scripts/setup.sh --browser
+    export DLOG_BIN DLOG_PICTURES=$build_dir/console PATH=$venv/bin:$PATH
+    python -m unittest discover --start-directory tests/interop --pattern 'console_*.py' "${@:2}"
+    say "whoever has changed the console looks at the pictures in $DLOG_PICTURES"
+    exit 0
+fi
 
 # dlog's own batches, for kafka-python to read. Old ones would prove nothing.
 DLOG_BATCHES=$build_dir/tmp/dlog-batches

@@ -1,0 +1,285 @@
+"""The console in a real browser: a newcomer, an operator at his worst hour, and records that would like to be code."""
+
+import base64
+import contextlib
+import http.server
+import json
+import random
+import shlex
+import signal
+import socket
+import threading
+import urllib.parse
+import urllib.request
+
+from browser import ENTER, ESCAPE, TAB
+from nodes import Nodes, dlog
+from web import InBrowser, call
+
+# Each would set `ran` if it were taken for HTML or a script.
+HOSTILE = [
+    "<script>ran = 1</script>",
+    "<img src=x onerror='ran = 1'>",
+    "javascript:ran=1",
+    '{"a":"</pre><svg onload=ran=1>"}',
+    "gnp.\u202eexe \u0000 end",
+]
+
+
+def free_port_base():
+    """A --port-base for `dlog dev`, below the ports that the system gives out."""
+    while True:
+        base = random.randrange(10000, 19000)
+        with contextlib.suppress(OSError):
+            for port in range(base + 1, base + 24):
+                socket.create_server(("127.0.0.1", port)).close()
+            return base
+
+
+class Tour(InBrowser):
+    def test_a_newcomer_makes_a_topic_and_sees_records_arrive(self):
+        browser = self.browser
+        said = self.start("dev", "--port-base", str(free_port_base()), "--data-dir", "data", until="Ctrl-C")
+        page = next(word for word in said.split() if word.startswith("http://"))
+        self.see(page, "empty-overview", "All is well", "3 of 3", "No topic yet")
+        self.see(f"{page}#/groups", "empty-groups", "Nobody reads as a group yet")
+        self.see(f"{page}#/topics", "empty-topics", "No topic yet")
+        browser.press("New topic")
+        browser.type("input[name=name]", "greetings")
+        browser.press("Create topic")
+        browser.expect("No record yet")
+        browser.look("empty-records")
+        browser.press("Live")
+        browser.press("Send a record")
+        browser.type("textarea", "from the page")
+        browser.look("send")
+        browser.press("Send")
+        browser.expect("on the disks of a majority", "from the page")
+        browser.click("button.record")
+        self.post(f"{page}v1/topics/greetings/records", {"value": "from somewhere else"})
+        browser.expect("from somewhere else", "Send again")
+        self.assertIn("from the page", browser.run("return document.activeElement.innerText"), "the focus stays")
+        self.post(f"{page}v1/topics/greetings/records", [{"json": number} for number in range(1000)])
+        browser.expect("has jumped over", "0 / 1,001")
+
+        # The same by keys alone.
+        browser.keys("?")
+        browser.expect("Close a dialog")
+        browser.keys(ESCAPE + "2")
+        browser.expect("Find a topic")
+        browser.keys(TAB + ENTER + "typed" + ENTER)
+        browser.expect("No record yet")
+        browser.keys(TAB + ENTER + "needle" + TAB + "ada" + ENTER)
+        browser.expect("1 record.")
+        browser.keys("/eed" + ENTER)
+        browser.expect("Found 1 in all 1 record", "needle")
+        browser.keys(TAB * 6 + ENTER)
+        browser.expect("Send again")
+        self.assertEqual(browser.log(), [])
+        asked = browser.run("return performance.getEntriesByType('resource').map(entry => entry.name)")
+        self.assertEqual({address[: len(page)] for address in asked}, {page}, "no request leaves the host")
+
+    def shop(self):
+        """Three nodes with orders that keep coming, and a group that has stopped reading them."""
+        nodes = Nodes(3)
+        self.addCleanup(nodes.stop)
+        page, done = f"http://{nodes.addresses['n1']}/", threading.Event()
+        for name, partitions in ("orders", 6), ("payments", 3), ("audit", 1):
+            self.post(f"{page}v1/topics", {"name": name, "partitions": partitions})
+
+        def order():
+            orders = [{"order": random.randrange(10000), "sum": 9007199254740993, "items": ["tea"]} for _ in range(30)]
+            headers = [{"key": "trace", "value": "7f2c"}]
+            records = [{"key": f"user-{one['order'] % 97}", "json": one, "headers": headers} for one in orders]
+            self.post(f"{page}v1/topics/orders/records", records)
+
+        def keep_ordering():
+            while not done.wait(random.random()):
+                order()
+
+        order()
+        dlog(nodes.servers, "consume", "orders", "--group", "billing")
+        thread = threading.Thread(target=keep_ordering)
+        thread.start()
+
+        def stop():
+            done.set()
+            thread.join()
+
+        self.addCleanup(stop)
+        return nodes, page, stop
+
+    def test_an_operator_sees_what_is_wrong_and_what_to_do(self):
+        browser = self.browser
+        nodes, page, stop_ordering = self.shop()
+        self.see(f"{page}#/topics/orders/settings", "settings", "retention.ms", "dlog topic alter orders")
+        browser.press("Records")
+        browser.click("li:nth-child(2) button.record")
+        browser.expect('\n  "sum": 9007199254740993,', "trace = 7f2c")
+        browser.look("records")
+        self.see(f"{page}#/topics/nosuch", "missing", "there is no topic nosuch", "Show all topics")
+        self.see(f"{page}#/nodes", "nodes", "n3", "Drain")
+        browser.press("Drain")
+        browser.expect("n3 hands over")
+        browser.look("drain")
+        self.assertEqual(call(f"{page}v1/nodes/n3")[1]["state"], "active", "so far it is a dry run")
+        browser.press("Drain n3")
+        browser.press("Undrain")
+        browser.press("Undrain n3")
+        browser.wait(lambda: any(call(f"{page}v1/recent?group=billing")[1]["lag"]), "the lag was noted")
+        self.see(f"{page}#/groups", "groups", "billing", "grows")
+        self.see(f"{page}#/groups/billing", "group", "grows", "dlog group seek billing")
+        self.see(f"{page}#/topics?sort=rate", "topics", "payments")
+        self.assertEqual(browser.run("return document.querySelector('td').innerText.trim()"), "orders")
+        self.see(f"{page}#/topics/orders/partitions", "partitions", "n1 n2 n3")
+        self.see(f"{page}#/", "overview", "All is well")
+        stop_ordering()
+
+        nodes.processes["n3"].kill()
+        browser.expect("Writes go on; one more failure", "Next: start it again (dlog serve --name n3", "2 of 3")
+        browser.look("broken-overview")
+        self.see(f"{page}#/partitions", "broken-partitions", "n3 behind")
+        self.see(f"{page}#/nodes", "broken-nodes", "does not answer")
+        nodes.start_again("n3")
+        browser.press("Overview")
+        browser.expect("All is well", "3 of 3")
+
+        self.addCleanup(nodes.processes["n1"].kill)
+        nodes.processes["n1"].send_signal(signal.SIGSTOP)
+        browser.run("dispatchEvent(new Event('refresh'))")
+        browser.expect("Asking 127.0.0.1")
+        browser.look("loading")
+        nodes.processes["n1"].kill()
+        nodes.processes["n3"].kill()
+        browser.expect("does not answer", "What you see is from", "3 of 3")
+        browser.look("unanswered")
+        browser.press("n2")
+        browser.expect("take no writes", "1 of 3")
+        browser.look("stopped-overview")
+        nodes.processes["n2"].kill()
+
+
+class OneNode(InBrowser):
+    @classmethod
+    def setUpClass(cls):
+        cls.nodes = Nodes(1)
+        cls.addClassCleanup(cls.nodes.stop)
+        cls.page = f"http://{cls.nodes.servers}/"
+
+    def proxy(self, false_answers):
+        """Serves the node's console below /dlog/ at another port, with other answers for some paths."""
+        page = self.page
+
+        class Handler(http.server.BaseHTTPRequestHandler):
+            def do_GET(self):
+                path = self.path.removeprefix("/dlog/")
+                status, body = false_answers.get(path.split("?")[0], (200, None))
+                headers, data = {"x-total-count": "1000000", "content-type": "text/html"}, json.dumps(body).encode()
+                if body is None and path != self.path:
+                    with urllib.request.urlopen(page + path) as answer:
+                        headers, data = answer.headers, answer.read()
+                self.send_response_only(status)
+                for name, value in headers.items():
+                    self.send_header(name, value)
+                self.end_headers()
+                self.wfile.write(data)
+
+        server = http.server.ThreadingHTTPServer(("127.0.0.1", 0), Handler)
+        threading.Thread(target=server.serve_forever).start()
+        self.addCleanup(server.server_close)
+        self.addCleanup(server.shutdown)
+        return f"http://127.0.0.1:{server.server_port}/"
+
+    def assert_nothing_ran(self):
+        self.assertEqual(self.browser.run("return typeof ran"), "undefined")
+        self.assertEqual(self.browser.count("main :is(img, script, [onload], [href^=javascript])"), 0)
+
+    def test_hostile_records_stay_text(self):
+        browser, records = self.browser, f"{self.page}v1/topics/hostile/records"
+        self.post(f"{self.page}v1/topics", {"name": "hostile", "config": {"max.batch.bytes": "8MiB"}})
+        # Half of a surrogate pair is no UTF-8.
+        binary = {"base64": base64.b64encode(b"\xed\xa0\x80\xff<b>").decode()}
+        huge = json.dumps([HOSTILE[0] + "x" * 995] * 8190)
+        self.post(records, {"value": "large header", "headers": [{"key": "h", "value": huge}]})
+        self.post(records, {"value": huge})
+        self.post(records, [{"key": huge[: 1 << 20], "value": "[" * 1000000}, {"value": "[" * 3000 + "]" * 3000}])
+        for text in *HOSTILE, binary:
+            self.post(records, {"key": text, "value": text, "headers": [{"key": str(text), "value": text}]})
+        browser.open(f"{self.page}#/topics/hostile/records")
+        browser.expect("9 records")
+        browser.look("hostile")
+        browser.run("document.querySelectorAll('button.record').forEach(row => row.click())")
+        browser.wait(lambda: browser.count(".details") == 9, "all are open")
+        shown = [text.replace("\u202e", "\\u202e").replace("\0", "\\u0000") for text in HOSTILE]
+        browser.expect(*(f"{text} = {text}" for text in shown), binary["base64"], "first 64.0 KiB of 8.0 MiB")
+        self.assert_nothing_ran()
+
+        browser.devtools("Browser.setDownloadBehavior", behavior="allow", downloadPath=str(self.folder))
+        browser.press("Download as NDJSON")
+        saved = browser.wait((self.folder / "hostile.ndjson").read_bytes, "the download").splitlines()
+        self.assertTrue(len(saved) == 9 and json.loads(saved[0])["value"] == huge)
+        browser.press("Next page")
+        browser.expect("large header")
+        browser.click("button.record")
+        browser.expect('h = ["<script>')
+        browser.open(f"{self.page}#/topics/hostile/records?partition=0&from=9&open=1")
+        browser.expect(f"= base64{binary['base64']}")
+        browser.press("Send again")
+        browser.press("Send")
+        browser.expect("offset 10")
+        first, again = ([one["key"], one["value"], one["headers"]] for one in call(f"{records}?from=9")[1]["records"])
+        self.assertEqual(first, again)
+        self.assert_nothing_ran()
+        self.assertEqual(browser.log(), [])
+
+    def test_hostile_names_and_errors_stay_text(self):
+        browser, name = self.browser, HOSTILE[1] + "; $(ran)/?#"
+        group = {"group": name, "state": "stable", "members": 1, "lag": 1, "recent": []}
+        members = [{"member": "m", "client": HOSTILE[0], "host": HOSTILE[4]}]
+        described = {**group, "members": members, "positions": [{"topic": "t", "partition": 0, "member": "m"}]}
+        path = "v1/groups/" + urllib.parse.quote(name, safe="'()")
+        error = {"detail": HOSTILE[1] + "\ud800", "next": HOSTILE[0], "status": 500}
+        page = self.proxy({"v1/groups": (200, [group]), path: (200, described), "v1/topics": (500, error)})
+        browser.open(f"{page}dlog/#/groups")
+        browser.click("td a")
+        browser.expect(name, f"{HOSTILE[0]} at gnp.\\u202eexe")
+        self.assertEqual(shlex.split(browser.run("return document.querySelector('.command code').innerText"))[3], name)
+        self.assert_nothing_ran()
+        browser.press("Topics")
+        browser.expect(HOSTILE[1] + "\\ud800", f"Next: {HOSTILE[0]}")
+        self.assert_nothing_ran()
+
+    def test_of_a_million_rows_the_page_holds_200(self):
+        rows = [{"partition": number, "leader": "n1", "replicas": ["n1"], "in_sync": ["n1"]} for number in range(5000)]
+        self.browser.open(self.proxy({"v1/topics/t/partitions": (200, rows)}) + "dlog/#/topics/t/partitions")
+        self.browser.expect("1–200 of 1,000,000")
+        self.browser.press("Next page")
+        self.browser.expect("201–400 of 1,000,000")
+        self.assertEqual(self.browser.count("tbody tr"), 200)
+
+    def test_other_web_pages_are_refused(self):
+        browser, records = self.browser, f"{self.page}v1/topics/private/records"
+        self.post(f"{self.page}v1/topics", {"name": "private"})
+        browser.open(self.proxy({}))
+        browser.run("await fetch(arguments[0], {method: 'POST', mode: 'no-cors', body: 'x'}).catch(() => {})", records)
+        self.assertEqual(browser.run("return fetch(arguments[0]).then(() => 'read', () => 'no')", records), "no")
+        browser.open(self.page.replace("127.0.0.1", "evil.example"))
+        browser.expect("evil.example isn't known", "--http-origins")
+        script = "return (await fetch('v1/topics/private/records', {method: arguments[0]})).status"
+        self.assertEqual([browser.run(script, method) for method in ("GET", "POST")], [403, 403])
+        self.assertEqual(call(records)[1]["records"], [])
+
+    def test_eleven_windows_are_live(self):
+        browser = self.browser
+        self.post(f"{self.page}v1/topics", {"name": "live"})
+        self.addCleanup(browser.ask, "POST", "/window", {"handle": browser.ask("GET", "/window")})
+        windows = [browser.ask("POST", "/window/new", {"type": "window"}) for _ in range(11)]
+        for window in windows:
+            browser.ask("POST", "/window", window)
+            browser.open(f"{self.page}#/topics/live/records?live=1")
+            browser.expect("No record yet")
+        self.post(f"{self.page}v1/topics/live/records", {"value": "for everybody"})
+        for window in windows:
+            browser.ask("POST", "/window", window)
+            browser.expect("for everybody")
+            browser.ask("DELETE", "/window")
