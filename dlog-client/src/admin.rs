@@ -53,7 +53,7 @@ macro_rules! ask {
 }
 
 mod batches;
-mod changes;
+pub(crate) mod changes;
 mod groups;
 mod leader;
 mod partitions;

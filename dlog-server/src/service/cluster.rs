@@ -7,7 +7,7 @@ mod stats;
 mod status;
 
 use super::errors::to_status;
-use super::{look, reach};
+use super::{caller, look, reach};
 use crate::context::NodeContext;
 use dlog_protocol::v1;
 use dlog_protocol::v1::cluster_server::Cluster;
@@ -32,7 +32,7 @@ impl ClusterService {
 #[tonic::async_trait]
 impl Cluster for ClusterService {
     async fn metadata(&self, request: Request<v1::MetadataRequest>) -> Result<Response<v1::MetadataResponse>, Status> {
-        let answer = self.metadata.answer(request.into_inner()).await;
+        let answer = self.metadata.answer(&caller(&request), request.into_inner()).await;
         answer.map(Response::new).map_err(|error| to_status(&self.context, error))
     }
 

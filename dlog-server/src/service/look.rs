@@ -1,12 +1,10 @@
 //! [`Look`]: one round of reports from all nodes, and what follows from it. Callers that allow an
 //! age share it, so a thousand viewers cost one round. While nobody asks, none is made.
 
+use super::report;
 use super::view::ClusterView;
-use super::{lookup, report};
 use crate::context::NodeContext;
-use dlog_core::TopicName;
-use dlog_core::error::ErrorDetail;
-use dlog_protocol::TopicRef;
+use dlog_core::{TopicId, TopicName};
 use dlog_protocol::v1::{NodeReportRequest, TopicSummary};
 use dlog_replication::Catalogue;
 use dlog_replication::catalogue::TopicInfo;
@@ -50,14 +48,9 @@ pub async fn take(context: &Arc<NodeContext>, max_age_ms: u32) -> Arc<Look> {
 }
 
 /// A new look that has only the reports about one topic.
-///
-/// # Errors
-/// If the topic isn't known.
-pub async fn at_topic(context: &Arc<NodeContext>, wanted: &TopicRef) -> Result<Look, ErrorDetail> {
-    let catalogue = context.catalogue();
-    let topic = lookup::topic(&catalogue, wanted)?;
-    let logs = catalogue.partitions_of(topic.topic).map(|partition| partition.log.0).collect();
-    Ok(Look { catalogue, ..Look::gather(context, logs).await })
+pub async fn at_topic(context: &Arc<NodeContext>, topic: TopicId) -> Look {
+    let logs = context.catalogue().partitions_of(topic).map(|partition| partition.log.0).collect();
+    Look::gather(context, logs).await
 }
 
 impl Look {

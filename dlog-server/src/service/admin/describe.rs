@@ -1,7 +1,8 @@
 //! Describes topics and partitions, from the catalogue and the reports of the leaders.
 
 use crate::context::NodeContext;
-use crate::service::look::{self, Look};
+use crate::gate::{Caller, Operation};
+use crate::service::look;
 use crate::service::lookup;
 use crate::service::view::ClusterView;
 use dlog_core::ReplicaId;
@@ -22,21 +23,28 @@ use std::sync::Arc;
 /// If it isn't known.
 pub async fn describe(
     context: &Arc<NodeContext>,
+    caller: &Caller,
     selector: Option<TopicSelector>,
 ) -> Result<DescribeTopicResponse, ErrorDetail> {
     let wanted = TopicRef::try_from(selector)?;
-    let Look { catalogue, view, .. } = look::at_topic(context, &wanted).await?;
-    let topic = lookup::topic(&catalogue, &wanted)?;
+    let catalogue = context.catalogue();
+    let topic = lookup::topic_for(caller, Operation::Describe, &catalogue, &wanted)?;
+    let view = look::at_topic(context, topic.topic).await.view;
     let partitions = catalogue.partitions_of(topic.topic);
     Ok(DescribeTopicResponse { topic: Some(description(&catalogue, topic, partitions, &view)) })
 }
 
 /// The topics that a request selects.
-pub async fn list_topics(context: &Arc<NodeContext>, request: ListTopicsRequest) -> ListTopicsResponse {
+pub async fn list_topics(
+    context: &Arc<NodeContext>,
+    caller: &Caller,
+    request: ListTopicsRequest,
+) -> ListTopicsResponse {
     let look = look::take(context, request.max_age_ms).await;
     let shown = look.topics().iter().filter(|(name, _)| request.internal || !name.is_reserved());
     let mut topics: Vec<&TopicSummary> =
         shown.map(|(_, topic)| topic).filter(|topic| topic.name.starts_with(&request.prefix)).collect();
+    topics.retain(|topic| caller.sees_topic(&topic.name));
     let total = topics.len() as u32;
     topics.retain(|topic| topic.name > request.after);
     if request.by_size {
@@ -55,18 +63,23 @@ fn at_most(limit: u32) -> usize {
 /// If the topic isn't known.
 pub async fn list_partitions(
     context: &Arc<NodeContext>,
+    caller: &Caller,
     mut request: ListPartitionsRequest,
 ) -> Result<ListPartitionsResponse, ErrorDetail> {
     let wanted = request.topic.take().map(|selector| TopicRef::try_from(Some(selector))).transpose()?;
     let look = match &wanted {
-        Some(wanted) if request.max_age_ms == 0 => Arc::new(look::at_topic(context, wanted).await?),
+        Some(wanted) if request.max_age_ms == 0 => {
+            let topic = lookup::topic_for(caller, Operation::Describe, &context.catalogue(), wanted)?.topic;
+            Arc::new(look::at_topic(context, topic).await)
+        }
         _ => look::take(context, request.max_age_ms).await,
     };
     let (catalogue, view) = (&*look.catalogue, &look.view);
     let mut topics: Vec<&TopicInfo> = match &wanted {
-        Some(wanted) => vec![lookup::topic(catalogue, wanted)?],
+        Some(wanted) => vec![lookup::topic_for(caller, Operation::Describe, catalogue, wanted)?],
         None => catalogue.topics().filter(|info| !info.name.is_reserved()).collect(),
     };
+    topics.retain(|info| caller.sees_topic(info.name.as_str()));
     topics.sort_by(|a, b| a.name.cmp(&b.name));
     let (mut answer, mut room) = (ListPartitionsResponse::default(), at_most(request.limit));
     for topic in topics {
