@@ -18,7 +18,7 @@ use rustls::crypto::{CryptoProvider, aws_lc_rs, verify_tls12_signature, verify_t
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName, UnixTime};
 use rustls::server::danger::ClientCertVerifier;
-use rustls::server::{NoServerSessionStorage, WebPkiClientVerifier};
+use rustls::server::{Acceptor, NoServerSessionStorage, WebPkiClientVerifier};
 use rustls::version::{TLS12, TLS13};
 use rustls::{CertificateError, ClientConfig, DigitallySignedStruct, RootCertStore, ServerConfig, SignatureScheme};
 use std::collections::BTreeSet;
@@ -29,7 +29,7 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll};
 use tokio::net::TcpStream;
-use tokio_rustls::{TlsAcceptor, TlsConnector};
+use tokio_rustls::{LazyConfigAcceptor, TlsConnector};
 use tonic::codegen::Service;
 use tonic::codegen::http::Uri;
 use tonic::transport::{Channel, Endpoint};
@@ -243,6 +243,8 @@ pub async fn connect(endpoint: &Endpoint, tls: Option<&TlsClient>) -> Result<Cha
 pub struct TlsServer {
     config: Arc<ServerConfig>,
     verifier: Arc<dyn ClientCertVerifier>,
+    /// The node's own certificate, and the settings for the names that it lacks.
+    web: Option<(Chain, Arc<ServerConfig>)>,
 }
 
 impl fmt::Debug for TlsServer {
@@ -280,7 +282,23 @@ impl TlsServer {
         config.alpn_protocols = protocols.iter().map(|protocol| protocol.to_vec()).collect();
         config.session_storage = Arc::new(NoServerSessionStorage {});
         config.send_tls13_tickets = 0;
-        Ok(TlsServer { config: Arc::new(config), verifier })
+        Ok(TlsServer { config: Arc::new(config), verifier, web: None })
+    }
+
+    /// Adds a certificate (PEM) for clients that ask for a name which `own` lacks: one that
+    /// browsers trust. They aren't asked for a certificate, which would open a dialog on phones.
+    ///
+    /// # Errors
+    /// As [`TlsServer::new`].
+    pub fn with_web(self, own: Chain, certificate: &[u8], key: &[u8]) -> Result<TlsServer, TlsError> {
+        let config = ServerConfig::builder_with_provider(provider()).with_protocol_versions(&[&TLS13, &TLS12]);
+        let config = config.map_err(|error| TlsError::new("TLS", error))?.with_no_client_auth();
+        let config = config.with_single_cert(certificates("the certificate", certificate)?, private_key(key)?);
+        let mut config = config.map_err(|error| TlsError::new("the certificate and its key", error))?;
+        config.alpn_protocols.clone_from(&self.config.alpn_protocols);
+        config.session_storage = Arc::new(NoServerSessionStorage {});
+        config.send_tls13_tickets = 0;
+        Ok(TlsServer { web: Some((own, Arc::new(config))), ..self })
     }
 
     /// Checks a caller's certificates as a handshake would now.
@@ -297,7 +315,12 @@ impl TlsServer {
     /// # Errors
     /// Those of the connection, and of a failed handshake.
     pub async fn accept(&self, stream: TcpStream) -> io::Result<Wire> {
-        let stream = TlsAcceptor::from(Arc::clone(&self.config)).accept(stream).await?;
+        let start = LazyConfigAcceptor::new(Acceptor::default(), stream).await?;
+        let config = match (&self.web, start.client_hello().server_name()) {
+            (Some((own, web)), Some(name)) if !own.covers(name) => web,
+            _ => &self.config,
+        };
+        let stream = start.into_stream(Arc::clone(config)).await?;
         Ok(Wire::Tls(Box::new(stream.into())))
     }
 }

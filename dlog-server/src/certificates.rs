@@ -16,6 +16,10 @@ pub const CA: &str = "ca.crt";
 pub const CERTIFICATE: &str = "tls.crt";
 /// Its key.
 pub const KEY: &str = "tls.key";
+/// A certificate of a CA that browsers know, for other names of the node. It may be missing.
+const WEB_CERTIFICATE: &str = "web.crt";
+/// Its key.
+const WEB_KEY: &str = "web.key";
 
 /// How long before the end of a certificate or a token dlog warns of it.
 pub const WARN_AHEAD: SignedDuration = SignedDuration::from_hours(30 * 24);
@@ -37,7 +41,7 @@ pub struct Certificates {
     pub until: Timestamp,
     /// The folder.
     pub dir: PathBuf,
-    /// The hash of the three files, by which a change is noticed.
+    /// The hash of the files, by which a change is noticed.
     digest: [u8; 32],
 }
 
@@ -71,24 +75,30 @@ struct Files {
     ca: Vec<u8>,
     certificate: Vec<u8>,
     key: Vec<u8>,
+    web: Option<[Vec<u8>; 2]>,
 }
 
 impl Files {
     fn read(dir: &Path) -> anyhow::Result<Files> {
         let unreadable = |name: &str| format!("--certs: can't read {}", dir.join(name).display());
         let read = |name: &str| std::fs::read(dir.join(name)).with_context(|| unreadable(name));
-        let files = Files { ca: read(CA)?, certificate: read(CERTIFICATE)?, key: read(KEY)? };
-        let mode = std::fs::metadata(dir.join(KEY)).with_context(|| unreadable(KEY))?.mode();
-        ensure!(
-            mode & 0o007 == 0,
-            "--certs: every user of this machine can read {0}: chmod 640 {0} (in Kubernetes, defaultMode: 0440)",
-            dir.join(KEY).display()
-        );
-        Ok(files)
+        let read_key = |name: &str| {
+            let mode = std::fs::metadata(dir.join(name)).with_context(|| unreadable(name))?.mode();
+            ensure!(
+                mode & 0o007 == 0,
+                "--certs: every user of this machine can read {0}: chmod 640 {0} (in Kubernetes, defaultMode: 0440)",
+                dir.join(name).display()
+            );
+            read(name)
+        };
+        let has_web = [WEB_CERTIFICATE, WEB_KEY].iter().any(|name| dir.join(name).exists());
+        let web = if has_web { Some([read(WEB_CERTIFICATE)?, read_key(WEB_KEY)?]) } else { None };
+        Ok(Files { ca: read(CA)?, certificate: read(CERTIFICATE)?, key: read_key(KEY)?, web })
     }
 
     fn digest(&self) -> [u8; 32] {
-        Sha256::new().chain_update(&self.ca).chain_update(&self.certificate).chain_update(&self.key).finalize().into()
+        let all = [&self.ca, &self.certificate, &self.key].into_iter().chain(self.web.iter().flatten());
+        all.fold(Sha256::new(), Digest::chain_update).finalize().into()
     }
 
     fn check(&self, dir: &Path, node: &str) -> anyhow::Result<Certificates> {
@@ -96,7 +106,7 @@ impl Files {
     }
 
     fn fit_together(&self, dir: &Path, node: &str) -> anyhow::Result<Certificates> {
-        let Files { ca, certificate, key } = self;
+        let Files { ca, certificate, key, web } = self;
         let chain = Chain::from_pem(certificate)?;
         let (Fields { from, until, names }, now) = (Fields::of(&chain)?, Timestamp::now());
         ensure!(
@@ -111,8 +121,12 @@ impl Files {
         let peers = TlsServer::new(ca, certificate, key, Callers::Nodes)?;
         peers.verify(&chain).context("a node shows its certificate as a client too")?;
         let text = String::from_utf8_lossy(ca).into_owned();
+        let mut clients = TlsServer::new(ca, certificate, key, Callers::Clients)?;
+        if let Some([certificate, key]) = web {
+            clients = clients.with_web(chain.clone(), certificate, key).context("web.crt and web.key")?;
+        }
         Ok(Certificates {
-            clients: TlsServer::new(ca, certificate, key, Callers::Clients)?,
+            clients,
             peers,
             connect: TlsClient::new(ca, Some((certificate, key)))?,
             until: until.min(fields::last_end(&text)?),
