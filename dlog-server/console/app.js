@@ -83,10 +83,9 @@ function otherNodes() {
 // Shows what went wrong. Returns whether it makes sense to ask again.
 function fail(error) {
   if (error.status === 401) {
-    const hadSession = known.session != null;
     Object.assign(known, { session: null, nodes: [] });
     document.querySelector("dialog")?.close();
-    show(login(error, hadSession));
+    show(login(error, Boolean(shown?.at)));
     return false;
   }
   const lines = [problem(error), !(error.status < 500) && otherNodes()];
@@ -144,6 +143,19 @@ async function open() {
   load();
 }
 
+// Notices within a second that a login has ended, also on a page that asks for nothing.
+async function watchLogin() {
+  const before = known.session;
+  if (before?.closed && !document.hidden) {
+    const now = await ask("session").catch((error) => error.status !== 401 && before);
+    if (known.session === before && JSON.stringify(now) !== JSON.stringify(before)) {
+      known.session = now || null;
+      open();
+    }
+  }
+  setTimeout(watchLogin, 800);
+}
+
 function keys() {
   const all = [["/", "Find"], ...parts().map(([, name], at) => [at + 1, name]), ["Esc", "Close a dialog"], ["?", "This list"]];
   dialog("Keys", h("dl.pairs", {}, all.map(([key, does]) => [h("dt", {}, h("kbd", {}, key)), h("dd", {}, does)])));
@@ -171,3 +183,4 @@ addEventListener("redraw", () => shown.at && patch(main, shown.draw()));
 document.addEventListener("visibilitychange", () => wanted?.isDue && load());
 drawTop();
 open();
+watchLogin();

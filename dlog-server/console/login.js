@@ -2,7 +2,7 @@
 
 import { known, request } from "./api.js";
 import { h, tell } from "./dom.js";
-import { command, field, form } from "./parts.js";
+import { command, field, form, prose } from "./parts.js";
 
 const enter = (token) => request("session", { method: "POST", headers: { authorization: `Bearer ${token}` } });
 
@@ -44,6 +44,6 @@ export function login(error, hasEnded) {
     command("dlog user create anna --role admin"),
   ];
   // Without TLS, no field invites a token that would travel in the clear.
-  const content = () => (location.protocol === "https:" ? ways() : h("p.sentence", {}, `${error.message}.`));
+  const content = () => (location.protocol === "https:" ? ways() : h("p.sentence", {}, prose(`${error.message}.`)));
   return { title: "Log in", draw: () => [h("div.card.login", {}, h("h1", {}, "Log in"), content())] };
 }

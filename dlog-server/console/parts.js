@@ -14,7 +14,7 @@ export const topicLink = (name) => h("a", { href: `#/topics/${segment(name)}` },
 export const prose = (text) => visible(text).split("`").map((part, at) => (at % 2 ? h("code", {}, part) : part));
 
 export const problem = (error) => [
-  h("p.bad", {}, visible(error.message)), error.next && h("p.quiet", {}, "Next: ", prose(error.next)),
+  h("p.bad", {}, prose(error.message)), error.next && h("p.quiet", {}, "Next: ", prose(error.next)),
 ];
 
 // The address of this page with some parameters changed.

@@ -10,6 +10,7 @@ pub mod cert;
 pub mod cluster;
 pub mod completions;
 pub mod confirm;
+pub mod console;
 pub mod consume;
 pub mod dev;
 pub mod each;
@@ -65,6 +66,8 @@ enum Verb {
     Dev(dev::DevArgs),
     /// Run one node of a cluster
     Serve(ServeArgs),
+    /// Serve the web console on this machine, with your login
+    Console(console::ConsoleArgs),
     /// Make, show, alter and delete topics
     #[command(subcommand)]
     Topic(topic::TopicVerb),
@@ -140,6 +143,7 @@ pub fn run(cli: Cli) -> ExitCode {
     let result = match cli.verb {
         Verb::Dev(args) => dev::run(args),
         Verb::Serve(args) => serve::run(args),
+        Verb::Console(args) => console::run(args),
         Verb::Topic(verb) => topic::run(verb),
         Verb::Produce(args) => produce::run(args),
         Verb::Consume(args) => consume::run(args),

@@ -34,12 +34,15 @@ use crate::context::NodeContext;
 use crate::service::listener::ConnectionInfo;
 use answer::Answered;
 use bytes::Bytes;
-use callers::Callers;
+use callers::{Caller, Callers};
+use dlog_client::{Client, ClusterId, Error, Token};
 use dlog_core::error::ErrorCode;
 use dlog_core::limits::MIB;
+use dlog_protocol::token::NotAToken;
 use guard::Guard;
 use problem::Problem;
 use routes::Call;
+use session::Cookie;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::Semaphore;
@@ -69,6 +72,8 @@ pub struct Gateway {
     mode: HttpMode,
     guard: Guard,
     callers: Callers,
+    cookie: Cookie,
+    cluster_name: String,
     closing: CancellationToken,
     bodies: Arc<Semaphore>,
     pages: Arc<Semaphore>,
@@ -82,16 +87,31 @@ impl Gateway {
     /// Creates the gateway of a running node. Its streams end once `closing` is cancelled.
     pub fn of_node(context: &NodeContext, closing: CancellationToken) -> Gateway {
         let names: Vec<&str> = context.config.clients.iter().map(|listener| &*listener.advertise).collect();
-        Gateway::new(&context.config.http, &names, Callers::of_node(context), closing)
+        let HttpConfig { mode, origins } = &context.config.http;
+        let cookie = Cookie::of_cluster(ClusterId(context.identity.cluster.0));
+        let gateway = Gateway::new(Callers::of_node(context), cookie, context.config.cluster_name.clone());
+        Gateway { mode: *mode, guard: Guard::new(origins, &names), closing, ..gateway }
     }
 
-    fn new(config: &HttpConfig, names: &[&str], callers: Callers, closing: CancellationToken) -> Gateway {
+    /// Creates the gateway of `dlog console` at this port. It acts as `client` for whoever knows
+    /// `secret`.
+    ///
+    /// # Errors
+    /// If the cluster doesn't answer.
+    pub async fn of_client(client: Client, port: u16, secret: &Token) -> Result<Gateway, Error> {
+        let name = client.admin().metadata(&[], false).await?.cluster_name;
+        Ok(Gateway::new(Callers::Console(secret.hash(), Caller::new(client)), Cookie::of_console(port), name))
+    }
+
+    fn new(callers: Callers, cookie: Cookie, cluster_name: String) -> Gateway {
         let bound = |most| Arc::new(Semaphore::new(most));
         Gateway {
-            mode: config.mode,
-            guard: Guard::new(&config.origins, names),
+            mode: HttpMode::On,
+            guard: Guard::default(),
             callers,
-            closing,
+            cookie,
+            cluster_name,
+            closing: CancellationToken::new(),
             bodies: bound(BODIES_BYTES_MAX),
             pages: bound(PAGES_BYTES_MAX),
             followers: bound(FOLLOWERS_MAX),
@@ -102,6 +122,10 @@ impl Gateway {
     }
 
     async fn handle(self: &Arc<Gateway>, connection: &ConnectionInfo, head: &Parts, body: Body) -> Answered {
+        let is_open = self.callers.are_open();
+        if is_open {
+            connection.settle();
+        }
         let switched_off = |text| Err(Problem::new(StatusCode::NOT_FOUND, ErrorCode::Unsupported, text));
         match (self.mode, console::answer(&head.method, head.uri.path(), &head.headers)) {
             (HttpMode::Off, _) => return switched_off("this node has HTTP switched off (--http off)"),
@@ -114,8 +138,15 @@ impl Gateway {
         }
         self.guard.check_site(head)?;
         let (route, names) = routes::find(&head.method, head.uri.path())?;
-        self.guard.check_host(head)?;
-        let caller = self.callers.find().await?;
+        let mut token = session::bearer(&head.headers);
+        // A page under a stranger's name has no cookie, so its name matters only without logins.
+        if is_open {
+            self.guard.check_host(head)?;
+        } else if matches!(token, None | Some(Err(NotAToken::Other))) {
+            // A proxy may have a login of its own in that header.
+            token = self.cookie.read(head).or(token);
+        }
+        let caller = self.callers.find(connection, token).await?;
         connection.settle();
         route.run(Call::new(Arc::clone(self), caller, names, head, body)?).await
     }

@@ -1,20 +1,18 @@
 """The console in a real browser: a newcomer, an operator at his worst hour, and records that would like to be code."""
 
 import base64
-import contextlib
 import http.server
 import json
 import random
 import shlex
 import signal
-import socket
 import threading
 import urllib.parse
 import urllib.request
 
 from browser import ENTER, ESCAPE, TAB
 from nodes import Nodes, dlog
-from web import InBrowser, call
+from web import InBrowser, call, free_port_base
 
 # Each would set `ran` if it were taken for HTML or a script.
 HOSTILE = [
@@ -24,16 +22,6 @@ HOSTILE = [
     '{"a":"</pre><svg onload=ran=1>"}',
     "gnp.\u202eexe \u0000 end",
 ]
-
-
-def free_port_base():
-    """A --port-base for `dlog dev`, below the ports that the system gives out."""
-    while True:
-        base = random.randrange(10000, 19000)
-        with contextlib.suppress(OSError):
-            for port in range(base + 1, base + 24):
-                socket.create_server(("127.0.0.1", port)).close()
-            return base
 
 
 class Tour(InBrowser):
@@ -136,6 +124,7 @@ class Tour(InBrowser):
         stop_ordering()
 
         nodes.processes["n3"].kill()
+        nodes.processes["n3"].wait()
         browser.expect("Writes go on; one more failure", "Next: start it again (dlog serve --name n3", "2 of 3")
         browser.look("broken-overview")
         self.see(f"{page}#/partitions", "broken-partitions", "n3 behind")

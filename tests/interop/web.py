@@ -1,9 +1,12 @@
 """What the tests of the console share: one browser, requests without it, and processes that end with their test."""
 
 import atexit
+import contextlib
 import functools
 import json
 import os
+import random
+import socket
 import subprocess
 import tempfile
 import unittest
@@ -13,6 +16,16 @@ from pathlib import Path
 
 from browser import DRIVER, Browser
 from nodes import DLOG
+
+
+def free_port_base():
+    """A port with 23 free ones after it, below those that the system gives out."""
+    while True:
+        base = random.randrange(10000, 19000)
+        with contextlib.suppress(OSError):
+            for port in range(base + 1, base + 24):
+                socket.create_server(("127.0.0.1", port)).close()
+            return base
 
 
 def call(address, body=None, method=None, headers=(), tls=None):

@@ -14,6 +14,7 @@ use tonic::codegen::http::{Method, StatusCode};
 /// served under such a name.
 const LOCAL_ENDS: [&str; 3] = [".localhost", ".internal", ".svc"];
 
+#[derive(Default)]
 pub struct Guard {
     /// The sites whose pages may call.
     origins: Vec<String>,
@@ -33,7 +34,7 @@ fn target(request: &Parts) -> &str {
 }
 
 fn refused(text: String) -> Result<(), Problem> {
-    Err(Problem::new(StatusCode::FORBIDDEN, ErrorCode::InvalidArgument, text))
+    Err(Problem::new(StatusCode::FORBIDDEN, ErrorCode::Unsupported, text))
 }
 
 impl Guard {

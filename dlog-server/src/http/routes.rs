@@ -63,7 +63,9 @@ macro_rules! routes {
 
 routes! {
     GET    "openapi.json"                                      Read   openapi;
-    GET    "session"                                           Read   session::show;
+    GET    "session"                                           Look   session::show;
+    POST   "session"                                           Read   session::begin;
+    DELETE "session"                                           Read   session::end;
     GET    "health"                                            Look   cluster::health;
     GET    "status"                                            Look   cluster::status;
     GET    "recent"                                            Look   recent::show;

@@ -1,14 +1,103 @@
-//! Tells a page who its user is and what it may show.
+//! Logins of browsers. The cookie holds the token itself, so no node keeps a session.
 
 use super::answer::{Answer, Answered};
+use super::guard::Guard;
+use super::problem::Problem;
 use super::routes::Call;
+use dlog_client::v1::{Operation, Resource};
+use dlog_protocol::ClusterId;
+use dlog_protocol::token::{NotAToken, Token};
 use serde_json::json;
+use tonic::codegen::http::HeaderMap;
+use tonic::codegen::http::request::Parts;
 
+/// How long a browser keeps a login.
+const COOKIE_SECONDS: u32 = 12 * 3600;
+
+/// The cookie of one gateway. Cookies don't know ports, so its name says whose it is.
+pub struct Cookie {
+    name: String,
+    needs_tls: bool,
+}
+
+impl Cookie {
+    pub fn of_cluster(cluster: ClusterId) -> Cookie {
+        Cookie { name: format!("__Host-dlog-{cluster}"), needs_tls: true }
+    }
+
+    pub fn of_console(port: u16) -> Cookie {
+        Cookie { name: format!("dlog-console-{port}"), needs_tls: false }
+    }
+
+    /// The token in a request's cookie. A foreign page can't use it, even one that may call.
+    pub fn read(&self, request: &Parts) -> Option<Result<Token, NotAToken>> {
+        let lines = request.headers.get_all("cookie").into_iter().filter(|_| !Guard::is_foreign(request));
+        // Other programs' cookies for this host needn't be text.
+        let mut pairs = lines.flat_map(|line| line.as_bytes().split(|byte| *byte == b';')).flat_map(str::from_utf8);
+        pairs.find_map(|pair| pair.trim().strip_prefix(&self.name)?.strip_prefix('=')).map(str::parse)
+    }
+
+    fn set(&self, value: &str, seconds: u32) -> String {
+        let secure = if self.needs_tls { "; Secure" } else { "" };
+        format!("{}={value}; Path=/; Max-Age={seconds}; HttpOnly; SameSite=Strict{secure}", self.name)
+    }
+}
+
+/// The token in a request's `Authorization`.
+pub fn bearer(headers: &HeaderMap) -> Option<Result<Token, NotAToken>> {
+    headers.get("authorization").map(|value| Token::from_header(value.as_bytes()))
+}
+
+/// Tells a page who its user is and what it may show.
 pub async fn show(call: Call) -> Answered {
     call.query.end()?;
-    let cluster = call.admin().metadata(&[], false).await?.cluster_name;
-    let all = ["*"];
-    Ok(Answer::json(
-        &json!({"cluster": cluster, "closed": false, "user": null, "role": "admin", "read": all, "write": all, "admin": all}),
-    ))
+    let me = call.caller.client.security().who_am_i().await?;
+    let role = if me.closed { &me.role } else { "admin" };
+    let topics = |wanted: Operation| -> Vec<&str> {
+        let grants = me.grants.iter().filter(|grant| grant.resource() == Resource::Topic);
+        let granted = grants.filter(|grant| [wanted, Operation::All].contains(&grant.operation()));
+        if role == "admin" { vec!["*"] } else { granted.map(|grant| &*grant.pattern).collect() }
+    };
+    Ok(Answer::json(&json!({
+        "cluster": call.gateway.cluster_name,
+        "closed": me.closed,
+        "user": Some(&me.user).filter(|user| !user.is_empty()),
+        "role": Some(role).filter(|role| !role.is_empty()),
+        "read": topics(Operation::Read),
+        "write": topics(Operation::Write),
+        "admin": topics(Operation::All),
+        "logout": me.closed && call.gateway.cookie.needs_tls,
+    })))
+}
+
+/// Puts the token with which the request has come in into the cookie.
+pub async fn begin(call: Call) -> Answered {
+    let token = bearer(&call.headers).and_then(Result::ok);
+    let token = token.ok_or_else(|| Problem::wrong("a login needs the header Authorization: Bearer TOKEN"))?;
+    let cookie = call.gateway.cookie.set(token.reveal(), COOKIE_SECONDS);
+    Ok(show(call).await?.with("set-cookie", cookie))
+}
+
+pub async fn end(call: Call) -> Answered {
+    call.query.end()?;
+    Ok(Answer::empty().with("set-cookie", call.gateway.cookie.set("", 0)))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use tonic::codegen::http::Request;
+
+    #[test]
+    fn only_the_own_page_logs_in_by_the_own_cookie() {
+        let token = Token::draw();
+        let read = |port, site| {
+            let request = Request::get("/").header("sec-fetch-site", site).header("cookie", "a=b");
+            let request = request.header("cookie", format!("c=ü; dlog-console-7400={}", token.reveal()));
+            let found = Cookie::of_console(port).read(&request.body(()).expect("a request").into_parts().0);
+            found.map(|found| found.expect("whole").hash())
+        };
+        assert_eq!(read(7400, "same-origin"), Some(token.hash()));
+        assert_eq!([read(7400, "same-site"), read(740, "same-origin")], [None, None]);
+    }
 }

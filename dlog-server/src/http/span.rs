@@ -118,6 +118,11 @@ impl Span {
             }
             ranges.insert(partition, start..ends.get(&partition).map_or(last, |end| (*end).clamp(start, last)));
         }
+        // Seeing a topic is enough for its offsets. Who may not read it must not be told that
+        // there is nothing to read.
+        if let Some((partition, range)) = ranges.first_key_value().filter(|_| !call.gateway.callers.are_open()) {
+            admin.read_batches(topic, *partition, range.end..range.end, 0).await?;
+        }
         Ok(ranges)
     }
 }

@@ -4,7 +4,7 @@
 use super::ConnectionInfo;
 use super::methods::{self, Entry};
 use crate::gate::{Caller, Gate, REFUSAL_DELAY};
-use crate::http::Gateway;
+use crate::http::{self, Gateway};
 use crate::kafka::Broker;
 use crate::readiness::{Readiness, Running};
 use crate::service::admin::AdminService;
@@ -160,6 +160,11 @@ pub(super) fn service_of(path: &str) -> &str {
     path.strip_prefix('/').and_then(|rest| rest.split_once('/')).map_or("", |(service, _)| service)
 }
 
+/// Whether a request is for the services. All others over HTTP/2 are for the gateway.
+fn is_grpc(request: &Request<Body>) -> bool {
+    request.headers().get(header::CONTENT_TYPE).is_some_and(|kind| kind.as_bytes().starts_with(b"application/grpc"))
+}
+
 type Answer = BoxFuture<Response<Body>, Infallible>;
 
 /// Answers a call with an error, without reading its request.
@@ -219,6 +224,10 @@ where
 
     fn call(&mut self, mut request: Request<Body>) -> Self::Future {
         let connection = ConnectionInfo::of(request.extensions());
+        if !is_grpc(&request) {
+            let answer = http::answer(self.own.gateway(), connection, request);
+            return Box::pin(async move { Ok(answer.await) });
+        }
         if let Some(why) = connection.refused.as_deref() {
             return refuse(&ErrorDetail::rejected(ErrorCode::Unavailable, Stage::Connection, why));
         }
