@@ -28,7 +28,6 @@ const PAGES = [
 ];
 // The path, name and least role of each part.
 const PARTS = [["", "Overview", "viewer"], ["topics", "Topics"], ["groups", "Groups"], ["nodes", "Nodes", "viewer"]];
-const STALE_MS = 15000;
 
 const [top, main, notice] = ["top", "page", "notice"].map((id) => document.getElementById(id));
 const path = () => location.hash.replace(/^#\/?/, "").split("?")[0];
@@ -93,7 +92,7 @@ function fail(error) {
   if (shown?.at && shown.path === path() && !title) {
     const ms = Date.now() - shown.at;
     trouble = [lines, h("p.quiet", {}, `What you see is from ${new Date(shown.at).toLocaleTimeString("sv")}, ${age(ms / 1000)} ago.`)];
-    main.classList.toggle("stale", ms >= STALE_MS);
+    main.classList.add("stale");
   } else {
     const back = path().startsWith("groups/") ? "groups" : "topics";
     const link = error.status < 500 && h("p", {}, h("a", { href: `#/${back}` }, `Show all ${back}`));

@@ -101,7 +101,11 @@ export async function copy(text) {
   }
 }
 
-export const command = (text) => h("div.command", {}, h("code", {}, text), button("Copy", () => copy(text), "plain"));
+// Lines break only between words, so that no flag is torn at its dash.
+export function command(text) {
+  const line = (one) => h("code", {}, one.split(" ").map((word, at) => [at > 0 && " ", h("span", {}, word)]));
+  return h("div.command", {}, h("div", {}, text.split("\n").map(line)), button("Copy", () => copy(text), "plain"));
+}
 
 // A form that stays, with the error, if `act` fails.
 export function form(content, buttons, act) {

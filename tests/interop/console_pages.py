@@ -141,6 +141,7 @@ class Tour(InBrowser):
         nodes.processes["n1"].kill()
         nodes.processes["n3"].kill()
         browser.expect("does not answer", "What you see is from", "3 of 3")
+        self.assertEqual(browser.count("main.stale"), 1, "no green headline without an answer")
         browser.look("unanswered")
         browser.press("n2")
         browser.expect("take no writes", "1 of 3")

@@ -6,6 +6,7 @@ mod reading;
 mod writing;
 
 use ask::{Http, json_of};
+use dlog_cluster_tests::usage::Memory;
 use dlog_cluster_tests::{Cluster, Turn, scrape, wait};
 use dlog_core::Codec;
 use serde_json::{Value, json};
@@ -15,8 +16,9 @@ use tonic::codegen::{Service, http};
 #[test]
 fn one_port_speaks_every_version_and_strangers_hinder_nobody() {
     let turn = Turn::take("http-port");
-    let cluster = Cluster::start_with(&turn, 1, &["--http-origins", "https://app.example.com"]);
-    let node = &cluster.nodes[0];
+    let mut cluster = Cluster::start_with(&turn, 1, &["--http-origins", "https://app.example.com"]);
+    let pid = cluster.nodes[0].process().pid();
+    let (node, before) = (&cluster.nodes[0], Memory::of(pid).resident);
     let halves =
         ["GET /v1/he", "POST \0\u{ff}\r\n\r\n", "POST /v1/topics HTTP/1.1\r\nContent-Length: 16000000\r\n\r\n{"];
     let mut strangers = Vec::new();
@@ -60,6 +62,8 @@ fn one_port_speaks_every_version_and_strangers_hinder_nobody() {
         let is_shared = reply.header("access-control-allow-origin").is_some();
         assert_eq!((reply.status, is_shared), (status, headers == friend), "{request}");
     }
+    let grown = Memory::of(pid).resident.saturating_sub(before);
+    assert!(grown < 64 << 20, "{grown} bytes");
     drop(strangers);
     cluster.finish();
 }

@@ -153,10 +153,14 @@ fn the_first_look_at_many_partitions_is_one_page() {
     let cluster = Cluster::start(&turn, 3);
     let (node, count) = (&cluster.nodes[0], short_or_full(210, 10_000));
     let replicas = std::env::var("DLOG_TEST_REPLICAS").unwrap_or_else(|_| "1".to_owned());
-    json_of(node, "POST /v1/topics", &format!(r#"{{"name":"t","partitions":{count},"replicas":{replicas}}}"#), 201);
+    let topic = format!(r#"{{"name":"t","partitions":{count},"replicas":{replicas}}}"#);
+    // Making so many may take longer than a request waits.
+    assert!([201, 504].contains(&Http::to(node).ask("POST /v1/topics", "", &topic).status));
     wait::until_ok("all have leaders", Duration::from_secs(600), || {
-        let health = json_of(node, "GET /v1/health", "", 200);
-        (health["healthy"] == true).then_some(()).ok_or(health["partitions"].to_string())
+        let reply = Http::to(node).ask("GET /v1/health", "", "");
+        let health = reply.json(reply.status);
+        let is_ready = health["healthy"] == true && health["partitions"]["total"] == count;
+        is_ready.then_some(()).ok_or(health["partitions"].to_string())
     });
     for (name, paths) in
         [("overview", &OVERVIEW[..]), ("topics", &["topics?limit=200&recent=true"])].repeat(short_or_full(0, 3))
