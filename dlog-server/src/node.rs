@@ -116,6 +116,7 @@ impl Node {
             producer_ids: Arc::default(),
             groups: Arc::new(Groups::new(coordinators)),
             metrics,
+            looks: Arc::default(),
             grouped_log: Arc::default(),
             stopping: Arc::default(),
             identity: identity.clone(),
@@ -243,7 +244,7 @@ fn keepers(context: &Arc<NodeContext>) -> [JoinHandle<()>; 11] {
         tokio::spawn(planner::keep_placed(Arc::clone(context))),
         tokio::spawn(agreement::compare(Arc::clone(context))),
         tokio::spawn(lag::keep_measuring(Arc::clone(context))),
-        tokio::spawn(recent::keep(Arc::clone(&context.metrics))),
+        tokio::spawn(recent::keep(Arc::clone(context))),
     ]
 }
 
@@ -301,7 +302,13 @@ async fn open_ports(
             gate: Arc::clone(gate),
             beyond_loopback: config.beyond_loopback(),
         };
-        listeners.push(tokio::spawn(ops::serve(ops, page, config.handles()?.operators, until(shutdown.clone()))));
+        listeners.push(tokio::spawn(ops::serve(
+            ops,
+            page,
+            config.console_address(),
+            config.handles()?.operators,
+            until(shutdown.clone()),
+        )));
     }
     Ok((listeners, peers))
 }

@@ -4,7 +4,7 @@
 use super::ConnectionInfo;
 use super::methods::{self, Entry};
 use crate::gate::{Caller, Gate, REFUSAL_DELAY};
-use crate::http::Gateway;
+use crate::http::{self, Gateway};
 use crate::kafka::Broker;
 use crate::readiness::{Readiness, Running};
 use crate::service::admin::AdminService;
@@ -109,13 +109,10 @@ impl Own {
         self.running(listener).map(|services| services.broker.clone())
     }
 
-    /// The handler for HTTP/1 requests; `None` until the node runs, or if HTTP is disabled.
+    /// The handler for HTTP requests; `None` until the node runs.
     pub(super) fn gateway(&self) -> Option<Arc<Gateway>> {
         let Running { context, .. } = self.readiness.running()?;
-        if !context.config.http {
-            return None;
-        }
-        Some(Arc::clone(self.gateway.get_or_init(|| Arc::new(Gateway::new(Arc::clone(context), self.closing.clone())))))
+        Some(Arc::clone(self.gateway.get_or_init(|| Arc::new(Gateway::of_node(context, self.closing.clone())))))
     }
 
     /// The services for a call, if the node runs and the cluster id is right.
@@ -161,6 +158,11 @@ pub(super) const HEALTH: &str = <HealthServer<HealthService> as NamedService>::N
 /// The service in a path `/package.Service/Method`.
 pub(super) fn service_of(path: &str) -> &str {
     path.strip_prefix('/').and_then(|rest| rest.split_once('/')).map_or("", |(service, _)| service)
+}
+
+/// Whether a request is for the services. All others over HTTP/2 are for the gateway.
+fn is_grpc(request: &Request<Body>) -> bool {
+    request.headers().get(header::CONTENT_TYPE).is_some_and(|kind| kind.as_bytes().starts_with(b"application/grpc"))
 }
 
 type Answer = BoxFuture<Response<Body>, Infallible>;
@@ -222,6 +224,10 @@ where
 
     fn call(&mut self, mut request: Request<Body>) -> Self::Future {
         let connection = ConnectionInfo::of(request.extensions());
+        if !is_grpc(&request) {
+            let answer = http::answer(self.own.gateway(), connection, request);
+            return Box::pin(async move { Ok(answer.await) });
+        }
         if let Some(why) = connection.refused.as_deref() {
             return refuse(&ErrorDetail::rejected(ErrorCode::Unavailable, Stage::Connection, why));
         }
