@@ -151,6 +151,14 @@ groups:
           summary: "{{ $value }} records of {{ $labels.topic }} were deleted before consumer group {{ $labels.group }} read them"
           runbook: docs/operations.md#a-consumer-group-is-stuck
 
+      - alert: DlogCertificateExpires
+        expr: dlog_certificate_expires_timestamp_seconds - time() < 30 * 86400
+        labels:
+          severity: ticket
+        annotations:
+          summary: "the certificate of {{ $labels.instance }} or its CA ends in {{ $value | humanizeDuration }}"
+          runbook: docs/operations.md#a-certificate-or-token-ends
+
       - alert: DlogVersionsDiffer
         expr: count(count by (version) (dlog_build_info)) > 1
         for: 1d

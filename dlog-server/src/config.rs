@@ -68,8 +68,8 @@ pub struct ServeArgs {
     /// A TOML file with these settings
     #[arg(long, env = "DLOG_CONFIG", value_name = "FILE")]
     pub config: Option<PathBuf>,
-    /// A folder with ca.crt, tls.crt and tls.key, as `dlog cert new` makes them: what goes between
-    /// nodes, and to clients that want it, is encrypted
+    /// A folder with ca.crt, tls.crt and tls.key, as `dlog cert new` makes them: connections are
+    /// encrypted, and a cluster that is founded so lets nobody in without a login
     #[arg(long, env = "DLOG_CERTS", value_name = "DIR")]
     pub certs: Option<PathBuf>,
     /// Listen beyond loopback although anybody who reaches the node may do everything

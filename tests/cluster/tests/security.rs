@@ -4,6 +4,7 @@ mod closing;
 mod peers;
 mod renewal;
 mod revoking;
+mod storm;
 mod tls;
 mod users;
 

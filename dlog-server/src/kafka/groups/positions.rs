@@ -2,6 +2,7 @@
 //! dlog stores their ids. So a topic that is created again under an old name has no positions.
 
 use super::ask;
+use crate::gate::{Need, Operation};
 use crate::groups::catalogue_for;
 use crate::kafka::Broker;
 use dlog_core::{PartitionIndex, TopicId};
@@ -51,7 +52,8 @@ pub async fn commit(broker: &Broker, request: OffsetCommitRequest) -> OffsetComm
             topic.partitions.iter().all(|p| partition_of(catalogue, &topic.name, p.partition_index).is_some())
         })
     };
-    let catalogue = catalogue(broker, ApiKey::OffsetCommit, &group, knows_all).await;
+    let names = request.topics.iter().map(|topic| &topic.name).collect();
+    let catalogue = catalogue(broker, ApiKey::OffsetCommit, &group, names, knows_all).await;
     let known: Vec<Vec<Option<Partition>>> = request
         .topics
         .iter()
@@ -170,19 +172,28 @@ fn told(position: Option<Position>) -> (i64, i32, StrBytes) {
     (offset, epoch, StrBytes::from_string(metadata))
 }
 
-/// Like [`catalogue_for`], with Kafka's error code.
+/// Like [`catalogue_for`], with Kafka's error code. It first checks the rights on the group and on
+/// `topics`. One missing right fails the whole request, so no client takes it for "no position".
 async fn catalogue(
     broker: &Broker,
     key: ApiKey,
     group: &str,
+    topics: Vec<&TopicName>,
     is_enough: impl FnOnce(&Catalogue) -> bool,
 ) -> Result<Arc<Catalogue>, ResponseError> {
+    let operation = if key == ApiKey::OffsetFetch { Operation::Describe } else { Operation::Read };
+    let may_use = |topic: &TopicName| {
+        broker.may(Need::topic(operation, topic)).map_err(|_| ResponseError::TopicAuthorizationFailed)
+    };
+    let allowed = super::check_right(broker, key, group).and_then(|()| topics.into_iter().try_for_each(may_use));
+    allowed.inspect_err(|error| broker.count_error(key, error.code()))?;
     let found = catalogue_for(broker.context(), &broker.metadata, group, is_enough).await;
     found.map_err(|error| super::not_here(&error)).inspect_err(|error| broker.count_error(key, error.code()))
 }
 
 async fn find(broker: &Broker, group: &str, wanted: Wanted) -> Result<Found, ResponseError> {
-    let catalogue = catalogue(broker, ApiKey::OffsetFetch, group, |_| true).await?;
+    let names = wanted.iter().flatten().map(|(name, _)| name).collect();
+    let catalogue = catalogue(broker, ApiKey::OffsetFetch, group, names, |_| true).await?;
     let partitions = wanted.as_ref().map(|topics| {
         let known = |(topic, indexes): &(TopicName, Vec<i32>)| {
             indexes.iter().filter_map(|index| partition_of(&catalogue, topic, *index)).collect::<Vec<_>>()
@@ -193,7 +204,9 @@ async fn find(broker: &Broker, group: &str, wanted: Wanted) -> Result<Found, Res
     let Answer::Positions(known) = ask(broker, ApiKey::OffsetFetch, group, request).await? else {
         return Err(ResponseError::UnknownServerError);
     };
-    let Some(wanted) = wanted else { return Ok(by_topic(&catalogue, known)) };
+    let Some(wanted) = wanted else {
+        return Ok(by_topic(&catalogue, known).into_iter().filter(|(name, _)| broker.caller.sees_topic(name)).collect());
+    };
     let known: BTreeMap<Partition, Position> = known.into_iter().collect();
     let find = |(topic, indexes): (TopicName, Vec<i32>)| {
         let position = |index: i32| known.get(&partition_of(&catalogue, &topic, index)?).cloned();
@@ -219,7 +232,8 @@ fn by_topic(catalogue: &Catalogue, known: Vec<(Partition, Position)>) -> Found {
 /// Deletes positions.
 pub async fn delete(broker: &Broker, request: OffsetDeleteRequest) -> OffsetDeleteResponse {
     let group = request.group_id.to_string();
-    let catalogue = match catalogue(broker, ApiKey::OffsetDelete, &group, |_| true).await {
+    let names = request.topics.iter().map(|topic| &topic.name).collect();
+    let catalogue = match catalogue(broker, ApiKey::OffsetDelete, &group, names, |_| true).await {
         Ok(catalogue) => catalogue,
         Err(error) => return OffsetDeleteResponse::default().with_error_code(error.code()),
     };

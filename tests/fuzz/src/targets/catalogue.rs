@@ -4,6 +4,7 @@ use crate::target::{Fix, Target};
 use crate::targets::archive::{list, parts};
 use dlog_core::limits::MIB;
 use dlog_core::{LogIndex, NodeId, Offset, ProducerId, ReplicaId, TopicId};
+use dlog_replication::access::{ChangeAccess, Grant, Operation, Resource, TokenInfo};
 use dlog_replication::{
     AllocateProducerIds, AlterTopic, Catalogue, Command, CommandBody, CommandId, CommandOutcome, ConfirmReplicas,
     CreateTopic, DeleteTopic, FoundCluster, FoundingMember, PreferLeader, RaiseLevel, Rearrange, RegisterNode,
@@ -111,6 +112,18 @@ fn command_seeds() -> Vec<Vec<u8>> {
     all.push(CommandBody::SetNodeState(SetNodeState { node: 3, state: 3, from: Some(0), lost: true }));
     all.push(CommandBody::RaiseLevel(RaiseLevel { level: 2 }));
     all.push(CommandBody::Rearrange(Rearrange { topic: 1, partition: 1, nodes: vec![2, 3], intent: 0 }));
+    all.push(CommandBody::ChangeAccess(ChangeAccess {
+        create_users: vec!["u".into()],
+        create_grants: vec![Grant::new("u", Operation::Read, Resource::Group, "g*")],
+        create_tokens: vec![TokenInfo {
+            id: "a".repeat(10),
+            user: "u".into(),
+            hash: vec![1; 32],
+            ..Default::default()
+        }],
+        closed: Some(true),
+        ..ChangeAccess::default()
+    }));
     // Ids that were not used yet: a used one only tells its outcome again.
     (100u128..).zip(all).map(|(number, body)| command(number, body)).collect()
 }

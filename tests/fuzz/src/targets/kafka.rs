@@ -28,12 +28,14 @@ use kafka_protocol::messages::offset_for_leader_epoch_request::{OffsetForLeaderP
 use kafka_protocol::messages::produce_request::{PartitionProduceData, TopicProduceData};
 use kafka_protocol::messages::sync_group_request::SyncGroupRequestAssignment;
 use kafka_protocol::messages::{
-    AlterConfigsRequest, ApiKey, ApiVersionsRequest, CreatePartitionsRequest, CreateTopicsRequest, DeleteGroupsRequest,
-    DeleteRecordsRequest, DeleteTopicsRequest, DescribeClusterRequest, DescribeConfigsRequest, DescribeGroupsRequest,
-    DescribeLogDirsRequest, DescribeTopicPartitionsRequest, FetchRequest, FindCoordinatorRequest, HeartbeatRequest,
+    AlterConfigsRequest, ApiKey, ApiVersionsRequest, CreateAclsRequest, CreatePartitionsRequest, CreateTopicsRequest,
+    DeleteAclsRequest, DeleteGroupsRequest, DeleteRecordsRequest, DeleteTopicsRequest, DescribeAclsRequest,
+    DescribeClusterRequest, DescribeConfigsRequest, DescribeGroupsRequest, DescribeLogDirsRequest,
+    DescribeTopicPartitionsRequest, FetchRequest, FindCoordinatorRequest, HeartbeatRequest,
     IncrementalAlterConfigsRequest, InitProducerIdRequest, JoinGroupRequest, LeaveGroupRequest, ListGroupsRequest,
     ListOffsetsRequest, MetadataRequest, OffsetCommitRequest, OffsetDeleteRequest, OffsetFetchRequest,
-    OffsetForLeaderEpochRequest, ProduceRequest, RequestHeader, SyncGroupRequest, TopicName,
+    OffsetForLeaderEpochRequest, ProduceRequest, RequestHeader, SaslAuthenticateRequest, SaslHandshakeRequest,
+    SyncGroupRequest, TopicName,
 };
 use kafka_protocol::protocol::{Encodable, StrBytes};
 
@@ -108,7 +110,26 @@ fn seeds() -> Vec<Vec<u8>> {
     .chain(config_seeds())
     .chain(partition_seeds())
     .chain(group_seeds())
+    .chain(security_seeds())
     .collect()
+}
+
+/// Logins and ACLs.
+fn security_seeds() -> impl Iterator<Item = Vec<u8>> {
+    let password = SaslAuthenticateRequest::default().with_auth_bytes(Bytes::from_static(b"\0u\0p"));
+    [1, 2].into_iter().flat_map(move |version| {
+        [
+            request(ApiKey::SaslHandshake, version - 1, &SaslHandshakeRequest::default()),
+            request(ApiKey::SaslAuthenticate, version, &password),
+            request(ApiKey::DescribeAcls, version, &DescribeAclsRequest::default()),
+            request(
+                ApiKey::CreateAcls,
+                version,
+                &CreateAclsRequest::default().with_creations(vec![Default::default()]),
+            ),
+            request(ApiKey::DeleteAcls, version, &DeleteAclsRequest::default().with_filters(vec![Default::default()])),
+        ]
+    })
 }
 
 /// Questions about settings, and changes of them.
@@ -219,6 +240,11 @@ fn check(input: &[u8]) -> bool {
         ApiKey::ListGroups => request.decode::<ListGroupsRequest>().is_ok(),
         ApiKey::DescribeGroups => request.decode::<DescribeGroupsRequest>().is_ok(),
         ApiKey::DeleteGroups => request.decode::<DeleteGroupsRequest>().is_ok(),
+        ApiKey::SaslHandshake => request.decode::<SaslHandshakeRequest>().is_ok(),
+        ApiKey::SaslAuthenticate => request.decode::<SaslAuthenticateRequest>().is_ok(),
+        ApiKey::DescribeAcls => request.decode::<DescribeAclsRequest>().is_ok(),
+        ApiKey::CreateAcls => request.decode::<CreateAclsRequest>().is_ok(),
+        ApiKey::DeleteAcls => request.decode::<DeleteAclsRequest>().is_ok(),
         other => panic!("{other:?} is answered and has no place here"),
     }
 }
