@@ -16,10 +16,12 @@ use crate::kafka::seen::Seen;
 use crate::service::listener::limiter::ConnectionStats;
 use dlog_core::error::ErrorCode;
 use dlog_protocol::Acks;
+use dlog_shard::Work;
 use histogram::Histogram;
 use recent::Recent;
+use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, OnceLock};
+use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
 use tokio::sync::Semaphore;
 
@@ -78,6 +80,15 @@ pub struct Rooms {
     pub consumers: Arc<Semaphore>,
 }
 
+/// What was under way during a stall, as the labels of its metric.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Stall {
+    /// The committer's work; `processor` if it had none, so that its thread didn't run.
+    pub cause: &'static str,
+    /// The flusher's work on the same disk, or `nothing`.
+    pub beside: &'static str,
+}
+
 /// What one node counts. Several nodes may live in one process, each with its own.
 #[derive(Debug)]
 pub struct Metrics {
@@ -121,6 +132,8 @@ pub struct Metrics {
     /// Set once clients are served.
     pub rooms: OnceLock<Rooms>,
     errors: Vec<Count>,
+    /// A lock costs nothing here: a shard stalls at most ten times a second.
+    stalls: Mutex<BTreeMap<Stall, u64>>,
 }
 
 impl Default for Metrics {
@@ -146,6 +159,8 @@ impl Default for Metrics {
             kafka: Seen::default(),
             recent: Recent::default(),
             rooms: OnceLock::new(),
+            // One series is always there, so that a query finds the metric.
+            stalls: Mutex::new([(Stall { cause: Work::JournalSync.name(), beside: "nothing" }, 0)].into()),
             errors: ErrorCode::ALL.iter().map(|_| Count::default()).collect(),
         }
     }
@@ -167,6 +182,16 @@ impl Metrics {
     /// The latencies of one level of acks.
     pub fn ack(&self, acks: Acks) -> &Histogram {
         &self.ack[ACKS.iter().position(|(known, _)| *known == acks).unwrap_or(0)]
+    }
+
+    /// Counts a stall.
+    pub fn stalled(&self, stall: Stall) {
+        *self.stalls.lock().expect("no holder panics").entry(stall).or_default() += 1;
+    }
+
+    /// How many stalls of each kind there were.
+    pub fn stalls(&self) -> BTreeMap<Stall, u64> {
+        self.stalls.lock().expect("no holder panics").clone()
     }
 
     /// Counts an error that a client gets.

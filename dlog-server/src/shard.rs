@@ -13,6 +13,7 @@ pub mod repair;
 pub mod replicator;
 pub mod restore;
 pub mod retention;
+mod stalls;
 pub mod start;
 pub mod sync_times;
 

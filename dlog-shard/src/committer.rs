@@ -6,7 +6,7 @@
 
 use crate::message::{CommitterMessage, FlusherMessage, FlusherReport, ProducerTable, SegmentCommand};
 use crate::room::Room;
-use crate::{Backlog, Next};
+use crate::{Backlog, Next, Work};
 use dlog_consensus::WriteId;
 use dlog_core::write::ReplicaWrite;
 use dlog_core::{MonotonicTime, ReplicaId, Space, limits};
@@ -78,9 +78,11 @@ pub trait CommitterPort {
 pub enum CommitterOutput {
     /// The next operation on the disk begins. It is in flight until the next one, or
     /// [`Self::Rests`].
-    Begins,
+    Begins(Work),
     /// No operation on the disk is in flight.
     Rests,
+    /// The next group waits for this reason.
+    Waits(Work),
     /// A group is durable. Replicas may depend on it only after this output. The flusher gets the
     /// group later.
     Committed(Committed),
@@ -240,7 +242,7 @@ impl<D: Disk> Committer<D> {
     pub fn turn(&mut self, now: MonotonicTime, port: &mut impl CommitterPort) -> Result<Next, StorageError> {
         if !self.waits {
             // While a group waits for segments, the disk is as slow as they are.
-            port.send(CommitterOutput::Begins);
+            port.send(CommitterOutput::Begins(Work::JournalFile));
         }
         let came = !self.closed && self.take_queued(now, port)?;
         if self.closed {
@@ -265,6 +267,11 @@ impl<D: Disk> Committer<D> {
         }
         if !self.waits {
             port.send(CommitterOutput::Rests);
+        }
+        match group {
+            Group::Waits => port.send(CommitterOutput::Waits(Work::SegmentsBehind)),
+            Group::NoRoom => port.send(CommitterOutput::Waits(Work::NoRoom)),
+            Group::Durable | Group::Empty => {}
         }
         Ok(Next::After(match () {
             () if self.unsealed || !self.held.is_empty() => IDLE_BEFORE_SEAL,
@@ -395,7 +402,7 @@ impl<D: Disk> Committer<D> {
             writes.push(write);
         }
         let synced = writes.iter().any(|write| !write.ops.is_empty());
-        port.send(CommitterOutput::Begins);
+        port.send(CommitterOutput::Begins(Work::JournalSync));
         let group = match self.journal.commit_from(&mut writes) {
             Err(error) if error.is_full() => {
                 for ((id, _, weight), write) in ids.into_iter().zip(writes).rev() {
@@ -423,7 +430,7 @@ impl<D: Disk> Committer<D> {
         self.follow(group, port);
         if synced {
             self.unsealed = true;
-            port.send(CommitterOutput::Begins);
+            port.send(CommitterOutput::Begins(Work::JournalFile));
             StorageError::or_if_full(self.journal.keep_up(), ())?;
         }
         Ok(Group::Durable)
@@ -482,7 +489,7 @@ impl<D: Disk> Committer<D> {
         if !was_sealed {
             self.journal.seal()?;
         }
-        port.send(CommitterOutput::Begins);
+        port.send(CommitterOutput::Begins(Work::JournalFile));
         // On a full disk, the next file is prepared only when it is needed. Until then, checkpoints
         // and segments can use the room.
         let slice = self.options.slice_bytes;
@@ -527,7 +534,7 @@ impl<D: Disk> Committer<D> {
         port: &mut impl CommitterPort,
     ) -> Result<(), StorageError> {
         if self.room.is_ballast_due(now, busy) {
-            port.send(CommitterOutput::Begins);
+            port.send(CommitterOutput::Begins(Work::Ballast));
             self.room.make_ballast(now, self.options.slice_bytes)?;
         }
         Ok(())

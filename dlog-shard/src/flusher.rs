@@ -6,7 +6,7 @@
 
 use crate::message::{FlusherMessage, FlusherReport, SegmentCommand};
 use crate::wall::WallWatch;
-use crate::{Backlog, Next};
+use crate::{Backlog, Next, Work};
 use dlog_core::write::{LogPoint, ReplicaWrite};
 use dlog_core::{Fault, Frame, MonotonicTime, RepairPlace, Repaired, ReplicaId, TimestampMs};
 use dlog_storage::{Disk, DurableGroup, GroupNumber, LogReader, SegmentSide, SegmentStats, StorageError, WrittenOut};
@@ -35,6 +35,8 @@ pub trait FlusherPort<D: Disk> {
 /// An output of a flusher.
 #[derive(Debug)]
 pub enum FlusherOutput {
+    /// Work on the disk begins. It lasts until the next one, or the end of the turn.
+    Begins(Work),
     /// How far the segments of replicas are written. Pass it through their
     /// [`TruncationFence`](crate::TruncationFence).
     Written {
@@ -92,6 +94,7 @@ impl<D: Disk> Flusher<D> {
         if self.closed {
             return Ok(Next::Never);
         }
+        port.send(FlusherOutput::Begins(Work::SegmentWrite));
         while let Some(message) = port.receive() {
             if let FlusherMessage::Stop(tables) = message {
                 self.closed = true;
@@ -103,6 +106,7 @@ impl<D: Disk> Flusher<D> {
         }
         self.write_out(port)?;
         self.wall.look(now, wall, &mut self.segments);
+        port.send(FlusherOutput::Begins(Work::SegmentSync));
         self.segments.sync_ahead()?;
         self.go_on_with_checkpoint(port)?;
         self.backlog.set_owes_removal(self.segments.owes_removal());
@@ -136,7 +140,7 @@ impl<D: Disk> Flusher<D> {
 
     fn take(&mut self, message: FlusherMessage, port: &mut impl FlusherPort<D>) -> Result<(), StorageError> {
         match message {
-            FlusherMessage::Follow(group) => self.follow(group),
+            FlusherMessage::Follow(group) => self.follow(group, port),
             FlusherMessage::Checkpoint(tables) => {
                 if let Err(error) = self.segments.begin_checkpoint(tables) {
                     give_up(error, port)?;
@@ -148,10 +152,11 @@ impl<D: Disk> Flusher<D> {
         Ok(())
     }
 
-    fn follow(&mut self, group: DurableGroup) {
+    fn follow(&mut self, group: DurableGroup, port: &mut impl FlusherPort<D>) {
         self.owed_bytes += group.bytes();
         let created: Vec<ReplicaId> = group.created().collect();
         for replica in group.deleted() {
+            port.send(FlusherOutput::Begins(Work::Deletion));
             self.segment_bytes.remove(&replica);
         }
         self.segments.follow(group);
@@ -232,6 +237,7 @@ impl<D: Disk> Flusher<D> {
         if !self.segments.is_checkpointing() {
             return Ok(());
         }
+        port.send(FlusherOutput::Begins(if self.segments.owes_removal() { Work::Retention } else { Work::Checkpoint }));
         match self.segments.checkpoint_slice(CHECKPOINT_STEPS) {
             Ok(None) => {}
             Ok(Some(need)) => report(FlusherReport::Checkpoint(need), port),

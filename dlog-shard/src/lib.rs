@@ -17,6 +17,7 @@ pub mod replicator;
 pub mod restore;
 mod room;
 mod wall;
+pub mod work;
 
 pub use backlog::Backlog;
 pub use committer::{Committed, Committer, CommitterOptions, CommitterOutput, CommitterPort};
@@ -25,6 +26,7 @@ pub use flusher::{Flusher, FlusherOutput, FlusherPort};
 pub use message::{CommitterMessage, FlusherMessage, FlusherReport, ProducerTable, SegmentCommand};
 pub use replicator::{MESSAGES_PER_TURN, Replicator, ReplicatorOutput};
 pub use restore::{Loaded, RestoreError, RestoreOptions, StatesFound, restore};
+pub use work::Work;
 
 use std::time::Duration;
 

@@ -97,6 +97,7 @@ families! {
 
     APPEND = Histogram "dlog_append_duration_seconds", "From when a shard says what is to be written until it is durable on this node, waiting included.";
     SYNC = Histogram "dlog_journal_sync_duration_seconds", "Write and fdatasync of one journal group.";
+    STALLS = Counter "dlog_stalls", "Times that a shard's writes stood still for 100 ms or more, by what was under way.";
     GROUP_BYTES = Histogram "dlog_journal_group_bytes", "Bytes that one fdatasync made durable.";
     GROUP_WRITES = Histogram "dlog_journal_group_writes", "Replicas' writes that one fdatasync made durable.";
     JOURNAL_BYTES = Gauge "dlog_journal_bytes", "Bytes of a shard's journal files, spare ones included.";

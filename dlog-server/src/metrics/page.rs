@@ -286,6 +286,10 @@ fn traffic(samples: &mut Samples, metrics: &Metrics) {
     ] {
         samples.add(family, Vec::new(), Value::Histogram(histogram.read()));
     }
+    for (stall, count) in metrics.stalls() {
+        let labels = vec![("cause", stall.cause.into()), ("beside", stall.beside.into())];
+        samples.add(families::STALLS, labels, Value::Whole(count));
+    }
     for (code, count) in metrics.errors() {
         samples.labelled(families::ERRORS, "code", code.name(), count);
     }

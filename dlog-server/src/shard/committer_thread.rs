@@ -3,6 +3,7 @@
 
 use super::disk_health::DiskHealth;
 use super::inbox::{Inbox, ShardMessage};
+use super::stalls::StallWatch;
 use super::sync_times::SyncTimes;
 use crate::clock::Clock;
 use crate::metrics::Metrics;
@@ -24,6 +25,8 @@ pub struct CommitterChannels {
     pub health: Arc<DiskHealth>,
     /// How long syncs take.
     pub stats: Arc<SyncTimes>,
+    /// Names what holds up the writes.
+    pub stalls: StallWatch,
     /// The node's counters.
     pub metrics: Arc<Metrics>,
     /// The synced journal groups that the node reports to its peers.
@@ -84,14 +87,20 @@ impl CommitterPort for Port {
     }
 
     fn send(&mut self, output: CommitterOutput) {
-        let channels = &self.channels;
+        let channels = &mut self.channels;
         match output {
-            CommitterOutput::Begins => {
+            CommitterOutput::Begins(work) => {
+                channels.stalls.committer.set(Some(work), channels.clock.now());
                 channels.health.begin();
                 self.began = Instant::now();
             }
-            CommitterOutput::Rests => channels.health.rest(),
+            CommitterOutput::Rests => {
+                channels.stalls.committer.set(None, channels.clock.now());
+                channels.health.rest();
+            }
+            CommitterOutput::Waits(work) => channels.stalls.committer.set(Some(work), channels.clock.now()),
             CommitterOutput::Committed(committed) => {
+                channels.stalls.committed(channels.clock.now());
                 self.waits_for_room = false;
                 self.tell(committed);
             }
@@ -99,6 +108,9 @@ impl CommitterPort for Port {
                 channels.inbox.received().release(received);
                 if synced {
                     channels.metrics.append.observe_duration(channels.clock.now().since(since));
+                    if let Some(stall) = channels.stalls.finished(since) {
+                        channels.metrics.stalled(stall);
+                    }
                 }
             }
             CommitterOutput::Flush(message) => {

@@ -2,6 +2,7 @@
 
 use super::inbox::{Inbox, ShardMessage};
 use super::repair::RepairMessage;
+use super::stalls::Timeline;
 use super::sync_times::SyncTimes;
 use crate::clock::{Clock, wall_clock};
 use crate::replicas::Replicas;
@@ -26,6 +27,8 @@ pub struct FlusherChannels {
     pub replicas: Arc<Replicas>,
     /// The segments' sizes.
     pub stats: Arc<SyncTimes>,
+    /// The flusher's work, which may explain a stall.
+    pub timeline: Timeline,
     /// The process's clock.
     pub clock: Clock,
 }
@@ -51,7 +54,9 @@ pub fn run(
     let mut port = Port { queue, first: None, channels, is_stuck: false };
     let mut measured: Option<Instant> = None;
     loop {
-        match flusher.turn(port.channels.clock.now(), wall_clock(), &mut port)? {
+        let next = flusher.turn(port.channels.clock.now(), wall_clock(), &mut port)?;
+        port.channels.timeline.set(None, port.channels.clock.now());
+        match next {
             Next::Now => {}
             Next::After(wait) => match port.queue.recv_timeout(wait) {
                 Ok(message) => port.first = Some(message),
@@ -74,6 +79,7 @@ impl FlusherPort<OsDisk> for Port {
 
     fn send(&mut self, output: FlusherOutput) {
         let message = match output {
+            FlusherOutput::Begins(work) => return self.channels.timeline.set(Some(work), self.channels.clock.now()),
             FlusherOutput::Written { as_of, written } => ShardMessage::Written { as_of, written },
             FlusherOutput::LocalStarts(starts) => ShardMessage::LocalStarts(starts),
             FlusherOutput::Repaired { replica, fault, result } => {

@@ -9,6 +9,7 @@ use super::repair::RepairMessage;
 use super::replicator::shared::SharedReplicator;
 use super::replicator::{ReplicatorChannels, ReplicatorShell, ShardStatus};
 use super::restore::restore;
+use super::stalls::StallWatch;
 use super::sync_times::SyncTimes;
 use super::{ShardHandle, committer_thread, flusher_thread, read_thread};
 use crate::apply::ApplySenders;
@@ -170,7 +171,9 @@ fn start_store(
     let (backlog, now) = (Arc::new(Backlog::new(SEGMENTS_BEHIND_BYTES_MAX)), plan.clock.now());
     let (segment_sender, segment_queue) = mpsc::channel();
     let flusher = Flusher::new(segments, Arc::clone(&backlog), now, wall_clock());
+    let stalls = StallWatch::default();
     let channels = FlusherChannels {
+        timeline: stalls.flusher.clone(),
         inbox: handle.inbox.clone(),
         disk: handle.disk.clone(),
         replicas: Arc::clone(plan.replicas),
@@ -184,6 +187,7 @@ fn start_store(
     })?;
     let committer = Committer::new((journal, keeper), backlog, CommitterOptions::default(), now);
     let channels = CommitterChannels {
+        stalls,
         inbox: handle.inbox.clone(),
         segments: segment_sender,
         health: Arc::clone(&handle.disk_health),

@@ -189,9 +189,9 @@ impl CommitterPort for Port {
                 self.checkpoints += 1;
             }
             CommitterOutput::NoRoom(error) | CommitterOutput::NoCheckpoint(error) => self.full = Some(error),
-            CommitterOutput::Begins => self.rests = false,
+            CommitterOutput::Begins(_) => self.rests = false,
             CommitterOutput::Rests => self.rests = true,
-            CommitterOutput::Committed(_) | CommitterOutput::Room(_) => {}
+            CommitterOutput::Committed(_) | CommitterOutput::Room(_) | CommitterOutput::Waits(_) => {}
         }
     }
 

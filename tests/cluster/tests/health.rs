@@ -62,6 +62,10 @@ fn warns_of_a_slow_disk() {
     let producing = Producing::lines(&cluster, "slow", lines, 200, &[]);
     let slow = warning(&cluster, "disk_slow");
     assert!(slow["subject"] == "n1" && slow["warning"] == true, "{slow}");
+    assert!(Scrape::of(&cluster.nodes[0]).sum("dlog_stalls_total", r#"cause="journal_sync""#) >= 10.0);
+    wait::until("the log names the stall", wait::LONG, || {
+        cluster.nodes[0].stderr().contains("writes stalled cause=journal_sync").then_some(())
+    });
     drop(tracer);
     producing.finish(Duration::from_secs(120)).assert_all_acked(4_000);
     cluster.finish();

@@ -75,7 +75,9 @@ pub async fn change(args: LongArgs, change: NodeChange) -> anyhow::Result<Exit> 
     }
     out::note(told(&name, change, &answer));
     if change == NodeChange::Remove && client_args.login.is_some() {
-        out::note(format!("its certificate stays valid; if the machine is in strange hands: dlog cert revoke DIR/{name}/tls.crt"));
+        out::note(format!(
+            "its certificate stays valid; if the machine is in strange hands: dlog cert revoke DIR/{name}/tls.crt"
+        ));
     }
     if wait {
         watch::until_through(&client, &client_args, &name, change, &answer.steps).await?;

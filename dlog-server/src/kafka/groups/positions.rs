@@ -205,7 +205,10 @@ async fn find(broker: &Broker, group: &str, wanted: Wanted) -> Result<Found, Res
         return Err(ResponseError::UnknownServerError);
     };
     let Some(wanted) = wanted else {
-        return Ok(by_topic(&catalogue, known).into_iter().filter(|(name, _)| broker.caller.sees_topic(name)).collect());
+        return Ok(by_topic(&catalogue, known)
+            .into_iter()
+            .filter(|(name, _)| broker.caller.sees_topic(name))
+            .collect());
     };
     let known: BTreeMap<Partition, Position> = known.into_iter().collect();
     let find = |(topic, indexes): (TopicName, Vec<i32>)| {

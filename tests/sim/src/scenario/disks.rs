@@ -61,6 +61,7 @@ impl Stage {
             let (outputs, next) = self.process(node)?.store.flush(now, wall_clock(now), usize::MAX);
             for output in outputs {
                 match output {
+                    FlusherOutput::Begins(_) => {}
                     FlusherOutput::Written { as_of, written } => {
                         self.turn(node, |replicator, now| replicator.written(now, as_of, written))?;
                     }

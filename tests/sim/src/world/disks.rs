@@ -152,7 +152,7 @@ impl World {
         process.disk.in_flight = None;
         for output in outputs {
             match output {
-                CommitterOutput::Begins | CommitterOutput::Rests => {}
+                CommitterOutput::Begins(_) | CommitterOutput::Waits(_) | CommitterOutput::Rests => {}
                 CommitterOutput::CheckpointMade => self.counts.checkpoints += 1,
                 CommitterOutput::Committed(Committed { group, writes, truncated, .. }) => {
                     self.note(format_args!("node {node} group {} is durable", group.0));

@@ -61,6 +61,7 @@ impl World {
         let (outputs, turned) = process.store.flush(now, wall, most);
         for output in outputs {
             match output {
+                FlusherOutput::Begins(_) => {}
                 FlusherOutput::Written { as_of, written } => process.inbox.push_back(Inbound::Written(as_of, written)),
                 FlusherOutput::LocalStarts(starts) => {
                     self.counts.drops += starts.len() as u64;
