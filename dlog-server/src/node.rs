@@ -126,12 +126,10 @@ impl Node {
         let hello =
             Arc::new(HelloCheck::new(identity.clone(), own_address, peers, disk, threads.handles(), threads.synced()));
         let meet = Arc::new(meet_peers(&context, &book, &hello, &outboxes));
-        let greet = greeter(&book, &meet);
-        let _ = formed.set(Formed::new(Arc::clone(&context), Arc::clone(&hello), greet));
+        let _ = formed.set(Formed::new(Arc::clone(&context), Arc::clone(&hello), greeter(&book, &meet)));
         book.nodes().into_iter().for_each(|node| meet(node));
         let meet = Box::new(move |node| meet(node));
-        let shards = context.shards.clone();
-        let grouped_log = Arc::clone(&context.grouped_log);
+        let (shards, grouped_log) = (context.shards.clone(), Arc::clone(&context.grouped_log));
         let reconciler = Reconciler { shards, local, book, meet, outboxes: Arc::clone(&outboxes), grouped_log };
         let (registered_sender, registered) = watch::channel(false);
         let mut tasks = vec![

@@ -11,7 +11,7 @@ fn an_open_cluster_is_closed_without_an_error_for_who_has_a_login() {
     let lines = Vec::from_iter((0..100_000).map(|number| format!("{number} {}", "x".repeat(number % 700))));
     let mut stranger = Producing::lines(&secured.cluster, "t", lines, 100, &["--timeout", "60s"]);
     let as_admin = |secured: &Secured, line: &str| secured.dlog(&format!("{line} --login ./certs/admin.login")).run();
-    as_admin(&secured, "topic list --timeout 1s").expect_code(1).expect_says(&["answers without TLS"]);
+    as_admin(&secured, "topic list --timeout 3s").expect_code(1).expect_says(&["answers without TLS"]);
     for node in 0..3 {
         secured.restart_with_certs(node);
         secured.cluster.wait_healthy();

@@ -110,20 +110,25 @@ fn a_bad_folder_leaves_the_old_certificates_in_use() {
     fs::remove_file(file("n1/tls.key")).expect("our own file");
     health_says(10, "can't read");
     copy("own.key", "n1/tls.key");
+    let openssl = |line: &str| {
+        Command::new("openssl")
+            .args(line.split(' '))
+            .current_dir(file(""))
+            .status()
+            .is_ok_and(|status| status.success())
+    };
+    // openssl signs a certificate again only if it is self-signed.
+    if !openssl("x509 -in own.crt -signkey own.key -out self.crt") {
+        return skip("dates of certificates", "openssl is missing");
+    }
     for (days, code, says) in [
         ("0", 10, "compare date -u"),
         ("2", 10, "REASON certificate_expires"),
         ("20", 0, "WARNING certificate_expires"),
     ] {
-        let line = format!("x509 -in own.crt -CA ca.crt -CAkey ca.key -set_serial 5 -out n1/tls.crt -days {days}");
-        if !Command::new("openssl")
-            .args(line.split(' '))
-            .current_dir(file(""))
-            .status()
-            .is_ok_and(|status| status.success())
-        {
-            return skip("dates of certificates", "there is no openssl that signs a certificate again");
-        }
+        assert!(openssl(&format!(
+            "x509 -in self.crt -CA ca.crt -CAkey ca.key -set_serial 5 -out n1/tls.crt -days {days}"
+        )));
         health_says(code, says);
     }
     wait_served(&secured);
