@@ -1,6 +1,7 @@
 //! The listeners for clients and for other nodes. Both use the same accept loop ([`incoming`]) and
 //! [`limiter`].
 
+mod handshake;
 pub mod incoming;
 pub mod limiter;
 mod methods;

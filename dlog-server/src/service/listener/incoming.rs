@@ -4,6 +4,7 @@
 //! tonic's own loop has no such limits, and uses all of a processor when the process has no file
 //! descriptors left.
 
+use super::handshake;
 use super::limiter::{Bounds, ConnectionLimiter, ConnectionSlot, PendingConnection, Turned};
 use crate::gate::{Gate, Transport};
 use crate::service::produce::connection_room;
@@ -218,8 +219,12 @@ async fn greet(
     let reading = async {
         let mut stream = match tls.as_ref().and_then(|(gate, callers)| Some((gate.certificates()?, *callers))) {
             Some((certificates, callers)) if begins_with_tls(&stream).await? => {
-                let server = if callers == Callers::Nodes { &certificates.peers } else { &certificates.clients };
-                let encrypted = server.accept(stream).await;
+                let encrypted = if callers == Callers::Nodes {
+                    // A node doesn't wait behind a crowd of clients.
+                    certificates.peers.accept(stream).await
+                } else {
+                    handshake::aside(async move { certificates.clients.accept(stream).await }).await
+                };
                 limiter.stats().handshake(encrypted.is_ok());
                 encrypted?
             }
