@@ -48,7 +48,9 @@ class SecuredNodes(Nodes):
 
     def stop(self):
         """Also checks that only the login files have the secrets."""
-        secrets = "\n".join(self.settings(login.stem, "grpc")["authorization"][-49:-6] for login in self.folder.glob("*.login"))
+        secrets = "\n".join(
+            self.settings(login.stem, "grpc")["authorization"][-49:-6] for login in self.folder.glob("*.login")
+        )
         search = ["grep", "-rlaF", "--exclude=*.login", secrets, self.folder]
         found = secrets and subprocess.run(search, capture_output=True, check=False).stdout
         super().stop()
@@ -93,10 +95,14 @@ class Closed(unittest.TestCase):
         self.assertEqual(consumer.commit(asynchronous=False)[0].offset, 1)
         self.assertEqual(list(consumer.list_topics(timeout=TIMEOUT).topics), ["shop"])
         self.assertIn("TOPIC_AUTHORIZATION_FAILED", write(settings, "payments", [b"two"])[0])
-        self.assertEqual(self.member(settings, "billing", "shop").poll(TIMEOUT).error().name(), "GROUP_AUTHORIZATION_FAILED")
+        self.assertEqual(
+            self.member(settings, "billing", "shop").poll(TIMEOUT).error().name(), "GROUP_AUTHORIZATION_FAILED"
+        )
 
         errors = []
-        stranger = confluent_kafka.Producer({**settings, "sasl.password": settings["sasl.password"][:43], "error_cb": errors.append, "log_level": 0})
+        stranger = confluent_kafka.Producer(
+            {**settings, "sasl.password": settings["sasl.password"][:43], "error_cb": errors.append, "log_level": 0}
+        )
         until(lambda: stranger.poll(0) and "not a whole token (43 of 65" in str(errors))
 
     def test_kafka_python_needs_no_more_than_write_and_read(self):
@@ -112,7 +118,9 @@ class Closed(unittest.TestCase):
         producer = kafka.KafkaProducer(enable_idempotence=True, **options)
         self.addCleanup(producer.close)
         self.assertEqual(producer.send("snake", b"one").get(TIMEOUT).offset, 0)
-        consumer = kafka.KafkaConsumer("snake", group_id="snake", auto_offset_reset="earliest", consumer_timeout_ms=TIMEOUT * 1000, **options)
+        consumer = kafka.KafkaConsumer(
+            "snake", group_id="snake", auto_offset_reset="earliest", consumer_timeout_ms=TIMEOUT * 1000, **options
+        )
         self.addCleanup(consumer.close)
         self.assertEqual(next(consumer).value, b"one")
         consumer.commit()
@@ -156,7 +164,9 @@ class Closed(unittest.TestCase):
             ({"name": "orders*"}, "PREFIXED"),
         ]:
             with self.assertRaisesRegex(confluent_kafka.KafkaException, says):
-                create(*binding(**{"resource": "TOPIC", "name": "t", "pattern": "LITERAL", "operation": "READ", **change}))
+                create(
+                    *binding(**{"resource": "TOPIC", "name": "t", "pattern": "LITERAL", "operation": "READ", **change})
+                )
         (deleted,) = client.delete_acls([acl.AclBindingFilter(*binding("TOPIC", None, "ANY", "WRITE"))]).values()
         self.assertEqual(deleted.result(TIMEOUT), [writes])
         grants = [line[7:] for line in self.nodes.admin("user describe app").splitlines() if line.startswith("grant")]
@@ -202,7 +212,9 @@ class Program(threading.Thread):
     def run(self):
         while not self.stopping or len(self.read) < self.sent:
             if not self.stopping:
-                self.producer.produce(self.topic, str(self.sent), on_delivery=lambda error, _: error and self.errors.append(error))
+                self.producer.produce(
+                    self.topic, str(self.sent), on_delivery=lambda error, _: error and self.errors.append(error)
+                )
                 self.sent += 1
             self.producer.poll(0)
             for message in self.consumer.consume(1000, 0.02):
@@ -241,9 +253,20 @@ class Closing(unittest.TestCase):
 
         shop = Program(nodes.user("shop", "--write shop"), "shop")
         nodes.user("native", "--write native")
-        command = [DLOG, "produce", "native", "--timeout", "60s", "--login", nodes.folder / "native.login"]
+        command = [
+            DLOG,
+            "produce",
+            "native",
+            "-s",
+            nodes.servers,
+            "--timeout",
+            "60s",
+            "--login",
+            nodes.folder / "native.login",
+        ]
         with subprocess.Popen(command, stdin=subprocess.PIPE, stderr=subprocess.PIPE, bufsize=0) as native:
             native.stdin.write(b"before\n" * 1000)
+            nodes.admin("consume native --follow --from earliest --count 1000")
             shop.goes_on()
             plan = nodes.admin("cluster close --dry-run")
             self.assertRegex(plan, "127.0.0.1 .* no login, and no TLS")

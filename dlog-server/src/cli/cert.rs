@@ -118,12 +118,12 @@ fn new(args: &NewArgs) -> anyhow::Result<Exit> {
     }
     Folder::create(dir, &nodes, &args.host)?;
     let (shown, first) = (dir.display(), nodes.keys().next().context("there is a node")?);
+    let (count, nodes) = (nodes.len(), if nodes.len() == 1 { "node" } else { "nodes" });
     out::note(format!(
-        "created a CA and certificates for {} nodes in {shown}\n\
+        "created a CA and certificates for {count} {nodes} in {shown}\n\
          next: copy each node's folder to its machine, and start it: dlog serve --config {shown}/{first}/dlog.toml\n\
          next: export DLOG_LOGIN={shown}/{FIRST_ADMIN}.login, and let programs in: dlog user create NAME\n\
-         keep {shown}/{CA_KEY} away from the nodes: whoever has it may do everything",
-        nodes.len()
+         keep {shown}/{CA_KEY} away from the nodes: whoever has it may do everything"
     ));
     Ok(Exit::Done)
 }

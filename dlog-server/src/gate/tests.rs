@@ -24,7 +24,7 @@ fn named(name: &str) -> Option<v1::TopicSelector> {
 }
 
 fn produce(name: &str) -> v1::ProduceRequest {
-    v1::ProduceRequest { topic: named(name), batch: batch_of(1, 1), ..Default::default() }
+    v1::ProduceRequest { topic: named(name), batch: batch_of(1, 1), timeout_ms: 60_000, ..Default::default() }
 }
 
 /// Makes a row: a method, the rights that it needs, and a request with these fields.
@@ -44,7 +44,7 @@ fn table() -> Vec<(&'static str, Vec<Right>, Vec<u8>)> {
     let (a, reads) = (|| named("a"), [group(Read), topic(Read)]);
     let position = v1::GroupPosition { topic: "a".into(), ..Default::default() };
     vec![
-        row!("Log/Produce", [topic(Write)], ProduceRequest { topic: a(), batch: batch_of(1, 1) }),
+        ("Log/Produce", vec![topic(Write)], produce("a").encode_to_vec()),
         row!("Log/ProduceOnce", [topic(Write)], ProduceOnceRequest { topic: a(), partition: 0, batch: batch_of(1, 1) }),
         row!("Log/Consume", [topic(Read)], ConsumeRequest { topic: a() }),
         row!("Log/ListOffsets", [topic(Describe)], ListOffsetsRequest { topic: a() }),

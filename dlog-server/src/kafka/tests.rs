@@ -547,7 +547,7 @@ async fn versions_are_negotiated() {
             client.ask(ApiKey::ApiVersions, version, &ApiVersionsRequest::default()).await;
         assert_eq!((answer.error_code, answer.api_keys.len()), (0, APIS.len()));
     }
-    for (key, version) in [(ApiKey::Fetch as i16, 99), (ApiKey::CreateAcls as i16, 1), (999, 0)] {
+    for (key, version) in [(ApiKey::Fetch as i16, 99), (ApiKey::AddRaftVoter as i16, 0), (999, 0)] {
         let mut client = Client::of(&node).await;
         client.send(key, version, &[0; 8]).await;
         assert!(client.answer::<ApiVersionsResponse>(0, 0).await.is_none(), "{key} in {version} ends the connection");

@@ -1,7 +1,7 @@
 //! What `deploy/` has for Prometheus and Grafana speaks of metrics and labels that a node has, of
 //! values that it gives them, and of sections that the manual has.
 
-use dlog_cluster_tests::{Cluster, Turn, scrape, skip};
+use dlog_cluster_tests::{Turn, scrape, skip};
 use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
@@ -103,7 +103,8 @@ fn expressions(value: &Value, found: &mut Vec<String>) {
 #[test]
 fn speak_of_what_a_node_tells() {
     let turn = Turn::take("dashboards");
-    let cluster = Cluster::start(&turn, 3);
+    // Only a node with certificates tells when they end.
+    let cluster = crate::security::Secured::closed(&turn, 3).cluster;
     cluster.create_topic("measured", 3, &["--replicas", "3"]);
     // A node tells of the groups that it coordinates; a list has their lags measured at once.
     cluster.dlog(["group", "seek", "readers", "--topic", "measured", "--to", "earliest"]).ok();

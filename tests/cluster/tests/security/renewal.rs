@@ -117,9 +117,8 @@ fn a_bad_folder_leaves_the_old_certificates_in_use() {
             .status()
             .is_ok_and(|status| status.success())
     };
-    // openssl signs a certificate again only if it is self-signed.
-    if !openssl("x509 -in own.crt -signkey own.key -out self.crt") {
-        return skip("dates of certificates", "openssl is missing");
+    if !openssl("x509 -x509toreq -in own.crt -signkey own.key -copy_extensions copy -out own.csr") {
+        return skip("dates of certificates", "openssl 3 is missing");
     }
     for (days, code, says) in [
         ("0", 10, "compare date -u"),
@@ -127,7 +126,7 @@ fn a_bad_folder_leaves_the_old_certificates_in_use() {
         ("20", 0, "WARNING certificate_expires"),
     ] {
         assert!(openssl(&format!(
-            "x509 -in self.crt -CA ca.crt -CAkey ca.key -set_serial 5 -out n1/tls.crt -days {days}"
+            "x509 -req -in own.csr -copy_extensions copy -CA ca.crt -CAkey ca.key -set_serial 5 -out n1/tls.crt -days {days}"
         )));
         health_says(code, says);
     }
