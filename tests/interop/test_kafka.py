@@ -63,6 +63,17 @@ class EveryClient(unittest.TestCase):
                 with self.subTest(reader=reader.name, start=start):
                     self.assertEqual(client.read(topic, start, 10), expected(sent[first : first + 10], first))
 
+    @unittest.skipUnless(kafka_clients.Kcat in kafka_clients.ALL, "kcat isn't installed")
+    def test_what_kcat_prints_as_json_comes_back_as_it_was(self):
+        source, copy, every_byte = self.topic("printed"), self.topic("read-back"), bytes(range(256))
+        sent = [(every_byte, every_byte, [("a", every_byte), ("a", None)], BEGAN), (None, None, [], BEGAN)]
+        sent += [(b"", b"", [], BEGAN), *records("été", 2)]
+        self.assertEqual(kafka_clients.Confluent(CLUSTER.servers).write(source, sent), [])
+        printed = kafka_clients.Kcat(CLUSTER.servers).run("-C", "-J", "-e", "-q", "-t", source)
+        nodes.dlog(CLUSTER.servers, "produce", copy, "--format", "json", "--keep-partitions", stdin=printed)
+        before, after = (nodes.dlog(CLUSTER.servers, "consume", topic, "-f", "json") for topic in (source, copy))
+        self.assertEqual(after.replace(copy.encode(), source.encode()), before)
+
     def test_keys_meet_the_same_partition(self):
         keys = [f"key-{n}".encode() for n in range(200)]
         lines = b"".join(key + b"\t" + key + b"\n" for key in keys)

@@ -4,6 +4,7 @@ pub mod again;
 pub mod envelope;
 pub mod files;
 pub mod input;
+mod kcat;
 pub mod limit;
 pub mod line;
 pub mod malformed;
@@ -46,8 +47,8 @@ pub struct ProduceArgs {
     /// through. An empty line is an empty value
     #[arg(value_name = "FILE", default_value = "-", hide_default_value = true)]
     files: Vec<PathBuf>,
-    /// lines: each line is a value. json: each is a whole record as `dlog consume -f json` prints
-    /// it; key, value, headers and time come back as they were
+    /// lines: each line is a value. json: each is a whole record as `dlog consume -f json` or
+    /// `kcat -J` prints it; key, value, headers and time come back as they were
     #[arg(long, value_enum, default_value_t, value_name = "lines|json", hide_possible_values = true)]
     format: InputFormat,
     /// With --format json: each record goes to the partition that it came from

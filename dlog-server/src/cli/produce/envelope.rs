@@ -1,6 +1,6 @@
 //! A record as `dlog consume -f json` prints it, read back.
 
-use super::malformed;
+use super::{kcat, malformed};
 use crate::cli::base64;
 use bytes::Bytes;
 use dlog_client::{Header, Record, TimestampMs};
@@ -98,7 +98,11 @@ pub fn parse(line: &[u8], partition_wanted: bool) -> Result<(Option<u32>, Record
     if malformed::is_array(line) {
         return Err(malformed::ARRAY.into());
     }
-    let envelope: Envelope<'_> = serde_json::from_slice(line).map_err(|error| {
+    let parsed = serde_json::from_slice(line);
+    if parsed.is_err() && kcat::has_printed(line) {
+        return kcat::parse(line).map(|(partition, record)| (partition_wanted.then_some(partition), record));
+    }
+    let envelope: Envelope<'_> = parsed.map_err(|error| {
         let hint = if error.is_data() { "; without --format json each line is a value as it stands" } else { "" };
         format!("{}{hint}", malformed::explain(&error, line))
     })?;
