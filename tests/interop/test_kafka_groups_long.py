@@ -207,9 +207,9 @@ class EverythingDies(unittest.TestCase):
                 handled[group].add((int(partition), int(offset)))
             missing = {group: producer.acked - handled[group] for group in groups}
         watch.end()
-        self.assertEqual({group: len(records) for group, records in missing.items() if records}, {}, "not handled")
-        self.assertEqual(list(members.said("ended")), [])
         self.assertEqual(watch.older, [], "(group, partition, position before, position after)")
+        self.assertEqual(list(members.said("ended")), [])
+        self.assertEqual({group: len(records) for group, records in missing.items() if records}, {}, "not handled")
         # Nobody of these has died, so a second id was given to a member that was thrown out.
         ids = {client: ids for client, ids in watch.ids.items() if client.startswith(tuple(steady)) and len(ids) > 1}
         self.assertEqual(ids, {}, "thrown out")
