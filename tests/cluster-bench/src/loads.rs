@@ -8,12 +8,12 @@ use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
 /// Records in flight where a client may have as many as it likes.
-const MANY: &str = "8192";
+pub const MANY: &str = "8192";
 /// Of these, so many are given to the producer in one call: a batch's worth.
-const TOGETHER: &str = "250";
+pub const TOGETHER: &str = "250";
 /// Whoever only wants as many bytes as can be sends batches as large as topics take them, which
 /// hold so many records of 1 KiB.
-const BULK: [&str; 4] = ["--batch-bytes", "1MiB", "--together", "1000"];
+pub const BULK: [&str; 4] = ["--batch-bytes", "1MiB", "--together", "1000"];
 /// Readers that follow one partition.
 const FOLLOWERS: usize = 100;
 
@@ -58,6 +58,11 @@ fn stripped_bytes(place: &Place) -> Result<u64> {
     Ok(std::fs::metadata(&stripped)?.len())
 }
 
+/// What all nodes have computed.
+pub fn cpu(cluster: &mut Cluster) -> Duration {
+    cluster.nodes.iter_mut().map(|node| usage::cpu_time(node.process().pid())).sum()
+}
+
 impl Loads<'_> {
     fn bench(&self, args: &[&str]) -> Result<Value> {
         let ran = self.cluster.dlog(["bench"]).args(args).args(["-o", "json"]).ok();
@@ -72,11 +77,6 @@ impl Loads<'_> {
         Ok(())
     }
 
-    /// What all nodes have computed.
-    fn cpu(&mut self) -> Duration {
-        self.cluster.nodes.iter_mut().map(|node| usage::cpu_time(node.process().pid())).sum()
-    }
-
     /// Acks with few records in flight.
     fn acks(&mut self) -> Result<()> {
         settle(self.place)?;
@@ -86,9 +86,9 @@ impl Loads<'_> {
         let open = self.bench(&["latency", "--topic", "one", "--rate", "1000", "--duration", "6s"])?;
         self.keep("open", &open, &["p50_ms", "p99_ms"])?;
         settle(self.place)?;
-        let before = self.cpu();
+        let before = cpu(&mut self.cluster);
         let closed = self.bench(&["produce", "--topic", "one", "--warm-up", "0s", "--duration", "6s"])?;
-        let used = self.cpu() - before;
+        let used = cpu(&mut self.cluster) - before;
         self.keep("closed", &closed, &["records_per_s", "records"])?;
         let records = self.found["closed.records"];
         self.found.insert("closed.cpu_s_per_1m".into(), used.as_secs_f64() * 1e6 / records);
@@ -108,9 +108,9 @@ impl Loads<'_> {
             let load = ["produce", "--topic", topic, "--record-bytes", bytes, "--window", window, "--duration", "5s"];
             let args = [&load[..], batches].concat();
             settle(self.place)?;
-            let (began, before, idle) = (Instant::now(), self.cpu(), usage::idle_time());
+            let (began, before, idle) = (Instant::now(), cpu(&mut self.cluster), usage::idle_time());
             let measured = self.bench(&args)?;
-            let (used, took) = (self.cpu() - before, began.elapsed().as_secs_f64());
+            let (used, took) = (cpu(&mut self.cluster) - before, began.elapsed().as_secs_f64());
             let idle = usage::idle_time().saturating_sub(idle);
             self.keep(name, &measured, &["records_per_s", "mb_per_s"])?;
             self.found.insert(format!("{name}.server_cores"), used.as_secs_f64() / took);

@@ -5,6 +5,7 @@ mod disk;
 mod loads;
 mod memory;
 mod page;
+mod pairs;
 mod peers;
 mod rows;
 
@@ -17,9 +18,11 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 const USAGE: &str = "\
-usage: dlog-cluster-bench [--rounds N] [--memory SECONDS] [--dir FOLDER] [--peers COMMAND] [--out FILE]
+usage: dlog-cluster-bench [--only PARTS] [--rounds N] [--memory SECONDS] [--dir FOLDER] [--peers COMMAND] [--out FILE]
 
 Starts three nodes of the dlog beside this program, measures them, and prints a page in Markdown.
+  --only PARTS     some of these, with commas: kafka (librdkafka against dlog's own client), tls (against plain),
+                   cluster (all other rows)
   --rounds N       how often everything takes its turn (default 5)
   --memory SECONDS for how long the nodes' memory is watched under full load, once (default 600; 0: not at all)
   --dir FOLDER     where the nodes keep their data, on the disk that is meant (default: beside this program)
@@ -31,7 +34,24 @@ exit codes: 0 measured (met or not), 1 could not measure, 2 wrong usage";
 /// What one round found, by name.
 type Measures = BTreeMap<String, f64>;
 
+/// Rows that are measured together, on nodes of their own.
+type Part = (&'static str, fn(&Place, &mut Measures) -> Result<()>);
+
+/// Other logs are measured after the last, with which they are compared.
+const PARTS: [Part; 3] = [("kafka", pairs::kafka), ("tls", pairs::tls), (CLUSTER, cluster)];
+const CLUSTER: &str = "cluster";
+
+fn part(name: &str) -> Result<Part> {
+    Ok(PARTS.into_iter().find(|part| part.0 == name).ok_or(format!("{name} is no part"))?)
+}
+
+fn cluster(place: &Place, found: &mut Measures) -> Result<()> {
+    disk::measure(place, found)?;
+    loads::measure(place, found)
+}
+
 struct Arguments {
+    parts: Vec<Part>,
     rounds: usize,
     memory: Duration,
     dir: PathBuf,
@@ -42,11 +62,13 @@ struct Arguments {
 /// Reads the command line; `None` if help was asked for.
 fn parse(mut given: impl Iterator<Item = String>) -> Result<Option<Arguments>> {
     let dir = std::env::current_exe()?.with_file_name("cluster-bench-data");
-    let mut arguments = Arguments { rounds: 5, memory: Duration::from_secs(600), dir, peers: None, out: None };
+    let mut arguments =
+        Arguments { parts: PARTS.into(), rounds: 5, memory: Duration::from_secs(600), dir, peers: None, out: None };
     while let Some(flag) = given.next() {
         let mut value = || given.next().ok_or(format!("{flag} needs a value"));
         match flag.as_str() {
             "--help" | "-h" => return Ok(None),
+            "--only" => arguments.parts = value()?.split(',').map(part).collect::<Result<_>>()?,
             "--rounds" => arguments.rounds = value()?.parse::<usize>()?.max(1),
             "--memory" => arguments.memory = Duration::from_secs(value()?.parse()?),
             "--dir" => arguments.dir = value()?.into(),
@@ -69,12 +91,13 @@ fn run(arguments: &Arguments) -> Result<()> {
         rounds.push(round(arguments)?);
     }
     let mut figures: Vec<Figure> = rows::ROWS.iter().filter_map(|row| row.figure(&rounds)).collect();
+    figures.extend(rows::pairs(&rounds));
     let page = |figures: &[Figure]| page::page(figures, &rounds, arguments.peers.is_some());
     if let Some(path) = &arguments.out {
         // If the last row can't be measured, the rounds aren't lost.
         std::fs::write(path, page(&figures))?;
     }
-    if !arguments.memory.is_zero() {
+    if !arguments.memory.is_zero() && arguments.parts.iter().any(|part| part.0 == CLUSTER) {
         eprintln!("memory under full load, {:?}", arguments.memory);
         figures.push(memory::measure(&Place::new(&arguments.dir)?, arguments.memory)?);
     }
@@ -87,12 +110,12 @@ fn run(arguments: &Arguments) -> Result<()> {
 
 fn round(arguments: &Arguments) -> Result<Measures> {
     let mut found = Measures::new();
-    let place = Place::new(&arguments.dir)?;
-    settle(&place)?;
-    disk::measure(&place, &mut found)?;
-    loads::measure(&place, &mut found)?;
-    // Its files go before others measure.
-    drop(place);
+    for (_, measure) in &arguments.parts {
+        // Its files go before others measure.
+        let place = Place::new(&arguments.dir)?;
+        settle(&place)?;
+        measure(&place, &mut found)?;
+    }
     if let Some(command) = &arguments.peers {
         peers::measure(command, &mut found)?;
     }

@@ -4,24 +4,24 @@ use crate::Measures;
 use dlog_storage_bench::figure::{Bar, Figure, Unit, median};
 
 /// One row.
-pub struct Row {
-    what: &'static str,
+pub struct Row<'a> {
+    what: &'a str,
     bar: Bar,
     unit: Unit,
     /// Two measures, the first over the second; without a second, the first alone.
-    of: (&'static str, Option<&'static str>),
+    of: (&'a str, Option<&'a str>),
     /// Of the second, so much counts.
     share: f64,
     /// Told beside it.
-    beside: &'static [&'static str],
+    beside: &'a [&'a str],
 }
 
-const fn row(what: &'static str, bar: Bar, unit: Unit, of: &'static str, against: &'static str) -> Row {
+const fn row<'a>(what: &'a str, bar: Bar, unit: Unit, of: &'a str, against: &'a str) -> Row<'a> {
     Row { what, bar, unit, of: (of, Some(against)), share: 1.0, beside: &[] }
 }
 
 /// All of them. Where other logs weren't measured, their rows are left out.
-pub const ROWS: &[Row] = &[
+pub const ROWS: &[Row<'static>] = &[
     row("one record at a time, p50: against etcd", Bar::AtMost(0.5), Unit::Times, "one.p50_ms", "etcd.b.p50_ms"),
     row(
         "one record at a time, p50: against NATS JetStream",
@@ -168,7 +168,39 @@ pub const ROWS: &[Row] = &[
     Row { of: ("binary.mib", None), ..row("the binary without its symbols", Bar::AtMost(30.0), Unit::Mib, "", "") },
 ];
 
-impl Row {
+/// The rows that compare two ways of the same load.
+pub fn pairs(rounds: &[Measures]) -> Vec<Figure> {
+    let (bytes, cpu, latency) =
+        (("mb_per_s", "bytes/s"), ("cpu_s_per_gb", "CPU of all nodes for a GB"), ("p50_ms", "p50"));
+    let mut figures = Vec::new();
+    let mut compare = |(ways, of, against), (load, what), (measure, name), bar| {
+        let [of, against] = [of, against].map(|way| format!("{way}.{load}.{measure}"));
+        figures.extend(row(&format!("{ways}, {what}: {name}"), bar, Unit::Percent, &of, &against).figure(rounds));
+    };
+    let kafka = ("librdkafka against dlog's own client", "kafka", "grpc");
+    for load in [
+        ("write.default", "writing, default settings"),
+        ("write.large", "writing, batches of 4 MiB"),
+        ("read.default", "reading, default settings"),
+        ("read.large", "reading, batches of 4 MiB"),
+    ] {
+        compare(kafka, load, bytes, Bar::AtLeast(0.9));
+        compare(kafka, load, cpu, Bar::AtMost(1.1));
+    }
+    for (load, measures) in [
+        (("one", "one record at a time"), &[latency, bytes, cpu][..]),
+        (("closed", "256 in flight"), &[latency, bytes, cpu]),
+        (("bulk", "batches of 1 MiB"), &[latency, bytes, cpu]),
+        (("read", "reading"), &[bytes, cpu]),
+    ] {
+        for measure in measures {
+            compare(("TLS against plain", "tls", "plain"), load, *measure, Bar::Told);
+        }
+    }
+    figures
+}
+
+impl Row<'_> {
     /// The row over all rounds; `None` if something of it wasn't measured.
     pub fn figure(&self, rounds: &[Measures]) -> Option<Figure> {
         let value = |round: &Measures| {

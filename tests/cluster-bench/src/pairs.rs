@@ -1,0 +1,162 @@
+//! The same load in two ways, in turn: by librdkafka and by dlog's own client, with TLS and
+//! without.
+
+use crate::loads::{BULK, MANY, TOGETHER, cpu};
+use crate::{Measures, Result, settle};
+use dlog_cluster_tests::{Cluster, NodeOptions, Verb};
+use dlog_storage_bench::place::Place;
+use std::path::PathBuf;
+use std::process::Command;
+
+/// The file of `dlog cert new` with which a client may do everything.
+const LOGIN: &str = "client.login";
+/// How long each load takes.
+const SECONDS: &str = "3";
+const RECORD_BYTES: f64 = 1024.0;
+const TOPIC: &str = "load";
+
+/// Settings of both clients that are compared with each other.
+struct Batches {
+    name: &'static str,
+    /// Records in flight.
+    window: &'static str,
+    own: &'static [&'static str],
+    writer: &'static [&'static str],
+    reader: &'static [&'static str],
+}
+
+const BATCHES: [Batches; 2] = [
+    Batches { name: "default", window: MANY, own: &["--together", TOGETHER], writer: &[], reader: &[] },
+    Batches {
+        name: "large",
+        window: "16384",
+        own: &["--together", "1000", "--batch-bytes", "4MiB"],
+        writer: &["batch.size=4194304", "message.max.bytes=4194304", "linger.ms=50"],
+        // With a full queue librdkafka would pause for a second.
+        reader: &[
+            "max.partition.fetch.bytes=4194304",
+            "queued.min.messages=1000000",
+            "queued.max.messages.kbytes=1000000",
+        ],
+    },
+];
+
+/// Three nodes, and how clients reach them.
+struct Nodes<'a> {
+    cluster: Cluster,
+    login: Option<PathBuf>,
+    place: &'a Place,
+}
+
+impl Nodes<'_> {
+    fn start(place: &Place, is_encrypted: bool) -> Nodes<'_> {
+        let dir = place.path(if is_encrypted { "tls" } else { "plain" });
+        let mut options = ["n1", "n2", "n3"].map(|name| NodeOptions::new(&dir, name));
+        let login = is_encrypted.then(|| {
+            let certs = place.path("certs");
+            let list = options.each_ref().map(|node| format!("{}={}:{}", node.name, node.host, node.peer));
+            Verb::new("", ["cert", "new", "--initial-cluster", &list.join(",")]).args([&certs]).ok();
+            for node in &mut options {
+                node.flags = vec!["--certs".to_owned(), certs.join(&node.name).display().to_string()];
+            }
+            certs.join(LOGIN)
+        });
+        let nodes = Nodes { cluster: Cluster::form(options.into()), login, place };
+        nodes.create_topic();
+        // Connections, caches and journal files are made before anything counts.
+        nodes.produce(&["--window", MANY]).ok();
+        nodes
+    }
+
+    fn dlog(&self, args: &[&str]) -> Verb {
+        match &self.login {
+            Some(login) => self.cluster.dlog(args).args(["--login"]).args([login]),
+            None => self.cluster.dlog(args),
+        }
+    }
+
+    fn create_topic(&self) {
+        self.dlog(&["topic", "create", TOPIC, "--partitions", "1", "--config", "max.batch.bytes=8MiB"]).ok();
+        self.dlog(&["cluster", "health", "--wait"]).ok();
+    }
+
+    /// Makes the topic again, so that no load pays for the files of the one before.
+    fn empty_topic(&self) {
+        self.dlog(&["topic", "delete", TOPIC, "--yes"]).ok();
+        self.create_topic();
+    }
+
+    fn bench(&self, verb: &str) -> Verb {
+        self.dlog(&["bench", verb, "--topic", TOPIC, "--duration", SECONDS, "-o", "json"])
+    }
+
+    /// It has no warm-up, because the nodes' CPU time is divided by the records that count.
+    fn produce(&self, args: &[&str]) -> Verb {
+        self.bench("produce").args(["--warm-up", "0s"]).args(args)
+    }
+
+    /// Runs a load, and keeps its figures and what it cost the nodes.
+    fn measure(&mut self, name: &str, load: Verb, found: &mut Measures) -> Result<()> {
+        settle(self.place)?;
+        let before = cpu(&mut self.cluster);
+        let said = load.ok().json();
+        let used = cpu(&mut self.cluster) - before;
+        let records = said["records"].as_f64().filter(|records| *records > 0.0);
+        let bytes = RECORD_BYTES * records.ok_or_else(|| format!("{name}: no records in {said}"))?;
+        found.insert(format!("{name}.cpu_s_per_gb"), used.as_secs_f64() * 1e9 / bytes);
+        for field in ["mb_per_s", "p50_ms"] {
+            found.extend(said[field].as_f64().map(|value| (format!("{name}.{field}"), value)));
+        }
+        Ok(())
+    }
+}
+
+/// Compiles the load that uses librdkafka.
+fn librdkafka(place: &Place) -> Result<PathBuf> {
+    let (source, program) = (place.path("librdkafka.c"), place.path("librdkafka"));
+    std::fs::write(&source, include_str!("librdkafka.c"))?;
+    if !Command::new("cc").args(["-O2", "-o"]).args([&program, &source]).arg("-lrdkafka").status()?.success() {
+        return Err("Kafka's rows need librdkafka (Debian's librdkafka-dev); --only leaves them out".into());
+    }
+    Ok(program)
+}
+
+/// Measures librdkafka and dlog's own client on the same nodes. Both read the same batches.
+///
+/// # Errors
+/// librdkafka is missing, or a load had no records. A load that fails panics with what it said.
+pub fn kafka(place: &Place, found: &mut Measures) -> Result<()> {
+    let program = librdkafka(place)?;
+    let mut nodes = Nodes::start(place, false);
+    let servers = format!("bootstrap.servers={}", nodes.cluster.servers());
+    for Batches { name, window, own, writer, reader } in BATCHES {
+        let theirs = |verb| Verb::of(&program, "", [verb, TOPIC, SECONDS, window, &servers]);
+        nodes.empty_topic();
+        nodes.measure(&format!("grpc.write.{name}"), nodes.produce(own).args(["--window", window]), found)?;
+        nodes.empty_topic();
+        nodes.measure(&format!("kafka.write.{name}"), theirs("produce").args(writer), found)?;
+        nodes.measure(&format!("grpc.read.{name}"), nodes.bench("consume"), found)?;
+        nodes.measure(&format!("kafka.read.{name}"), theirs("consume").args(reader), found)?;
+    }
+    nodes.cluster.finish();
+    Ok(())
+}
+
+/// Measures a plain cluster, and one that encrypts between its nodes and to its clients.
+///
+/// # Errors
+/// A load had no records. A load that fails panics with what it said.
+pub fn tls(place: &Place, found: &mut Measures) -> Result<()> {
+    let mut both = [("plain", Nodes::start(place, false)), ("tls", Nodes::start(place, true))];
+    for (name, window, batches) in [("one", "1", &[][..]), ("closed", "256", &[]), ("bulk", MANY, &BULK)] {
+        for (side, nodes) in &mut both {
+            nodes.empty_topic();
+            nodes.measure(&format!("{side}.{name}"), nodes.produce(batches).args(["--window", window]), found)?;
+        }
+    }
+    for (side, nodes) in &mut both {
+        nodes.measure(&format!("{side}.read"), nodes.bench("consume"), found)?;
+    }
+    both.into_iter().for_each(|(_, nodes)| nodes.cluster.finish());
+    Ok(())
+}
