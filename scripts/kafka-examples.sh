@@ -31,20 +31,7 @@ for sarama in /usr/share/gocode/src/github.com/{Shopify,IBM}/sarama; do
     [ ! -e "$sarama" ] || ln -sfn "$sarama" "$folder/go/src/github.com/IBM/sarama"
 done
 GO111MODULE=off GOPATH=$folder/go:/usr/share/gocode CGO_CFLAGS=-w go build -o "$folder/greetings-go" "$sources/greetings.go"
-cat >"$folder/Cargo.toml" <<END_OF_MANIFEST
-[package]
-name = "greetings"
-version = "0.0.0"
-edition = "2024"
-[workspace]
-[[bin]]
-name = "greetings"
-path = "$sources/greetings.rs"
-[dependencies]
-rdkafka = { version = "=0.40.0", default-features = false, features = ["tokio"] }
-tokio = { version = "1", features = ["macros", "rt"] }
-END_OF_MANIFEST
-cargo build --quiet --manifest-path "$folder/Cargo.toml" --target-dir "$folder/rust"
+rust=$(scripts/kafka-rust.sh)
 
 "$dlog" dev --nodes 1 --port-base 29610 >"$folder/dev.log" 2>&1 &
 node=$!
@@ -71,7 +58,7 @@ check() {
 check Python target/python/bin/python "$sources/greetings.py"
 check C "$folder/greetings-c"
 check Go "$folder/greetings-go"
-check Rust "$folder/rust/debug/greetings"
+check Rust "$rust/greetings"
 IFS=: read -ra clients <<<"$DLOG_JAVA_CLIENTS"
 for client in "${clients[@]}"; do
     check "Java ${client##*/}" java -cp "$client/*" "$sources/Greetings.java"

@@ -48,6 +48,11 @@ for client in "${clients[@]}"; do
     javac -Xlint:-options --release 17 -d "$client" -cp "$client/*" tests/interop/Java*.java
 done
 
+DLOG_KAFKA_PYTHON_2=$folder/kafka-python-2.3.3
+[ -d "$DLOG_KAFKA_PYTHON_2" ] || python3 -m pip install --quiet --no-deps --target "$DLOG_KAFKA_PYTHON_2" kafka-python==2.3.3
+DLOG_RDKAFKA=$(scripts/kafka-rust.sh)/client
+export DLOG_KAFKA_PYTHON_2 DLOG_RDKAFKA
+
 DLOG_JAVA_CLIENTS=$(IFS=: && printf '%s' "${clients[*]}")
 export DLOG_JAVA_CLIENTS DLOG_KAFKA_LONG=1
 if command -v apt-get >/dev/null; then

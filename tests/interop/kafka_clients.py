@@ -1,9 +1,11 @@
 """Other people's Kafka clients behind one face: what a test writes once runs with each of them."""
 
 import asyncio
+import contextlib
 import os
 import shutil
 import subprocess
+import sys
 import tempfile
 import uuid
 
@@ -230,41 +232,48 @@ def java_program(libraries, name):
     return ["java", "-XX:TieredStopAtLevel=1", "-cp", f"{libraries}:{libraries}/*", name]
 
 
-class Java:
-    """Kafka's own client, through a program that uses it (JavaClient.java)."""
+class Program:
+    """A client in a process of its own, with the arguments and lines of JavaClient.java."""
 
-    name = "java"
     codecs = ("none", "gzip", "snappy", "lz4", "zstd")
-    # A folder with kafka-clients, what it needs, and what uses it.
-    libraries = ""
+    program = ()
 
     def __init__(self, servers):
         self.servers = servers
 
     def command(self, *arguments):
-        return [*java_program(self.libraries, "JavaClient"), *arguments, f"bootstrap.servers={self.servers}"]
+        return [*self.program, *arguments, f"bootstrap.servers={self.servers}"]
 
     def start(self, *arguments):
         """A process that lives on, with pipes to it and from it."""
         return subprocess.Popen(self.command(*arguments), stdin=subprocess.PIPE, stdout=subprocess.PIPE)
 
-    def run(self, *arguments, stdin=b""):
+    def run(self, *arguments, lines=()):
+        """Gives it the lines as they come, and returns what it printed."""
         command = self.command(*arguments)
-        ran = subprocess.run(command, input=stdin, capture_output=True, timeout=10 * TIMEOUT, check=False)
-        if ran.returncode != 0:
-            raise AssertionError(f"{command}: {ran.stderr.decode(errors='replace')}")
-        return ran.stdout
+        with tempfile.TemporaryFile() as errors:
+            with subprocess.Popen(command, 0, stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=errors) as process:
+                try:
+                    with contextlib.suppress(BrokenPipeError):
+                        process.stdin.writelines(lines)
+                    printed, _ = process.communicate(timeout=10 * TIMEOUT)
+                finally:
+                    process.kill()
+            if process.returncode != 0:
+                errors.seek(0)
+                raise AssertionError(f"{command}: {errors.read().decode(errors='replace')}")
+        return printed
 
     def write(self, topic, records, codec="none", acks="all", **options):
         def line(key, value, headers, time):
             pairs = [name.encode() + b"=" + value for name, value in headers]
-            return b"\t".join([str(time).encode(), key, value, *pairs]) + b"\n"
+            return b"\t".join([str(time or 0).encode(), key, value, *pairs]) + b"\n"
 
         settings = [f"{name}={value}" for name, value in options.items()]
-        lines = b"".join(line(*record) for record in records)
+        lines = (line(*record) for record in records)
         # Without acks from all there is no idempotence, and the client wants to hear that.
         settings += [f"acks={acks}", f"compression.type={codec}", f"enable.idempotence={str(acks == 'all').lower()}"]
-        return self.run("write", topic, *settings, stdin=lines).decode().splitlines()
+        return self.run("write", topic, *settings, lines=lines).decode().splitlines()
 
     def read(self, topic, start, count):
         start = f"@{start[0]}" if isinstance(start, tuple) else str(start)
@@ -276,12 +285,23 @@ class Java:
         return found
 
 
+def program(name, command, **more):
+    return type("Program", (Program,), {"name": name, "program": command, **more})
+
+
 def java(libraries):
-    """A client of the version that a folder holds."""
-    return type("Java", (Java,), {"name": f"java-{os.path.basename(libraries)}", "libraries": libraries})
+    """Kafka's own client, of the version that a folder holds."""
+    return program(f"java-{os.path.basename(libraries)}", java_program(libraries, "JavaClient"), libraries=libraries)
 
 
 ALL = tuple(client for client in (Confluent, Python, Aio, Kcat) if client is not Kcat or shutil.which("kcat"))
 # Folders of Java's clients, with colons between: the long tests bring them.
 JAVA_CLIENTS = tuple(java(folder) for folder in os.environ.get("DLOG_JAVA_CLIENTS", "").split(":") if folder)
-ALL += JAVA_CLIENTS
+PROGRAMS = JAVA_CLIENTS
+if rdkafka := os.environ.get("DLOG_RDKAFKA"):
+    PROGRAMS += (program("rdkafka", [rdkafka]),)
+if older := os.environ.get("DLOG_KAFKA_PYTHON_2"):
+    script = os.path.join(os.path.dirname(__file__), "kafka_python_client.py")
+    # With acks=0 it leaves its requests in a buffer, and doesn't write them to the socket.
+    PROGRAMS += (program("kafka-python-2", [sys.executable, script, older], acks=("1", "all")),)
+ALL += PROGRAMS

@@ -41,7 +41,7 @@ class EveryClient(unittest.TestCase):
         for writer in kafka_clients.ALL:
             topic = self.topic(f"from-{writer.name}")
             written = []
-            for codec, acks in itertools.product(writer.codecs, ("0", "1", "all")):
+            for codec, acks in itertools.product(writer.codecs, getattr(writer, "acks", ("0", "1", "all"))):
                 with self.subTest(writer=writer.name, codec=codec, acks=acks):
                     sent = records(f"{writer.name} {codec} {acks}", 50)
                     self.assertEqual(writer(CLUSTER.servers).write(topic, sent, codec, acks), [])

@@ -17,6 +17,7 @@ WRITERS = (
     (kafka_clients.Confluent, {"enable.idempotence": True}),
     (kafka_clients.Python, {"enable_idempotence": True}),
     (kafka_clients.Aio, {"enable_idempotence": True}),
+    *((program, {}) for program in kafka_clients.PROGRAMS),
 )
 
 
