@@ -41,7 +41,7 @@ class EveryClient(unittest.TestCase):
         for writer in kafka_clients.ALL:
             topic = self.topic(f"from-{writer.name}")
             written = []
-            for codec, acks in itertools.product(writer.codecs, ("0", "1", "all")):
+            for codec, acks in itertools.product(writer.codecs, getattr(writer, "acks", ("0", "1", "all"))):
                 with self.subTest(writer=writer.name, codec=codec, acks=acks):
                     sent = records(f"{writer.name} {codec} {acks}", 50)
                     self.assertEqual(writer(CLUSTER.servers).write(topic, sent, codec, acks), [])
@@ -62,6 +62,17 @@ class EveryClient(unittest.TestCase):
             for start, first in (("latest", 990), (333, 333), ((BEGAN + 500_500,), 501)):
                 with self.subTest(reader=reader.name, start=start):
                     self.assertEqual(client.read(topic, start, 10), expected(sent[first : first + 10], first))
+
+    @unittest.skipUnless(kafka_clients.Kcat in kafka_clients.ALL, "kcat isn't installed")
+    def test_what_kcat_prints_as_json_comes_back_as_it_was(self):
+        source, copy, every_byte = self.topic("printed"), self.topic("read-back"), bytes(range(256))
+        sent = [(every_byte, every_byte, [("a", every_byte), ("a", None)], BEGAN), (None, None, [], BEGAN)]
+        sent += [(b"", b"", [], BEGAN), *records("été", 2)]
+        self.assertEqual(kafka_clients.Confluent(CLUSTER.servers).write(source, sent), [])
+        printed = kafka_clients.Kcat(CLUSTER.servers).run("-C", "-J", "-e", "-q", "-t", source)
+        nodes.dlog(CLUSTER.servers, "produce", copy, "--format", "json", "--keep-partitions", stdin=printed)
+        before, after = (nodes.dlog(CLUSTER.servers, "consume", topic, "-f", "json") for topic in (source, copy))
+        self.assertEqual(after.replace(copy.encode(), source.encode()), before)
 
     def test_keys_meet_the_same_partition(self):
         keys = [f"key-{n}".encode() for n in range(200)]
