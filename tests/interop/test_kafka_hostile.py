@@ -104,6 +104,16 @@ class Hostile(unittest.TestCase):
         """Writes more than the node keeps in memory, where all answers would share the bytes."""
         nodes.dlog(self.address, "produce", "target", stdin=(b"x" * 100_000 + b"\n") * 1000)
 
+    def test_readers_that_wait_for_more_hold_no_records(self):
+        self.fill()
+        before = self.peak()
+        for _ in range(200):
+            self.greedy(1 << 30)
+        # This one gets its memory after all the others.
+        self.assertIn(len(answer(self.greedy(1))) // MIB, range(8, 17))
+        self.assertLess((self.peak() - before) // MIB, 768, "all answers together have 1,600 MiB")
+        self.assert_serves()
+
     @unittest.skipUnless(os.environ.get("DLOG_KAFKA_LONG"), "only make kafka has the time")
     def test_clients_that_stall_are_closed_and_hold_little(self):
         self.fill()

@@ -92,6 +92,8 @@ pub async fn answer(
         if is_refused || is_late || bytes_min == 0 {
             break None;
         }
+        // The batches may stay only as long as their memory is reserved.
+        parts.iter_mut().for_each(|part| part.answer.batches.clear());
         drop(room);
         tokio::select! {
             biased;
