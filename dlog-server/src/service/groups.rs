@@ -71,8 +71,13 @@ impl GroupsService {
 
     /// Whether no consumer group was ever used. A list of groups is then empty, and needn't create
     /// the coordinators.
-    fn is_unused(&self) -> bool {
-        self.context.catalogue().topic_by_name(COORDINATOR_TOPIC).is_none()
+    async fn is_unused(&self) -> Result<bool, ErrorDetail> {
+        let has_none = || self.context.catalogue().topic_by_name(COORDINATOR_TOPIC).is_none();
+        if has_none() {
+            // This node may be behind, and a backup would then lack all positions.
+            self.metadata.catch_up(tokio::time::Instant::now()).await?;
+        }
+        Ok(has_none())
     }
 
     /// Checks a right on a group, and the right to read each of these topics.
@@ -187,7 +192,7 @@ impl Groups for GroupsService {
     ) -> Result<Response<v1::DescribeGroupResponse>, Status> {
         let (caller, request) = (caller(&request), request.into_inner());
         self.check(&caller, Operation::Describe, &request.group, [])?;
-        if self.is_unused() {
+        if self.is_unused().await.map_err(|error| self.status(error))? {
             return Err(self.status(unknown_group(&request.group)));
         }
         let mut described = match self.coordinator(&request.group).await.map_err(|error| self.status(error))? {
@@ -205,7 +210,7 @@ impl Groups for GroupsService {
     ) -> Result<Response<v1::DeleteGroupResponse>, Status> {
         let (caller, request) = (caller(&request), request.into_inner());
         self.check(&caller, Operation::Delete, &request.group, &request.topics)?;
-        if self.is_unused() {
+        if self.is_unused().await.map_err(|error| self.status(error))? {
             return Err(self.status(unknown_group(&request.group)));
         }
         match self.coordinator(&request.group).await.map_err(|error| self.status(error))? {

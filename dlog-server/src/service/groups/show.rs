@@ -68,7 +68,7 @@ pub(super) async fn list_here(service: &GroupsService) -> v1::ListGroupsResponse
 /// `no_leader` if a coordinator has no leader.
 pub(super) async fn list_all(service: &GroupsService) -> Result<v1::ListGroupsResponse, ErrorDetail> {
     let deadline = Instant::now() + LIST_WITHIN;
-    while !service.is_unused() {
+    while !service.is_unused().await? {
         let (own, context) = (service.context.node_id(), &service.context);
         let mut asked = JoinSet::new();
         for node in context.catalogue().nodes().map(|info| info.node).filter(|node| *node != own) {

@@ -118,3 +118,12 @@ async fn a_commit_of_dlogs_own_client_is_kept() {
     world.learn();
     assert_eq!(offsets(&world, None).await, Ok(vec![9]));
 }
+
+#[tokio::test]
+async fn a_node_that_knows_no_coordinators_yet_denies_no_group() {
+    let world = behind(NEW).await;
+    world.node.catalogue.send_replace(crate::service::lookup::tests::catalogue().into());
+    let request = v1::DescribeGroupRequest { group: "g".into() };
+    let described = GroupsClient::new(world.node.channel().await).describe_group(request).await;
+    assert_eq!(described.expect("the group exists").into_inner().positions.len(), 1);
+}
