@@ -19,12 +19,17 @@ const SHARED_MIN: u64 = 20;
 const PEERS_MAX: usize = 4 * limits::NODES_MAX;
 /// Connections of probes and people.
 const OPERATORS_MAX: usize = 64;
+/// The most connections of Kafka's clients, beside those of any kind. A consumer has up to three,
+/// and each costs only some KiB.
+const KAFKA_MAX: usize = 16_384;
 
 /// How many handles each may have.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Handles {
     /// Connections of clients.
     pub clients: usize,
+    /// More connections, for Kafka's clients alone.
+    pub kafka: usize,
     /// Connections that other nodes have made.
     pub peers: usize,
     /// Connections to the listener for operators.
@@ -50,11 +55,12 @@ impl Handles {
         let shared = limit - reserved;
         let part = |of_sixteen: u64| usize::try_from(shared / 16 * of_sixteen).unwrap_or(usize::MAX);
         let clients = part(8).min(limits::CONNECTIONS_MAX);
+        let kafka = (part(8) - clients).min(KAFKA_MAX);
         let (peers, operators) = (part(2).min(PEERS_MAX), part(1).min(OPERATORS_MAX));
-        let rest = usize::try_from(shared).unwrap_or(usize::MAX) - clients - peers - operators;
+        let rest = usize::try_from(shared).unwrap_or(usize::MAX) - clients - kafka - peers - operators;
         // If there are plenty, half stay free. So if an operator sees few free handles, there are
         // too many connections.
-        Ok(Handles { clients, peers, operators, files: rest.min(part(8)) })
+        Ok(Handles { clients, kafka, peers, operators, files: rest.min(part(8)) })
     }
 }
 
@@ -66,12 +72,13 @@ mod tests {
     fn all_get_enough_and_together_not_too_many() {
         for (limit, shards) in [(112, 1), (256, 1), (1024, 4), (4096, 1), (8192, 2), (65536, 64), (u64::MAX, 1)] {
             let handles = Handles::of(limit, shards).expect("enough");
-            let Handles { clients, peers, operators, files } = handles;
-            let sum = [clients, peers, operators, files].iter().map(|part| *part as u64).sum::<u64>();
+            let Handles { clients, kafka, peers, operators, files } = handles;
+            let sum = [clients, kafka, peers, operators, files].iter().map(|part| *part as u64).sum::<u64>();
             assert!(sum + RESERVED + RESERVED_PER_SHARD * u64::from(shards) <= limit, "{limit}: {handles:?}");
             assert!(files as u64 > FILES_PER_SHARD * u64::from(shards) && operators > 0 && peers > 0, "{handles:?}");
         }
         assert_eq!(Handles::of(65536, 1).expect("enough").clients, limits::CONNECTIONS_MAX);
+        assert_eq!(Handles::of(65536, 1).expect("enough").kafka, KAFKA_MAX);
         let few = Handles::of(64, 1).expect_err("a node has more open at rest").to_string();
         assert!(few.contains("may have 64 file handles") && few.contains("ulimit -Hn"), "{few}");
     }

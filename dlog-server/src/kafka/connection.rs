@@ -156,6 +156,7 @@ impl Connection {
         drop(room);
         if self.is_let_in(running.as_ref()) {
             self.info.settle();
+            self.slot.count_as_kafka();
         }
         if let Some(answer) = answer {
             self.write(answer).await?;

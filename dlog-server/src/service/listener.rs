@@ -152,9 +152,12 @@ pub async fn serve(
 /// # Errors
 /// If the limit on file handles is too low for a node.
 pub fn limiter_for_clients(config: &NodeConfig, stats: Arc<ConnectionStats>) -> anyhow::Result<Arc<ConnectionLimiter>> {
-    let connections = config.handles()?.clients;
+    let crate::handles::Handles { clients: connections, kafka, .. } = config.handles()?;
     let few_handles = (connections < limits::CONNECTIONS_MAX).then_some(config.file_handles);
-    Ok(ConnectionLimiter::new(Bounds { connections, few_handles, tells_why: true, ..Bounds::of_clients() }, stats))
+    Ok(ConnectionLimiter::new(
+        Bounds { connections, kafka, few_handles, tells_why: true, ..Bounds::of_clients() },
+        stats,
+    ))
 }
 
 /// The limiter for up to `connections` connections of other nodes.

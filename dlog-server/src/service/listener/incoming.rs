@@ -44,6 +44,7 @@ impl Bounds {
     pub fn of_clients() -> Bounds {
         Bounds {
             connections: limits::CONNECTIONS_MAX,
+            kafka: 0,
             per_address: limits::CONNECTIONS_PER_ADDRESS_MAX,
             pending_max: limits::HANDSHAKES_MAX,
             first_bytes: PREFACE_BYTES,

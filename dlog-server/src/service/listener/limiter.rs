@@ -16,8 +16,10 @@ use tokio_util::sync::CancellationToken;
 /// The limits of one listener.
 #[derive(Clone, Copy, Debug)]
 pub struct Bounds {
-    /// All connections together.
+    /// Connections of any kind.
     pub connections: usize,
+    /// More connections, for Kafka's clients that have made a request.
+    pub kafka: usize,
     /// Connections from one address.
     pub per_address: usize,
     /// Connections that have not made a request yet.
@@ -127,6 +129,8 @@ impl ConnectionStats {
 struct Inside {
     next: u64,
     open: usize,
+    /// How many of the open ones count against [`Bounds::kafka`].
+    kafka: usize,
     by_address: BTreeMap<IpAddr, usize>,
     /// The pending connections by age, each with its address and the token that closes it.
     pending_max: BTreeMap<u64, (IpAddr, CancellationToken)>,
@@ -181,7 +185,7 @@ impl ConnectionLimiter {
         let address = remote.ip().to_canonical();
         let mut inside = self.inside();
         let here = inside.by_address.get(&address).copied().unwrap_or(0);
-        let full = inside.open >= self.bounds.connections;
+        let full = inside.open - inside.kafka >= self.bounds.connections;
         let refused = match () {
             () if here >= self.bounds.per_address => Some(Turned::AddressFull),
             () if full && inside.pending_max.is_empty() => Some(Turned::Full),
@@ -208,7 +212,7 @@ impl ConnectionLimiter {
         self.stats.accepted.fetch_add(1, Ordering::Relaxed);
         let pending =
             Arc::new(PendingConnection { limiter: Arc::clone(self), number, settled: AtomicBool::new(false) });
-        Ok(ConnectionSlot { pending, address, leave, is_plain: false })
+        Ok(ConnectionSlot { pending, address, leave, is_plain: false, is_kafka: false })
     }
 }
 
@@ -241,9 +245,20 @@ pub struct ConnectionSlot {
     address: IpAddr,
     leave: CancellationToken,
     is_plain: bool,
+    is_kafka: bool,
 }
 
 impl ConnectionSlot {
+    /// Moves a connection that isn't pending to the slots for Kafka's clients, if one is free.
+    pub fn count_as_kafka(&mut self) {
+        if !self.is_kafka && self.pending.is_settled() {
+            let limiter = &self.pending.limiter;
+            let mut inside = limiter.inside();
+            self.is_kafka = inside.kafka < limiter.bounds.kafka;
+            inside.kafka += usize::from(self.is_kafka);
+        }
+    }
+
     /// Counts the connection among those without TLS, until it ends. Call it once at most.
     pub fn count_as_plain(&mut self) {
         self.is_plain = true;
@@ -266,6 +281,7 @@ impl Drop for ConnectionSlot {
         let limiter = &self.pending.limiter;
         limiter.stats.plain.fetch_sub(self.is_plain.into(), Ordering::Relaxed);
         let mut inside = limiter.inside();
+        inside.kafka -= usize::from(self.is_kafka);
         let was_newcomer = inside.pending_max.remove(&self.pending.number).is_some();
         // The slot of a connection that was closed for a newer one is already released.
         if was_newcomer || self.pending.is_settled() {
@@ -319,6 +335,23 @@ mod tests {
         assert_eq!(limiter.enter(from(1)).err(), Some(Turned::Full));
         drop(first);
         assert!(limiter.enter(from(1)).is_ok());
+    }
+
+    #[test]
+    fn kafkas_clients_fill_their_own_slots_first() {
+        let limiter =
+            ConnectionLimiter::new(Bounds { connections: 1, kafka: 2, ..Bounds::of_clients() }, Arc::default());
+        for _ in 0..2 {
+            let _held = [1, 2, 3].map(|host| {
+                let mut slot = limiter.enter(from(host)).expect("room");
+                slot.pending().settle();
+                // Each request does so.
+                slot.count_as_kafka();
+                slot.count_as_kafka();
+                slot
+            });
+            assert_eq!((limiter.enter(from(4)).err(), limiter.stats().open()), (Some(Turned::Full), 3));
+        }
     }
 
     #[test]
