@@ -34,10 +34,7 @@ const PACED: usize = 4000;
 /// The system's.
 pub fn measure(place: &Place, found: &mut Measures) -> Result<()> {
     // First: the disk is busy for a while after large files were written and removed.
-    let writers = at_once(place, Layout::Overwritten, PACED * RECORD_BYTES, |_, file| paced(file))?;
-    // The middle one of three is the second: it makes the quorum.
-    let quorum = |record: usize| median(&writers.iter().map(|each| each[record]).collect::<Vec<_>>());
-    let acks: Vec<f64> = (0..PACED).map(quorum).collect();
+    let acks = paced_quorum(place)?;
     found.insert("disk.paced.p99_ms".into(), quantile(&acks, 0.99) / 1000.0);
     let small =
         at_once(place, Layout::Overwritten, 1000 * RECORD_BYTES, |_, file| write_synced(file, RECORD_BYTES, 1000))?;
@@ -51,6 +48,17 @@ pub fn measure(place: &Place, found: &mut Measures) -> Result<()> {
         at_once(place, Layout::Overwritten, GROUP_BYTES * GROUPS, |number, file| twice(file, &segment(number)))?;
     found.insert("disk.twice.kib_per_s".into(), median(&rates) / 1024.0);
     Ok(())
+}
+
+/// Microseconds after which two of three writers have synced each record of an open loop.
+///
+/// # Errors
+/// The system's.
+pub fn paced_quorum(place: &Place) -> io::Result<Vec<f64>> {
+    let writers = at_once(place, Layout::Overwritten, PACED * RECORD_BYTES, |_, file| paced(file))?;
+    // The middle one of three is the second: it makes the quorum.
+    let quorum = |record: usize| median(&writers.iter().map(|each| each[record]).collect::<Vec<_>>());
+    Ok((0..PACED).map(quorum).collect())
 }
 
 /// Microseconds after which one writer has synced each record of an open loop, from when it was

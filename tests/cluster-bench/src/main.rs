@@ -2,6 +2,7 @@
 //! one run, a row for each bar.
 
 mod disk;
+mod events;
 mod loads;
 mod memory;
 mod page;
@@ -22,7 +23,7 @@ usage: dlog-cluster-bench [--only PARTS] [--rounds N] [--memory SECONDS] [--dir 
 
 Starts three nodes of the dlog beside this program, measures them, and prints a page in Markdown.
   --only PARTS     some of these, with commas: kafka (librdkafka against dlog's own client), tls (against plain),
-                   cluster (all other rows)
+                   events (acks beside ordinary work), cluster (all other rows)
   --rounds N       how often everything takes its turn (default 5)
   --memory SECONDS for how long the nodes' memory is watched under full load, once (default 600; 0: not at all)
   --dir FOLDER     where the nodes keep their data, on the disk that is meant (default: beside this program)
@@ -38,7 +39,8 @@ type Measures = BTreeMap<String, f64>;
 type Part = (&'static str, fn(&Place, &mut Measures) -> Result<()>);
 
 /// Other logs are measured after the last, with which they are compared.
-const PARTS: [Part; 3] = [("kafka", pairs::kafka), ("tls", pairs::tls), (CLUSTER, cluster)];
+const PARTS: [Part; 4] =
+    [("events", events::measure), ("kafka", pairs::kafka), ("tls", pairs::tls), (CLUSTER, cluster)];
 const CLUSTER: &str = "cluster";
 
 fn part(name: &str) -> Result<Part> {
@@ -91,6 +93,7 @@ fn run(arguments: &Arguments) -> Result<()> {
         rounds.push(round(arguments)?);
     }
     let mut figures: Vec<Figure> = rows::ROWS.iter().filter_map(|row| row.figure(&rounds)).collect();
+    figures.extend(rows::events(&rounds));
     figures.extend(rows::pairs(&rounds));
     let page = |figures: &[Figure]| page::page(figures, &rounds, arguments.peers.is_some());
     if let Some(path) = &arguments.out {

@@ -9,7 +9,7 @@ use std::path::PathBuf;
 use std::process::Command;
 
 /// The file of `dlog cert new` with which a client may do everything.
-const LOGIN: &str = "client.login";
+const LOGIN: &str = "admin.login";
 /// How long each load takes.
 const SECONDS: &str = "3";
 const RECORD_BYTES: f64 = 1024.0;

@@ -200,6 +200,19 @@ pub fn pairs(rounds: &[Measures]) -> Vec<Figure> {
     figures
 }
 
+/// The rows of acks beside events.
+pub fn events(rounds: &[Measures]) -> Vec<Figure> {
+    let mut figures = Vec::new();
+    for (event, what) in crate::events::EVENTS {
+        for (measure, name, most) in [("p99_ms", "p99", 2.0), ("p999_ms", "p99.9", 3.0)] {
+            let [of, against] = ["acks", "bare"].map(|who| format!("{who}.{event}.{measure}"));
+            let what = format!("1,000 records/s {what}, {name}: against bare writers at the same time");
+            figures.extend(row(&what, Bar::AtMost(most), Unit::Times, &of, &against).figure(rounds));
+        }
+    }
+    figures
+}
+
 impl Row<'_> {
     /// The row over all rounds; `None` if something of it wasn't measured.
     pub fn figure(&self, rounds: &[Measures]) -> Option<Figure> {
