@@ -141,7 +141,8 @@ async fn run_cluster(args: &DevArgs, data_dir: &Path) -> anyhow::Result<Exit> {
     signals.finish(stopped).await
 }
 
-/// Gives the nodes their certificates, which are made at the first start. Returns the admin's login.
+/// Gives the nodes their certificates, which are made at the first start. Returns the admin's
+/// login.
 fn secure(dir: &Path, configs: &mut [NodeConfig]) -> anyhow::Result<PathBuf> {
     let folder = if dir.join(CA_KEY).exists() {
         Folder::open(dir)?

@@ -78,7 +78,8 @@ impl Gate {
     /// Checks that the other side may act as a node, and as the node `name` if it says a name.
     ///
     /// # Errors
-    /// `unauthenticated`; `unavailable` while this node doesn't know whether it needs a certificate.
+    /// `unauthenticated`; `unavailable` while this node doesn't know whether it needs a
+    /// certificate.
     pub fn admit_node(&self, transport: &Transport, name: Option<&str>) -> Result<(), ErrorDetail> {
         let rules = self.rules.borrow();
         let Transport::Certified(shown) = transport else {

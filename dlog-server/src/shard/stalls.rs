@@ -1,4 +1,5 @@
-//! [`StallWatch`]: notices when a shard's writes stand still, and names the work that was under way.
+//! [`StallWatch`]: notices when a shard's writes stand still, and names the work that was under
+//! way.
 //!
 //! A stall is a time in which writes wait and no group becomes durable. A long queue that moves is
 //! load, not a stall.

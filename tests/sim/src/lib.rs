@@ -1,8 +1,8 @@
 //! The simulator: one to seven nodes with the production replica, storage and recovery, over
 //! simulated disks, network and time.
 //!
-//! One thread and one seed. A seed draws [`Options`]; [`run()`] plays them and says how it ended. The
-//! parts:
+//! One thread and one seed. A seed draws [`Options`]; [`run()`] plays them and says how it ended.
+//! The parts:
 //!
 //! - [`schedule`]: the one queue of (time, sequence, event). Nothing else makes time pass.
 //! - [`world`]: the nodes, and what every event does to them. Its files stand for the server's

@@ -103,7 +103,8 @@ impl Folder {
         found.into_iter().collect()
     }
 
-    /// The certificate and the settings of a new node. `cluster` is the setting that names the others.
+    /// The certificate and the settings of a new node. `cluster` is the setting that names the
+    /// others.
     fn plan_node(
         &self,
         name: &str,

@@ -47,7 +47,8 @@ pub async fn change(
             behind(context, version, deadline, |node, _| !shut_out.contains(&node)).await
         }
         CommandOutcome::AccessChanged { version } => {
-            // A new login should work on every node that answers, but no harm comes from the others.
+            // A new login should work on every node that answers, but no harm comes from the
+            // others.
             behind(context, version, deadline.min(Instant::now() + REPORT_TIMEOUT), |_, answers| answers).await;
             BTreeSet::new()
         }

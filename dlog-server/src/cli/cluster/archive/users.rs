@@ -96,8 +96,9 @@ impl Archive {
         Ok(())
     }
 
-    /// Creates the users that the cluster lacks. The others stay as they are, so no right comes back
-    /// that was taken from them. What holds for every user is restored only where there is none.
+    /// Creates the users that the cluster lacks. The others stay as they are, so no right comes
+    /// back that was taken from them. What holds for every user is restored only where there is
+    /// none.
     ///
     /// # Errors
     /// The cluster's and the disk's.
