@@ -59,7 +59,7 @@ def python(servers, topic, session, group, client):
         try:
             records = [record for some in consumer.poll(200, RECORDS).values() for record in some]
         except kafka.errors.KafkaConnectionError:
-            # The library lets this through if it asks a dead node while it looks for its coordinator.
+            # The library lets this through if it asks a dead node for its coordinator.
             continue
         if records:
             handle(group, [(record.partition, record.offset) for record in records])
