@@ -104,6 +104,22 @@ class Hostile(unittest.TestCase):
         """Writes more than the node keeps in memory, where all answers would share the bytes."""
         nodes.dlog(self.address, "produce", "target", stdin=(b"x" * 100_000 + b"\n") * 1000)
 
+    @unittest.skipUnless(os.environ.get("DLOG_KAFKA_LONG"), "only make kafka has the time")
+    def test_a_fetch_of_a_thousand_partitions_keeps_its_bound(self):
+        nodes.dlog(self.address, "topic", "create", "wide", "--partitions", "1000", "--timeout", "60s")
+        lines = "".join(f'{{"partition":{number},"value":"{"x" * 100_000}"}}\n' for number in range(1000))
+        nodes.dlog(self.address, "produce", "wide", "--format", "json", "--keep-partitions", stdin=lines.encode())
+        wishes = {"ReplicaId": -1, "Topics": 1, "Topic": b"wide", "Partitions": 1000}
+        wishes |= {"MaxBytes": 1 << 30, "PartitionMaxBytes": 1 << 30}
+        numbers, before = iter(range(1000)), self.peak()
+        request = encode(FETCH, 4, lambda name, _: next(numbers) if name == "Partition" else wishes.get(name, 0))
+        size = len(answer(self.enterContext(send(self.address, request)))) // MIB
+        grown = (self.peak() - before) // MIB
+        print(f"1,000 partitions with 95 MiB: an answer of {size} MiB, {grown} MiB more", flush=True)
+        self.assertIn(size, range(7, 17))
+        self.assertLess(grown, 64)
+        self.assert_serves()
+
     def test_readers_that_wait_for_more_hold_no_records(self):
         self.fill()
         before = self.peak()

@@ -6,7 +6,6 @@ import subprocess
 import threading
 import time
 import unittest
-from pathlib import Path
 
 import confluent_kafka
 import kafka
@@ -130,9 +129,8 @@ class Closed(unittest.TestCase):
     def test_java_takes_the_settings_that_dlog_prints(self):
         self.owner("java")
         settings = [f"{key}={value}" for key, value in self.nodes.settings("java", "java").items()]
-        for offset, libraries in enumerate(os.environ["DLOG_JAVA_CLIENTS"].split(":")):
-            client, value = kafka_clients.Java(self.nodes.servers), Path(libraries).name.encode()
-            client.libraries = libraries
+        for offset, java in enumerate(kafka_clients.JAVA_CLIENTS):
+            client, value = java(self.nodes.servers), java.name.encode()
             client.run("write", "java", *settings, stdin=b"1\tkey\t" + value + b"\n")
             self.assertIn(value, client.run("read", "java", str(offset), "1", *settings))
 
