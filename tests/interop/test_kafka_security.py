@@ -131,7 +131,7 @@ class Closed(unittest.TestCase):
         settings = [f"{key}={value}" for key, value in self.nodes.settings("java", "java").items()]
         for offset, java in enumerate(kafka_clients.JAVA_CLIENTS):
             client, value = java(self.nodes.servers), java.name.encode()
-            client.run("write", "java", *settings, stdin=b"1\tkey\t" + value + b"\n")
+            client.run("write", "java", *settings, lines=[b"1\tkey\t" + value + b"\n"])
             self.assertIn(value, client.run("read", "java", str(offset), "1", *settings))
 
     def test_acls_are_grants_and_grants_are_acls(self):

@@ -78,7 +78,8 @@ fn a_shortened_log_and_a_node_that_comes_back_behind_it() {
     for node in [0, 1] {
         let (first, last, bytes) = wait_shortened(&cluster, node, away_last + 1);
         println!("node {node}: group 0 keeps {first} to {last} in {bytes} bytes");
-        assert!(first + 1024 <= last && bytes < (last * 2 * 250), "what followers may need stays");
+        // An entry has the long name in its command, and again in its words for the audit.
+        assert!(first + 1024 <= last && bytes < (last * 3 * 250), "what followers may need stays");
     }
     // A start with a shortened log.
     cluster.nodes[0].kill();
