@@ -81,7 +81,7 @@ pub struct ServeArgs {
     #[arg(long, env = "DLOG_HTTP", num_args = 0..=1, default_missing_value = "on", value_name = "on|api|off")]
     pub http: Option<HttpMode>,
     /// Web sites whose pages may call the HTTP API, and the addresses of reverse proxies:
-    /// SCHEME://HOST[:PORT],…
+    /// SCHEME://HOST or SCHEME://HOST:PORT, separated by commas
     #[arg(long, env = "DLOG_HTTP_ORIGINS", value_name = "LIST")]
     pub http_origins: Option<Origins>,
     /// A cluster of one beyond loopback takes writes only with this

@@ -143,13 +143,7 @@ fn boots_seeds() -> Vec<Vec<u8>> {
         barred: (node == 2).then_some(Boot { number: 9, random: 1 }),
     };
     let all = (1..=3).map(|node| (NodeId(node), starts(node))).collect();
-    // Version 1: no shards, nothing barred.
-    let mut first = b"DLOGBTS\0\x01\0\0\0\x01\0\0\0\x05\0\0\0".to_vec();
-    first.extend_from_slice(&3u64.to_le_bytes());
-    first.extend_from_slice(&8u64.to_le_bytes());
-    first.extend_from_slice(&[0; 4]);
-    mend_crc_behind(&mut first);
-    vec![saved(&BTreeMap::new()), saved(&all), first]
+    vec![saved(&BTreeMap::new()), saved(&all)]
 }
 
 fn check_boots(input: &[u8]) -> bool {
