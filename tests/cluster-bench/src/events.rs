@@ -35,7 +35,7 @@ pub fn measure(place: &Place, found: &mut Measures) -> Result<()> {
     let servers = cluster.servers();
     let run = |line: &str| drop(Verb::new(&servers, line.split(' ')).ok());
     let write = |topic: &str, rate: u32, seconds: u32| {
-        run(&format!("bench produce --topic {topic} --rate {rate} --together 50 --warm-up 0s --duration {seconds}s"));
+        run(&format!("bench produce --topic {topic} --rate {rate} --warm-up 0s --duration {seconds}s"));
     };
     let mut beside = |name, event: &mut dyn FnMut()| acks_beside(name, event, &servers, place, found);
 
