@@ -41,10 +41,9 @@ const BATCHES: [Batches; 2] = [
     },
 ];
 
-/// Three nodes, and how clients reach them.
+/// Three nodes, and the place of their files.
 struct Nodes<'a> {
     cluster: Cluster,
-    login: Option<PathBuf>,
     place: &'a Place,
 }
 
@@ -61,33 +60,27 @@ impl Nodes<'_> {
             }
             certs.join(LOGIN)
         });
-        let nodes = Nodes { cluster: Cluster::form(options.into()), login, place };
+        let mut nodes = Nodes { cluster: Cluster::form(options.into()), place };
+        nodes.cluster.login = login;
         nodes.create_topic();
         // Connections, caches and journal files are made before anything counts.
         nodes.produce(&["--window", MANY]).ok();
         nodes
     }
 
-    fn dlog(&self, args: &[&str]) -> Verb {
-        match &self.login {
-            Some(login) => self.cluster.dlog(args).args(["--login"]).args([login]),
-            None => self.cluster.dlog(args),
-        }
-    }
-
     fn create_topic(&self) {
-        self.dlog(&["topic", "create", TOPIC, "--partitions", "1", "--config", "max.batch.bytes=8MiB"]).ok();
-        self.dlog(&["cluster", "health", "--wait"]).ok();
+        self.cluster.dlog(["topic", "create", TOPIC, "--partitions", "1", "--config", "max.batch.bytes=8MiB"]).ok();
+        self.cluster.dlog(["cluster", "health", "--wait"]).ok();
     }
 
     /// Makes the topic again, so that no load pays for the files of the one before.
     fn empty_topic(&self) {
-        self.dlog(&["topic", "delete", TOPIC, "--yes"]).ok();
+        self.cluster.dlog(["topic", "delete", TOPIC, "--yes"]).ok();
         self.create_topic();
     }
 
     fn bench(&self, verb: &str) -> Verb {
-        self.dlog(&["bench", verb, "--topic", TOPIC, "--duration", SECONDS, "-o", "json"])
+        self.cluster.dlog(["bench", verb, "--topic", TOPIC, "--duration", SECONDS, "-o", "json"])
     }
 
     /// It has no warm-up, because the nodes' CPU time is divided by the records that count.
