@@ -169,8 +169,9 @@ impl Caller {
 
     /// Counts bytes as [`Caller::charge`] does, and waits. A change of the quota ends the wait.
     pub async fn throttle(&self, direction: Direction, bytes: usize) {
-        let (wait, rate) = (self.charge(direction, bytes), self.quota(direction));
+        let wait = self.charge(direction, bytes);
         if !wait.is_zero() {
+            let rate = self.quota(direction);
             let mut rules = self.gate.rules.subscribe();
             let changed = async { drop(rules.wait_for(|rules| self.rate(rules, direction) != rate).await) };
             let _ = tokio::time::timeout(wait, changed).await;
