@@ -10,7 +10,18 @@
 //! | 0 | commands up to tag 19 |
 //! | 1 | [`AdmitNode`](crate::command::AdmitNode), [`SetNodeState`](crate::command::SetNodeState), [`Rearrange`](crate::command::Rearrange) |
 //! | 2 | nodes that a new topic avoids ([`CreateTopic::avoid`](crate::command::CreateTopic)); version 0.1.0 |
-//! | 3 | [`RegisterNode::further_client_addresses`](crate::RegisterNode), [`CreateCoordinators`](crate::command::CreateCoordinators), [`DeleteTopic::greatest_term`](crate::command::DeleteTopic), [`AddPartitions`](crate::command::AddPartitions), [`ChangeAccess`](crate::access::ChangeAccess), [`FoundCluster::closed`](crate::FoundCluster), [`Command::audit`](crate::Command), names of topics that begin with `__`, the settings `cleanup.policy`, `delete.retention.ms` and `min.compaction.lag.ms`; version 0.2.0 |
+//! | 3 | those of the list below; version 0.2.0 |
+//!
+//! Level 3 allows:
+//! - several listeners: [`RegisterNode::further_client_addresses`](crate::RegisterNode)
+//! - consumer groups: [`CreateCoordinators`](crate::command::CreateCoordinators)
+//! - topics that are made anew: [`DeleteTopic::greatest_term`](crate::command::DeleteTopic)
+//! - more partitions: [`AddPartitions`](crate::command::AddPartitions)
+//! - users and rights: [`ChangeAccess`](crate::access::ChangeAccess)
+//! - clusters that begin closed: [`FoundCluster::closed`](crate::FoundCluster)
+//! - the audit: [`Command::audit`](crate::Command)
+//! - names of topics that begin with `__`
+//! - the settings `cleanup.policy`, `delete.retention.ms` and `min.compaction.lag.ms`
 
 use crate::command::CommandBody;
 use crate::settings::need_level_3;
