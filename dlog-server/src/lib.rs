@@ -33,6 +33,7 @@ pub mod replicas;
 pub mod scrub;
 pub mod service;
 pub mod shard;
+pub mod trash;
 pub mod version;
 
 /// Says why and ends the process at once: for failures after which nothing this process believes

@@ -90,6 +90,12 @@ impl<D: Disk> BoundedDisk<D> {
         &self.shared.disk
     }
 
+    /// Whether a user holds a file that was opened by this name, even if it has another by now.
+    pub fn is_held(&self, path: &str) -> bool {
+        let path: Arc<str> = Arc::from(path);
+        lock(&self.shared.files).named.range((Arc::clone(&path), 0)..=(path, u64::MAX)).next().is_some()
+    }
+
     /// Registers a file and opens it with `open`.
     fn hold(&self, path: &str, open: impl Fn(&D) -> io::Result<D::File>) -> io::Result<BoundedFile<D>> {
         let path: Arc<str> = Arc::from(path);
@@ -236,6 +242,11 @@ impl<D: Disk> Disk for BoundedDisk<D> {
     fn remove(&self, path: &str) -> io::Result<()> {
         self.shared.keep_open(path)?;
         self.shared.disk.remove(path)
+    }
+
+    fn remove_gently(&self, path: &str) -> io::Result<()> {
+        self.shared.keep_open(path)?;
+        self.shared.disk.remove_gently(path)
     }
 
     fn remove_dir(&self, path: &str) -> io::Result<()> {

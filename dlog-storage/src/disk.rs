@@ -33,6 +33,11 @@ pub trait Disk: Clone + Send + Sync + 'static {
     fn rename(&self, from: &str, to: &str) -> io::Result<()>;
     /// Removes a file. `NotFound` if there is none.
     fn remove(&self, path: &str) -> io::Result<()>;
+    /// Removes a file's name, but may free its space later. Freeing a large file at once holds up
+    /// every sync on the disk.
+    fn remove_gently(&self, path: &str) -> io::Result<()> {
+        self.remove(path)
+    }
     /// Removes an empty folder.
     fn remove_dir(&self, path: &str) -> io::Result<()>;
     /// Makes the names in a folder (creations, renames, removals) durable.

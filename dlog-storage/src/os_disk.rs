@@ -13,6 +13,13 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 /// The most parts per `pwritev`. Linux refuses calls with more than 1024.
 const PARTS_PER_CALL_MAX: usize = 1024;
+/// While this folder exists, [`Disk::remove_gently`] moves large files into it. Whoever creates the
+/// folder must empty it.
+pub const TRASH: &str = "trash";
+/// A file of more bytes than this is large.
+pub const TRASH_ABOVE_BYTES: u64 = 1 << 20;
+/// A file's name in the trash is its former path, with this in place of each `/`.
+pub const TRASH_SEPARATOR: &str = "+";
 
 /// The files below one folder of the operating system. The number of open files is bounded.
 pub type OsDisk = BoundedDisk<OsFolder>;
@@ -101,6 +108,14 @@ impl Disk for OsFolder {
 
     fn remove(&self, path: &str) -> io::Result<()> {
         fs::remove_file(self.path(path)?)
+    }
+
+    fn remove_gently(&self, path: &str) -> io::Result<()> {
+        let (from, to) = (self.path(path)?, self.root.join(TRASH).join(path.replace('/', TRASH_SEPARATOR)));
+        let found = fs::symlink_metadata(&from)?;
+        // The move fails without a trash, across file systems, and on a full disk.
+        let moved = found.is_file() && found.len() > TRASH_ABOVE_BYTES && fs::rename(&from, to).is_ok();
+        if moved { Ok(()) } else { fs::remove_file(from) }
     }
 
     fn remove_dir(&self, path: &str) -> io::Result<()> {

@@ -66,7 +66,16 @@ pub(crate) fn set_aside<D: Disk>(
 
 /// Removes a file. It is no error if the file doesn't exist.
 pub(crate) fn remove_if_there<D: Disk>(disk: &D, path: &str) -> Result<(), StorageError> {
-    match disk.remove(path) {
+    unless_missing(disk.remove(path), path)
+}
+
+/// Does what [`remove_if_there`] does, but the space may be free only later.
+pub(crate) fn remove_gently<D: Disk>(disk: &D, path: &str) -> Result<(), StorageError> {
+    unless_missing(disk.remove_gently(path), path)
+}
+
+fn unless_missing(removed: io::Result<()>, path: &str) -> Result<(), StorageError> {
+    match removed {
         Err(e) if e.kind() != io::ErrorKind::NotFound => Err(StorageError::io("remove", path, e)),
         _ => Ok(()),
     }
@@ -80,7 +89,7 @@ pub(crate) fn remove_folder<D: Disk>(disk: &D, dir: &str) -> Result<(), StorageE
         tries += 1;
         for name in disk.list(dir).map_err(|e| StorageError::io("list", dir, e))? {
             let path = format!("{dir}/{name}");
-            match remove_if_there(disk, &path) {
+            match remove_gently(disk, &path) {
                 Err(StorageError::Io { source, .. }) if source.kind() == io::ErrorKind::IsADirectory => {
                     remove_folder(disk, &path)?;
                 }

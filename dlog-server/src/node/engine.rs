@@ -19,6 +19,7 @@ use crate::scrub::Scrub;
 use crate::shard::ShardHandle;
 use crate::shard::inbox::{Inbox, ShardMessage, StartReplica};
 use crate::shard::start::{self, ShardThreads};
+use crate::trash::Trash;
 use crate::version;
 use dlog_consensus::{Membership, StateFound};
 use dlog_core::{LogId, LogIndex, ReplicaId, ShardId, Term, limits};
@@ -62,9 +63,23 @@ pub struct EngineThreads {
     synced: Arc<SyncedGroups>,
     apply: ApplySenders,
     apply_handles: [JoinHandle<()>; 2],
-    /// The scrub ends once this is gone.
-    scrub: mpsc::Sender<()>,
-    scrub_handle: JoinHandle<()>,
+    scrub: Background,
+    trash: Background,
+}
+
+/// A thread that ends when its sender is gone.
+struct Background(mpsc::Sender<()>, JoinHandle<()>);
+
+impl Background {
+    fn spawn(name: &str, run: impl FnOnce(mpsc::Receiver<()>) + Send + 'static) -> std::io::Result<Background> {
+        let (sender, stop) = mpsc::channel();
+        Ok(Background(sender, std::thread::Builder::new().name(name.to_owned()).spawn(move || run(stop))?))
+    }
+
+    fn stop(self) -> std::thread::Result<()> {
+        drop(self.0);
+        self.1.join()
+    }
 }
 
 impl EngineThreads {
@@ -83,8 +98,7 @@ impl EngineThreads {
     /// # Errors
     /// A thread that ended badly.
     pub fn stop(self) -> anyhow::Result<()> {
-        drop(self.scrub);
-        self.scrub_handle.join().map_err(|_| anyhow::anyhow!("the scrub ended badly"))?;
+        self.scrub.stop().map_err(|_| anyhow::anyhow!("the scrub ended badly"))?;
         for threads in self.shards {
             threads.stop()?;
         }
@@ -92,7 +106,7 @@ impl EngineThreads {
         for handle in self.apply_handles {
             handle.join().map_err(|_| anyhow::anyhow!("an apply thread ended badly"))?;
         }
-        Ok(())
+        self.trash.stop().map_err(|_| anyhow::anyhow!("the trash ended badly"))
     }
 }
 
@@ -108,7 +122,9 @@ pub fn start(
     clock: Clock,
     metrics: &Arc<Metrics>,
 ) -> anyhow::Result<Engine> {
-    let outboxes = Arc::<Outboxes>::default();
+    let (outboxes, space) = (Arc::<Outboxes>::default(), space_of(config, identity));
+    let trash = Trash::open(disk.clone(), space.ample_from().saturating_mul(2));
+    let trash = Background::spawn("dlog-trash", move |stop| trash.run(&stop))?;
     let (inboxes, queues): (Vec<Inbox>, Vec<_>) = (0..identity.shards).map(|_| Inbox::new()).unzip();
     let (disk_senders, disk_queues): (Vec<_>, Vec<_>) = (0..identity.shards).map(|_| mpsc::channel()).unzip();
     let group_zero = group_zero_replica(identity.node);
@@ -140,7 +156,7 @@ pub fn start(
         metrics,
         synced: &synced,
         states: found,
-        space: space_of(config, identity),
+        space,
         stall: config.disk_stall,
     };
     let mut shards = Vec::new();
@@ -159,14 +175,13 @@ pub fn start(
         spawn_apply("dlog-apply", machine, catalogue_queue, disk_senders.clone())?,
         spawn_apply("dlog-apply-groups", states, coordinators_queue, disk_senders.clone())?,
     ];
-    let (scrub, scrub_end) = mpsc::channel();
-    let scrubber = Scrub::new(Arc::clone(&replicas), Arc::clone(metrics), scrub_end);
-    let scrub_handle = std::thread::Builder::new().name("dlog-scrub".into()).spawn(move || scrubber.run())?;
+    let (scrubbed, metrics) = (Arc::clone(&replicas), Arc::clone(metrics));
+    let scrub = Background::spawn("dlog-scrub", move |stop| Scrub::new(scrubbed, metrics, stop).run())?;
     let mut local = LocalReplicas::new(identity.node, standing, tombstones);
     if local.get(group_zero).is_none() {
         local.add(start_group_zero(identity, group_zero, &inboxes)?);
     }
-    let threads = EngineThreads { shards, synced, apply, apply_handles, scrub, scrub_handle };
+    let threads = EngineThreads { shards, synced, apply, apply_handles, scrub, trash };
     Ok(Engine { clock_agreement, replicas, outboxes, catalogue, applied, coordinators, confirmed, local, threads })
 }
 

@@ -326,7 +326,7 @@ impl<D: Disk> Journal<D> {
                 self.spare.push(file);
             } else {
                 let path = format!("{}/{}", self.dir, file_name(file.generation));
-                self.disk.remove(&path).map_err(|error| StorageError::io("remove", &path, error))?;
+                self.disk.remove_gently(&path).map_err(|error| StorageError::io("remove", &path, error))?;
                 removed = true;
             }
             self.old.remove(0);

@@ -186,7 +186,7 @@ impl<D: Disk> Log<D> {
                 at += 1;
                 continue;
             }
-            quarantine::remove_if_there(&self.shared.disk, &retired.path)?;
+            quarantine::remove_gently(&self.shared.disk, &retired.path)?;
             bytes += self.retired.remove(at).bytes;
             self.names_unsynced = true;
             self.shared.close_recent();
