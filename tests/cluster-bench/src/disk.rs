@@ -18,10 +18,10 @@ const GROUP_BYTES: usize = 128 << 10;
 /// Groups between two syncs of a segment: 2 MiB, as nodes do it.
 const GROUPS: usize = 16;
 /// Such syncs of each writer.
-const SYNCS: usize = 192;
+const SYNCS: usize = 128;
 /// Writes of 1 MiB of each writer: as many bytes as a node writes while it is measured. The first
 /// hundreds of megabytes go up to twice as fast, into memory that was in use a moment ago.
-const LARGE: usize = 1000;
+const LARGE: usize = 600;
 /// Between two records of the open loop.
 const PACE: Duration = Duration::from_millis(1);
 /// Records of it.
@@ -105,12 +105,13 @@ fn twice(journal: &File, segment: &Path) -> io::Result<f64> {
         follower.join().expect("a writer doesn't panic")?;
         Ok::<_, io::Error>(began.elapsed())
     })?;
-    std::fs::remove_file(segment)?;
     Ok((GROUP_BYTES * GROUPS * SYNCS) as f64 / took.as_secs_f64())
 }
 
 /// Runs all writers at the same time, each with its number and a file of its own whose `bytes`
 /// bytes have their blocks in this way. What each found, in their order.
+///
+/// The files stay and are used again, since their removal would stall the next measurement.
 fn at_once<T: Send>(
     place: &Place,
     layout: Layout,
@@ -119,14 +120,12 @@ fn at_once<T: Send>(
 ) -> io::Result<Vec<T>> {
     let start = Barrier::new(WRITERS);
     let run = |number: usize| {
-        let path = place.path(&format!("raw-{number}"));
-        let file = File::create(&path);
+        let path = place.path(&format!("raw-{bytes}-{number}"));
+        let file = File::options().write(true).create(true).truncate(false).open(path);
         let ready = file.and_then(|file| make_ready(&file, layout, bytes as u64).map(|()| file));
         // Also one that failed: the others wait for it.
         start.wait();
-        let found = write(number, &ready?)?;
-        std::fs::remove_file(&path)?;
-        Ok(found)
+        write(number, &ready?)
     };
     std::thread::scope(|scope| {
         let run = &run;

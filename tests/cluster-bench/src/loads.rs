@@ -38,12 +38,12 @@ pub fn measure(place: &Place, found: &mut Measures) -> Result<()> {
         loads.cluster.create_topic(topic, partitions, &[]);
     }
     // Connections, caches and journal files are made before anything counts.
-    loads.bench(&["produce", "--topic", "one", "--duration", "2s"])?;
+    loads.bench(&["produce", "--topic", "one", "--duration", "1s"])?;
     loads.acks()?;
     loads.one_partition()?;
     loads.reading()?;
-    loads.many_partitions()?;
     loads.following()?;
+    loads.many_partitions()?;
     loads.cluster.finish();
     Ok(())
 }
@@ -80,14 +80,14 @@ impl Loads<'_> {
     /// Acks with few records in flight.
     fn acks(&mut self) -> Result<()> {
         settle(self.place)?;
-        let one = self.bench(&["produce", "--topic", "one", "--window", "1", "--duration", "4s"])?;
+        let one = self.bench(&["produce", "--topic", "one", "--window", "1", "--duration", "1s"])?;
         self.keep("one", &one, &["p50_ms"])?;
         settle(self.place)?;
-        let open = self.bench(&["latency", "--topic", "one", "--rate", "1000", "--duration", "6s"])?;
+        let open = self.bench(&["latency", "--topic", "one", "--rate", "1000", "--duration", "3s"])?;
         self.keep("open", &open, &["p50_ms", "p99_ms"])?;
         settle(self.place)?;
         let before = cpu(&mut self.cluster);
-        let closed = self.bench(&["produce", "--topic", "one", "--warm-up", "0s", "--duration", "6s"])?;
+        let closed = self.bench(&["produce", "--topic", "one", "--warm-up", "0s", "--duration", "3s"])?;
         let used = cpu(&mut self.cluster) - before;
         self.keep("closed", &closed, &["records_per_s", "records"])?;
         let records = self.found["closed.records"];
@@ -105,7 +105,7 @@ impl Loads<'_> {
             ("full", "one", "1KiB", MANY, &as_others[..]),
         ];
         for (name, topic, bytes, window, batches) in loads {
-            let load = ["produce", "--topic", topic, "--record-bytes", bytes, "--window", window, "--duration", "5s"];
+            let load = ["produce", "--topic", topic, "--record-bytes", bytes, "--window", window, "--duration", "2s"];
             let args = [&load[..], batches].concat();
             settle(self.place)?;
             let (began, before, idle) = (Instant::now(), cpu(&mut self.cluster), usage::idle_time());
@@ -128,15 +128,13 @@ impl Loads<'_> {
             }
             // While the journal still gets the files that such loads need, and logs their first
             // segments, the disk has half as many bytes again to write.
-            self.bench(&["produce", "--topic", topic, "--window", MANY, "--together", TOGETHER, "--duration", "8s"])?;
+            self.bench(&["produce", "--topic", topic, "--window", MANY, "--together", TOGETHER, "--duration", "3s"])?;
             for (spread, together) in [("batch", TOGETHER), ("record", "1")] {
                 let args = ["produce", "--topic", topic, "--spread", spread, "--window", MANY, "--together", together];
-                let measured = self.bench(&[&args[..], &["--warm-up", "2s", "--duration", "5s"]].concat())?;
+                let measured = self.bench(&[&args[..], &["--duration", "2s"]].concat())?;
                 self.keep(&format!("{topic}.{spread}"), &measured, &["records_per_s", "p99_ms"])?;
             }
         }
-        // Its files are nobody's concern any more.
-        self.cluster.dlog(["topic", "delete", "thousand", "--yes"]).ok();
         Ok(())
     }
 
@@ -147,7 +145,7 @@ impl Loads<'_> {
         let nodes = [("leader", leader), ("follower", follower.ok_or("there are three nodes")?)];
         // Files have just been written, and the machine calms down meanwhile: the first turn
         // doesn't count.
-        for duration in ["2s", "4s"] {
+        for duration in ["500ms", "1s"] {
             for (name, node) in &nodes {
                 let read = self.bench(&["consume", "--topic", "one", "--node", node, "--duration", duration])?;
                 self.keep(name, &read, &["mb_per_s"])?;
@@ -160,15 +158,15 @@ impl Loads<'_> {
     fn following(&mut self) -> Result<()> {
         let leader = self.cluster.leader_of("tail", 0);
         let leader = self.cluster.index_of(&leader);
-        for (name, count) in [("follow.none", 0), ("follow.one", 1), ("follow.many", FOLLOWERS)] {
+        for (name, count) in [("follow.one", 1), ("follow.many", FOLLOWERS)] {
             let follow = || {
                 let mut command = verb::command(&self.cluster.servers());
                 Running::start(command.args(["consume", "tail", "--follow", "--from", "latest"]), Stdio::null())
             };
             let readers = (0..count).map(|_| follow()).collect::<Result<Vec<Running>>>()?;
-            self.bench(&["latency", "--topic", "tail", "--rate", "200", "--warm-up", "0s", "--duration", "2s"])?;
+            self.bench(&["latency", "--topic", "tail", "--rate", "200", "--warm-up", "0s", "--duration", "1s"])?;
             let before = usage::cpu_time(self.cluster.nodes[leader].process().pid());
-            self.bench(&["latency", "--topic", "tail", "--rate", "200", "--warm-up", "0s", "--duration", "4s"])?;
+            self.bench(&["latency", "--topic", "tail", "--rate", "200", "--warm-up", "0s", "--duration", "2s"])?;
             let used = usage::cpu_time(self.cluster.nodes[leader].process().pid()) - before;
             self.found.insert(format!("{name}.cpu_s"), used.as_secs_f64());
             drop(readers);

@@ -19,15 +19,16 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 const USAGE: &str = "\
-usage: dlog-cluster-bench [--only PARTS] [--rounds N] [--memory SECONDS] [--dir FOLDER] [--peers COMMAND] [--out FILE]
+usage: dlog-cluster-bench [--only PARTS | --against DLOG] [--rounds N] [--memory SECONDS] [--dir FOLDER] [--peers COMMAND] [--out FILE]
 
 Starts three nodes of the dlog beside this program, measures them, and prints a page in Markdown.
   --only PARTS     some of these, with commas: kafka (librdkafka against dlog's own client), tls (against plain),
                    events (acks beside ordinary work), cluster (all other rows)
+  --against DLOG   only compares speed and CPU with those of another binary
   --rounds N       how often everything takes its turn (default 5)
-  --memory SECONDS for how long the nodes' memory is watched under full load, once (default 600; 0: not at all)
+  --memory SECONDS for how long the nodes' memory is watched under full load, once (default 30; 0: not at all)
   --dir FOLDER     where the nodes keep their data, on the disk that is meant (default: beside this program)
-  --peers COMMAND  measures other logs, once in each round: a shell command that appends a line of JSON for each
+  --peers COMMAND  measures other logs, once: a shell command that appends a line of JSON for each
                    measurement to the file that $OUT names (docs/developers/README.md has its fields)
   --out FILE       the page goes there instead of to standard output
 exit codes: 0 measured (met or not), 1 could not measure, 2 wrong usage";
@@ -38,7 +39,7 @@ type Measures = BTreeMap<String, f64>;
 /// Rows that are measured together, on nodes of their own.
 type Part = (&'static str, fn(&Place, &mut Measures) -> Result<()>);
 
-/// Other logs are measured after the last, with which they are compared.
+/// The parts of a round, in their order.
 const PARTS: [Part; 4] =
     [("events", events::measure), ("kafka", pairs::kafka), ("tls", pairs::tls), (CLUSTER, cluster)];
 const CLUSTER: &str = "cluster";
@@ -54,6 +55,7 @@ fn cluster(place: &Place, found: &mut Measures) -> Result<()> {
 
 struct Arguments {
     parts: Vec<Part>,
+    against: Option<PathBuf>,
     rounds: usize,
     memory: Duration,
     dir: PathBuf,
@@ -64,13 +66,21 @@ struct Arguments {
 /// Reads the command line; `None` if help was asked for.
 fn parse(mut given: impl Iterator<Item = String>) -> Result<Option<Arguments>> {
     let dir = std::env::current_exe()?.with_file_name("cluster-bench-data");
-    let mut arguments =
-        Arguments { parts: PARTS.into(), rounds: 5, memory: Duration::from_secs(600), dir, peers: None, out: None };
+    let mut arguments = Arguments {
+        parts: PARTS.into(),
+        rounds: 5,
+        memory: Duration::from_secs(30),
+        dir,
+        against: None,
+        peers: None,
+        out: None,
+    };
     while let Some(flag) = given.next() {
         let mut value = || given.next().ok_or(format!("{flag} needs a value"));
         match flag.as_str() {
             "--help" | "-h" => return Ok(None),
             "--only" => arguments.parts = value()?.split(',').map(part).collect::<Result<_>>()?,
+            "--against" => (arguments.against, arguments.parts) = (Some(value()?.into()), Vec::new()),
             "--rounds" => arguments.rounds = value()?.parse::<usize>()?.max(1),
             "--memory" => arguments.memory = Duration::from_secs(value()?.parse()?),
             "--dir" => arguments.dir = value()?.into(),
@@ -87,15 +97,20 @@ fn main() -> ExitCode {
 }
 
 fn run(arguments: &Arguments) -> Result<()> {
-    let mut rounds = Vec::new();
+    let file_system = Place::new(&arguments.dir)?.file_system.clone();
+    let (mut rounds, mut others) = (Vec::new(), Measures::new());
     for number in 1..=arguments.rounds {
         eprintln!("round {number} of {}", arguments.rounds);
         rounds.push(round(arguments)?);
+        if let Some(command) = arguments.peers.as_ref().filter(|_| number == arguments.rounds.div_ceil(2)) {
+            peers::measure(command, &mut others)?;
+        }
     }
+    rounds.iter_mut().for_each(|round| round.extend(others.clone()));
     let mut figures: Vec<Figure> = rows::ROWS.iter().filter_map(|row| row.figure(&rounds)).collect();
     figures.extend(rows::events(&rounds));
     figures.extend(rows::pairs(&rounds));
-    let page = |figures: &[Figure]| page::page(figures, &rounds, arguments.peers.is_some());
+    let page = |figures: &[Figure]| page::page(figures, &rounds, arguments.peers.is_some(), &file_system);
     if let Some(path) = &arguments.out {
         // If the last row can't be measured, the rounds aren't lost.
         std::fs::write(path, page(&figures))?;
@@ -113,14 +128,15 @@ fn run(arguments: &Arguments) -> Result<()> {
 
 fn round(arguments: &Arguments) -> Result<Measures> {
     let mut found = Measures::new();
-    for (_, measure) in &arguments.parts {
+    for (name, measure) in &arguments.parts {
+        eprintln!("{name}");
         // Its files go before others measure.
         let place = Place::new(&arguments.dir)?;
         settle(&place)?;
         measure(&place, &mut found)?;
     }
-    if let Some(command) = &arguments.peers {
-        peers::measure(command, &mut found)?;
+    if let Some(other) = &arguments.against {
+        pairs::versions(&Place::new(&arguments.dir)?, other, &mut found)?;
     }
     for (name, value) in &found {
         eprintln!("  {name} {value:.4}");

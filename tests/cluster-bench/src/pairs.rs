@@ -1,19 +1,21 @@
 //! The same load in two ways, in turn: by librdkafka and by dlog's own client, with TLS and
-//! without.
+//! without, on this version and on another.
 
 use crate::loads::{BULK, MANY, TOGETHER, cpu};
 use crate::{Measures, Result, settle};
-use dlog_cluster_tests::{Cluster, NodeOptions, Verb};
+use dlog_cluster_tests::{Cluster, NodeOptions, Verb, binary};
 use dlog_storage_bench::place::Place;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::Command;
 
 /// The file of `dlog cert new` with which a client may do everything.
 const LOGIN: &str = "admin.login";
+/// The sides with and without encryption, as the measures name them.
+const TLS: &str = "tls";
+const PLAIN: &str = "plain";
 /// How long each load takes.
-const SECONDS: &str = "3";
+const SECONDS: &str = "2";
 const RECORD_BYTES: f64 = 1024.0;
-const TOPIC: &str = "load";
 
 /// Settings of both clients that are compared with each other.
 struct Batches {
@@ -45,13 +47,16 @@ const BATCHES: [Batches; 2] = [
 struct Nodes<'a> {
     cluster: Cluster,
     place: &'a Place,
+    /// The topic of the next load.
+    topic: String,
 }
 
-impl Nodes<'_> {
-    fn start(place: &Place, is_encrypted: bool) -> Nodes<'_> {
-        let dir = place.path(if is_encrypted { "tls" } else { "plain" });
-        let mut options = ["n1", "n2", "n3"].map(|name| NodeOptions::new(&dir, name));
-        let login = is_encrypted.then(|| {
+impl<'a> Nodes<'a> {
+    fn start(place: &'a Place, side: &str, binary: &Path) -> Nodes<'a> {
+        let dir = place.path(side);
+        let mut options =
+            ["n1", "n2", "n3"].map(|name| NodeOptions { binary: binary.to_owned(), ..NodeOptions::new(&dir, name) });
+        let login = (side == TLS).then(|| {
             let certs = place.path("certs");
             let list = options.each_ref().map(|node| format!("{}={}:{}", node.name, node.host, node.peer));
             Verb::new("", ["cert", "new", "--initial-cluster", &list.join(",")]).args([&certs]).ok();
@@ -60,27 +65,23 @@ impl Nodes<'_> {
             }
             certs.join(LOGIN)
         });
-        let mut nodes = Nodes { cluster: Cluster::form(options.into()), place };
+        let mut nodes = Nodes { cluster: Cluster::form(options.into()), place, topic: String::new() };
         nodes.cluster.login = login;
-        nodes.create_topic();
+        nodes.new_topic("warm-up");
         // Connections, caches and journal files are made before anything counts.
         nodes.produce(&["--window", MANY]).ok();
         nodes
     }
 
-    fn create_topic(&self) {
-        self.cluster.dlog(["topic", "create", TOPIC, "--partitions", "1", "--config", "max.batch.bytes=8MiB"]).ok();
+    /// The topic before it stays, since its removal would stall the next load.
+    fn new_topic(&mut self, name: &str) {
+        name.clone_into(&mut self.topic);
+        self.cluster.dlog(["topic", "create", name, "--partitions", "1", "--config", "max.batch.bytes=8MiB"]).ok();
         self.cluster.dlog(["cluster", "health", "--wait"]).ok();
     }
 
-    /// Makes the topic again, so that no load pays for the files of the one before.
-    fn empty_topic(&self) {
-        self.cluster.dlog(["topic", "delete", TOPIC, "--yes"]).ok();
-        self.create_topic();
-    }
-
     fn bench(&self, verb: &str) -> Verb {
-        self.cluster.dlog(["bench", verb, "--topic", TOPIC, "--duration", SECONDS, "-o", "json"])
+        self.cluster.dlog(["bench", verb, "--topic", &self.topic, "--duration", SECONDS, "-o", "json"])
     }
 
     /// It has no warm-up, because the nodes' CPU time is divided by the records that count.
@@ -120,13 +121,13 @@ fn librdkafka(place: &Place) -> Result<PathBuf> {
 /// librdkafka is missing, or a load had no records. A load that fails panics with what it said.
 pub fn kafka(place: &Place, found: &mut Measures) -> Result<()> {
     let program = librdkafka(place)?;
-    let mut nodes = Nodes::start(place, false);
+    let mut nodes = Nodes::start(place, PLAIN, &binary::dlog());
     let servers = format!("bootstrap.servers={}", nodes.cluster.servers());
     for Batches { name, window, own, writer, reader } in BATCHES {
-        let theirs = |verb| Verb::of(&program, "", [verb, TOPIC, SECONDS, window, &servers]);
-        nodes.empty_topic();
+        let theirs = |verb| Verb::of(&program, "", [verb, name, SECONDS, window, &servers]);
+        nodes.new_topic(&format!("own-{name}"));
         nodes.measure(&format!("grpc.write.{name}"), nodes.produce(own).args(["--window", window]), found)?;
-        nodes.empty_topic();
+        nodes.new_topic(name);
         nodes.measure(&format!("kafka.write.{name}"), theirs("produce").args(writer), found)?;
         nodes.measure(&format!("grpc.read.{name}"), nodes.bench("consume"), found)?;
         nodes.measure(&format!("kafka.read.{name}"), theirs("consume").args(reader), found)?;
@@ -140,10 +141,22 @@ pub fn kafka(place: &Place, found: &mut Measures) -> Result<()> {
 /// # Errors
 /// A load had no records. A load that fails panics with what it said.
 pub fn tls(place: &Place, found: &mut Measures) -> Result<()> {
-    let mut both = [("plain", Nodes::start(place, false)), ("tls", Nodes::start(place, true))];
+    in_turn(place, [(PLAIN, &binary::dlog()), (TLS, &binary::dlog())], found)
+}
+
+/// Measures this version, and the `dlog` at `other`. Both get the load from this version's client.
+///
+/// # Errors
+/// As [`tls`].
+pub fn versions(place: &Place, other: &Path, found: &mut Measures) -> Result<()> {
+    in_turn(place, [("other", other), ("this", &binary::dlog())], found)
+}
+
+fn in_turn(place: &Place, sides: [(&str, &Path); 2], found: &mut Measures) -> Result<()> {
+    let mut both = sides.map(|(side, binary)| (side, Nodes::start(place, side, binary)));
     for (name, window, batches) in [("one", "1", &[][..]), ("closed", "256", &[]), ("bulk", MANY, &BULK)] {
         for (side, nodes) in &mut both {
-            nodes.empty_topic();
+            nodes.new_topic(name);
             nodes.measure(&format!("{side}.{name}"), nodes.produce(batches).args(["--window", window]), found)?;
         }
     }

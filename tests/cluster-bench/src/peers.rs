@@ -1,4 +1,4 @@
-//! Other logs, measured by a command of their own in the same round.
+//! Other logs, measured by a command of their own in the same run.
 
 use crate::{Measures, Result};
 use serde_json::Value;
@@ -8,7 +8,8 @@ use std::process::Command;
 const FIELDS: [&str; 4] = ["records_per_s", "p50_ms", "p99_ms", "server_cpu_s_per_1m"];
 
 /// Runs the command and takes what it found, as `<first word of the peer>.<first letter of the
-/// workload>.<field>`, in lower case.
+/// workload>.<field>`, in lower case. A peer whose name ends in `synced` has `_synced` after its
+/// first word.
 ///
 /// # Errors
 /// It failed, or wrote something else than lines of JSON.
@@ -30,10 +31,11 @@ pub fn measure(command: &str, found: &mut Measures) -> Result<()> {
 fn take(measured: &Value, found: &mut Measures) {
     let text = |field: &str| measured[field].as_str().unwrap_or_default().to_lowercase();
     let (peer, workload) = (text("peer"), text("workload"));
+    let synced = if peer.ends_with("synced") { "_synced" } else { "" };
     let (Some(peer), Some(workload)) = (peer.split(' ').next(), workload.get(..1)) else { return };
     for field in FIELDS {
         if let Some(value) = measured[field].as_f64() {
-            found.insert(format!("{peer}.{workload}.{field}"), value);
+            found.insert(format!("{peer}{synced}.{workload}.{field}"), value);
         }
     }
 }
@@ -46,6 +48,7 @@ mod tests {
     fn a_line_becomes_measures() {
         let mut found = Measures::new();
         take(&serde_json::json!({"peer": "Xlog R3", "workload": "B: one", "p50_ms": 1.5, "errors": 0}), &mut found);
-        assert_eq!(found, Measures::from([("xlog.b.p50_ms".to_string(), 1.5)]));
+        take(&serde_json::json!({"peer": "Xlog R3, synced", "workload": "B: one", "p50_ms": 4.0}), &mut found);
+        assert_eq!(found, Measures::from([("xlog.b.p50_ms".into(), 1.5), ("xlog_synced.b.p50_ms".into(), 4.0)]));
     }
 }

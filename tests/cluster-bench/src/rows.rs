@@ -67,6 +67,13 @@ pub const ROWS: &[Row<'static>] = &[
         "nats.a.records_per_s",
     ),
     row(
+        "the same against NATS JetStream with a sync for each record",
+        Bar::Told,
+        Unit::Times,
+        "closed.records_per_s",
+        "nats_synced.a.records_per_s",
+    ),
+    row(
         "the same against three writers that write and sync as many bytes in the same way, and do nothing else",
         Bar::Told,
         Unit::Percent,
@@ -195,6 +202,7 @@ pub fn pairs(rounds: &[Measures]) -> Vec<Figure> {
     ] {
         for measure in measures {
             compare(("TLS against plain", "tls", "plain"), load, *measure, Bar::Told);
+            compare(("this version against the other", "this", "other"), load, *measure, Bar::Told);
         }
     }
     figures
@@ -229,13 +237,13 @@ impl Row<'_> {
 }
 
 /// The median of a measure over the rounds that have it.
-pub fn middle(rounds: &[Measures], name: &str) -> f64 {
+fn middle(rounds: &[Measures], name: &str) -> f64 {
     let values: Vec<f64> = rounds.iter().filter_map(|round| round.get(name).copied()).collect();
     if values.is_empty() { f64::NAN } else { median(&values) }
 }
 
 /// A figure with as many digits as mean something.
-pub fn text(value: f64) -> String {
+fn text(value: f64) -> String {
     match value {
         value if value >= 100.0 => format!("{value:.0}"),
         value if value >= 1.0 => format!("{value:.1}"),
