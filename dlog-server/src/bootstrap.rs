@@ -2,7 +2,7 @@
 //! others. Only then each node syncs the set, whose hash is the cluster's id. From then on no node
 //! waits for another one to start.
 
-use crate::cli::exit::{Exit, ExitError};
+use crate::exit::{Exit, ExitError};
 use crate::peer::pool::chain;
 use crate::peer::pool::endpoint;
 use crate::readiness::Readiness;

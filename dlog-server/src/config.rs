@@ -13,10 +13,10 @@ pub use client_listeners::ClientListener;
 pub use http::{HttpConfig, HttpMode, Origins};
 
 use crate::certificates::Certificates;
-use crate::cli::units;
 use crate::handles::Handles;
 use crate::listen_on::ListenOn;
 use crate::metrics::process;
+use crate::units;
 use anyhow::{Context, bail, ensure};
 use dlog_core::limits;
 use dlog_protocol::tls::TlsClient;

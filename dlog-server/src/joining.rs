@@ -7,8 +7,8 @@
 //! one.
 
 use crate::bootstrap::{self, BootstrapState};
-use crate::cli::exit::ExitError;
 use crate::config::NodeConfig;
+use crate::exit::ExitError;
 use crate::peer::pool::endpoint;
 use crate::readiness::Readiness;
 use anyhow::{bail, ensure};
@@ -177,7 +177,7 @@ pub async fn check_cluster(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::cli::exit::Exit;
+    use crate::exit::Exit;
     use dlog_protocol::v1;
 
     fn answer() -> JoinResponse {

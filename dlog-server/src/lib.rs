@@ -6,6 +6,7 @@
 //! ([`service`]). Several nodes can live in one process: there are no globals.
 
 pub mod apply;
+pub mod base64;
 pub mod bootstrap;
 pub mod certificates;
 pub mod cli;
@@ -13,6 +14,7 @@ pub mod clock;
 pub mod compare;
 pub mod config;
 pub mod context;
+pub mod exit;
 pub mod gate;
 pub mod grouped_log;
 pub mod groups;
@@ -26,6 +28,7 @@ pub mod metrics;
 pub mod names;
 pub mod node;
 pub mod ops;
+pub mod out;
 pub mod peer;
 pub mod random;
 pub mod readiness;
@@ -34,6 +37,7 @@ pub mod scrub;
 pub mod service;
 pub mod shard;
 pub mod trash;
+pub mod units;
 pub mod version;
 
 /// Says why and ends the process at once: for failures after which nothing this process believes
@@ -41,8 +45,8 @@ pub mod version;
 /// disks and is found again at the next start.
 pub fn fatal(reason: &str) -> ! {
     tracing::error!(reason, "fatal");
-    cli::out::note(format!("fatal: {reason}"));
-    cli::out::note("This process ends at once so that nothing wrong is acked; restart it once the cause is gone.");
+    out::note(format!("fatal: {reason}"));
+    out::note("This process ends at once so that nothing wrong is acked; restart it once the cause is gone.");
     std::process::abort();
 }
 
@@ -50,7 +54,7 @@ pub fn fatal(reason: &str) -> ! {
 /// use. Where the end itself hangs, as it may on a disk that doesn't answer, it is aborted.
 pub fn give_up(reason: &str) -> ! {
     tracing::error!(reason, "giving up");
-    cli::out::note(format!("fatal: {reason}"));
+    out::note(format!("fatal: {reason}"));
     std::thread::spawn(|| std::process::exit(1));
     std::thread::sleep(std::time::Duration::from_secs(2));
     std::process::abort();

@@ -2,8 +2,8 @@
 //! for `/readyz`, for gRPC health and for the metrics, from the moment that its ports are bound
 //! until they are closed.
 
-use crate::cli::out;
 use crate::context::NodeContext;
+use crate::out;
 use crate::peer::outbox::Outboxes;
 use dlog_core::LogId;
 use std::sync::{Arc, Mutex, OnceLock};

@@ -1,7 +1,8 @@
 //! What the verbs share that read and change users, tokens, grants and revocations.
 
-use super::exit::{Exit, ExitError};
-use super::{ClientArgs, out};
+use super::ClientArgs;
+use crate::exit::{Exit, ExitError};
+use crate::out;
 use anyhow::Context;
 use dlog_client::v1::{ChangeAccessRequest, DescribeAccessResponse};
 

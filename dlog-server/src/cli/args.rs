@@ -1,6 +1,7 @@
 //! Flags that many verbs share.
 
-use super::{login, out, units, wrong_port};
+use super::{login, wrong_port};
+use crate::{out, units};
 use anyhow::Context;
 use dlog_client::{Client, ClientOptions, Login};
 use dlog_core::error::{ErrorCode, ErrorDetail, Stage};

@@ -1,8 +1,9 @@
 //! `dlog audit`: who has changed what.
 
 use super::access::cell;
-use super::exit::Exit;
-use super::{ClientArgs, Output, out, runtime, table, units};
+use super::{ClientArgs, Output, runtime, table};
+use crate::exit::Exit;
+use crate::{out, units};
 use anyhow::Context;
 use dlog_client::v1::AuditEntry;
 use serde_json::{Value, json};

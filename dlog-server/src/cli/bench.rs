@@ -8,8 +8,9 @@ pub mod own_topic;
 pub mod reading;
 pub mod sending;
 
-use super::exit::Exit;
-use super::{ClientArgs, Output, out, runtime, units};
+use super::{ClientArgs, Output, runtime};
+use crate::exit::Exit;
+use crate::{out, units};
 use dlog_client::{Acks, Client};
 use dlog_core::TopicName;
 use dlog_core::limits::{PARTITIONS_PER_TOPIC_MAX, RECORD_VALUE_BYTES_MAX};

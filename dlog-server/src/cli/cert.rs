@@ -5,11 +5,12 @@ mod make;
 mod read;
 
 use super::access::{ChangeArgs, LOOK};
-use super::exit::{Exit, ExitError};
-use super::{Output, out, runtime};
+use super::{Output, runtime};
 use crate::certificates::CERTIFICATE;
 use crate::certificates::fields::Fields;
 use crate::config::parse_initial_cluster;
+use crate::exit::{Exit, ExitError};
+use crate::out;
 use anyhow::{Context, bail, ensure};
 use dlog_client::v1::ChangeAccessRequest;
 use dlog_protocol::tls::{Chain, Fingerprint};

@@ -12,8 +12,9 @@ pub mod show;
 mod side_by_side;
 
 use super::args::{TIMEOUT_DEFAULT, WAIT_DEFAULT};
-use super::exit::Exit;
-use super::{ClientArgs, Output, access, out, runtime};
+use super::{ClientArgs, Output, access, runtime};
+use crate::exit::Exit;
+use crate::out;
 use anyhow::Context;
 use dlog_client::v1::HealthResponse;
 use dlog_client::{Client, ErrorCode};

@@ -1,7 +1,8 @@
 //! `dlog completions`: what a shell needs to complete verbs and flags.
 
-use super::exit::Exit;
-use super::{Cli, out};
+use super::Cli;
+use crate::exit::Exit;
+use crate::out;
 use clap::CommandFactory;
 use clap_complete::Shell;
 

@@ -1,6 +1,6 @@
 //! "Are you sure?", for what can't be taken back.
 
-use super::exit::ExitError;
+use crate::exit::ExitError;
 use anyhow::{Context, bail};
 use std::io::{BufRead, IsTerminal};
 
@@ -37,7 +37,7 @@ pub async fn typed(name: &str, what: &str) -> anyhow::Result<()> {
 /// # Errors
 /// If the answer is another one.
 pub async fn agreed(question: &str) -> anyhow::Result<()> {
-    super::out::note(format!("{question} [y/N]"));
+    crate::out::note(format!("{question} [y/N]"));
     if !matches!(answer().await?.to_lowercase().as_str(), "y" | "yes") {
         bail!("nothing was changed: the answer was not yes");
     }

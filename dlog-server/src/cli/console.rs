@@ -1,10 +1,11 @@
 //! `dlog console`: the web console on the user's own machine. It reaches the cluster as any client
 //! does, so an admin's certificate works as a login, and no browser must know the cluster's CA.
 
-use super::exit::Exit;
 use super::signals::StopSignals;
-use super::{ClientArgs, out, runtime};
+use super::{ClientArgs, runtime};
+use crate::exit::Exit;
 use crate::http::{self, Gateway};
+use crate::out;
 use crate::service::listener::ConnectionInfo;
 use anyhow::Context;
 use dlog_client::Token;

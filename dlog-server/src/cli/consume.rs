@@ -6,8 +6,9 @@ pub mod range;
 pub mod sink;
 mod source;
 
-use super::exit::{Exit, ExitError};
-use super::{ClientArgs, Output, out, runtime, similar, units};
+use super::{ClientArgs, Output, runtime, similar};
+use crate::exit::{Exit, ExitError};
+use crate::{out, units};
 use anyhow::Context as _;
 use dlog_client::{ConsumedRecord, ConsumerOptions, End, Error, Offset, OnGap, ReadLevel, Start, TimestampMs};
 use dlog_core::TopicName;

@@ -1,13 +1,13 @@
 //! `dlog dev`: a whole cluster in one process on loopback, for trying things out.
 
 use super::cert::folder::{CA_KEY, FIRST_ADMIN, Folder};
-use super::exit::{Exit, ExitError};
-use super::out::note;
 use super::signals::StopSignals;
 use crate::certificates::Certificates;
 use crate::config::{ClientListener, NodeConfig};
+use crate::exit::{Exit, ExitError};
 use crate::metrics::process;
 use crate::node::Node;
+use crate::out::note;
 use anyhow::Context;
 use dlog_core::limits::PARTITIONS_PER_TOPIC_MAX;
 use std::collections::BTreeMap;

@@ -1,8 +1,9 @@
 //! Runs a verb for several names. A failure for one of them is reported, and the others are still
 //! done.
 
-use super::exit::Exit;
-use super::{Output, out, problem};
+use super::{Output, problem};
+use crate::exit::Exit;
+use crate::out;
 use serde_json::Value;
 
 /// Runs a verb for each name. Ends with 3 if one outcome is unknown, else as the first that failed.

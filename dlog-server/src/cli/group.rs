@@ -5,8 +5,9 @@ pub mod show;
 
 use super::args::{Confirm, ShowArgs};
 use super::each::{self, each};
-use super::exit::Exit;
-use super::{ClientArgs, Output, confirm, out, runtime, table};
+use super::{ClientArgs, Output, confirm, runtime, table};
+use crate::exit::Exit;
+use crate::out;
 use anyhow::Context;
 use dlog_client::Client;
 use dlog_core::TopicName;
@@ -89,7 +90,7 @@ async fn describe(args: DescribeArgs) -> anyhow::Result<Exit> {
         Ok(())
     });
     let exit = exit.await?;
-    let now_ms = super::units::now_ms();
+    let now_ms = crate::units::now_ms();
     let json = |group: &_| show::describe_json(group, now_ms);
     let text = |group: &_| show::describe_text(group, args.members, now_ms);
     each::print(args.output, args.groups.len(), &found, json, text)?;

@@ -4,8 +4,9 @@
 mod place;
 
 use super::consume::sink::Sink;
-use super::exit::Exit;
-use super::{Output, out, runtime};
+use super::{Output, runtime};
+use crate::exit::Exit;
+use crate::out;
 use anyhow::{Context, bail};
 use dlog_core::frame::FrameHeader;
 use dlog_core::write::{ReplicaWrite, WriteOp};

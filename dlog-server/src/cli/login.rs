@@ -1,9 +1,10 @@
 //! `dlog login`, and how verbs read and write login files.
 
-use super::exit::{Exit, ExitError};
-use super::{ClientArgs, Output, out};
+use super::{ClientArgs, Output};
 use crate::certificates::WARN_AHEAD;
 use crate::certificates::fields::Fields;
+use crate::exit::{Exit, ExitError};
+use crate::out;
 use anyhow::{Context, ensure};
 use dlog_client::{Login, Token};
 use dlog_protocol::tls::Chain;

@@ -6,8 +6,9 @@ mod watch;
 
 use super::args::ShowArgs;
 use super::cluster::show;
-use super::exit::Exit;
-use super::{out, runtime};
+use super::runtime;
+use crate::exit::Exit;
+use crate::out;
 use anyhow::Context;
 use dlog_client::v1::NodeChange;
 

@@ -1,8 +1,9 @@
 //! `dlog offsets`: where each partition of a topic begins and ends.
 
 use super::each::each;
-use super::exit::Exit;
-use super::{ClientArgs, Output, out, runtime, similar, table, units};
+use super::{ClientArgs, Output, runtime, similar, table};
+use crate::exit::Exit;
+use crate::{out, units};
 use anyhow::Context;
 use dlog_client::OffsetsQuery;
 use dlog_client::v1::PartitionOffsets;

@@ -3,9 +3,10 @@
 mod relocate;
 mod transfer;
 
-use super::exit::Exit;
 use super::topic::show::{PARTITION_HEADINGS, partition_json, partition_row};
-use super::{ClientArgs, Output, out, runtime, similar, table};
+use super::{ClientArgs, Output, runtime, similar, table};
+use crate::exit::Exit;
+use crate::out;
 use anyhow::Context;
 use dlog_client::v1::TopicDescription;
 use dlog_core::TopicName;

@@ -1,8 +1,9 @@
 //! `dlog placement`: how the replicas are spread over the nodes, and what that risks.
 
 use super::args::ShowArgs;
-use super::exit::Exit;
-use super::{out, runtime, table};
+use super::{runtime, table};
+use crate::exit::Exit;
+use crate::out;
 use anyhow::Context;
 use dlog_client::v1::PlacementResponse;
 use serde_json::{Value, json};

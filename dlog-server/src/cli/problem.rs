@@ -1,7 +1,7 @@
 //! Prints an error: the chain of causes with node, stage and outcome, then the command to try next.
 
-use super::exit::{Exit, ExitError};
-use super::out;
+use crate::exit::{Exit, ExitError};
+use crate::out;
 use dlog_core::error::{ErrorCode, ErrorDetail};
 
 /// Tells an error on standard error and gives the exit code. A closed standard output is no error.

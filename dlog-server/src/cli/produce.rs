@@ -15,9 +15,10 @@ pub mod reader;
 pub mod report;
 pub mod stamp;
 
-use super::exit::{Exit, ExitError};
 use super::progress::{Counted, Progress};
-use super::{ClientArgs, Output, out, problem, runtime, units};
+use super::{ClientArgs, Output, problem, runtime};
+use crate::exit::{Exit, ExitError};
+use crate::{out, units};
 use again::Call;
 use anyhow::Context;
 use bytes::Bytes;

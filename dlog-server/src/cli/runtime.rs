@@ -1,7 +1,7 @@
 //! The runtime that a client verb runs on.
 
-use super::exit::Exit;
-use super::out;
+use crate::exit::Exit;
+use crate::out;
 use anyhow::Context;
 use std::future::Future;
 use std::sync::Arc;

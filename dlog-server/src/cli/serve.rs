@@ -1,8 +1,8 @@
 //! `dlog serve`: one node, until a signal ends it.
 
-use super::exit::{Exit, ExitError};
 use super::signals::StopSignals;
 use crate::config::ServeArgs;
+use crate::exit::{Exit, ExitError};
 use crate::node::Node;
 use anyhow::Context;
 

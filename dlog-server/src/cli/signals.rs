@@ -7,9 +7,9 @@
 //! - SIGUSR1 and SIGUSR2 change nothing: other servers open their logs again, and there is none
 //!   here.
 
-use super::exit::Exit;
-use super::out;
+use crate::exit::Exit;
 use crate::metrics::process;
+use crate::out;
 use anyhow::Context;
 use std::fs::File;
 use std::future::Future;

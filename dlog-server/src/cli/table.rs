@@ -5,7 +5,7 @@
 /// # Errors
 /// If standard output can't be written.
 pub fn print(headings: &[&str], rows: &[Vec<String>]) -> anyhow::Result<()> {
-    super::out::print(&render(headings, rows))
+    crate::out::print(&render(headings, rows))
 }
 
 /// The text of a table, each line ended.

@@ -2,9 +2,10 @@
 
 use super::access::{self, ChangeArgs, LOOK, cell};
 use super::args::ShowArgs;
-use super::exit::Exit;
 use super::new_file::NewFile;
-use super::{login, out, runtime, table, units};
+use super::{login, runtime, table};
+use crate::exit::Exit;
+use crate::{out, units};
 use anyhow::{Context, ensure};
 use dlog_client::Token;
 use dlog_client::v1::{ChangeAccessRequest, NewToken, TokenDescription, TokenRevocation};

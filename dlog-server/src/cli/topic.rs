@@ -6,8 +6,9 @@ mod trim;
 
 use super::args::{Confirm, ShowArgs};
 use super::each::{self, each};
-use super::exit::{Exit, ExitError};
-use super::{ClientArgs, Output, confirm, out, runtime, similar, table, units};
+use super::{ClientArgs, Output, confirm, runtime, similar, table};
+use crate::exit::{Exit, ExitError};
+use crate::{out, units};
 use anyhow::Context;
 use dlog_client::{Client, NewTopic};
 use dlog_core::TopicName;

@@ -4,8 +4,9 @@ pub mod show;
 
 use super::access::{self, ChangeArgs, LOOK};
 use super::args::{Confirm, ShowArgs};
-use super::exit::{Exit, ExitError};
-use super::{out, runtime, token, units};
+use super::{runtime, token};
+use crate::exit::{Exit, ExitError};
+use crate::{out, units};
 use anyhow::ensure;
 use dlog_client::v1::{ChangeAccessRequest, DescribeAccessResponse, Grant, Operation, Quota, Resource};
 use dlog_replication::access::EVERY_USER;

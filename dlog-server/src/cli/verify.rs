@@ -1,9 +1,10 @@
 //! `dlog verify`: checks every checksum of a stopped node's data directory. Never writes.
 
-use super::exit::Exit;
 use super::inspect::{place_text, require_folder};
 use super::progress::Progress;
-use super::{Output, out, runtime};
+use super::{Output, runtime};
+use crate::exit::Exit;
+use crate::out;
 use anyhow::Context;
 use dlog_storage::inspect::Damage;
 use dlog_storage::verify::{VerifyReport, data_directory_watched};

@@ -1,9 +1,10 @@
 //! Waiting for a change that takes time: a bar on a terminal where bytes are copied, else lines,
 //! each with an estimate.
 
+use super::ClientArgs;
 use super::args::WAIT_DEFAULT;
 use super::progress::Progress;
-use super::{ClientArgs, out, units};
+use crate::{out, units};
 use dlog_core::error::{ErrorCode, ErrorDetail, Stage};
 use std::io::IsTerminal;
 use std::time::{Duration, Instant};

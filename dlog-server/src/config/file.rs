@@ -3,8 +3,8 @@
 //! has to be changed.
 
 use super::ServeArgs;
-use crate::cli::exit::{Exit, ExitError};
 use crate::cli::{similar, variables};
+use crate::exit::{Exit, ExitError};
 use anyhow::{Context, anyhow, bail};
 use clap::{Args, Command, FromArgMatches};
 use std::collections::BTreeMap;

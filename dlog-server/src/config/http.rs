@@ -1,7 +1,7 @@
 //! The settings of HTTP on the ports for clients.
 
 use super::NodeConfig;
-use crate::cli::units;
+use crate::units;
 use std::str::FromStr;
 use tonic::codegen::http::uri::Authority;
 

@@ -108,7 +108,7 @@ impl Query {
     /// # Errors
     /// If it has another value, or several.
     pub fn switch(&mut self, name: &str) -> Result<bool, Problem> {
-        let read = |text: &str| if text.is_empty() { Ok(true) } else { crate::cli::units::switch(text) };
+        let read = |text: &str| if text.is_empty() { Ok(true) } else { crate::units::switch(text) };
         Ok(self.read(name, read)?.unwrap_or(false))
     }
 

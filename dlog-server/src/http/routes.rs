@@ -6,7 +6,7 @@ use super::callers::Caller;
 use super::problem::Problem;
 use super::query::{Query, segment};
 use super::{Gateway, cluster, read, recent, session, topics, write};
-use crate::cli::units;
+use crate::units;
 use dlog_client::{Admin, Error, Outcome};
 use dlog_core::error::ErrorCode;
 use std::pin::Pin;

@@ -5,7 +5,7 @@ use super::problem::Problem;
 use super::query::Query;
 use super::routes::Call;
 use crate::cli::consume::range::{From, To};
-use crate::cli::units;
+use crate::units;
 use dlog_client::{Offset, OffsetsQuery, TimestampMs};
 use dlog_core::error::ErrorCode;
 use dlog_core::limits::PARTITIONS_PER_TOPIC_MAX;

@@ -5,7 +5,7 @@ use super::input::{self, Given};
 use super::problem::Problem;
 use super::routes::{Call, is_outdated, within};
 use super::{lines, names};
-use crate::cli::units;
+use crate::units;
 use dlog_client::{Codec, Delivered, Error, Offset, Outcome, Stage, TimestampMs};
 use dlog_core::batch::BatchError;
 use dlog_core::{BatchBuilder, ProducerId, ProducerSequence};

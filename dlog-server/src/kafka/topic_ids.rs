@@ -1,7 +1,7 @@
 //! The UUIDs by which Kafka names topics. They consist of the first eight bytes of the cluster's id
 //! and the topic's id, so no two topics ever share one.
 
-use crate::cli::base64;
+use crate::base64;
 use dlog_core::TopicId;
 use dlog_storage::ClusterId;
 use uuid::Uuid;

@@ -2,10 +2,10 @@
 //! the disk.
 
 use crate::apply::{self, ApplyMessage, ApplySenders, StateMachine};
-use crate::cli::exit::ExitError;
 use crate::clock::Clock;
 use crate::clock::agreement::ClockAgreement;
 use crate::config::NodeConfig;
+use crate::exit::ExitError;
 use crate::groups::states::{States, StatesMachine};
 use crate::metadata::confirmations::{self, Confirmation};
 use crate::metadata::machine::{AppliedWatch, CatalogueMachine};

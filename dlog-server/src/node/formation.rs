@@ -3,17 +3,16 @@
 //! other nodes wait for it.
 
 use crate::bootstrap::{self, BootstrapState};
-use crate::cli::exit::ExitError;
 use crate::config::NodeConfig;
+use crate::exit::ExitError;
 use crate::gate::Gate;
-use crate::joining;
 use crate::peer::incoming;
 use crate::peer::service::{Formed, PeerService};
 use crate::random::random_seed;
 use crate::readiness::Readiness;
 use crate::service::listener;
 use crate::service::listener::limiter::ConnectionStats;
-use crate::version;
+use crate::{joining, version};
 use anyhow::bail;
 use dlog_core::{NodeId, ShardId};
 use dlog_storage::space_keeper::with_room;

@@ -1,7 +1,7 @@
 //! Says `ready`: a line on standard error, and a datagram to the service manager if one asked for
 //! it.
 
-use crate::cli::out;
+use crate::out;
 use std::os::unix::net::UnixDatagram;
 
 /// Reports that the node accepts writes.

@@ -2,7 +2,6 @@
 //! health.
 
 use crate::certificates::WARN_AHEAD;
-use crate::cli::units::show_time;
 use crate::clock::agreement::Verdict;
 use crate::compare::Difference;
 use crate::context::NodeContext;
@@ -10,6 +9,7 @@ use crate::groups::lag::TopicLag;
 use crate::metrics::process;
 use crate::names::name_of_log;
 use crate::replicas::ReplicaHandle;
+use crate::units::show_time;
 use dlog_consensus::{Role, Status};
 use dlog_core::{LogId, Space};
 use dlog_protocol::v1::NodeTrouble;

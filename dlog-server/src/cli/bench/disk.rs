@@ -4,8 +4,9 @@
 //! write, one whose blocks were *allocated* before, and one that is *overwritten* in place (what
 //! the journal does).
 
-use crate::cli::exit::Exit;
-use crate::cli::{Output, out, runtime, table};
+use crate::cli::{Output, runtime, table};
+use crate::exit::Exit;
+use crate::out;
 use anyhow::Context;
 use hdrhistogram::Histogram;
 use rustix::fs::FallocateFlags;
@@ -23,7 +24,7 @@ pub struct DiskArgs {
     #[arg(long, value_name = "DIR")]
     dir: PathBuf,
     /// How long each of the six measurements runs
-    #[arg(long, default_value = "2s", value_parser = crate::cli::units::duration)]
+    #[arg(long, default_value = "2s", value_parser = crate::units::duration)]
     duration: Duration,
     #[command(flatten)]
     output: Output,

@@ -1,6 +1,6 @@
 //! A topic that a measurement makes for itself and deletes at its end.
 
-use crate::cli::out;
+use crate::out;
 use anyhow::Context;
 use dlog_client::{Admin, Client, NewTopic};
 

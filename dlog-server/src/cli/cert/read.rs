@@ -1,8 +1,9 @@
 //! Shows certificates.
 
 use crate::certificates::fields::Fields;
-use crate::cli::exit::Exit;
-use crate::cli::{Output, login, out};
+use crate::cli::{Output, login};
+use crate::exit::Exit;
+use crate::out;
 use anyhow::Context;
 use dlog_client::Login;
 use dlog_protocol::tls::{self, Chain};

@@ -15,7 +15,7 @@ pub mod batches;
 pub mod groups;
 mod users;
 
-use crate::cli::out;
+use crate::out;
 use anyhow::{Context, bail};
 use batches::Extent;
 use serde::de::DeserializeOwned;

@@ -1,6 +1,6 @@
 //! Which topics a backup or restore is about: all, or those that `--topic` names.
 
-use crate::cli::out;
+use crate::out;
 use anyhow::bail;
 use dlog_core::TopicName;
 

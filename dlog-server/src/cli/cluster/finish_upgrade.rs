@@ -1,7 +1,8 @@
 //! `dlog cluster finish-upgrade`: the new version stays, and older ones are refused from then on.
 
-use crate::cli::exit::Exit;
-use crate::cli::{ClientArgs, Output, out};
+use crate::cli::{ClientArgs, Output};
+use crate::exit::Exit;
+use crate::out;
 use anyhow::Context;
 use dlog_client::v1::FinishUpgradeResponse;
 use serde_json::json;

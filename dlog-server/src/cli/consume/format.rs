@@ -1,6 +1,6 @@
 //! How a record is printed: raw, JSON, or by a format string.
 
-use crate::cli::base64;
+use crate::base64;
 use bytes::Bytes;
 use dlog_client::Header;
 use serde_json::{Value, json};

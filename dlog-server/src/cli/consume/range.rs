@@ -1,6 +1,6 @@
 //! Where to begin and where to end, as written on the command line.
 
-use crate::cli::units;
+use crate::units;
 
 /// `--from`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -1,8 +1,9 @@
 //! `dlog group seek`: moves the positions of a group.
 
 use crate::cli::consume::range::From;
-use crate::cli::exit::Exit;
-use crate::cli::{ClientArgs, out, similar, units};
+use crate::cli::{ClientArgs, similar};
+use crate::exit::Exit;
+use crate::{out, units};
 use anyhow::{Context, bail};
 use dlog_client::v1::{GroupPosition, PartitionOffsets};
 use dlog_client::{ErrorCode, OffsetsQuery, TimestampMs};

@@ -2,8 +2,9 @@
 //! node is to the cluster.
 
 use super::watch;
-use crate::cli::exit::Exit;
-use crate::cli::{ClientArgs, out, units};
+use crate::cli::ClientArgs;
+use crate::exit::Exit;
+use crate::{out, units};
 use anyhow::Context;
 use dlog_client::v1::{ChangeNodeResponse, NodeChange, NodeChangeStep};
 

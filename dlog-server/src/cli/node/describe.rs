@@ -3,8 +3,9 @@
 
 use crate::cli::cluster::show;
 use crate::cli::each::{self, each};
-use crate::cli::exit::Exit;
-use crate::cli::{ClientArgs, Output, table, units};
+use crate::cli::{ClientArgs, Output, table};
+use crate::exit::Exit;
+use crate::units;
 use anyhow::Context;
 use dlog_client::histogram::quantile_us;
 use dlog_client::v1::{KafkaClient, NodeStatsResponse, NodeStatus, TopicDescription};

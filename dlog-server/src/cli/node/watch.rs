@@ -1,7 +1,8 @@
 //! Watches a change of a node until it is through.
 
+use crate::cli::ClientArgs;
 use crate::cli::waiting::{Left, wait};
-use crate::cli::{ClientArgs, out, units};
+use crate::{out, units};
 use dlog_client::Client;
 use dlog_client::v1::{NodeChange, NodeChangeStep, NodeStatus, PartitionDescription, PartitionMove, TopicDescription};
 use std::collections::BTreeSet;

@@ -1,9 +1,10 @@
 //! `dlog partition move`: moves the replicas of a partition to the nodes that are named.
 
 use super::transfer::place;
-use crate::cli::exit::Exit;
 use crate::cli::waiting::{Left, wait};
-use crate::cli::{ClientArgs, out, similar, units};
+use crate::cli::{ClientArgs, similar};
+use crate::exit::Exit;
+use crate::{out, units};
 use anyhow::Context;
 use dlog_client::v1::TopicDescription;
 use dlog_core::TopicName;

@@ -1,8 +1,9 @@
 //! `dlog partition transfer`: hands leadership of a partition to another of its replicas.
 
 use crate::cli::args::WAIT_DEFAULT;
-use crate::cli::exit::Exit;
-use crate::cli::{ClientArgs, out, similar};
+use crate::cli::{ClientArgs, similar};
+use crate::exit::Exit;
+use crate::out;
 use anyhow::Context;
 use dlog_client::{Client, ErrorCode};
 use dlog_core::TopicName;

@@ -1,7 +1,7 @@
 //! A record as `dlog consume -f json` prints it, read back.
 
 use super::{kcat, malformed};
-use crate::cli::base64;
+use crate::base64;
 use bytes::Bytes;
 use dlog_client::{Header, Record, TimestampMs};
 use serde::de::{Error, IgnoredAny, MapAccess, Visitor};

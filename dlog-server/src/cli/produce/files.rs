@@ -1,7 +1,7 @@
 //! The input: standard input, or several files with continuous line numbers.
 
 use super::again::shell_line;
-use crate::cli::out;
+use crate::out;
 use anyhow::{Context, anyhow};
 use std::collections::VecDeque;
 use std::fs::File;
@@ -110,7 +110,7 @@ impl Starts {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::cli::exit::Exit;
+    use crate::exit::Exit;
 
     #[test]
     fn what_cannot_be_opened_is_named() {

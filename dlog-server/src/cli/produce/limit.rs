@@ -1,7 +1,8 @@
 //! The topic's bound on a batch, checked before a record is sent: so a line that no batch can hold
 //! is named, and those before it are not caught up in its refusal.
 
-use crate::cli::{similar, units};
+use crate::cli::similar;
+use crate::units;
 use dlog_client::{Admin, Client, Codec, Error, ErrorCode, Record, Stage};
 use dlog_core::BatchBuilder;
 use dlog_core::error::ErrorDetail;

@@ -1,7 +1,7 @@
 //! The report about the records. It is printed at every end, also after an error or Ctrl-C.
 
 use super::ranges::Ranges;
-use crate::cli::units;
+use crate::units;
 use serde::Serialize;
 use std::collections::BTreeMap;
 use std::time::Duration;

@@ -1,7 +1,7 @@
 //! A record's time as a line of JSON says it: RFC 3339, or a number in some unit since 1970.
 
 use super::pick::{Pointer, unquote};
-use crate::cli::units;
+use crate::units;
 use jiff::Timestamp;
 
 /// 1990 and 2100 in seconds. A number between them counts as a time even without a unit.

@@ -2,8 +2,9 @@
 
 use super::{setting, settings, show};
 use crate::cli::each::each;
-use crate::cli::exit::Exit;
-use crate::cli::{ClientArgs, out, similar};
+use crate::cli::{ClientArgs, similar};
+use crate::exit::Exit;
+use crate::out;
 use anyhow::Context;
 use dlog_client::Client;
 use dlog_core::TopicName;

@@ -1,6 +1,6 @@
 //! Shows topics as tables and as JSON.
 
-use crate::cli::units;
+use crate::units;
 use dlog_client::v1::{PartitionDescription, Placement, TopicDescription, TopicSummary};
 use serde_json::{Value, json};
 use std::collections::BTreeMap;

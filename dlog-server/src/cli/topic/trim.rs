@@ -2,8 +2,9 @@
 
 use crate::cli::args::Confirm;
 use crate::cli::consume::range::From;
-use crate::cli::exit::Exit;
-use crate::cli::{ClientArgs, confirm, out, runtime, similar, units};
+use crate::cli::{ClientArgs, confirm, runtime, similar};
+use crate::exit::Exit;
+use crate::{out, units};
 use anyhow::Context;
 use dlog_client::{Client, Offset, OffsetsQuery, TimestampMs};
 use dlog_core::TopicName;

@@ -2,8 +2,8 @@
 
 use super::{Archive, read_json, write_json};
 use crate::cli::cluster::choice;
-use crate::cli::out;
 use crate::cli::user::show::User;
+use crate::out;
 use crate::service::security::convert::grant_message;
 use anyhow::Context;
 use dlog_client::v1::{ChangeAccessRequest, DescribeAccessResponse, Quota};

@@ -3,7 +3,7 @@
 use crate::cli::cluster::archive::batches::{Batches, Extent};
 use crate::cli::cluster::archive::groups::PositionFile;
 use crate::cli::cluster::archive::{Archive, TopicFile};
-use crate::cli::out;
+use crate::out;
 use anyhow::Context;
 use dlog_client::v1::GroupPosition;
 use dlog_client::{Client, ErrorCode};
