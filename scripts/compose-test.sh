@@ -138,6 +138,8 @@ if command -v kcat >/dev/null; then
     done
     say "a Kafka client on the host reaches ${brokers//$'\n'/, }"
 fi
+secret=$(grep -oP 'dlog_\w{10}_\K\w{43}' "$top/kcat.login")
+[ -z "$(docker exec "$n1" grep -rlsF "$secret" /var/lib/dlog; "${compose[@]}" logs 2>&1 | grep -F "$secret")" ] || die "a node kept a token"
 
 [ "$(docker exec "$n1" id -u)" = 7411 ] || die "the node doesn't run as an ordinary user"
 if docker exec "$n1" sh -c 'echo >/usr/local/bin/x' 2>/dev/null; then die "the root file system can be written to"; fi

@@ -220,6 +220,11 @@ run() {
             diff -u "$expected" "${expected%.expected}.printed" >&2 || true
         }
     done
+    # The nodes' data directories and logs must have no token's secret.
+    local secrets kept
+    secrets=$(grep -ohsP 'dlog_\w{10}_\K\w{43}' "$folder"/*.login "$out"/*.printed || true)
+    mapfile -t kept < <(find "$folder" -name identity -printf '%h\n' -o -name '*.log' -print)
+    if [ -n "$secrets" ] && LC_ALL=C grep -rlaF "$secrets" /dev/null "${kept[@]}" >&2; then failed="a node kept a token"; fi
     if [ -n "$failed" ]; then
         say "$file: FAILED: $failed. What it ran:"
         cat "$out/script" >&2

@@ -14,7 +14,7 @@
 
 use dlog_core::NodeId;
 use std::cmp::Reverse;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 /// The intended scatter width, which the paper uses for clusters of a hundred nodes and more. In a
 /// small cluster, the scatter width is at most the number of other nodes.
@@ -35,8 +35,6 @@ pub struct Candidate {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Copysets {
     sets: Vec<Vec<NodeId>>,
-    nodes: usize,
-    replicas: usize,
 }
 
 impl Copysets {
@@ -48,7 +46,7 @@ impl Copysets {
             candidates.iter().map(|candidate| (candidate.node, candidate.rack.as_deref())).collect();
         let nodes = candidates.len();
         if replicas == 0 || nodes < replicas {
-            return Copysets { sets: Vec::new(), nodes, replicas };
+            return Copysets { sets: Vec::new() };
         }
         let mut generator = Generator::new(&candidates, replicas);
         let permutations = permutations(nodes, replicas, scatter_width);
@@ -58,36 +56,13 @@ impl Copysets {
         while generator.least_use() < permutations {
             sets.push(generator.next_set());
         }
-        Copysets { sets, nodes, replicas }
+        Copysets { sets }
     }
 
     /// The sets in the order in which they were drawn. With few nodes a set may occur more than
     /// once.
     pub fn sets(&self) -> &[Vec<NodeId>] {
         &self.sets
-    }
-
-    /// How many different sets there are.
-    pub fn distinct(&self) -> usize {
-        self.sets.iter().collect::<BTreeSet<_>>().len()
-    }
-
-    /// The number of other nodes with which `node` shares a set.
-    pub fn scatter_width(&self, node: NodeId) -> usize {
-        let sets = self.sets.iter().filter(|set| set.contains(&node));
-        sets.flatten().filter(|&&other| other != node).collect::<BTreeSet<_>>().len()
-    }
-
-    /// The probability, 0 to 1, that R random nodes that fail together are exactly one of the sets,
-    /// where R is the number of replicas.
-    pub fn loss_chance(&self) -> f64 {
-        let mut chance = self.distinct() as f64;
-        // Divide by the number of choices, n! / (k! (n - k)!), one factor at a time to avoid an
-        // overflow.
-        for step in 0..self.replicas {
-            chance *= (step + 1) as f64 / (self.nodes - step) as f64;
-        }
-        chance.min(1.0)
     }
 }
 

@@ -5,6 +5,7 @@ import socket
 import ssl
 import subprocess
 import time
+import urllib.request
 
 from browser import ENTER
 from nodes import DLOG, dlog
@@ -36,6 +37,14 @@ class Closed(InBrowser):
         for user, rights in USERS.items():
             self.admin("user", "create", user, *rights, "--save", self.folder / f"{user}.login")
             self.tokens[user] = re.search(r'"(dlog_\w+)"', (self.folder / f"{user}.login").read_text())[1]
+
+    def tearDown(self):
+        """Only the login files have the secrets: no data, log or metric does."""
+        with urllib.request.urlopen(f"http://127.0.0.1:{self.port + 2}/metrics", timeout=60) as page:
+            (self.folder / "metrics").write_bytes(page.read())
+        secrets = "\n".join(token[-49:-6] for token in self.tokens.values())
+        found = subprocess.run(["grep", "-rlaF", secrets, self.folder], capture_output=True, text=True, check=False)
+        self.assertCountEqual(found.stdout.splitlines(), [str(self.folder / f"{user}.login") for user in USERS])
 
     def admin(self, *arguments):
         return dlog(f"127.0.0.1:{self.port}", *arguments, "--login", self.certs / "admin.login")

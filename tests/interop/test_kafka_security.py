@@ -6,6 +6,7 @@ import subprocess
 import threading
 import time
 import unittest
+import urllib.request
 
 import confluent_kafka
 import kafka
@@ -50,6 +51,11 @@ class SecuredNodes(Nodes):
         secrets = "\n".join(
             self.settings(login.stem, "grpc")["authorization"][-49:-6] for login in self.folder.glob("*.login")
         )
+        for name, command in self.commands.items():
+            if self.processes[name].poll() is None:
+                ops = command[command.index("--ops-listen") + 1]
+                with urllib.request.urlopen(f"http://{ops}/metrics", timeout=60) as page:
+                    (self.folder / f"{name}.metrics").write_bytes(page.read())
         search = ["grep", "-rlaF", "--exclude=*.login", secrets, self.folder]
         found = secrets and subprocess.run(search, capture_output=True, check=False).stdout
         super().stop()

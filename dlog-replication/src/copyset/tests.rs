@@ -2,6 +2,7 @@
 
 use super::*;
 use proptest::prelude::*;
+use std::collections::BTreeSet;
 
 fn candidates(racks: &[Option<u32>]) -> Vec<Candidate> {
     let candidate =
@@ -44,10 +45,6 @@ fn nothing_can_be_drawn_from_too_few() {
 fn few_sets_make_loss_rare() {
     let copysets = Copysets::generate(&candidates(&[None; 99]), 3, 10);
     assert_eq!(copysets.sets().len(), 5 * 33);
-    assert!(copysets.distinct() <= 165);
-    let choices = 99.0 * 98.0 * 97.0 / 6.0;
-    assert!((copysets.loss_chance() - copysets.distinct() as f64 / choices).abs() < 1e-12);
-    assert_eq!(Copysets::generate(&candidates(&[None; 3]), 3, 10).loss_chance(), 1.0);
 }
 
 proptest! {
@@ -67,7 +64,8 @@ proptest! {
             prop_assert!(set.is_sorted_by(|a, b| a < b));
         }
         for node in 1..=nodes as u32 {
-            let scatter = copysets.scatter_width(NodeId(node));
+            let shared = copysets.sets().iter().filter(|set| set.contains(&NodeId(node))).flatten();
+            let scatter = shared.filter(|other| other.0 != node).collect::<BTreeSet<_>>().len();
             prop_assert!((replicas - 1..=permutations * (replicas - 1)).contains(&scatter));
         }
     }

@@ -176,11 +176,10 @@ impl Outgoing {
             tracing::info!(node = name, address, "connected to a node");
         }
         *backoff = BACKOFF_FIRST;
-        let takes_heartbeats = first.hello.is_some_and(|hello| hello.takes_heartbeats);
         // Sending and receiving go on at the same time: a peer that is cut off accepts no bundle,
         // and only its silence shows it.
         tokio::select! {
-            sent = self.send(queue, &mut bundles, takes_heartbeats) => sent?,
+            sent = self.send(queue, &mut bundles) => sent?,
             why = self.hear(&mut notices) => return Err(why.into()),
             error = self.gate.node_refused(&transport) => return Err(error.message.into()),
         }
@@ -189,12 +188,7 @@ impl Outgoing {
     }
 
     /// Sends the queued messages until the queue is closed.
-    async fn send(
-        &self,
-        queue: &mut OutboxEnd,
-        bundles: &mut MessageWriter<WriteHalf>,
-        takes_heartbeats: bool,
-    ) -> Result<(), String> {
+    async fn send(&self, queue: &mut OutboxEnd, bundles: &mut MessageWriter<WriteHalf>) -> Result<(), String> {
         let mut told = Reported::default();
         let mut beat = tokio::time::interval(REPORT_SYNCED_INTERVAL);
         beat.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
@@ -202,7 +196,7 @@ impl Outgoing {
             let bundle = tokio::select! {
                 item = queue.next() => match item {
                     Some(item) => {
-                        let bundle = bundle(item, queue, takes_heartbeats, &self.arrivals);
+                        let bundle = bundle(item, queue, &self.arrivals);
                         // Read after the last message was taken: see `synced`.
                         PeerBundle { synced: self.hello.synced().take_risen(&mut told), ..bundle }
                     }
@@ -259,17 +253,14 @@ fn ended(error: &io::Error) -> String {
 }
 
 /// A bundle of `first` and what else is queued, up to the bound.
-fn bundle(first: OutboxItem, queue: &mut OutboxEnd, takes_heartbeats: bool, arrivals: &Arrivals) -> PeerBundle {
+fn bundle(first: OutboxItem, queue: &mut OutboxEnd, arrivals: &Arrivals) -> PeerBundle {
     let mut bundle = PeerBundle::default();
     let mut bytes = 0;
     let mut next = Some(first);
     while let Some(item) = next {
         bytes += item.weight();
         match item {
-            OutboxItem::Heartbeats(heartbeats) if takes_heartbeats => heartbeats::pack(&heartbeats, &mut bundle),
-            OutboxItem::Heartbeats(heartbeats) => {
-                bundle.messages.extend(heartbeats.into_iter().map(|heartbeat| convert::to_wire(heartbeat.into())));
-            }
+            OutboxItem::Heartbeats(heartbeats) => heartbeats::pack(&heartbeats, &mut bundle),
             OutboxItem::Message(message) => {
                 arrivals.add(&message, &mut bundle);
                 bundle.messages.push(convert::to_wire(message));
@@ -278,39 +269,4 @@ fn bundle(first: OutboxItem, queue: &mut OutboxEnd, takes_heartbeats: bool, arri
         next = if bytes < limits::PEER_BUNDLE_BYTES_MAX { queue.try_next() } else { None };
     }
     bundle
-}
-
-#[cfg(test)]
-mod tests {
-    use super::super::outbox::{Outboxes, TurnMessages};
-    use super::*;
-    use dlog_core::ReplicaId;
-    use dlog_protocol::v1;
-
-    /// A version from before knows of no columns: without heartbeats it would elect others all the
-    /// time.
-    #[test]
-    fn who_takes_no_heartbeats_gets_messages() {
-        let outboxes = Outboxes::default();
-        let mut queue = outboxes.open(NodeId(2), Priority::Consensus).expect("first");
-        let sent = v1::RaftMessage {
-            log: 7,
-            from: ReplicaId::new(NodeId(1), 3).0,
-            to: ReplicaId::new(NodeId(2), 4).0,
-            kind: v1::RaftMessageKind::Heartbeat.into(),
-            term: 5,
-            commit: 6,
-            ..v1::RaftMessage::default()
-        };
-        for takes_heartbeats in [true, false] {
-            let message = convert::from_wire(sent.clone()).expect("a known kind");
-            let mut messages = TurnMessages::default();
-            messages.push(message);
-            outboxes.send(messages, &Inbox::new().0);
-            let arrivals = Arrivals { replicas: Arc::default(), clock: Arc::default() };
-            let bundle = bundle(queue.try_next().expect("sent"), &mut queue, takes_heartbeats, &arrivals);
-            assert_eq!(bundle.heartbeats.is_some(), takes_heartbeats);
-            assert_eq!(bundle.messages, if takes_heartbeats { vec![] } else { vec![sent.clone()] });
-        }
-    }
 }

@@ -32,7 +32,8 @@ const MEANT: [Meant<'_>; 9] = [
 /// Input, options, and what the error names.
 type Helped<'a> = (&'a [u8], &'a [&'a str], &'a [&'a str]);
 
-const HELPED: [Helped<'_>; 10] = [
+const HELPED: [Helped<'_>; 11] = [
+    (b"{\"id\":1}\r{\"id\":2}\r", &["--key-json", "/id"], &["carriage returns", r"`tr '\r' '\n'`"]),
     (b"{\n  \"id\": 1\n}\n", &["--key-json", "/id"], &["line 1:", "`jq -c .`"]),
     (b"{\n  \"id\": 1\n}\n", &["--timestamp-json", "/id"], &["line 1:", "`jq -c .`"]),
     (b"{\n  \"value\": \"v\"\n}\n", &["--format", "json"], &["line 1:", "`jq -c .`"]),

@@ -103,6 +103,8 @@ pub fn parse(line: &[u8], partition_wanted: bool) -> Result<(Option<u32>, Record
         return kcat::parse(line).map(|(partition, record)| (partition_wanted.then_some(partition), record));
     }
     let envelope: Envelope<'_> = parsed.map_err(|error| {
+        // In a line that is no JSON, an unknown field before the break would mislead.
+        let error = serde_json::from_slice::<serde::de::IgnoredAny>(line).err().unwrap_or(error);
         let hint = if error.is_data() { "; without --format json each line is a value as it stands" } else { "" };
         format!("{}{hint}", malformed::explain(&error, line))
     })?;

@@ -1,6 +1,7 @@
 //! Lines of a file or of standard input, in chunks: what one read gave, up to its last newline.
 //! Memory is bounded by the longest line allowed and by how many chunks the caller keeps.
 
+use crate::out;
 use bytes::{Bytes, BytesMut};
 use dlog_core::limits::RECORD_VALUE_BYTES_MAX;
 use std::io::{self, Read};
@@ -256,6 +257,10 @@ impl<R: Read> Lines<R> {
     fn take_rest(&mut self) -> Option<Chunk> {
         let rest = self.buffer.split().freeze();
         self.searched = 0;
+        if !self.reading.any_bytes && !self.reading.keep_cr && rest.trim_ascii_end().contains(&b'\r') {
+            let line = self.next_line;
+            out::note(format!("line {line} has carriage returns inside; if they end lines, use `tr '\\r' '\\n'`"));
+        }
         let chunk = (!rest.is_empty()).then(|| Chunk { first_line: self.next_line, lines: vec![rest] });
         self.next_line += u64::from(chunk.is_some());
         chunk

@@ -105,9 +105,10 @@ mod tests {
             (r#""payload":{"a":1}"#, "without -s"),
             (r#""payload":null,"payload_error":"no schema""#, "no schema"),
             (r#""headers":["a"],"payload":null"#, "in turn"),
+            (r#""payload":"cut"#, "JSON"),
         ] {
             let error = envelope::parse(&line(rest.as_bytes()), false).expect_err(rest);
-            assert!(error.contains(part), "{rest}: {error}");
+            assert!(error.contains(part) && !error.contains("unknown field"), "{rest}: {error}");
         }
     }
 }
