@@ -60,7 +60,7 @@ export const group = (query, name) => ({
       rows.length ? table("Positions", ["Partition:name", "Read by:name.extra", "Position:number.extra", "End:number.extra", "Behind:number", "Oldest:number"], rows)
         : empty("It has no position yet"),
       pager(query, { rows, total: positions.length }, {}),
-      topic && may("read", topic) && [h("h2", {}, "Let it go on elsewhere"), command(`dlog group seek ${word(name)} --topic ${word(topic)} --to @-1h --dry-run`)],
+      topic && may("read", topic) && [h("h2", {}, "Move its position"), command(`dlog group seek ${word(name)} --topic ${word(topic)} --to @-1h --dry-run`)],
     ];
   },
 });

@@ -12,7 +12,7 @@ function change({ name, state, alive }) {
   const confirm = ({ steps }) => dialog(`${verb} ${name}?`, [
     h("p", {}, verb === "Drain" ? `${name} hands over ${some(steps.length, "leadership")} and keeps its data.` : `${name} may lead partitions again.`),
     steps.length > 0 && h("ul.card.lines", {},
-      steps.slice(0, 5).map((step) => h("li", {}, `${step.topic} / ${step.partition} goes to ${step.to}`)),
+      steps.slice(0, 5).map((step) => h("li", {}, `${step.topic === "__coordinator" ? "Consumer groups" : step.topic} / ${step.partition} goes to ${step.to}`)),
       steps.length > 5 && h("li.quiet", {}, `and ${count(steps.length - 5)} more`)),
   ], `${verb} ${name}`, () => post(path).then(refresh));
   return verb && alive && button(verb, () => post(`${path}?dry_run`).then(confirm, (error) => tell(error.message)), "plain");

@@ -94,7 +94,7 @@ export function records(query, topic) {
       choice("Partition", partition, partitionChoices(partitions, partition), (value) => go({ partition: value, from: starts === STARTS && from })),
       field("Value has", "contains", { type: "search", value: contains }),
       field("Key is", "key", { value: key }),
-      field("Header", "header", { value: header, placeholder: "name:beginning" }),
+      field("Header", "header", { value: header, placeholder: "name:value" }),
       h("button", {}, "Find"),
       h("button.live", { type: "button", "aria-pressed": String(isLive), onclick: switchLive }, "Live"));
   }
