@@ -22,10 +22,8 @@ const SYNCS: usize = 128;
 /// Writes of 1 MiB of each writer: as many bytes as a node writes while it is measured. The first
 /// hundreds of megabytes go up to twice as fast, into memory that was in use a moment ago.
 const LARGE: usize = 600;
-/// Between two records of the open loop.
-const PACE: Duration = Duration::from_millis(1);
-/// Records of it.
-const PACED: usize = 4000;
+/// How long an open loop takes.
+const PACED_SECONDS: usize = 4;
 
 /// Writes with fdatasync of three threads, each in a file of its own: 1 KiB over what was written
 /// before, 1 MiB into fresh blocks, and what a node writes for a stream of records.
@@ -34,7 +32,7 @@ const PACED: usize = 4000;
 /// The system's.
 pub fn measure(place: &Place, found: &mut Measures) -> Result<()> {
     // First: the disk is busy for a while after large files were written and removed.
-    let acks = paced_quorum(place)?;
+    let acks = paced_quorum(place, 1000)?;
     found.insert("disk.paced.p99_ms".into(), quantile(&acks, 0.99) / 1000.0);
     let small =
         at_once(place, Layout::Overwritten, 1000 * RECORD_BYTES, |_, file| write_synced(file, RECORD_BYTES, 1000))?;
@@ -50,27 +48,28 @@ pub fn measure(place: &Place, found: &mut Measures) -> Result<()> {
     Ok(())
 }
 
-/// Microseconds after which two of three writers have synced each record of an open loop.
+/// Microseconds after which two of three writers have synced each of `rate` records a second.
 ///
 /// # Errors
 /// The system's.
-pub fn paced_quorum(place: &Place) -> io::Result<Vec<f64>> {
-    let writers = at_once(place, Layout::Overwritten, PACED * RECORD_BYTES, |_, file| paced(file))?;
+pub fn paced_quorum(place: &Place, rate: u32) -> io::Result<Vec<f64>> {
+    let (count, pace) = (PACED_SECONDS * rate as usize, Duration::from_secs(1) / rate);
+    let writers = at_once(place, Layout::Overwritten, count * RECORD_BYTES, |_, file| paced(file, count, pace))?;
     // The middle one of three is the second: it makes the quorum.
     let quorum = |record: usize| median(&writers.iter().map(|each| each[record]).collect::<Vec<_>>());
-    Ok((0..PACED).map(quorum).collect())
+    Ok((0..count).map(quorum).collect())
 }
 
 /// Microseconds after which one writer has synced each record of an open loop, from when it was
 /// due: whoever is late writes all that is due at once. No ack can come sooner than the second of
 /// three writers.
-fn paced(file: &File) -> io::Result<Vec<f64>> {
-    let bytes = vec![1u8; PACED * RECORD_BYTES];
-    let due_at = |record: usize| PACE * record as u32;
-    let (began, mut each) = (Instant::now(), Vec::with_capacity(PACED));
-    while each.len() < PACED {
+fn paced(file: &File, count: usize, pace: Duration) -> io::Result<Vec<f64>> {
+    let bytes = vec![1u8; count * RECORD_BYTES];
+    let due_at = |record: usize| pace * record as u32;
+    let (began, mut each) = (Instant::now(), Vec::with_capacity(count));
+    while each.len() < count {
         std::thread::sleep(due_at(each.len()).saturating_sub(began.elapsed()));
-        let due = PACED.min((began.elapsed().as_nanos() / PACE.as_nanos()) as usize + 1);
+        let due = count.min((began.elapsed().as_nanos() / pace.as_nanos()) as usize + 1);
         let from = each.len() * RECORD_BYTES;
         file.write_all_at(&bytes[from..due * RECORD_BYTES], from as u64)?;
         file.sync_data()?;

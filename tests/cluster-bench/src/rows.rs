@@ -1,6 +1,7 @@
 //! The rows of the page: which measures make a ratio, and what it must reach.
 
 use crate::Measures;
+use crate::events::{EVENTS, RATE};
 use dlog_storage_bench::figure::{Bar, Figure, Unit, median};
 
 /// One row.
@@ -211,10 +212,10 @@ pub fn pairs(rounds: &[Measures]) -> Vec<Figure> {
 /// The rows of acks beside events.
 pub fn events(rounds: &[Measures]) -> Vec<Figure> {
     let mut figures = Vec::new();
-    for (event, what) in crate::events::EVENTS {
+    for (event, what) in EVENTS {
         for (measure, name, most) in [("p99_ms", "p99", 2.0), ("p999_ms", "p99.9", 3.0)] {
             let [of, against] = ["acks", "bare"].map(|who| format!("{who}.{event}.{measure}"));
-            let what = format!("1,000 records/s {what}, {name}: against bare writers at the same time");
+            let what = format!("{RATE} records/s {what}, {name}: against bare writers at the same time");
             figures.extend(row(&what, Bar::AtMost(most), Unit::Times, &of, &against).figure(rounds));
         }
     }
