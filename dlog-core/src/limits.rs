@@ -272,7 +272,8 @@ pub const JOURNAL_FILE_BYTES: u64 = 64 * MIB as u64;
 /// table changed.
 pub const CHECKPOINT_TABLE_BYTES_MAX: usize = 16 * KIB;
 /// Unsynced bytes of a log's segments at which they are synced, without waiting for a checkpoint.
-/// Acks wait during such a sync, some 3 ms with this value. A smaller one costs more syncs.
+/// Acks wait during such a sync, some 3 ms with this value. A smaller one costs more syncs, so
+/// only a shard with a light load syncs earlier.
 pub const SEGMENT_UNSYNCED_BYTES_MAX: u64 = 2 * MIB as u64;
 /// Unsynced bytes of all logs of a shard together. Above this, the shard syncs the log that was
 /// written to longest ago, which bounds the work of a checkpoint. A smaller value costs more syncs

@@ -21,7 +21,7 @@ use std::time::Duration;
 /// After this long without work, a seal proves that the last sync succeeded.
 const IDLE_BEFORE_SEAL: Duration = Duration::from_millis(5);
 /// The pause between two slices of a journal file that is prepared in idle time: some 20 MB/s.
-const PREPARE_EVERY: Duration = Duration::from_millis(50);
+const PREPARE_EVERY: Duration = Duration::from_millis(12);
 /// After this long without a write, the committer makes a checkpoint if there were changes since
 /// the last one. An idle log then has nothing to replay, and its files have the commit index.
 const IDLE_BEFORE_CHECKPOINT: Duration = Duration::from_millis(800);
@@ -54,7 +54,7 @@ impl Default for CommitterOptions {
     fn default() -> CommitterOptions {
         CommitterOptions {
             group_bytes: limits::JOURNAL_GROUP_BYTES_TARGET,
-            slice_bytes: 1 << 20,
+            slice_bytes: 256 << 10,
             removal_every: Duration::from_secs(5),
             ballast_after: Duration::from_secs(5),
         }

@@ -12,7 +12,7 @@ const CHECK_INTERVAL: Duration = Duration::from_millis(100);
 const REPORT_INTERVAL: Duration = Duration::from_secs(1);
 /// The pause between two slices of ballast under load, because each slice costs a sync. Also the
 /// pause after a slice that found no room.
-const BALLAST_EVERY: Duration = Duration::from_secs(1);
+const BALLAST_EVERY: Duration = Duration::from_millis(250);
 
 /// The room of one shard's disk.
 pub(crate) struct Room<D: Disk> {

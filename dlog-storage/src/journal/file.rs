@@ -17,9 +17,8 @@ const GENERATION_MAX: u64 = i64::MAX as u64;
 /// Bytes of zeros in one write while a file is prepared. A journal group may have to wait for it,
 /// so it is short.
 const FILL_BYTES: usize = 256 << 10;
-/// Bytes per sync while a file is prepared. A single sync at the end would write the whole file,
-/// and every ack on that disk would wait for it: 200 ms for 64 MiB at 300 MB/s. A sync of this size
-/// takes about 3 ms.
+/// The most bytes per sync while a file is prepared. Every ack on that disk waits for such a sync,
+/// about 3 ms. Under a light load, each slice is synced by itself.
 const FILL_SYNC_BYTES: u64 = 1 << 20;
 
 static ZEROS: [u8; FILL_BYTES] = [0; FILL_BYTES];
@@ -151,7 +150,8 @@ impl<F: DiskFile> Filling<F> {
             let written = self.target.file.write_at(&[&ZEROS[..count as usize]], self.filled);
             written.map_err(|error| StorageError::io("write", &self.target.path, error))?;
             self.filled += count;
-            if self.filled - self.synced >= FILL_SYNC_BYTES {
+            let pauses = (stop..self.target.bytes).contains(&self.filled);
+            if pauses || self.filled - self.synced >= FILL_SYNC_BYTES {
                 self.target.file.sync_data().map_err(|error| StorageError::sync(&self.target.path, error))?;
                 self.synced = self.filled;
             }

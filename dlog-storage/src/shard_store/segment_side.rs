@@ -231,7 +231,7 @@ impl<D: Disk> SegmentSide<D> {
     /// [`StorageError::SyncFailed`] and others of [`Log::sync`]; they make the store unusable.
     pub fn sync_ahead(&mut self) -> Result<(), StorageError> {
         self.usable()?;
-        self.write_back.due().map_or(Ok(()), |replica| self.sync_log(replica))
+        self.write_back.take_next().map_or(Ok(()), |replica| self.sync_log(replica))
     }
 
     pub(super) fn sync_log(&mut self, replica: ReplicaId) -> Result<(), StorageError> {

@@ -3,9 +3,17 @@
 //! A checkpoint syncs each log that was written to since its last sync, and older journal files are
 //! freed only then. If there were many unsynced bytes, the journal could be full before the
 //! checkpoint is finished, and every ack would wait.
+//!
+//! Acks also wait during each of these syncs. Under a light load, a log is therefore synced early,
+//! in small parts. Under a heavy load, so many syncs would cost throughput.
 
 use dlog_core::ReplicaId;
 use std::collections::{BTreeMap, BTreeSet};
+
+/// Under a light load, a log is synced at this part of its bound: an eighth.
+const EARLY_PART: u64 = 8;
+/// The load is light if at most this part of a log's bound is written between two chances to sync.
+const LIGHT_PART: u64 = 4;
 
 /// A log's unsynced bytes.
 #[derive(Clone, Copy, Debug)]
@@ -29,6 +37,10 @@ pub(super) struct WriteBack {
     large: BTreeSet<ReplicaId>,
     total: u64,
     next: u64,
+    /// Bytes that were written since the last chance to sync.
+    fresh: u64,
+    /// A log of these writes that is worth an early sync.
+    early: Option<ReplicaId>,
 }
 
 impl WriteBack {
@@ -36,7 +48,7 @@ impl WriteBack {
     /// logs.
     pub(super) fn new(log_max: u64, shard_max: u64, logs_max: usize) -> WriteBack {
         let (owed, by_age, large) = (BTreeMap::new(), BTreeMap::new(), BTreeSet::new());
-        WriteBack { log_max, shard_max, logs_max, owed, by_age, large, total: 0, next: 0 }
+        WriteBack { log_max, shard_max, logs_max, owed, by_age, large, total: 0, next: 0, fresh: 0, early: None }
     }
 
     /// Notes that a log was written to and now has `bytes` unsynced bytes.
@@ -48,7 +60,11 @@ impl WriteBack {
             self.next += 1;
         }
         self.total = self.total + bytes - owed.bytes;
+        self.fresh += bytes.saturating_sub(owed.bytes);
         owed.bytes = bytes;
+        if bytes >= self.log_max / EARLY_PART {
+            self.early = Some(replica);
+        }
         if bytes >= self.log_max {
             self.large.insert(replica);
         }
@@ -76,6 +92,13 @@ impl WriteBack {
             .first()
             .copied()
             .or_else(|| oldest().filter(|_| self.total > self.shard_max || self.owed.len() > self.logs_max))
+    }
+
+    /// The log to sync at this chance: one that is due, or an early one.
+    pub(super) fn take_next(&mut self) -> Option<ReplicaId> {
+        let is_light = std::mem::take(&mut self.fresh) <= self.log_max / LIGHT_PART;
+        let early = self.early.take().filter(|replica| is_light && self.owed.contains_key(replica));
+        self.due().or(early)
     }
 
     #[cfg(test)]
@@ -108,6 +131,18 @@ mod tests {
         owing.wrote(ReplicaId(3), 1);
         owing.wrote(ReplicaId(2), 1);
         assert_eq!(owing.due(), Some(ReplicaId(9)), "more than two of them");
+    }
+
+    #[test]
+    fn a_log_is_synced_early_only_under_a_light_load() {
+        let (mut owing, log) = (WriteBack::new(800, 8000, 2), ReplicaId(1));
+        for (unsynced, is_synced) in [(60, false), (120, true), (300, false), (600, false), (900, true)] {
+            owing.wrote(log, unsynced);
+            assert_eq!(owing.take_next(), is_synced.then_some(log), "{unsynced}");
+            if is_synced {
+                owing.synced(log);
+            }
+        }
     }
 
     proptest! {
