@@ -209,8 +209,8 @@ pub const CONNECTIONS_MAX: usize = 4096;
 /// Connections to one listener from one address, so that one machine can't take all connections. A
 /// client needs one connection to each node, and one to four more for streams of records.
 pub const CONNECTIONS_PER_ADDRESS_MAX: usize = 1024;
-/// Connections that have made no request yet. At this limit, a new connection closes the oldest of
-/// them. So clients that connect and send nothing can't block others.
+/// Connections that have made no request yet. At this limit, a new connection closes one of them.
+/// So clients that connect and send nothing can't block others.
 pub const HANDSHAKES_MAX: usize = 256;
 /// Streams of one connection, open at once.
 pub const STREAMS_PER_CONNECTION_MAX: u32 = 1024;

@@ -61,8 +61,8 @@ pub fn halves(wire: Wire) -> Halves {
             let (read, write) = stream.into_split();
             (Box::new(read), Box::new(write))
         }
-        Wire::Tls(stream) => {
-            let (read, write) = tokio::io::split(stream);
+        Wire::Tls(_) => {
+            let (read, write) = tokio::io::split(wire);
             (Box::new(read), Box::new(write))
         }
     };

@@ -183,7 +183,7 @@ fn explained(address: &str, error: &io::Error) -> io::Error {
             dates @ (CertificateError::ExpiredContext { .. } | CertificateError::NotValidYetContext { .. }),
         )) => format!("{address}: {dates}; compare `date -u` with `dlog cert show {address}`"),
         _ if knows_no_tls(error) => {
-            format!("{address} answers without TLS, and with a login nothing is sent so: it may run without --certs")
+            format!("{address} answers without TLS or hangs up: it runs without --certs, or too many connect at once")
         }
         _ => format!("{address}: {error}"),
     };

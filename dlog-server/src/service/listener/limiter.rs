@@ -1,8 +1,8 @@
 //! The limiter of a listener: decides which connections are accepted, and which must be closed for
 //! a new one.
 //!
-//! A connection without a request so far is *pending*. Only few may be pending, and the oldest is
-//! closed for the next one. So clients that open connections and send nothing (or only a preface)
+//! A connection without a request so far is *pending*. Only few may be pending, and one of them is
+//! closed for the next. So clients that open connections and send nothing (or only a preface)
 //! replace only each other's connections, and a client that sends a request at once is always
 //! accepted. A connection that has made a request is never closed for another one.
 
@@ -10,7 +10,7 @@ use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 use tokio_util::sync::CancellationToken;
 
 /// The limits of one listener.
@@ -132,11 +132,21 @@ struct Inside {
     /// How many of the open ones count against [`Bounds::kafka`].
     kafka: usize,
     by_address: BTreeMap<IpAddr, usize>,
-    /// The pending connections by age, each with its address and the token that closes it.
-    pending_max: BTreeMap<u64, (IpAddr, CancellationToken)>,
+    /// The pending connections by age, each with its start, its address and the token that closes
+    /// it.
+    pending: BTreeMap<u64, (Instant, IpAddr, CancellationToken)>,
 }
 
 impl Inside {
+    /// Takes the pending connection that must make room. The older half may stay for `patience`.
+    /// Otherwise a crowd would replace each of its handshakes before that ends, and none get in.
+    fn take_pending(&mut self, patience: Duration) -> Option<(IpAddr, CancellationToken)> {
+        let (_, (oldest, ..)) = self.pending.first_key_value()?;
+        let spared = if oldest.elapsed() < patience { (self.pending.len() - 1) / 2 } else { 0 };
+        let number = *self.pending.keys().nth(spared)?;
+        self.pending.remove(&number).map(|(_, address, leave)| (address, leave))
+    }
+
     /// Releases the slot of a connection.
     fn release(&mut self, address: IpAddr) {
         self.open -= 1;
@@ -177,7 +187,7 @@ impl ConnectionLimiter {
         self.inside.lock().expect("no holder panics")
     }
 
-    /// Accepts a connection. If necessary, closes the oldest pending connection for it.
+    /// Accepts a connection. If necessary, closes a pending connection for it.
     ///
     /// # Errors
     /// The reason why the connection is refused.
@@ -188,15 +198,15 @@ impl ConnectionLimiter {
         let full = inside.open - inside.kafka >= self.bounds.connections;
         let refused = match () {
             () if here >= self.bounds.per_address => Some(Turned::AddressFull),
-            () if full && inside.pending_max.is_empty() => Some(Turned::Full),
+            () if full && inside.pending.is_empty() => Some(Turned::Full),
             () => None,
         };
         if let Some(why) = refused {
             self.stats.turn(why);
             return Err(why);
         }
-        if (full || inside.pending_max.len() >= self.bounds.pending_max)
-            && let Some((_, (address, leave))) = inside.pending_max.pop_first()
+        if (full || inside.pending.len() >= self.bounds.pending_max)
+            && let Some((address, leave)) = inside.take_pending(self.bounds.handshake_timeout)
         {
             // Release its slot now, and not only when the connection has really closed.
             inside.release(address);
@@ -206,7 +216,7 @@ impl ConnectionLimiter {
         let (number, leave) = (inside.next, CancellationToken::new());
         inside.next += 1;
         inside.open += 1;
-        inside.pending_max.insert(number, (address, leave.clone()));
+        inside.pending.insert(number, (Instant::now(), address, leave.clone()));
         *inside.by_address.entry(address).or_default() += 1;
         self.stats.open.store(inside.open, Ordering::Relaxed);
         self.stats.accepted.fetch_add(1, Ordering::Relaxed);
@@ -227,7 +237,7 @@ pub struct PendingConnection {
 impl PendingConnection {
     /// Notes that the connection has made a request. From then on it isn't closed for a newer one.
     pub fn settle(&self) {
-        if !self.is_settled() && self.limiter.inside().pending_max.remove(&self.number).is_some() {
+        if !self.is_settled() && self.limiter.inside().pending.remove(&self.number).is_some() {
             self.settled.store(true, Ordering::Relaxed);
         }
     }
@@ -282,7 +292,7 @@ impl Drop for ConnectionSlot {
         limiter.stats.plain.fetch_sub(self.is_plain.into(), Ordering::Relaxed);
         let mut inside = limiter.inside();
         inside.kafka -= usize::from(self.is_kafka);
-        let was_newcomer = inside.pending_max.remove(&self.pending.number).is_some();
+        let was_newcomer = inside.pending.remove(&self.pending.number).is_some();
         // The slot of a connection that was closed for a newer one is already released.
         if was_newcomer || self.pending.is_settled() {
             inside.release(self.address);
@@ -303,6 +313,16 @@ mod tests {
 
     fn from(host: u8) -> SocketAddr {
         SocketAddr::from(([127, 0, 0, host], 1))
+    }
+
+    #[test]
+    fn the_first_of_a_crowd_stay_until_their_time_is_over() {
+        for (handshake_timeout, stay) in [(Duration::MAX, [0, 1, 97, 98, 99]), (Duration::ZERO, [95, 96, 97, 98, 99])] {
+            let bounds = Bounds { pending_max: 5, handshake_timeout, ..Bounds::of_clients() };
+            let limiter = ConnectionLimiter::new(bounds, Arc::default());
+            let crowd = Vec::from_iter((0..100).map(|host| limiter.enter(from(host)).expect("room")));
+            assert_eq!(Vec::from_iter((0..100).filter(|at| !crowd[*at].leave().is_cancelled())), stay);
+        }
     }
 
     #[test]
