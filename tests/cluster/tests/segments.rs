@@ -1,7 +1,8 @@
 //! A topic's `segment.bytes` holds from a replica's first write on, and what was rolled is read
-//! back whole.
+//! back whole. A deleted topic frees its segments in steps.
 
 use dlog_cluster_tests::{Cluster, Input, Turn, wait};
+use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 
 const TOPIC: &str = "small-segments";
@@ -41,5 +42,23 @@ fn roll_at_the_topics_size() {
     cluster.nodes[0].kill();
     cluster.restart(0);
     input.assert_exact("what n1 gives after a crash", &cluster.consume(TOPIC, Some("n1")));
+    cluster.finish();
+}
+
+#[test]
+fn a_deleted_topic_gives_its_space_back_in_steps() {
+    let turn = Turn::take("trash");
+    let cluster = Cluster::start_with(&turn, 1, &["--disk-reserve", "1MiB"]);
+    cluster.create_topic("t", 1, &[]);
+    cluster.dlog(["produce", "t"]).stdin(format!("{:1000}\n", 0).repeat(3000)).ok();
+    let segment = wait::until("the records are in a segment", wait::LONG, || {
+        let files = cluster.log_dirs().into_values().flatten().flat_map(std::fs::read_dir).flatten().flatten();
+        let mut files = files.flat_map(|file| std::fs::File::open(file.path()));
+        files.find(|file| file.metadata().is_ok_and(|found| found.len() > 3_000_000))
+    });
+    cluster.dlog(["topic", "delete", "t", "--yes"]).ok();
+    let removed =
+        wait::until("it is removed", wait::LONG, || segment.metadata().ok().filter(|found| found.nlink() == 0));
+    assert_eq!(removed.len(), 0, "it was shortened first");
     cluster.finish();
 }
