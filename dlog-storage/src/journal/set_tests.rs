@@ -46,11 +46,14 @@ fn the_next_file_is_made_ready_in_slices() {
 /// Or every ack on the disk would wait until a whole file is written.
 #[test]
 fn a_new_file_is_synced_in_slices() {
-    let disk = SimDisk::with_seed(1);
-    let mut journal = journal_with(&disk, JournalOptions { file_bytes: 5 << 20, ..OPTIONS });
-    let before = disk.stats().syncs;
-    while !journal.prepare(256 << 10).expect("prepared") {}
-    assert_eq!(disk.stats().syncs - before, 6, "one for each MiB, and one for the header");
+    // A sync for each small slice, or for each MiB of a large one and the header.
+    for (budget, syncs) in [(256 << 10, 20), (u64::MAX, 6)] {
+        let disk = SimDisk::with_seed(1);
+        let mut journal = journal_with(&disk, JournalOptions { file_bytes: 5 << 20, ..OPTIONS });
+        let before = disk.stats().syncs;
+        while !journal.prepare(budget).expect("prepared") {}
+        assert_eq!(disk.stats().syncs - before, syncs);
+    }
 }
 
 #[test]
