@@ -104,7 +104,9 @@ for test in $(grep -v '^#' tests/interop/librdkafka.txt); do
     IFS=: read -r number parts <<<"${test%+}"
     [ "$test" = "${test%+}" ] && quick=(-Q) || quick=()
     (cd "$tests/tests" && TESTS=$number SUBTESTS=$parts TEST_KAFKA_VERSION=3.9.0 LD_LIBRARY_PATH=../src:../src-cpp timeout 120 ./test-runner -p1 "${quick[@]}") \
-        >"$folder/test-$test.log" 2>&1 || failed+=("$test")
+        >"$folder/test-$test.log" 2>&1 &&
+        # The runner also ends well if it has skipped the test.
+        grep -aq "| *[^ ]* ${number}_.*PASSED" "$folder/test-$test.log" || failed+=("$test")
 done
 if [ ${#failed[@]} -gt 0 ]; then
     say "librdkafka's tests ${failed[*]} fail: see $folder/test-NUMBER.log"
