@@ -7,6 +7,7 @@ pub mod committer_thread;
 pub mod disk_health;
 pub mod flusher_thread;
 pub mod inbox;
+mod queue;
 pub mod rate_limit;
 pub mod read_thread;
 pub mod repair;

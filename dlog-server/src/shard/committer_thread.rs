@@ -3,16 +3,17 @@
 
 use super::disk_health::DiskHealth;
 use super::inbox::{Inbox, ShardMessage};
+use super::queue::Queue;
 use super::stalls::StallWatch;
 use super::sync_times::SyncTimes;
 use crate::clock::Clock;
 use crate::metrics::Metrics;
 use crate::peer::synced::SyncedGroups;
 use dlog_core::{ShardId, Space, SpaceLevel};
-use dlog_shard::{Committed, Committer, CommitterMessage, CommitterOutput, CommitterPort, FlusherMessage, Next};
+use dlog_shard::{Committed, Committer, CommitterMessage, CommitterOutput, CommitterPort, FlusherMessage};
 use dlog_storage::{OsDisk, StorageError};
 use std::sync::Arc;
-use std::sync::mpsc::{self, RecvTimeoutError};
+use std::sync::mpsc;
 use std::time::Instant;
 
 /// The receivers of a committer's outputs.
@@ -36,9 +37,7 @@ pub struct CommitterChannels {
 }
 
 struct Port {
-    queue: mpsc::Receiver<CommitterMessage>,
-    /// The message that ended the last wait.
-    first: Option<CommitterMessage>,
+    queue: Queue<CommitterMessage>,
     channels: CommitterChannels,
     /// When the operation in flight began.
     began: Instant,
@@ -59,8 +58,7 @@ pub fn run(
     channels: CommitterChannels,
 ) -> Result<(), StorageError> {
     let mut port = Port {
-        queue,
-        first: None,
+        queue: Queue::new(queue),
         channels,
         began: Instant::now(),
         level: SpaceLevel::Ample,
@@ -68,14 +66,9 @@ pub fn run(
         checkpoint_failed: false,
     };
     loop {
-        match committer.turn(port.channels.clock.now(), &mut port)? {
-            Next::Now => {}
-            Next::After(wait) => match port.queue.recv_timeout(wait) {
-                Ok(message) => port.first = Some(message),
-                Err(RecvTimeoutError::Timeout) => {}
-                Err(RecvTimeoutError::Disconnected) => return Ok(()),
-            },
-            Next::Never => return Ok(()),
+        let next = committer.turn(port.channels.clock.now(), &mut port)?;
+        if !port.queue.wait(next) {
+            return Ok(());
         }
         port.channels.stats.set_journal(committer.stats());
     }
@@ -83,7 +76,7 @@ pub fn run(
 
 impl CommitterPort for Port {
     fn receive(&mut self) -> Option<CommitterMessage> {
-        self.first.take().or_else(|| self.queue.try_recv().ok())
+        self.queue.take()
     }
 
     fn send(&mut self, output: CommitterOutput) {

@@ -1,16 +1,17 @@
 //! The thread of a shard's [`Flusher`]. It runs the flusher's turns, and carries out its outputs.
 
 use super::inbox::{Inbox, ShardMessage};
+use super::queue::Queue;
 use super::repair::RepairMessage;
 use super::stalls::Timeline;
 use super::sync_times::SyncTimes;
 use crate::clock::{Clock, wall_clock};
 use crate::replicas::Replicas;
 use dlog_core::ReplicaId;
-use dlog_shard::{CommitterMessage, Flusher, FlusherMessage, FlusherOutput, FlusherPort, FlusherReport, Next};
+use dlog_shard::{CommitterMessage, Flusher, FlusherMessage, FlusherOutput, FlusherPort, FlusherReport};
 use dlog_storage::{LogReader, OsDisk, StorageError, WrittenOut};
 use std::sync::Arc;
-use std::sync::mpsc::{self, RecvTimeoutError};
+use std::sync::mpsc;
 use std::time::{Duration, Instant};
 
 /// Time between two measurements of all logs' sizes, since each costs more than a busy thread's
@@ -34,9 +35,7 @@ pub struct FlusherChannels {
 }
 
 struct Port {
-    queue: mpsc::Receiver<FlusherMessage>,
-    /// The message that ended the last wait.
-    first: Option<FlusherMessage>,
+    queue: Queue<FlusherMessage>,
     channels: FlusherChannels,
     /// Whether segments can't be written for lack of space.
     is_stuck: bool,
@@ -51,19 +50,13 @@ pub fn run(
     queue: mpsc::Receiver<FlusherMessage>,
     channels: FlusherChannels,
 ) -> Result<(), StorageError> {
-    let mut port = Port { queue, first: None, channels, is_stuck: false };
+    let mut port = Port { queue: Queue::new(queue), channels, is_stuck: false };
     let mut measured: Option<Instant> = None;
     loop {
         let next = flusher.turn(port.channels.clock.now(), wall_clock(), &mut port)?;
         port.channels.timeline.set(None, port.channels.clock.now());
-        match next {
-            Next::Now => {}
-            Next::After(wait) => match port.queue.recv_timeout(wait) {
-                Ok(message) => port.first = Some(message),
-                Err(RecvTimeoutError::Timeout) => {}
-                Err(RecvTimeoutError::Disconnected) => return Ok(()),
-            },
-            Next::Never => return Ok(()),
+        if !port.queue.wait(next) {
+            return Ok(());
         }
         if !flusher.is_checkpointing() && measured.is_none_or(|at| at.elapsed() >= MEASURE_EVERY) {
             port.channels.stats.set_segments(flusher.stats());
@@ -74,7 +67,7 @@ pub fn run(
 
 impl FlusherPort<OsDisk> for Port {
     fn receive(&mut self) -> Option<FlusherMessage> {
-        self.first.take().or_else(|| self.queue.try_recv().ok())
+        self.queue.take()
     }
 
     fn send(&mut self, output: FlusherOutput) {
