@@ -25,7 +25,7 @@ Starts three nodes of the dlog beside this program, measures them, and prints a 
   --only PARTS     some of these, with commas: kafka (librdkafka against dlog's own client), tls (against plain),
                    events (acks beside ordinary work), cluster (all other rows)
   --against DLOG   only compares speed and CPU with those of another binary
-  --rounds N       how often everything takes its turn (default 5)
+  --rounds N       default 5; without --only, every second round has the events alone
   --memory SECONDS for how long the nodes' memory is watched under full load, once (default 30; 0: not at all)
   --dir FOLDER     where the nodes keep their data, on the disk that is meant (default: beside this program)
   --peers COMMAND  measures other logs, once: a shell command that appends a line of JSON for each
@@ -101,7 +101,7 @@ fn run(arguments: &Arguments) -> Result<()> {
     let (mut rounds, mut others) = (Vec::new(), Measures::new());
     for number in 1..=arguments.rounds {
         eprintln!("round {number} of {}", arguments.rounds);
-        rounds.push(round(arguments)?);
+        rounds.push(round(arguments, number)?);
         if let Some(command) = arguments.peers.as_ref().filter(|_| number == arguments.rounds.div_ceil(2)) {
             peers::measure(command, &mut others)?;
         }
@@ -126,9 +126,11 @@ fn run(arguments: &Arguments) -> Result<()> {
     Ok(())
 }
 
-fn round(arguments: &Arguments) -> Result<Measures> {
+fn round(arguments: &Arguments, number: usize) -> Result<Measures> {
     let mut found = Measures::new();
-    for (name, measure) in &arguments.parts {
+    // The events vary most. The other parts leave out every second round, to save time.
+    let count = if number.is_multiple_of(2) && arguments.parts.len() == PARTS.len() { 1 } else { PARTS.len() };
+    for (name, measure) in arguments.parts.iter().take(count) {
         eprintln!("{name}");
         // Its files go before others measure.
         let place = Place::new(&arguments.dir)?;

@@ -9,9 +9,9 @@ const HEAD: &str = "\
 
 What `make bench` printed on one machine: three nodes, three data directories, one disk, and the client beside them on the same cores.
 Records of 1 KiB unless a row says otherwise, three replicas, `acks=quorum`: every ack is synced on two nodes. Each ratio is made of
-one round, in which everything took its turn; the median of all rounds is judged, with the range behind it. So a ratio may be
+one round; the median of the rounds is judged, with the range behind it. So a ratio may be
 compared between machines; the figures beside it belong to this machine alone. Other logs are measured once, between the rounds.
-NATS acks without a sync unless the row says otherwise.
+Every second round has the events alone. NATS acks without a sync unless the row says otherwise.
 
 The bare writers of an event's row write and sync during the same seconds as the acks. So the ratio shows what dlog adds, and their
 own figure shows what the event costs the disk. [performance.md](../performance.md) explains the bars that are missed.

@@ -223,14 +223,14 @@ pub fn events(rounds: &[Measures]) -> Vec<Figure> {
 }
 
 impl Row<'_> {
-    /// The row over all rounds; `None` if something of it wasn't measured.
+    /// The row over the rounds that have its measures; `None` if none has them.
     pub fn figure(&self, rounds: &[Measures]) -> Option<Figure> {
         let value = |round: &Measures| {
             let of = *round.get(self.of.0)?;
             let against = self.of.1.map_or(Some(1.0), |name| round.get(name).map(|value| value * self.share))?;
             Some(of / against)
         };
-        let values = rounds.iter().map(value).collect::<Option<Vec<f64>>>()?;
+        let values = Some(Vec::from_iter(rounds.iter().filter_map(value))).filter(|values| !values.is_empty())?;
         let names = [Some(self.of.0), self.of.1].into_iter().flatten().chain(self.beside.iter().copied());
         let beside: Vec<String> = names.map(|name| format!("{name} {}", text(middle(rounds, name)))).collect();
         Some(Figure { what: self.what.into(), bar: self.bar, unit: self.unit, values, beside: beside.join("; ") })
