@@ -98,3 +98,39 @@ fn that_fails_a_sync_aborts_the_process_at_once() {
     assert!(["before\n", "before\ndoubtful\n"].contains(&back.text()), "{back}");
     cluster.finish();
 }
+
+/// Five large batches fill the first journal file, which asks for a checkpoint. They are also as
+/// many as may wait for the flusher. So the checkpoint waits behind the other batches.
+#[test]
+fn no_write_is_lost_while_a_checkpoint_waits_for_stuck_segments() {
+    let turn = Turn::take("segments-stuck");
+    let mut cluster = Cluster::start(&turn, 1);
+    cluster.create_topic(TOPIC, 9, &["--config", "max.batch.bytes=8MiB"]);
+    let pid = cluster.nodes[0].process().pid();
+    let produce = |partition: u32, bytes: usize| {
+        let args = ["produce", TOPIC, "--compression", "none", "--partition", &partition.to_string()];
+        cluster.dlog(args).stdin("x".repeat(bytes))
+    };
+    produce(0, 1).ok();
+    assert_eq!(cluster.consume(TOPIC, None).len(), 1);
+    let files = cluster.log_dirs().into_values().flatten().flat_map(std::fs::read_dir).flatten().flatten();
+    let files = Vec::from_iter(files.map(|file| file.path()));
+    let tracer = match Tracer::inject(pid, &turn.dir().join("injected.trace"), &files, FOR_EVER) {
+        Ok(tracer) => tracer,
+        Err(why) => return skip("disk_stuck", &why),
+    };
+    // The flusher syncs this at once, and hangs.
+    produce(0, 300 << 10).ok();
+    std::thread::scope(|scope| {
+        let loads = Vec::from_iter((1..9).map(|partition| scope.spawn(move || produce(partition, 7 << 20).run())));
+        let acked = || loads.iter().filter(|load| load.is_finished()).count();
+        wait::until("the flusher is far behind", wait::LONG, || (acked() >= 5).then_some(()));
+        for _ in 0..3 {
+            produce(0, 1).args(["--timeout", "300ms"]).run();
+        }
+        drop(tracer);
+    });
+    cluster.wait_healthy();
+    (0..9).for_each(|partition| drop(produce(partition, 1).ok()));
+    cluster.finish();
+}
