@@ -230,6 +230,11 @@ impl Cluster {
         found
     }
 
+    /// The files of all replicas on all nodes.
+    pub fn log_files(&self) -> Vec<PathBuf> {
+        self.log_dirs().into_values().flatten().flat_map(|dir| entries(&dir)).collect()
+    }
+
     /// `inspect log -o json` of a replica's folder.
     #[track_caller]
     pub fn inspect_log(&self, dir: &Path) -> Ran {

@@ -113,9 +113,7 @@ fn no_write_is_lost_while_a_checkpoint_waits_for_stuck_segments() {
     };
     produce(0, 1).ok();
     assert_eq!(cluster.consume(TOPIC, None).len(), 1);
-    let files = cluster.log_dirs().into_values().flatten().flat_map(std::fs::read_dir).flatten().flatten();
-    let files = Vec::from_iter(files.map(|file| file.path()));
-    let tracer = match Tracer::inject(pid, &turn.dir().join("injected.trace"), &files, FOR_EVER) {
+    let tracer = match Tracer::inject(pid, &turn.dir().join("injected.trace"), &cluster.log_files(), FOR_EVER) {
         Ok(tracer) => tracer,
         Err(why) => return skip("disk_stuck", &why),
     };

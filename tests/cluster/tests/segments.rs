@@ -52,8 +52,7 @@ fn a_deleted_topic_gives_its_space_back_in_steps() {
     cluster.create_topic("t", 1, &[]);
     cluster.dlog(["produce", "t"]).stdin(format!("{:1000}\n", 0).repeat(3000)).ok();
     let segment = wait::until("the records are in a segment", wait::LONG, || {
-        let files = cluster.log_dirs().into_values().flatten().flat_map(std::fs::read_dir).flatten().flatten();
-        let mut files = files.flat_map(|file| std::fs::File::open(file.path()));
+        let mut files = cluster.log_files().into_iter().flat_map(std::fs::File::open);
         files.find(|file| file.metadata().is_ok_and(|found| found.len() > 3_000_000))
     });
     cluster.dlog(["topic", "delete", "t", "--yes"]).ok();
