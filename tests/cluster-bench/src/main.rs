@@ -134,11 +134,13 @@ fn round(arguments: &Arguments, number: usize) -> Result<Measures> {
         eprintln!("{name}");
         // Its files go before others measure.
         let place = Place::new(&arguments.dir)?;
-        settle(&place)?;
+        disk::wait_for_calm(&place)?;
         measure(&place, &mut found)?;
     }
     if let Some(other) = &arguments.against {
-        pairs::versions(&Place::new(&arguments.dir)?, other, &mut found)?;
+        let place = Place::new(&arguments.dir)?;
+        disk::wait_for_calm(&place)?;
+        pairs::versions(&place, other, &mut found)?;
     }
     for (name, value) in &found {
         eprintln!("  {name} {value:.4}");

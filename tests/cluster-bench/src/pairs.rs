@@ -2,7 +2,7 @@
 //! without, on this version and on another.
 
 use crate::loads::{BULK, MANY, TOGETHER, cpu};
-use crate::{Measures, Result, settle};
+use crate::{Measures, Result};
 use dlog_cluster_tests::{Cluster, NodeOptions, Verb, binary};
 use dlog_storage_bench::place::Place;
 use std::path::{Path, PathBuf};
@@ -13,8 +13,13 @@ const LOGIN: &str = "admin.login";
 /// The sides with and without encryption, as the measures name them.
 const TLS: &str = "tls";
 const PLAIN: &str = "plain";
+/// The sides of dlog's own client and of librdkafka.
+const CLIENTS: [&str; 2] = ["grpc", "kafka"];
 /// How long each load takes.
-const SECONDS: &str = "2";
+const SECONDS: &str = "1";
+/// The order in which two sides get a load. Who comes first finds a faster machine, because the
+/// page cache reuses memory; this order cancels such a drift.
+const TURNS: [usize; 4] = [0, 1, 1, 0];
 const RECORD_BYTES: f64 = 1024.0;
 
 /// Settings of both clients that are compared with each other.
@@ -89,17 +94,20 @@ impl<'a> Nodes<'a> {
         self.bench("produce").args(["--warm-up", "0s"]).args(args)
     }
 
-    /// Runs a load, and keeps its figures and what it cost the nodes.
+    /// Runs one of a side's two turns. Keeps the mean of their figures and of the nodes' CPU time.
     fn measure(&mut self, name: &str, load: Verb, found: &mut Measures) -> Result<()> {
-        settle(self.place)?;
+        self.place.settle()?;
         let before = cpu(&mut self.cluster);
         let said = load.ok().json();
         let used = cpu(&mut self.cluster) - before;
         let records = said["records"].as_f64().filter(|records| *records > 0.0);
         let bytes = RECORD_BYTES * records.ok_or_else(|| format!("{name}: no records in {said}"))?;
-        found.insert(format!("{name}.cpu_s_per_gb"), used.as_secs_f64() * 1e9 / bytes);
+        let mut keep = |field, value: f64| *found.entry(format!("{name}.{field}")).or_default() += value / 2.0;
+        keep("cpu_s_per_gb", used.as_secs_f64() * 1e9 / bytes);
         for field in ["mb_per_s", "p50_ms"] {
-            found.extend(said[field].as_f64().map(|value| (format!("{name}.{field}"), value)));
+            if let Some(value) = said[field].as_f64() {
+                keep(field, value);
+            }
         }
         Ok(())
     }
@@ -125,12 +133,18 @@ pub fn kafka(place: &Place, found: &mut Measures) -> Result<()> {
     let servers = format!("bootstrap.servers={}", nodes.cluster.servers());
     for Batches { name, window, own, writer, reader } in BATCHES {
         let theirs = |verb| Verb::of(&program, "", [verb, name, SECONDS, window, &servers]);
-        nodes.new_topic(&format!("own-{name}"));
-        nodes.measure(&format!("grpc.write.{name}"), nodes.produce(own).args(["--window", window]), found)?;
         nodes.new_topic(name);
-        nodes.measure(&format!("kafka.write.{name}"), theirs("produce").args(writer), found)?;
-        nodes.measure(&format!("grpc.read.{name}"), nodes.bench("consume"), found)?;
-        nodes.measure(&format!("kafka.read.{name}"), theirs("consume").args(reader), found)?;
+        for side in TURNS {
+            let load = match side {
+                0 => nodes.produce(own).args(["--window", window]),
+                _ => theirs("produce").args(writer),
+            };
+            nodes.measure(&format!("{}.write.{name}", CLIENTS[side]), load, found)?;
+        }
+        for side in TURNS {
+            let load = if side == 0 { nodes.bench("consume") } else { theirs("consume").args(reader) };
+            nodes.measure(&format!("{}.read.{name}", CLIENTS[side]), load, found)?;
+        }
     }
     nodes.cluster.finish();
     Ok(())
@@ -155,12 +169,14 @@ pub fn versions(place: &Place, other: &Path, found: &mut Measures) -> Result<()>
 fn in_turn(place: &Place, sides: [(&str, &Path); 2], found: &mut Measures) -> Result<()> {
     let mut both = sides.map(|(side, binary)| (side, Nodes::start(place, side, binary)));
     for (name, window, batches) in [("one", "1", &[][..]), ("closed", "256", &[]), ("bulk", MANY, &BULK)] {
-        for (side, nodes) in &mut both {
-            nodes.new_topic(name);
+        both.iter_mut().for_each(|(_, nodes)| nodes.new_topic(name));
+        for turn in TURNS {
+            let (side, nodes) = &mut both[turn];
             nodes.measure(&format!("{side}.{name}"), nodes.produce(batches).args(["--window", window]), found)?;
         }
     }
-    for (side, nodes) in &mut both {
+    for turn in TURNS {
+        let (side, nodes) = &mut both[turn];
         nodes.measure(&format!("{side}.read"), nodes.bench("consume"), found)?;
     }
     both.into_iter().for_each(|(_, nodes)| nodes.cluster.finish());
