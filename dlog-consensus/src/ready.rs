@@ -92,10 +92,11 @@ pub(crate) struct Driver {
     last_write: u64,
     noted_commit: u64,
     outstanding: VecDeque<Outstanding>,
-    /// The number of outstanding writes with a hard state, and with a truncation. They are counted
-    /// because every step needs them, and a slow disk makes the queue long.
+    /// The number of outstanding writes with a hard state, a truncation and a membership. They are
+    /// counted because every step needs them, and a slow disk makes the queue long.
     hard_states: usize,
     cuts: usize,
+    memberships: usize,
     /// The last `Ready` that is durable. The crate may not know it yet.
     durable: u64,
     /// The snapshot of the message that is being stepped.
@@ -148,6 +149,7 @@ impl Driver {
             outstanding: VecDeque::new(),
             hard_states: 0,
             cuts: 0,
+            memberships: 0,
             durable: 0,
             offered: None,
             installed: None,
@@ -198,13 +200,15 @@ impl Driver {
 
     /// Whether the log was reset to a snapshot whose write isn't durable.
     pub(crate) fn is_installing(&self) -> bool {
-        self.installed.is_some() || self.outstanding.iter().any(|write| write.snapshot.is_some())
+        self.installing_as_of().is_some()
     }
 
     /// The last entry that the state of the newest snapshot includes, while the snapshot is being
     /// installed.
     pub(crate) fn installing_as_of(&self) -> Option<LogIndex> {
-        let written = self.outstanding.iter().filter_map(|write| write.snapshot.as_ref());
+        // Every snapshot counts as a truncation, so the search ends with the last of these.
+        let cuts = self.outstanding.iter().filter(|write| write.cut.is_some()).take(self.cuts);
+        let written = cuts.filter_map(|write| write.snapshot.as_ref());
         written.chain(&self.installed).map(|snapshot| snapshot.as_of).max()
     }
 
@@ -338,6 +342,7 @@ impl Driver {
             if let Some(done) = self.outstanding.pop_front() {
                 self.durable = self.durable.max(done.ready);
                 self.hard_states -= usize::from(done.hard_state);
+                self.memberships -= usize::from(done.membership);
                 self.cuts -= usize::from(done.cut.is_some());
                 released.extend(done.messages);
                 self.installed = done.snapshot.or(self.installed.take());
@@ -495,6 +500,7 @@ impl Driver {
         let membership = ops.iter().any(|op| matches!(op, WriteOp::Configuration { .. }));
         let (id, write) = self.next_write(ops);
         self.hard_states += usize::from(hard_state);
+        self.memberships += usize::from(membership);
         self.cuts += usize::from(cut.is_some());
         self.outstanding.push_back(Outstanding {
             id,

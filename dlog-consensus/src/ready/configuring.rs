@@ -29,7 +29,7 @@ impl Driver {
 
     /// Whether a membership is not yet durable.
     pub(crate) fn is_writing_membership(&self) -> bool {
-        self.outstanding.iter().any(|write| write.membership)
+        self.memberships > 0
     }
 
     /// Writes the membership as of the entry at `index`.
