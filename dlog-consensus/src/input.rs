@@ -6,7 +6,7 @@ use crate::state_image::StateImage;
 use bytes::Bytes;
 use dlog_core::error::ErrorDetail;
 use dlog_core::write::LogPoint;
-use dlog_core::{DiskState, Fault, Frame, LogIndex, Offset, Repaired, ReplicaId, RequestId, Term, TimestampMs};
+use dlog_core::{Acks, DiskState, Fault, Frame, LogIndex, Offset, Repaired, ReplicaId, RequestId, Term, TimestampMs};
 use dlog_replication::Intent;
 
 /// One event. The shell passes the events of a replica one at a time, in the order in which they
@@ -167,17 +167,6 @@ pub struct Proposal {
     pub any_first_sequence: bool,
     /// When to reply.
     pub acks: Acks,
-}
-
-/// When a producer gets the ack for its batch.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub enum Acks {
-    /// The batch is durable on a majority.
-    Quorum,
-    /// The batch is durable on the leader alone, and may be lost with it.
-    Leader,
-    /// The batch is durable on a majority and on every voter that is in sync at that moment.
-    All,
 }
 
 /// Why storage can't read entries for a peer that catches up. The peer's next answer starts a new

@@ -108,10 +108,11 @@ pub mod state_image;
 pub mod status;
 
 pub use damaged::{DamagedReplica, Intact};
+pub use dlog_core::Acks;
 pub use dlog_replication::Intent;
 pub use error::{LoadError, Refusal};
 pub use host::{Host, HostOutputs};
-pub use input::{Acks, FetchError, Input, Proposal};
+pub use input::{FetchError, Input, Proposal};
 pub use membership::{Membership, MembershipError, Standing, decode_membership, encode_membership};
 pub use message::{MessageKind, NUMBER_MAX, PeerMessage, WireEntry, WireSnapshot};
 pub use options::ReplicaOptions;

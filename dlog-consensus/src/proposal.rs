@@ -1,8 +1,8 @@
 //! Requests that wait for their entries. Each is answered when its acks are reached, in the order
 //! of arrival.
 
-use crate::input::Acks;
 use crate::output::{Output, Reply};
+use dlog_core::Acks;
 use dlog_core::error::ErrorDetail;
 use dlog_core::{LogIndex, RequestId, Term};
 use std::collections::VecDeque;

@@ -8,6 +8,7 @@
 //!
 //! The crate uses no files, sockets, threads, clocks or random numbers.
 
+pub mod acks;
 pub mod batch;
 mod batch_builder;
 mod batch_error;
@@ -31,6 +32,7 @@ pub mod topic_name;
 pub mod varint;
 pub mod write;
 
+pub use acks::Acks;
 pub use batch::{BatchBuilder, BatchError, BatchHeader, BatchLimits, ProducerSequence};
 pub use codec::{Codec, CodecError};
 pub use disk_state::{DiskState, Space, SpaceLevel};

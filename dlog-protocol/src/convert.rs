@@ -4,7 +4,9 @@
 use crate::v1;
 use bytes::Bytes;
 use dlog_core::limits::{CONSUME_ANSWER_BYTES_MAX, PARTITIONS_PER_TOPIC_MAX, RECORDS_PER_BATCH_MAX};
-use dlog_core::{Codec, ErrorCode, ErrorDetail, Header, Offset, PartitionIndex, Record, Stage, TimestampMs, TopicId};
+use dlog_core::{
+    Acks, Codec, ErrorCode, ErrorDetail, Header, Offset, PartitionIndex, Record, Stage, TimestampMs, TopicId,
+};
 use dlog_core::{TopicName, TopicNameError};
 use std::fmt;
 use std::str::FromStr;
@@ -18,18 +20,6 @@ pub const PRODUCE_TIMEOUT_MS_MAX: u32 = 600_000;
 pub const CONSUME_WAIT_MS_MAX: u32 = 60_000;
 /// The wait of a consume stream if the client doesn't choose one, in milliseconds.
 pub const CONSUME_WAIT_MS_DEFAULT: u32 = 1_000;
-
-/// How durable a record is when its producer gets the ack.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Default)]
-pub enum Acks {
-    /// Synced on a majority of the partition's voters.
-    #[default]
-    Quorum,
-    /// Synced on the leader alone. May be lost when the leader fails.
-    Leader,
-    /// Synced on a majority, and on every replica that is in sync at that moment.
-    All,
-}
 
 /// A topic in a request, by name or by id.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -171,60 +161,6 @@ impl fmt::Display for TopicRef {
     }
 }
 
-impl Acks {
-    /// The acks of a request's field.
-    ///
-    /// # Errors
-    /// `invalid_argument` for a number that this version doesn't know.
-    pub fn from_message(number: i32) -> Result<Acks, ErrorDetail> {
-        match v1::Acks::try_from(number) {
-            Ok(v1::Acks::Unspecified | v1::Acks::Quorum) => Ok(Acks::Quorum),
-            Ok(v1::Acks::Leader) => Ok(Acks::Leader),
-            Ok(v1::Acks::All) => Ok(Acks::All),
-            Err(_) => Err(refused(format!("acks {number} is unknown; use quorum, leader or all"))),
-        }
-    }
-
-    /// The acks as a request's field.
-    pub fn to_message(self) -> i32 {
-        match self {
-            Acks::Quorum => v1::Acks::Quorum,
-            Acks::Leader => v1::Acks::Leader,
-            Acks::All => v1::Acks::All,
-        }
-        .into()
-    }
-
-    /// The name on the command line.
-    pub const fn name(self) -> &'static str {
-        match self {
-            Acks::Quorum => "quorum",
-            Acks::Leader => "leader",
-            Acks::All => "all",
-        }
-    }
-}
-
-impl fmt::Display for Acks {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(self.name())
-    }
-}
-
-/// The error for an unknown name.
-#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("acks {0:?} is unknown; use quorum, leader or all")]
-pub struct UnknownAcks(pub String);
-
-impl FromStr for Acks {
-    type Err = UnknownAcks;
-
-    fn from_str(name: &str) -> Result<Acks, UnknownAcks> {
-        let all = [Acks::Quorum, Acks::Leader, Acks::All];
-        all.into_iter().find(|acks| acks.name() == name).ok_or_else(|| UnknownAcks(name.to_owned()))
-    }
-}
-
 impl TryFrom<v1::ProduceRequest> for ProduceInput {
     type Error = ErrorDetail;
 
@@ -334,13 +270,6 @@ pub fn record_from_message(record: v1::Record, now: TimestampMs) -> Record {
     let headers = record.headers.into_iter().map(|header| Header { key: header.key, value: header.value }).collect();
     let timestamp = record.timestamp_ms.map_or(now, TimestampMs);
     Record { timestamp, key: record.key, value: record.value, headers }
-}
-
-/// Converts a record to a message.
-pub fn record_to_message(record: Record) -> v1::Record {
-    let headers =
-        record.headers.into_iter().map(|header| v1::Header { key: header.key, value: header.value }).collect();
-    v1::Record { timestamp_ms: Some(record.timestamp.0), key: record.key, value: record.value, headers }
 }
 
 /// The codec of a request's field.

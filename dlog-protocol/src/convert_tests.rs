@@ -139,11 +139,22 @@ fn any_record() -> impl Strategy<Value = Record> {
         .prop_map(|(timestamp, key, value, headers)| Record { timestamp: TimestampMs(timestamp), key, value, headers })
 }
 
+#[test]
+fn acks_have_the_numbers_of_the_proto_file() {
+    for (acks, wire) in [(Acks::Quorum, v1::Acks::Quorum), (Acks::Leader, v1::Acks::Leader), (Acks::All, v1::Acks::All)]
+    {
+        assert_eq!((acks.to_message(), Acks::from_message(wire.into())), (wire.into(), Ok(acks)));
+    }
+    assert_eq!(Acks::from_message(v1::Acks::Unspecified.into()), Ok(Acks::Quorum));
+}
+
 proptest! {
     /// A key, value or header that is null stays null, an empty one stays empty.
     #[test]
     fn records_round_trip_over_the_wire(record in any_record()) {
-        let wire = record_to_message(record.clone()).encode_to_vec();
+        let Record { timestamp, key, value, headers } = record.clone();
+        let headers = headers.into_iter().map(|header| v1::Header { key: header.key, value: header.value }).collect();
+        let wire = v1::Record { timestamp_ms: Some(timestamp.0), key, value, headers }.encode_to_vec();
         let back = v1::Record::decode(Bytes::from(wire)).expect("own bytes");
         prop_assert_eq!(record_from_message(back, TimestampMs(0)), record);
     }

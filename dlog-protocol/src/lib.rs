@@ -23,7 +23,8 @@ pub mod wire;
 mod released_tests;
 
 pub use cluster_id::ClusterId;
-pub use convert::{Acks, ConsumeInput, ListOffsetsInput, OnceBody, ProduceInput, ProduceOnceInput, TopicRef};
+pub use convert::{ConsumeInput, ListOffsetsInput, OnceBody, ProduceInput, ProduceOnceInput, TopicRef};
+pub use dlog_core::Acks;
 
 /// The compiled .proto files, for gRPC reflection and for programs that read the protocol at run
 /// time.

@@ -3,13 +3,14 @@
 //! without an answer.
 
 use super::Replica;
-use crate::input::{Acks, Proposal};
+use crate::input::Proposal;
 use crate::message::raft_entry;
 use crate::options::{COMMAND_BYTES_MAX, PENDING_REQUESTS_MAX};
 use crate::output::{Appended, Output, Reply};
 use crate::producers::{Decision, KnownBatch, SequenceError};
 use crate::proposal::Pending;
 use bytes::Bytes;
+use dlog_core::Acks;
 use dlog_core::batch::{self, BatchHeader, ProducerSequence};
 use dlog_core::error::{ErrorCode, ErrorDetail, Stage};
 use dlog_core::mutants::{self, Mutant};

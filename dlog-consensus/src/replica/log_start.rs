@@ -6,10 +6,10 @@
 //! entry, and and a start replays the later entries. Then the log start is written again.
 
 use super::Replica;
-use crate::input::Acks;
 use crate::output::{Output, Reply};
 use crate::payload::encode_log_start;
 use crate::proposal::Pending;
+use dlog_core::Acks;
 use dlog_core::error::{ErrorCode, ErrorDetail, Stage};
 use dlog_core::write::LogPoint;
 use dlog_core::{FrameKind, LogIndex, MonotonicTime, Offset, RequestId};

@@ -19,15 +19,6 @@ pub fn check_batch(bytes: &[u8], topic: &TopicInfo) -> Result<BatchHeader, Error
     Ok(header)
 }
 
-/// Converts the acks for the shard.
-pub fn shard_acks(acks: dlog_protocol::Acks) -> Acks {
-    match acks {
-        dlog_protocol::Acks::Quorum => Acks::Quorum,
-        dlog_protocol::Acks::Leader => Acks::Leader,
-        dlog_protocol::Acks::All => Acks::All,
-    }
-}
-
 /// A single node that others can reach accepts records only with `--single`. It may have been
 /// started without its `--initial-cluster` by mistake, and would then keep only one copy. `nodes`
 /// is the number of nodes in the catalogue, since a member of a larger cluster may be restarted

@@ -161,7 +161,7 @@ pub fn hand_over(
     in_flight: Option<[OwnedSemaphorePermit; 2]>,
 ) -> Result<Submitted, ErrorDetail> {
     let arrived = Instant::now();
-    let acks = admission::shard_acks(submission.acks);
+    let acks = submission.acks;
     // Look up the leader again, since the batch may have waited for room after the check.
     let (handle, _) = lookup::leading_replica(context, log)?;
     let permit = handle.inbox.admit(submission.batch.len().max(REQUEST_BYTES_MIN))?;
