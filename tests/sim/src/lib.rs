@@ -4,6 +4,8 @@
 //! One thread and one seed. A seed draws [`Options`]; [`run()`] plays them and says how it ended.
 //! The parts:
 //!
+//! - [`harness`]: the production loops of a node on a simulated disk. Scenarios and the tests of
+//!   consensus run on it, too.
 //! - [`schedule`]: the one queue of (time, sequence, event). Nothing else makes time pass.
 //! - [`world`]: the nodes, and what every event does to them. Its files stand for the server's
 //!   threads: `turns` for the replicator, `disks` for the committer, `starts` for a start; `faults`
@@ -24,6 +26,7 @@ pub mod checkers;
 pub mod clients;
 pub mod decay;
 pub mod gate;
+pub mod harness;
 pub mod many;
 pub mod network;
 pub mod node;
@@ -33,7 +36,6 @@ pub mod run;
 pub mod scenario;
 pub mod scenes;
 pub mod schedule;
-pub mod store;
 pub mod trace;
 pub mod world;
 

@@ -3,18 +3,16 @@
 pub mod states;
 
 use crate::clients::Asker;
-use crate::store::Store;
+use crate::harness::{DiskReport, Shard};
 use crate::world::coordinators::Coordinators;
-use crate::world::peer_check::PeerCheck;
 use bytes::Bytes;
-use dlog_consensus::{FetchError, FetchId, PeerMessage, Proposal, ReplicaProgress, StateImage, WriteId};
-use dlog_core::write::LogPoint;
+use dlog_consensus::{FetchError, FetchId, PeerMessage, Proposal, ReplicaProgress, StateImage};
 use dlog_core::{DiskState, Fault, Frame, LogId, LogIndex, MonotonicTime, NodeId, Repaired, ReplicaId, Term};
 use dlog_replication::leadership::Balancer;
 use dlog_replication::{Catalogue, Intent, LocalReplicas};
-use dlog_shard::{CommitterOutput, Loaded, Next, Replicator};
+use dlog_shard::{CommitterOutput, Loaded, Next};
 use dlog_storage::state_store::memory::MemoryStateStore;
-use dlog_storage::{GroupNumber, LoseUnsynced, SimDisk, StallWatch, WrittenOut};
+use dlog_storage::{GroupNumber, LoseUnsynced, SimDisk, StallWatch};
 use states::States;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::rc::Rc;
@@ -47,17 +45,12 @@ pub enum Inbound {
         /// How far.
         per_mille: u64,
     },
-    /// Segments were dropped.
-    LocalStarts(Vec<(ReplicaId, LogPoint)>),
     /// A message of another node.
     Peer(Box<PeerMessage>),
     /// What the disk allows from now on.
     Disk(DiskState),
-    /// A journal group is durable: the last write of each replica, and those whose frames it takes
-    /// away.
-    Committed(GroupNumber, Vec<(ReplicaId, WriteId)>, Vec<ReplicaId>),
-    /// Frames are in segments, as of a group.
-    Written(GroupNumber, Vec<WrittenOut>),
+    /// A report of the committer or the flusher.
+    Report(DiskReport),
     /// The answer of the read thread.
     EntriesRead {
         /// Who asked.
@@ -261,11 +254,9 @@ pub struct Copy {
 
 /// A process.
 pub struct Process {
-    /// Who it is, and whom it believes.
-    pub peer_check: PeerCheck,
-    /// The replicas.
-    pub replicator: Replicator<Asker>,
-    /// Which of them is of which log: a node has at most one of each.
+    /// Its loops.
+    pub shard: Shard<Asker>,
+    /// Which replica is of which log: a node has at most one of each.
     pub by_log: BTreeMap<LogId, ReplicaId>,
     /// The catalogue as it is published here.
     pub catalogue: Rc<Catalogue>,
@@ -281,8 +272,6 @@ pub struct Process {
     pub balancer: Balancer,
     /// What the reconciler takes for standing here.
     pub local: LocalReplicas,
-    /// Its files.
-    pub store: Store,
     /// As published to readers.
     pub progress: BTreeMap<ReplicaId, ReplicaProgress>,
     /// Replicas with damage that is known.
@@ -314,7 +303,7 @@ pub struct Process {
 impl Process {
     /// Whether a replica is of a coordinators' log.
     pub fn has_groups(&self, replica: ReplicaId) -> bool {
-        let machine = self.replicator.host().get(replica);
+        let machine = self.shard.replicator.host().get(replica);
         machine.is_some_and(|machine| machine.log() != LogId::GROUP_ZERO && machine.log().has_state())
     }
 }

@@ -2,24 +2,19 @@
 //!
 //! A script (`scenarios/*.txt`; its README has the format) is a title, a paragraph, and commands,
 //! each followed by what it printed when somebody last read it and found it right. [`play`] runs
-//! the commands on a [`stage::Stage`] (production replicas, storage and recovery over simulated
-//! disks, stepped by nothing but commands) and gives the script back with what they print now. A
-//! difference is a failure, and so is a `check` that doesn't hold, whatever the script expects.
+//! the commands on a [`Cluster`](crate::harness::Cluster), and gives the script back with what they
+//! print now. A difference is a failure, and so is a `check` that doesn't hold, whatever the script
+//! expects.
 
-pub mod checks;
-pub mod commands;
+mod checks;
+mod commands;
 pub mod difference;
-pub mod disks;
-pub mod execute;
-pub mod members;
-pub mod node;
-pub mod requests;
-pub mod script;
-pub mod shows;
-pub mod stage;
-pub mod starts;
-pub mod wire;
-pub mod words;
+mod disks;
+mod members;
+mod script;
+mod selection;
+mod shows;
+mod stage;
 
 use script::Script;
 use stage::Stage;
@@ -49,9 +44,8 @@ pub fn play(text: &str) -> Result<Played, String> {
             unchecked.push(step.command.clone());
         }
         let (result, ended) = run(&mut stage, &step.command);
-        step.output = stage.take_lines();
-        let broken = stage.take_broken().into_iter().chain(result.err());
-        for what in broken {
+        step.output = std::mem::take(&mut stage.cluster.transcript.lines);
+        if let Err(what) = result {
             failures.push(format!("`{}`: {what}", step.command));
             step.output.push(format!("FAILED: {what}"));
         }

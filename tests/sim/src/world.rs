@@ -11,7 +11,7 @@ mod full_disks;
 mod groups;
 mod lost;
 mod metadata;
-pub mod peer_check;
+mod peer_check;
 mod phases;
 mod queues;
 mod reading;
@@ -29,6 +29,7 @@ use crate::clients::producers::Producer;
 use crate::clients::queues::QueueProducer;
 use crate::clients::readers::Reader;
 use crate::clients::{Answer, Asker};
+use crate::harness::{Bundle, Fetch};
 use crate::network::{Cuts, Network};
 use crate::node::states::States;
 use crate::node::{Inbound, Node, id_of};
@@ -37,11 +38,9 @@ use crate::report::{Counts, Failure};
 use crate::schedule::{MILLISECOND, Schedule};
 use crate::trace::Trace;
 use directory::Directory;
-use dlog_consensus::FetchId;
-use dlog_core::{LogId, LogIndex, Offset, ReplicaId, TopicId};
+use dlog_core::{LogId, Offset, ReplicaId, TopicId};
 use dlog_storage::state_store::memory::MemoryStateStore;
 use dlog_storage::{LoseUnsynced, SimDisk, SimDiskOptions};
-use peer_check::Bundle;
 use std::collections::BTreeSet;
 
 /// A tick of production, in nanoseconds.
@@ -61,7 +60,7 @@ pub enum Event {
     /// A flusher goes on.
     Segments { node: usize, life: u64 },
     /// A read thread reads old frames.
-    Read { node: usize, life: u64, replica: ReplicaId, fetch: FetchId, from: LogIndex, to: LogIndex, max_bytes: u64 },
+    Read { node: usize, life: u64, fetch: Fetch },
     /// A message arrives.
     Arrive(Box<Bundle>),
     /// A node is started.
@@ -289,9 +288,7 @@ impl World {
             Event::Turn { node, life } => self.on_turn(node, life)?,
             Event::Disk { node, life, token } => self.on_disk(node, life, token)?,
             Event::Segments { node, life } => self.on_segments(node, life)?,
-            Event::Read { node, life, replica, fetch, from, to, max_bytes } => {
-                self.on_read(node, life, replica, fetch, from..to, max_bytes);
-            }
+            Event::Read { node, life, fetch } => self.on_read(node, life, &fetch),
             Event::Arrive(bundle) => self.on_arrive(*bundle)?,
             Event::Start { node } => self.on_start(node)?,
             Event::Ask { node, inbound } => self.on_ask(node, *inbound),
@@ -380,7 +377,7 @@ impl World {
             self.counts.deaths += 1;
             let applying = process.apply.waiting.into_iter().map(|(_, asker)| asker);
             let coordinated = process.coordinators.into_callers();
-            for asker in process.replicator.into_callers().chain(applying).chain(coordinated) {
+            for asker in process.shard.replicator.into_callers().chain(applying).chain(coordinated) {
                 self.answer(asker, Answer::Broken);
             }
             for other in (0..self.nodes.len()).filter(|other| *other != node) {

@@ -23,6 +23,11 @@ impl Leaders {
         Err(format!("term {term} of log {log} has two leaders: {first:?} and {:?} (replica, life)", (replica, life)))
     }
 
+    /// Who led a term.
+    pub fn of(&self, log: LogId, term: Term) -> Option<ReplicaId> {
+        self.led.get(&(log, term)).map(|(replica, _)| *replica)
+    }
+
     /// Elections won so far.
     pub fn elections(&self) -> u64 {
         self.led.len() as u64

@@ -1,14 +1,11 @@
 //! `check …`: what must have come of a scenario, whatever its script expects to be printed.
 
-use super::commands::{members_of, node_of, number, replica_of};
-use super::stage::{Sort, Stage};
-use super::words;
-use dlog_consensus::Role;
-use dlog_core::{Frame, FrameKind, LogIndex, NodeId, Offset, ReplicaId};
+use super::commands::{members_of, number, replica_of};
+use super::stage::Stage;
+use crate::harness::cluster::words;
+use dlog_consensus::{Reply, Role};
+use dlog_core::{ErrorDetail, Frame, FrameKind, LogIndex, Offset, ReplicaId};
 use std::collections::{BTreeMap, BTreeSet};
-
-/// Bytes of frames read at once.
-const READ_BYTES: usize = 1 << 20;
 
 /// A replica's committed frames, as a reader of it would see them.
 struct Seen {
@@ -34,86 +31,60 @@ impl Stage {
             ["nowhere", values @ ..] => self.check_nowhere(values),
             ["read", read, "ends", end] => self.check_read(read, Some(end)),
             ["read", read, "unanswered"] => self.check_read(read, None),
-            ["keeps", node, "after", index] => self.check_start(replica_of(node)?, index),
+            ["keeps", node, "after", index] => self.check_start(self.running(node)?, index),
             ["members", members @ ..] => self.check_members(&members_of(members)?),
             ["confirmed", version] => self.check_confirmed(number(version)?, true),
             ["unconfirmed", version] => self.check_confirmed(number(version)?, false),
-            ["down", node] => {
-                let down = self.node(node_of(node)?)?.process.is_none();
-                if down { Ok(()) } else { Err(format!("{node} is up")) }
-            }
+            ["down", node] => self.down(node).map(drop),
             ["knows", node, "nothing", "of", other] => self.check_unheard(node, other),
             _ => Err(format!("there is no check `{}`", words.join(" "))),
         }?;
-        self.say(Sort::Event, "ok");
+        self.say("ok");
         Ok(())
     }
 
     /// It leads, it alone of those that are up, and all others that are up follow it.
-    fn check_leader(&mut self, wanted: ReplicaId) -> Result<(), String> {
+    fn check_leader(&self, wanted: ReplicaId) -> Result<(), String> {
         let mut term = None;
-        for process in self.nodes.values().filter_map(|node| node.process.as_ref()) {
-            for machine in process.replicator.host().replicas() {
-                let (id, role) = (machine.id(), machine.progress());
-                if (role.role == Role::Leader) != (id == wanted) || role.leader != Some(wanted) {
-                    return Err(format!("{} {}", words::replica(id), words::role(&role)));
-                }
-                if *term.get_or_insert(role.term) != role.term {
-                    return Err(format!("{} is in term {}", words::replica(id), role.term.0));
-                }
+        for machine in self.cluster.machines() {
+            let (id, role) = (machine.id(), machine.progress());
+            if (role.role == Role::Leader) != (id == wanted) || role.leader != Some(wanted) {
+                return Err(format!("{} {}", words::replica(id), words::role(&role)));
+            }
+            if *term.get_or_insert(role.term) != role.term {
+                return Err(format!("{} is in term {}", words::replica(id), role.term.0));
             }
         }
         if term.is_some() { Ok(()) } else { Err("nobody is up".to_owned()) }
     }
 
-    fn check_no_leader(&mut self) -> Result<(), String> {
-        let machines = self.nodes.values().filter_map(|node| node.process.as_ref());
-        let led: Vec<ReplicaId> = machines.flat_map(|process| process.replicator.host().led()).collect();
-        if led.is_empty() { Ok(()) } else { Err(format!("{} leads", words::replicas(&led))) }
+    fn check_no_leader(&self) -> Result<(), String> {
+        self.cluster.leader().map_or(Ok(()), |leader| Err(format!("{} leads", words::replica(leader))))
     }
 
-    fn check_term(&mut self, term: u64) -> Result<(), String> {
-        let processes = self.nodes.values().filter_map(|node| node.process.as_ref());
-        let mut machines = processes.flat_map(|process| process.replicator.host().replicas());
-        match machines.find(|machine| machine.progress().term.0 != term) {
+    fn check_term(&self, term: u64) -> Result<(), String> {
+        match self.cluster.machines().find(|machine| machine.progress().term.0 != term) {
             Some(other) => Err(format!("{} is in term {}", words::replica(other.id()), other.progress().term.0)),
             None => Ok(()),
         }
     }
 
     /// What readers of these nodes see (all that are up, if none is named).
-    fn seen(&mut self, nodes: &[&str]) -> Result<Vec<Seen>, String> {
-        let named = nodes.iter().map(|node| node_of(node)).collect::<Result<BTreeSet<u32>, _>>()?;
+    fn seen(&self, nodes: &[&str]) -> Result<Vec<Seen>, String> {
+        let named = nodes.iter().map(|node| self.awake(node)).collect::<Result<BTreeSet<_>, _>>()?;
         let mut all = Vec::new();
-        for (id, node) in &self.nodes {
-            let Some(process) = node.process.as_ref() else {
-                if named.contains(id) {
-                    return Err(format!("{id} is down"));
-                }
-                continue;
-            };
-            if !named.is_empty() && !named.contains(id) {
-                continue;
-            }
-            for machine in process.replicator.host().replicas() {
-                let (replica, status) = (machine.id(), machine.status());
-                let mut frames = Vec::new();
-                let (mut next, to) = (status.local_start.next(), status.progress.commit.min(status.written).next());
-                let reader = process.store.readers.get(&replica);
-                while let (Some(reader), true) = (&reader, next < to) {
-                    let read = reader.read_frames(next, to, READ_BYTES);
-                    frames.extend(read.map_err(|error| format!("{}: {error}", words::replica(replica)))?);
-                    next = frames.last().map_or(to, |frame| frame.index.next());
-                }
-                let (start, log_start) = (status.local_start, status.progress.log_start);
-                all.push(Seen { replica, start, log_start, frames });
-            }
+        for machine in self.cluster.machines().filter(|machine| named.is_empty() || named.contains(&machine.id())) {
+            let (replica, status) = (machine.id(), machine.status());
+            let (start, last) = (status.local_start, status.progress.commit.min(status.written));
+            let (_, mut frames) = self.cluster.node(replica).segments().unwrap_or_default();
+            frames.retain(|frame| start < frame.index && frame.index <= last);
+            all.push(Seen { replica, start, log_start: status.progress.log_start, frames });
         }
         if all.is_empty() { Err("nobody is up".to_owned()) } else { Ok(all) }
     }
 
     /// Byte by byte the same, and none further than the others.
-    fn check_equal(&mut self, nodes: &[&str]) -> Result<(), String> {
+    fn check_equal(&self, nodes: &[&str]) -> Result<(), String> {
         let seen = self.seen(nodes)?;
         let last = |seen: &Seen| seen.frames.last().map_or(seen.start, |frame| frame.index);
         let mut known: BTreeMap<LogIndex, (&Frame, ReplicaId)> = BTreeMap::new();
@@ -134,27 +105,30 @@ impl Stage {
     }
 
     /// Every acked value stands where its ack said, once, unless retention has dropped it.
-    fn check_acked_present(&mut self, nodes: &[&str]) -> Result<(), String> {
+    fn check_acked_present(&self, nodes: &[&str]) -> Result<(), String> {
         let seen = self.seen(nodes)?;
-        let acked = self.requests.all_acked();
+        let acked = self.cluster.answers.iter().filter_map(|answer| match answer.result {
+            Ok(Reply::Appended(at)) => Some((at.base_offset, &answer.asked.name)),
+            _ => None,
+        });
+        let acked: Vec<_> = acked.collect();
         if acked.is_empty() {
             return Err("nothing was acked: there is nothing to check".to_owned());
         }
         for one in &seen {
             let who = words::replica(one.replica);
             let records = one.frames.iter().filter(|frame| frame.kind == FrameKind::Records);
-            let here: BTreeMap<Offset, &str> =
-                records.clone().map(|frame| (frame.base_offset, self.requests.name(&frame.payload))).collect();
-            for (offset, value) in acked.iter().filter(|(offset, _)| **offset >= one.log_start) {
+            let here: BTreeMap<Offset, String> =
+                records.map(|frame| (frame.base_offset, words::content(frame.kind, &frame.payload))).collect();
+            for (offset, value) in acked.iter().filter(|(offset, _)| *offset >= one.log_start) {
                 match here.get(offset) {
-                    Some(found) if found == value => {}
+                    Some(found) if found == *value => {}
                     Some(found) => return Err(format!("{who} has {found} at {offset}, where {value} was acked")),
                     None => return Err(format!("{who} doesn't have {value}, acked at {offset}")),
                 }
             }
             let mut once = BTreeSet::new();
-            for frame in records {
-                let value = self.requests.name(&frame.payload);
+            for value in here.values() {
                 if !once.insert(value) {
                     return Err(format!("{who} has {value} twice"));
                 }
@@ -163,28 +137,39 @@ impl Stage {
         Ok(())
     }
 
-    fn check_acked(&mut self, values: &[&str], wanted: bool) -> Result<(), String> {
+    /// The answers to the requests with this name.
+    fn answers(&self, name: &str) -> Result<Vec<&Result<Reply, ErrorDetail>>, String> {
+        self.sent.get(name).ok_or_else(|| format!("{name} was never sent"))?;
+        Ok(self
+            .cluster
+            .answers
+            .iter()
+            .filter(|answer| answer.asked.name == name)
+            .map(|answer| &answer.result)
+            .collect())
+    }
+
+    fn check_acked(&self, values: &[&str], wanted: bool) -> Result<(), String> {
         for value in values {
-            let told = self.requests.value(value).ok_or_else(|| format!("{value} was never sent"))?;
-            if (told.acked.is_some() || told.committed.is_some()) != wanted {
-                return Err(format!("{value}: acked at {:?} by {:?}", told.acked, told.by));
+            let answers = self.answers(value)?;
+            if answers.iter().any(|result| result.is_ok()) != wanted {
+                return Err(format!("{value}: {answers:?}"));
             }
         }
         Ok(())
     }
 
-    fn check_refused(&mut self, name: &str, code: &str) -> Result<(), String> {
-        let value = self.requests.value(name).map(|told| told.refused.clone());
-        let read = self.requests.read(name).map(|read| read.refused.iter().cloned().collect());
-        let codes = value.or(read).ok_or_else(|| format!("{name} was never sent"))?;
-        if codes.iter().any(|found| found == code) { Ok(()) } else { Err(format!("{name} was refused with {codes:?}")) }
+    fn check_refused(&self, name: &str, code: &str) -> Result<(), String> {
+        let answers = self.answers(name)?;
+        let refused = answers.iter().any(|result| result.as_ref().is_err_and(|error| error.code.name() == code));
+        if refused { Ok(()) } else { Err(format!("{name}: {answers:?}")) }
     }
 
     /// No replica that is up has committed it.
-    fn check_nowhere(&mut self, values: &[&str]) -> Result<(), String> {
+    fn check_nowhere(&self, values: &[&str]) -> Result<(), String> {
         for one in self.seen(&[])? {
             for frame in &one.frames {
-                let found = words::content(&self.requests, frame.kind, &frame.payload);
+                let found = words::content(frame.kind, &frame.payload);
                 if values.contains(&found.as_str()) {
                     return Err(format!("{} has {found} as entry {}", words::replica(one.replica), frame.index));
                 }
@@ -193,27 +178,25 @@ impl Stage {
         Ok(())
     }
 
-    fn check_read(&mut self, read: &str, end: Option<&str>) -> Result<(), String> {
-        let state = self.requests.read(read).ok_or_else(|| format!("{read} was never asked"))?;
-        let wanted = match end {
-            Some(end) => Some(Offset(end.parse().map_err(|_| format!("`{end}` is no offset"))?)),
-            None => None,
+    fn check_read(&self, read: &str, end: Option<&str>) -> Result<(), String> {
+        let answers = self.answers(read)?;
+        let told = match answers.last() {
+            Some(Ok(Reply::ReadIndex { high_watermark, .. })) => Some(high_watermark.0),
+            _ => None,
         };
-        if state.end == wanted { Ok(()) } else { Err(format!("{read}: {:?}, refused {:?}", state.end, state.refused)) }
+        if told == end.map(number).transpose()? { Ok(()) } else { Err(format!("{read}: {answers:?}")) }
     }
 
-    fn check_start(&mut self, replica: ReplicaId, index: &str) -> Result<(), String> {
-        let node = self.node(replica.node().0)?;
-        let machine = node.process.as_ref().and_then(|process| process.replicator.host().get(replica));
-        let start = machine.ok_or_else(|| format!("{} isn't up", words::replica(replica)))?.status().local_start;
-        if start.0.to_string() == index { Ok(()) } else { Err(format!("it keeps its log after {start}")) }
+    fn check_start(&self, replica: ReplicaId, index: &str) -> Result<(), String> {
+        let start = self.cluster.machine(replica).status().local_start;
+        if start.0 == number(index)? { Ok(()) } else { Err(format!("it keeps its log after {start}")) }
     }
 
-    /// A node has never admitted the other's present boot.
-    fn check_unheard(&mut self, node: &str, other: &str) -> Result<(), String> {
-        let other = node_of(other)?;
-        let boot = self.node(other)?.identity.boot;
-        let seen = self.node(node_of(node)?)?.peers.peers().get(&NodeId(other)).map(|known| known.boot);
-        if seen == Some(boot) { Err(format!("{node} has admitted boot {} of {other}", boot.number)) } else { Ok(()) }
+    /// A node hasn't admitted the other's present boot.
+    fn check_unheard(&self, node: &str, other: &str) -> Result<(), String> {
+        let claim = self.cluster.claim(self.node(other)?).ok_or_else(|| format!("{other} is down"))?;
+        let shard = self.cluster.node(self.awake(node)?).shard.as_ref();
+        let admitted = shard.is_some_and(|shard| shard.peer_check.has_admitted(&claim));
+        if admitted { Err(format!("{node} has admitted boot {} of {other}", claim.boot.number)) } else { Ok(()) }
     }
 }

@@ -1,17 +1,19 @@
 //! The commands of a script: their words, and what each does.
 
-use super::requests::Asked;
-use super::stage::{Sort, Stage};
-use super::wire::Selection;
-use super::words;
+use super::selection::Selection;
+use super::stage::Stage;
+use crate::harness::Cluster;
+use crate::harness::cluster::{named, proposal, replica, words};
 use bytes::Bytes;
-use dlog_consensus::{Acks, Input, Membership, MessageKind, Proposal};
-use dlog_core::{LogId, LogIndex, NodeId, Offset, ProducerId, ReplicaId, RequestId, Term};
+use dlog_consensus::{Acks, Input, Membership, MessageKind};
+use dlog_core::{LogId, LogIndex, NodeId, Offset, ReplicaId, Term};
 use dlog_storage::LoseUnsynced;
 use std::time::Duration;
 
 /// Ticks in which any replica with a working disk asks for votes: two of the longest timeouts.
 const TIMEOUT_TICKS: u32 = 40;
+/// The answer to words that make no command.
+const UNKNOWN: &str = "no command has these words; the README of the scenarios lists them all";
 
 /// Runs one command.
 ///
@@ -21,9 +23,9 @@ pub fn run(stage: &mut Stage, command: &str) -> Result<(), String> {
     let words: Vec<&str> = command.split_whitespace().collect();
     match words.as_slice() {
         ["quiet", rest @ ..] => {
-            stage.quiet = true;
+            stage.cluster.transcript.quiet = true;
             let done = run_words(stage, rest);
-            stage.quiet = false;
+            stage.cluster.transcript.quiet = false;
             done
         }
         words => run_words(stage, words),
@@ -31,37 +33,88 @@ pub fn run(stage: &mut Stage, command: &str) -> Result<(), String> {
 }
 
 fn run_words(stage: &mut Stage, words: &[&str]) -> Result<(), String> {
-    let Some((verb, rest)) = words.split_first() else { return Err("which command?".to_owned()) };
-    match *verb {
-        "option" => set_option(stage, rest),
-        "cluster" => make_cluster(stage, rest),
-        "create" => stage.create(replica_of(one(rest)?)?),
-        "node" => each(rest, |node| stage.join_later(node)),
-        "intend" => intend(stage, rest),
-        "tell" => each(rest, |node| stage.tell(node)),
-        "until" => stage.run_until(&rest.join(" ")),
-        "delete" => stage.delete(replica_of(one(rest)?)?),
-        "start" => each(rest, |node| stage.start(node)),
-        "kill" => each(rest, |node| stage.die(node, LoseUnsynced::Nothing)),
-        "crash" => each(rest, |node| stage.die(node, LoseUnsynced::All)),
-        "pause" | "resume" => each(rest, |node| pause(stage, node, *verb == "pause")),
-        "tick" | "timeout" | "run" => pass_time(stage, verb, rest),
-        "deliver" => stage.deliver(&Selection::parse(rest)?),
-        "drop" | "duplicate" | "hold" | "release" | "cut" | "heal" | "isolate" => on_wire(stage, verb, rest),
-        "stabilize" => stage.stabilize(),
-        "sync" | "commit" | "checkpoint" | "seal" | "fetch" | "slow" | "fast" | "decay" | "copy" | "restore"
-        | "wipe" | "power-cut" => on_disk(stage, verb, rest),
-        "propose" => propose(stage, rest),
-        "command" => command(stage, rest),
-        "read" => read(stage, rest),
-        "log-start" => move_log_start(stage, rest),
-        "campaign" => stage.step(replica_of(one(rest)?)?, Input::Campaign),
-        "transfer" => transfer(stage, rest),
-        "unreachable" => unreachable_peer(stage, rest),
-        "show" => show(stage, rest),
-        "check" => stage.check(rest),
-        verb => Err(format!("there is no command `{verb}`")),
+    match *words {
+        ["option", ref rest @ ..] => set_option(stage, rest)?,
+        ["cluster", ref rest @ ..] => make_cluster(stage, rest)?,
+        ["create", id] => stage.cluster.create(replica_of(id)?),
+        ["delete", id] => stage.cluster.delete(replica_of(id)?),
+        ["intend", version, ref members @ ..] => stage.intend(LogIndex(number(version)?), members_of(members)?)?,
+        ["until", ref text @ ..] => stage.run_until(&text.join(" "))?,
+        ["tick", ref nodes @ .., times] if times.starts_with('x') => tick(stage, nodes, number(&times[1..])?)?,
+        ["tick", ref nodes @ ..] => tick(stage, nodes, 1)?,
+        ["timeout", node] => time_out(stage, node, &[])?,
+        ["timeout", node, "past", ref past @ ..] => time_out(stage, node, past)?,
+        ["run", ticks] => {
+            for _ in 0..number(ticks)? {
+                stage.cluster.tick_all();
+                stage.cluster.settle();
+            }
+        }
+        ["stabilize"] => stage.cluster.settle(),
+        ["deliver" | "drop" | "duplicate" | "hold" | "release", ..] => on_messages(stage, words)?,
+        ["cut" | "heal" | "isolate", ..] => on_links(&mut stage.cluster, words)?,
+        ["power-cut", node, "after", calls] => {
+            let node = stage.cluster.node_mut(stage.node(node)?);
+            node.disk.cut_power_after(number(calls)?);
+            node.tampered = true;
+        }
+        ["propose", id, ref rest @ ..] => propose(stage, stage.running(id)?, rest)?,
+        ["command", id, value, "of", term] => {
+            let (command, term) = (Bytes::copy_from_slice(value.as_bytes()), Some(Term(number(term)?)));
+            stage.sent.insert(value.to_owned());
+            stage.cluster.ask(stage.running(id)?, value, |request| Input::ProposeCommand { request, command, term });
+        }
+        ["read", id, "as", name] => {
+            stage.sent.insert(name.to_owned());
+            stage.cluster.ask(stage.running(id)?, name, |request| Input::ReadIndex { request });
+        }
+        ["log-start", id, to] => _ = stage.cluster.move_log_start(stage.running(id)?, Offset(number(to)?)),
+        ["campaign", id] => stage.cluster.step(stage.running(id)?, Input::Campaign),
+        ["transfer", id] => stage.cluster.step(stage.running(id)?, Input::TransferLeadership { to: None }),
+        ["transfer", id, "to", to] => {
+            stage.cluster.step(stage.running(id)?, Input::TransferLeadership { to: Some(replica_of(to)?) });
+        }
+        ["unreachable", id, "to", peer] => {
+            stage.cluster.step(stage.running(id)?, Input::Unreachable { peer: replica_of(peer)? });
+        }
+        ["show", what, ref nodes @ ..] => stage.show(what, nodes)?.into_iter().for_each(|line| stage.say(line)),
+        ["check", ref rest @ ..] => stage.check(rest)?,
+        [verb, ref nodes @ ..] if !nodes.is_empty() => nodes.iter().try_for_each(|node| on_node(stage, verb, node))?,
+        _ => return Err(UNKNOWN.to_owned()),
     }
+    Ok(())
+}
+
+/// A command that takes a list of nodes, for one of them.
+fn on_node(stage: &mut Stage, verb: &str, node: &str) -> Result<(), String> {
+    match verb {
+        "node" if stage.node(node).is_ok() => return Err(format!("there is a node {node}")),
+        "node" => stage.cluster.boot(replica_of(node)?, |_| {}),
+        "start" => stage.cluster.boot(stage.down(node)?, |_| {}),
+        "kill" => stage.cluster.kill(stage.node(node)?, LoseUnsynced::Nothing),
+        "crash" => stage.cluster.kill(stage.node(node)?, LoseUnsynced::All),
+        "pause" => stage.cluster.node_mut(stage.awake(node)?).paused = true,
+        "resume" => stage.cluster.node_mut(stage.node(node)?).paused = false,
+        "tell" => stage.tell(node)?,
+        "sync" => stage.cluster.flush(stage.awake(node)?),
+        "commit" => stage.cluster.commit(stage.awake(node)?, usize::MAX),
+        "checkpoint" => {
+            let id = stage.awake(node)?;
+            stage.cluster.flush(id);
+            stage.cluster.checkpoint(id);
+            stage.cluster.flush(id);
+        }
+        "seal" => stage.cluster.seal(stage.awake(node)?),
+        "fetch" => stage.cluster.read(stage.awake(node)?),
+        "slow" => _ = stage.cluster.stuck.insert(stage.node(node)?),
+        "fast" => _ = stage.cluster.stuck.remove(&stage.node(node)?),
+        "decay" => stage.decay(node)?,
+        "copy" => stage.copy(node)?,
+        "restore" => stage.restore(node)?,
+        "wipe" => stage.wipe(node)?,
+        _ => return Err(UNKNOWN.to_owned()),
+    }
+    Ok(())
 }
 
 /// A node.
@@ -76,30 +129,16 @@ pub(super) fn replica_of(word: &str) -> Result<ReplicaId, String> {
     Ok(ReplicaId::new(NodeId(node_of(node)?), number))
 }
 
-fn one<'a>(words: &[&'a str]) -> Result<&'a str, String> {
-    match words {
-        [word] => Ok(word),
-        _ => Err("it takes one word".to_owned()),
-    }
-}
-
-fn each(words: &[&str], mut act: impl FnMut(u32) -> Result<(), String>) -> Result<(), String> {
-    if words.is_empty() {
-        return Err("which node?".to_owned());
-    }
-    words.iter().try_for_each(|word| act(node_of(word)?))
-}
-
 pub(super) fn number(word: &str) -> Result<u64, String> {
     word.parse().map_err(|_| format!("`{word}` is no number"))
 }
 
 fn set_option(stage: &mut Stage, words: &[&str]) -> Result<(), String> {
     match words {
-        ["segment-bytes", bytes] => stage.store.log.segment_bytes = number(bytes)?,
-        ["stuck-disk", millis] => stage.options.stuck_disk = Duration::from_millis(number(millis)?),
-        ["append-bytes", bytes] => stage.options.append_bytes_max = number(bytes)? as usize,
-        ["log", "state"] => stage.log = LogId::FIRST_STATE,
+        ["segment-bytes", bytes] => stage.cluster.setup.store.log.segment_bytes = number(bytes)?,
+        ["stuck-disk", millis] => stage.cluster.setup.replica.stuck_disk = Duration::from_millis(number(millis)?),
+        ["append-bytes", bytes] => stage.cluster.setup.replica.append_bytes_max = number(bytes)? as usize,
+        ["log", "state"] => stage.cluster.setup.log = LogId::FIRST_STATE,
         _ => return Err("options are segment-bytes, append-bytes, stuck-disk (milliseconds) and log state".to_owned()),
     }
     Ok(())
@@ -109,7 +148,18 @@ fn set_option(stage: &mut Stage, words: &[&str]) -> Result<(), String> {
 fn make_cluster(stage: &mut Stage, words: &[&str]) -> Result<(), String> {
     let durable = !words.ends_with(&["not", "durable"]);
     let words = if durable { words } else { &words[..words.len() - 2] };
-    stage.make_cluster(members_of(words)?, durable)
+    let (membership, cluster) = (members_of(words)?, &mut stage.cluster);
+    if !cluster.nodes.is_empty() {
+        return Err("there is a cluster already".to_owned());
+    }
+    membership.validate().map_err(|error| error.to_string())?;
+    cluster.form(membership);
+    if durable {
+        cluster.ids().into_iter().for_each(|id| cluster.flush(id));
+    }
+    let state = if durable { "created, durably" } else { "created, not yet durable" };
+    cluster.transcript.lines = vec![format!("{} are up, replicas {state}", words::replicas(&cluster.ids()))];
+    Ok(())
 }
 
 /// `voters 1 2 3 [learners 4]`.
@@ -127,163 +177,110 @@ pub(super) fn members_of(words: &[&str]) -> Result<Membership, String> {
     Ok(membership)
 }
 
-/// `intend 5 voters 1 2 4`.
-fn intend(stage: &mut Stage, words: &[&str]) -> Result<(), String> {
-    let (version, members) = words.split_first().ok_or("which version?")?;
-    stage.intend(LogIndex(number(version)?), members_of(members)?)
-}
-
-fn pause(stage: &mut Stage, node: u32, paused: bool) -> Result<(), String> {
-    let one = stage.node(node)?;
-    if one.process.is_none() || one.paused == paused {
-        return Err(format!("{node} is down, or so already"));
-    }
-    one.paused = paused;
+fn tick(stage: &mut Stage, nodes: &[&str], times: u64) -> Result<(), String> {
+    let ids = nodes.iter().map(|node| stage.awake(node)).collect::<Result<Vec<_>, _>>()?;
+    (0..times).for_each(|_| stage.cluster.tick_on(&ids));
     Ok(())
-}
-
-/// `tick 1 2 [x10]`, `timeout 2 [past 1 3]`, `run 5`.
-fn pass_time(stage: &mut Stage, verb: &str, words: &[&str]) -> Result<(), String> {
-    if verb == "run" {
-        for _ in 0..number(one(words)?)? {
-            let awake = stage.awake();
-            stage.tick(&awake)?;
-            stage.stabilize()?;
-        }
-        return Ok(());
-    }
-    if verb == "timeout" {
-        let (node, past) = words.split_first().ok_or("whose timeout?")?;
-        let past = past.strip_prefix(&["past"]).unwrap_or(past);
-        return time_out(stage, node_of(node)?, past);
-    }
-    let (times, nodes) = match words.split_last() {
-        Some((last, nodes)) if last.starts_with('x') => (number(&last[1..])?, nodes),
-        _ => (1, words),
-    };
-    let nodes = nodes.iter().map(|node| node_of(node)).collect::<Result<Vec<u32>, _>>()?;
-    (0..times).try_for_each(|_| stage.tick(&nodes))
 }
 
 /// Ticks until the node asks for votes. Those that it is to get them from have heard of no leader
 /// for as long.
-fn time_out(stage: &mut Stage, node: u32, past: &[&str]) -> Result<(), String> {
-    let past = past.iter().map(|word| node_of(word)).collect::<Result<Vec<u32>, _>>()?;
-    let lease = stage.options.election_ticks;
-    let asks = |stage: &Stage| {
+fn time_out(stage: &mut Stage, node: &str, past: &[&str]) -> Result<(), String> {
+    let id = stage.awake(node)?;
+    let asks = |cluster: &Cluster| {
         let asks = [MessageKind::RequestVote, MessageKind::RequestPreVote];
-        let sent = stage.wire.sent().iter();
-        sent.filter(|sent| sent.message.from.node().0 == node && asks.contains(&sent.message.kind)).count()
+        cluster.network.iter().filter(|message| message.from == id && asks.contains(&message.kind)).count()
     };
-    let before = asks(stage);
-    for _ in 0..lease {
-        stage.tick(&past)?;
-    }
+    let before = asks(&stage.cluster);
+    tick(stage, past, stage.cluster.setup.replica.election_ticks.into())?;
     for ticks in 1..=TIMEOUT_TICKS {
-        stage.tick(&[node])?;
-        if asks(stage) > before {
-            stage.say(Sort::Progress, format!("{node} waited {ticks} ticks"));
+        stage.cluster.tick_on(&[id]);
+        if asks(&stage.cluster) > before {
+            stage.cluster.transcript.detail(|| format!("{node} waited {ticks} ticks"));
             return Ok(());
         }
     }
-    let writes =
-        stage.node(node)?.process.as_ref().is_some_and(|process| process.store.queued_writes().next().is_some());
+    let writes = !stage.cluster.node(id).jobs.is_empty();
     let hint = if writes { ": its timer stands still until its writes are synced" } else { "" };
     Err(format!("{node} asks nobody in {TIMEOUT_TICKS} ticks{hint}"))
 }
 
-/// `drop …`, `duplicate …`, `hold NAME …`, `release NAME`, `cut 1 2`, `cut 1->2`, `isolate 1`,
-/// `heal [1]`.
-fn on_wire(stage: &mut Stage, verb: &str, words: &[&str]) -> Result<(), String> {
-    let mut said = Vec::new();
-    match (verb, words) {
-        ("drop", words) => {
-            for sent in stage.wire.take(&Selection::parse(words)?) {
-                said.push(format!("lost: {}", words::message(&stage.requests, &sent.message)));
-            }
-            if said.is_empty() {
-                return Err("no such message is on its way".to_owned());
-            }
-        }
-        ("duplicate", words) => {
-            let count = stage.wire.duplicate(&Selection::parse(words)?);
-            said.push(format!("{count} messages are on their way twice"));
-        }
-        ("hold", [name, words @ ..]) => {
-            for message in stage.wire.hold(name, &Selection::parse(words)?) {
-                said.push(format!("held: {}", words::message(&stage.requests, &message)));
-            }
-            if said.is_empty() {
-                return Err("no such message is on its way".to_owned());
-            }
-        }
-        ("release", [name]) => {
-            let count = stage.wire.release(name);
-            said.push(format!("{count} messages are on their way again"));
-        }
-        ("cut", [link]) => {
-            let (from, to) = link.split_once("->").ok_or("`cut 1->2`, or `cut 1 2` for both ways")?;
-            stage.wire.set_cut(node_of(from)?, node_of(to)?, true);
-        }
-        ("cut", [a, b]) => {
-            stage.wire.set_cut(node_of(a)?, node_of(b)?, true);
-            stage.wire.set_cut(node_of(b)?, node_of(a)?, true);
-        }
-        ("isolate", nodes) => {
-            let others: Vec<u32> = stage.nodes.keys().copied().collect();
-            for node in nodes.iter().map(|node| node_of(node)).collect::<Result<Vec<u32>, _>>()? {
-                for other in others.iter().filter(|other| **other != node) {
-                    stage.wire.set_cut(node, *other, true);
-                    stage.wire.set_cut(*other, node, true);
+/// `deliver …`, `drop …`, `duplicate …`, `hold NAME …`, `release NAME`.
+fn on_messages(stage: &mut Stage, command: &[&str]) -> Result<(), String> {
+    let cluster = &mut stage.cluster;
+    match command {
+        ["deliver", which @ ..] => {
+            for message in Selection::parse(which)?.take(&mut cluster.network)? {
+                if cluster.is_paused(message.to) {
+                    cluster.network.push(message);
+                } else {
+                    cluster.transcript.detail(|| format!("arrives: {}", words::message(&message)));
+                    cluster.arrive(message);
                 }
             }
         }
-        ("heal", []) => stage.wire.heal(),
-        ("heal", [a, b]) => {
-            stage.wire.set_cut(node_of(a)?, node_of(b)?, false);
-            stage.wire.set_cut(node_of(b)?, node_of(a)?, false);
+        ["drop", which @ ..] => {
+            for message in Selection::parse(which)?.take(&mut cluster.network)? {
+                cluster.transcript.detail(|| format!("lost: {}", words::message(&message)));
+            }
         }
-        (verb, _) => return Err(format!("`{verb}` takes other words")),
+        ["duplicate", which @ ..] => {
+            let twice = Selection::parse(which)?.take(&mut cluster.network.clone())?;
+            cluster.transcript.detail(|| format!("{} messages are on their way twice", twice.len()));
+            cluster.network.extend(twice);
+        }
+        ["hold", name, which @ ..] => {
+            for message in Selection::parse(which)?.take(&mut cluster.network)? {
+                cluster.transcript.detail(|| format!("held: {}", words::message(&message)));
+                stage.held.push(((*name).to_owned(), message));
+            }
+        }
+        ["release", name] => {
+            let held: Vec<_> = stage.held.extract_if(.., |held| held.0 == *name).map(|held| held.1).collect();
+            cluster.transcript.detail(|| format!("{} messages are on their way again", held.len()));
+            cluster.network.splice(..0, held);
+        }
+        _ => return Err(UNKNOWN.to_owned()),
     }
-    said.into_iter().for_each(|line| stage.say(Sort::Message, line));
     Ok(())
 }
 
-/// `sync 1`, `commit 1`, `checkpoint 1`, `slow 1`, `power-cut 1 after 2`…
-fn on_disk(stage: &mut Stage, verb: &str, words: &[&str]) -> Result<(), String> {
-    if let ("power-cut", [node, "after", calls]) = (verb, words) {
-        let calls = number(calls)?;
-        stage.node(node_of(node)?)?.disk.cut_power_after(calls);
-        return Ok(());
-    }
-    each(words, |node| match verb {
-        "sync" => stage.sync(node),
-        "commit" => stage.commit(node).map(drop),
-        "checkpoint" => stage.checkpoint(node),
-        "seal" => stage.seal(node),
-        "fetch" => stage.fetch(node).map(drop),
-        "slow" | "fast" => {
-            stage.node(node)?.slow = verb == "slow";
-            Ok(())
+/// `cut 1 2`, `cut 1->2`, `isolate 1`, `heal [1 2]`. What is on a link when it is cut is lost.
+fn on_links(cluster: &mut Cluster, command: &[&str]) -> Result<(), String> {
+    let both = |a, b| [(a, b), (b, a)];
+    match command {
+        ["cut", link] => {
+            let (from, to) = link.split_once("->").ok_or("`cut 1->2`, or `cut 1 2` for both ways")?;
+            cluster.blocked.insert((replica_of(from)?, replica_of(to)?));
         }
-        "decay" => stage.decay(node),
-        "copy" => stage.copy(node),
-        "restore" => stage.restore(node),
-        "wipe" => stage.wipe(node),
-        verb => Err(format!("`{verb}` takes other words")),
-    })
+        ["cut", a, b] => cluster.blocked.extend(both(replica_of(a)?, replica_of(b)?)),
+        ["isolate", nodes @ ..] => {
+            for node in nodes {
+                let id = replica_of(node)?;
+                cluster.blocked.extend(cluster.nodes.keys().flat_map(|other| both(id, replica(other.0))));
+            }
+        }
+        ["heal"] => cluster.blocked.clear(),
+        ["heal", a, b] => {
+            let links = both(replica_of(a)?, replica_of(b)?);
+            cluster.blocked.retain(|link| !links.contains(link));
+        }
+        _ => return Err(UNKNOWN.to_owned()),
+    }
+    let network = std::mem::take(&mut cluster.network);
+    cluster.network = network.into_iter().filter(|message| !cluster.is_blocked(message.from, message.to)).collect();
+    Ok(())
 }
 
 /// `propose 1 a b [acks=leader] [producer=7 sequence=0]`: one request for each value, all at once.
-fn propose(stage: &mut Stage, words: &[&str]) -> Result<(), String> {
-    let (replica, words) = words.split_first().ok_or("to whom?")?;
+fn propose(stage: &mut Stage, id: ReplicaId, words: &[&str]) -> Result<(), String> {
     let (mut acks, mut producer, mut sequence, mut values) = (Acks::Quorum, None, 0, Vec::new());
     for word in words {
         match word.split_once('=') {
             Some(("acks", "quorum")) => acks = Acks::Quorum,
             Some(("acks", "leader")) => acks = Acks::Leader,
             Some(("acks", "all")) => acks = Acks::All,
-            Some(("producer", id)) => producer = Some(ProducerId(number(id)? as i64)),
+            Some(("producer", id)) => producer = Some(number(id)? as i64),
             Some(("sequence", number)) => {
                 sequence = number.parse().map_err(|_| format!("`{number}` is no sequence number"))?;
             }
@@ -291,72 +288,11 @@ fn propose(stage: &mut Stage, words: &[&str]) -> Result<(), String> {
             None => values.push((*word).to_owned()),
         }
     }
-    let mut proposals = Vec::new();
-    for (value, sequence) in values.into_iter().zip(sequence..) {
-        let batch = stage.requests.batch(&value, producer.map(|id| (id, sequence)));
-        proposals.push((
-            value,
-            Proposal { request: RequestId(0), batch, append_time: None, any_first_sequence: false, acks },
-        ));
-    }
-    if proposals.is_empty() {
+    if values.is_empty() {
         return Err("which value?".to_owned());
     }
-    stage.ask_all(replica_of(replica)?, proposals)
-}
-
-/// `command 1 a of 3`: a command for the log's state machine that was decided in term 3.
-fn command(stage: &mut Stage, words: &[&str]) -> Result<(), String> {
-    let [replica, value, "of", term] = words else { return Err("`command NODE VALUE of TERM`".to_owned()) };
-    let (command, term) = (Bytes::copy_from_slice(value.as_bytes()), Some(Term(number(term)?)));
-    let input = |request| Input::ProposeCommand { request, command, term };
-    stage.ask(replica_of(replica)?, Asked::Command((*value).to_owned()), input)
-}
-
-/// `read 2 as r1`.
-fn read(stage: &mut Stage, words: &[&str]) -> Result<(), String> {
-    let [replica, "as", name] = words else { return Err("`read NODE as NAME`".to_owned()) };
-    stage.requests.begin_read(name);
-    stage.ask(replica_of(replica)?, Asked::End((*name).to_owned()), |request| Input::ReadIndex { request })
-}
-
-/// `log-start 1 5`.
-fn move_log_start(stage: &mut Stage, words: &[&str]) -> Result<(), String> {
-    let [replica, to] = words else { return Err("`log-start NODE OFFSET`".to_owned()) };
-    let to = Offset(number(to)?);
-    stage.ask(replica_of(replica)?, Asked::LogStart, |request| Input::MoveLogStart { request, to })
-}
-
-/// `transfer 1 [to 2]`.
-fn transfer(stage: &mut Stage, words: &[&str]) -> Result<(), String> {
-    let (from, to) = match words {
-        [from] => (from, None),
-        [from, "to", to] => (from, Some(replica_of(to)?)),
-        _ => return Err("`transfer NODE [to NODE]`".to_owned()),
-    };
-    stage.step(replica_of(from)?, Input::TransferLeadership { to })
-}
-
-/// `unreachable 1 to 2`: 1 learns that its connection to 2 broke.
-fn unreachable_peer(stage: &mut Stage, words: &[&str]) -> Result<(), String> {
-    let [replica, "to", peer] = words else { return Err("`unreachable NODE to NODE`".to_owned()) };
-    stage.step(replica_of(replica)?, Input::Unreachable { peer: replica_of(peer)? })
-}
-
-/// `show status [1]`, `show log 1`, `show wire`.
-fn show(stage: &mut Stage, words: &[&str]) -> Result<(), String> {
-    let nodes = |words: &[&str]| match words {
-        [] => Ok(stage.nodes.keys().copied().collect()),
-        words => words.iter().map(|word| node_of(word)).collect::<Result<Vec<u32>, _>>(),
-    };
-    let lines = match words {
-        ["status", rest @ ..] => nodes(rest)?.into_iter().flat_map(|node| stage.status_of(node)).collect(),
-        ["log", rest @ ..] => nodes(rest)?.into_iter().flat_map(|node| stage.log_of(node)).collect(),
-        ["members", rest @ ..] => nodes(rest)?.into_iter().flat_map(|node| stage.members_of(node)).collect(),
-        ["wire"] => stage.wire_lines(),
-        _ => return Err("`show status`, `show log`, `show members` or `show wire`".to_owned()),
-    };
-    let lines: Vec<String> = lines;
-    lines.into_iter().for_each(|line| stage.say(Sort::Event, line));
+    let batches = values.iter().zip(sequence..).map(|(value, at)| named(value, producer.map(|id| (id, 0, at))));
+    stage.cluster.propose_all(id, batches.map(|batch| proposal(batch, acks)).collect());
+    stage.sent.extend(values);
     Ok(())
 }

@@ -131,7 +131,7 @@ impl World {
             peer_address: format!("{}:2", name_of(node)),
             version: "0".to_owned(),
             shards: 1,
-            boot: self.nodes[node].process.as_ref().map_or(0, |process| process.peer_check.claim.boot.number),
+            boot: self.nodes[node].process.as_ref().map_or(0, |process| process.shard.peer_check.claim.boot.number),
             directory: directory_of(node).to_vec(),
             ..RegisterNode::default()
         });
@@ -257,8 +257,11 @@ impl World {
     /// The greatest term that a running node knows of a topic.
     fn greatest_term(&self, topic: TopicId) -> Term {
         let logs: BTreeSet<_> = self.directory.catalogue().partitions_of(topic).map(|info| info.log).collect();
-        let replicas =
-            self.nodes.iter().filter_map(|node| node.process.as_ref()).flat_map(|p| p.replicator.host().replicas());
+        let replicas = self
+            .nodes
+            .iter()
+            .filter_map(|node| node.process.as_ref())
+            .flat_map(|p| p.shard.replicator.host().replicas());
         let terms = replicas.filter(|replica| logs.contains(&replica.log())).map(|replica| replica.progress().term);
         terms.max().unwrap_or(Term::ZERO)
     }

@@ -4,6 +4,7 @@
 
 use super::{Event, Phase, World};
 use crate::broken::Broken;
+use crate::harness::DiskReport;
 use crate::node::{DiskStep, Inbound, Lost, Process};
 use crate::options::Fault;
 use crate::report::Failure;
@@ -27,7 +28,7 @@ impl World {
 
     /// The same, for whoever holds the process. A thread that rests begins.
     pub(crate) fn tell_disk(&mut self, node: usize, process: &mut Process, message: CommitterMessage) {
-        process.store.to_committer.push_back(message);
+        process.shard.store.to_committer.push_back(message);
         if matches!(process.disk.step, DiskStep::Rest) {
             self.begin_turn(node, process, false);
         }
@@ -38,7 +39,7 @@ impl World {
     fn begin_turn(&mut self, node: usize, process: &mut Process, more: bool) {
         let writes = |message: &CommitterMessage| matches!(message, CommitterMessage::Writes { .. });
         let mut delay = 20 * MICROSECOND;
-        let syncs = more || process.store.to_committer.iter().any(writes);
+        let syncs = more || process.shard.store.to_committer.iter().any(writes);
         if syncs {
             delay += self.sync_time(node);
         }
@@ -132,7 +133,7 @@ impl World {
     fn commit(&mut self, node: usize, process: &mut Process) -> Result<(), StorageError> {
         self.interrupt_cut(node, process)?;
         let (now, ballast) = (self.nodes[node].clock(self.schedule.now()), self.has_ballast(node));
-        let (outputs, turned) = process.store.commit(now, self.random.bool(), process.disk.owed);
+        let (outputs, turned) = process.shard.store.commit(now, self.random.bool(), process.disk.owed);
         let next = match turned {
             Ok(next) => next,
             Err(error) => {
@@ -159,11 +160,11 @@ impl World {
                     process.disk.synced = group;
                     let forgets = self.options.broken == Broken::TruncationForgotten;
                     let truncated = if forgets { Vec::new() } else { truncated };
-                    process.inbox.push_back(Inbound::Committed(group, writes, truncated));
+                    process.inbox.push_back(Inbound::Report(DiskReport::Committed(group, writes, truncated)));
                 }
                 CommitterOutput::Finished { received, .. } => process.disk.owed -= received,
                 CommitterOutput::Flush(message) => {
-                    process.store.to_flusher.push_back(message);
+                    process.shard.store.to_flusher.push_back(message);
                     self.wake_segments(node, process);
                 }
                 CommitterOutput::WantsProducers => process.inbox.push_back(Inbound::TakeProducers),
@@ -174,7 +175,7 @@ impl World {
         match next {
             Next::Never => process.disk.closed = true,
             Next::Now => self.begin_turn(node, process, true),
-            Next::After(_) if !process.store.to_committer.is_empty() => self.begin_turn(node, process, false),
+            Next::After(_) if !process.shard.store.to_committer.is_empty() => self.begin_turn(node, process, false),
             Next::After(pause) => self.next_step(node, process, DiskStep::Rest, pause.as_nanos() as u64),
         }
     }
@@ -185,7 +186,7 @@ impl World {
         let cuts = |write: &&ReplicaWrite| {
             write.ops.iter().any(|op| matches!(op, WriteOp::Truncate { .. } | WriteOp::Reset(_)))
         };
-        let Some(write) = process.store.queued_writes().find(cuts).cloned() else { return Ok(()) };
+        let Some(write) = process.shard.store.queued_writes().find(cuts).cloned() else { return Ok(()) };
         let may = self.phase == Phase::Safety && self.options.faults.iter().any(|fault| fault.0 == Fault::PowerSoon);
         if may && self.fault_random.u8(0..4) > 0 {
             self.nodes[node].disk.cut_power_after(self.fault_random.u64(1..8));
@@ -193,7 +194,7 @@ impl World {
             self.nodes[node].disk_faulted = true;
         }
         if mutants::is(Mutant::TruncateBeforeGroup) {
-            process.store.flusher.truncate_before_group(&[write])?;
+            process.shard.store.flusher.truncate_before_group(&[write])?;
         }
         Ok(())
     }

@@ -30,7 +30,8 @@ impl World {
         }
         let Some(process) = &self.nodes[node].process else { return Ok(()) };
         let Some(&replica) = process.by_log.get(&log) else { return Ok(()) };
-        let (Some(segments), Some(progress)) = (process.store.readers.get(&replica), process.progress.get(&replica))
+        let (Some(segments), Some(progress)) =
+            (process.shard.store.readers.get(&replica), process.progress.get(&replica))
         else {
             return Ok(());
         };

@@ -141,8 +141,9 @@ impl World {
         self.counts.partitions += 1;
         self.network.heal();
         // Half of the time it is a leader that meets it.
-        let leads =
-            |node: &usize| self.nodes[*node].process.as_ref().is_some_and(|one| leads_data(one.replicator.host()));
+        let leads = |node: &usize| {
+            self.nodes[*node].process.as_ref().is_some_and(|one| leads_data(one.shard.replicator.host()))
+        };
         let leaders: Vec<usize> = (0..nodes).filter(leads).collect();
         let leader = self.fault_random.choice(leaders).filter(|_| self.fault_random.bool());
         self.cuts = draw_cuts(&mut self.fault_random, nodes, leader);

@@ -1,33 +1,24 @@
 //! Disks that fill up and stay full: for seconds, over restarts, until somebody makes room; and
 //! what nodes make of it, and of disks that don't answer.
 
-use super::starts::SHARD;
 use super::{Event, Phase, World};
 use crate::node::{DiskWatch, Inbound, Process};
 use crate::schedule::MILLISECOND;
 use dlog_core::{DiskState, Space, SpaceLevel};
-use dlog_storage::{
-    Disk, LoseUnsynced, SimDisk, SimDiskOptions, SpaceKeeper, SpaceOptions, Stall, StallBounds, StallWatch,
-    StorageError,
-};
+use dlog_storage::{Disk, LoseUnsynced, SimDiskOptions, Stall, StallBounds, StallWatch, StorageError};
 use std::time::Duration;
 
 /// The longest time without room.
 const FULL_MS_MAX: u64 = 8_000;
 /// Below this records are refused: some of the files that a short run writes.
-const RESERVE_BYTES: u64 = 256 << 10;
+pub(super) const RESERVE_BYTES: u64 = 256 << 10;
 /// What is held back.
 const BALLAST: &str = "shard-0/ballast";
 /// Short, as the runs are.
 const STALL: StallBounds =
     StallBounds { stuck_after: Duration::from_millis(400), hopeless_after: Duration::from_millis(1_200) };
 
-/// Keeps room on the disk of a process that starts.
-pub(crate) fn keeper(disk: SimDisk) -> Result<SpaceKeeper<SimDisk>, StorageError> {
-    SpaceKeeper::open(disk, SHARD.shard, SpaceOptions::of_reserve(RESERVE_BYTES, 1))
-}
-
-/// Watches it.
+/// Watches a node's disk.
 pub(crate) fn watch() -> DiskWatch {
     DiskWatch { stall: StallWatch::new(STALL), told: DiskState::default() }
 }

@@ -6,10 +6,10 @@
 //! operators move what it held to others.
 
 use super::peer_check::{next_claim, would_refuse};
-use super::starts::SHARD;
 use super::{Event, Phase, World};
 use crate::clients::operators::Purpose;
 use crate::decay::{Reach, decay};
+use crate::harness::SHARD;
 use crate::node::states::States;
 use crate::node::{Copy, Lost, node_of, number_of};
 use crate::schedule::MILLISECOND;

@@ -239,7 +239,7 @@ impl World {
         start: NewReplica,
     ) -> Result<(), Failure> {
         let NewReplica { replica, log, membership, intent, first_term, preferred } = start;
-        if process.replicator.host().contains(replica) {
+        if process.shard.replicator.host().contains(replica) {
             return Ok(());
         }
         self.trace.note(self.schedule.now(), None, format_args!("node {node} starts replica {replica} of log {log}"));
@@ -248,9 +248,9 @@ impl World {
         }
         let create = Create { intent, membership, start: LogPoint::default() };
         let options = ReplicaOptions { first_term, ..self.options.replica.clone() };
-        let created = process.replicator.start(now, options, (replica, log), create, preferred);
+        let created = process.shard.replicator.start(now, options, (replica, log), create, preferred);
         created.map_err(|error| Failure::crash(format!("node {node} can't start replica {replica}: {error}")))?;
-        let machine = process.replicator.host().get(replica).expect("just created");
+        let machine = process.shard.replicator.host().get(replica).expect("just created");
         process.progress.insert(replica, machine.progress());
         process.by_log.insert(log, replica);
         Ok(())
@@ -265,7 +265,7 @@ impl World {
         replica: ReplicaId,
         ended: LogIndex,
     ) -> Result<(), Failure> {
-        if !process.replicator.delete(now, replica, ended) {
+        if !process.shard.replicator.delete(now, replica, ended) {
             return Ok(());
         }
         self.trace.note(self.schedule.now(), None, format_args!("node {node} deletes replica {replica}"));
@@ -280,7 +280,7 @@ impl World {
         self.counts.deletions += 1;
         process.by_log.retain(|_, here| *here != replica);
         process.progress.remove(&replica);
-        process.store.readers.remove(&replica);
+        process.shard.store.readers.remove(&replica);
         process.faulty.remove(&replica);
         process.observed.remove(&replica);
         Ok(())
@@ -291,8 +291,8 @@ impl World {
     pub(crate) fn balance(&mut self, node: usize) {
         let Some(process) = &mut self.nodes[node].process else { return };
         let mut wishes = Vec::new();
-        for replica in process.replicator.host().led() {
-            let Some(machine) = process.replicator.host().get(replica) else { continue };
+        for replica in process.shard.replicator.host().led() {
+            let Some(machine) = process.shard.replicator.host().get(replica) else { continue };
             let status = machine.status();
             let fits = |preferred| status.peers.iter().any(|p| p.replica == preferred && p.in_sync && p.has_room);
             wishes.extend(WantedTransfer::of(&process.catalogue, machine.log(), replica, fits));

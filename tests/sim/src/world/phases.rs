@@ -1,9 +1,9 @@
 //! From faults to health: when each phase ends, how long it may take, and what must hold at the
 //! end.
 
-use super::starts::{CLUSTER, SHARD};
 use super::{Event, Phase, World};
 use crate::clients::producers::Producer;
+use crate::harness::SHARD;
 use crate::node::{Inbound, id_of, node_of};
 use crate::options::Shape;
 use crate::report::Failure;
@@ -196,7 +196,7 @@ impl World {
         let kept = |replica: &&ReplicaId| !self.is_lost(node_of(**replica));
         self.directory.replicas_of(log).iter().filter(kept).all(|replica| {
             let Some(process) = &self.nodes[node_of(*replica)].process else { return false };
-            let Some(machine) = process.replicator.host().get(*replica) else { return false };
+            let Some(machine) = process.shard.replicator.host().get(*replica) else { return false };
             let status = machine.status();
             let all = [status.last, status.progress.commit, status.persisted, status.written];
             let starts = status.progress.log_start >= checks.log_start;
@@ -232,7 +232,7 @@ impl World {
             for replica in self.directory.replicas_of(log) {
                 let node = node_of(*replica);
                 let machine =
-                    self.nodes[node].process.as_ref().and_then(|process| process.replicator.host().get(*replica));
+                    self.nodes[node].process.as_ref().and_then(|process| process.shard.replicator.host().get(*replica));
                 match machine.map(dlog_consensus::Replica::status) {
                     Some(s) => {
                         let now = s.progress;
@@ -327,7 +327,7 @@ impl World {
                     continue;
                 }
                 let place = LogPlace { root: String::new(), shard: SHARD.shard, log, replica };
-                let report = inspect::log(&self.nodes[node].disk, &place, CLUSTER, &mut |_| {})
+                let report = inspect::log(&self.nodes[node].disk, &place, SHARD.cluster, &mut |_| {})
                     .map_err(|error| Failure::correctness(format!("node {node} can't be inspected: {error}")))?;
                 if !report.damage.is_empty() {
                     return Err(Failure::correctness(format!("node {node} is damaged: {:?}", report.damage)));

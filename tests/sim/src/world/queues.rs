@@ -236,7 +236,7 @@ impl World {
     pub(crate) fn leader_said(&mut self, log: LogId) -> Option<usize> {
         let node = self.client_random.choice(self.directory.nodes_of(log))?;
         let process = self.nodes[node].process.as_ref()?;
-        let replica = process.replicator.host().get(*process.by_log.get(&log)?)?;
+        let replica = process.shard.replicator.host().get(*process.by_log.get(&log)?)?;
         replica.progress().leader.map(node_of)
     }
 

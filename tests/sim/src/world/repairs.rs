@@ -14,11 +14,11 @@ impl World {
     /// `false`: the node is lost by it.
     pub(crate) fn repair(&mut self, node: usize, replica: ReplicaId, error: &StorageError) -> bool {
         let Some(process) = &mut self.nodes[node].process else { return true };
-        let known = process.replicator.host().get(replica).is_some_and(|machine| !machine.faults().is_empty());
+        let known = process.shard.replicator.host().get(replica).is_some_and(|machine| !machine.faults().is_empty());
         if known && process.faulty.contains(&replica) {
             return true;
         }
-        let Some(faults) = process.store.readers.get(&replica).and_then(|reader| faults_of(reader, error)) else {
+        let Some(faults) = process.shard.store.readers.get(&replica).and_then(|reader| faults_of(reader, error)) else {
             return false;
         };
         process.faulty.insert(replica);
@@ -30,7 +30,7 @@ impl World {
 
     /// A start found a segment missing or short.
     pub(crate) fn report_damage(&mut self, process: &mut Process, replica: ReplicaId, error: &StorageError) {
-        let Some(faults) = process.store.readers.get(&replica).and_then(|reader| faults_of(reader, error)) else {
+        let Some(faults) = process.shard.store.readers.get(&replica).and_then(|reader| faults_of(reader, error)) else {
             return;
         };
         self.note_of(replica, format_args!("{replica} starts without {faults:?}"));
@@ -47,7 +47,7 @@ impl World {
         }
         let Some(process) = &self.nodes[node].process else { return };
         let mut found = Vec::new();
-        for (replica, reader) in &process.store.readers {
+        for (replica, reader) in &process.shard.store.readers {
             for name in reader.segment_names() {
                 match reader.faults_in(name, &mut |_| true) {
                     Ok(faults) if !faults.is_empty() => found.push((*replica, faults)),
@@ -77,6 +77,7 @@ impl World {
                 let Some(log) = self.directory.log_of(**replica) else { return false };
                 let given_up = |fault: &FaultStatus| fault.lost || waits_for_lost;
                 process
+                    .shard
                     .replicator
                     .host()
                     .faults(**replica)
@@ -94,7 +95,8 @@ impl World {
     fn is_kept(&self, node: usize, log: LogId, fault: &FaultStatus) -> bool {
         (0..self.nodes.len()).filter(|other| *other != node && self.is_sound(*other)).any(|other| {
             let Some(process) = &self.nodes[other].process else { return true };
-            let Some(reader) = process.by_log.get(&log).and_then(|replica| process.store.readers.get(replica)) else {
+            let Some(reader) = process.by_log.get(&log).and_then(|replica| process.shard.store.readers.get(replica))
+            else {
                 return false;
             };
             let last = reader.read_frames(fault.last, fault.last.next(), 1);
@@ -106,7 +108,7 @@ impl World {
     /// Whether a node has, or knows of, damage that others can repair.
     pub(crate) fn is_repairing(&self, node: usize) -> bool {
         let Some(process) = &self.nodes[node].process else { return false };
-        process.faulty.iter().any(|replica| !process.replicator.host().faults(*replica).is_empty())
+        process.faulty.iter().any(|replica| !process.shard.replicator.host().faults(*replica).is_empty())
     }
 
     /// What became of frames that were put back.
@@ -117,8 +119,8 @@ impl World {
         replica: ReplicaId,
         (fault, result): (Fault, Result<Repaired, String>),
     ) {
-        process.replicator.step(now, replica, Input::Repaired { fault, result });
-        let is_whole = process.replicator.host().get(replica).is_some_and(|machine| machine.faults().is_empty());
+        process.shard.replicator.step(now, replica, Input::Repaired { fault, result });
+        let is_whole = process.shard.replicator.host().get(replica).is_some_and(|machine| machine.faults().is_empty());
         if is_whole && process.faulty.remove(&replica) {
             self.counts.repaired += 1;
         }

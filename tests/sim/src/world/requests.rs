@@ -224,7 +224,7 @@ impl World {
             return Ok(());
         };
         let Some(&replica) = process.by_log.get(&log) else { return Ok(()) };
-        let Some(segments) = process.store.readers.get(&replica) else { return Ok(()) };
+        let Some(segments) = process.shard.store.readers.get(&replica) else { return Ok(()) };
         let mut bound = process.progress.get(&replica).map_or(Offset::ZERO, |progress| progress.read_bound);
         if self.options.broken == Broken::UncommittedRead {
             bound = segments.log_end();
@@ -322,7 +322,7 @@ impl World {
         let nodes = self.directory.nodes_of(log);
         let leads = |node: &usize| {
             let process = self.nodes[*node].process.as_ref().filter(|_| self.nodes[*node].lost.is_none())?;
-            Some(process.replicator.host().get(*process.by_log.get(&log)?)?.is_leader())
+            Some(process.shard.replicator.host().get(*process.by_log.get(&log)?)?.is_leader())
         };
         let first = self.client_random.usize(0..nodes.len().max(1));
         let leader = nodes.iter().cycle().skip(first).take(nodes.len()).copied().find(|node| leads(node) == Some(true));

@@ -2,6 +2,7 @@
 //! one moment, but the power may go in the middle of it.
 
 use super::{Event, Phase, World};
+use crate::harness::DiskReport;
 use crate::node::{Inbound, Process};
 use crate::report::Failure;
 use crate::schedule::{MICROSECOND, MILLISECOND};
@@ -54,18 +55,20 @@ impl World {
     }
 
     fn flush(&mut self, node: usize, process: &mut Process) -> Result<(), StorageError> {
-        let waiting = process.store.to_flusher.len();
+        let waiting = process.shard.store.to_flusher.len();
         let most = if self.random.u8(0..4) == 0 { self.random.usize(0..=waiting) } else { waiting };
         let most = self.stand_still(process).unwrap_or(most);
         let (now, wall) = (self.nodes[node].clock(self.schedule.now()), self.wall_clock(node));
-        let (outputs, turned) = process.store.flush(now, wall, most);
+        let (outputs, turned) = process.shard.store.flush(now, wall, most);
         for output in outputs {
             match output {
                 FlusherOutput::Begins(_) => {}
-                FlusherOutput::Written { as_of, written } => process.inbox.push_back(Inbound::Written(as_of, written)),
+                FlusherOutput::Written { as_of, written } => {
+                    process.inbox.push_back(Inbound::Report(DiskReport::Written(as_of, written)))
+                }
                 FlusherOutput::LocalStarts(starts) => {
                     self.counts.drops += starts.len() as u64;
-                    process.inbox.push_back(Inbound::LocalStarts(starts));
+                    process.inbox.push_back(Inbound::Report(DiskReport::LocalStarts(starts)));
                 }
                 FlusherOutput::Repaired { replica, fault, result } => {
                     self.note_of(replica, format_args!("{replica} mends {fault:?}: {result:?}"));
@@ -84,7 +87,7 @@ impl World {
                 let took = self.sync_time(node);
                 self.segments_after(node, process, took);
             }
-            Next::After(_) if !process.store.to_flusher.is_empty() => {
+            Next::After(_) if !process.shard.store.to_flusher.is_empty() => {
                 self.segments_after(node, process, 30 * MICROSECOND);
             }
             Next::After(pause) => self.segments_after(node, process, pause.as_nanos() as u64),
@@ -105,7 +108,7 @@ impl World {
             FlusherMessage::Follow(group) => group.shortened().next().is_some(),
             _ => false,
         };
-        let before = process.store.to_flusher.iter().position(shortens).filter(|before| *before > 0);
+        let before = process.shard.store.to_flusher.iter().position(shortens).filter(|before| *before > 0);
         if before.is_some() || self.fault_random.u8(0..100) == 0 {
             process.segments_still_until = self.schedule.now() + self.fault_random.u64(0..=still_ms) * MILLISECOND;
         }

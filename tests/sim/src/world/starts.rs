@@ -4,29 +4,22 @@
 use super::coordinators::Coordinators;
 use super::turns::PROPOSED_BYTES_PER_STEP;
 use super::{Event, Phase, World, full_disks};
+use crate::harness::Recovered;
 use crate::node::{ApplyThread, DiskThread, Lost, Process, StatesThread, id_of};
 use crate::options::Fault;
 use crate::report::Failure;
 use crate::schedule::MILLISECOND;
-use crate::store::Store;
 use dlog_consensus::{Host, LoadError, StateFound};
 use dlog_core::write::RestoredReplica;
-use dlog_core::{LogId, ReplicaId, ShardId};
+use dlog_core::{LogId, ReplicaId};
 use dlog_replication::LocalReplicas;
 use dlog_replication::leadership::Balancer;
 use dlog_replication::reconcile::LocalReplica;
-use dlog_shard::{Loaded, Replicator, RestoreError, RestoreOptions, restore};
-use dlog_storage::space_keeper::open_store;
-use dlog_storage::{ClusterId, LoseUnsynced, ShardIdentity, StateStore, StorageError};
+use dlog_shard::{Loaded, Replicator, RestoreError};
+use dlog_storage::{LoseUnsynced, StateStore, StorageError};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::rc::Rc;
 
-/// The simulated cluster's name.
-pub(crate) const CLUSTER: ClusterId = ClusterId([0xd1; 16]);
-/// The one shard of a node.
-pub(crate) const SHARD: ShardIdentity = ShardIdentity { cluster: CLUSTER, shard: ShardId(0) };
-/// Bytes of frames read at once; small, so that several reads are needed.
-const REPLAY_BYTES: usize = 16 << 10;
 /// Ticks between two looks at who leads: a second.
 const TICKS_PER_LOOK: u64 = 20;
 
@@ -105,11 +98,11 @@ impl World {
     }
 
     fn open(&mut self, node: usize) -> Result<Process, Failed> {
-        let disk = self.nodes[node].disk.clone();
-        let mut peer_check = self.open_peer_check(node).map_err(Failed::Storage)?;
-        let (store, restored) = open_store(&disk, SHARD, self.options.store).map_err(Failed::Storage)?;
-        let keeper = full_disks::keeper(disk).map_err(Failed::Storage)?;
-        peer_check.recovered(store.last_group());
+        let peer_check = self.open_peer_check(node).map_err(Failed::Storage)?;
+        let recovered =
+            Recovered::open(&self.nodes[node].disk, peer_check, self.options.store, full_disks::RESERVE_BYTES);
+        let recovered = recovered.map_err(Failed::Storage)?;
+        let store = &recovered.store;
         let of_segments = |error: &StorageError| error.segment().is_some() && self.nodes[node].decayed;
         let (missing, other): (Vec<_>, Vec<_>) = store.damage().into_iter().partition(|(_, error)| of_segments(error));
         if let Some((replica, error)) = other.into_iter().next() {
@@ -119,14 +112,15 @@ impl World {
         }
         let catalogue = self.load_catalogue(node).map_err(Failed::Broken)?;
         let untold = |one: &RestoredReplica| LocalReplica::untold(one.state.replica, one.state.log, one.state.intent);
-        let standing: Vec<LocalReplica> = restored.iter().map(untold).collect();
+        let standing: Vec<LocalReplica> = recovered.replicas.iter().map(untold).collect();
         let local = LocalReplicas::new(id_of(node), standing, store.known_tombstones().map(|(replica, _)| replica));
         let synced = store.last_group();
         self.nodes[node].states.keep(|replica| local.get(replica).is_some());
         let now = self.nodes[node].clock(self.schedule.now());
+        let replicator = Replicator::new(Host::new(self.random.u64(..)), PROPOSED_BYTES_PER_STEP);
+        let (shard, restored) = recovered.run(replicator, now, self.wall_clock(node));
         let mut process = Process {
-            peer_check,
-            replicator: Replicator::new(Host::new(self.random.u64(..)), PROPOSED_BYTES_PER_STEP),
+            shard,
             by_log: BTreeMap::new(),
             catalogue: Rc::default(),
             apply: ApplyThread { catalogue, synced_at: self.schedule.now(), ..ApplyThread::default() },
@@ -135,7 +129,6 @@ impl World {
             reconcile_due: false,
             balancer: Balancer::default(),
             local,
-            store: Store::new(store, keeper, now, self.wall_clock(node)),
             progress: BTreeMap::new(),
             faulty: BTreeSet::new(),
             observed: BTreeMap::new(),
@@ -154,11 +147,9 @@ impl World {
             if !self.is_lost(node) {
                 self.checkers.promises.restored(&replica).map_err(Failed::Broken)?;
             }
-            let seed = process.replicator.host_mut().draw_seed();
-            match self.load(node, &mut process, replica, seed)? {
-                Loaded::Running(replica) => process.replicator.host_mut().add(*replica),
-                Loaded::Waits(damaged) => process.replicator.host_mut().add_damaged(*damaged),
-            }
+            let seed = process.shard.replicator.host_mut().draw_seed();
+            let loaded = self.load(node, &mut process, replica, seed)?;
+            process.shard.add(loaded);
         }
         for (replica, error) in missing {
             self.report_damage(&mut process, replica, &error);
@@ -188,11 +179,7 @@ impl World {
         if log == LogId::GROUP_ZERO {
             states.insert(id, found);
         }
-        let options = RestoreOptions { states: &states, replica: options, read_bytes: REPLAY_BYTES };
-        let mut missing = Vec::new();
-        let loaded =
-            restore(process.store.readers.get(&id), restored, &options, seed, |_, faults| missing = faults.to_vec());
-        let loaded = loaded.map_err(|error| match error {
+        let (loaded, missing) = process.shard.load(restored, &states, options, seed).map_err(|error| match error {
             RestoreError::Storage(error) => Failed::Storage(error),
             RestoreError::Load(error) => Failed::Load(error),
             RestoreError::Missing(_) => Failed::Broken(error.to_string()),

@@ -1,25 +1,23 @@
 //! The replicator: a turn takes what has queued, steps the host, and carries out what it says, in
 //! order.
 
-use super::peer_check::Bundle;
 use super::{Event, World};
 use crate::broken::Broken;
 use crate::checkers::log_matching::Seen;
 use crate::checkers::{bounds, progress};
 use crate::clients::batches::key_of;
 use crate::clients::{Answer, Asker};
+use crate::harness::{Bundle, DiskReport, Fetch};
 use crate::node::{ApplyMessage, Inbound, Lost, Process, node_of};
 use crate::report::Failure;
 use crate::schedule::MICROSECOND;
-use dlog_consensus::{FetchError, FetchId, Input, MessageKind, Output, PeerMessage, Reply, Role, WriteId};
+use dlog_consensus::{FetchError, Input, MessageKind, Output, PeerMessage, Reply, Role, WriteId};
 use dlog_core::error::{ErrorCode, ErrorDetail, Stage};
 use dlog_core::write::{ReplicaWrite, WriteOp};
 use dlog_core::{Frame, FrameKind, LogId, LogIndex, MonotonicTime, Offset, ReplicaId, Term};
 use dlog_shard::{CommitterMessage, MESSAGES_PER_TURN, ProducerTable, ReplicatorOutput};
 use dlog_storage::LoseUnsynced;
 use std::collections::BTreeMap;
-use std::ops::Range;
-use std::rc::Rc;
 
 /// Bytes of proposals in one step: with one request more they still fit into a group of the small
 /// journal files.
@@ -48,11 +46,11 @@ impl World {
         let stop = self.take_all(node, now, &mut process, &mut outputs)?;
         let send = &mut |output| outputs.push(output);
         if std::mem::take(&mut process.tick_due) {
-            process.replicator.tick(now);
+            process.shard.replicator.tick(now);
         }
-        let notice = process.replicator.end_turn(now, send);
+        let notice = process.shard.replicator.end_turn(now, send);
         if stop {
-            process.replicator.stop(now, send);
+            process.shard.replicator.stop(now, send);
         }
         if let Some(at) = notice.filter(|_| notice != process.notice_turn) {
             process.notice_turn = notice;
@@ -72,7 +70,7 @@ impl World {
         }
         if process.turns.is_multiple_of(TURNS_PER_CHECK) {
             let at = (process.turns / TURNS_PER_CHECK) as usize % replicas.max(1);
-            if let Some(machine) = process.replicator.host().replicas().nth(at) {
+            if let Some(machine) = process.shard.replicator.host().replicas().nth(at) {
                 machine.assert_invariants();
                 bounds::replica(&machine.status(), &self.options.replica).map_err(text)?;
             }
@@ -93,7 +91,7 @@ impl World {
                 None => return Ok(false),
                 Some(Inbound::Stop) => return Ok(true),
                 Some(Inbound::TakeProducers) => {
-                    process.replicator.take_producers(now, &mut |output| outputs.push(output));
+                    process.shard.replicator.take_producers(now, &mut |output| outputs.push(output));
                 }
                 Some(inbound) => self.take(node, now, process, inbound)?,
             }
@@ -113,36 +111,31 @@ impl World {
         process: &mut Process,
         inbound: Inbound,
     ) -> Result<(), Failure> {
-        let replicator = &mut process.replicator;
+        let replicator = &mut process.shard.replicator;
         match inbound {
             Inbound::TakeProducers | Inbound::Stop | Inbound::Group { .. } => unreachable!("taken by the caller"),
             Inbound::Propose { log, asker, proposal } => {
                 let Some(replica) = self.replica_here(process, log, asker) else { return Ok(()) };
-                process.replicator.propose(now, replica, proposal, asker);
+                process.shard.replicator.propose(now, replica, proposal, asker);
             }
             Inbound::ReadIndex { log, asker } => {
                 let Some(replica) = self.replica_here(process, log, asker) else { return Ok(()) };
-                process.replicator.ask(now, replica, asker, |request| Input::ReadIndex { request });
+                process.shard.replicator.ask(now, replica, asker, |request| Input::ReadIndex { request });
             }
             Inbound::MoveLogStart { log, asker, per_mille } => {
                 let Some(replica) = self.replica_here(process, log, asker) else { return Ok(()) };
-                let machine = process.replicator.host().get(replica);
+                let machine = process.shard.replicator.host().get(replica);
                 let end = machine.map_or(0, |machine| machine.progress().high_watermark.0);
                 let to = Offset(end * per_mille / 1000);
-                process.replicator.ask(now, replica, asker, |request| Input::MoveLogStart { request, to });
+                process.shard.replicator.ask(now, replica, asker, |request| Input::MoveLogStart { request, to });
             }
             Inbound::Command { log, asker, command, term } => {
                 let Some(replica) = self.replica_here(process, log, asker) else { return Ok(()) };
                 let input = |request| Input::ProposeCommand { request, command, term };
-                process.replicator.ask(now, replica, asker, input);
+                process.shard.replicator.ask(now, replica, asker, input);
             }
             Inbound::Disk(disk) => replicator.set_disk(now, disk),
-            Inbound::Committed(group, writes, truncated) => replicator.committed(now, group, writes, truncated),
-            Inbound::Written(as_of, written) => replicator.written(now, as_of, written),
-            Inbound::LocalStarts(starts) => {
-                let told = |(replica, start)| replicator.step(now, replica, Input::LocalStart { start });
-                starts.into_iter().for_each(told);
-            }
+            Inbound::Report(report) => process.shard.hear(now, report),
             Inbound::Applied(replica, index) => replicator.step(now, replica, Input::Applied { index }),
             Inbound::StateTaken(at, index, state) => replicator.step(now, at, Input::StateTaken { index, state }),
             Inbound::StateInstalled(at, index, result) => {
@@ -241,9 +234,10 @@ impl World {
     fn carry_out(&mut self, node: usize, replica: ReplicaId, output: Output) -> Result<(), Failure> {
         match output {
             Output::Send { message } => self.post(node, message)?,
-            Output::ReadEntries { fetch, from, to, max_bytes, .. } => {
+            Output::ReadEntries { fetch, from, to, max_bytes, peer } => {
+                let fetch = Fetch { replica, fetch, from, to, max_bytes, peer };
                 let (life, delay) = (self.nodes[node].life, self.random.u64(50..3_000) * MICROSECOND);
-                self.schedule.after(delay, Event::Read { node, life, replica, fetch, from, to, max_bytes });
+                self.schedule.after(delay, Event::Read { node, life, fetch });
             }
             Output::Progress(now) => {
                 let process = self.nodes[node].process.as_mut().expect("it speaks");
@@ -308,7 +302,11 @@ impl World {
         }
         if self.options.broken == Broken::SyncLater {
             let last: BTreeMap<ReplicaId, WriteId> = writes.iter().map(|(id, write)| (write.replica, *id)).collect();
-            process.inbox.push_back(Inbound::Committed(process.disk.synced, last.into_iter().collect(), Vec::new()));
+            process.inbox.push_back(Inbound::Report(DiskReport::Committed(
+                process.disk.synced,
+                last.into_iter().collect(),
+                Vec::new(),
+            )));
         }
         let since = self.nodes[node].clock(self.schedule.now());
         self.tell_disk(node, process, CommitterMessage::Writes { writes, received, since });
@@ -326,7 +324,7 @@ impl World {
         let to = node_of(message.to);
         let [one, other] = self.network.deliveries(node, to);
         let Some(process) = &self.nodes[node].process else { return Ok(()) };
-        let bundle = Bundle { message, claim: Rc::clone(&process.peer_check.claim), synced: process.disk.synced };
+        let bundle = process.shard.bundle(message, process.disk.synced);
         if let Some(delay) = other {
             self.schedule.after(delay, Event::Arrive(Box::new(bundle.clone())));
         }
@@ -379,24 +377,14 @@ impl World {
     }
 
     /// The read thread.
-    pub(crate) fn on_read(
-        &mut self,
-        node: usize,
-        life: u64,
-        replica: ReplicaId,
-        fetch: FetchId,
-        range: Range<LogIndex>,
-        max_bytes: u64,
-    ) {
+    pub(crate) fn on_read(&mut self, node: usize, life: u64, fetch: &Fetch) {
         if !self.is_alive(node, life) {
             return;
         }
         self.counts.catch_up_reads += 1;
         let Some(process) = &self.nodes[node].process else { return };
-        let read = process.store.readers.get(&replica).map(|reader| {
-            let read = reader.read_frames(range.start, range.end, max_bytes as usize);
-            read.map_err(|error| (self.is_damage(node, &error), error))
-        });
+        let (replica, range) = (fetch.replica, fetch.from..fetch.to);
+        let read = process.shard.read(fetch).map(|read| read.map_err(|error| (self.is_damage(node, &error), error)));
         let result = match read {
             Some(Err((true, error))) if !self.repair(node, replica, &error) => return self.lose(node, Lost::Damaged),
             Some(read) => read.map_err(|(_, error)| error.to_string()),
@@ -404,7 +392,7 @@ impl World {
         };
         self.note_of(replica, format_args!("{replica} read {range:?}: {:?}", result.as_ref().map(Vec::len)));
         let result = result.map_err(|reason| FetchError { reason });
-        self.push(node, Inbound::EntriesRead { replica, fetch, result });
+        self.push(node, Inbound::EntriesRead { replica, fetch: fetch.fetch, result });
     }
 
     fn reply(
@@ -415,7 +403,7 @@ impl World {
         result: Result<Reply, dlog_core::ErrorDetail>,
     ) -> Result<(), Failure> {
         let process = self.nodes[node].process.as_ref().expect("it speaks");
-        let machine = process.replicator.host().get(replica);
+        let machine = process.shard.replicator.host().get(replica);
         let known = machine.map(|machine| machine.progress().high_watermark);
         let led = machine.map(dlog_consensus::Replica::progress).filter(|now| now.role == Role::Leader);
         if let (Some(now), Ok(Reply::Appended(_))) = (led, &result) {
@@ -446,8 +434,8 @@ impl World {
             return Ok(());
         }
         let Some(process) = &mut self.nodes[node].process else { return Ok(()) };
-        let reader = process.store.readers.get(&replica).cloned();
-        let status = process.replicator.host().get(replica).map(dlog_consensus::Replica::status);
+        let reader = process.shard.store.readers.get(&replica).cloned();
+        let status = process.shard.replicator.host().get(replica).map(dlog_consensus::Replica::status);
         if let (Some(log), Some(status)) = (self.directory.log_of(replica), &status) {
             let seen = self.checkers.of(log).members.seen(status.membership_index, &status.membership);
             seen.map_err(|what| Failure::correctness(format!("replica {replica}: {what}")).about(Some(log)))?;

@@ -41,7 +41,7 @@ const BANS: &[Ban] = &[
             "dlog-client/src/backoff",
             "dlog-client/src/consumer/position",
             "dlog-client/src/consumer/turns",
-            "dlog-client/src/producer/flight",
+            "dlog-client/src/producer/in_flight",
             "dlog-client/src/producer/queue",
             "dlog-client/src/retry",
         ],
