@@ -1,6 +1,6 @@
 //! The server of dlog: threads, sockets and services around the pure crates; and the command line.
 //!
-//! A node ([`node`]) is made of shards ([`shard`]: a consensus, a disk and a read thread over one
+//! A node ([`node`]) is made of shards ([`shard`]: a replicator, a committer and a flusher over one
 //! journal), the metadata side ([`metadata`]: group 0's apply thread, the way to change the
 //! catalogue, the local reconciler), the peer side ([`peer`]) and the services that clients call
 //! ([`service`]). Several nodes can live in one process: there are no globals.
@@ -32,10 +32,12 @@ pub mod out;
 pub mod peer;
 pub mod random;
 pub mod readiness;
+pub mod records;
 pub mod replicas;
 pub mod scrub;
 pub mod service;
 pub mod shard;
+pub mod show;
 pub mod trash;
 pub mod units;
 pub mod version;

@@ -1,8 +1,9 @@
 //! `dlog audit`: who has changed what.
 
 use super::access::cell;
-use super::{ClientArgs, Output, runtime, table};
+use super::{ClientArgs, Output, runtime};
 use crate::exit::Exit;
+use crate::show::table;
 use crate::{out, units};
 use anyhow::Context;
 use dlog_client::v1::AuditEntry;

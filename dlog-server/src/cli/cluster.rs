@@ -8,13 +8,13 @@ mod finish_upgrade;
 mod meter;
 mod replicas;
 mod restore;
-pub mod show;
 mod side_by_side;
 
 use super::args::{TIMEOUT_DEFAULT, WAIT_DEFAULT};
 use super::{ClientArgs, Output, access, runtime};
 use crate::exit::Exit;
 use crate::out;
+use crate::show;
 use anyhow::Context;
 use dlog_client::v1::HealthResponse;
 use dlog_client::{Client, ErrorCode};
@@ -95,8 +95,8 @@ async fn status(args: StatusArgs) -> anyhow::Result<Exit> {
     loop {
         let status = client.admin().status().await.context("can't ask for the cluster's status");
         let text = match status {
-            Ok(status) if args.output.is_json() => format!("{}\n", show::status_json(&status)),
-            Ok(status) => show::status_text(&status),
+            Ok(status) if args.output.is_json() => format!("{}\n", show::cluster::status_json(&status)),
+            Ok(status) => show::cluster::status_text(&status),
             // Who watches wants to see the cluster come back.
             Err(error) if args.watch => {
                 out::note(format!("{error:#}"));
@@ -120,9 +120,9 @@ async fn health(args: HealthArgs) -> anyhow::Result<Exit> {
         false => ask(&args.client.connect().await?).await?,
     };
     if args.output.is_json() {
-        out::json(&show::health_json(&health))?;
+        out::json(&show::cluster::health_json(&health))?;
     } else {
-        out::print(&show::health_text(&health))?;
+        out::print(&show::cluster::health_text(&health))?;
     }
     Ok(if health.healthy { Exit::Done } else { Exit::Unhealthy })
 }

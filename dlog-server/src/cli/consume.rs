@@ -1,19 +1,17 @@
 //! `dlog consume`: records on standard output, up to the end as it was at the start, or without
 //! end.
 
-pub mod format;
-pub mod range;
 pub mod sink;
 mod source;
 
 use super::{ClientArgs, Output, runtime, similar};
 use crate::exit::{Exit, ExitError};
+use crate::records::format::{Format, RecordView};
+use crate::records::range::{From, To};
 use crate::{out, units};
 use anyhow::Context as _;
 use dlog_client::{ConsumedRecord, ConsumerOptions, End, Error, Offset, OnGap, ReadLevel, Start, TimestampMs};
 use dlog_core::TopicName;
-use format::{Format, RecordView};
-use range::{From, To};
 use sink::Sink;
 use source::Source;
 use std::io::Write;

@@ -1,9 +1,10 @@
 //! Runs a verb for several names. A failure for one of them is reported, and the others are still
 //! done.
 
-use super::{Output, problem};
+use super::Output;
 use crate::exit::Exit;
 use crate::out;
+use crate::show::problem;
 use serde_json::Value;
 
 /// Runs a verb for each name. Ends with 3 if one outcome is unknown, else as the first that failed.

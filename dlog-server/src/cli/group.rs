@@ -1,13 +1,14 @@
 //! `dlog group`: shows and changes consumer groups, including those of Kafka clients.
 
 mod seek;
-pub mod show;
 
 use super::args::{Confirm, ShowArgs};
 use super::each::{self, each};
-use super::{ClientArgs, Output, confirm, runtime, table};
+use super::{ClientArgs, Output, confirm, runtime};
 use crate::exit::Exit;
 use crate::out;
+use crate::show;
+use crate::show::table;
 use anyhow::Context;
 use dlog_client::Client;
 use dlog_core::TopicName;
@@ -74,9 +75,9 @@ async fn list(args: ShowArgs) -> anyhow::Result<Exit> {
     let client = args.client.connect().await?;
     let groups = client.admin().list_groups().await.context("can't list the groups")?;
     if args.output.is_json() {
-        out::json(&show::list_json(&groups))?;
+        out::json(&show::group::list_json(&groups))?;
     } else {
-        table::print(&show::LIST_HEADINGS, &show::list_rows(&groups))?;
+        table::print(&show::group::LIST_HEADINGS, &show::group::list_rows(&groups))?;
     }
     Ok(Exit::Done)
 }
@@ -91,8 +92,8 @@ async fn describe(args: DescribeArgs) -> anyhow::Result<Exit> {
     });
     let exit = exit.await?;
     let now_ms = crate::units::now_ms();
-    let json = |group: &_| show::describe_json(group, now_ms);
-    let text = |group: &_| show::describe_text(group, args.members, now_ms);
+    let json = |group: &_| show::group::describe_json(group, now_ms);
+    let text = |group: &_| show::group::describe_text(group, args.members, now_ms);
     each::print(args.output, args.groups.len(), &found, json, text)?;
     Ok(exit)
 }

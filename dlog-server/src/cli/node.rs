@@ -5,10 +5,10 @@ pub mod describe;
 mod watch;
 
 use super::args::ShowArgs;
-use super::cluster::show;
 use super::runtime;
 use crate::exit::Exit;
 use crate::out;
+use crate::show;
 use anyhow::Context;
 use dlog_client::v1::NodeChange;
 
@@ -57,9 +57,9 @@ async fn list(args: ShowArgs) -> anyhow::Result<Exit> {
     let client = args.client.connect().await?;
     let nodes = client.admin().nodes().await.context("can't list the nodes")?;
     if args.output.is_json() {
-        out::json(&show::nodes_json(&nodes))?;
+        out::json(&show::cluster::nodes_json(&nodes))?;
     } else {
-        out::print(&show::nodes_text(&nodes))?;
+        out::print(&show::cluster::nodes_text(&nodes))?;
     }
     Ok(Exit::Done)
 }

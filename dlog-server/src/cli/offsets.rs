@@ -1,14 +1,16 @@
 //! `dlog offsets`: where each partition of a topic begins and ends.
 
 use super::each::each;
-use super::{ClientArgs, Output, runtime, similar, table};
+use super::{ClientArgs, Output, runtime, similar};
 use crate::exit::Exit;
+use crate::show::table;
+use crate::show::topic::offsets_json;
 use crate::{out, units};
 use anyhow::Context;
 use dlog_client::OffsetsQuery;
 use dlog_client::v1::PartitionOffsets;
 use dlog_core::{TimestampMs, TopicName};
-use serde_json::{Value, json};
+use serde_json::Value;
 
 /// Flags of `dlog offsets`.
 #[derive(clap::Args, Debug)]
@@ -51,27 +53,13 @@ pub fn run(args: OffsetsArgs) -> anyhow::Result<Exit> {
         let several = args.topics.len() > 1;
         match args.output.is_json() {
             _ if found.is_empty() && !several => {}
-            true => {
-                out::json(&found.iter().map(|(topic, offsets)| to_json(topic, offsets, several)).collect::<Value>())?
-            }
+            true => out::json(
+                &found.iter().map(|(topic, offsets)| offsets_json(topic, offsets, several)).collect::<Value>(),
+            )?,
             false => print_table(&found, several, args.at.is_some())?,
         }
         Ok(exit)
     })
-}
-
-/// With several topics each entry names its own.
-pub fn to_json(topic: &str, offsets: &PartitionOffsets, several: bool) -> Value {
-    let mut entry = json!({
-        "partition": offsets.partition,
-        "log_start": offsets.log_start,
-        "high_watermark": offsets.high_watermark,
-        "at": offsets.at_offset,
-    });
-    if several {
-        entry["topic"] = topic.into();
-    }
-    entry
 }
 
 fn print_table(found: &[(&str, PartitionOffsets)], several: bool, at: bool) -> anyhow::Result<()> {
@@ -89,16 +77,17 @@ fn print_table(found: &[(&str, PartitionOffsets)], several: bool, at: bool) -> a
 #[cfg(test)]
 mod tests {
     use super::*;
+    use serde_json::json;
 
     #[test]
     fn the_keys_are_the_contract() {
         let mut offsets = PartitionOffsets { partition: 1, log_start: 2, high_watermark: 9, ..Default::default() };
         assert_eq!(
-            to_json("t", &offsets, false).to_string(),
+            offsets_json("t", &offsets, false).to_string(),
             "{\"partition\":1,\"log_start\":2,\"high_watermark\":9,\"at\":null}"
         );
         offsets.at_offset = Some(4);
-        let entry = to_json("t", &offsets, true);
+        let entry = offsets_json("t", &offsets, true);
         assert_eq!((&entry["at"], &entry["topic"]), (&json!(4), &json!("t")));
     }
 }

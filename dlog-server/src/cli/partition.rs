@@ -3,14 +3,14 @@
 mod relocate;
 mod transfer;
 
-use super::topic::show::{PARTITION_HEADINGS, partition_json, partition_row};
-use super::{ClientArgs, Output, runtime, similar, table};
+use super::{ClientArgs, Output, runtime, similar};
 use crate::exit::Exit;
 use crate::out;
+use crate::show::table;
+use crate::show::topic::{PARTITION_HEADINGS, partition_row, partitions_json};
 use anyhow::Context;
 use dlog_client::v1::TopicDescription;
 use dlog_core::TopicName;
-use serde_json::{Value, json};
 
 /// Verbs of `dlog partition`.
 #[derive(clap::Subcommand, Debug)]
@@ -59,27 +59,12 @@ async fn list(args: ListArgs) -> anyhow::Result<Exit> {
         topics.extend(found.context("can't list the partitions")?);
     }
     if args.output.is_json() {
-        out::json(&list_json(&topics))?;
+        out::json(&partitions_json(&topics))?;
     } else {
         let (headings, rows) = list_table(&topics);
         table::print(&headings, &rows)?;
     }
     Ok(Exit::Done)
-}
-
-/// A partition as in `topic describe`, with its topic.
-pub fn list_json(topics: &[TopicDescription]) -> Value {
-    let mut list = Vec::new();
-    for topic in topics {
-        for partition in &topic.partitions {
-            let mut entry = json!({"topic": topic.name});
-            if let (Value::Object(entry), Value::Object(rest)) = (&mut entry, partition_json(partition)) {
-                entry.extend(rest);
-            }
-            list.push(entry);
-        }
-    }
-    list.into()
 }
 
 fn list_table(topics: &[TopicDescription]) -> (Vec<&'static str>, Vec<Vec<String>>) {
@@ -116,12 +101,12 @@ mod tests {
         };
         let topics = [TopicDescription { name: "t".into(), partitions: vec![partition], ..Default::default() }];
         assert_eq!(
-            list_json(&topics).to_string(),
+            partitions_json(&topics).to_string(),
             "[{\"topic\":\"t\",\"partition\":1,\"leader\":\"n2\",\"replicas\":[\"n1\",\"n2\"],\"in_sync\":[\"n2\"],\
              \"log_start\":1,\"high_watermark\":9,\"term\":3,\"bytes\":77}]"
         );
         let (headings, rows) = list_table(&topics);
         assert_eq!((headings.len(), rows[0][..3].join(" ")), (rows[0].len(), "t 1 n2".to_owned()));
-        assert_eq!(list_json(&[]).to_string(), "[]");
+        assert_eq!(partitions_json(&[]).to_string(), "[]");
     }
 }

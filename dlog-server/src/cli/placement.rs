@@ -1,9 +1,10 @@
 //! `dlog placement`: how the replicas are spread over the nodes, and what that risks.
 
 use super::args::ShowArgs;
-use super::{runtime, table};
+use super::runtime;
 use crate::exit::Exit;
 use crate::out;
+use crate::show::table;
 use anyhow::Context;
 use dlog_client::v1::PlacementResponse;
 use serde_json::{Value, json};

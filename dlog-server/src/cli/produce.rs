@@ -1,23 +1,20 @@
 //! `dlog produce`: one record a line, many in flight, and a report at any end.
 
 pub mod again;
-pub mod envelope;
 pub mod files;
 pub mod input;
-mod kcat;
 pub mod limit;
 pub mod line;
-pub mod malformed;
 pub mod pick;
 pub mod pipeline;
-pub mod ranges;
 pub mod reader;
-pub mod report;
 pub mod stamp;
 
 use super::progress::{Counted, Progress};
-use super::{ClientArgs, Output, problem, runtime};
+use super::{ClientArgs, Output, runtime};
 use crate::exit::{Exit, ExitError};
+use crate::records::ranges::Ranges;
+use crate::show::problem;
 use crate::{out, units};
 use again::Call;
 use anyhow::Context;
@@ -32,7 +29,6 @@ use limit::Limit;
 use line::{KeySource, LineFormat};
 use pick::Pointer;
 use pipeline::{Ended, Pipeline, Reading, Target};
-use ranges::Ranges;
 use reader::Plan;
 use stamp::{Stamp, Unit};
 use std::path::PathBuf;

@@ -1,6 +1,7 @@
 //! What the command line takes and refuses, without running it.
 
-use super::{Cli, problem};
+use super::Cli;
+use crate::show::problem;
 use clap::{CommandFactory, Parser};
 use dlog_core::error::ErrorCode;
 

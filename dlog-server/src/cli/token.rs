@@ -3,8 +3,9 @@
 use super::access::{self, ChangeArgs, LOOK, cell};
 use super::args::ShowArgs;
 use super::new_file::NewFile;
-use super::{login, runtime, table};
+use super::{login, runtime};
 use crate::exit::Exit;
+use crate::show::table;
 use crate::{out, units};
 use anyhow::{Context, ensure};
 use dlog_client::Token;

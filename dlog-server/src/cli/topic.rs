@@ -1,13 +1,14 @@
 //! `dlog topic`: creates, shows, alters and deletes topics.
 
 mod alter;
-pub mod show;
 mod trim;
 
 use super::args::{Confirm, ShowArgs};
 use super::each::{self, each};
-use super::{ClientArgs, Output, confirm, runtime, similar, table};
+use super::{ClientArgs, Output, confirm, runtime, similar};
 use crate::exit::{Exit, ExitError};
+use crate::show;
+use crate::show::table;
 use crate::{out, units};
 use anyhow::Context;
 use dlog_client::{Client, NewTopic};
@@ -144,7 +145,7 @@ async fn create_one(client: &Client, topic: NewTopic) -> anyhow::Result<()> {
     let (name, dry_run) = (topic.name.clone(), topic.dry_run);
     let answer = client.admin().create_topic(topic).await.with_context(|| format!("can't create topic {name}"))?;
     if dry_run {
-        out::print(&show::placement_text(&answer.placements))?;
+        out::print(&show::topic::placement_text(&answer.placements))?;
         out::note(format!("nothing was changed; without --dry-run topic {name} would be created like this"));
         return Ok(());
     }
@@ -164,9 +165,9 @@ async fn list(args: ShowArgs) -> anyhow::Result<Exit> {
     let client = args.client.connect().await?;
     let topics = client.admin().list_topics().await.context("can't list the topics")?;
     if args.output.is_json() {
-        out::json(&show::list_json(&topics))?;
+        out::json(&show::topic::list_json(&topics))?;
     } else {
-        table::print(&show::LIST_HEADINGS, &show::list_rows(&topics))?;
+        table::print(&show::topic::LIST_HEADINGS, &show::topic::list_rows(&topics))?;
     }
     Ok(Exit::Done)
 }
@@ -182,7 +183,7 @@ async fn describe(args: DescribeArgs) -> anyhow::Result<Exit> {
         Ok(())
     });
     let exit = exit.await?;
-    each::print(args.output, args.names.len(), &found, show::describe_json, show::describe_text)?;
+    each::print(args.output, args.names.len(), &found, show::topic::describe_json, show::topic::describe_text)?;
     Ok(exit)
 }
 

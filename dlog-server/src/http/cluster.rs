@@ -5,9 +5,9 @@ use super::problem::Problem;
 use super::recent::{Hour, LIST_SAMPLES};
 use super::routes::Call;
 use super::topics::{Listing, TOTAL};
-use crate::cli::cluster::show;
-use crate::cli::group;
-use crate::cli::node::describe::describe_one;
+use crate::show;
+use crate::show::group;
+use crate::show::node::describe_one;
 use crate::units;
 use dlog_client::Error;
 use dlog_client::v1::{ListPartitionsRequest, NodeChange, NodeChangeStep, NodeStatsRequest};
@@ -20,17 +20,17 @@ const MOVES_MAX: u32 = 200;
 
 pub async fn health(call: Call) -> Answered {
     call.query.end()?;
-    Ok(Answer::json(&show::health_json(&call.admin().health().await?)))
+    Ok(Answer::json(&show::cluster::health_json(&call.admin().health().await?)))
 }
 
 pub async fn status(call: Call) -> Answered {
     call.query.end()?;
-    Ok(Answer::json(&show::status_json(&call.admin().status().await?)))
+    Ok(Answer::json(&show::cluster::status_json(&call.admin().status().await?)))
 }
 
 pub async fn nodes(call: Call) -> Answered {
     call.query.end()?;
-    Ok(Answer::json(&show::nodes_json(&call.admin().nodes().await?)))
+    Ok(Answer::json(&show::cluster::nodes_json(&call.admin().nodes().await?)))
 }
 
 pub async fn node(call: Call) -> Answered {
@@ -78,7 +78,9 @@ pub async fn moves(call: Call) -> Answered {
             }))
         }));
     }
-    Ok(Answer::json(&json!({"partitions": partitions, "total": found.total, "nodes": show::nodes_json(&nodes)})))
+    Ok(Answer::json(
+        &json!({"partitions": partitions, "total": found.total, "nodes": show::cluster::nodes_json(&nodes)}),
+    ))
 }
 
 pub async fn groups(mut call: Call) -> Answered {
@@ -91,7 +93,7 @@ pub async fn groups(mut call: Call) -> Answered {
         groups.sort_by_key(|group| Reverse(group.lag_records));
     }
     groups.truncate(limit as usize);
-    let mut list = group::show::list_json(&groups);
+    let mut list = group::list_json(&groups);
     if recent {
         let names = groups.iter().map(|group| group.group.clone()).collect();
         let wanted = NodeStatsRequest { groups: names, topics: Vec::new(), samples_max: LIST_SAMPLES };
@@ -103,5 +105,5 @@ pub async fn groups(mut call: Call) -> Answered {
 
 pub async fn group(call: Call) -> Answered {
     call.query.end()?;
-    Ok(Answer::json(&group::show::describe_json(&call.admin().describe_group(call.name()).await?, units::now_ms())))
+    Ok(Answer::json(&group::describe_json(&call.admin().describe_group(call.name()).await?, units::now_ms())))
 }

@@ -3,7 +3,7 @@
 
 use super::problem::Problem;
 use super::search::Filter;
-use crate::cli::consume::format::{Format, RecordView};
+use crate::records::format::{Format, RecordView};
 use bytes::Bytes;
 use dlog_client::Admin;
 use dlog_core::batch::{BatchError, BatchHeader, BatchLimits, OffsetRecord, decode_records, validate};

@@ -8,7 +8,7 @@ use super::page::{Page, Ranges, left};
 use super::problem::Problem;
 use super::routes::Call;
 use super::span::{POSITIONS_MAX, Span, positions, token};
-use crate::cli::consume::range::From;
+use crate::records::range::From;
 use bytes::Bytes;
 use dlog_client::OffsetsQuery;
 use dlog_core::TopicId;

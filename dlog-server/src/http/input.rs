@@ -2,7 +2,7 @@
 
 use super::problem::Problem;
 use super::query::Query;
-use crate::cli::produce::envelope::{Field, NamedField};
+use crate::records::envelope::{Field, NamedField};
 use bytes::Bytes;
 use dlog_client::{Header, Record, TimestampMs};
 use serde::de::IgnoredAny;

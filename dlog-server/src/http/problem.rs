@@ -1,7 +1,7 @@
 //! [`Problem`]: an error in the form of RFC 9457, with all details that dlog has.
 
 use super::answer::Answer;
-use crate::cli::problem::next_command;
+use crate::show::problem::next_command;
 use dlog_client::{Error, Outcome};
 use dlog_core::error::{ErrorCode, ErrorDetail, Stage};
 use serde_json::{Value, json};

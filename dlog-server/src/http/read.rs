@@ -9,7 +9,7 @@ use super::routes::Call;
 use super::search::Filter;
 use super::span::{POSITIONS_MAX, Span, token};
 use super::{follow, names};
-use crate::cli::consume::range::{From, To};
+use crate::records::range::{From, To};
 use dlog_core::error::ErrorCode;
 use jiff::Timestamp;
 use jiff::fmt::rfc2822::DateTimePrinter;

@@ -4,7 +4,7 @@ use super::page::Ranges;
 use super::problem::Problem;
 use super::query::Query;
 use super::routes::Call;
-use crate::cli::consume::range::{From, To};
+use crate::records::range::{From, To};
 use crate::units;
 use dlog_client::{Offset, OffsetsQuery, TimestampMs};
 use dlog_core::error::ErrorCode;

@@ -5,8 +5,7 @@ use super::problem::Problem;
 use super::query::Query;
 use super::recent::{Hour, LIST_SAMPLES};
 use super::routes::Call;
-use crate::cli::topic::show;
-use crate::cli::{offsets, partition};
+use crate::show;
 use crate::units;
 use dlog_client::v1::{ListPartitionsRequest, ListTopicsRequest, NodeStatsRequest};
 use dlog_client::{NewTopic, OffsetsQuery, TimestampMs};
@@ -111,7 +110,7 @@ pub async fn list(mut call: Call) -> Answered {
         found.topics.sort_by_cached_key(|topic| Reverse(written(&topic.name).iter().rev().take(6).sum::<u64>()));
     }
     found.topics.truncate(limit as usize);
-    let mut list = show::list_json(&found.topics);
+    let mut list = show::topic::list_json(&found.topics);
     for (at, topic) in found.topics.iter().enumerate() {
         list[at]["without_leader"] = topic.without_leader.into();
         list[at]["under_replicated"] = topic.under_replicated.into();
@@ -137,7 +136,7 @@ pub async fn create(mut call: Call) -> Answered {
 
 pub async fn describe(call: Call) -> Answered {
     call.query.end()?;
-    Ok(Answer::json(&show::describe_json(&call.admin().describe_topic(call.name()).await?)))
+    Ok(Answer::json(&show::topic::describe_json(&call.admin().describe_topic(call.name()).await?)))
 }
 
 pub async fn alter(mut call: Call) -> Answered {
@@ -166,7 +165,7 @@ pub async fn partitions(mut call: Call) -> Answered {
     };
     call.query.end()?;
     let found = call.admin().page_of_partitions(call.names.first().map(String::as_str), wanted).await?;
-    Ok(Answer::json(&partition::list_json(&found.topics)).with(TOTAL, found.total))
+    Ok(Answer::json(&show::topic::partitions_json(&found.topics)).with(TOTAL, found.total))
 }
 
 pub async fn offsets(mut call: Call) -> Answered {
@@ -174,5 +173,5 @@ pub async fn offsets(mut call: Call) -> Answered {
     call.query.end()?;
     let (admin, wanted) = (call.admin(), OffsetsQuery { at: at.map(TimestampMs), ..OffsetsQuery::default() });
     let found = call.with_topic(|| admin.offsets(call.name(), &[], wanted)).await?;
-    Ok(Answer::json(&found.iter().map(|one| offsets::to_json(call.name(), one, false)).collect()))
+    Ok(Answer::json(&found.iter().map(|one| show::topic::offsets_json(call.name(), one, false)).collect()))
 }

@@ -1,7 +1,6 @@
 //! Checks a producer's batch before it is passed to a shard.
 
 use crate::config::NodeConfig;
-use dlog_consensus::Acks;
 use dlog_core::batch::{self, BatchHeader, BatchLimits};
 use dlog_core::error::{ErrorCode, ErrorDetail, Stage};
 use dlog_replication::catalogue::TopicInfo;

@@ -4,9 +4,10 @@
 //! write, one whose blocks were *allocated* before, and one that is *overwritten* in place (what
 //! the journal does).
 
-use crate::cli::{Output, runtime, table};
+use crate::cli::{Output, runtime};
 use crate::exit::Exit;
 use crate::out;
+use crate::show::table;
 use anyhow::Context;
 use hdrhistogram::Histogram;
 use rustix::fs::FallocateFlags;

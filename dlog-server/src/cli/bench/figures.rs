@@ -1,6 +1,6 @@
 //! The results of a load, for people and for programs.
 
-use crate::cli::table;
+use crate::show::table;
 use dlog_client::histogram::{between, quantile_us};
 use dlog_client::v1::NodeStatsResponse;
 use hdrhistogram::Histogram;

@@ -2,9 +2,10 @@
 
 use crate::cli::access::{self, ChangeArgs, cell};
 use crate::cli::args::Confirm;
+use crate::cli::confirm;
 use crate::cli::user::show::{User, users_text};
-use crate::cli::{confirm, table};
 use crate::exit::{Exit, ExitError};
+use crate::show::table;
 use crate::{out, units};
 use dlog_client::v1::{ChangeAccessRequest, DescribeAccessResponse, Refusal};
 

@@ -1,8 +1,8 @@
 //! `dlog group seek`: moves the positions of a group.
 
-use crate::cli::consume::range::From;
 use crate::cli::{ClientArgs, similar};
 use crate::exit::Exit;
+use crate::records::range::From;
 use crate::{out, units};
 use anyhow::{Context, bail};
 use dlog_client::v1::{GroupPosition, PartitionOffsets};

@@ -1,8 +1,8 @@
 //! What to do after a produce that didn't get everything across: the commands, complete.
 
 use super::files::is_stdin;
-use super::ranges::Ranges;
-use super::report::Tally;
+use crate::records::ranges::Ranges;
+use crate::records::report::Tally;
 use std::fs::OpenOptions;
 use std::io::Write;
 use std::path::{Path, PathBuf};

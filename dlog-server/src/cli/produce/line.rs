@@ -2,7 +2,7 @@
 
 use super::pick::{Pointer, pick, unquote};
 use super::stamp::Stamp;
-use super::{envelope, malformed};
+use crate::records::{envelope, malformed};
 use bytes::Bytes;
 use dlog_client::{Header, Record, TimestampMs};
 use std::borrow::Cow;

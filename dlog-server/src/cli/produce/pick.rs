@@ -2,7 +2,7 @@
 //! once, checks that all of it is JSON, and keeps nothing else: building a tree would cost more
 //! than everything else that is done with a line.
 
-use super::malformed;
+use crate::records::malformed;
 use serde::de::{DeserializeSeed, Error, IgnoredAny, MapAccess, SeqAccess, Visitor};
 use serde::{Deserialize, Deserializer};
 use serde_json::value::RawValue;

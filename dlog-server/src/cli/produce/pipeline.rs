@@ -5,14 +5,14 @@
 
 use super::limit::Limit;
 use super::line::Line;
-use super::ranges::Ranges;
 use super::reader::{BadInput, Plan, Records};
-use super::report::Tally;
 use crate::cli::consume::sink::Sink;
 use crate::cli::progress::Progress;
 use crate::cli::runtime;
 use crate::exit::Exit;
 use crate::out;
+use crate::records::ranges::Ranges;
+use crate::records::report::Tally;
 use bytes::Bytes;
 use dlog_client::partitioner::partition_for_key_by_crc32;
 use dlog_client::{Delivered, Delivery, Error, Outcome, Producer, Record};

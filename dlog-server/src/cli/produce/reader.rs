@@ -4,7 +4,7 @@
 use super::files::Starts;
 use super::input::{Chunk, Lines, Reading};
 use super::line::{Line, LineFormat};
-use super::ranges::Ranges;
+use crate::records::ranges::Ranges;
 use std::io::Read;
 use tokio::sync::{mpsc, oneshot};
 

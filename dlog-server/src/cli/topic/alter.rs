@@ -1,10 +1,11 @@
 //! `dlog topic alter`: changes the settings of topics, or adds partitions.
 
-use super::{setting, settings, show};
+use super::{setting, settings};
 use crate::cli::each::each;
 use crate::cli::{ClientArgs, similar};
 use crate::exit::Exit;
 use crate::out;
+use crate::show;
 use anyhow::Context;
 use dlog_client::Client;
 use dlog_core::TopicName;
@@ -63,7 +64,7 @@ async fn add_partitions(client: &Client, name: &str, partitions: u32, dry_run: b
     if before == partitions {
         out::note(format!("topic {name} has {partitions} partitions already"));
     } else if dry_run {
-        out::print(&show::placement_text(&added.placements))?;
+        out::print(&show::topic::placement_text(&added.placements))?;
         out::note(format!("nothing was changed; without --dry-run topic {name} would have these partitions too"));
     } else {
         out::note(format!("altered topic {name}: {partitions} partitions (it had {before})"));

@@ -1,9 +1,9 @@
 //! `dlog topic trim`: deletes the oldest records of a topic, after showing how many.
 
 use crate::cli::args::Confirm;
-use crate::cli::consume::range::From;
 use crate::cli::{ClientArgs, confirm, runtime, similar};
 use crate::exit::Exit;
+use crate::records::range::From;
 use crate::{out, units};
 use anyhow::Context;
 use dlog_client::{Client, Offset, OffsetsQuery, TimestampMs};

@@ -1,8 +1,9 @@
 //! Users as tables and as JSON.
 
 use crate::cli::access::cell;
-use crate::cli::{table, token};
+use crate::cli::token;
 use crate::service::security::convert;
+use crate::show::table;
 use crate::units;
 use dlog_client::v1::{DescribeAccessResponse, TokenDescription};
 use dlog_replication::access::{EVERY_USER, Grant};

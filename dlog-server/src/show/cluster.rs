@@ -1,6 +1,6 @@
 //! Health, status and nodes as text and as JSON.
 
-use crate::cli::table;
+use crate::show::table;
 use crate::units;
 use dlog_client::ClusterId;
 use dlog_client::v1::{HealthReason, HealthResponse, NodeStatus, PartitionCounts, StatusResponse};

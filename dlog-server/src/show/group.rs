@@ -1,6 +1,6 @@
 //! Shows groups as tables and as JSON.
 
-use crate::cli::table;
+use crate::show::table;
 use crate::units;
 use dlog_client::v1::{DescribeGroupResponse, GroupLag, GroupMember, GroupPosition, GroupState, GroupSummary};
 use serde_json::{Value, json};

@@ -1,7 +1,7 @@
 //! Shows topics as tables and as JSON.
 
 use crate::units;
-use dlog_client::v1::{PartitionDescription, Placement, TopicDescription, TopicSummary};
+use dlog_client::v1::{PartitionDescription, PartitionOffsets, Placement, TopicDescription, TopicSummary};
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 
@@ -72,14 +72,43 @@ pub fn describe_text(topic: &TopicDescription) -> String {
         text.push_str(&format!("  {key} = {value}{note}\n"));
     }
     let rows: Vec<Vec<String>> = topic.partitions.iter().map(partition_row).collect();
-    text.push_str(&crate::cli::table::render(&PARTITION_HEADINGS, &rows));
+    text.push_str(&crate::show::table::render(&PARTITION_HEADINGS, &rows));
     text
 }
 
 /// Describes where replicas are or would be.
 pub fn placement_text(placements: &[Placement]) -> String {
     let rows: Vec<Vec<String>> = placements.iter().map(|p| vec![p.partition.to_string(), p.nodes.join(",")]).collect();
-    crate::cli::table::render(&["PARTITION", "REPLICAS"], &rows)
+    crate::show::table::render(&["PARTITION", "REPLICAS"], &rows)
+}
+
+/// A partition as in `topic describe`, with its topic.
+pub fn partitions_json(topics: &[TopicDescription]) -> Value {
+    let mut list = Vec::new();
+    for topic in topics {
+        for partition in &topic.partitions {
+            let mut entry = json!({"topic": topic.name});
+            if let (Value::Object(entry), Value::Object(rest)) = (&mut entry, partition_json(partition)) {
+                entry.extend(rest);
+            }
+            list.push(entry);
+        }
+    }
+    list.into()
+}
+
+/// With several topics each entry names its own.
+pub fn offsets_json(topic: &str, offsets: &PartitionOffsets, several: bool) -> Value {
+    let mut entry = json!({
+        "partition": offsets.partition,
+        "log_start": offsets.log_start,
+        "high_watermark": offsets.high_watermark,
+        "at": offsets.at_offset,
+    });
+    if several {
+        entry["topic"] = topic.into();
+    }
+    entry
 }
 
 #[cfg(test)]

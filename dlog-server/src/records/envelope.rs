@@ -132,7 +132,7 @@ fn number<N: FromStr>(name: &str, json: &RawValue) -> Result<N, String> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::cli::consume::format::{Format, RecordView};
+    use crate::records::format::{Format, RecordView};
     use proptest::prelude::*;
 
     fn field() -> impl Strategy<Value = Option<Bytes>> {

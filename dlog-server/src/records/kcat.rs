@@ -82,7 +82,7 @@ pub fn parse(line: &[u8]) -> Result<(u32, Record), String> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::cli::produce::envelope;
+    use crate::records::envelope;
 
     fn line(rest: &[u8]) -> Vec<u8> {
         [br#"{"topic":"t","partition":2,"offset":0,"tstype":"create","ts":5,"broker":1,"#, rest, b"}"].concat()

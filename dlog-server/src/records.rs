@@ -1,0 +1,10 @@
+//! Records as people write and read them, for the command line and HTTP: their formats, which ones
+//! to read, and which input lines were acked.
+
+pub mod envelope;
+pub mod format;
+mod kcat;
+pub mod malformed;
+pub mod range;
+pub mod ranges;
+pub mod report;
