@@ -9,7 +9,6 @@ use dlog_core::{
 };
 use dlog_core::{TopicName, TopicNameError};
 use std::fmt;
-use std::str::FromStr;
 use std::time::Duration;
 
 /// The longest time that a produce request may wait for its answer, in milliseconds. For this time

@@ -4,7 +4,9 @@
 use crate::loads::{BULK, MANY, TOGETHER, cpu};
 use crate::{Measures, Result};
 use dlog_cluster_tests::{Cluster, NodeOptions, Verb, binary};
+use dlog_storage_bench::figure::median;
 use dlog_storage_bench::place::Place;
+use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
@@ -20,6 +22,8 @@ const SECONDS: &str = "1";
 /// The order in which two sides get a load. Who comes first finds a faster machine, because the
 /// page cache reuses memory; this order cancels such a drift.
 const TURNS: [usize; 4] = [0, 1, 1, 0];
+/// How often [`TURNS`] is repeated where a few per cent matter.
+const REPEATS_CLOSE: usize = 3;
 const RECORD_BYTES: f64 = 1024.0;
 
 /// Settings of both clients that are compared with each other.
@@ -54,6 +58,8 @@ struct Nodes<'a> {
     place: &'a Place,
     /// The topic of the next load.
     topic: String,
+    /// The figures of all turns, by name.
+    turns: BTreeMap<String, Vec<f64>>,
 }
 
 impl<'a> Nodes<'a> {
@@ -70,7 +76,8 @@ impl<'a> Nodes<'a> {
             }
             certs.join(LOGIN)
         });
-        let mut nodes = Nodes { cluster: Cluster::form(options.into()), place, topic: String::new() };
+        let mut nodes =
+            Nodes { cluster: Cluster::form(options.into()), place, topic: String::new(), turns: BTreeMap::new() };
         nodes.cluster.login = login;
         nodes.new_topic("warm-up");
         // Connections, caches and journal files are made before anything counts.
@@ -94,7 +101,7 @@ impl<'a> Nodes<'a> {
         self.bench("produce").args(["--warm-up", "0s"]).args(args)
     }
 
-    /// Runs one of a side's two turns. Keeps the mean of their figures and of the nodes' CPU time.
+    /// Runs a turn of a load. Keeps the medians of its turns' figures, with the nodes' CPU time.
     fn measure(&mut self, name: &str, load: Verb, found: &mut Measures) -> Result<()> {
         self.place.settle()?;
         let before = cpu(&mut self.cluster);
@@ -102,9 +109,14 @@ impl<'a> Nodes<'a> {
         let used = cpu(&mut self.cluster) - before;
         let records = said["records"].as_f64().filter(|records| *records > 0.0);
         let bytes = RECORD_BYTES * records.ok_or_else(|| format!("{name}: no records in {said}"))?;
-        let mut keep = |field, value: f64| *found.entry(format!("{name}.{field}")).or_default() += value / 2.0;
+        let mut keep = |field, value: f64| {
+            let key = format!("{name}.{field}");
+            let turns = self.turns.entry(key.clone()).or_default();
+            turns.push(value);
+            found.insert(key, median(turns));
+        };
         keep("cpu_s_per_gb", used.as_secs_f64() * 1e9 / bytes);
-        for field in ["mb_per_s", "p50_ms"] {
+        for field in ["mb_per_s", "p50_ms", "p99_ms"] {
             if let Some(value) = said[field].as_f64() {
                 keep(field, value);
             }
@@ -155,7 +167,7 @@ pub fn kafka(place: &Place, found: &mut Measures) -> Result<()> {
 /// # Errors
 /// A load had no records. A load that fails panics with what it said.
 pub fn tls(place: &Place, found: &mut Measures) -> Result<()> {
-    in_turn(place, [(PLAIN, &binary::dlog()), (TLS, &binary::dlog())], found)
+    in_turn(place, [(PLAIN, &binary::dlog()), (TLS, &binary::dlog())], 1, found)
 }
 
 /// Measures this version, and the `dlog` at `other`. Both get the load from this version's client.
@@ -163,19 +175,19 @@ pub fn tls(place: &Place, found: &mut Measures) -> Result<()> {
 /// # Errors
 /// As [`tls`].
 pub fn versions(place: &Place, other: &Path, found: &mut Measures) -> Result<()> {
-    in_turn(place, [("other", other), ("this", &binary::dlog())], found)
+    in_turn(place, [("other", other), ("this", &binary::dlog())], REPEATS_CLOSE, found)
 }
 
-fn in_turn(place: &Place, sides: [(&str, &Path); 2], found: &mut Measures) -> Result<()> {
+fn in_turn(place: &Place, sides: [(&str, &Path); 2], repeats: usize, found: &mut Measures) -> Result<()> {
     let mut both = sides.map(|(side, binary)| (side, Nodes::start(place, side, binary)));
     for (name, window, batches) in [("one", "1", &[][..]), ("closed", "256", &[]), ("bulk", MANY, &BULK)] {
         both.iter_mut().for_each(|(_, nodes)| nodes.new_topic(name));
-        for turn in TURNS {
+        for turn in TURNS.repeat(repeats) {
             let (side, nodes) = &mut both[turn];
             nodes.measure(&format!("{side}.{name}"), nodes.produce(batches).args(["--window", window]), found)?;
         }
     }
-    for turn in TURNS {
+    for turn in TURNS.repeat(repeats) {
         let (side, nodes) = &mut both[turn];
         nodes.measure(&format!("{side}.read"), nodes.bench("consume"), found)?;
     }

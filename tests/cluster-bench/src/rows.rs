@@ -197,7 +197,7 @@ pub fn pairs(rounds: &[Measures]) -> Vec<Figure> {
     }
     for (load, measures) in [
         (("one", "one record at a time"), &[latency, bytes, cpu][..]),
-        (("closed", "256 in flight"), &[latency, bytes, cpu]),
+        (("closed", "256 in flight"), &[latency, ("p99_ms", "p99"), bytes, cpu]),
         (("bulk", "batches of 1 MiB"), &[latency, bytes, cpu]),
         (("read", "reading"), &[bytes, cpu]),
     ] {
