@@ -50,6 +50,15 @@ pub enum TimestampType {
     Append,
 }
 
+impl std::fmt::Display for TimestampType {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str(match self {
+            TimestampType::Create => "create",
+            TimestampType::Append => "append",
+        })
+    }
+}
+
 /// The attributes of a batch. Bits 7 to 15 are reserved and always zero.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Default)]
 pub struct Attributes {

@@ -48,4 +48,4 @@ pub use local_replicas::LocalReplicas;
 pub use node_state::NodeState;
 pub use outcome::{CommandOutcome, Rejection, RejectionCode};
 pub use peers::{PeerIdentity, PeerRefused, PeerTable};
-pub use settings::{CleanupPolicy, SettingChanges, TimestampType, TopicSettings};
+pub use settings::{CleanupPolicy, SettingChanges, TopicSettings};

@@ -15,29 +15,12 @@
 //! Sizes and times may have a unit; without one they are in bytes or milliseconds. `-1` also means
 //! unlimited. Other names are refused, so that no setting is accepted without an effect.
 
+use dlog_core::batch::TimestampType;
 use dlog_core::limits::{
     BATCH_BYTES_DEFAULT, BATCH_BYTES_MAX, BATCH_BYTES_MIN, SEGMENT_BYTES_DEFAULT, SEGMENT_BYTES_MAX, SEGMENT_BYTES_MIN,
 };
 use prost::Message;
 use std::fmt;
-
-/// Whose clock sets a record's time stamp.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum TimestampType {
-    /// The producer: each record keeps its time stamp.
-    Create,
-    /// The leader: all records get the time of their append.
-    Append,
-}
-
-impl fmt::Display for TimestampType {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(match self {
-            TimestampType::Create => "create",
-            TimestampType::Append => "append",
-        })
-    }
-}
 
 /// How old records are removed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -7,7 +7,7 @@ use crate::peer::address_book::AddressBook;
 use crate::peer::incoming::shard_of;
 use crate::peer::outbox::Outboxes;
 use crate::shard::ShardHandle;
-use crate::shard::inbox::{ShardMessage, StartReplica};
+use crate::shard::inbox::{NewReplica, ShardMessage};
 use dlog_consensus::Membership;
 use dlog_core::{NodeId, ReplicaId};
 use dlog_replication::reconcile::LocalAction;
@@ -75,7 +75,7 @@ impl Reconciler {
     fn carry_out(&self, action: LocalAction) {
         match action {
             LocalAction::Start(start) => {
-                let message = ShardMessage::Start(StartReplica {
+                let message = ShardMessage::Start(NewReplica {
                     replica: start.replica,
                     log: start.log,
                     membership: Membership::of_creation(start.voters, start.created).encode(),

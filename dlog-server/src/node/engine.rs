@@ -17,7 +17,7 @@ use crate::peer::synced::SyncedGroups;
 use crate::replicas::Replicas;
 use crate::scrub::Scrub;
 use crate::shard::ShardHandle;
-use crate::shard::inbox::{Inbox, ShardMessage, StartReplica};
+use crate::shard::inbox::{Inbox, NewReplica, ShardMessage};
 use crate::shard::start::{self, ShardThreads};
 use crate::trash::Trash;
 use crate::version;
@@ -222,7 +222,7 @@ fn space_of(config: &NodeConfig, identity: &Identity) -> SpaceOptions {
 fn start_group_zero(identity: &Identity, replica: ReplicaId, inboxes: &[Inbox]) -> anyhow::Result<LocalReplica> {
     let members = crate::bootstrap::set_of(identity)?.group_zero();
     let preferred = members.voters.first() == Some(&replica);
-    inboxes[shard_of(replica, inboxes.len())].send(ShardMessage::Start(StartReplica {
+    inboxes[shard_of(replica, inboxes.len())].send(ShardMessage::Start(NewReplica {
         replica,
         log: LogId::GROUP_ZERO,
         membership: Membership::of_group_zero(members).encode(),

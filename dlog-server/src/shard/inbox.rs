@@ -60,7 +60,7 @@ pub enum ShardMessage {
     /// this node.
     Ended { node: dlog_core::NodeId },
     /// Start a replica that the catalogue assigns to this node.
-    Start(StartReplica),
+    Start(NewReplica),
     /// The present settings of the replica's topic. Each replica gets them after every change, and
     /// once after the node's start.
     Settings {
@@ -126,7 +126,7 @@ pub struct ProposeRequest {
 }
 
 /// The catalogue's data for the start of a replica.
-pub struct StartReplica {
+pub struct NewReplica {
     /// Its id.
     pub replica: ReplicaId,
     pub log: LogId,

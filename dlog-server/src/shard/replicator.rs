@@ -7,7 +7,7 @@ mod repairs;
 pub mod shared;
 
 use super::disk_health::DiskWatch;
-use super::inbox::{AdmissionPermit, FromPeers, Inbox, ProposeRequest, ReplyResult, ShardMessage, StartReplica};
+use super::inbox::{AdmissionPermit, FromPeers, Inbox, NewReplica, ProposeRequest, ReplyResult, ShardMessage};
 use super::read_thread::ReadRequest;
 use super::retention::Retention;
 use crate::apply::ApplySenders;
@@ -260,7 +260,7 @@ impl ReplicatorShell {
         self.replicator.ask(self.clock.now(), replica, Caller { reply, _permit: None }, input);
     }
 
-    fn start(&mut self, start: StartReplica) {
+    fn start(&mut self, start: NewReplica) {
         if self.replicator.host().contains(start.replica) {
             return;
         }

@@ -126,7 +126,7 @@ fn a_cluster_comes_back_in_another_and_later_records_follow() {
     let source = Cluster::start_in(&turn.dir().join("source"), 3, &[]);
     let target = Cluster::start_in(&turn.dir().join("target"), 1, &[]);
     let dir = turn.dir().join("backup");
-    fill(&source, &mut random, short_or_full(4_000, 60_000));
+    fill(&source, &mut random, short_or_full(4_000, 65_000));
     target.create_topic("other", 1, &[]);
     target.dlog(["produce", "other"]).stdin("stays\n").ok();
 
