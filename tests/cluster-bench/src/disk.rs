@@ -24,25 +24,6 @@ const SYNCS: usize = 128;
 const LARGE: usize = 600;
 /// How long an open loop takes.
 const PACED_SECONDS: usize = 4;
-/// Open loops that [`wait_for_calm`] tries.
-const CALM_TRIES: usize = 6;
-/// A sync that takes so many microseconds is a stall.
-const STALL_MICROS: f64 = 20_000.0;
-
-/// Waits until bare writers meet no stall, or gives up. A virtual machine may stall for many seconds
-/// after large files were removed, while it gives their memory back.
-///
-/// # Errors
-/// The system's.
-pub fn wait_for_calm(place: &Place) -> Result<()> {
-    place.settle()?;
-    for _ in 0..CALM_TRIES {
-        if paced_quorum(place, 200)?.iter().all(|micros| *micros < STALL_MICROS) {
-            break;
-        }
-    }
-    Ok(())
-}
 
 /// Writes with fdatasync of three threads, each in a file of its own: 1 KiB over what was written
 /// before, 1 MiB into fresh blocks, and what a node writes for a stream of records.

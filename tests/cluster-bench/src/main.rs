@@ -103,7 +103,9 @@ fn run(arguments: &Arguments) -> Result<()> {
         eprintln!("round {number} of {}", arguments.rounds);
         rounds.push(round(arguments, number)?);
         if let Some(command) = arguments.peers.as_ref().filter(|_| number == arguments.rounds.div_ceil(2)) {
-            peers::measure(command, &mut others)?;
+            // The rounds are worth more than the rows of a peer that fails.
+            peers::measure(command, &mut others)
+                .unwrap_or_else(|error| eprintln!("rows of other logs are missing: {error}"));
         }
     }
     rounds.iter_mut().for_each(|round| round.extend(others.clone()));
@@ -134,13 +136,11 @@ fn round(arguments: &Arguments, number: usize) -> Result<Measures> {
         eprintln!("{name}");
         // Its files go before others measure.
         let place = Place::new(&arguments.dir)?;
-        disk::wait_for_calm(&place)?;
+        settle(&place)?;
         measure(&place, &mut found)?;
     }
     if let Some(other) = &arguments.against {
-        let place = Place::new(&arguments.dir)?;
-        disk::wait_for_calm(&place)?;
-        pairs::versions(&place, other, &mut found)?;
+        pairs::versions(&Place::new(&arguments.dir)?, other, &mut found)?;
     }
     for (name, value) in &found {
         eprintln!("  {name} {value:.4}");

@@ -12,18 +12,18 @@ const FIELDS: [&str; 4] = ["records_per_s", "p50_ms", "p99_ms", "server_cpu_s_pe
 /// first word.
 ///
 /// # Errors
-/// It failed, or wrote something else than lines of JSON.
+/// It failed, or wrote something else than lines of JSON. Its earlier lines are taken all the same.
 pub fn measure(command: &str, found: &mut Measures) -> Result<()> {
     let out = std::env::temp_dir().join(format!("dlog-peers-{}.jsonl", std::process::id()));
     std::fs::write(&out, "")?;
     let status = Command::new("sh").args(["-c", command]).env("OUT", &out).env("RUNS", "1").status()?;
     let lines = std::fs::read_to_string(&out)?;
     std::fs::remove_file(&out)?;
-    if !status.success() {
-        return Err(format!("`{command}` ended with {status}").into());
-    }
     for line in lines.lines() {
         take(&serde_json::from_str(line)?, found);
+    }
+    if !status.success() {
+        return Err(format!("`{command}` ended with {status}").into());
     }
     Ok(())
 }
