@@ -149,7 +149,7 @@ fn no_read_is_stale_across_changes_of_leader() {
         let mut writes: Vec<RequestId> = Vec::new();
         let mut reads: Vec<(RequestId, Offset)> = Vec::new();
         let mut done = 0;
-        for round in 0..400 {
+        for round in 0..800 {
             if round % 50 == 25 {
                 let cut = cluster.leader().unwrap_or(replica(1));
                 let ids = cluster.ids();
@@ -178,6 +178,6 @@ fn no_read_is_stale_across_changes_of_leader() {
                 }
             }
         }
-        assert!(done > 20 && acked > Offset(20), "seed {seed}: {done} reads, {acked} acked");
+        assert!(done > 50 && acked > Offset(20), "seed {seed}: {done} reads, {acked} acked");
     }
 }
