@@ -94,14 +94,7 @@ fn run_cluster(mut cluster: Cluster, retention: bool) -> (Cluster, Clients) {
     }
     cluster.heal();
     let acked = clients.acked();
-    cluster.run_until("an answer for every batch", |cluster| {
-        clients.act(cluster, false);
-        clients.is_idle()
-    });
-    cluster.elect();
-    cluster.converge();
-    clients.listen(&mut cluster);
-    clients.check(&cluster);
+    clients.finish(&mut cluster);
     assert!(clients.acked() >= acked);
     (cluster, clients)
 }

@@ -215,8 +215,20 @@ impl Clients {
         }
     }
 
+    /// Ends a run on a healed cluster: every batch gets its answer, and the log keeps all promises.
+    pub fn finish(&mut self, cluster: &mut Cluster) {
+        cluster.run_until("an answer for every batch", |cluster| {
+            self.act(cluster, false);
+            self.is_idle()
+        });
+        cluster.elect();
+        cluster.converge();
+        self.listen(cluster);
+        self.check(cluster);
+    }
+
     /// Compares what was promised with the log.
-    pub fn check(&self, cluster: &Cluster) {
+    fn check(&self, cluster: &Cluster) {
         let mut found: BTreeMap<u64, Offset> = BTreeMap::new();
         let mut sequences: BTreeMap<i64, i32> = BTreeMap::new();
         for frame in cluster.ledger.iter().filter(|frame| frame.kind == FrameKind::Records) {

@@ -12,8 +12,7 @@ fn a_leader_with_a_stuck_disk_acks_what_the_others_have() {
     cluster.stuck.insert(leader);
     let before = cluster.node(leader).durable.last().index;
     let request = cluster.propose(leader, batch(None, 1, 3), Acks::Quorum);
-    cluster.run_until("an ack", |cluster| cluster.answers.iter().any(|answer| answer.request == request));
-    assert!(matches!(cluster.take_answer(request), Some(Ok(Reply::Appended(_)))));
+    assert!(matches!(cluster.await_answer(request), Ok(Reply::Appended(_))));
     assert_eq!(cluster.node(leader).durable.last().index, before, "its own disk did nothing");
     assert!(cluster.node(leader).progress.read_bound < cluster.node(leader).progress.high_watermark);
 }
@@ -31,8 +30,7 @@ fn followers_with_stuck_disks_answer_heartbeats_and_ack_nothing() {
     assert_eq!(cluster.leader(), Some(leader), "a busy disk looks like a busy disk, not like death");
     assert_eq!(cluster.machine(leader).progress().term, term);
     cluster.stuck.clear();
-    cluster.run_until("an ack", |cluster| cluster.answers.iter().any(|answer| answer.request == request));
-    assert!(matches!(cluster.take_answer(request), Some(Ok(_))));
+    assert!(cluster.await_answer(request).is_ok());
 }
 
 #[test]

@@ -87,14 +87,7 @@ fn run(seed: u64, voters: u32, retention: bool) -> (Cluster, Clients) {
     cluster.run_until_confirmed(version);
     cluster.take_confirmation();
     assert!(!cluster.members().is_joint());
-    cluster.run_until("an answer for every batch", |cluster| {
-        clients.act(cluster, false);
-        clients.is_idle()
-    });
-    cluster.elect();
-    cluster.converge();
-    clients.listen(&mut cluster);
-    clients.check(&cluster);
+    clients.finish(&mut cluster);
     (cluster, clients)
 }
 

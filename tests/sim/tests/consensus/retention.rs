@@ -38,6 +38,17 @@ fn drop_segments(cluster: &mut Cluster) {
     }
 }
 
+/// Three nodes, their leader, and one that was down while 20 batches came and half of them went.
+fn with_one_away(seed: u64, options: ReplicaOptions) -> (Cluster, ReplicaId, ReplicaId) {
+    let (mut cluster, leader) = three(seed, options);
+    let away = others(leader)[0];
+    cluster.crash(away);
+    append(&mut cluster, leader, 0..20);
+    move_log_start(&mut cluster, leader, 20);
+    drop_segments(&mut cluster);
+    (cluster, leader, away)
+}
+
 #[test]
 fn all_replicas_agree_on_the_log_start() {
     let (mut cluster, leader) = three(1, ReplicaOptions::default());
@@ -184,12 +195,8 @@ fn a_crash_at_any_step_of_an_install_leaves_a_replica_that_goes_on() {
 /// power goes again.
 #[test]
 fn entries_up_to_c_change_nothing_across_restarts() {
-    let (mut cluster, leader) = three(6, ReplicaOptions { append_bytes_max: 300, ..ReplicaOptions::default() });
-    let away = others(leader)[0];
-    cluster.crash(away);
-    append(&mut cluster, leader, 0..20);
-    move_log_start(&mut cluster, leader, 20);
-    drop_segments(&mut cluster);
+    let (mut cluster, leader, away) =
+        with_one_away(6, ReplicaOptions { append_bytes_max: 300, ..ReplicaOptions::default() });
     append(&mut cluster, leader, 20..40);
     cluster.start(away);
     let mut restarts_below = 0;
@@ -225,12 +232,7 @@ fn entries_up_to_c_change_nothing_across_restarts() {
 #[test]
 fn a_lost_snapshot_is_sent_again() {
     for breaks in [false, true] {
-        let (mut cluster, leader) = three(7, ReplicaOptions::default());
-        let away = others(leader)[0];
-        cluster.crash(away);
-        append(&mut cluster, leader, 0..20);
-        move_log_start(&mut cluster, leader, 20);
-        drop_segments(&mut cluster);
+        let (mut cluster, leader, away) = with_one_away(7, ReplicaOptions::default());
         cluster.start(away);
         let is_snapshot = |message: &PeerMessage| message.kind == MessageKind::Snapshot;
         cluster.run_until("a snapshot is sent", |cluster| cluster.network.iter().any(|one| is_snapshot(one)));
@@ -305,12 +307,8 @@ fn a_local_start_above_what_was_agreed_is_fatal() {
 /// come. The machine keeps what it has yet to apply.
 #[test]
 fn what_is_dropped_before_it_is_applied_is_still_applied() {
-    let (mut cluster, leader) = three(13, ReplicaOptions { append_bytes_max: 300, ..ReplicaOptions::default() });
-    let away = others(leader)[0];
-    cluster.crash(away);
-    append(&mut cluster, leader, 0..20);
-    move_log_start(&mut cluster, leader, 20);
-    drop_segments(&mut cluster);
+    let (mut cluster, leader, away) =
+        with_one_away(13, ReplicaOptions { append_bytes_max: 300, ..ReplicaOptions::default() });
     append(&mut cluster, leader, 20..40);
     move_log_start(&mut cluster, leader, 80);
     cluster.start(away);
