@@ -38,6 +38,7 @@ pub mod scrub;
 pub mod service;
 pub mod shard;
 pub mod show;
+pub mod spelling;
 pub mod trash;
 pub mod units;
 pub mod version;

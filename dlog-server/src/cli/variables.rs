@@ -31,7 +31,7 @@ pub fn read(tree: impl Fn() -> Command, args: &[OsString]) -> Result<ArgMatches,
 }
 
 /// The tree of verbs without these variables.
-pub fn without(command: Command, unwanted: &dyn Fn(&OsStr) -> bool) -> Command {
+fn without(command: Command, unwanted: &dyn Fn(&OsStr) -> bool) -> Command {
     command
         .mut_args(|arg| match arg.get_env().is_some_and(unwanted) {
             true => arg.env(None::<&'static str>),

@@ -3,8 +3,8 @@
 //! has to be changed.
 
 use super::ServeArgs;
-use crate::cli::{similar, variables};
 use crate::exit::{Exit, ExitError};
+use crate::spelling;
 use anyhow::{Context, anyhow, bail};
 use clap::{Args, Command, FromArgMatches};
 use std::collections::BTreeMap;
@@ -73,10 +73,10 @@ impl ServeArgs {
     }
 }
 
-/// The flags that may stand in a file.
+/// The flags that may stand in a file, without their variables.
 fn settings() -> Command {
     let all = ServeArgs::augment_args(Command::new("file")).no_binary_name(true);
-    variables::without(all, &|_| true)
+    all.mut_args(|arg| arg.env(None::<&'static str>))
 }
 
 /// The file's values as text, by key. An empty one counts as unset, as an empty variable does.
@@ -95,7 +95,7 @@ fn values(text: Vec<u8>) -> anyhow::Result<BTreeMap<String, String>> {
     for (key, value) in table {
         if !known.contains(&key) || key == "config" {
             let known = known.iter().filter(|key| *key != "config");
-            match similar::closest(&key, known.clone()) {
+            match spelling::closest(&key, known.clone()) {
                 Some(other) => bail!("there is no setting {key}; did you mean {other}?"),
                 None => bail!("there is no setting {key}; known are {}", known.cloned().collect::<Vec<_>>().join(", ")),
             }
