@@ -88,6 +88,12 @@ mutants! {
     CommitNotCarried "commit-not-carried" "The commit index doesn't go with a replica's records."
     CutTooFar "cut-too-far" "A cut takes the frame before it, too, which may be committed."
 
+    // The loops of a shard.
+    QueuedIsDurable "queued-is-durable" "The committer reports a group with the writes that still wait for the next one."
+    TruncationForgotten "truncation-forgotten" "The replicator takes the flusher's report of frames that a later group has truncated."
+    BacklogKept "backlog-kept" "The flusher doesn't take the groups that it has written from its backlog."
+    NoCheckpointUnreported "no-checkpoint-unreported" "The flusher gives up a checkpoint, and doesn't tell the committer."
+
     // Storage.
     GroupUnsynced "group-unsynced" "A group is written, but not synced, whatever is in it."
     PlacedUnsynced "placed-unsynced" "The journal says that frames stand in a segment before that is synced."

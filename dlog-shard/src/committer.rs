@@ -8,6 +8,7 @@ use crate::message::{CommitterMessage, FlusherMessage, FlusherReport, ProducerTa
 use crate::room::Room;
 use crate::{Backlog, Next, Work};
 use dlog_consensus::WriteId;
+use dlog_core::mutants::{self, Mutant};
 use dlog_core::write::ReplicaWrite;
 use dlog_core::{MonotonicTime, ReplicaId, Space, limits};
 use dlog_storage::journal::GroupWeight;
@@ -416,6 +417,9 @@ impl<D: Disk> Committer<D> {
             done => done?,
         };
         self.queued_bytes -= weight.bytes;
+        if mutants::is(Mutant::QueuedIsDurable) {
+            ids.extend(self.writes.iter().map(|queued| (queued.id, queued.write.replica, queued.weight)));
+        }
         // If a replica has several writes, only the last is reported.
         let last: BTreeMap<ReplicaId, WriteId> = ids.iter().map(|(id, replica, _)| (*replica, *id)).collect();
         port.send(CommitterOutput::Committed(Committed {

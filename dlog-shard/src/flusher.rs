@@ -7,6 +7,7 @@
 use crate::message::{FlusherMessage, FlusherReport, SegmentCommand};
 use crate::wall::WallWatch;
 use crate::{Backlog, Next, Work};
+use dlog_core::mutants::{self, Mutant};
 use dlog_core::write::{LogPoint, ReplicaWrite};
 use dlog_core::{Fault, Frame, MonotonicTime, RepairPlace, Repaired, ReplicaId, TimestampMs};
 use dlog_storage::{Disk, DurableGroup, GroupNumber, LogReader, SegmentSide, SegmentStats, StorageError, WrittenOut};
@@ -209,7 +210,7 @@ impl<D: Disk> Flusher<D> {
     fn write_out(&mut self, port: &mut impl FlusherPort<D>) -> Result<(), StorageError> {
         match self.segments.write_out() {
             Ok(written) => {
-                if self.backlog.remove(std::mem::take(&mut self.owed_bytes)) {
+                if !mutants::is(Mutant::BacklogKept) && self.backlog.remove(std::mem::take(&mut self.owed_bytes)) {
                     report(FlusherReport::CaughtUp, port);
                 }
                 if std::mem::take(&mut self.is_stuck) {
@@ -263,6 +264,8 @@ fn give_up<D: Disk>(error: StorageError, port: &mut impl FlusherPort<D>) -> Resu
     if !error.is_full() {
         return Err(error);
     }
-    report(FlusherReport::NoCheckpoint(error), port);
+    if !mutants::is(Mutant::NoCheckpointUnreported) {
+        report(FlusherReport::NoCheckpoint(error), port);
+    }
     Ok(())
 }

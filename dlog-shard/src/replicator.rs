@@ -9,6 +9,7 @@ use crate::message::{CommitterMessage, SegmentCommand};
 use crate::{Loaded, TruncationFence};
 use dlog_consensus::{Host, Input, Intent, LoadError, Output, PeerMessage, Proposal, ReplicaOptions, Reply, WriteId};
 use dlog_core::error::{ErrorCode, ErrorDetail, Outcome, Stage};
+use dlog_core::mutants::{self, Mutant};
 use dlog_core::write::{Create, ReplicaWrite, RestoredReplica, WriteOp};
 use dlog_core::{DiskState, LogId, LogIndex, MonotonicTime, NodeId, ReplicaId, RequestId};
 use dlog_storage::{GroupNumber, WrittenOut};
@@ -209,7 +210,9 @@ impl<C> Replicator<C> {
         writes: Vec<(ReplicaId, WriteId)>,
         truncated: Vec<ReplicaId>,
     ) {
-        self.fence.truncated(group, truncated);
+        if !mutants::is(Mutant::TruncationForgotten) {
+            self.fence.truncated(group, truncated);
+        }
         for (replica, write) in writes {
             if let Some((_, log)) = self.ending.get(&replica).copied().filter(|(last, _)| *last <= write) {
                 self.ending.remove(&replica);

@@ -24,8 +24,6 @@ pub enum Broken {
     /// A producer retries a batch whose fate is unknown under a new sequence, as one without
     /// idempotence would.
     RetryWithoutSequence,
-    /// What segments say of frames counts although a later group has taken the frames away.
-    TruncationForgotten,
     /// Production code does it wrong.
     #[cfg(feature = "mutants")]
     Production(Mutant),
@@ -33,13 +31,12 @@ pub enum Broken {
 
 impl Broken {
     /// Those of the simulator's shell, which every build has.
-    pub const SHELL: [Broken; 6] = [
+    pub const SHELL: [Broken; 5] = [
         Broken::NoSync,
         Broken::SyncLater,
         Broken::VotesForgotten,
         Broken::UncommittedRead,
         Broken::RetryWithoutSequence,
-        Broken::TruncationForgotten,
     ];
 
     /// All that this build can do wrong.
@@ -59,7 +56,6 @@ impl Broken {
             Broken::VotesForgotten => "votes-forgotten",
             Broken::UncommittedRead => "uncommitted-read",
             Broken::RetryWithoutSequence => "retry-without-sequence",
-            Broken::TruncationForgotten => "truncation-forgotten",
             #[cfg(feature = "mutants")]
             Broken::Production(mutant) => mutant.name(),
         }
@@ -74,9 +70,6 @@ impl Broken {
             Broken::VotesForgotten => "Votes and terms aren't written.",
             Broken::UncommittedRead => "Readers are given what is in the log, committed or not.",
             Broken::RetryWithoutSequence => "A producer that isn't idempotent sends again what may have been appended.",
-            Broken::TruncationForgotten => {
-                "What segments say of frames counts although a later group took the frames away."
-            }
             #[cfg(feature = "mutants")]
             Broken::Production(mutant) => mutant.wrong(),
         }

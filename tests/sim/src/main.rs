@@ -17,7 +17,7 @@ Plays a simulated cluster: production replicas and storage over simulated disks 
                  decayed (lost-disks), ends asked for all the time (asked), replicas moved (moves), coordinators of consumer
                  groups that change (groups); default: by the seed
   --broken NAME  do it wrong on purpose: no-sync, sync-later, votes-forgotten, uncommitted-read, retry-without-sequence,
-                 truncation-forgotten, and in a build with `--features mutants` every mutant that the gate names
+                 and in a build with `--features mutants` every mutant that the gate names
   mutants        the mutation gate: each way to do it wrong must be found; --short: those that few seeds find;
                  --trace: with what was seen
   --threads N    seeds at once (default: one for each core)

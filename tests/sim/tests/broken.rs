@@ -33,9 +33,7 @@ fn a_build_that_syncs_in_the_background_loses_what_was_acked() {
 #[test]
 fn every_broken_variant_is_found() {
     for broken in Broken::SHELL {
-        // Segments are seldom far enough behind elsewhere.
-        let shape = if broken == Broken::TruncationForgotten { Shape::Behind } else { Shape::Mixed };
-        let failed = failures(broken, shape, 80, 1);
+        let failed = failures(broken, Shape::Mixed, 80, 1);
         let shown = failed.first().and_then(|report| report.failure.clone());
         println!("{broken}: {shown:?}");
         assert!(shown.is_some(), "{broken} wasn't found by 80 seeds");

@@ -15,7 +15,6 @@ pub fn bound(broken: Broken) -> Option<(Place, u64)> {
         Broken::NoSync => Some((Place::Cluster(Shape::PowerLoss), 5)),
         Broken::SyncLater => Some((mixed, 40)),
         Broken::VotesForgotten | Broken::UncommittedRead | Broken::RetryWithoutSequence => Some((mixed, 30)),
-        Broken::TruncationForgotten => Some((Place::Cluster(Shape::Behind), 60)),
         #[cfg(feature = "mutants")]
         Broken::Production(mutant) => Some(bound_of_mutant(mutant)),
     }
@@ -49,6 +48,10 @@ fn bound_of_mutant(mutant: Mutant) -> (Place, u64) {
         Mutant::CutTooFar => (splits, 20),
         Mutant::StaleBootAccepted | Mutant::RecoveredLessAccepted => (Place::Scenario("wiped_node"), 1),
         Mutant::LeavesWithoutHandover => (Place::Scenario("leader_leaves"), 1),
+        Mutant::QueuedIsDurable => (mixed, 80),
+        Mutant::NoCheckpointUnreported => (mixed, 800),
+        Mutant::TruncationForgotten => (Place::Cluster(Shape::Behind), 60),
+        Mutant::BacklogKept => (mixed, 10),
         Mutant::GroupUnsynced => (Place::Cluster(Shape::PowerLoss), 5),
         Mutant::TruncateBeforeGroup => (splits, 600),
         Mutant::RecycledBeforeCheckpoint => (mixed, 250),

@@ -158,8 +158,6 @@ impl World {
                 CommitterOutput::Committed(Committed { group, writes, truncated, .. }) => {
                     self.note(format_args!("node {node} group {} is durable", group.0));
                     process.disk.synced = group;
-                    let forgets = self.options.broken == Broken::TruncationForgotten;
-                    let truncated = if forgets { Vec::new() } else { truncated };
                     process.inbox.push_back(Inbound::Report(DiskReport::Committed(group, writes, truncated)));
                 }
                 CommitterOutput::Finished { received, .. } => process.disk.owed -= received,
