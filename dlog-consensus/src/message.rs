@@ -17,7 +17,7 @@ pub const ENTRIES_PER_MESSAGE_MAX: usize = 16 * 1024;
 /// The most bytes of a message's context.
 pub const CONTEXT_BYTES_MAX: usize = 64;
 
-/// The kind of a message. The numbers are on the wire and must never be reused.
+/// The kind of a message. The numbers are those of `RaftMessageKind` in `peer.proto`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 #[repr(u8)]
 pub enum MessageKind {

@@ -3,35 +3,15 @@
 
 use dlog_consensus::{MessageKind, PeerMessage, WireEntry, WireSnapshot};
 use dlog_core::{FrameKind, LogId, LogIndex, ReplicaId, Term};
-use dlog_protocol::v1::{self, RaftMessageKind};
-
-/// Kinds on both sides. Proto numbers are published, the machine's are its own.
-const KINDS: [(MessageKind, RaftMessageKind); 15] = [
-    (MessageKind::Append, RaftMessageKind::Append),
-    (MessageKind::AppendResponse, RaftMessageKind::AppendResponse),
-    (MessageKind::RequestVote, RaftMessageKind::RequestVote),
-    (MessageKind::RequestVoteResponse, RaftMessageKind::RequestVoteResponse),
-    (MessageKind::RequestPreVote, RaftMessageKind::RequestPreVote),
-    (MessageKind::RequestPreVoteResponse, RaftMessageKind::RequestPreVoteResponse),
-    (MessageKind::Heartbeat, RaftMessageKind::Heartbeat),
-    (MessageKind::HeartbeatResponse, RaftMessageKind::HeartbeatResponse),
-    (MessageKind::TimeoutNow, RaftMessageKind::TimeoutNow),
-    (MessageKind::ReadIndex, RaftMessageKind::ReadIndex),
-    (MessageKind::ReadIndexResponse, RaftMessageKind::ReadIndexResponse),
-    (MessageKind::Snapshot, RaftMessageKind::Snapshot),
-    (MessageKind::SnapshotResponse, RaftMessageKind::SnapshotResponse),
-    (MessageKind::RepairRequest, RaftMessageKind::RepairRequest),
-    (MessageKind::RepairResponse, RaftMessageKind::RepairResponse),
-];
+use dlog_protocol::v1;
 
 /// The form that travels.
 pub fn to_wire(message: PeerMessage) -> v1::RaftMessage {
-    let kind = KINDS.iter().find(|(ours, _)| *ours == message.kind).map_or(RaftMessageKind::Unspecified, |(_, k)| *k);
     v1::RaftMessage {
         log: message.log.0,
         from: message.from.0,
         to: message.to.0,
-        kind: kind.into(),
+        kind: message.kind.number().into(),
         term: message.term.0,
         log_term: message.log_term.0,
         index: message.index.0,
@@ -69,15 +49,12 @@ fn entry_to_wire(entry: WireEntry) -> v1::RaftEntry {
 /// # Errors
 /// A text that says which field is of no known kind.
 pub fn from_wire(message: v1::RaftMessage) -> Result<PeerMessage, String> {
-    let wire_kind = message.kind();
-    let Some((kind, _)) = KINDS.iter().find(|(_, theirs)| *theirs == wire_kind) else {
-        return Err(format!("message kind {} is not known", message.kind));
-    };
+    let kind = u8::try_from(message.kind).ok().and_then(MessageKind::from_number);
     Ok(PeerMessage {
         log: LogId(message.log),
         from: ReplicaId(message.from),
         to: ReplicaId(message.to),
-        kind: *kind,
+        kind: kind.ok_or_else(|| format!("message kind {} is not known", message.kind))?,
         term: Term(message.term),
         log_term: Term(message.log_term),
         index: LogIndex(message.index),
@@ -123,6 +100,15 @@ pub fn weight(message: &PeerMessage) -> usize {
 mod tests {
     use super::*;
     use bytes::Bytes;
+    use dlog_protocol::v1::RaftMessageKind;
+
+    #[test]
+    fn every_kind_has_its_published_number() {
+        for kind in MessageKind::ALL {
+            let published = RaftMessageKind::try_from(i32::from(kind.number())).expect("a number of peer.proto");
+            assert_eq!(format!("{kind:?}"), format!("{published:?}"));
+        }
+    }
 
     #[test]
     fn every_kind_survives_the_wire() {
@@ -162,7 +148,9 @@ mod tests {
 
     #[test]
     fn unknown_kinds_are_refused() {
-        assert!(from_wire(v1::RaftMessage { kind: 99, ..Default::default() }).is_err());
+        for kind in [-1, 0, 99, 257] {
+            assert!(from_wire(v1::RaftMessage { kind, ..Default::default() }).is_err(), "{kind}");
+        }
         let entries = vec![v1::RaftEntry { kind: 99, ..Default::default() }];
         let kind = RaftMessageKind::Append.into();
         assert!(from_wire(v1::RaftMessage { kind, entries, ..Default::default() }).is_err());
