@@ -22,13 +22,13 @@ use crate::context::NodeContext;
 use crate::gate::{Caller, Direction, Operation};
 use crate::metrics::Metrics;
 use crate::replicas::ReplicaHandle;
-use crate::shard::inbox::{ProposeRequest, ReplyResult, ShardMessage};
+use crate::shard::inbox::{ReplyResult, ShardMessage};
 use answer_order::AnswerOrder;
 use bytes::Bytes;
-use dlog_consensus::{Appended, Reply};
+use dlog_consensus::{Appended, Proposal, Reply};
 use dlog_core::batch::TimestampType;
 use dlog_core::error::{ErrorCode, ErrorDetail, Stage};
-use dlog_core::{LogId, Offset, PartitionIndex, TimestampMs};
+use dlog_core::{LogId, Offset, PartitionIndex, RequestId, TimestampMs};
 use dlog_protocol::v1::{ProduceRequest, ProduceResponse, TopicSelector};
 use dlog_protocol::{Acks, ProduceInput, TopicRef};
 use std::sync::Arc;
@@ -167,16 +167,9 @@ pub fn hand_over(
     let permit = handle.inbox.admit(submission.batch.len().max(REQUEST_BYTES_MIN))?;
     let (reply, answer) = oneshot::channel();
     let sent = submission.batch.len();
-    let request = ProposeRequest {
-        replica: handle.replica,
-        batch: submission.batch,
-        append_time,
-        any_first_sequence,
-        acks,
-        permit,
-        reply,
-    };
-    if !handle.inbox.send(ShardMessage::Propose(request)) {
+    // The replicator numbers the request.
+    let proposal = Proposal { request: RequestId(0), batch: submission.batch, append_time, any_first_sequence, acks };
+    if !handle.inbox.send(ShardMessage::Propose { replica: handle.replica, proposal, permit, reply }) {
         return Err(shutting_down());
     }
     Ok(Submitted {

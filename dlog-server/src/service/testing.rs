@@ -14,9 +14,9 @@ use crate::peer::pool::PeerPool;
 use crate::readiness::{Readiness, Running};
 use crate::replicas::{ReplicaHandle, ReplicaProgress, Replicas};
 use crate::shard::ShardHandle;
-use crate::shard::inbox::{Inbox, ProposeRequest, ShardMessage};
+use crate::shard::inbox::{Inbox, ShardMessage};
 use bytes::Bytes;
-use dlog_consensus::{Appended, Reply, Role};
+use dlog_consensus::{Appended, Proposal, Reply, Role};
 use dlog_core::write::LogPoint;
 use dlog_core::{Frame, FrameKind, LogIndex, NodeId, Offset, PartitionIndex, ReplicaId, Term, batch};
 use dlog_protocol::services;
@@ -40,7 +40,7 @@ struct Shard {
     at: LogPoint,
     progress: Option<watch::Sender<ReplicaProgress>>,
     hold: bool,
-    held: Vec<ProposeRequest>,
+    held: Vec<ShardMessage>,
 }
 
 /// Node 1 of three; the other two don't answer.
@@ -66,10 +66,10 @@ impl Shard {
         });
     }
 
-    fn append(&mut self, request: ProposeRequest) {
+    fn append(&mut self, proposal: &Proposal) -> Appended {
         let base = self.at.next_offset;
-        let payload = batch::stamp(&request.batch, base, TERM, request.append_time);
-        let count = batch::BatchHeader::decode(&request.batch).expect("the service validates").record_count;
+        let payload = batch::stamp(&proposal.batch, base, TERM, proposal.append_time);
+        let count = batch::BatchHeader::decode(&proposal.batch).expect("the service validates").record_count;
         let log = self.log.reader().identity().log;
         let index = self.at.index.next();
         let frame = Frame::new(log, FrameKind::Records, TERM, index, base, count, self.at.crc, payload);
@@ -78,7 +78,7 @@ impl Shard {
         let appended = Appended { base_offset: base, last_offset: base.plus(u64::from(count) - 1), duplicate: false };
         let (index, end) = (self.at.index, self.at.next_offset);
         self.change(|p| (p.commit, p.high_watermark, p.read_bound, p.log_end) = (index, end, end, end));
-        let _ = request.reply.send(Ok(Reply::Appended(appended)));
+        appended
     }
 
     fn change(&self, change: impl FnOnce(&mut ReplicaProgress)) {
@@ -87,8 +87,10 @@ impl Shard {
 
     fn take(&mut self, message: ShardMessage) {
         match message {
-            ShardMessage::Propose(request) if self.hold => self.held.push(request),
-            ShardMessage::Propose(request) => self.append(request),
+            ShardMessage::Propose { .. } if self.hold => self.held.push(message),
+            ShardMessage::Propose { proposal, reply, .. } => {
+                let _ = reply.send(Ok(Reply::Appended(self.append(&proposal))));
+            }
             ShardMessage::ReadIndex { reply, .. } => {
                 let high_watermark = self.at.next_offset;
                 let _ = reply.send(Ok(Reply::ReadIndex { high_watermark, index: self.at.index }));
@@ -243,8 +245,8 @@ impl TestNode {
     pub(crate) fn release(&self) {
         let mut shard = self.shard.lock().expect("no holder panics");
         shard.hold = false;
-        for request in std::mem::take(&mut shard.held) {
-            shard.append(request);
+        for message in std::mem::take(&mut shard.held) {
+            shard.take(message);
         }
     }
 

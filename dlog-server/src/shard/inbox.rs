@@ -8,11 +8,11 @@
 use super::repair::RepairMessage;
 use crate::peer::heartbeats::Heartbeat;
 use bytes::Bytes;
-use dlog_consensus::{Acks, FetchId, PeerMessage, Reply, StateImage, WriteId};
+use dlog_consensus::{FetchId, PeerMessage, Proposal, Reply, StateImage, WriteId};
 use dlog_core::Frame;
 use dlog_core::error::{ErrorCode, ErrorDetail, Outcome, Stage};
 use dlog_core::write::LogPoint;
-use dlog_core::{LogId, LogIndex, Offset, ReplicaId, Space, Term, TimestampMs, limits};
+use dlog_core::{LogId, LogIndex, Offset, ReplicaId, Space, Term, limits};
 use dlog_replication::Intent;
 use dlog_storage::{Arrival, GroupNumber, WrittenOut};
 use std::sync::Arc;
@@ -24,8 +24,8 @@ pub type ReplyResult = Result<Reply, ErrorDetail>;
 
 /// A message to the replicator.
 pub enum ShardMessage {
-    /// A producer's batch for a replica led here.
-    Propose(ProposeRequest),
+    /// A producer's batch for a replica led here. `permit` is released with the reply.
+    Propose { replica: ReplicaId, proposal: Proposal, permit: AdmissionPermit, reply: oneshot::Sender<ReplyResult> },
     /// A command for the state machine of a log. If `term` is given, the command is refused in any
     /// other term.
     Command { replica: ReplicaId, command: Bytes, term: Option<Term>, reply: oneshot::Sender<ReplyResult> },
@@ -105,24 +105,6 @@ pub struct FromPeers {
     pub arrivals: Vec<(ReplicaId, Arrival)>,
     /// The size of all of them in bytes.
     pub bytes: usize,
-}
-
-/// A request to append a producer's batch.
-pub struct ProposeRequest {
-    /// The replica that must append the batch. It should be the leader.
-    pub replica: ReplicaId,
-    /// The validated batch.
-    pub batch: Bytes,
-    /// The append time to write into the batch, if the topic uses append times.
-    pub append_time: Option<TimestampMs>,
-    /// See [`dlog_consensus::Proposal::any_first_sequence`].
-    pub any_first_sequence: bool,
-    /// How durable the batch must be before the reply.
-    pub acks: Acks,
-    /// The admitted bytes, which are released with the reply.
-    pub permit: AdmissionPermit,
-    /// Receives the result.
-    pub reply: oneshot::Sender<ReplyResult>,
 }
 
 /// The catalogue's data for the start of a replica.

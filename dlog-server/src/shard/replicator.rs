@@ -7,7 +7,7 @@ mod repairs;
 pub mod shared;
 
 use super::disk_health::DiskWatch;
-use super::inbox::{AdmissionPermit, FromPeers, Inbox, NewReplica, ProposeRequest, ReplyResult, ShardMessage};
+use super::inbox::{AdmissionPermit, FromPeers, Inbox, NewReplica, ReplyResult, ShardMessage};
 use super::read_thread::ReadRequest;
 use super::retention::Retention;
 use crate::apply::ApplySenders;
@@ -17,7 +17,7 @@ use crate::metadata::confirmations::Confirmation;
 use crate::metrics::Metrics;
 use crate::peer::outbox::Outboxes;
 use crate::replicas::{ReplicaHandle, ReplicaProgress, Replicas};
-use dlog_consensus::{FetchError, Host, Input, PeerMessage, Proposal, ReplicaOptions, Role, Status};
+use dlog_consensus::{FetchError, Host, Input, PeerMessage, ReplicaOptions, Role, Status};
 use dlog_core::write::{Create, LogPoint};
 use dlog_core::{LogId, LogIndex, MonotonicTime, ReplicaId, RequestId};
 use dlog_shard::{CommitterMessage, MESSAGES_PER_TURN, Next, Replicator, SegmentCommand};
@@ -181,9 +181,7 @@ impl ReplicatorShell {
     fn take(&mut self, message: ShardMessage) {
         let now = self.clock.now();
         match message {
-            ShardMessage::Propose(request) => {
-                let ProposeRequest { replica, batch, append_time, any_first_sequence, acks, permit, reply } = request;
-                let proposal = Proposal { request: RequestId(0), batch, append_time, any_first_sequence, acks };
+            ShardMessage::Propose { replica, proposal, permit, reply } => {
                 self.replicator.propose(now, replica, proposal, Caller { reply, _permit: Some(permit) });
             }
             ShardMessage::Command { replica, command, term, reply } => {
