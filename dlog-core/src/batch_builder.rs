@@ -77,14 +77,8 @@ impl BatchBuilder {
         Ok(())
     }
 
-    /// The greatest size in bytes that the batch would have if it were built now. Without
-    /// compression it is the exact size.
-    pub fn estimated_bytes(&self) -> usize {
-        self.bytes.len()
-    }
-
-    /// The value that [`BatchBuilder::estimated_bytes`] would have with `record` added. Reads only
-    /// the lengths of the record's parts.
+    /// The greatest size in bytes that the batch would have with `record` added. Without
+    /// compression it is the exact size. Reads only the lengths of the record's parts.
     pub fn estimated_bytes_with(&self, record: &Record) -> usize {
         let body_bytes = record.body_bytes(self.timestamp_delta(record).unwrap_or(i64::MAX), i64::from(self.records));
         self.bytes.len() + varint::encoded_bytes(body_bytes as i64) + body_bytes
@@ -102,7 +96,7 @@ impl BatchBuilder {
 
     /// Returns the batch, with base offset 0 and without a leader's term. If compression doesn't
     /// make the records smaller, they stay uncompressed. So the batch is never larger than
-    /// [`BatchBuilder::estimated_bytes`].
+    /// [`BatchBuilder::estimated_bytes_with`] said for its last record.
     ///
     /// # Errors
     /// [`BatchError::Empty`], or [`BatchError::Codec`] if the encoder fails for lack of memory.

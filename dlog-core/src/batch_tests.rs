@@ -331,8 +331,8 @@ fn a_builder_keeps_its_bounds() {
     assert!(builder.is_empty());
     assert_eq!(builder.clone().build(), Err(BatchError::Empty));
     let half = Record::new(TimestampMs(0), vec![0; BATCH_BYTES_MAX / 2]);
+    let before = builder.estimated_bytes_with(&half);
     builder.push(&half).expect("half of the bound");
-    let before = builder.estimated_bytes();
     let bytes = builder.estimated_bytes_with(&half);
     assert_eq!(builder.push(&half), Err(BatchError::TooLarge { bytes, max: BATCH_BYTES_MAX }));
     let far = Record::new(TimestampMs(i64::MIN), &b""[..]);

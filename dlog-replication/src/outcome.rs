@@ -266,17 +266,6 @@ impl CommandOutcome {
                 | (CommandOutcome::AccessChanged { .. }, CommandBody::ChangeAccess(_))
         )
     }
-
-    /// The outcome as a result.
-    ///
-    /// # Errors
-    /// The rejection, if the command was rejected.
-    pub fn into_result(self) -> Result<CommandOutcome, Rejection> {
-        match self {
-            CommandOutcome::Rejected(rejection) => Err(rejection),
-            done => Ok(done),
-        }
-    }
 }
 
 impl From<&CommandOutcome> for OutcomeValue {

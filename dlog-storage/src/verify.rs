@@ -29,24 +29,13 @@ pub struct VerifyReport {
 }
 
 /// Checks the data directory `root` of `disk` (empty: the disk's own root). The node should be
-/// stopped: a running one changes its files during the check, which can look like damage.
+/// stopped: a running one changes its files during the check, which can look like damage. `good`
+/// gets the size of each intact frame, in bytes.
 ///
 /// # Errors
 /// [`StorageError::NeedsOperator`] if `root` isn't a data directory; [`StorageError::Io`]. Damage
 /// is not an error.
-pub fn data_directory<D: Disk>(disk: &D, root: &str) -> Result<VerifyReport, StorageError> {
-    data_directory_watched(disk, root, &mut |_| {})
-}
-
-/// Does what [`data_directory`] does, and passes the size of each intact frame to `good`.
-///
-/// # Errors
-/// The same as for [`data_directory`].
-pub fn data_directory_watched<D: Disk>(
-    disk: &D,
-    root: &str,
-    good: &mut dyn FnMut(u64),
-) -> Result<VerifyReport, StorageError> {
+pub fn data_directory<D: Disk>(disk: &D, root: &str, good: &mut dyn FnMut(u64)) -> Result<VerifyReport, StorageError> {
     let mut report = VerifyReport::default();
     let identity = match identity::load(disk, root) {
         Ok(Some(identity)) => identity,

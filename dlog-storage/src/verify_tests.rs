@@ -34,7 +34,7 @@ fn directory() -> SimDisk {
 
 #[test]
 fn a_good_directory_is_good() {
-    let report = data_directory(&directory(), "").expect("readable");
+    let report = data_directory(&directory(), "", &mut |_| {}).expect("readable");
     let expected = VerifyReport { shards: 1, logs: 1, frames: 30, set_aside: 0, damage: Vec::new() };
     assert_eq!(report, expected);
 }
@@ -49,7 +49,7 @@ fn each_kind_of_file_is_checked() {
         for (path, bytes) in tree.iter().filter(|(path, _)| path.ends_with(name)).take(1) {
             met += 1;
             disk.flip(path, bytes.expect("a file") / 2, 0x10);
-            let report = data_directory(&disk, "").expect("readable");
+            let report = data_directory(&disk, "", &mut |_| {}).expect("readable");
             assert_eq!(report.damage.len(), 1, "{path}: {:?}", report.damage);
             assert_eq!(&report.damage[0].path, path);
         }
@@ -61,12 +61,12 @@ fn each_kind_of_file_is_checked() {
 fn nothing_is_written() {
     let disk = directory();
     let (tree, writes) = (disk.tree(), disk.stats().writes);
-    data_directory(&disk, "").expect("readable");
+    data_directory(&disk, "", &mut |_| {}).expect("readable");
     assert_eq!((disk.tree(), disk.stats().writes), (tree, writes));
 }
 
 #[test]
 fn another_folder_is_refused() {
     let disk = SimDisk::with_seed(1);
-    assert!(matches!(data_directory(&disk, ""), Err(StorageError::NeedsOperator { .. })));
+    assert!(matches!(data_directory(&disk, "", &mut |_| {}), Err(StorageError::NeedsOperator { .. })));
 }

@@ -26,7 +26,10 @@ impl Stored {
             };
         }
         assert_eq!(CommandOutcome::decode(&applied.outcome.encode()).as_ref(), Some(&applied.outcome));
-        applied.outcome.into_result().map(drop).map_err(|rejection| rejection.message)
+        match applied.outcome {
+            CommandOutcome::Rejected(rejection) => Err(rejection.message),
+            _ => Ok(()),
+        }
     }
 
     fn apply(&mut self, change: ChangeAccess) -> Result<(), String> {

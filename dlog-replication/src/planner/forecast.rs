@@ -27,11 +27,6 @@ pub struct Forecast {
 }
 
 impl Forecast {
-    /// Whether there is a destination for every replica.
-    pub fn is_complete(&self) -> bool {
-        self.moves.iter().all(|planned| planned.to.is_some())
-    }
-
     /// Bytes to copy.
     pub fn bytes(&self) -> u64 {
         self.moves.iter().map(|planned| planned.bytes).sum()

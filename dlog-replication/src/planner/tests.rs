@@ -8,6 +8,11 @@ use crate::outcome::CommandOutcome;
 use crate::support_tests::{admit, apply, create_topic, register};
 use proptest::prelude::*;
 
+/// Whether there is a destination for every replica.
+fn is_complete(forecast: &Forecast) -> bool {
+    forecast.moves.iter().all(|planned| planned.to.is_some())
+}
+
 /// A founded cluster whose nodes stand in these racks.
 fn founded(racks: &[&str]) -> Catalogue {
     let members = (1u8..).zip(racks).map(|(node, _)| (format!("n{node}"), [node; 16]));
@@ -118,7 +123,7 @@ fn a_node_that_is_decommissioned_is_let_go_when_it_is_empty() {
     assert!(set(&mut catalogue, 1, NodeState::Decommissioning));
     let held = catalogue.replicas_on(NodeId(1)).count();
     let planned = forecast(catalogue.clone(), &seen(&catalogue, &[]));
-    assert!(planned.is_complete() && planned.moves.len() == held && planned.bytes() > 0, "{planned:?}");
+    assert!(is_complete(&planned) && planned.moves.len() == held && planned.bytes() > 0, "{planned:?}");
     assert_eq!(settle(&mut catalogue, &[]), held + 1, "each replica moves once, and the node goes");
     assert!(catalogue.was_removed(NodeId(1)) && replicas(&catalogue) == [12, 12, 12]);
     assert!(!catalogue.metadata_voters().intended.contains(&NodeId(1)));
@@ -228,7 +233,7 @@ fn coordinators_have_replicas_as_nodes_come_and_go() {
     assert!(replicas(false).all(|info| info.intended.len() == 1), "a topic has what its maker asked for");
     for (node, left) in [(4, 3), (2, 2), (3, 1)] {
         assert!(set(&mut catalogue, node, NodeState::Decommissioning));
-        assert!(forecast(catalogue.clone(), &seen(&catalogue, &[])).is_complete());
+        assert!(is_complete(&forecast(catalogue.clone(), &seen(&catalogue, &[]))));
         settle(&mut catalogue, &[]);
         let logs: Vec<_> = catalogue.partitions().filter(|info| info.log.has_state()).collect();
         assert!(catalogue.was_removed(NodeId(node)) && logs.iter().all(|info| info.intended.len() == left));

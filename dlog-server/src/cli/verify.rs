@@ -7,7 +7,7 @@ use crate::exit::Exit;
 use crate::out;
 use anyhow::Context;
 use dlog_storage::inspect::Damage;
-use dlog_storage::verify::{VerifyReport, data_directory_watched};
+use dlog_storage::verify::{VerifyReport, data_directory};
 use dlog_storage::{DirectoryLock, OsDisk};
 use serde_json::{Value, json};
 use std::path::{Path, PathBuf};
@@ -43,7 +43,7 @@ fn verify(args: &VerifyArgs) -> anyhow::Result<Exit> {
     let disk = OsDisk::new(&args.data_dir).with_context(cannot)?;
     let mut progress = Progress::new(segment_bytes(&args.data_dir));
     let mut done = 0;
-    let report = data_directory_watched(&disk, "", &mut |bytes| {
+    let report = data_directory(&disk, "", &mut |bytes| {
         done += bytes;
         progress.at(done);
     });

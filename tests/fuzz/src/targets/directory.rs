@@ -236,7 +236,7 @@ fn check(input: &[u8]) -> bool {
         changes.iter().for_each(|change| fix(&disk, path_of(*change)));
     }
 
-    let report = verify::data_directory(&disk, ROOT);
+    let report = verify::data_directory(&disk, ROOT, &mut |_| {});
     for (replica, frames) in &WHOLE.committed {
         let place = LogPlace { root: ROOT.to_string(), shard: SHARD, log: log_of(*replica), replica: *replica };
         let shown = inspect::log(&disk, &place, CLUSTER, &mut |at| {
