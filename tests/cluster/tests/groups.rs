@@ -46,13 +46,15 @@ impl Drop for Follower {
     }
 }
 
+/// `None` if the group is unknown, or no coordinator answers.
+fn describe(cluster: &Cluster) -> Option<Value> {
+    let described = cluster.dlog(["group", "describe", GROUP, "-o", "json"]).run();
+    (described.code == Some(0)).then(|| described.json())
+}
+
 /// The group's committed offset by partition.
 fn positions(cluster: &Cluster) -> BTreeMap<u64, u64> {
-    let described = cluster.dlog(["group", "describe", GROUP, "-o", "json"]).run();
-    if described.code != Some(0) {
-        return BTreeMap::new();
-    }
-    let described = described.json();
+    let described = describe(cluster).unwrap_or_default();
     let positions = described["positions"].as_array().into_iter().flatten();
     positions.filter_map(|at| Some((at["partition"].as_u64()?, at["committed"].as_u64()?))).collect()
 }
@@ -81,7 +83,12 @@ fn misses_nothing_and_never_goes_back_while_readers_and_coordinators_die() {
         producing.allow(share * (restart + 1));
         producing.wait_acked(share * (restart + 1));
         wait::until("it goes on", Duration::from_secs(60), || (follower.lines().len() > lines).then_some(()));
+        if dead.is_none() {
+            wait::until("it commits", wait::LONG, || (positions(&cluster) != before).then_some(()));
+        }
         seen.extend(follower.kill());
+        // If the coordinator died too, the new one keeps the reader until its session ends.
+        wait::until("the group is free", wait::LONG, || (describe(&cluster)?["state"] == "empty").then_some(()));
         let now = positions(&cluster);
         for (partition, offset) in &before {
             assert!(now.get(partition) >= Some(offset), "partition {partition} went back: {before:?}, now {now:?}");
