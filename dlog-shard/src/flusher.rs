@@ -19,6 +19,10 @@ use std::time::Duration;
 const RETRY_WRITE_OUT: Duration = Duration::from_millis(500);
 /// How often an idle flusher looks for maintenance work.
 const IDLE_CHECK_INTERVAL: Duration = Duration::from_secs(1);
+/// The least time between two chances for an early sync. Segments judge the load by the bytes
+/// between two chances, so this makes it a rate: up to 75 MB/s are light. With a chance in every
+/// turn, any stream of small groups would be light, and would lose a third of its throughput.
+const EARLY_SYNC_EVERY: Duration = Duration::from_millis(7);
 /// Steps of a checkpoint in one turn, of one or two syncs each: what readers may have to wait for.
 const CHECKPOINT_STEPS: usize = 2;
 
@@ -71,6 +75,8 @@ pub struct Flusher<D: Disk> {
     owed_bytes: usize,
     /// Segments can't be written for lack of room.
     is_stuck: bool,
+    /// When the segments had their last chance to sync.
+    sync_chance: MonotonicTime,
     wall: WallWatch,
     closed: bool,
 }
@@ -79,7 +85,16 @@ impl<D: Disk> Flusher<D> {
     /// A flusher for the segments of an open store.
     pub fn new(segments: SegmentSide<D>, backlog: Arc<Backlog>, now: MonotonicTime, wall: TimestampMs) -> Flusher<D> {
         let (segment_bytes, wall) = (BTreeMap::new(), WallWatch::new(now, wall));
-        Flusher { segments, backlog, segment_bytes, owed_bytes: 0, is_stuck: false, wall, closed: false }
+        Flusher {
+            segments,
+            backlog,
+            segment_bytes,
+            owed_bytes: 0,
+            is_stuck: false,
+            sync_chance: now,
+            wall,
+            closed: false,
+        }
     }
 
     /// Writes all queued groups to segments, and continues a checkpoint.
@@ -107,8 +122,11 @@ impl<D: Disk> Flusher<D> {
         }
         self.write_out(port)?;
         self.wall.look(now, wall, &mut self.segments);
-        port.send(FlusherOutput::Begins(Work::SegmentSync));
-        self.segments.sync_ahead()?;
+        if self.segments.owes_sync() || now.since(self.sync_chance) >= EARLY_SYNC_EVERY {
+            self.sync_chance = now;
+            port.send(FlusherOutput::Begins(Work::SegmentSync));
+            self.segments.sync_ahead()?;
+        }
         self.go_on_with_checkpoint(port)?;
         self.backlog.set_owes_removal(self.segments.owes_removal());
         if self.backlog.set_unsynced(self.segments.unsynced_bytes()) {

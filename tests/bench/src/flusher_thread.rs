@@ -6,9 +6,8 @@ use dlog_shard::{CommitterMessage, Flusher, FlusherMessage, FlusherOutput, Flush
 use dlog_storage::{LogReader, OsDisk, WrittenOut};
 use std::sync::mpsc::{self, RecvTimeoutError};
 use std::thread::JoinHandle;
+use std::time::Instant;
 
-/// A flusher reads clocks only to notice that one was set. Here they stand still.
-pub const CLOCKS: (MonotonicTime, TimestampMs) = (MonotonicTime(0), TimestampMs(0));
 /// The error of whoever waits for a thread that has printed its own.
 pub const ENDED: &str = "the flusher has ended";
 
@@ -21,6 +20,7 @@ pub struct FlusherThread {
 }
 
 impl FlusherThread {
+    /// Both clocks of the flusher begin at 0.
     pub fn start(flusher: Flusher<OsDisk>) -> FlusherThread {
         let (sender, queue) = mpsc::channel();
         let (committer, reports) = mpsc::channel();
@@ -57,8 +57,10 @@ impl Drop for FlusherThread {
 }
 
 fn run(mut flusher: Flusher<OsDisk>, mut port: Port, done: &mpsc::Sender<()>) -> Result<()> {
+    let started = Instant::now();
     loop {
-        let next = flusher.turn(CLOCKS.0, CLOCKS.1, &mut port)?;
+        let passed = started.elapsed();
+        let next = flusher.turn(MonotonicTime(0).plus(passed), TimestampMs(passed.as_millis() as i64), &mut port)?;
         if std::mem::take(&mut port.took_command) {
             done.send(())?;
         }

@@ -1,14 +1,14 @@
 //! `Node`: the committer and the flusher of `dlog-shard`, a thread each, and timed.
 
-use crate::flusher_thread::{CLOCKS, ENDED, FlusherThread};
+use crate::flusher_thread::{ENDED, FlusherThread};
 use crate::frames::LogFrames;
 use crate::shard::{IDENTITY, Shard};
 use crate::spent::{Run, Spent};
 use crate::{Bench, Result};
 use dlog_consensus::WriteId;
-use dlog_core::MonotonicTime;
 use dlog_core::limits::SEGMENTS_BEHIND_BYTES_MAX;
 use dlog_core::write::ReplicaWrite;
+use dlog_core::{MonotonicTime, TimestampMs};
 use dlog_shard::{Backlog, Committer, CommitterMessage, CommitterOptions, CommitterOutput, CommitterPort};
 use dlog_shard::{Flusher, Next, SegmentCommand};
 use dlog_storage::{OsDisk, SpaceKeeper, SpaceOptions, StorageError};
@@ -63,7 +63,8 @@ impl Node {
         let keeper = SpaceKeeper::open(disk, IDENTITY.shard, SpaceOptions::of_reserve(0, 1))?;
         let (journal, segments) = store.split();
         let backlog = Arc::new(Backlog::new(SEGMENTS_BEHIND_BYTES_MAX));
-        let flusher = FlusherThread::start(Flusher::new(segments, Arc::clone(&backlog), CLOCKS.0, CLOCKS.1));
+        let flusher =
+            FlusherThread::start(Flusher::new(segments, Arc::clone(&backlog), MonotonicTime(0), TimestampMs(0)));
         let (queue, checkpoint) = (VecDeque::new(), Checkpoint::None);
         Ok(Node {
             committer: Committer::new((journal, keeper), backlog, CommitterOptions::default(), MonotonicTime(0)),
