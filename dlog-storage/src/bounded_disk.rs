@@ -261,6 +261,10 @@ impl<D: Disk> Disk for BoundedDisk<D> {
         self.shared.disk.free_bytes()
     }
 
+    fn now(&self) -> TimestampMs {
+        self.shared.disk.now()
+    }
+
     fn modified(&self, path: &str) -> io::Result<TimestampMs> {
         self.shared.disk.modified(path)
     }

@@ -44,6 +44,8 @@ pub trait Disk: Clone + Send + Sync + 'static {
     fn sync_dir(&self, path: &str) -> io::Result<()>;
     /// The free bytes, as far as the disk knows.
     fn free_bytes(&self) -> io::Result<u64>;
+    /// The time that a file gets if it is changed now, to within a tick of the system's clock.
+    fn now(&self) -> TimestampMs;
     /// The time of a file's last change. `NotFound` if there is no such file.
     fn modified(&self, path: &str) -> io::Result<TimestampMs>;
     /// Sets the time of a file's last change.

@@ -38,6 +38,7 @@ fn times<D: Disk>(disk: &D) {
     disk.create("of-now").expect("created");
     let (written, now) = (disk.modified("renamed").expect("there"), disk.modified("of-now").expect("there"));
     assert!(written <= now && now.0 - written.0 < 60_000, "{written} {now}");
+    assert!((0..60_000).contains(&(disk.now().0 - now.0)), "files get the disk's time");
 }
 
 fn positions_and_lengths<D: Disk>(disk: &D) {

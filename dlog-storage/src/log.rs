@@ -231,7 +231,7 @@ impl<D: Disk> Log<D> {
         }
         self.unsynced_bytes += parts.iter().map(|part| part.len() as u64).sum::<u64>();
         frames[..count].iter().for_each(|frame| self.advance(&direct(frame)));
-        self.note_write(frames[..count].iter().any(|frame| frame.record_count > 0))?;
+        self.note_write(frames[..count].iter().any(|frame| frame.record_count > 0));
         debug_assert_eq!(self.segments.last().map(|live| live.at.end), Some(end));
         Ok(count)
     }

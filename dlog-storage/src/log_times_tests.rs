@@ -49,6 +49,14 @@ fn a_segment_has_the_time_of_its_last_write_after_a_start_too() {
     assert_eq!(times(&open(&disk, &state, 0)), [1000, 2000, 4000], "the file has it");
 }
 
+/// Reading it would slow down the journal's syncs.
+#[test]
+fn an_append_reads_no_time_of_a_file() {
+    let disk = disk(1);
+    assert_eq!(times(&three(&disk)), [1000, 2000, 3000]);
+    assert_eq!(disk.stats().time_reads, 0);
+}
+
 /// A new leader appends an entry to each log, a change of members some more: the records are as old
 /// as before.
 #[test]

@@ -131,6 +131,10 @@ impl Disk for OsFolder {
         Ok(space.f_bavail.saturating_mul(space.f_frsize))
     }
 
+    fn now(&self) -> TimestampMs {
+        milliseconds(SystemTime::now())
+    }
+
     fn modified(&self, path: &str) -> io::Result<TimestampMs> {
         fs::metadata(self.path(path)?)?.modified().map(milliseconds)
     }

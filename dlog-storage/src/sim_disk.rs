@@ -66,6 +66,8 @@ pub struct SimDiskStats {
     pub reads: u64,
     /// Bytes that these calls requested.
     pub read_bytes: u64,
+    /// Calls of `modified`.
+    pub time_reads: u64,
     /// Calls of `sync_data`.
     pub syncs: u64,
     /// Calls of `sync_dir`.
@@ -345,9 +347,14 @@ impl Disk for SimDisk {
         Ok(state.options.capacity_bytes.saturating_sub(state.used_bytes()))
     }
 
+    fn now(&self) -> TimestampMs {
+        TimestampMs(self.lock().now)
+    }
+
     fn modified(&self, path: &str) -> io::Result<TimestampMs> {
         let mut state = self.lock();
         state.check_power()?;
+        state.stats.time_reads += 1;
         let number = state.file(path)?;
         Ok(TimestampMs(inode(&mut state, number).modified))
     }

@@ -35,17 +35,18 @@ impl<D: Disk> Log<D> {
 
     /// Updates the last segment's time after frames were written to it. `records` tells whether any
     /// of them has records.
-    pub(super) fn note_write(&mut self, records: bool) -> Result<(), StorageError> {
-        let Some(live) = self.segments.last_mut().filter(|live| live.open.is_some()) else { return Ok(()) };
+    pub(super) fn note_write(&mut self, records: bool) {
+        let Some(live) = self.segments.last_mut().filter(|live| live.open.is_some()) else { return };
         match self.replayed_at {
             Some(at) => {
                 live.time_owed = true;
                 live.at.written = if records { at } else { live.at.written };
             }
-            None if records => live.read_time(&self.shared.disk)?,
+            // Not the file's time: once that is read, Linux stamps the next writes finely, also
+            // those of the journal. Without ext4's own journal, each sync then writes an inode too.
+            None if records => (live.at.written, live.time_owed) = (self.shared.disk.now(), false),
             None => live.restore_time(&self.shared.disk),
         }
-        Ok(())
     }
 
     /// Adopts the arrival time of another replica. Records up to this entry that arrived here later

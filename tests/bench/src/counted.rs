@@ -102,6 +102,10 @@ impl<D: Disk> Disk for Counted<D> {
         self.inner.free_bytes()
     }
 
+    fn now(&self) -> TimestampMs {
+        self.inner.now()
+    }
+
     fn modified(&self, path: &str) -> io::Result<TimestampMs> {
         self.inner.modified(path)
     }
