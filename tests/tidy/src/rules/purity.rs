@@ -52,17 +52,17 @@ const BANS: &[Ban] = &[
     },
     Ban {
         crates: &["dlog-storage"],
-        words: &["std::fs"],
+        words: &["std::fs", "SystemTime::now"],
         tests_may: true,
         except: &[("dlog-storage/src/os_disk.rs", "the Disk over the operating system")],
-        why: "dlog-storage reaches files through the Disk trait, so that the simulator can stand in for them",
+        why: "dlog-storage reaches files and their clock through the Disk trait, so that the simulator can stand in for them",
     },
     Ban {
         crates: &["dlog-storage"],
-        words: &["tokio::", "tonic::", "std::net", "thread::spawn", "thread::Builder", "SystemTime::now"],
+        words: &["tokio::", "tonic::", "std::net", "thread::spawn", "thread::Builder"],
         tests_may: true,
         except: &[],
-        why: "dlog-storage is synchronous and has no threads or clock of its own",
+        why: "dlog-storage is synchronous and has no threads of its own",
     },
     Ban {
         crates: &["dlog-shard"],
