@@ -28,14 +28,14 @@ proptest! {
     #[test]
     fn records_round_trip(records in any_records(), codec in any_codec()) {
         let mut builder = BatchBuilder::new(codec).producer(ProducerId(3), 1, 9);
-        let mut estimated = 0;
         for record in &records {
-            estimated = builder.estimated_bytes_with(record);
+            let estimated = builder.estimated_bytes_with(record);
             builder.push(record).expect("a small record");
+            let bytes = builder.clone().build().expect("a working codec").len();
+            prop_assert!(bytes <= estimated);
+            prop_assert!(codec != Codec::None || bytes == estimated);
         }
         let batch = builder.build().expect("a working codec");
-        prop_assert!(batch.len() <= estimated);
-        prop_assert!(codec != Codec::None || batch.len() == estimated);
         let header = validate_records(&batch).expect("own bytes");
         prop_assert_eq!(header, validate(&batch, BatchLimits::HARD).expect("own bytes"));
         prop_assert_eq!(header.record_count as usize, records.len());
