@@ -21,7 +21,7 @@ const RETRY_WRITE_OUT: Duration = Duration::from_millis(500);
 const IDLE_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 /// The least time between two chances for an early sync. Segments judge the load by the bytes
 /// between two chances, so this makes it a rate: up to 75 MB/s are light. With a chance in every
-/// turn, any stream of small groups would be light, and would lose a third of its throughput.
+/// turn, any stream of small groups would be light, and would lose a quarter of its throughput.
 const EARLY_SYNC_EVERY: Duration = Duration::from_millis(7);
 /// Steps of a checkpoint in one turn, of one or two syncs each: what readers may have to wait for.
 const CHECKPOINT_STEPS: usize = 2;
