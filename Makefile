@@ -11,6 +11,9 @@ DLOG_FUZZ_SEED ?= 1
 DLOG_FUZZ_SECONDS ?= 600
 GATE ?=
 
+# In their long form (10,000 logins, 2,000 partitions) these tests are too much for unoptimised nodes on two cores.
+OPTIMISED_TESTS = security::storm slow::idle
+
 # What ships has a RocksDB that is fully optimised; other builds take the one that .cargo/config.toml names.
 WITH_FULL_ROCKSDB = full=$$(scripts/rocksdb.sh --full) && ROCKSDB_LIB_DIR=$$full ROCKSDB_STATIC=1
 
@@ -61,7 +64,10 @@ slow: build ## the cluster tests that take long: load, chaos, upgrades
 
 full: build ## the acceptance tests in their long form (takes long)
 	@scripts/released.sh >/dev/null
-	DLOG_TEST_FULL=1 $(CARGO) test --workspace --locked
+	DLOG_TEST_FULL=1 $(CARGO) test --workspace --locked -- $(addprefix --skip ,$(OPTIMISED_TESTS))
+	$(CARGO) build --locked --release -p dlog-server --bin dlog
+	DLOG_TEST_FULL=1 DLOG_BIN=$$(realpath "$${CARGO_TARGET_DIR:-target}/release/dlog") \
+		$(CARGO) test --workspace --locked --test cluster -- $(OPTIMISED_TESTS)
 
 soak: build ## an hour of load, a random node restarted every 20 s (DLOG_SOAK_SECONDS=3600)
 	DLOG_TEST_FULL=1 DLOG_SOAK_SECONDS=$(DLOG_SOAK_SECONDS) $(CARGO) test --workspace --locked --test cluster soak -- --nocapture
