@@ -86,6 +86,7 @@ pub struct Replicator<C> {
     /// Deleted replicas with a state, by the id of the write that deletes them.
     ending: BTreeMap<ReplicaId, (WriteId, LogId)>,
     ended: Vec<(ReplicaId, LogId)>,
+    is_stopped: bool,
 }
 
 impl<C> Replicator<C> {
@@ -106,6 +107,7 @@ impl<C> Replicator<C> {
             loading: BTreeMap::new(),
             ending: BTreeMap::new(),
             ended: Vec::new(),
+            is_stopped: false,
         }
     }
 
@@ -328,15 +330,22 @@ impl<C> Replicator<C> {
         send(ReplicatorOutput::Disk(CommitterMessage::Producers(self.host.producer_tables())));
     }
 
-    /// Runs the last turn.
+    /// Ends the last turn. The flusher closes next, so a later write could wait for it forever.
     pub fn stop(&mut self, now: MonotonicTime, send: &mut impl FnMut(ReplicatorOutput<C>)) {
         // One last tick writes each commit index that no write has included yet.
         self.host.tick_all(now, &mut self.outputs);
         self.carry_out(now, send);
         send(ReplicatorOutput::Disk(CommitterMessage::Stop(self.host.producer_tables())));
+        self.is_stopped = true;
+    }
+
+    /// Whether [`Replicator::stop`] was called. No turn may follow.
+    pub fn is_stopped(&self) -> bool {
+        self.is_stopped
     }
 
     fn carry_out(&mut self, now: MonotonicTime, send: &mut impl FnMut(ReplicatorOutput<C>)) {
+        debug_assert!(!self.is_stopped, "a turn after the last one");
         let mut outputs = std::mem::take(&mut self.outputs);
         for (replica, output) in outputs.drain(..) {
             match output {

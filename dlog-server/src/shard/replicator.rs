@@ -131,7 +131,7 @@ impl ReplicatorShell {
 
     /// Runs one turn: handles queued messages, and a tick if one is due.
     pub fn turn(&mut self) -> Next {
-        if self.stopping {
+        if self.replicator.is_stopped() {
             return Next::Never;
         }
         for _ in 0..MESSAGES_PER_TURN {

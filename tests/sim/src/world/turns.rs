@@ -38,7 +38,8 @@ impl World {
             return Ok(());
         }
         let now = self.nodes[node].clock(schedule_now);
-        let Some(mut process) = self.nodes[node].process.take() else { return Ok(()) };
+        let runs = |process: &mut Process| !process.shard.replicator.is_stopped();
+        let Some(mut process) = self.nodes[node].process.take_if(runs) else { return Ok(()) };
         process.turn_due = false;
         process.turns += 1;
         self.check_bounds(node, &process)?;
