@@ -28,8 +28,11 @@ impl Follower {
         Follower { child, printed: printed.to_path_buf() }
     }
 
+    /// The complete lines so far. A kill can cut the last write, and with it a line.
     fn lines(&self) -> Vec<String> {
-        std::fs::read_to_string(&self.printed).expect("text").lines().map(str::to_owned).collect()
+        let mut printed = std::fs::read(&self.printed).expect("our own file");
+        printed.truncate(printed.iter().rposition(|byte| *byte == b'\n').map_or(0, |at| at + 1));
+        String::from_utf8(printed).expect("text").lines().map(str::to_owned).collect()
     }
 
     fn kill(mut self) -> Vec<String> {
@@ -105,7 +108,8 @@ fn misses_nothing_and_never_goes_back_while_readers_and_coordinators_die() {
     seen.extend(rest.text().lines().map(str::to_owned));
     let all: BTreeSet<String> = input.events.iter().map(|event| event.line.clone()).collect();
     let missed: Vec<&String> = all.difference(&seen).collect();
-    assert!(missed.is_empty() && seen.len() == all.len(), "{} records were missed: {:?}", missed.len(), missed.first());
+    assert!(missed.is_empty(), "{} records were missed: {:?}", missed.len(), missed.first());
+    assert_eq!(seen.difference(&all).next(), None, "a reader printed a line that nobody wrote");
     let nothing = cluster.dlog(["consume", TOPIC, "--group", GROUP]).ok();
     assert_eq!(nothing.text(), "", "all was committed");
     acks::assert_kept(&produced.acks, &cluster.consume(TOPIC, None), |line| input.events[line - 1].line.clone());
