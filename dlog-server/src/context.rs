@@ -10,6 +10,7 @@ use crate::metadata::group_zero::GroupZero;
 use crate::metadata::producer_ids::ProducerIds;
 use crate::metrics::Metrics;
 use crate::peer::pool::PeerPool;
+use crate::peer::presence::Presence;
 use crate::replicas::{ReplicaHandle, Replicas};
 use crate::service::look::Looks;
 use crate::shard::ShardHandle;
@@ -49,6 +50,8 @@ pub struct NodeContext {
     pub producer_ids: Arc<ProducerIds>,
     /// Unary calls to other nodes.
     pub peers: Arc<PeerPool>,
+    /// The peers that have a stream open to this node.
+    pub presence: Arc<Presence>,
     /// The node's counters.
     pub metrics: Arc<Metrics>,
     /// The reports of all nodes that callers share.

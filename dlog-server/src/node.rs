@@ -32,7 +32,7 @@ use crate::{ops, service};
 use anyhow::Context;
 use dlog_core::{NodeId, limits};
 use dlog_replication::PeerTable;
-use dlog_storage::{DirectoryLock, OsDisk, boots};
+use dlog_storage::{DirectoryLock, Identity, OsDisk, boots};
 use engine::{Engine, EngineThreads};
 use formation::Formation;
 use std::os::unix::fs::DirBuilderExt;
@@ -87,10 +87,7 @@ impl Node {
         let formation = Formation::begin(&config, &disk, &gate, peer_listeners, stats, shutdown_seen)?;
         let (identity, peer_server, formed) = formation.finish(&config, &disk, &readiness).await?;
         listeners.push(peer_server);
-        let book = Arc::new(AddressBook::default());
-        for (node, address) in formation::known_addresses(&config, &identity) {
-            book.set(node, &address);
-        }
+        let book = Arc::new(address_book(&config, &identity));
         readiness.waits("the node recovers what its disk holds".to_string());
         let engine = {
             let (config, identity, disk) = (config.clone(), identity.clone(), disk.clone());
@@ -112,6 +109,7 @@ impl Node {
             replicas,
             catalogue: catalogue.clone(),
             peers,
+            presence: Arc::default(),
             gate,
             producer_ids: Arc::default(),
             groups: Arc::new(Groups::new(coordinators)),
@@ -335,7 +333,7 @@ fn meet_peers(
     let inboxes: Vec<Inbox> = context.shards.iter().map(|shard| shard.inbox.clone()).collect();
     let (own, book, hello, outboxes) = (context.node_id(), Arc::clone(book), Arc::clone(hello), Arc::clone(outboxes));
     let (names, grouped_log) = (context.replicas.names.clone(), Arc::clone(&context.grouped_log));
-    let gate = Arc::clone(&context.gate);
+    let (gate, presence) = (Arc::clone(&context.gate), Arc::clone(&context.presence));
     let arrivals = Arrivals { replicas: Arc::clone(&context.replicas), clock: Arc::clone(&context.clock_agreement) };
     let runtime = tokio::runtime::Handle::current();
     move |node| {
@@ -350,6 +348,7 @@ fn meet_peers(
                     priority,
                     book: Arc::clone(&book),
                     hello: Arc::clone(&hello),
+                    presence: Arc::clone(&presence),
                     inboxes: inboxes.clone(),
                     arrivals: arrivals.clone(),
                     names: names.clone(),
@@ -359,6 +358,15 @@ fn meet_peers(
             }
         }
     }
+}
+
+/// The peers' addresses that are known before the catalogue is read.
+fn address_book(config: &NodeConfig, identity: &Identity) -> AddressBook {
+    let book = AddressBook::default();
+    for (node, address) in formation::known_addresses(config, identity) {
+        book.set(node, &address);
+    }
+    book
 }
 
 /// Takes a peer's word of where it answers if nothing else is known, and meets it there.

@@ -35,6 +35,13 @@ def until(holds, what):
         time.sleep(0.05)
 
 
+def listed_nodes():
+    """The names of the nodes that any of those that run tells Kafka's clients of."""
+    running = [CLUSTER.addresses[name] for name, process in CLUSTER.processes.items() if process.poll() is None]
+    answers = [kafka_groups.AdminClient({"bootstrap.servers": one}).list_topics(timeout=TIMEOUT) for one in running]
+    return {f"n{number}" for answer in answers for number in answer.brokers}
+
+
 class Groups(unittest.TestCase):
     def produce(self, topic, numbers):
         producer = confluent_kafka.Producer({"bootstrap.servers": CLUSTER.servers, "linger.ms": 5})
@@ -90,12 +97,29 @@ class Groups(unittest.TestCase):
         dead = self.kill_coordinator(group)
         [found] = writer.committed([confluent_kafka.TopicPartition(topic, 1)], TIMEOUT)
         self.assertEqual((found.offset, found.metadata), (7, "mine"))
+        # kafka-python asks any broker that it is told of, and gives up after two that are down.
+        until(lambda: dead not in listed_nodes(), "the dead node isn't listed")
         reader = kafka.KafkaConsumer(bootstrap_servers=CLUSTER.servers.split(","), group_id=group)
         self.assertEqual(reader.committed(kafka.TopicPartition(topic, 1)), 7)
         self.assertIsNone(reader.committed(kafka.TopicPartition(topic, 2)))
         reader.close()
         writer.close()
         CLUSTER.start_again(dead)
+
+    def test_groups_are_listed_while_a_node_is_down(self):
+        topic, group = "listed", "listed-group"
+        nodes.dlog(CLUSTER.servers, "topic", "create", topic)
+        writer = confluent_kafka.Consumer({"bootstrap.servers": CLUSTER.servers, "group.id": group})
+        writer.commit(offsets=[confluent_kafka.TopicPartition(topic, 0, 0)], asynchronous=False)
+        writer.close()
+        dead = self.kill_coordinator(group)
+        until(lambda: dead not in listed_nodes(), "the dead node isn't listed")
+        # This call goes to every broker, and fails if one doesn't answer.
+        admin = kafka.KafkaAdminClient(bootstrap_servers=CLUSTER.servers.split(","))
+        until(lambda: group in str(admin.list_groups()), "another node has the group")
+        admin.close()
+        CLUSTER.start_again(dead)
+        until(lambda: dead in listed_nodes(), "the node is listed again")
 
     def test_a_program_that_is_stopped_and_started_misses_nothing(self):
         topic = "restarted"

@@ -1,4 +1,4 @@
-//! DescribeCluster: lists the nodes, and names the leader of group 0 as the controller.
+//! DescribeCluster: lists the nodes that are up, and names the leader of group 0 as the controller.
 
 use super::{Broker, metadata, topic_ids};
 use kafka_protocol::ResponseError;
@@ -22,9 +22,11 @@ pub fn answer(broker: &Broker, request: &DescribeClusterRequest) -> DescribeClus
         let described = DescribeClusterBroker::default().with_broker_id(node.node_id);
         described.with_host(node.host).with_port(node.port).with_rack(node.rack)
     };
+    let controller = metadata::controller(broker);
+    let brokers = metadata::brokers(context, &context.catalogue(), &[controller].into());
     DescribeClusterResponse::default()
         .with_endpoint_type(BROKERS)
         .with_cluster_id(StrBytes::from_string(topic_ids::cluster_text(context.identity.cluster)))
-        .with_controller_id(metadata::controller(broker))
-        .with_brokers(metadata::brokers(context, &context.catalogue()).into_iter().map(node).collect())
+        .with_controller_id(controller)
+        .with_brokers(brokers.into_iter().map(node).collect())
 }

@@ -17,6 +17,7 @@ use kafka_protocol::messages::metadata_response::{
 };
 use kafka_protocol::messages::{ApiKey, BrokerId, MetadataRequest, MetadataResponse};
 use kafka_protocol::protocol::StrBytes;
+use std::collections::BTreeSet;
 use std::time::Duration;
 use tokio::time::Instant;
 
@@ -72,10 +73,12 @@ pub async fn answer(broker: &Broker, request: MetadataRequest, version: i16) -> 
         }
     };
     topics.iter().for_each(|topic| broker.count_error(ApiKey::Metadata, topic.error_code));
+    let controller = controller(broker);
+    let named = topics.iter().flat_map(|topic| &topic.partitions).map(|partition| partition.leader_id);
     MetadataResponse::default()
-        .with_brokers(brokers(context, &catalogue))
+        .with_brokers(brokers(context, &catalogue, &named.chain([controller]).collect()))
         .with_cluster_id(Some(StrBytes::from_string(topic_ids::cluster_text(cluster))))
-        .with_controller_id(controller(broker))
+        .with_controller_id(controller)
         .with_topics(topics)
 }
 
@@ -152,12 +155,16 @@ pub fn topic_message(
         .with_partitions(partitions.collect())
 }
 
-/// All nodes whose address for clients is known, and always this node.
-pub fn brokers(context: &NodeContext, catalogue: &Catalogue) -> Vec<MetadataResponseBroker> {
-    let mut nodes: Vec<NodeId> = catalogue.nodes().map(|info| info.node).collect();
-    if !nodes.contains(&context.node_id()) {
-        nodes.push(context.node_id());
-    }
+/// The nodes that clients should use, if their address is known. `named` are the brokers that the
+/// rest of the answer sends clients to.
+pub fn brokers(
+    context: &NodeContext,
+    catalogue: &Catalogue,
+    named: &BTreeSet<BrokerId>,
+) -> Vec<MetadataResponseBroker> {
+    let own = context.node_id();
+    let all: BTreeSet<NodeId> = catalogue.nodes().map(|info| info.node).chain([own]).collect();
+    let nodes = usable(&all, |node| node == own || context.presence.has(node), named);
     let broker = |node: NodeId| {
         let (host, port) = endpoint(context, node)?;
         let rack = catalogue.node(node).and_then(|info| info.rack.clone());
@@ -170,6 +177,14 @@ pub fn brokers(context: &NodeContext, catalogue: &Catalogue) -> Vec<MetadataResp
         )
     };
     nodes.into_iter().filter_map(broker).collect()
+}
+
+/// Leaves out the nodes that are down, as Kafka does. Clients send requests to any broker in the
+/// list, or to all of them, and fail if one is down.
+fn usable(all: &BTreeSet<NodeId>, is_heard: impl Fn(NodeId) -> bool, named: &BTreeSet<BrokerId>) -> Vec<NodeId> {
+    // A node that hears no majority may be cut off itself. Its clients need the way to the others.
+    let is_cut_off = all.iter().filter(|node| is_heard(**node)).count() <= all.len() / 2;
+    all.iter().copied().filter(|node| is_cut_off || is_heard(*node) || named.contains(&broker_id(*node))).collect()
 }
 
 /// The leader of group 0, or this node if there is none. Any node accepts requests for the
@@ -192,4 +207,25 @@ pub fn endpoint(context: &NodeContext, node: NodeId) -> Option<(String, i32)> {
     let (host, port) = address.rsplit_once(':')?;
     let host = host.trim_start_matches('[').trim_end_matches(']');
     Some((host.to_string(), port.parse::<u16>().ok()?.into()))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn usable_of_five(heard: &[u32], named: &[i32]) -> Vec<u32> {
+        let (all, named) = ((1..=5).map(NodeId).collect(), named.iter().copied().map(BrokerId).collect());
+        usable(&all, |node| heard.contains(&node.0), &named).into_iter().map(|node| node.0).collect()
+    }
+
+    #[test]
+    fn a_node_that_is_down_is_listed_only_while_the_answer_names_it() {
+        assert_eq!(usable_of_five(&[1, 2, 4], &[-1, 1]), [1, 2, 4]);
+        assert_eq!(usable_of_five(&[1, 2, 4], &[5]), [1, 2, 4, 5]);
+    }
+
+    #[test]
+    fn a_node_that_is_cut_off_lists_all() {
+        assert_eq!(usable_of_five(&[1, 2], &[]), [1, 2, 3, 4, 5]);
+    }
 }

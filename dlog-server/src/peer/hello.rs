@@ -2,7 +2,6 @@
 //! must be trusted. But a node is refused if it belongs to another cluster or directory, if it is
 //! an earlier boot of the same node, or if it has less than it had reported.
 
-use super::presence::Presence;
 use super::synced::SyncedGroups;
 use crate::shard::ShardHandle;
 use crate::version;
@@ -42,8 +41,6 @@ pub struct HelloCheck {
     refused: watch::Sender<Option<String>>,
     /// What every peer must understand of the catalogue.
     level: AtomicU32,
-    /// The peers with open streams.
-    presence: Presence,
 }
 
 /// A peer that was admitted.
@@ -76,8 +73,8 @@ impl HelloCheck {
     ) -> HelloCheck {
         let (peers, saving) = (Mutex::new(peers), Mutex::default());
         let (unsaved, refused) = (AtomicBool::new(false), watch::Sender::new(None));
-        let (level, presence) = (AtomicU32::new(0), Presence::default());
-        HelloCheck { identity, peer_address, synced, peers, unsaved, saving, disk, shards, refused, level, presence }
+        let level = AtomicU32::new(0);
+        HelloCheck { identity, peer_address, synced, peers, unsaved, saving, disk, shards, refused, level }
     }
 
     /// This node's own hello.
@@ -102,11 +99,6 @@ impl HelloCheck {
     /// How far this node's own shards are synced.
     pub fn synced(&self) -> &SyncedGroups {
         &self.synced
-    }
-
-    /// Which nodes have a stream open to here.
-    pub fn presence(&self) -> &Presence {
-        &self.presence
     }
 
     /// Checks the other side's hello and, for a boot not seen before, makes the memory of it

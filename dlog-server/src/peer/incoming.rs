@@ -107,7 +107,7 @@ fn admitted<'a>(
 }
 
 async fn carry(formed: &Formed, peer: Admitted, first: PeerBundle, (mut bundles, mut notices): Halves) {
-    let _present = formed.hello.presence().enter(peer.node);
+    let _present = formed.context.presence.enter(peer.node);
     formed.hello.told(peer, &first.synced);
     let hello = first.hello.unwrap_or_default();
     (formed.greet)(peer.node, &hello.peer_address);

@@ -8,6 +8,7 @@ use super::heartbeats;
 use super::hello::HelloCheck;
 use super::outbox::{OutboxEnd, OutboxItem, Priority};
 use super::pool::CONNECT_TIMEOUT;
+use super::presence::Presence;
 use super::synced::Reported;
 use crate::gate::{Gate, Transport};
 use crate::grouped_log::GroupedLog;
@@ -50,6 +51,8 @@ pub struct Outgoing {
     pub book: Arc<AddressBook>,
     /// The identity of this node.
     pub hello: Arc<HelloCheck>,
+    /// The peers that have a stream open to this node.
+    pub presence: Arc<Presence>,
     /// All shards, which are informed when the stream breaks.
     pub inboxes: Vec<Inbox>,
     /// When entries came that are sent later.
@@ -101,7 +104,7 @@ impl Outgoing {
             self.log_down(&mut link, &down);
             let unheard = down.unheard;
             // All that it had sent was handed over before its own streams count as closed.
-            let ended = unheard && self.priority == Priority::Consensus && !self.hello.presence().has(self.node);
+            let ended = unheard && self.priority == Priority::Consensus && !self.presence.has(self.node);
             for inbox in &self.inboxes {
                 inbox.send(ShardMessage::Unreachable { node: self.node });
                 if ended {
@@ -133,7 +136,7 @@ impl Outgoing {
             }
         }
         let is_missed = down.refused || link.down_since.elapsed() >= MISSED_AFTER;
-        if is_missed && !link.missed && (speaks || self.hello.presence().has(self.node)) {
+        if is_missed && !link.missed && (speaks || self.presence.has(self.node)) {
             link.missed = true;
             tracing::warn!(node, error, "a node can't be reached; it is tried again and again");
         }

@@ -196,6 +196,7 @@ impl TestNode {
             replicas,
             catalogue: catalogue_watch,
             peers,
+            presence: Arc::default(),
             gate: Gate::new(None),
             groups: groups_in(dir.path()),
             producer_ids: Arc::default(),
