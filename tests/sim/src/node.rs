@@ -173,6 +173,8 @@ pub struct DiskThread {
     pub owed: usize,
     /// The last group that anybody was told of.
     pub synced: GroupNumber,
+    /// When the committer asked for the checkpoint that it still waits for, in nanoseconds.
+    pub checkpoint_since: Option<u64>,
     /// The store is closed.
     pub closed: bool,
 }

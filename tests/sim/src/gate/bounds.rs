@@ -49,7 +49,7 @@ fn bound_of_mutant(mutant: Mutant) -> (Place, u64) {
         Mutant::StaleBootAccepted | Mutant::RecoveredLessAccepted => (Place::Scenario("wiped_node"), 1),
         Mutant::LeavesWithoutHandover => (Place::Scenario("leader_leaves"), 1),
         Mutant::QueuedIsDurable => (mixed, 80),
-        Mutant::NoCheckpointUnreported => (mixed, 800),
+        Mutant::NoCheckpointUnreported => (mixed, 300),
         Mutant::TruncationForgotten => (Place::Cluster(Shape::Behind), 60),
         Mutant::BacklogKept => (mixed, 10),
         Mutant::GroupUnsynced => (Place::Cluster(Shape::PowerLoss), 5),

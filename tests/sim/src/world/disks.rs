@@ -154,7 +154,10 @@ impl World {
         for output in outputs {
             match output {
                 CommitterOutput::Begins(_) | CommitterOutput::Waits(_) | CommitterOutput::Rests => {}
-                CommitterOutput::CheckpointMade => self.counts.checkpoints += 1,
+                CommitterOutput::CheckpointMade => {
+                    process.disk.checkpoint_since = None;
+                    self.counts.checkpoints += 1;
+                }
                 CommitterOutput::Committed(Committed { group, writes, truncated, .. }) => {
                     self.note(format_args!("node {node} group {} is durable", group.0));
                     process.disk.synced = group;
@@ -165,9 +168,16 @@ impl World {
                     process.shard.store.to_flusher.push_back(message);
                     self.wake_segments(node, process);
                 }
-                CommitterOutput::WantsProducers => process.inbox.push_back(Inbound::TakeProducers),
+                CommitterOutput::WantsProducers => {
+                    process.disk.checkpoint_since = Some(self.schedule.now());
+                    process.inbox.push_back(Inbound::TakeProducers);
+                }
                 CommitterOutput::Room(space) => self.tell_room(node, process, space),
-                CommitterOutput::NoRoom(error) | CommitterOutput::NoCheckpoint(error) => self.count_full(&error),
+                CommitterOutput::NoRoom(error) => self.count_full(&error),
+                CommitterOutput::NoCheckpoint(error) => {
+                    process.disk.checkpoint_since = None;
+                    self.count_full(&error);
+                }
             }
         }
         match next {

@@ -167,8 +167,16 @@ impl World {
         quiet
             && answered
             && settled
+            && (0..self.nodes.len()).all(|node| !self.owes_checkpoint(node))
             && self.is_catalogue_equal()
             && logs.into_iter().all(|log| self.is_log_equal(log) && self.is_state_equal(log))
+    }
+
+    /// Whether a committer still waits for a checkpoint from before this phase. It asks for no
+    /// other meanwhile, so its journal would fill up, but only long after a run has ended.
+    fn owes_checkpoint(&self, node: usize) -> bool {
+        let since = self.nodes[node].process.as_ref().and_then(|process| process.disk.checkpoint_since);
+        since.is_some_and(|since| since < self.phase_since)
     }
 
     /// Every node has the newest catalogue, and the replicas with the settings that it says, no
@@ -224,6 +232,9 @@ impl World {
         for (number, node) in self.nodes.iter().enumerate() {
             let applied = node.process.as_ref().map(|process| process.catalogue.applied());
             text += &format!("\n  node {number}: catalogue {applied:?} of {}", self.directory.catalogue().applied());
+            if self.owes_checkpoint(number) {
+                text += ", waits for a checkpoint";
+            }
         }
         let used = self.directory.all_logs().into_iter().filter(|log| self.is_used(*log));
         for log in [LogId::GROUP_ZERO].into_iter().chain(used) {
