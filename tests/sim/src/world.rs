@@ -98,7 +98,7 @@ pub enum Event {
     /// A client of a consumer group may ask something new.
     Group { client: usize },
     /// It asks again.
-    ResendGroup { client: usize },
+    ResendGroup { client: usize, attempt: u64 },
     /// A reconciler looks at its catalogue.
     Reconcile { node: usize, life: u64 },
     /// The first topics are made, if there is a cluster.
@@ -307,7 +307,7 @@ impl World {
             Event::ApplyStates { node, life } => self.on_apply_states(node, life)?,
             Event::Coordinate { node, life } => self.on_coordinate(node, life)?,
             Event::Group { client } => self.on_group(client),
-            Event::ResendGroup { client } => self.ask_group(client),
+            Event::ResendGroup { client, attempt } => self.on_resend_group(client, attempt),
             Event::Reconcile { node, life } => self.on_reconcile(node, life),
             Event::FoundTopics => self.on_found_topics(),
             Event::Operate => self.on_operate(),

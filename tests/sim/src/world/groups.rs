@@ -54,9 +54,17 @@ impl World {
         self.ask_group(client);
     }
 
+    /// The pause after a failed attempt is over. Its answer may have come after all, and the next
+    /// commit may be under way: a second one could overtake it.
+    pub(crate) fn on_resend_group(&mut self, client: usize, attempt: u64) {
+        if self.groups[client].attempts == attempt {
+            self.ask_group(client);
+        }
+    }
+
     /// Sends a client's question, for the first time or again: it has read on since. No commit
     /// is given up before a coordinator has taken it: the next one could overtake it.
-    pub(crate) fn ask_group(&mut self, client: usize) {
+    fn ask_group(&mut self, client: usize) {
         let one = &mut self.groups[client];
         let at = if one.commits { one.next_position() } else { self.checkers.positions.told(&one.group) };
         if one.commits {
@@ -95,7 +103,8 @@ impl World {
                 let node = hint.or_else(|| self.leader_said(log));
                 let node = node.or_else(|| self.client_random.choice(self.directory.nodes_of(log)));
                 self.groups[client].node = node.unwrap_or_default();
-                self.schedule.after(self.client_random.u64(5..100) * MILLISECOND, Event::ResendGroup { client });
+                let pause = self.client_random.u64(5..100) * MILLISECOND;
+                self.schedule.after(pause, Event::ResendGroup { client, attempt });
                 return Ok(());
             }
         }
