@@ -162,8 +162,8 @@ impl Outboxes {
         self.by_peer.write().expect("no holder panics").clear();
     }
 
-    /// Queues the messages of one turn. If a peer's queue is full, or the peer isn't known yet, its
-    /// messages are dropped, and the shard is informed.
+    /// Queues the messages of one turn. If a peer's queue is full, its messages are dropped, and
+    /// the shard is informed. Messages to this node or to an unknown one are dropped silently.
     pub fn send(&self, messages: TurnMessages, inbox: &Inbox) {
         if messages.0.is_empty() {
             return;

@@ -42,7 +42,8 @@ fn assert_happened(shape: &str, reports: &[Report], happened: &[(&str, u64)]) {
 /// Each of them failed once, among tens of thousands that didn't.
 #[test]
 fn seeds_that_showed_a_bug() {
-    for (first, shape) in [(32_000_297, Some(Shape::BadDisks)), (31_011_162, None), (56_012_021, None)] {
+    let (bad_disks, moves) = (Some(Shape::BadDisks), Some(Shape::Moves));
+    for (first, shape) in [(32_000_297, bad_disks), (31_011_162, None), (56_012_021, None), (56_015_296, moves)] {
         let seeds = Seeds { first, count: 1, shape, broken: Broken::No, threads: 1 };
         seeds.run(|report| {
             assert!(report.failure.is_none(), "seed {first}: {report}");

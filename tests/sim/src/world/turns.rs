@@ -323,6 +323,11 @@ impl World {
             self.leads(node, message.from, message.term)?;
         }
         let to = node_of(message.to);
+        if to == node {
+            // An old membership names an earlier replica of this node. A server has no stream to
+            // itself, and drops the message too.
+            return Ok(());
+        }
         let [one, other] = self.network.deliveries(node, to);
         let Some(process) = &self.nodes[node].process else { return Ok(()) };
         let bundle = process.shard.bundle(message, process.disk.synced);
