@@ -6,7 +6,7 @@
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
-commit=10476b0
+commit=ce388af
 
 say() { printf 'released: %s\n' "$*" >&2; }
 
@@ -35,7 +35,7 @@ if [ -f .cargo/config.toml ]; then
     cp .cargo/config.toml "$work/.cargo/"
 fi
 sed -n '/^\[profile\.dev/,/^\[profile\.dist\]/p' Cargo.toml | sed '$d' >"$work/profile.toml"
-own=(dlog-core dlog-storage dlog-replication dlog-consensus dlog-protocol dlog-client dlog-server)
+own=(dlog-core dlog-storage dlog-replication dlog-consensus dlog-shard dlog-groups dlog-protocol dlog-client dlog-server)
 quick=()
 for crate in "${own[@]}"; do quick+=(--config "profile.dev.package.$crate.opt-level=0"); done
 compiled=${CARGO_TARGET_DIR:-target}/debug
