@@ -49,6 +49,20 @@ impl Cluster {
         Cluster::form(named.collect())
     }
 
+    /// A cluster with TLS and logins, whose commands run as the admin. Its CA is in `dir/certs`.
+    #[track_caller]
+    pub fn start_closed(dir: &Path, count: usize, flags: &[&str]) -> Cluster {
+        let certs = dir.join("certs");
+        // The nodes get their real addresses by flags.
+        let list = Vec::from_iter((1..=count).map(|number| format!("n{number}=127.0.0.1:{}", 10 * number))).join(",");
+        Verb::new("", ["cert", "new", "--initial-cluster", &list]).args([&certs]).ok();
+        let own = Vec::from_iter((1..=count).map(|number| certs.join(format!("n{number}")).display().to_string()));
+        let flags = Vec::from_iter(own.iter().map(|own| [flags, &["--certs", own]].concat()));
+        let mut cluster = Cluster::start_each(dir, &Vec::from_iter(flags.iter().map(Vec::as_slice)));
+        cluster.login = Some(certs.join("admin.login"));
+        cluster
+    }
+
     /// These nodes, which form a cluster; waits until all are ready.
     #[track_caller]
     pub fn form(mut options: Vec<NodeOptions>) -> Cluster {

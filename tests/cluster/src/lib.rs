@@ -6,9 +6,10 @@
 //! `DLOG_TEST_FULL=1` asks for the long one (`make full`). Everything here panics with a text that
 //! says what was awaited and what was seen instead.
 //!
-//! - [`Turn`]: one test with a cluster at a time, and its folder on a real disk.
+//! - [`Turn`]: limits how many tests run clusters at once, and gives each a folder on a real disk.
 //! - [`Cluster`], [`Node`]: nodes as processes.
 //! - [`Verb`], [`Ran`]: one command line, run to its end.
+//! - [`http`], [`kafka`]: clients that send exactly what a test says.
 //! - [`Producing`], [`Ack`]: a `dlog produce` in the background, fed at a pace.
 //! - [`Input`], [`Row`]: events that go in and rows that come out, and the checker between them.
 //! - [`history`], [`realtime`]: what must hold of everything that producers were told and readers
@@ -23,6 +24,8 @@ pub mod cluster;
 pub mod flights;
 pub mod history;
 pub mod hosts;
+pub mod http;
+pub mod kafka;
 pub mod node;
 pub mod ports;
 pub mod process;
@@ -30,6 +33,7 @@ pub mod producing;
 pub mod random;
 pub mod realtime;
 pub mod scrape;
+pub mod socket;
 pub mod trace;
 pub mod turn;
 pub mod usage;

@@ -7,6 +7,7 @@ mod few_handles;
 mod flood;
 mod idle;
 mod linearizable;
+mod memory;
 mod moves;
 mod node_changes;
 mod produce_ends;

@@ -1,0 +1,1 @@
+//! What keeps a place in a topic notices added partitions, and a topic that was made again.

@@ -1,0 +1,1 @@
+//! One client does not stop the others, or take the memory of a node.
