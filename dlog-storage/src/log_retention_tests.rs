@@ -25,6 +25,34 @@ fn a_reader_goes_on_while_files_are_removed() {
     assert!(disk.list(DIR).is_err_and(|e| e.kind() == io::ErrorKind::NotFound));
 }
 
+#[test]
+fn a_term_whose_records_are_deleted_ends_at_the_log_start() {
+    let disk = disk(1);
+    let (mut log, _) = filled(&disk);
+    let mut maker = FrameMaker::new(log.last());
+    log.end_segment().expect("ended");
+    maker.term = Term(3);
+    log.append(&[maker.no_op(), maker.records(&[1, 2, 3], 1)]).expect("appended");
+    for (log_start, end) in [(0, 60), (60, 60), (62, 62)] {
+        log.set_log_start(Offset(log_start));
+        assert_eq!(log.reader().term_end(Term(1)), Some((Term(1), Some(Offset(end)))));
+        log.retire_below_log_start(LogIndex(u64::MAX)).expect("retired");
+        log.sync().expect("synced");
+        log = open(&disk, &log.state(), 0);
+        assert_eq!(log.reader().term_end(Term(1)), Some((Term(1), Some(Offset(end)))), "after a restart");
+    }
+
+    // A replica that begins from a snapshot.
+    log.reset(crate::testing::point(90, 5, 200, 7)).expect("reset");
+    assert_eq!((log.reader().term_end(Term(1)), log.reader().term_of(Offset(200))), (None, Some(Term(5))));
+    let mut maker = FrameMaker::new(log.last());
+    maker.term = Term(6);
+    log.append(&[maker.records(&[1], 1)]).expect("appended");
+    for term in [Term(1), Term(5)] {
+        assert_eq!(log.reader().term_end(term), Some((term, Some(Offset(200)))));
+    }
+}
+
 /// Readers on other threads, while the log is appended to, cut and shortened: each sees only what
 /// was written.
 #[test]

@@ -172,9 +172,12 @@ impl Model {
     fn check_terms(&self, reader: &LogReader<SimDisk>) {
         let last = self.last().term;
         for term in (0..=last.0 + 1).map(Term) {
-            let known = self.frames.iter().map(|frame| frame.term).filter(|other| *other <= term).max();
-            let next = self.frames.iter().find(|frame| frame.term > term).map(|frame| frame.base_offset);
-            assert_eq!(reader.term_end(term), known.map(|known| (known, next)), "term {}", term.0);
+            let at_start = self.frames.iter().rfind(|frame| frame.base_offset <= self.log_start);
+            let kept = self.frames.iter().filter(|frame| at_start.is_none_or(|first| frame.term >= first.term));
+            let known = kept.clone().map(|frame| frame.term).filter(|other| *other <= term).max();
+            let next = kept.clone().find(|frame| frame.term > term).map(|frame| frame.base_offset.max(self.log_start));
+            let expected = (!self.frames.is_empty()).then_some((known.unwrap_or(term), next));
+            assert_eq!(reader.term_end(term), expected, "term {}", term.0);
         }
         for frame in self.frames.iter().filter(|frame| frame.record_count > 0) {
             assert_eq!(reader.term_of(frame.base_offset), Some(frame.term));

@@ -336,21 +336,28 @@ impl<D: Disk> LogReader<D> {
         Ok(greatest)
     }
 
-    /// The term in which the record at `offset` was appended; `None` if the record is before this
-    /// log's first frame.
+    /// The term in which the record at `offset` was appended; at the end of the log, its last term.
+    /// `None` if the record is before this log's first frame.
     pub fn term_of(&self, offset: Offset) -> Option<Term> {
         let view = self.shared.view();
         let after = view.term_starts.partition_point(|start| start.offset <= offset);
-        after.checked_sub(1).map(|at| view.term_starts[at].term)
+        let before_first_frame = (offset >= view.local_start.next_offset).then_some(view.local_start.term);
+        after.checked_sub(1).map(|at| view.term_starts[at].term).or(before_first_frame.filter(|term| term.0 > 0))
     }
 
     /// The highest term up to `term` that has entries in this log, and the offset at which the next
     /// term begins. That offset is `None` for the last term.
+    ///
+    /// A term whose records are all deleted ends at the log start, as in Kafka. So a reader that
+    /// had read all of them keeps its position. `None` if the log has no frames: then every term
+    /// ends where the log does.
     pub fn term_end(&self, term: Term) -> Option<(Term, Option<Offset>)> {
         let view = self.shared.view();
-        let after = view.term_starts.partition_point(|start| start.term <= term);
-        let found = view.term_starts.get(after.checked_sub(1)?)?;
-        Some((found.term, view.term_starts.get(after).map(|next| next.offset)))
+        let first = view.term_starts.partition_point(|start| start.offset <= view.log_start).saturating_sub(1);
+        let kept = &view.term_starts[first..];
+        let after = kept.partition_point(|start| start.term <= term);
+        let found = after.checked_sub(1).map_or(term, |at| kept[at].term);
+        (!kept.is_empty()).then(|| (found, kept.get(after).map(|next| next.offset.max(view.log_start))))
     }
 
     /// The size of a disk read: the requested bytes, plus those that may be between an index entry

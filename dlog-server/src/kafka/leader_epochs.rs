@@ -36,8 +36,8 @@ pub async fn answer(broker: &Broker, request: OffsetForLeaderEpochRequest) -> Of
     OffsetForLeaderEpochResponse::default().with_topics(topics)
 }
 
-/// Returns the greatest term up to the requested one, and where it ends. Returns `None` if the log
-/// doesn't know that any more, or not yet.
+/// Returns the greatest term up to the requested one, and where it ends. Returns `None` for a term
+/// that hasn't begun. A client resets its position on that answer, so an old term never gets it.
 async fn end_of(
     broker: &Broker,
     topic: &TopicName,
@@ -53,6 +53,8 @@ async fn end_of(
     // segment yet.
     let end = offsets::read_index(&replica, deadline).await.map_err(told)?;
     offsets::readable(&replica, end, deadline).await.map_err(told)?;
-    let found = replica.reader().and_then(|reader| reader.term_end(wanted));
-    Ok(found.map(|(term, next)| (term, next.map_or(end, |next| next.min(end)))))
+    // The first entry of the current term may not be in a segment yet.
+    let found = replica.reader().filter(|_| wanted < current).and_then(|reader| reader.term_end(wanted));
+    let (term, next) = found.unwrap_or((wanted, None));
+    Ok(Some((term, next.map_or(end, |next| next.min(end)))))
 }

@@ -419,7 +419,7 @@ async fn times_and_terms_are_found() {
         }
     }
     for version in versions(ApiKey::OffsetForLeaderEpoch) {
-        for (epoch, answer) in [(2, (-1, -1)), (3, (3, 6)), (4, (-1, -1))] {
+        for (epoch, answer) in [(2, (2, 0)), (3, (3, 6)), (4, (-1, -1))] {
             let ends: OffsetForLeaderEpochResponse =
                 client.ask(ApiKey::OffsetForLeaderEpoch, version, &epochs(epoch)).await;
             let found = &ends.topics[0].partitions[0];

@@ -3,8 +3,12 @@
 
 use crate::wire;
 use dlog_cluster_tests::cluster::partitions;
+use dlog_cluster_tests::kafka::{Kafka, text};
 use dlog_cluster_tests::{Cluster, Input, Node, Producing, Row, Turn, wait};
 use dlog_core::{BatchBuilder, Codec, Record, TimestampMs};
+use kafka_protocol::messages::list_offsets_request::{ListOffsetsPartition, ListOffsetsTopic};
+use kafka_protocol::messages::offset_for_leader_epoch_request::{OffsetForLeaderPartition, OffsetForLeaderTopic};
+use kafka_protocol::messages::{ListOffsetsRequest, OffsetForLeaderEpochRequest};
 use serde_json::Value;
 use std::fs::File;
 use std::path::{Path, PathBuf};
@@ -205,5 +209,53 @@ fn by_age_since_they_came() {
     let young = Input::sample().first(100);
     cluster.dlog(["produce", TOPIC, "-"]).stdin(young.bytes()).ok();
     assert_eq!(offsets(&cluster), (2001..2101).collect::<Vec<u64>>(), "no offset is given again");
+    cluster.finish();
+}
+
+/// The offset and leader epoch that ListOffsets gives for the start (-2) or the end (-1).
+fn listed(node: &Node, which: i64) -> (i64, i32) {
+    let partition = ListOffsetsPartition::default().with_timestamp(which);
+    let topic = ListOffsetsTopic::default().with_name(text(TOPIC).into()).with_partitions(vec![partition]);
+    let request = ListOffsetsRequest::default().with_replica_id((-1).into()).with_topics(vec![topic]);
+    wait::until("the node leads", wait::LONG, || {
+        let found = Kafka::to(node).ask(7, &request).topics.remove(0).partitions.remove(0);
+        (found.error_code == 0).then_some((found.offset, found.leader_epoch))
+    })
+}
+
+/// The answer of OffsetForLeaderEpoch: an epoch and its end.
+fn epoch_end(node: &Node, epoch: i32) -> (i32, i64) {
+    let partition = OffsetForLeaderPartition::default().with_current_leader_epoch(-1).with_leader_epoch(epoch);
+    let topic = OffsetForLeaderTopic::default().with_topic(text(TOPIC).into()).with_partitions(vec![partition]);
+    let request = OffsetForLeaderEpochRequest::default().with_replica_id((-1).into()).with_topics(vec![topic]);
+    wait::until("the node leads", wait::LONG, || {
+        let found = Kafka::to(node).ask(4, &request).topics.remove(0).partitions.remove(0);
+        (found.error_code == 0).then_some((found.leader_epoch, found.end_offset))
+    })
+}
+
+/// Java's consumer validates its committed offset with its epoch, and resets it if the answer is -1
+/// or below that offset.
+#[test]
+fn a_committed_offset_stays_valid_when_the_records_of_its_epoch_are_gone() {
+    let turn = Turn::take("epoch-end");
+    let mut cluster = Cluster::start(&turn, 1);
+    cluster.create_topic(TOPIC, 1, &[]);
+    cluster.dlog(["produce", TOPIC]).stdin("old\n".repeat(10)).ok();
+    let (committed, epoch) = listed(&cluster.nodes[0], -1);
+    assert_eq!(committed, 10);
+    let dir = replica_dirs(&cluster).remove(0);
+    cluster.dlog(["topic", "trim", TOPIC, "--to", "latest", "--yes"]).ok();
+    wait::until("the records' segment is removed", wait::LONG, || (segment_bytes(&dir) < 300).then_some(()));
+    assert_eq!(epoch_end(&cluster.nodes[0], epoch), (epoch, 10), "without a record");
+    assert_eq!(listed(&cluster.nodes[0], -2), (10, epoch));
+
+    kill_and_start_all(&mut cluster);
+    assert_eq!(epoch_end(&cluster.nodes[0], epoch), (epoch, 10), "under a new leader");
+    cluster.dlog(["produce", TOPIC]).stdin("new\n".repeat(5)).ok();
+    let (_, newer) = listed(&cluster.nodes[0], -1);
+    assert!(newer > epoch);
+    assert_eq!(epoch_end(&cluster.nodes[0], epoch), (epoch, 10), "before new records");
+    assert_eq!(epoch_end(&cluster.nodes[0], newer), (newer, 15));
     cluster.finish();
 }
