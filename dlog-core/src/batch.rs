@@ -28,8 +28,11 @@ use crate::{Codec, Offset, ProducerId, Term, TimestampMs};
 use bytes::Bytes;
 
 pub use crate::batch_builder::BatchBuilder;
-pub use crate::batch_error::BatchError;
-pub use crate::batch_records::{OffsetRecord, Records, check_compressed, decode_records, validate_records};
+pub use crate::batch_error::{BatchError, Undecodable};
+pub use crate::batch_records::{
+    OffsetRecord, Records, check_compressed, check_records, decode_records, validate_records,
+};
+pub use crate::batch_times::{greatest_timestamp, timestamps};
 
 /// Bytes of a batch before its records.
 pub const BATCH_HEADER_BYTES: usize = 61;
@@ -129,6 +132,12 @@ pub struct ProducerSequence {
 }
 
 impl ProducerSequence {
+    /// Whether this is a restore of a backup. It takes its ids from the upper half of the range,
+    /// and a cluster gives ids from 0 on.
+    pub const fn is_restore(&self) -> bool {
+        self.id.0 > i64::MAX / 2
+    }
+
     /// The sequence number `count` records after `sequence`: after `i32::MAX` comes 0, as in Kafka.
     pub const fn advance(sequence: i32, count: u32) -> i32 {
         ((sequence as i64 + count as i64) & i32::MAX as i64) as i32
@@ -155,7 +164,7 @@ pub struct BatchHeader {
     pub last_offset_delta: u32,
     /// The time stamp to which the records' time stamps are relative.
     pub base_timestamp: TimestampMs,
-    /// The greatest time stamp of a record.
+    /// The greatest time stamp of a record; see [`BatchHeader::greatest_timestamp`].
     pub max_timestamp: TimestampMs,
     /// -1 without one; see [`BatchHeader::producer`].
     pub producer_id: i64,
@@ -304,6 +313,13 @@ impl BatchHeader {
         self.attributes.timestamp_type
     }
 
+    /// The greatest time stamp, unless the producer left it out: then the field is -1, or below the
+    /// first time stamp. Admission repairs that, but earlier versions stored such batches.
+    pub fn greatest_timestamp(&self) -> Option<TimestampMs> {
+        let is_plausible = self.max_timestamp != TimestampMs::NONE && self.max_timestamp >= self.base_timestamp;
+        (is_plausible || self.timestamp_type() == TimestampType::Append).then_some(self.max_timestamp)
+    }
+
     /// Whether the batch is part of a transaction.
     pub const fn is_transactional(&self) -> bool {
         self.attributes.transactional
@@ -443,6 +459,18 @@ pub fn stamp_producer(bytes: &[u8], producer: ProducerSequence) -> Bytes {
     Bytes::from(copy)
 }
 
+/// Copies a batch with another greatest time stamp, and a new CRC.
+///
+/// # Panics
+/// If `bytes` is shorter than a batch's header.
+pub fn stamp_max_timestamp(bytes: &[u8], greatest: TimestampMs) -> Bytes {
+    assert!(bytes.len() >= BATCH_HEADER_BYTES, "only whole batches are stamped");
+    let mut copy = bytes.to_vec();
+    copy[35..43].copy_from_slice(&greatest.0.to_be_bytes());
+    write_crc(&mut copy);
+    Bytes::from(copy)
+}
+
 fn write_crc(bytes: &mut [u8]) {
     let crc = crc32c::crc32c(&bytes[BATCH_CRC_START..]);
     bytes[17..21].copy_from_slice(&crc.to_be_bytes());
@@ -451,6 +479,10 @@ fn write_crc(bytes: &mut [u8]) {
 #[cfg(test)]
 #[path = "batch_tests.rs"]
 mod tests;
+
+#[cfg(test)]
+#[path = "batch_stored_tests.rs"]
+mod stored_tests;
 
 #[cfg(test)]
 #[path = "batch_property_tests.rs"]

@@ -4,17 +4,19 @@
 use crate::batch::{Attributes, BATCH_CRC_START, BATCH_HEADER_BYTES, BATCH_LENGTH_END};
 use crate::batch::{BatchError, BatchHeader, ProducerSequence, TimestampType};
 use crate::limits::{BATCH_BYTES_MAX, RECORDS_PER_BATCH_MAX};
+use crate::record::Rules;
 use crate::{Codec, CodecError, Offset, ProducerId, Record, TimestampMs, varint};
 use bytes::Bytes;
 
 /// Encodes records one by one, and makes a batch of them.
 ///
-/// Invariants: `bytes` begins with room for the header and is at most [`BATCH_BYTES_MAX`] long, so
-/// every batch built is within the bounds of readers, decompressed or not; the time stamps are set
-/// once there is a record.
+/// Invariants: `bytes` begins with room for the header; under the rules of admission it is at most
+/// [`BATCH_BYTES_MAX`] long, so every batch built is admitted, compressed or not; the time stamps
+/// are set once there is a record.
 #[derive(Clone, Debug)]
 pub struct BatchBuilder {
     codec: Codec,
+    rules: Rules,
     producer: Option<ProducerSequence>,
     bytes: Vec<u8>,
     records: u32,
@@ -27,12 +29,19 @@ impl BatchBuilder {
     pub fn new(codec: Codec) -> BatchBuilder {
         BatchBuilder {
             codec,
+            rules: Rules::Admission,
             producer: None,
             bytes: vec![0; BATCH_HEADER_BYTES],
             records: 0,
             base_timestamp: TimestampMs::NONE,
             max_timestamp: TimestampMs::NONE,
         }
+    }
+
+    /// An empty batch for a part of a stored batch, whose records may exceed the limits of
+    /// admission. Only the size of the result is checked, after compression.
+    pub fn for_stored(codec: Codec) -> BatchBuilder {
+        BatchBuilder { rules: Rules::Stored, ..BatchBuilder::new(codec) }
     }
 
     /// Sets the id, epoch and sequence number of an idempotent producer.
@@ -55,7 +64,9 @@ impl BatchBuilder {
     /// stamp is too far from the first record's.
     pub fn push(&mut self, record: &Record) -> Result<(), BatchError> {
         let number = self.records;
-        record.check().map_err(|error| BatchError::Record { number, error })?;
+        if self.rules == Rules::Admission {
+            record.check().map_err(|error| BatchError::Record { number, error })?;
+        }
         if number >= RECORDS_PER_BATCH_MAX {
             return Err(BatchError::TooManyRecords { records: number + 1, max: RECORDS_PER_BATCH_MAX });
         }
@@ -63,7 +74,7 @@ impl BatchBuilder {
             self.timestamp_delta(record).ok_or(BatchError::Record { number, error: crate::RecordError::Timestamp })?;
         let body_bytes = record.body_bytes(delta, i64::from(number));
         let bytes = self.bytes.len() + varint::encoded_bytes(body_bytes as i64) + body_bytes;
-        if bytes > BATCH_BYTES_MAX {
+        if bytes > BATCH_BYTES_MAX && self.rules == Rules::Admission {
             return Err(BatchError::TooLarge { bytes, max: BATCH_BYTES_MAX });
         }
         if number == 0 {
@@ -99,12 +110,16 @@ impl BatchBuilder {
     /// [`BatchBuilder::estimated_bytes_with`] said for its last record.
     ///
     /// # Errors
-    /// [`BatchError::Empty`], or [`BatchError::Codec`] if the encoder fails for lack of memory.
+    /// [`BatchError::Empty`], or [`BatchError::Codec`] if the encoder fails for lack of memory;
+    /// [`BatchError::TooLarge`] only after [`BatchBuilder::for_stored`].
     pub fn build(self) -> Result<Bytes, BatchError> {
         if self.records == 0 {
             return Err(BatchError::Empty);
         }
         let (codec, mut bytes) = compressed(self.codec, self.bytes)?;
+        if bytes.len() > BATCH_BYTES_MAX {
+            return Err(BatchError::TooLarge { bytes: bytes.len(), max: BATCH_BYTES_MAX });
+        }
         let none = ProducerSequence { id: ProducerId(-1), epoch: -1, base_sequence: -1 };
         let producer = self.producer.unwrap_or(none);
         let mut header = BatchHeader {

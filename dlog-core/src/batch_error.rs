@@ -1,6 +1,6 @@
 //! [`BatchError`]: the reasons why a batch is refused.
 
-use crate::{CodecError, ErrorCode, ErrorDetail, RecordError, Stage, TimestampMs};
+use crate::{CodecError, ErrorCode, ErrorDetail, Offset, RecordError, Stage, TimestampMs};
 
 /// The reason why bytes are not a valid batch, or why records can't be made into one.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -105,6 +105,22 @@ pub enum BatchError {
     /// The batch has no records.
     #[error("a batch without records can't be made")]
     Empty,
+}
+
+/// A stored record that can't be decoded although its batch matches its checksum. So its producer
+/// sent it like this, and every replica has the same bytes.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error(
+    "the record at offset {offset} can't be decoded ({error}). Its producer sent it like this, so every replica has \
+     the same bytes; the next batch begins at offset {next}"
+)]
+pub struct Undecodable {
+    /// The first record that the reader wanted and can't get.
+    pub offset: Offset,
+    /// The offset after the record's batch.
+    pub next: Offset,
+    /// What is wrong.
+    pub error: BatchError,
 }
 
 impl BatchError {

@@ -1,9 +1,9 @@
 //! Decodes and checks the records of a batch.
 
 use crate::batch::{BATCH_HEADER_BYTES, BatchError, BatchHeader, BatchLimits, TimestampType, validate};
-use crate::limits::decompressed_bytes_max;
-use crate::record::RecordSpan;
-use crate::{Codec, Offset, Record, TimestampMs};
+use crate::limits::{STORED_DECOMPRESSED_BYTES_MAX, decompressed_bytes_max};
+use crate::record::{RecordSpan, Rules};
+use crate::{Codec, CodecError, Offset, Record, TimestampMs};
 use bytes::Bytes;
 
 /// A record with its offset.
@@ -30,7 +30,8 @@ pub struct Records {
 
 /// Decodes the records of the one batch in `bytes`. Uncompressed records share `bytes`, and so keep
 /// all of it in memory. Compressed records share one new buffer of at most
-/// [`decompressed_bytes_max`] bytes.
+/// [`STORED_DECOMPRESSED_BYTES_MAX`] bytes. The limits of admission don't apply, since earlier
+/// versions stored batches above them.
 ///
 /// This function doesn't check the CRC. Call [`validate`] first, unless the bytes were checked
 /// before. Damaged bytes can give errors or wrong records, but never a panic.
@@ -44,7 +45,7 @@ pub fn decode_records(bytes: &Bytes) -> Result<Records, BatchError> {
     }
     let records = match header.codec() {
         Codec::None => bytes.slice(BATCH_HEADER_BYTES..),
-        codec => decompressed(codec, bytes)?.into(),
+        codec => decompress_stored(codec, &bytes[BATCH_HEADER_BYTES..])?.into(),
     };
     Ok(Records { header, bytes: records, at: 0, number: 0, failed: false })
 }
@@ -57,41 +58,55 @@ pub fn decode_records(bytes: &Bytes) -> Result<Records, BatchError> {
 /// [`BatchError`] says what is wrong, and in which record.
 pub fn validate_records(bytes: &[u8]) -> Result<BatchHeader, BatchError> {
     let header = validate(bytes, BatchLimits::HARD)?;
-    let decompressed_bytes;
-    let records = match header.codec() {
-        Codec::None => &bytes[BATCH_HEADER_BYTES..],
-        codec => {
-            decompressed_bytes = decompressed(codec, bytes)?;
-            &decompressed_bytes[..]
-        }
-    };
-    let (mut at, mut newest) = (0, None);
-    for number in 0..header.record_count {
-        let (_, timestamp) = next_span(&header, records, &mut at, number)?;
-        newest = newest.max(Some(timestamp));
-    }
-    expect_end(records, at)?;
-    match newest {
-        Some(found) if found != header.max_timestamp => {
-            Err(BatchError::MaxTimestamp { stored: header.max_timestamp, found })
-        }
+    match check_records(&header, bytes, usize::MAX)? {
+        found if found != header.max_timestamp => Err(BatchError::MaxTimestamp { stored: header.max_timestamp, found }),
         _ => Ok(header),
     }
 }
 
-/// Whether readers can decompress the records of a valid batch, as far as its framing shows
-/// ([`Codec::check`]). Admission checks this after [`validate`], since it decompresses nothing.
+/// Checks the records of a batch that passed [`validate`], as [`validate_records`] does, but
+/// returns their greatest time stamp instead of comparing it with the header's. Decompresses at
+/// most `memory_max` bytes, and never more than [`decompressed_bytes_max`].
+///
+/// # Errors
+/// [`BatchError`] says what is wrong, and in which record. [`CodecError::TooLarge`] names the lower
+/// of the two limits.
+pub fn check_records(header: &BatchHeader, batch: &[u8], memory_max: usize) -> Result<TimestampMs, BatchError> {
+    let body = &batch[BATCH_HEADER_BYTES..];
+    let decompressed;
+    let records = match header.codec() {
+        Codec::None => body,
+        codec => {
+            decompressed = codec.decompress(body, decompressed_bytes_max(body.len()).min(memory_max))?;
+            &decompressed[..]
+        }
+    };
+    let (mut at, mut greatest) = (0, TimestampMs(i64::MIN));
+    for number in 0..header.record_count {
+        let (_, timestamp) = next_span(header, records, &mut at, number, Rules::Admission)?;
+        greatest = greatest.max(timestamp);
+    }
+    expect_end(records, at)?;
+    Ok(greatest)
+}
+
+/// Checks the framing of a valid batch's records without decompressing them ([`Codec::check`]).
+/// Returns the decompressed size that it declares, which is a lower bound.
 ///
 /// # Errors
 /// [`BatchError::Codec`].
-pub fn check_compressed(header: &BatchHeader, batch: &[u8]) -> Result<(), BatchError> {
+pub fn check_compressed(header: &BatchHeader, batch: &[u8]) -> Result<usize, BatchError> {
     let compressed = &batch[BATCH_HEADER_BYTES..];
-    Ok(header.codec().check(compressed, decompressed_bytes_max(compressed.len()))?)
+    Ok(header.codec().declared_bytes(compressed, decompressed_bytes_max(compressed.len()))?)
 }
 
-fn decompressed(codec: Codec, batch: &[u8]) -> Result<Vec<u8>, BatchError> {
-    let compressed = &batch[BATCH_HEADER_BYTES..];
-    Ok(codec.decompress(compressed, decompressed_bytes_max(compressed.len()))?)
+/// Tries the limit of admission first, because zstd allocates up to the limit if a frame declares
+/// no size.
+fn decompress_stored(codec: Codec, compressed: &[u8]) -> Result<Vec<u8>, CodecError> {
+    match codec.decompress(compressed, decompressed_bytes_max(compressed.len())) {
+        Err(CodecError::TooLarge { .. }) => codec.decompress(compressed, STORED_DECOMPRESSED_BYTES_MAX),
+        done => done,
+    }
 }
 
 /// The position and the time stamp of the next record.
@@ -100,8 +115,9 @@ fn next_span(
     records: &[u8],
     at: &mut usize,
     number: u32,
+    rules: Rules,
 ) -> Result<(RecordSpan, TimestampMs), BatchError> {
-    let span = RecordSpan::parse(records, at).map_err(|error| BatchError::Record { number, error })?;
+    let span = RecordSpan::parse(records, at, rules).map_err(|error| BatchError::Record { number, error })?;
     if u32::try_from(span.offset_delta) != Ok(number) {
         return Err(BatchError::OffsetDelta { number, found: span.offset_delta });
     }
@@ -133,7 +149,7 @@ impl Records {
     /// Those of the iterator, which has then ended.
     pub fn skip_to(&mut self, offset: Offset) -> Result<(), BatchError> {
         while !self.failed && self.number < self.header.record_count && self.offset() < offset {
-            if let Err(error) = next_span(&self.header, &self.bytes, &mut self.at, self.number) {
+            if let Err(error) = next_span(&self.header, &self.bytes, &mut self.at, self.number, Rules::Stored) {
                 self.failed = true;
                 return Err(error);
             }
@@ -147,7 +163,7 @@ impl Records {
     }
 
     fn read(&mut self) -> Result<OffsetRecord, BatchError> {
-        let (span, timestamp) = next_span(&self.header, &self.bytes, &mut self.at, self.number)?;
+        let (span, timestamp) = next_span(&self.header, &self.bytes, &mut self.at, self.number, Rules::Stored)?;
         // Check this with the last record and not after it, so that no error follows a complete
         // batch.
         if self.number + 1 == self.header.record_count {

@@ -302,7 +302,6 @@ fn bombs_in_batches_are_refused() {
         let max = decompressed_bytes_max(bomb.len() - BATCH_HEADER_BYTES);
         assert_eq!(error, BatchError::Codec(CodecError::TooLarge { codec, max }));
         assert_eq!(error.code(), ErrorCode::BatchTooLarge);
-        assert_eq!(read(&bomb).expect_err("a bomb"), error);
     }
 }
 

@@ -9,7 +9,7 @@
 
 use crate::snappy;
 use std::fmt;
-use std::io::{self, Read, Write};
+use std::io::{self, BufReader, Read, Write};
 use std::str::FromStr;
 use zstd::zstd_safe::{DCtx, get_error_name, zstd_sys::ZSTD_ErrorCode};
 
@@ -126,6 +126,21 @@ impl Codec {
             Codec::Lz4 => self.lz4_decompress(input, max),
             Codec::Zstd => self.zstd_decompress(input, max),
         }
+    }
+
+    /// Decompresses `input` while it is read, up to `max` bytes. Only the decoder's window is held
+    /// in memory, except with snappy, whose output is at most 22 times its input.
+    pub(crate) fn reader(self, input: &[u8], max: usize) -> Result<impl Read, CodecError> {
+        let reader: Box<dyn Read> = match self {
+            Codec::None => Box::new(input),
+            Codec::Gzip => Box::new(BufReader::new(flate2::bufread::MultiGzDecoder::new(input))),
+            Codec::Snappy => Box::new(io::Cursor::new(snappy::decompress(input, max)?)),
+            Codec::Lz4 => Box::new(lz4_flex::frame::FrameDecoder::new(input)),
+            Codec::Zstd => {
+                Box::new(BufReader::new(zstd::Decoder::with_buffer(input).map_err(|error| self.damaged(&error))?))
+            }
+        };
+        Ok(reader.take(max as u64))
     }
 
     fn gzip_decompress(self, input: &[u8], max: usize) -> Result<Vec<u8>, CodecError> {

@@ -1,8 +1,8 @@
 //! [`Codec::check`]: checks the framing of compressed bytes without decompressing them.
 //!
-//! A node calls this before it accepts a batch. So it refuses data that no consumer could
-//! decompress: bytes of another codec, truncated frames, frames that need a dictionary, and frames
-//! with more content than consumers accept.
+//! A node calls this before it decompresses a producer's batch. So it cheaply refuses bytes of
+//! another codec, truncated frames, frames that need a dictionary, and frames that declare too much
+//! content. It also learns how much memory the rest will need.
 
 use crate::codec::{CodecError, LZ4_MAGIC};
 use crate::{Codec, snappy};
@@ -22,6 +22,12 @@ impl Codec {
     /// # Errors
     /// The error that [`Codec::decompress`] would return.
     pub fn check(self, input: &[u8], max: usize) -> Result<(), CodecError> {
+        self.declared_bytes(input, max).map(|_| ())
+    }
+
+    /// Does what [`Codec::check`] does, and returns the size that the framing declares. The output
+    /// may be larger, since some framings declare no size.
+    pub(crate) fn declared_bytes(self, input: &[u8], max: usize) -> Result<usize, CodecError> {
         let says = match self {
             Codec::None => input.len() as u64,
             Codec::Gzip => gzip_bytes(input)?,
@@ -29,7 +35,7 @@ impl Codec {
             Codec::Lz4 => lz4_bytes(input)?,
             Codec::Zstd => zstd_bytes(input)?,
         };
-        if says > max as u64 { Err(CodecError::TooLarge { codec: self, max }) } else { Ok(()) }
+        if says > max as u64 { Err(CodecError::TooLarge { codec: self, max }) } else { Ok(says as usize) }
     }
 }
 

@@ -13,6 +13,7 @@ pub mod batch;
 mod batch_builder;
 mod batch_error;
 mod batch_records;
+mod batch_times;
 pub mod codec;
 mod codec_check;
 pub mod disk_state;

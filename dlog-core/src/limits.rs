@@ -55,7 +55,13 @@ pub const DECOMPRESSION_RATIO_MAX: usize = 512;
 /// the records.
 pub const DECOMPRESSED_BYTES_MAX: usize = 64 * MIB;
 
-/// The most bytes to which `compressed` bytes of records may decompress.
+/// The most bytes to which readers decompress a stored batch. Earlier versions acknowledged batches
+/// above the limits of admission. librdkafka reads up to 100 MB by default.
+pub const STORED_DECOMPRESSED_BYTES_MAX: usize = 256 * MIB;
+/// The most headers that readers decode for one stored record; 56 MiB in memory.
+pub const STORED_RECORD_HEADERS_MAX: usize = 1 << 20;
+
+/// The most bytes to which `compressed` bytes of a producer's records may decompress.
 pub const fn decompressed_bytes_max(compressed: usize) -> usize {
     let by_ratio = compressed.saturating_mul(DECOMPRESSION_RATIO_MAX);
     let allowed = if by_ratio > DECOMPRESSION_FREE_BYTES { by_ratio } else { DECOMPRESSION_FREE_BYTES };
@@ -69,6 +75,8 @@ const _: () = assert!(RECORD_KEY_BYTES_MAX <= RECORD_VALUE_BYTES_MAX);
 const _: () = assert!(RECORD_HEADER_KEY_BYTES_MAX <= RECORD_KEY_BYTES_MAX);
 const _: () = assert!(DECOMPRESSION_FREE_BYTES >= BATCH_BYTES_MAX, "what a builder may build must be readable");
 const _: () = assert!(DECOMPRESSED_BYTES_MAX >= DECOMPRESSION_FREE_BYTES);
+const _: () = assert!(STORED_DECOMPRESSED_BYTES_MAX >= DECOMPRESSED_BYTES_MAX, "what is admitted must be readable");
+const _: () = assert!(STORED_RECORD_HEADERS_MAX >= RECORD_HEADERS_MAX, "what is admitted must be readable");
 
 // ---- Names and counts
 // -------------------------------------------------------------------------------------------------

@@ -13,13 +13,17 @@
 //! ```
 
 use crate::TimestampMs;
-use crate::limits::{RECORD_HEADER_KEY_BYTES_MAX, RECORD_HEADERS_MAX, RECORD_KEY_BYTES_MAX, RECORD_VALUE_BYTES_MAX};
+use crate::limits::{
+    RECORD_HEADER_KEY_BYTES_MAX, RECORD_HEADERS_MAX, RECORD_KEY_BYTES_MAX, RECORD_VALUE_BYTES_MAX,
+    STORED_RECORD_HEADERS_MAX,
+};
 use crate::varint::{self, VarintError};
 use bytes::Bytes;
 use std::ops::Range;
 
 /// One record, without its offset. Key, value and header values share the buffer that they were
-/// decoded from.
+/// decoded from. The limits apply to new records; one that an earlier version stored may exceed
+/// them.
 #[derive(Clone, Debug, PartialEq, Eq, Default)]
 pub struct Record {
     /// The time stamp from the producer, or the append time if the topic's `timestamp.type` is
@@ -167,6 +171,32 @@ fn write_field(out: &mut Vec<u8>, field: Option<&[u8]>) {
     }
 }
 
+/// What a record must satisfy, beyond being well-formed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Rules {
+    /// A producer's record: it must be within all limits, so that every version can read it.
+    Admission,
+    /// A stored record is read as Kafka's clients read it: its parts may have any size, its
+    /// attributes are ignored, and bytes of a header's name that aren't UTF-8 become U+FFFD.
+    Stored,
+}
+
+impl Rules {
+    const fn bytes_max(self, at_admission: usize) -> usize {
+        match self {
+            Rules::Admission => at_admission,
+            Rules::Stored => usize::MAX,
+        }
+    }
+
+    const fn headers_max(self) -> usize {
+        match self {
+            Rules::Admission => RECORD_HEADERS_MAX,
+            Rules::Stored => STORED_RECORD_HEADERS_MAX,
+        }
+    }
+}
+
 /// The positions of one encoded record's parts. Everything is checked; nothing is allocated.
 #[derive(Debug)]
 pub(crate) struct RecordSpan {
@@ -180,7 +210,7 @@ pub(crate) struct RecordSpan {
 
 impl RecordSpan {
     /// Reads the record at byte `at` of `bytes`, and moves `at` behind it.
-    pub(crate) fn parse(bytes: &[u8], at: &mut usize) -> Result<RecordSpan, RecordError> {
+    pub(crate) fn parse(bytes: &[u8], at: &mut usize, rules: Rules) -> Result<RecordSpan, RecordError> {
         let length = varint::read_i32(bytes, at)?;
         let length = usize::try_from(length).map_err(|_| RecordError::Length("body", length))?;
         if length > bytes.len() - *at {
@@ -189,20 +219,20 @@ impl RecordSpan {
         let body = &bytes[..*at + length];
         match body.get(*at) {
             None => return Err(RecordError::Short("attributes")),
-            Some(0) => *at += 1,
-            Some(&other) => return Err(RecordError::Attributes(other)),
+            Some(&bits) if bits != 0 && rules == Rules::Admission => return Err(RecordError::Attributes(bits)),
+            Some(_) => *at += 1,
         }
         let timestamp_delta = varint::read_i64(body, at)?;
         let offset_delta = varint::read_i32(body, at)?;
-        let key = read_field(body, at, "key", RECORD_KEY_BYTES_MAX)?;
-        let value = read_field(body, at, "value", RECORD_VALUE_BYTES_MAX)?;
+        let key = read_field(body, at, "key", rules.bytes_max(RECORD_KEY_BYTES_MAX))?;
+        let value = read_field(body, at, "value", rules.bytes_max(RECORD_VALUE_BYTES_MAX))?;
         let header_count = varint::read_i32(body, at)?;
         let header_count =
             usize::try_from(header_count).map_err(|_| RecordError::Length("list of headers", header_count))?;
-        within("list of headers", header_count, RECORD_HEADERS_MAX)?;
+        within("list of headers", header_count, rules.headers_max())?;
         let start = *at;
         for _ in 0..header_count {
-            read_header(body, at)?;
+            read_header(body, at, rules)?;
         }
         let left = body.len() - *at;
         if left > 0 {
@@ -218,17 +248,24 @@ impl RecordSpan {
         let mut headers = Vec::with_capacity(self.header_count);
         let (body, mut at) = (&bytes[..self.headers.end], self.headers.start);
         for _ in 0..self.header_count {
-            let (key, value) = read_header(body, &mut at).expect("parse has read the same bytes");
-            headers.push(Header { key: key.to_owned(), value: value.as_ref().map(share) });
+            let (key, value) = read_header(body, &mut at, Rules::Stored).expect("parse has read the same bytes");
+            headers.push(Header { key: String::from_utf8_lossy(key).into_owned(), value: value.as_ref().map(share) });
         }
         Record { timestamp, key: self.key.as_ref().map(share), value: self.value.as_ref().map(share), headers }
     }
 }
 
-fn read_header<'a>(body: &'a [u8], at: &mut usize) -> Result<(&'a str, Option<Range<usize>>), RecordError> {
-    let key = read_field(body, at, "header name", RECORD_HEADER_KEY_BYTES_MAX)?.ok_or(RecordError::HeaderKey)?;
-    let key = std::str::from_utf8(&body[key]).map_err(|_| RecordError::HeaderKey)?;
-    let value = read_field(body, at, "header value", RECORD_VALUE_BYTES_MAX)?;
+fn read_header<'a>(
+    body: &'a [u8],
+    at: &mut usize,
+    rules: Rules,
+) -> Result<(&'a [u8], Option<Range<usize>>), RecordError> {
+    let key = read_field(body, at, "header name", rules.bytes_max(RECORD_HEADER_KEY_BYTES_MAX))?;
+    let key = &body[key.ok_or(RecordError::HeaderKey)?];
+    if rules == Rules::Admission && std::str::from_utf8(key).is_err() {
+        return Err(RecordError::HeaderKey);
+    }
+    let value = read_field(body, at, "header value", rules.bytes_max(RECORD_VALUE_BYTES_MAX))?;
     Ok((key, value))
 }
 

@@ -14,7 +14,7 @@ fn encoded(record: &Record, (time, offset): Deltas) -> Vec<u8> {
 }
 
 fn parse(bytes: &[u8]) -> Result<RecordSpan, RecordError> {
-    RecordSpan::parse(bytes, &mut 0)
+    RecordSpan::parse(bytes, &mut 0, Rules::Admission)
 }
 
 /// By hand from Kafka's specification.
@@ -97,7 +97,7 @@ proptest! {
         bytes.extend(encoded(&record, (time, offset)));
         let bytes = Bytes::from(bytes);
         let mut at = before;
-        let span = RecordSpan::parse(&bytes, &mut at).expect("own bytes");
+        let span = RecordSpan::parse(&bytes, &mut at, Rules::Stored).expect("own bytes");
         prop_assert_eq!(at, bytes.len());
         prop_assert_eq!((span.timestamp_delta, span.offset_delta), (time, offset));
         let read = span.record(&bytes, record.timestamp);
@@ -132,7 +132,7 @@ proptest! {
         bytes.extend(body);
         let bytes = Bytes::from(bytes);
         let mut at = 0;
-        if let Ok(span) = RecordSpan::parse(&bytes, &mut at) {
+        if let Ok(span) = RecordSpan::parse(&bytes, &mut at, Rules::Stored) {
             prop_assert!(at <= bytes.len());
             span.record(&bytes, TimestampMs(0));
         }

@@ -6,10 +6,12 @@ use super::metadata::{broker_id, endpoint};
 use super::request::Fault;
 use super::{Broker, errors, topic_ids};
 use crate::gate::Direction;
+use crate::service::admission::{self, NotAdmitted, Origin};
 use crate::service::produce::{Acked, Checked, Submission, Submitted, check, hand_over, successor};
 use dlog_core::batch::{self, BatchError, BatchHeader, BatchLimits, ProducerSequence};
 use dlog_core::error::{ErrorCode, ErrorDetail, Outcome};
-use dlog_core::{LogId, NodeId, PartitionIndex, Term};
+use dlog_core::limits::RECORD_VALUE_BYTES_MAX;
+use dlog_core::{LogId, NodeId, PartitionIndex, RecordError, Term};
 use dlog_protocol::{Acks, TopicRef};
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::produce_response::{
@@ -23,6 +25,8 @@ use tokio::time::Instant;
 
 /// The longest wait for an acknowledgement, even if the client allows more.
 const TIMEOUT_MAX: Duration = Duration::from_secs(300);
+/// A batch may wait this long for the check of its records even if the request's timeout is 0.
+const CHECK_WAIT_MIN: Duration = Duration::from_secs(1);
 /// From this version on, the answer has a text for each error.
 const TEXTS_SINCE: i16 = 8;
 /// From this version on, the answer names the new leader.
@@ -70,6 +74,19 @@ impl Refusal {
         Refusal { error: number, text: error.message.clone(), leader }
     }
 
+    /// Java's producer splits a batch that is too large, and sends the parts. That helps only
+    /// against limits on the size of a batch, so a record above another limit is invalid.
+    fn of_records(broker: &Broker, log: LogId, error: NotAdmitted) -> Refusal {
+        let is_invalid = match &error {
+            NotAdmitted::Invalid(BatchError::Record { error: RecordError::TooLarge { size, .. }, .. }) => {
+                *size <= RECORD_VALUE_BYTES_MAX
+            }
+            _ => false,
+        };
+        let refusal = Refusal::of(broker, Some(log), &error.into());
+        if is_invalid { Refusal { error: ResponseError::InvalidRecord.code(), ..refusal } } else { refusal }
+    }
+
     /// Whether the client will send the same batch again.
     fn is_for_now(&self) -> bool {
         ResponseError::try_from_code(self.error).is_some_and(|error| error.is_retriable())
@@ -107,7 +124,7 @@ pub async fn answer(
                 (Ok(topic), Ok(acks)) => {
                     let batch = partition.records.clone().unwrap_or_default();
                     let partition = PartitionIndex(u32::try_from(partition.index).unwrap_or(u32::MAX));
-                    send(broker, session, Submission { topic, partition, batch, acks, deadline })
+                    send(broker, session, Submission { topic, partition, batch, acks, deadline }).await
                 }
                 (Err(error), _) | (_, Err(error)) => Part::refused(Refusal::new(error, "")),
             });
@@ -141,7 +158,7 @@ pub async fn answer(
 }
 
 /// Sends a batch to its shard, or returns it as refused.
-fn send(broker: &Broker, session: &Session, submission: Submission) -> Part {
+async fn send(broker: &Broker, session: &Session, mut submission: Submission) -> Part {
     let producer = match one_batch(&submission.batch) {
         Ok(header) => header.producer(),
         Err(refusal) => return Part::refused(refusal),
@@ -154,6 +171,14 @@ fn send(broker: &Broker, session: &Session, submission: Submission) -> Part {
                 refusal.error = ResponseError::CorruptMessage.code();
             }
             return Part { log: refused.log, producer, ..Part::refused(refusal) };
+        }
+    };
+    let deadline = submission.deadline.max(Instant::now() + CHECK_WAIT_MIN);
+    submission.batch = match admission::check_records(submission.batch, Origin::Producer, deadline).await {
+        Ok(batch) => batch,
+        Err(error) => {
+            let refusal = Refusal::of_records(broker, checked.log, error);
+            return Part { log: Some(checked.log), producer, ..Part::refused(refusal) };
         }
     };
     let waits = producer.and_then(|producer| session.order.waits(checked.log, producer));

@@ -13,13 +13,14 @@ pub mod successor;
 
 pub use once::once;
 
+use super::admission::Origin;
 use super::errors::{invalid_argument, shutting_down, to_status, to_wire};
 use super::listener::ConnectionInfo;
 use super::log::LogService;
 use super::{admission, lookup};
 use crate::clock::wall_clock;
 use crate::context::NodeContext;
-use crate::gate::{Caller, Direction, Operation};
+use crate::gate::{Caller, Direction, Need, Operation};
 use crate::metrics::Metrics;
 use crate::replicas::ReplicaHandle;
 use crate::shard::inbox::{ReplyResult, ShardMessage};
@@ -78,6 +79,7 @@ pub struct Checked {
     /// Whether a producer that the log doesn't know may begin with any sequence number. [`check`]
     /// sets it to `false`, because dlog's own clients need the error.
     pub any_first_sequence: bool,
+    origin: Origin,
     append_time: Option<TimestampMs>,
 }
 
@@ -118,17 +120,19 @@ pub async fn submit(
     service: &LogService,
     connection: &ConnectionInfo,
     caller: &Caller,
-    submission: Submission,
+    mut submission: Submission,
 ) -> Result<Submitted, Refused> {
     let checked = check(&service.context, caller, &submission)?;
     let refused = |error| Refused { log: Some(checked.log), error };
     let bytes = submission.batch.len().max(REQUEST_BYTES_MIN);
     let in_flight = take_room(service, connection, bytes, submission.deadline).await.map_err(refused)?;
+    let admitted = admission::check_records(submission.batch, checked.origin, submission.deadline).await;
+    submission.batch = admitted.map_err(|error| refused(error.into()))?;
     hand_over(&service.context, submission, checked, Some(in_flight)).map_err(refused)
 }
 
-/// Checks the caller's right and the batch, and finds its log. The batch then counts against the
-/// caller's quota.
+/// Checks the caller's right and the batch's header, and finds its log. The batch then counts
+/// against the caller's quota. [`admission::check_records`] must follow.
 ///
 /// # Errors
 /// The reason for the refusal, with outcome rejected.
@@ -143,10 +147,12 @@ pub fn check(context: &NodeContext, caller: &Caller, submission: &Submission) ->
     admission::single_node_rule(&context.config, catalogue.nodes().len()).map_err(refused)?;
     // This comes before the batch is hashed, so that a request to the wrong node costs little.
     lookup::leading_replica(context, log).map_err(refused)?;
-    admission::check_batch(&submission.batch, topic).map_err(refused)?;
+    let may_restore =
+        || context.gate.is_open() || caller.has(Need::topic(Operation::AlterConfigs, topic.name.as_str()));
+    let origin = admission::check_batch(&submission.batch, topic, may_restore).map_err(refused)?;
     caller.charge(Direction::Produce, submission.batch.len());
     let append_time = (topic.settings.timestamp_type() == TimestampType::Append).then(wall_clock);
-    Ok(Checked { log, any_first_sequence: false, append_time })
+    Ok(Checked { log, any_first_sequence: false, origin, append_time })
 }
 
 /// Passes a checked batch to its shard. `in_flight` is released when the answer is known. If it is
@@ -157,7 +163,7 @@ pub fn check(context: &NodeContext, caller: &Caller, submission: &Submission) ->
 pub fn hand_over(
     context: &NodeContext,
     submission: Submission,
-    Checked { log, any_first_sequence, append_time }: Checked,
+    Checked { log, any_first_sequence, append_time, .. }: Checked,
     in_flight: Option<[OwnedSemaphorePermit; 2]>,
 ) -> Result<Submitted, ErrorDetail> {
     let arrived = Instant::now();

@@ -3,11 +3,14 @@
 use crate::target::{Fix, Target};
 use bytes::Bytes;
 use dlog_core::batch::{
-    BATCH_CRC_START, BATCH_HEADER_BYTES, BATCH_LENGTH_END, BATCH_MAGIC, OffsetRecord, decode_records, stamp, validate,
+    BATCH_CRC_START, BATCH_HEADER_BYTES, BATCH_LENGTH_END, BATCH_MAGIC, BatchError, OffsetRecord, check_compressed,
+    check_records, decode_records, greatest_timestamp, stamp, stamp_max_timestamp, timestamps, validate,
     validate_records,
 };
 use dlog_core::limits::MIB;
-use dlog_core::{BatchBuilder, BatchHeader, BatchLimits, Codec, Offset, ProducerId, Record, Term, TimestampMs};
+use dlog_core::{
+    BatchBuilder, BatchHeader, BatchLimits, Codec, CodecError, Offset, ProducerId, Record, Term, TimestampMs,
+};
 
 pub(super) const BATCH: Target =
     Target { name: "batch", seeds, fix: Fix::InPlace(fix), check, memory: 48 * MIB, runs: 24_000 };
@@ -52,12 +55,23 @@ fn check(input: &[u8]) -> bool {
     if let Ok(header) = BatchHeader::decode(input) {
         assert_eq!(header.encode(), input[..BATCH_HEADER_BYTES], "the header is written as it was read");
     }
-    let whole = validate(input, BatchLimits::HARD);
-    let strict = validate_records(input);
-    let lenient = decode_records(&bytes).and_then(|records| records.collect::<Result<Vec<OffsetRecord>, _>>());
-    let Ok(header) = strict else { return false };
-    assert_eq!(whole.as_ref(), Ok(&header));
-    let records = lenient.expect("what is valid can be read");
+    let Ok(sent) = validate(input, BatchLimits::HARD) else {
+        assert!(validate_records(input).is_err());
+        return false;
+    };
+    let admitted = check_records(&sent, input, usize::MAX);
+    // Readers go on beyond the limit of admission, with more memory than a run may take.
+    if matches!(admitted, Err(BatchError::Codec(CodecError::TooLarge { .. }))) {
+        return false;
+    }
+    let stored = decode_records(&bytes).and_then(|records| records.collect::<Result<Vec<OffsetRecord>, _>>());
+    check_times(&sent, input, stored.as_deref().unwrap_or_default());
+    let Ok(greatest) = admitted else { return false };
+    check_compressed(&sent, input).expect("what decompresses has a valid framing");
+    let bytes = stamp_max_timestamp(input, greatest);
+    let header = validate_records(&bytes).expect("a repaired batch is valid");
+    assert_eq!(greatest_timestamp(&header, &bytes), greatest);
+    let records = stored.expect("what is admitted can be read");
     assert_eq!(records.len(), header.record_count as usize);
     assert_eq!(records.last().map(|last| last.offset.plus(1)), Some(header.next_offset()));
     check_skipping(&bytes, &records);
@@ -68,6 +82,17 @@ fn check(input: &[u8]) -> bool {
         assert_eq!((header.base_offset, header.term()), (Offset(5), Some(Term(9))));
     }
     true
+}
+
+/// A search by time sees the times that a reader sees.
+fn check_times(header: &BatchHeader, batch: &[u8], records: &[OffsetRecord]) {
+    let times: Vec<(Offset, TimestampMs)> = timestamps(header, batch).collect();
+    assert!(times.len() <= header.record_count as usize);
+    // Zstd's streaming decoder refuses a frame that asks for a window above 128 MiB.
+    assert!(times.len() >= records.len() || header.codec() == Codec::Zstd);
+    for (time, found) in times.iter().zip(records) {
+        assert_eq!(*time, (found.offset, found.record.timestamp));
+    }
 }
 
 /// Passing over records gives the others as they are.
