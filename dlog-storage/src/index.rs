@@ -20,10 +20,13 @@
 //!
 //! The CRC of the frame before shows whether the frame at the position belongs to this log. So a
 //! seek reads the index and the frames, but not the segment's header.
+//!
+//! No record is before the first entry, so its time is -1 less [`SparseIndex::timed_bytes`]. To a
+//! version that doesn't know this, any time below 0 means the same there.
 
 use crate::error::StorageError;
 use dlog_core::write::DirectFrame;
-use dlog_core::{Frame, FrameKind, LogId, LogIndex, Offset, ReplicaId, TimestampMs};
+use dlog_core::{BatchHeader, Frame, FrameKind, LogId, LogIndex, Offset, ReplicaId, TimestampMs};
 
 const MAGIC: &[u8; 8] = b"DLOGIDX\0";
 const VERSION: u32 = 2;
@@ -66,13 +69,16 @@ pub struct SparseIndex {
     entries: Vec<IndexEntry>,
     interval: u64,
     greatest_time: TimestampMs,
+    /// So many bytes at the start of the segment are known to have no batch that lacks its greatest
+    /// timestamp. The entries' times leave such batches out.
+    pub timed_bytes: u64,
 }
 
 impl SparseIndex {
     /// Creates an index with one entry per `interval` bytes. `greatest_time` is the greatest
     /// timestamp of the segment's earlier records.
     pub fn new(interval: u64, greatest_time: TimestampMs) -> SparseIndex {
-        SparseIndex { entries: Vec::new(), interval, greatest_time }
+        SparseIndex { entries: Vec::new(), interval, greatest_time, timed_bytes: 0 }
     }
 
     /// Bytes between two entries.
@@ -153,11 +159,15 @@ impl SparseIndex {
         bytes.extend_from_slice(&name.replica.0.to_le_bytes());
         bytes.extend_from_slice(&name.first_index.0.to_le_bytes());
         bytes.extend_from_slice(&name.generation.to_le_bytes());
-        for entry in &self.entries {
+        for (number, entry) in self.entries.iter().enumerate() {
+            let time = match entry.greatest_time_before {
+                TimestampMs::NONE if number == 0 => (-1i64).saturating_sub_unsigned(self.timed_bytes),
+                time => time.0,
+            };
             let index = u32::try_from(entry.index.0 - name.first_index.0).expect("fewer frames than bytes");
             bytes.extend_from_slice(&index.to_le_bytes());
             bytes.extend_from_slice(&entry.offset.0.to_le_bytes());
-            bytes.extend_from_slice(&entry.greatest_time_before.0.to_le_bytes());
+            bytes.extend_from_slice(&time.to_le_bytes());
             bytes.extend_from_slice(&entry.position.to_le_bytes());
             bytes.extend_from_slice(&entry.previous_crc.to_le_bytes());
         }
@@ -204,6 +214,10 @@ impl SparseIndex {
                 previous_crc: u32_at(at + 24),
             });
         }
+        if let Some(first) = index.entries.first_mut().filter(|first| first.greatest_time_before.0 < -1) {
+            index.timed_bytes = first.greatest_time_before.0.abs_diff(-1);
+            first.greatest_time_before = TimestampMs::NONE;
+        }
         index.greatest_time = index.last().map_or(TimestampMs::NONE, |entry| entry.greatest_time_before);
         let rising = |two: &[IndexEntry]| {
             two[0].index < two[1].index
@@ -218,21 +232,11 @@ impl SparseIndex {
     }
 }
 
-/// The position of the greatest timestamp in Kafka's batch header, i64 big-endian.
-const BATCH_MAX_TIMESTAMP_AT: usize = 35;
-
-/// The frame's header and greatest timestamp, without the payload.
+/// The frame's header and the greatest timestamp in its batch's header, without the payload.
 pub(crate) fn direct(frame: &Frame) -> DirectFrame {
-    DirectFrame { header: frame.header(), greatest_time: greatest_time(frame).unwrap_or(TimestampMs::NONE) }
-}
-
-/// The greatest timestamp in a batch's header; `None` for frames without records.
-pub(crate) fn greatest_time(frame: &Frame) -> Option<TimestampMs> {
-    if frame.kind != FrameKind::Records {
-        return None;
-    }
-    let bytes = frame.payload.get(BATCH_MAX_TIMESTAMP_AT..BATCH_MAX_TIMESTAMP_AT + 8)?;
-    Some(TimestampMs(i64::from_be_bytes(bytes.try_into().expect("eight bytes"))))
+    let batch = (frame.kind == FrameKind::Records).then(|| BatchHeader::decode(&frame.payload).ok()).flatten();
+    let greatest_time = batch.and_then(|batch| batch.greatest_timestamp()).unwrap_or(TimestampMs::NONE);
+    DirectFrame { header: frame.header(), greatest_time }
 }
 
 #[cfg(test)]

@@ -42,6 +42,17 @@ fn golden_bytes() {
 }
 
 #[test]
+fn the_timed_bytes_stand_in_the_first_entrys_time() {
+    let mut index = SparseIndex::new(100, TimestampMs::NONE);
+    index.note(&FrameMaker::new(LogPoint::default()).records(&[50], 1), 128);
+    index.timed_bytes = 300;
+    let bytes = index.encode(&NAME);
+    assert_eq!(bytes[60..68], (-301i64).to_le_bytes());
+    let (_, again) = SparseIndex::decode(&bytes, 100).expect("own bytes");
+    assert_eq!((again.timed_bytes, again.entries()), (300, index.entries()));
+}
+
+#[test]
 fn another_version_is_not_read() {
     let whole = SparseIndex::new(100, TimestampMs::NONE).encode(&NAME);
     let of_version = |version: u8| {

@@ -42,6 +42,7 @@ pub mod state_store;
 pub mod tail_cache;
 #[cfg(test)]
 mod testing;
+mod untimed;
 pub mod verify;
 mod view;
 mod walk;

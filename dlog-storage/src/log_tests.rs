@@ -541,7 +541,13 @@ fn a_seek_reads_header_index_and_the_place_itself() {
                 assert_eq!(read.batches, payloads(&frames[target as usize..=target as usize]));
             }
             let after = disk.stats();
-            assert!(after.reads - before.reads <= 3, "{target} {by_time}: {} reads", after.reads - before.reads);
+            // The first search also reads the index of each earlier segment, for untimed batches.
+            let earlier = state.segments.iter().filter(|at| by_time && at.last.next_offset.0 <= target as u64).count();
+            assert!(
+                after.reads - before.reads <= 3 + earlier as u64,
+                "{target} {by_time}: {} reads",
+                after.reads - before.reads
+            );
             let bytes = after.read_bytes - before.read_bytes;
             assert!(bytes <= 64 << 10, "{target} {by_time}: {bytes} bytes read");
             assert_eq!(after.writes, before.writes, "{target} {by_time}: a read writes nothing");

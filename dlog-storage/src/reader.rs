@@ -4,9 +4,10 @@
 //! All returned data was checked: each frame's CRC, its place in the chain, and the batch's own
 //! CRC. Frames from the tail cache need no check, because they weren't read from a disk.
 
+mod by_time;
+
 use crate::disk::Disk;
 use crate::error::StorageError;
-use crate::index::greatest_time;
 use crate::log_state::LogIdentity;
 use crate::retention::SegmentFacts;
 use crate::segment::OpenSegment;
@@ -14,7 +15,7 @@ use crate::view::{SegmentView, Shared};
 use crate::walk::Walk;
 use bytes::Bytes;
 use dlog_core::write::LogPoint;
-use dlog_core::{Frame, LogIndex, Offset, Term, TimestampMs, batch};
+use dlog_core::{Frame, LogIndex, Offset, Term};
 use std::sync::Arc;
 
 /// Extra bytes of a disk read, beyond the requested ones and those between an index entry and the
@@ -232,110 +233,6 @@ impl<D: Disk> LogReader<D> {
         Ok(frames)
     }
 
-    /// The first readable record below `bound` whose timestamp is `at` or later. The result is
-    /// exact, even if timestamps aren't in order. If this build can't decompress the batch, the
-    /// batch's first record is returned.
-    ///
-    /// # Errors
-    /// [`StorageError::Corrupt`] if the search meets damage; [`StorageError::Io`].
-    pub fn offset_for_time(&self, at: TimestampMs, bound: Offset) -> Result<Option<Offset>, StorageError> {
-        self.shared.with_view(|view| {
-            let floor = view.log_start;
-            let segments = view.segments_from(|segment| segment.last.next_offset <= floor);
-            for segment in segments.filter(|segment| segment.greatest_time >= at) {
-                if segment.segment.start.next_offset >= bound {
-                    break;
-                }
-                let found = self.shared.in_segment(segment, |open| self.time_in(open, segment, at, floor, bound))?;
-                if found.is_some() {
-                    return Ok(found);
-                }
-            }
-            Ok(None)
-        })
-    }
-
-    fn time_in(
-        &self,
-        open: &OpenSegment<D>,
-        segment: &SegmentView<D>,
-        at: TimestampMs,
-        floor: Offset,
-        bound: Offset,
-    ) -> Result<Option<Offset>, StorageError> {
-        // All records before such an entry are too early, or below the log start.
-        let walk = open.walk_to(&self.shared.disk, segment.end, self.chunk(0), |entry| {
-            entry.greatest_time_before < at || entry.offset <= floor
-        });
-        // The search is long only if timestamps aren't in order.
-        let mut walk = walk.growing(READ_BYTES_MAX);
-        loop {
-            // Every batch is checked, even if it is skipped: only the batch's own CRC covers its
-            // greatest timestamp.
-            let Some((_, frame)) = walk.next_checked(|_| true)? else { return Ok(None) };
-            if frame.base_offset >= bound {
-                return Ok(None);
-            }
-            let late_enough = greatest_time(&frame).is_some_and(|time| time >= at);
-            if !late_enough || frame.next_offset() <= floor {
-                continue;
-            }
-            match first_at(&frame, at, floor) {
-                Some(offset) if offset >= bound => return Ok(None),
-                Some(offset) => return Ok(Some(offset)),
-                None => {}
-            }
-        }
-    }
-
-    /// The first record with the greatest timestamp of all readable records below `bound`; `None`
-    /// if there are no records. Reads at least one whole segment.
-    ///
-    /// # Errors
-    /// [`StorageError::Corrupt`] if the search meets damage; [`StorageError::Io`].
-    pub fn offset_of_greatest_time(&self, bound: Offset) -> Result<Option<Offset>, StorageError> {
-        let greatest = self.shared.with_view(|view| {
-            let floor = view.log_start;
-            let segments = view.segments_from(|segment| segment.last.next_offset <= floor);
-            let mut segments: Vec<_> = segments.filter(|at| at.segment.start.next_offset < bound).collect();
-            segments.sort_by_key(|segment| std::cmp::Reverse(segment.greatest_time));
-            let mut greatest = TimestampMs::NONE;
-            for segment in segments {
-                // The segment's greatest timestamp may come from a truncated frame, so it is only
-                // an upper bound.
-                if segment.greatest_time <= greatest {
-                    break;
-                }
-                let found =
-                    self.shared.in_segment(segment, |open| self.greatest_time_in(open, segment, floor, bound))?;
-                greatest = greatest.max(found);
-            }
-            Ok(greatest)
-        })?;
-        if greatest == TimestampMs::NONE { Ok(None) } else { self.offset_for_time(greatest, bound) }
-    }
-
-    /// The greatest timestamp of a segment's records from `floor` to before `bound`.
-    fn greatest_time_in(
-        &self,
-        open: &OpenSegment<D>,
-        segment: &SegmentView<D>,
-        floor: Offset,
-        bound: Offset,
-    ) -> Result<TimestampMs, StorageError> {
-        let walk = open.walk_to(&self.shared.disk, segment.end, self.chunk(0), |entry| entry.offset <= floor);
-        let (mut walk, mut greatest) = (walk.growing(READ_BYTES_MAX), TimestampMs::NONE);
-        while let Some((_, frame)) = walk.next_checked(|_| true)? {
-            if frame.base_offset >= bound {
-                break;
-            }
-            if frame.next_offset() > floor {
-                greatest = greatest.max(greatest_between(&frame, floor, bound));
-            }
-        }
-        Ok(greatest)
-    }
-
     /// The term in which the record at `offset` was appended; at the end of the log, its last term.
     /// `None` if the record is before this log's first frame.
     pub fn term_of(&self, offset: Offset) -> Option<Term> {
@@ -368,31 +265,6 @@ impl<D: Disk> LogReader<D> {
         let wanted = bytes_max.saturating_add(bytes_max / 16);
         wanted.saturating_add(skip).saturating_add(READ_BYTES_SPARE).min(READ_BYTES_MAX)
     }
-}
-
-/// The greatest timestamp of a batch's records from `floor` to before `bound`. If the batch can't
-/// be decoded, that of all its records.
-fn greatest_between(frame: &Frame, floor: Offset, bound: Offset) -> TimestampMs {
-    let of_all = greatest_time(frame).unwrap_or(TimestampMs::NONE);
-    if frame.base_offset >= floor && frame.next_offset() <= bound {
-        return of_all;
-    }
-    let Ok(records) = batch::decode_records(&frame.payload) else { return of_all };
-    let inside = records.flatten().filter(|record| record.offset >= floor && record.offset < bound);
-    inside.map(|record| record.record.timestamp).max().unwrap_or(TimestampMs::NONE)
-}
-
-/// The first record of a batch at or above `floor` whose timestamp is `at` or later. If the batch
-/// can't be decoded, its first offset at or above `floor`.
-fn first_at(frame: &Frame, at: TimestampMs, floor: Offset) -> Option<Offset> {
-    let Ok(records) = batch::decode_records(&frame.payload) else { return Some(frame.base_offset.max(floor)) };
-    for record in records {
-        let Ok(record) = record else { return Some(frame.base_offset.max(floor)) };
-        if record.offset >= floor && record.record.timestamp >= at {
-            return Some(record.offset);
-        }
-    }
-    None
 }
 
 /// Whether a read should end before the next frame. It should if the frame would exceed

@@ -26,6 +26,7 @@ use crate::disk::{Disk, DiskFile};
 use crate::error::StorageError;
 use crate::index::{IndexEntry, IndexName, SparseIndex};
 use crate::log_state::{LogIdentity, SegmentName};
+use crate::untimed::Untimed;
 use crate::view::SegmentView;
 use crate::walk::Walk;
 use dlog_core::frame::FRAME_HEADER_BYTES;
@@ -195,6 +196,7 @@ pub(crate) struct Segment<D: Disk> {
     pub(crate) start: LogPoint,
     pub(crate) generation: u64,
     pub(crate) dir: Arc<str>,
+    pub(crate) untimed: Arc<Mutex<Untimed>>,
     open: Mutex<Weak<OpenSegment<D>>>,
 }
 
@@ -209,6 +211,7 @@ pub(crate) struct OpenSegment<D: Disk> {
     /// is saved to a file.
     ended: bool,
     index: Mutex<KnownIndex>,
+    untimed: Arc<Mutex<Untimed>>,
 }
 
 /// The index in memory. `entries` cover the segment from `known_from` on; earlier entries are
@@ -224,7 +227,13 @@ struct KnownIndex {
 
 impl<D: Disk> Segment<D> {
     pub(crate) fn new(dir: Arc<str>, start: LogPoint, generation: u64) -> Segment<D> {
-        Segment { start, generation, dir, open: Mutex::new(Weak::new()) }
+        Segment {
+            start,
+            generation,
+            dir,
+            untimed: Arc::new(Mutex::new(Untimed::UNKNOWN)),
+            open: Mutex::new(Weak::new()),
+        }
     }
 
     pub(crate) fn name(&self) -> SegmentName {
@@ -306,8 +315,8 @@ impl<D: Disk> Segment<D> {
         };
         let index = Mutex::new(KnownIndex { entries, known_from, rebuilt: false });
         let header = SegmentHeader { identity: *identity, generation: self.generation, start: self.start };
-        let index_path = self.index_path();
-        let open = Arc::new(OpenSegment { file, path, header, index_path, index_name, ended, index });
+        let (index_path, untimed) = (self.index_path(), Arc::clone(&self.untimed));
+        let open = Arc::new(OpenSegment { file, path, header, index_path, index_name, ended, index, untimed });
         *slot = Arc::downgrade(&open);
         open
     }
@@ -333,12 +342,20 @@ impl<D: Disk> OpenSegment<D> {
     /// Notes a frame that was written at `position`.
     pub(crate) fn note(&self, frame: &DirectFrame, position: u64) {
         lock(&self.index).entries.note_direct(frame, position);
+        lock(&self.untimed).note(frame, position);
     }
 
     /// Forgets the index at and above `position`: a write there failed, or a truncation ended the
     /// segment there.
     pub(crate) fn forget_from(&self, position: u64) {
         lock(&self.index).entries.truncate(position);
+        let mut untimed = lock(&self.untimed);
+        untimed.inspected = untimed.inspected.min(position);
+    }
+
+    /// Loads or rebuilds the part of the index that isn't in memory.
+    pub(crate) fn load_index(&self, disk: &D) {
+        self.entry(disk, |_| false);
     }
 
     /// A walk over the frames up to `end`, from the last index entry for which `choose` returns
@@ -404,13 +421,14 @@ impl<D: Disk> OpenSegment<D> {
     /// reader that completes the index writes it. The file isn't synced: a torn one fails its
     /// checksum and is rebuilt. If another thread is writing the file, nothing is done.
     pub(crate) fn save_index(&self, disk: &D) -> Result<(), StorageError> {
-        let entries = {
+        let mut entries = {
             let index = lock(&self.index);
             if index.known_from > SEGMENT_HEADER_BYTES as u64 {
                 return Ok(());
             }
             index.entries.clone()
         };
+        entries.timed_bytes = lock(&self.untimed).timed_bytes();
         let path = format!("{}.tmp", self.index_path);
         let file = match disk.create(&path) {
             Err(e) if e.kind() == io::ErrorKind::AlreadyExists => return Ok(()),
@@ -444,6 +462,7 @@ impl<D: Disk> OpenSegment<D> {
             return None;
         }
         index.truncate(below);
+        lock(&self.untimed).extend(index.timed_bytes.min(below), TimestampMs::NONE);
         Some(index)
     }
 

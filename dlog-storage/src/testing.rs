@@ -46,6 +46,13 @@ impl FrameMaker {
         self.frame(FrameKind::Records, times.len() as u32, payload)
     }
 
+    /// As [`FrameMaker::records`], with this value as the header's greatest timestamp.
+    pub(crate) fn records_claiming(&mut self, times: &[i64], greatest: i64) -> Frame {
+        let right = self.clone().records(times, 60);
+        let payload = batch::stamp_max_timestamp(&right.payload, TimestampMs(greatest));
+        self.frame(FrameKind::Records, right.record_count, payload)
+    }
+
     /// A frame with one record, whose bytes differ from frame to frame and from sector to sector.
     pub(crate) fn filled(&mut self, value_bytes: usize) -> Frame {
         let (index, term) = (self.at.index.next().0, self.term.0);

@@ -4,7 +4,7 @@ use crate::context::NodeContext;
 use crate::replicas::ReplicaHandle;
 use crate::service::lookup;
 use crate::service::report::REPORT_TIMEOUT;
-use dlog_core::{BatchHeader, LogId, NodeId, Offset, TimestampMs};
+use dlog_core::{BatchHeader, LogId, NodeId, Offset, TimestampMs, batch};
 use dlog_protocol::v1::{LogPlace, UnreadRecords};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -27,8 +27,8 @@ fn behind(handle: &ReplicaHandle, place: LogPlace) -> UnreadRecords {
     let next = Offset(place.offset).max(log_start);
     let first = handle.reader().filter(|_| next < high_watermark).and_then(|reader| {
         let read = reader.read_batches(next, high_watermark, 1).ok()?;
-        let header = BatchHeader::decode(read.batches.first()?).ok()?;
-        Some(header.max_timestamp).filter(|at| *at != TimestampMs::NONE)
+        let first = read.batches.first()?;
+        Some(batch::greatest_timestamp(&BatchHeader::decode(first).ok()?, first)).filter(|at| *at != TimestampMs::NONE)
     });
     UnreadRecords {
         place: Some(place),

@@ -6,8 +6,9 @@ use crate::gate::Operation;
 use crate::replicas::ReplicaHandle;
 use crate::service::errors::{from_storage, shutting_down};
 use crate::service::offsets;
+use bytes::Bytes;
 use dlog_core::error::ErrorDetail;
-use dlog_core::{Offset, Term, TimestampMs, batch};
+use dlog_core::{BatchHeader, Offset, Term, TimestampMs, batch};
 use dlog_storage::{LogReader, OsDisk, StorageError};
 use kafka_protocol::messages::list_offsets_request::ListOffsetsPartition;
 use kafka_protocol::messages::list_offsets_response::{ListOffsetsPartitionResponse, ListOffsetsTopicResponse};
@@ -119,8 +120,8 @@ fn find_time(reader: &LogReader<OsDisk>, what: i64, end: Offset) -> Result<Optio
     };
     let Some(offset) = offset else { return Ok(None) };
     let read = reader.read_batches(offset, end, 1)?;
-    let records = read.batches.first().and_then(|first| batch::decode_records(first).ok());
-    let record = records.into_iter().flatten().flatten().find(|record| record.offset == offset);
-    let time = record.map_or(TimestampMs::NONE, |record| record.record.timestamp);
+    let time_in =
+        |first: &Bytes| batch::timestamps(&BatchHeader::decode(first).ok()?, first).find(|(at, _)| *at == offset);
+    let time = read.batches.first().and_then(time_in).map_or(TimestampMs::NONE, |(_, time)| time);
     Ok(Some(Found { offset, time, term: reader.term_of(offset) }))
 }

@@ -1,0 +1,184 @@
+//! Searches a log by the timestamps of its records.
+//!
+//! Segments and their indexes know the greatest timestamp that batches have in their headers. That
+//! leaves out batches without one, so a search also asks for those ([`crate::untimed`]).
+
+use super::{LogReader, READ_BYTES_MAX};
+use crate::disk::Disk;
+use crate::error::StorageError;
+use crate::segment::OpenSegment;
+use crate::view::{SegmentView, View};
+use dlog_core::batch::{self, BatchHeader};
+use dlog_core::limits::SEGMENT_BYTES_DEFAULT;
+use dlog_core::{Frame, FrameKind, Offset, TimestampMs};
+use std::cmp::Reverse;
+use std::ops::Range;
+
+/// Of the segments that were complete before the wanted time, so many bytes are still inspected for
+/// untimed batches, since a producer's clock may be ahead. Without this limit, the first search
+/// after an upgrade would read the whole log.
+const EARLY_BYTES_INSPECTED: u64 = SEGMENT_BYTES_DEFAULT;
+
+/// A segment in which a search has to look.
+struct Candidate<'a, D: Disk> {
+    segment: &'a SegmentView<D>,
+    /// Whether to look for untimed batches, if that wasn't done before.
+    inspect: bool,
+}
+
+impl<D: Disk> LogReader<D> {
+    /// The first readable record below `bound` whose timestamp is `at` or later. The result is
+    /// exact, even if timestamps aren't in order. A record that can't be decoded is returned if its
+    /// batch may have such a timestamp.
+    ///
+    /// # Errors
+    /// [`StorageError::Corrupt`] if the search meets damage; [`StorageError::Io`].
+    pub fn offset_for_time(&self, at: TimestampMs, bound: Offset) -> Result<Option<Offset>, StorageError> {
+        self.shared.with_view(|view| {
+            let range = view.log_start..bound;
+            for Candidate { segment, inspect } in candidates(view, at, bound) {
+                let untimed = self.shared.greatest_untimed(segment, inspect)?;
+                if segment.greatest_time.max(untimed) < at {
+                    continue;
+                }
+                let by_index = untimed < at;
+                let found =
+                    self.shared.in_segment(segment, |open| self.time_in(open, segment, at, by_index, &range))?;
+                if found.is_some() {
+                    return Ok(found);
+                }
+            }
+            Ok(None)
+        })
+    }
+
+    fn time_in(
+        &self,
+        open: &OpenSegment<D>,
+        segment: &SegmentView<D>,
+        at: TimestampMs,
+        by_index: bool,
+        range: &Range<Offset>,
+    ) -> Result<Option<Offset>, StorageError> {
+        // All records before such an entry are too early, or below the log start.
+        let walk = open.walk_to(&self.shared.disk, segment.end, self.chunk(0), |entry| {
+            (by_index && entry.greatest_time_before < at) || entry.offset <= range.start
+        });
+        // The search is long only if timestamps aren't in order.
+        let mut walk = walk.growing(READ_BYTES_MAX);
+        // Every batch is checked, even if it is skipped: only the batch's own CRC covers its
+        // greatest timestamp.
+        while let Some((_, frame)) = walk.next_checked(|_| true)? {
+            if frame.base_offset >= range.end {
+                break;
+            }
+            if let Some(offset) = first_at(&frame, at, range.start) {
+                return Ok(Some(offset).filter(|offset| *offset < range.end));
+            }
+        }
+        Ok(None)
+    }
+
+    /// The first record with the greatest timestamp of all readable records below `bound`; `None`
+    /// if there are no records. Reads at least one whole segment.
+    ///
+    /// # Errors
+    /// [`StorageError::Corrupt`] if the search meets damage; [`StorageError::Io`].
+    pub fn offset_of_greatest_time(&self, bound: Offset) -> Result<Option<Offset>, StorageError> {
+        // An earlier version may have stored a header whose greatest timestamp no record has.
+        for trust_headers in [true, false] {
+            let greatest = self.shared.with_view(|view| self.greatest_time(view, bound, trust_headers))?;
+            if greatest == TimestampMs::NONE {
+                break;
+            }
+            if let Some(offset) = self.offset_for_time(greatest, bound)? {
+                return Ok(Some(offset));
+            }
+        }
+        Ok(None)
+    }
+
+    fn greatest_time(&self, view: &View<D>, bound: Offset, trust_headers: bool) -> Result<TimestampMs, StorageError> {
+        let in_headers = view.segments_from(|_| false).map(|segment| segment.greatest_time).max();
+        let mut segments = Vec::new();
+        for Candidate { segment, inspect } in candidates(view, in_headers.unwrap_or(TimestampMs::NONE), bound) {
+            segments.push((segment.greatest_time.max(self.shared.greatest_untimed(segment, inspect)?), segment));
+        }
+        segments.sort_by_key(|(at_most, _)| Reverse(*at_most));
+        let (range, mut greatest) = (view.log_start..bound, TimestampMs::NONE);
+        for (at_most, segment) in segments {
+            // The segment's greatest timestamp may come from a truncated frame, so it is only an
+            // upper bound.
+            if at_most <= greatest {
+                break;
+            }
+            let found = self.shared.in_segment(segment, |open| {
+                let walk =
+                    open.walk_to(&self.shared.disk, segment.end, self.chunk(0), |entry| entry.offset <= range.start);
+                let (mut walk, mut greatest) = (walk.growing(READ_BYTES_MAX), TimestampMs::NONE);
+                while let Some((_, frame)) = walk.next_checked(|_| true)?.filter(|(_, frame)| frame.base_offset < bound)
+                {
+                    greatest = greatest.max(greatest_in(&frame, &range, trust_headers).unwrap_or(greatest));
+                }
+                Ok(greatest)
+            })?;
+            greatest = greatest.max(found);
+        }
+        Ok(greatest)
+    }
+}
+
+/// The segments with readable records below `bound`, for a search for the time `at`.
+fn candidates<D: Disk>(view: &View<D>, at: TimestampMs, bound: Offset) -> impl Iterator<Item = Candidate<'_, D>> {
+    let readable = view.segments_from(|segment| segment.last.next_offset <= view.log_start);
+    let segments: Vec<_> = readable.take_while(|segment| segment.segment.start.next_offset < bound).collect();
+    let early: Vec<u64> = segments.iter().take_while(|segment| segment.written < at).map(|early| early.end).collect();
+    let first = first_inspected(&early);
+    segments.into_iter().enumerate().map(move |(number, segment)| Candidate { segment, inspect: number >= first })
+}
+
+/// The number of the first segment to inspect, given the sizes of the early ones.
+fn first_inspected(early: &[u64]) -> usize {
+    let mut bytes = 0;
+    let enough = early.iter().rposition(|size| {
+        bytes += size;
+        bytes >= EARLY_BYTES_INSPECTED
+    });
+    enough.unwrap_or(0)
+}
+
+/// The header of a frame's batch, if the batch has records at or above `floor`.
+fn header_of(frame: &Frame, floor: Offset) -> Option<BatchHeader> {
+    let has_some = frame.kind == FrameKind::Records && frame.next_offset() > floor;
+    has_some.then(|| BatchHeader::decode(&frame.payload).ok())?
+}
+
+/// The greatest timestamp of a batch's records in `range`.
+fn greatest_in(frame: &Frame, range: &Range<Offset>, trust_header: bool) -> Option<TimestampMs> {
+    let header = header_of(frame, range.start)?;
+    if trust_header && frame.base_offset >= range.start && frame.next_offset() <= range.end {
+        return Some(batch::greatest_timestamp(&header, &frame.payload));
+    }
+    let inside = batch::timestamps(&header, &frame.payload).filter(|(offset, _)| range.contains(offset));
+    inside.map(|(_, time)| time).max()
+}
+
+/// The first record of a batch at or above `floor` whose timestamp is `at` or later, or may be.
+fn first_at(frame: &Frame, at: TimestampMs, floor: Offset) -> Option<Offset> {
+    let header = header_of(frame, floor)?;
+    if batch::greatest_timestamp(&header, &frame.payload) < at {
+        return None;
+    }
+    let mut unread = frame.base_offset;
+    for (offset, time) in batch::timestamps(&header, &frame.payload) {
+        if offset >= floor && time >= at {
+            return Some(offset);
+        }
+        unread = offset.plus(1);
+    }
+    (unread < frame.next_offset()).then(|| unread.max(floor))
+}
+
+#[cfg(test)]
+#[path = "by_time_tests.rs"]
+mod tests;
