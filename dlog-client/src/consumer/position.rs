@@ -3,7 +3,7 @@
 //! This module does no I/O, so that the simulator's readers can use it too.
 
 use bytes::Bytes;
-use dlog_core::batch::{BatchLimits, OffsetRecord, decode_records, validate};
+use dlog_core::batch::{BatchError, BatchLimits, OffsetRecord, Undecodable, decode_records, validate};
 use dlog_core::{Offset, TimestampMs};
 
 /// The range of one partition that is still to be read.
@@ -27,52 +27,55 @@ impl Position {
     }
 
     /// Checks an answer's batches and moves the position behind them. Adds their records, from the
-    /// next offset on, to `records`. On an error, the position is behind the last intact batch, and
-    /// `records` has the records up to there.
+    /// next offset on, to `records`. On an error, the position is at the first record that can't be
+    /// read, and `records` has those before it.
     ///
     /// # Errors
-    /// Says which batch is damaged or doesn't continue the last answer.
-    pub fn take(&mut self, batches: &[Bytes], records: &mut Vec<OffsetRecord>) -> Result<(), String> {
+    /// [`Unreadable`].
+    pub fn take(&mut self, batches: &[Bytes], records: &mut Vec<OffsetRecord>) -> Result<(), Unreadable> {
         for batch in batches {
-            let fresh = self.decode(batch)?;
-            for found in fresh.records {
-                if self.until_time.is_some_and(|at| found.record.timestamp >= at) {
-                    self.until = Some(found.offset);
-                }
-                if self.until.is_some_and(|until| found.offset >= until) {
-                    self.next = found.offset;
-                    return Ok(());
-                }
-                records.push(found);
+            if self.is_at_end() {
+                break;
             }
-            self.next = fresh.end;
+            let header = validate(batch, BatchLimits::HARD).map_err(|error| Unreadable::Damaged(error.to_string()))?;
+            let (first, end) = (header.base_offset, header.next_offset());
+            if first > self.next || end <= self.next {
+                return Err(Unreadable::Damaged(format!("a batch has offsets {first} to {end}, exclusive")));
+            }
+            // A control batch has no records for consumers.
+            if header.is_control() {
+                self.next = end;
+            } else if let Err(error) = self.take_records(batch, records) {
+                return Err(Unreadable::Undecodable(Undecodable { offset: self.next, next: end, error }));
+            }
         }
         Ok(())
     }
 
-    /// Decodes and checks one batch. Returns its records from the next offset on, or what is
-    /// damaged.
-    fn decode(&self, batch: &Bytes) -> Result<Fresh, String> {
-        let header = validate(batch, BatchLimits::HARD).map_err(|error| error.to_string())?;
-        let (first, end) = (header.base_offset, header.next_offset());
-        if first > self.next || end <= self.next {
-            return Err(format!("a batch has offsets {first} to {end}, exclusive"));
+    fn take_records(&mut self, batch: &Bytes, records: &mut Vec<OffsetRecord>) -> Result<(), BatchError> {
+        let mut decoded = decode_records(batch)?;
+        decoded.skip_to(self.next)?;
+        while !self.is_at_end()
+            && let Some(found) = decoded.next().transpose()?
+        {
+            if self.until_time.is_some_and(|at| found.record.timestamp >= at) {
+                self.until = Some(found.offset);
+            } else {
+                self.next = found.offset.plus(1);
+                records.push(found);
+            }
         }
-        let mut records = Vec::new();
-        // A control batch has no records for consumers.
-        if !header.is_control() {
-            let mut decoded = decode_records(batch).map_err(|error| error.to_string())?;
-            decoded.skip_to(self.next).map_err(|error| error.to_string())?;
-            records = decoded.collect::<Result<_, _>>().map_err(|error| error.to_string())?;
-        }
-        Ok(Fresh { records, end })
+        Ok(())
     }
 }
 
-/// The part of a batch that wasn't read yet.
-struct Fresh {
-    records: Vec<OffsetRecord>,
-    end: Offset,
+/// Why a batch of an answer can't be read.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Unreadable {
+    /// It is damaged, or doesn't continue the last answer. Another replica may have it intact.
+    Damaged(String),
+    /// It is as its producer sent it, so another try can't help.
+    Undecodable(Undecodable),
 }
 
 #[cfg(test)]
@@ -93,7 +96,7 @@ mod tests {
         (0..count).map(batch).collect()
     }
 
-    fn taken(position: &mut Position, batches: &[Bytes]) -> Result<Vec<u64>, String> {
+    fn taken(position: &mut Position, batches: &[Bytes]) -> Result<Vec<u64>, Unreadable> {
         let mut records = Vec::new();
         position.take(batches, &mut records)?;
         Ok(records.iter().map(|found| found.offset.0).collect())

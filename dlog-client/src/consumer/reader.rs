@@ -2,7 +2,7 @@
 
 mod stream;
 
-use super::position::Position;
+use super::position::{Position, Unreadable};
 use super::range::Range;
 use super::turns::{Choice, Turns};
 use super::{ConsumedRecord, ConsumerOptions, OnGap, jumped};
@@ -16,8 +16,8 @@ use crate::offsets::{Marks, OffsetsQuery};
 use crate::retry::{Next, Tries};
 use bytes::Bytes;
 use dlog_core::batch::OffsetRecord;
-use dlog_core::limits::CONSUME_ANSWER_BYTES_MAX;
-use dlog_core::{ErrorCode, Offset, PartitionIndex};
+use dlog_core::limits::{CONSUME_ANSWER_BYTES_MAX, MIB};
+use dlog_core::{ErrorCode, Header, Offset, PartitionIndex, Record};
 use dlog_protocol::v1;
 use std::collections::VecDeque;
 use std::pin::pin;
@@ -31,6 +31,9 @@ use tokio::time::Instant;
 const FINDING: Duration = Duration::from_secs(3);
 /// How long records may wait for the caller before the reader considers ending their stream.
 const UNREAD: Duration = Duration::from_secs(1);
+/// Bytes of decoded records after which they are handed on before the next batch is decoded. An
+/// answer may have thousands of batches that each decompress to megabytes.
+const CHUNK_BYTES: usize = 8 * MIB;
 
 /// Records of one answer.
 #[derive(Debug)]
@@ -202,19 +205,28 @@ impl Reader {
                 Err(error) => return Ended::Failed(error),
             };
             self.is_behind = self.has_more(&answer);
-            let mut records = VecDeque::new();
-            let taken = self.take(&answer.batches, &mut records);
-            // Intact records are passed on even if damaged ones follow. The next try begins after
-            // them.
-            if !records.is_empty() && !self.hand_on(records, &ahead, &mut stream, chunks).await {
-                return Ended::Done;
+            let mut batches = &answer.batches[..];
+            loop {
+                let mut records = VecDeque::new();
+                let taken = self.take(&mut batches, &mut records);
+                let has_records = !records.is_empty();
+                // Intact records are passed on even if damaged ones follow. The next try begins
+                // after them.
+                if has_records && !self.hand_on(records, &ahead, &mut stream, chunks).await {
+                    return Ended::Done;
+                }
+                if has_records || taken.is_ok() {
+                    self.progress(&answer);
+                }
+                match taken {
+                    Err(error) => return Ended::Failed(error),
+                    Ok(()) if self.position.is_at_end() => return Ended::Done,
+                    Ok(()) if batches.is_empty() => break,
+                    Ok(()) => {}
+                }
             }
-            self.progress(&answer);
-            match taken {
-                Err(error) => return Ended::Failed(error),
-                Ok(()) if self.position.is_at_end() => return Ended::Done,
-                Ok(()) if self.turns.goes_back(self.clock.now(), self.options.rack_recheck) => return Ended::Again,
-                Ok(()) => {}
+            if self.turns.goes_back(self.clock.now(), self.options.rack_recheck) {
+                return Ended::Again;
             }
             if !ahead.goes_on(self.is_behind) || stream.as_ref().is_some_and(RecordStream::is_wanted) {
                 return Ended::Again;
@@ -271,19 +283,48 @@ impl Reader {
         }
     }
 
-    /// Takes the new records of an answer. On an error the batches before the bad one were taken.
-    fn take(&mut self, batches: &[Bytes], records: &mut VecDeque<ConsumedRecord>) -> Result<(), Error> {
-        let mut found = Vec::new();
-        let taken = self.position.take(batches, &mut found);
-        let partition = self.partition.0;
-        let consumed = |found: OffsetRecord| ConsumedRecord { partition, offset: found.offset, record: found.record };
-        records.extend(found.into_iter().map(consumed));
-        taken.map_err(|text| {
-            let message = format!(
-                "what was read of {}/{partition} at offset {} is damaged: {text}",
-                self.topic.name, self.position.next
-            );
-            Error::rejected(ErrorCode::CorruptData, message)
-        })
+    /// Takes the new records of the first batches, about [`CHUNK_BYTES`] at most, and removes those
+    /// batches. On an error the records before the bad one were taken.
+    fn take(&mut self, batches: &mut &[Bytes], records: &mut VecDeque<ConsumedRecord>) -> Result<(), Error> {
+        let (partition, mut found, mut bytes) = (self.partition.0, Vec::new(), 0);
+        while bytes < CHUNK_BYTES
+            && let Some(batch) = batches.split_off(..1)
+        {
+            let taken = self.position.take(batch, &mut found);
+            for OffsetRecord { offset, record } in found.drain(..) {
+                bytes += decoded_bytes(&record);
+                records.push_back(ConsumedRecord { partition, offset, record });
+            }
+            taken.map_err(|error| self.unreadable(error))?;
+        }
+        Ok(())
     }
+
+    fn unreadable(&self, error: Unreadable) -> Error {
+        let (topic, partition, at) = (&self.topic.name, self.partition, self.position.next);
+        match error {
+            Unreadable::Damaged(text) => {
+                let message = format!("what was read of {topic}/{partition} at offset {at} is damaged: {text}");
+                Error::rejected(ErrorCode::CorruptData, message)
+            }
+            Unreadable::Undecodable(record) => {
+                let next = record.next;
+                let message = format!(
+                    "{topic}/{partition}: {record}. Go on there with `dlog consume {topic} -p {partition} --from {next}`, \
+                     or move a group there with `dlog group seek GROUP --topic {topic}:{partition} --to {next}`"
+                );
+                Error::rejected(ErrorCode::InvalidBatch, message)
+            }
+        }
+    }
+}
+
+/// About the memory that a decoded record holds.
+fn decoded_bytes(record: &Record) -> usize {
+    let bytes = |field: &Option<Bytes>| field.as_ref().map_or(0, Bytes::len);
+    let of_header = |header: &Header| size_of::<Header>() + header.key.len() + bytes(&header.value);
+    size_of::<Record>()
+        + bytes(&record.key)
+        + bytes(&record.value)
+        + record.headers.iter().map(of_header).sum::<usize>()
 }

@@ -5,6 +5,8 @@ use bytes::Bytes;
 use dlog_client::{Client, Consumer, ConsumerOptions, End, Error, ErrorCode, Offset, OnGap, Start};
 use dlog_core::{ErrorDetail, Stage};
 use dlog_protocol::status;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 use tonic::Status;
 
@@ -108,6 +110,41 @@ async fn damage_is_never_handed_on() {
     assert_eq!(text(consumer.next().await.expect("one").expect("whole").record.value), "good");
     assert_eq!(consumer.next().await.expect("one").expect_err("damaged").code(), ErrorCode::CorruptData);
     assert!(consumer.next().await.is_none(), "it ends after an error");
+}
+
+#[tokio::test]
+async fn a_malformed_record_ends_the_reader_at_its_offset() {
+    let fake = Fake::start(2, 1).await;
+    fake.fill(0, &["first"]);
+    fake.fill(0, &["second", "target", "hidden"]);
+    fake.fill(0, &["behind"]);
+    let asked = Arc::new(AtomicUsize::new(0));
+    let count = Arc::clone(&asked);
+    fake.on_consume(move |_, batch| {
+        let Some(value) = batch.windows(6).position(|window| window == b"target") else { return Ok(batch) };
+        count.fetch_add(1, Ordering::Relaxed);
+        let mut bytes = batch.to_vec();
+        // The value's length now reaches beyond its record. The checksum is made to match.
+        bytes[value - 1] = 0x7e;
+        Ok(dlog_core::batch::stamp_max_timestamp(&bytes, dlog_core::TimestampMs(1)))
+    });
+    let client = fake.client().await;
+    for follow in [false, true] {
+        let mut consumer = client.consumer(ConsumerOptions { follow, ..options() }).await.expect("there");
+        for value in ["first", "second"] {
+            assert_eq!(text(consumer.next().await.expect("one").expect("whole").record.value), value);
+        }
+        let error = consumer.next().await.expect("one").expect_err("malformed");
+        assert_eq!(error.code(), ErrorCode::InvalidBatch);
+        for part in [&format!("{TOPIC}/0: the record at offset 2"), "--from 4"] {
+            assert!(error.to_string().contains(part), "{error}");
+        }
+    }
+    assert_eq!(asked.load(Ordering::Relaxed), 2, "no other replica is asked");
+    let before = ConsumerOptions { to: Some(End::Offset(Offset(2))), ..options() };
+    assert_eq!(read_all(&client, before).await.expect("read"), ["first", "second"]);
+    let behind = ConsumerOptions { from: Start::Offset(Offset(4)), ..options() };
+    assert_eq!(read_all(&client, behind).await.expect("read"), ["behind"]);
 }
 
 #[tokio::test]

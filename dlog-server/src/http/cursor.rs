@@ -6,7 +6,8 @@ use super::search::Filter;
 use crate::records::format::{Format, RecordView};
 use bytes::Bytes;
 use dlog_client::Admin;
-use dlog_core::batch::{BatchError, BatchHeader, BatchLimits, OffsetRecord, decode_records, validate};
+use dlog_core::Offset;
+use dlog_core::batch::{BatchError, BatchHeader, BatchLimits, OffsetRecord, Undecodable, decode_records, validate};
 use dlog_core::error::ErrorCode;
 use dlog_core::limits::MIB;
 use std::collections::VecDeque;
@@ -56,6 +57,8 @@ pub struct Cursor {
     reached: Option<i64>,
     /// Whether that is the time of a wanted record for which there was no room.
     pub is_stuck: bool,
+    /// Whether the last scan ended before a record that can't be decoded. The next one fails.
+    pub is_blocked: bool,
     /// How many records the next fetch asks for.
     window: u64,
 }
@@ -90,7 +93,8 @@ impl Cursor {
             let count = self.window.clamp(1, end - start);
             let offsets = if wish.newest_first { end - count..end } else { start..start + count };
             let mut batches = admin.read_batches(&wish.topic, self.partition, offsets.clone(), FETCH_BYTES).await?;
-            let last = BatchHeader::decode(batches.last().map_or(&[], |batch| batch)).map_err(damaged)?;
+            let last =
+                BatchHeader::decode(batches.last().map_or(&[], |batch| batch)).map_err(corrupt).map_err(damaged)?;
             let got = last.next_offset().0.saturating_sub(offsets.start);
             let is_small = batches.iter().map(Bytes::len).sum::<usize>() < FETCH_BYTES / 4;
             self.window = if got < count { got / 2 } else { count << u32::from(is_small) };
@@ -107,25 +111,19 @@ impl Cursor {
 
     /// Looks at records until it has `count` wanted ones or `room` bytes of them. A cursor that is
     /// stuck takes its next record whatever the size. Returns the bytes that it has looked at.
-    pub fn scan(&mut self, batches: &[Bytes], wish: &Wish, count: usize, mut room: usize) -> Result<usize, BatchError> {
+    ///
+    /// # Errors
+    /// If a batch is damaged, or if the cursor is blocked.
+    pub fn scan(&mut self, batches: &[Bytes], wish: &Wish, count: usize, mut room: usize) -> Result<usize, Unreadable> {
         let mut looked_at = 0;
         for batch in batches {
-            let header = validate(batch, BatchLimits::HARD)?;
-            let mut records: Vec<OffsetRecord> = Vec::new();
-            if !header.is_control() {
-                let mut decoded = decode_records(batch)?;
-                let skipped = if wish.newest_first && wish.filter.is_none() {
-                    self.unread.end.saturating_sub(count as u64 + 1)
-                } else {
-                    0
-                };
-                decoded.skip_to(dlog_core::Offset(self.unread.start.max(skipped)))?;
-                let most = if wish.filter.is_some() { usize::MAX } else { count + 1 };
-                records = decoded.take(most).collect::<Result<_, _>>()?;
-                records.retain(|one| self.unread.contains(&one.offset.0));
-            }
+            let header = validate(batch, BatchLimits::HARD).map_err(corrupt)?;
+            let mut records = Vec::new();
+            let decoded = if header.is_control() { Ok(()) } else { self.decode(batch, wish, count, &mut records) };
             if wish.newest_first {
                 records.reverse();
+                // The records before a bad one come after it.
+                records.retain(|_| decoded.is_ok());
             }
             for one in &records {
                 let (offset, timestamp) = (one.offset.0, one.record.timestamp.0);
@@ -142,12 +140,50 @@ impl Cursor {
                 }
                 self.pass(wish, offset..offset + 1);
             }
+            if let Err(error) = decoded {
+                if std::mem::replace(&mut self.is_blocked, true) {
+                    return Err(self.undecodable(wish, &header, error));
+                }
+                break;
+            }
             self.pass(wish, header.base_offset.0..header.next_offset().0);
             if looked_at >= SCAN_BYTES {
                 break;
             }
         }
         Ok(looked_at)
+    }
+
+    /// Adds the unread records of a batch that a scan may need to `records`, up to the first error.
+    fn decode(
+        &self,
+        batch: &Bytes,
+        wish: &Wish,
+        count: usize,
+        records: &mut Vec<OffsetRecord>,
+    ) -> Result<(), BatchError> {
+        let mut decoded = decode_records(batch)?;
+        let is_all_wanted = wish.filter.is_none();
+        let skipped =
+            if wish.newest_first && is_all_wanted { self.unread.end.saturating_sub(count as u64 + 1) } else { 0 };
+        let first = self.unread.start.max(skipped).max(decoded.header().base_offset.0);
+        decoded.skip_to(Offset(first))?;
+        let unread = usize::try_from(self.unread.end.saturating_sub(first)).unwrap_or(usize::MAX);
+        for one in decoded.take(if is_all_wanted { unread.min(count + 1) } else { unread }) {
+            records.push(one?);
+        }
+        Ok(())
+    }
+
+    fn undecodable(&self, wish: &Wish, header: &BatchHeader, error: BatchError) -> Unreadable {
+        let (topic, partition, next) = (&wish.topic, self.partition, header.next_offset());
+        let (offset, way) = match wish.newest_first {
+            true => (self.unread.end.min(next.0) - 1, format!("to={}", header.base_offset)),
+            false => (self.unread.start, format!("from={next}")),
+        };
+        let record = Undecodable { offset: Offset(offset), next, error };
+        let text = format!("{topic}/{partition}: {record}. Go on with `partition={partition}&{way}`");
+        Unreadable(ErrorCode::InvalidBatch, text)
     }
 
     fn pass(&mut self, wish: &Wish, done: Range<u64>) {
@@ -157,8 +193,17 @@ impl Cursor {
     }
 }
 
-pub fn damaged(error: BatchError) -> Problem {
-    Problem::new(StatusCode::INTERNAL_SERVER_ERROR, ErrorCode::CorruptData, format!("a batch can't be read: {error}"))
+/// Why a batch can't be read.
+#[derive(Debug)]
+pub struct Unreadable(ErrorCode, String);
+
+fn corrupt(error: BatchError) -> Unreadable {
+    Unreadable(ErrorCode::CorruptData, format!("a batch can't be read: {error}"))
+}
+
+/// The status is 500 whatever the code, since the request is not at fault.
+pub fn damaged(Unreadable(code, text): Unreadable) -> Problem {
+    Problem::new(StatusCode::INTERNAL_SERVER_ERROR, code, text)
 }
 
 fn shaped(wish: &Wish, partition: u32, OffsetRecord { offset, record }: &OffsetRecord) -> Vec<u8> {
@@ -195,7 +240,7 @@ fn cut(value: &Bytes, most: usize) -> Bytes {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use dlog_core::{BatchBuilder, Codec, Offset, Record, Term, TimestampMs, batch};
+    use dlog_core::{BatchBuilder, Codec, Record, Term, TimestampMs, batch};
     use proptest::prelude::*;
 
     fn batch_of(offsets: Range<u64>) -> Bytes {

@@ -30,7 +30,7 @@ impl Reader {
     pub fn take(&mut self, log: LogId, from: Offset, batches: &[Bytes]) -> Result<Offset, String> {
         let mut position = Position { next: from, ..Position::default() };
         let mut records = Vec::new();
-        position.take(batches, &mut records)?;
+        position.take(batches, &mut records).map_err(|error| format!("{error:?}"))?;
         let gapless = (from.0..).zip(&records).all(|(at, found)| found.offset.0 == at);
         if !gapless || from.plus(records.len() as u64) != position.next {
             return Err(format!("{} records came out from {from} to {}", records.len(), position.next));
