@@ -230,7 +230,7 @@ impl Producer {
         let name = topic_name(topic)?;
         ready_to_go(&mut record)?;
         let cost = cost(&record);
-        let (topic, room, deadline) = self.admit(&name, cost).await?;
+        let (topic, room, deadline) = self.admit(&name, partition, cost).await?;
         // No code below awaits, so a cancelled call can't take room without queueing its record.
         let partition = self.choose(&topic, partition, &record, cost)?;
         let (reply, answer) = oneshot::channel();
@@ -259,7 +259,8 @@ impl Producer {
             ready_to_go(record)?;
             all += cost(record);
         }
-        let (topic, mut room, deadline) = self.admit(&name, all).await?;
+        let highest = records.iter().filter_map(|(partition, _)| *partition).max();
+        let (topic, mut room, deadline) = self.admit(&name, highest, all).await?;
         let (call, deliveries) = Call::new(records.len());
         let mut queues: BTreeMap<PartitionIndex, Vec<Pending>> = BTreeMap::new();
         for (number, (partition, record)) in records.into_iter().enumerate() {
@@ -309,16 +310,23 @@ impl Producer {
     }
 
     /// Gets what records need before they can be queued: their topic, room for their cost, and
-    /// their deadline.
+    /// their deadline. `highest` is the highest partition that one of them names.
     async fn admit(
         &self,
         name: &TopicName,
+        highest: Option<u32>,
         cost: usize,
     ) -> Result<(Arc<Topic>, OwnedSemaphorePermit, MonotonicTime), Error> {
         let shared = &self.inner.shared;
         let at = shared.clock.now().plus(shared.options.timeout);
         let deadline = Deadline::at(shared.clock.instant(at));
-        let topic = shared.client.topic(name, shared.options.create_missing, deadline).await.map_err(Error::of_read)?;
+        let begun = tokio::time::Instant::now();
+        let mut topic =
+            shared.client.topic(name, shared.options.create_missing, deadline).await.map_err(Error::of_read)?;
+        if highest.is_some_and(|partition| partition as usize >= topic.partitions.len()) {
+            // The partition may have been added since the metadata was fetched.
+            topic = shared.client.refresh(name, false, begun, deadline).await.map_err(Error::of_read)?;
+        }
         let room = self.room(cost.min(shared.options.in_flight_bytes), at).await?;
         Ok((topic, room, at))
     }

@@ -99,6 +99,16 @@ async fn what_queues_meanwhile_is_a_batch() {
     assert_eq!(&sizes[..2], [1, 49]);
 }
 
+#[tokio::test]
+async fn a_partition_that_was_just_added_can_be_named() {
+    let fake = Fake::start(1, 1).await;
+    let (_client, producer) = producer(&fake, options()).await;
+    producer.send(TOPIC, Some(0), record(0)).await.expect("queued").await.expect("acked");
+    fake.set(|state| state.logs.push(Default::default()));
+    let delivered = producer.send(TOPIC, Some(1), record(1)).await.expect("queued").await.expect("acked");
+    assert_eq!(delivered.partition, 1);
+}
+
 /// Records of one call: a batch for each partition, one answer for all, and none goes if one can't.
 #[tokio::test]
 async fn what_is_given_together_goes_together() {
