@@ -106,6 +106,12 @@ impl Connections {
         self.on(Way { address: address.to_owned(), reading: Some(permit.connection()) }, deadline).await
     }
 
+    /// Opens a connection for streams of records that is neither shared nor kept.
+    pub(crate) async fn open_unshared(&self, address: &str, deadline: Deadline) -> Result<Channel, Error> {
+        let way = Way { address: address.to_owned(), reading: Some(0) };
+        self.open(&way, deadline.remaining(self.connect_timeout)).await
+    }
+
     async fn on(&self, way: Way, deadline: Deadline) -> Result<Connection, Error> {
         let slot = self.slots.lock().unwrap_or_else(PoisonError::into_inner).entry(way.clone()).or_default().clone();
         let mut slot = slot.lock().await;

@@ -44,6 +44,7 @@ mod clock;
 mod connection;
 mod consumer;
 mod deadline;
+mod direct;
 mod error;
 mod group;
 pub mod histogram;

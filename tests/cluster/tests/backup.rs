@@ -3,7 +3,7 @@
 
 use dlog_cluster_tests::cluster::partitions;
 use dlog_cluster_tests::process::Process;
-use dlog_cluster_tests::{Cluster, Ran, Random, Turn, short_or_full, verb, wait};
+use dlog_cluster_tests::{Cluster, Ran, Random, Turn, short_or_full, wait};
 use rustix::process::Signal;
 use serde_json::{Value, json};
 use std::path::Path;
@@ -119,12 +119,21 @@ fn run(cluster: &Cluster, verb: &str, dir: &Path, flags: &[&str]) -> Ran {
     ran
 }
 
+/// A closed cluster of one node whose commands log in by a token with the role `admin`.
+fn closed_with_token(dir: &Path) -> Cluster {
+    let mut cluster = Cluster::start_closed(dir, 1, &[]);
+    let login = dir.join("root.login");
+    cluster.dlog(["user", "create", "root", "--role", "admin", "--save"]).args([&login]).ok();
+    cluster.login = Some(login);
+    cluster
+}
+
 #[test]
 fn a_cluster_comes_back_in_another_and_later_records_follow() {
     let turn = Turn::take("backup");
     let mut random = Random::new("backup");
-    let source = Cluster::start_in(&turn.dir().join("source"), 3, &[]);
-    let target = Cluster::start_in(&turn.dir().join("target"), 1, &[]);
+    let source = Cluster::start_closed(&turn.dir().join("source"), 3, &[]);
+    let target = Cluster::start_closed(&turn.dir().join("target"), 1, &[]);
     let dir = turn.dir().join("backup");
     fill(&source, &mut random, short_or_full(4_000, 65_000));
     target.create_topic("other", 1, &[]);
@@ -169,7 +178,7 @@ fn a_cluster_comes_back_in_another_and_later_records_follow() {
 fn cut_off(cluster: &Cluster, verb: &str, dir: &Path, random: &mut Random) {
     let said = dir.with_extension(verb);
     for turn in 1.. {
-        let mut command = verb::command(&cluster.servers());
+        let mut command = crate::cli_verbs::command(cluster);
         let mut process = Process::start(command.args(["cluster", verb]).arg(dir), &said);
         let (start, after) = (Instant::now(), Duration::from_millis(random.below(100 * turn) as u64));
         let ended = wait::until("its moment comes, or its end", wait::LONG, || {
@@ -270,8 +279,7 @@ fn damage_and_other_content_are_refused_in_words() {
 fn a_group_goes_on_at_the_same_record_though_its_offset_is_another() {
     let turn = Turn::take("backup-groups");
     let mut random = Random::new("backup-groups");
-    let source = Cluster::start_in(&turn.dir().join("source"), 1, &[]);
-    let target = Cluster::start_in(&turn.dir().join("target"), 1, &[]);
+    let [source, target] = ["source", "target"].map(|name| closed_with_token(&turn.dir().join(name)));
     let dir = turn.dir().join("backup");
     fill(&source, &mut random, 3_000);
     let read = |cluster: &Cluster, topic: &str, flags: &[&str]| {

@@ -1,13 +1,23 @@
 //! The verbs of the command line on a cluster of three: each does what it says, and its JSON has
-//! the keys that scripts use.
+//! the keys that scripts use. Most tests run on a closed cluster, since what works there also works
+//! on an open one.
+
+mod logins;
 
 use dlog_cluster_tests::process::Process;
 use dlog_cluster_tests::{Cluster, Producing, Turn, Verb, verb, wait};
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::Value;
 use std::io::{BufRead, BufReader, Read, Write};
-use std::process::Stdio;
+use std::process::{Command, Stdio};
 use std::time::Duration;
+
+/// A command without arguments that asks this cluster with its login.
+pub(crate) fn command(cluster: &Cluster) -> Command {
+    let mut command = verb::command(&cluster.servers());
+    command.env("DLOG_LOGIN", cluster.login.clone().unwrap_or_default());
+    command
+}
 
 fn keys(value: &Value) -> Vec<&str> {
     value.as_object().map(|object| object.keys().map(String::as_str).collect()).unwrap_or_default()
@@ -24,7 +34,7 @@ fn assert_keys(value: &Value, expected: &[&str]) {
 #[test]
 fn alter_changes_settings_and_says_what_would() {
     let turn = Turn::take("cli-alter");
-    let cluster = Cluster::start(&turn, 3);
+    let cluster = Cluster::start_closed(turn.dir(), 3, &[]);
     cluster.create_topic("orders", 1, &["--config", "retention.ms=7d"]);
     let config = || cluster.describe("orders")["config"].clone();
     let before = config();
@@ -55,7 +65,7 @@ fn alter_changes_settings_and_says_what_would() {
 #[test]
 fn several_names_are_done_one_by_one() {
     let turn = Turn::take("cli-names");
-    let cluster = Cluster::start(&turn, 1);
+    let cluster = Cluster::start_closed(turn.dir(), 1, &[]);
     let dlog = |line: &str| cluster.dlog(line.split(' '));
     let names = |listed: &Value| -> Vec<String> {
         let names = listed.as_array().into_iter().flatten().filter_map(|topic| topic["name"].as_str());
@@ -88,7 +98,7 @@ fn several_names_are_done_one_by_one() {
 #[test]
 fn a_time_means_the_same_everywhere() {
     let turn = Turn::take("cli-times");
-    let cluster = Cluster::start(&turn, 1);
+    let cluster = Cluster::start_closed(turn.dir(), 1, &[]);
     cluster.create_topic("t", 1, &[]);
     let days: String = (1..=9).map(|day| format!("{{\"t\":\"2013-07-0{day}T00:00:00Z\"}}\n")).collect();
     cluster.dlog(["produce", "t", "--timestamp-json", "/t"]).stdin(days).ok();
@@ -111,7 +121,7 @@ fn a_time_means_the_same_everywhere() {
 #[test]
 fn leadership_goes_where_it_is_sent_and_stays() {
     let turn = Turn::take("cli-transfer");
-    let mut cluster = Cluster::start(&turn, 3);
+    let mut cluster = Cluster::start_closed(turn.dir(), 3, &[]);
     cluster.create_topic("orders", 2, &["--replicas", "3"]);
     cluster.create_topic("lone", 1, &["--replicas", "1"]);
     cluster.dlog(["produce", "orders", "-p", "0"]).stdin("a\nb\n").ok();
@@ -190,7 +200,7 @@ fn transfers_during_a_produce_fail_no_write() {
 #[test]
 fn every_json_has_its_keys() {
     let turn = Turn::take("cli-json");
-    let cluster = Cluster::start(&turn, 3);
+    let cluster = Cluster::start_closed(turn.dir(), 3, &[]);
     cluster.create_topic("a", 2, &[]);
     cluster.create_topic("b", 1, &[]);
     let report = cluster.dlog(["produce", "a", "-o", "json"]).stdin("1\n2\n3\n").ok().json();
@@ -247,7 +257,7 @@ fn every_json_has_its_keys() {
 #[test]
 fn produce_sends_what_its_flags_say() {
     let turn = Turn::take("cli-produce");
-    let cluster = Cluster::start(&turn, 3);
+    let cluster = Cluster::start_closed(turn.dir(), 3, &[]);
     cluster.create_topic("t", 2, &[]);
     let lines: String = (0..50).map(|n| format!("{{\"t\":{},\"n\":{n}}}\n", 1_357_035_300_000u64 + n)).collect();
     let mut expected = 0;
@@ -324,7 +334,7 @@ fn assert_backup_is_restored(cluster: &Cluster) {
 #[test]
 fn bench_measures_in_both_directions() {
     let turn = Turn::take("cli-bench");
-    let cluster = Cluster::start(&turn, 3);
+    let cluster = Cluster::start_closed(turn.dir(), 3, &[]);
     let figures =
         ["records_per_s", "mb_per_s", "p50_ms", "p99_ms", "p999_ms", "max_ms", "errors", "durability", "nodes"];
     let bench = |args: &[&str]| {
@@ -394,7 +404,7 @@ fn any_single_address_will_do() {
 #[test]
 fn a_closed_pipe_ends_every_printing_verb_silently() {
     let turn = Turn::take("cli-pipe");
-    let cluster = Cluster::start(&turn, 1);
+    let cluster = Cluster::start_closed(turn.dir(), 1, &[]);
     cluster.create_topic("t", 1, &[]);
     cluster.dlog(["produce", "t"]).stdin("some record\n".repeat(20_000)).ok();
     let log = cluster.log_dirs().into_values().flatten().next_back().expect("a replica").display().to_string();
@@ -413,7 +423,7 @@ fn a_closed_pipe_ends_every_printing_verb_silently() {
         &["completions", "bash"],
         &["bench", "latency", "--duration", "300ms"],
     ] {
-        let mut command = verb::command(&cluster.servers());
+        let mut command = command(&cluster);
         let mut child = command
             .args(args)
             .stdin(Stdio::null())
@@ -433,10 +443,10 @@ fn a_closed_pipe_ends_every_printing_verb_silently() {
 #[test]
 fn ctrl_c_reports_and_ends_with_130() {
     let turn = Turn::take("cli-interrupt");
-    let cluster = Cluster::start(&turn, 1);
+    let cluster = Cluster::start_closed(turn.dir(), 1, &[]);
     cluster.create_topic("t", 1, &[]);
     let start = |args: &[&str]| {
-        let mut command = verb::command(&cluster.servers());
+        let mut command = command(&cluster);
         command.args(args).stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
         command.spawn().unwrap_or_else(|e| panic!("can't run dlog: {e}"))
     };

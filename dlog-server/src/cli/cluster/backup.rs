@@ -11,7 +11,7 @@ use crate::exit::Exit;
 use crate::{out, units};
 use anyhow::{Context, bail};
 use dlog_client::v1::TopicSummary;
-use dlog_client::{Client, Error, ErrorCode, OffsetsQuery};
+use dlog_client::{Client, Error, ErrorCode};
 use dlog_core::{TopicId, TopicName};
 use jiff::Timestamp;
 use serde_json::{Value, json};
@@ -190,8 +190,7 @@ async fn one_partition(
     meter.add(file.has.bytes);
     let (mut until, mut log_start) = (None, None);
     loop {
-        let marks = replicas.client.admin().offsets(topic, &[partition], OffsetsQuery::default()).await?;
-        let marks = marks.into_iter().next().context("the leader told no offsets")?;
+        let marks = replicas.offsets().await?;
         let (until, next) = (*until.get_or_insert(marks.high_watermark), file.has.next_offset);
         if next > until {
             bail!("{topic}/{partition} ends at offset {until}, and its backup at {next}: give another directory");

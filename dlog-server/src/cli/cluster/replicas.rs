@@ -2,23 +2,21 @@
 //! byte for byte. The client library gives and takes records.
 
 use bytes::Bytes;
-use dlog_client::{Client, Error, ErrorCode, Stage};
+use dlog_client::{Client, Error, ErrorCode, OffsetsQuery, Stage};
 use dlog_core::TopicId;
 use dlog_core::batch::{BatchHeader, BatchLimits, validate};
 use dlog_core::error::ErrorDetail;
-use dlog_core::limits::{CONSUME_ANSWER_BYTES_MAX, GRPC_FRAME_BYTES, GRPC_STREAM_WINDOW_BYTES};
+use dlog_core::limits::CONSUME_ANSWER_BYTES_MAX;
 use dlog_protocol::v1::log_client::LogClient;
 use dlog_protocol::{Acks, TopicRef, services, status, v1};
 use std::collections::BTreeMap;
 use std::time::Duration;
 use tokio::time::Instant;
-use tonic::transport::{Channel, Endpoint};
+use tonic::transport::Channel;
 use tonic::{Request, Streaming};
 
-/// How long a node may take to be reached, and to be silent.
+/// How long a node may be silent.
 const ATTEMPT: Duration = Duration::from_secs(5);
-/// How often a connection that is silent is tried out.
-const KEEP_ALIVE: Duration = Duration::from_secs(2);
 /// Pause between two tries.
 const PAUSE: Duration = Duration::from_millis(50);
 
@@ -47,8 +45,9 @@ impl Patience {
     /// After a failed try: returns when it is time for the next.
     async fn again(&mut self, error: Error) -> Result<(), Error> {
         let since = *self.failing_since.get_or_insert_with(Instant::now);
-        // Another replica may have whole what one has damaged.
-        let may_pass = error.is_retryable() || error.code() == ErrorCode::CorruptData;
+        // Another replica may have an intact copy, and a node may not know an added partition yet.
+        let may_pass =
+            error.is_retryable() || matches!(error.code(), ErrorCode::CorruptData | ErrorCode::UnknownPartition);
         if !may_pass || since.elapsed() >= self.timeout {
             return Err(error);
         }
@@ -70,49 +69,73 @@ impl Replicas {
         Appender { replicas: self.clone(), config, leader: None }
     }
 
+    /// The leader's log start and high watermark, of this topic and no other with its name.
+    ///
+    /// # Errors
+    /// `unknown_topic` if it was deleted; `timeout`.
+    pub async fn offsets(&self) -> Result<v1::PartitionOffsets, Error> {
+        let mut patience = Patience { timeout: self.timeout, failing_since: None };
+        let admin = self.client.admin();
+        loop {
+            // The client finds topics by name in its cache, which may be older or newer than `id`.
+            let answer = admin.offsets(&self.topic, &[self.partition], OffsetsQuery::default()).await;
+            if admin.topic_id(&self.topic).await? == self.id {
+                match answer.map(|mut offsets| offsets.pop()) {
+                    Ok(Some(offsets)) => return Ok(offsets),
+                    Err(error) if error.code() != ErrorCode::UnknownPartition => return Err(error),
+                    _ => {}
+                }
+            }
+            self.locate().await?;
+            let text = format!("not every node knows {}/{} yet", self.topic, self.partition);
+            patience.again(rejected(ErrorCode::NotYetAvailable, text)).await?;
+        }
+    }
+
+    /// The partition's metadata, and the cluster's nodes.
+    async fn locate(&self) -> Result<(v1::PartitionMetadata, Vec<v1::Node>), Error> {
+        let mut request = v1::MetadataRequest { topics: Vec::from_iter(self.selector()), ..Default::default() };
+        loop {
+            let known = self.client.direct().metadata(request.clone()).await?;
+            let topic = known.topics.into_iter().find(|topic| topic.id == self.id.0);
+            match topic.map(|topic| topic.partitions.into_iter().find(|found| found.partition == self.partition)) {
+                Some(Some(partition)) => return Ok((partition, known.nodes)),
+                // The node may only lag.
+                _ if !request.fresh => request.fresh = true,
+                Some(None) => {
+                    let text = format!("there is no {}/{}", self.topic, self.partition);
+                    return Err(rejected(ErrorCode::UnknownPartition, text));
+                }
+                None => return Err(rejected(ErrorCode::UnknownTopic, format!("topic {} was deleted", self.topic))),
+            }
+        }
+    }
+
     /// Connects to the leader at turn 0, and then to one replica after the other.
     async fn connect(&self, turn: usize) -> Result<Channel, Error> {
-        let rejected = |code, text: String| Error::from(ErrorDetail::rejected(code, Stage::Client, text));
-        let (name, place) = (&self.topic, format!("{}/{}", self.topic, self.partition));
-        let known = self.client.admin().metadata(&[name], false).await?;
-        let topic = known.topics.into_iter().find(|topic| topic.id == self.id.0);
-        let topic = topic.ok_or_else(|| rejected(ErrorCode::UnknownTopic, format!("topic {name} was deleted")))?;
-        let partition = topic.partitions.into_iter().find(|partition| partition.partition == self.partition);
-        let partition =
-            partition.ok_or_else(|| rejected(ErrorCode::UnknownPartition, format!("there is no {place}")))?;
+        let (partition, nodes) = self.locate().await?;
         let node = match turn.checked_sub(1) {
             None => partition.leader,
             Some(turn) => partition.replicas.get(turn % partition.replicas.len().max(1)).copied(),
         };
-        let node = known.nodes.into_iter().find(|known| Some(known.id) == node);
-        let node = node.ok_or_else(|| rejected(ErrorCode::NoLeader, format!("nobody leads {place} just now")))?;
-        let endpoint = Endpoint::from_shared(format!("http://{}", node.client_address))
-            .map_err(|error| rejected(ErrorCode::Unavailable, format!("node {}: {error}", node.name)))?
-            .connect_timeout(ATTEMPT)
-            .tcp_nodelay(true)
-            .http2_keep_alive_interval(KEEP_ALIVE)
-            .keep_alive_timeout(KEEP_ALIVE)
-            .initial_stream_window_size(GRPC_STREAM_WINDOW_BYTES)
-            .initial_connection_window_size(GRPC_STREAM_WINDOW_BYTES)
-            .max_frame_size(GRPC_FRAME_BYTES);
-        endpoint
-            .connect()
-            .await
-            .map_err(|error| rejected(ErrorCode::Unavailable, format!("no connection to node {}: {error}", node.name)))
+        let Some(node) = nodes.into_iter().find(|known| Some(known.id) == node) else {
+            let text = format!("nobody leads {}/{} just now", self.topic, self.partition);
+            return Err(rejected(ErrorCode::NoLeader, text));
+        };
+        self.client.direct().connect(&node.client_address).await
     }
 
     fn selector(&self) -> Option<v1::TopicSelector> {
         Some((&TopicRef::Id(self.id)).into())
     }
 
-    /// A request that means this cluster and no other.
     fn request<T>(&self, message: T) -> Request<T> {
-        let mut request = Request::new(message);
-        if let Some(cluster_id) = self.client.cluster_id() {
-            cluster_id.attach(request.metadata_mut());
-        }
-        request
+        self.client.direct().request(message)
     }
+}
+
+fn rejected(code: ErrorCode, text: String) -> Error {
+    ErrorDetail::rejected(code, Stage::Client, text).into()
 }
 
 /// Makes one call, with a time limit.

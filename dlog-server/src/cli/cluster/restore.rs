@@ -16,7 +16,7 @@ use crate::exit::{Exit, ExitError};
 use crate::show::table;
 use crate::{out, units};
 use anyhow::{Context, bail};
-use dlog_client::Client;
+use dlog_client::{Client, ErrorCode};
 use dlog_core::{TopicId, TopicName};
 use filling::Filling;
 use plan::{Planner, TopicPlan, meanwhile};
@@ -121,8 +121,7 @@ impl Restore {
         let admin = self.client.admin();
         let there = admin.list_topics().await.context("can't list the topics")?;
         let there: BTreeSet<String> = there.into_iter().map(|topic| topic.name).collect();
-        let nodes = admin.nodes().await.context("can't list the nodes")?;
-        let nodes = nodes.iter().filter(|node| node.state != "decommissioning").count() as u32;
+        let nodes = usable_nodes(&self.client).await.context("can't list the nodes")?;
         let timeout = self.args.client.timeout();
         let planner = Planner { client: &self.client, archive: &self.archive, timeout, nodes };
         let (mut plans, mut refused) = (Vec::new(), Vec::new());
@@ -249,6 +248,18 @@ impl Restore {
         out::note(format!("restored {missing} records of {restored}{there}"));
         Ok(())
     }
+}
+
+/// How many nodes can hold replicas.
+async fn usable_nodes(client: &Client) -> Result<u32, dlog_client::Error> {
+    let count = match client.admin().nodes().await {
+        // A login without a role may create its topics, but doesn't see the nodes' states.
+        Err(error) if error.code() == ErrorCode::PermissionDenied => {
+            client.admin().metadata(&[], false).await?.nodes.len()
+        }
+        nodes => nodes?.iter().filter(|node| node.state != "decommissioning").count(),
+    };
+    Ok(count as u32)
 }
 
 fn damage_json(Damage { path, whole, why }: &Damage) -> Value {

@@ -10,7 +10,7 @@ use crate::cli::cluster::archive::batches::{Damage, Extent};
 use crate::cli::cluster::meter::Meter;
 use crate::cli::cluster::replicas::Replicas;
 use anyhow::{Context, bail};
-use dlog_client::{ErrorCode, OffsetsQuery};
+use dlog_client::ErrorCode;
 use dlog_core::ProducerId;
 use dlog_core::batch::{BatchHeader, ProducerSequence, stamp_producer};
 use std::collections::BTreeMap;
@@ -60,7 +60,7 @@ impl Filling {
     pub async fn run(self) -> anyhow::Result<Option<Damage>> {
         let mut stuck = (0, Instant::now());
         loop {
-            let end = self.high_watermark().await?;
+            let end = self.replicas.offsets().await?.high_watermark;
             if end >= self.has.records {
                 return Ok(None);
             }
@@ -75,12 +75,6 @@ impl Filling {
             }
             tokio::time::sleep(PAUSE).await;
         }
-    }
-
-    async fn high_watermark(&self) -> anyhow::Result<u64> {
-        let Replicas { client, topic, partition, .. } = &self.replicas;
-        let marks = client.admin().offsets(topic, &[*partition], OffsetsQuery::default()).await?;
-        Ok(marks.first().context("the leader told no offsets")?.high_watermark)
     }
 
     /// Writes from this record on, until all are there or another batch was faster.

@@ -1,0 +1,151 @@
+//! Every command works on a closed cluster that has records, by certificate and by token.
+
+use dlog_cluster_tests::{Cluster, Turn, Verb};
+use std::io::{BufRead, BufReader, Read, Write};
+use std::net::TcpStream;
+use std::path::Path;
+use std::process::Stdio;
+
+/// Commands that send no request to a cluster.
+const LOCAL: [&str; 13] = [
+    "dev",
+    "serve",
+    "cert new",
+    "cert node",
+    "cert admin",
+    "login show",
+    "bench disk",
+    "inspect segment",
+    "inspect journal",
+    "inspect log",
+    "verify",
+    "completions",
+    "version",
+];
+
+/// All other commands, in an order that works. `ME` is a name of this round, `./` its folder.
+const REMOTE: &[&str] = &[
+    "topic create ME",
+    "topic alter ME --partitions 2",
+    "produce ME -p 1",
+    "consume ME --group ME",
+    "offsets ME",
+    "topic list",
+    "topic describe ME",
+    "topic trim ME -p 1 --to 1 --yes",
+    "group list",
+    "group describe ME",
+    "group seek ME --topic ME --to earliest",
+    "cluster backup ./backup --topic ME",
+    "group delete ME --yes",
+    "topic delete ME --yes",
+    "cluster restore ./backup",
+    "partition list",
+    "partition transfer ME/0 --to n1",
+    "partition move ME/0 --replicas n1 --dry-run",
+    "placement",
+    "user create ME --save ./first.login",
+    "user grant ME --read ME",
+    "user revoke ME --read ME",
+    "user quota ME --produce 1MiB",
+    "user list",
+    "user describe ME",
+    "token create ME --save ./second.login",
+    "token list",
+    "token revoke TOKEN",
+    "user delete ME --yes",
+    "cert revoke 0101010101010101010101010101010101010101010101010101010101010101 --dry-run",
+    "cert show SERVER",
+    "audit",
+    "node list",
+    "node describe n1",
+    "node undrain n1",
+    "node recommission n1",
+    "cluster status",
+    "cluster health",
+    "cluster finish-upgrade",
+    "cluster open --dry-run",
+    "bench produce --duration 100ms --warm-up 0s",
+    "bench latency --duration 100ms --warm-up 0s",
+    "bench consume --duration 100ms --topic ME",
+];
+
+/// Commands that the cluster judges and refuses as unsafe, since it has only one node.
+const UNSAFE: [&str; 3] = ["node drain n1", "node decommission n1", "node remove n1 --force"];
+
+/// The commands that `--help` lists, from these words on.
+fn commands(words: &[&str]) -> Vec<String> {
+    let help = Verb::new("", words).args(["--help"]).ok();
+    let listed = help.text().lines().skip_while(|line| *line != "Commands:").skip(1);
+    let names =
+        listed.take_while(|line| !line.is_empty()).filter_map(|line| line.strip_prefix("  ")?.split(' ').next());
+    let names = Vec::from_iter(names.filter(|name| !["", "help"].contains(name)));
+    match words {
+        _ if names.is_empty() => vec![words.join(" ")],
+        [] => names.iter().flat_map(|name| commands(&[name])).collect(),
+        _ => names.iter().map(|name| format!("{} {name}", words.join(" "))).collect(),
+    }
+}
+
+#[test]
+fn every_command_is_listed_here() {
+    let all = commands(&[]);
+    assert!(all.len() > REMOTE.len(), "{all:?}");
+    for command in all {
+        let mut lines = LOCAL.iter().chain(REMOTE).chain(&UNSAFE).chain(&["console", "cluster close"]);
+        assert!(lines.any(|line| format!("{line} ").starts_with(&format!("{command} "))), "add `{command}`");
+    }
+}
+
+#[test]
+fn every_command_works_by_certificate_and_by_token() {
+    let turn = Turn::take("cli-logins");
+    let mut cluster = Cluster::start_closed(turn.dir(), 1, &[]);
+    let token = turn.dir().join("root.login");
+    cluster.dlog(["user", "create", "root", "--role", "admin", "--save"]).args([&token]).ok();
+    run_all(&cluster, "certificate", turn.dir());
+    // Closing takes a certificate on purpose, so that nobody is locked out.
+    cluster.dlog(["cluster", "close", "--yes"]).ok();
+    cluster.login = Some(token);
+    run_all(&cluster, "token", turn.dir());
+    cluster.finish();
+}
+
+fn run_all(cluster: &Cluster, name: &str, dir: &Path) {
+    let dir = dir.join(name);
+    std::fs::create_dir(&dir).expect("a folder");
+    let word = |word: &str| match word {
+        "SERVER" => cluster.servers(),
+        "TOKEN" => {
+            let login = dlog_client::Login::read(dir.join("second.login")).expect("a login");
+            login.token().expect("a token").id().to_owned()
+        }
+        _ => word.replace("ME", name).replace("./", &format!("{}/", dir.display())),
+    };
+    for line in REMOTE {
+        cluster.dlog(line.split(' ').map(word)).stdin("trimmed\nkept\n").ok();
+    }
+    for line in UNSAFE {
+        cluster.dlog(line.split(' ')).run().expect_code(11);
+    }
+    assert!(cluster.dlog(["consume", name]).ok().text().ends_with("kept\n"), "the restore brought it back");
+    assert!(through_console(cluster, &format!("/v1/topics/{name}/records")).contains("kept"));
+}
+
+/// The answer of `dlog console` to a GET.
+fn through_console(cluster: &Cluster, path: &str) -> String {
+    let mut command = super::command(cluster);
+    let mut console = command.args(["console", "--port", "0"]).stdout(Stdio::piped()).spawn().expect("it starts");
+    let mut output = BufReader::new(console.stdout.take().expect("piped"));
+    let mut ask = || -> std::io::Result<String> {
+        let (mut link, mut answer) = (String::new(), String::new());
+        output.read_line(&mut link)?;
+        let (address, secret) = link.trim().trim_start_matches("http://").split_once("/#secret=").unwrap_or_default();
+        let mut socket = TcpStream::connect(address)?;
+        write!(socket, "GET {path} HTTP/1.0\r\nHost: {address}\r\nAuthorization: Bearer {secret}\r\n\r\n")?;
+        socket.read_to_string(&mut answer).map(|_| answer)
+    };
+    let answer = ask();
+    console.kill().and_then(|()| console.wait()).expect("it ends");
+    answer.expect("an answer")
+}
