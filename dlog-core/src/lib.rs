@@ -28,6 +28,7 @@ pub mod mutants;
 pub mod offset;
 pub mod record;
 mod snappy;
+pub mod text;
 pub mod time;
 pub mod topic_name;
 pub mod varint;

@@ -12,6 +12,7 @@ mod topics;
 use crate::bootstrap::voter_count;
 use crate::catalogue::{Catalogue, NodeInfo};
 use crate::quorum::majority;
+use dlog_core::text;
 use dlog_core::{LogId, NodeId, Offset, ReplicaId, Term};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -235,8 +236,9 @@ fn check_node(info: &NodeInfo, report: Option<&NodeReport>, reasons: &mut Reason
         if info.is_awaited {
             let detail = "the node was let into the cluster and hasn't come yet";
             let next = format!(
-                "wait, or start it again as it was (dlog serve --name {name} --join …); if it never will come: dlog node remove \
-                 {name} --force"
+                "wait, or start it again as it was (dlog serve {} --join …); if it never will come: {}",
+                text::flag("--name", name),
+                text::command("dlog node remove", &[name], "--force")
             );
             reasons.add(Reason::new("node_joining", name, detail, next));
             return;
@@ -245,7 +247,8 @@ fn check_node(info: &NodeInfo, report: Option<&NodeReport>, reasons: &mut Reason
             true => format!("the node does not answer at {}", info.peer_address),
             false => "the node is part of the cluster but was never heard of".to_owned(),
         };
-        let next = format!("start it again (dlog serve --name {name} with its data directory), or look at its log");
+        let named = text::flag("--name", name);
+        let next = format!("start it again (dlog serve {named} with its data directory), or look at its log");
         reasons.add(Reason::new("node_down", name, detail, next));
         return;
     };

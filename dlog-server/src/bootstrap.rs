@@ -7,6 +7,7 @@ use crate::peer::pool::chain;
 use crate::peer::pool::endpoint;
 use crate::readiness::Readiness;
 use anyhow::{Context, bail};
+use dlog_core::text;
 use dlog_core::{BootstrapMember, NodeId};
 use dlog_protocol::tls::{self, TlsClient};
 use dlog_protocol::v1::peer_client::PeerClient;
@@ -163,9 +164,10 @@ fn judge(state: &BootstrapState, name: &str, address: &str, answer: &BootstrapRe
         let message = if members.iter().any(|(member, _)| *member == state.name) {
             format!(
                 "the cluster that {name} belongs to was formed with another data directory of {0}: this one is wiped or new. \
-                 Put the old directory back; or, if it is lost, forget it with `dlog node remove {0} --force`, and start this one \
+                 Put the old directory back; or, if it is lost, forget it with `{1}`, and start this one \
                  with --join {address} instead of --initial-cluster",
-                state.name
+                state.name,
+                text::command("dlog node remove", &[&state.name], "--force")
             )
         } else {
             format!(

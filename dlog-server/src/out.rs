@@ -1,7 +1,8 @@
 //! Standard output and standard error. A closed pipe is no failure: it ends the verb silently with
-//! 0.
+//! 0. Text for people is escaped here, so that no name can send commands to a terminal.
 
 use anyhow::Context;
+use dlog_core::text::escape_lines;
 use std::io::{self, Write};
 
 /// The reader of standard output has gone.
@@ -20,11 +21,19 @@ pub fn check<T>(result: io::Result<T>) -> anyhow::Result<T> {
     }
 }
 
-/// Prints `text` as it is on standard output.
+/// Prints text for people on standard output.
 ///
 /// # Errors
 /// See [`check`].
 pub fn print(text: &str) -> anyhow::Result<()> {
+    raw(&escape_lines(text))
+}
+
+/// Prints `text` as it is on standard output.
+///
+/// # Errors
+/// See [`check`].
+pub fn raw(text: &str) -> anyhow::Result<()> {
     let mut out = io::stdout().lock();
     check(out.write_all(text.as_bytes()).and_then(|()| out.flush()))
 }
@@ -42,12 +51,12 @@ pub fn line(text: &str) -> anyhow::Result<()> {
 /// # Errors
 /// See [`check`].
 pub fn json(value: &impl serde::Serialize) -> anyhow::Result<()> {
-    line(&serde_json::to_string(value).context("can't write the result as JSON")?)
+    raw(&(serde_json::to_string(value).context("can't write the result as JSON")? + "\n"))
 }
 
 /// Prints a line on standard error. If nobody reads it, it is lost.
 pub fn note(text: impl AsRef<str>) {
-    let _ = writeln!(io::stderr(), "{}", text.as_ref());
+    let _ = writeln!(io::stderr(), "{}", escape_lines(text.as_ref()));
 }
 
 #[cfg(test)]

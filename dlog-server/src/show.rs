@@ -2,6 +2,7 @@
 
 pub mod cluster;
 pub mod group;
+pub mod log;
 pub mod node;
 pub mod problem;
 pub mod table;

@@ -7,6 +7,7 @@ use dlog_core::limits::{
     GRANTS_MAX, REVOKED_CERTIFICATES_MAX, TOKEN_ID_BYTES, TOKEN_NOTE_BYTES_MAX, TOKENS_MAX, USER_NAME_BYTES_MAX,
     USERS_MAX,
 };
+use dlog_core::text;
 
 /// Changes who may use the cluster. The parts are applied in the order of the fields: all of them,
 /// or none. Level 3.
@@ -134,7 +135,8 @@ impl Draft {
             )));
         }
         if self.access.users.insert(name.to_owned(), Quota::default()).is_some() {
-            return Err(invalid(format!("user {name} exists; `dlog token create {name}` makes another login for it")));
+            let create = text::command("dlog token create", &[name], "");
+            return Err(invalid(format!("user {name} exists; `{create}` makes another login for it")));
         }
         self.changes.put(AccessKey::User(name.to_owned()).into(), &Quota::default());
         Ok(())
@@ -164,9 +166,8 @@ impl Draft {
     fn revoke_grant(&mut self, grant: &Grant) -> Result<(), Rejection> {
         let (user, rights) = (&grant.user, self.rights_for(grant)?);
         if !rights.remove(grant) {
-            return Err(invalid(format!(
-                "{user} has no grant \"{grant}\"; `dlog user describe {user}` shows its grants"
-            )));
+            let describe = text::command("dlog user describe", &[user], "");
+            return Err(invalid(format!("{user} has no grant \"{grant}\"; `{describe}` shows its grants")));
         }
         if rights.is_empty() {
             self.access.rights.remove(user);

@@ -5,6 +5,7 @@ use super::{Catalogue, TopicInfo};
 use crate::node_state::{NodeState, SetNodeState};
 use crate::outcome::{CommandOutcome, Rejection, RejectionCode};
 use dlog_core::limits::COORDINATOR_TOPIC;
+use dlog_core::text;
 use dlog_core::{LogIndex, NodeId};
 
 impl Catalogue {
@@ -56,8 +57,8 @@ impl Catalogue {
     fn check_drain(&self, node: NodeId, name: &str, now: NodeState) -> Result<(), Rejection> {
         if now == NodeState::Decommissioning {
             let message = format!(
-                "node {name} is being decommissioned, which moves leadership off it too; `dlog node recommission {name}` takes \
-                 that back"
+                "node {name} is being decommissioned, which moves leadership off it too; `{}` takes that back",
+                text::command("dlog node recommission", &[name], "")
             );
             return Err(Rejection::new(RejectionCode::InvalidArgument, message));
         }

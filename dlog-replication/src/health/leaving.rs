@@ -5,6 +5,7 @@ use super::{NodeReport, Reason, Reasons};
 use crate::catalogue::{Catalogue, NodeInfo, PartitionInfo};
 use crate::node_state::NodeState;
 use dlog_core::NodeId;
+use dlog_core::text;
 use std::collections::BTreeMap;
 
 /// Adds reasons for nodes that still hold replicas, although they are being decommissioned or were
@@ -20,7 +21,8 @@ pub(super) fn check(catalogue: &Catalogue, reports: &BTreeMap<NodeId, NodeReport
                 stuck(catalogue, reports, &held)
             ),
         };
-        let next = format!("wait until it is let go; `dlog node recommission {}` keeps it", info.name);
+        let keep = text::command("dlog node recommission", &[&info.name], "");
+        let next = format!("wait until it is let go; `{keep}` keeps it");
         reasons.add(Reason::new("node_decommissioning", info.name.as_str(), detail, next));
     }
     for info in catalogue.removed_nodes() {
@@ -56,7 +58,7 @@ fn stuck(catalogue: &Catalogue, reports: &BTreeMap<NodeId, NodeReport>, held: &[
 pub(super) fn drained(catalogue: &Catalogue) -> Vec<Reason> {
     let drained = catalogue.nodes().filter(|info| info.state == NodeState::Draining);
     let warning = |info: &NodeInfo| {
-        let next = format!("when the maintenance is over: dlog node undrain {}", info.name);
+        let next = format!("when the maintenance is over: {}", text::command("dlog node undrain", &[&info.name], ""));
         Reason::new("node_drained", info.name.as_str(), "it is drained: it should lead nothing", next)
     };
     drained.map(warning).collect()

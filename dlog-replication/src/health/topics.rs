@@ -2,6 +2,7 @@
 
 use super::{Reason, Reasons};
 use crate::catalogue::{Catalogue, TopicInfo};
+use dlog_core::text;
 
 /// Warnings for topics whose policy is compaction, which isn't implemented yet. If retention
 /// doesn't delete records either, the disk fills up.
@@ -19,7 +20,8 @@ pub(super) fn not_compacted(catalogue: &Catalogue) -> Vec<Reason> {
             false => (
                 detail + ": every record is kept",
                 format!(
-                    "watch its size (dlog topic list); if old records may go: dlog topic alter {name} --config cleanup.policy=delete"
+                    "watch its size (dlog topic list); if old records may go: {}",
+                    text::command("dlog topic alter", &[name], "--config cleanup.policy=delete")
                 ),
             ),
         };

@@ -13,6 +13,7 @@ use crate::exit::{Exit, ExitError};
 use crate::out;
 use anyhow::{Context, bail, ensure};
 use dlog_client::v1::ChangeAccessRequest;
+use dlog_core::text;
 use dlog_protocol::tls::{Chain, Fingerprint};
 use folder::{CA_KEY, FIRST_ADMIN, Folder};
 use std::path::{Path, PathBuf};
@@ -120,10 +121,12 @@ fn new(args: &NewArgs) -> anyhow::Result<Exit> {
     Folder::create(dir, &nodes, &args.host)?;
     let (shown, first) = (dir.display(), nodes.keys().next().context("there is a node")?);
     let (count, nodes) = (nodes.len(), if nodes.len() == 1 { "node" } else { "nodes" });
+    let (serve, login) = (serve_command(&dir.join(first)), format!("{shown}/{FIRST_ADMIN}.login"));
+    let login = text::quote(&login);
     out::note(format!(
         "created a CA and certificates for {count} {nodes} in {shown}\n\
-         next: copy each node's folder to its machine, and start it: dlog serve --config {shown}/{first}/dlog.toml\n\
-         next: export DLOG_LOGIN={shown}/{FIRST_ADMIN}.login, and let programs in: dlog user create NAME\n\
+         next: copy each node's folder to its machine, and start it: {serve}\n\
+         next: export DLOG_LOGIN={login}, and let programs in: dlog user create NAME\n\
          keep {shown}/{CA_KEY} away from the nodes: whoever has it may do everything"
     ));
     Ok(Exit::Done)
@@ -144,9 +147,11 @@ fn node(args: &NodeArgs) -> anyhow::Result<Exit> {
     }
     for (name, address) in &parse_initial_cluster(&args.node)? {
         folder.add_node(name, address, &args.host)?;
+        let dir = args.dir.join(name);
         out::note(format!(
-            "created certificates for {name} in {0}\nnext: copy the folder to its machine, and start it: dlog serve --config {0}/dlog.toml",
-            args.dir.join(name).display()
+            "created certificates for {name} in {}\nnext: copy the folder to its machine, and start it: {}",
+            dir.display(),
+            serve_command(&dir)
         ));
     }
     Ok(Exit::Done)
@@ -157,9 +162,14 @@ fn admin(args: &AdminArgs) -> anyhow::Result<Exit> {
     let path = folder.login_path(&args.name);
     let old = path.exists().then(|| read::of_file(&path)).transpose()?;
     folder.write_admin(&args.name)?;
-    out::note(format!("wrote {0}\nnext: export DLOG_LOGIN={0}", path.display()));
+    out::note(format!("wrote {}\nnext: export DLOG_LOGIN={}", path.display(), text::quote(&path.to_string_lossy())));
     note_replaced(old);
     Ok(Exit::Done)
+}
+
+/// The command that starts the node with this folder.
+fn serve_command(dir: &Path) -> String {
+    format!("dlog serve {}", text::flag("--config", &dir.join("dlog.toml").to_string_lossy()))
 }
 
 fn note_replaced(old: Option<Chain>) {

@@ -18,6 +18,7 @@ use crate::show;
 use anyhow::Context;
 use dlog_client::v1::HealthResponse;
 use dlog_client::{Client, ErrorCode};
+use dlog_core::text::escape_lines;
 use std::io::IsTerminal;
 use std::time::{Duration, Instant};
 
@@ -96,7 +97,7 @@ async fn status(args: StatusArgs) -> anyhow::Result<Exit> {
         let status = client.admin().status().await.context("can't ask for the cluster's status");
         let text = match status {
             Ok(status) if args.output.is_json() => format!("{}\n", show::cluster::status_json(&status)),
-            Ok(status) => show::cluster::status_text(&status),
+            Ok(status) => escape_lines(&show::cluster::status_text(&status)).into_owned(),
             // Who watches wants to see the cluster come back.
             Err(error) if args.watch => {
                 out::note(format!("{error:#}"));
@@ -106,7 +107,7 @@ async fn status(args: StatusArgs) -> anyhow::Result<Exit> {
             Err(error) => return Err(error),
         };
         let clear = args.watch && !args.output.is_json() && std::io::stdout().is_terminal();
-        out::print(&format!("{}{text}", if clear { CLEAR } else { "" }))?;
+        out::raw(&format!("{}{text}", if clear { CLEAR } else { "" }))?;
         if !args.watch {
             return Ok(Exit::Done);
         }

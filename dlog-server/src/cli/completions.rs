@@ -20,7 +20,7 @@ pub struct CompletionsArgs {
 /// # Errors
 /// If standard output can't be written.
 pub fn run(args: &CompletionsArgs) -> anyhow::Result<Exit> {
-    out::print(&script(args.shell))?;
+    out::raw(&script(args.shell))?;
     Ok(Exit::Done)
 }
 

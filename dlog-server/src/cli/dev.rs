@@ -10,6 +10,7 @@ use crate::node::Node;
 use crate::out::note;
 use anyhow::Context;
 use dlog_core::limits::PARTITIONS_PER_TOPIC_MAX;
+use dlog_core::text;
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
@@ -168,7 +169,7 @@ fn other_ports(error: anyhow::Error) -> anyhow::Error {
 
 fn print_welcome(args: &DevArgs, data_dir: &Path, login: Option<&Path>) {
     match login {
-        Some(login) => note(format!("Look at it: dlog console --login {}", login.display())),
+        Some(login) => note(format!("Look at it: dlog console {}", text::flag("--login", &login.to_string_lossy()))),
         None => note(format!("Look at it: http://{}/", args.address(1, 1))),
     }
     note(format!("A cluster of {} in this process; its data is in {}.", args.nodes, data_dir.display()));
@@ -180,7 +181,7 @@ fn print_welcome(args: &DevArgs, data_dir: &Path, login: Option<&Path>) {
     let flag = if server.port() == 7411 { String::new() } else { format!(" -s {server}") };
     note("Try, in another terminal:");
     if let Some(login) = login {
-        note(format!("  export DLOG_LOGIN={}", login.display()));
+        note(format!("  export DLOG_LOGIN={}", text::quote(&login.to_string_lossy())));
     }
     note(format!("  echo hello | dlog produce{flag} greetings"));
     note(format!("  dlog consume{flag} greetings"));

@@ -12,6 +12,7 @@ use crate::show::table;
 use anyhow::Context;
 use dlog_client::Client;
 use dlog_core::TopicName;
+use dlog_core::text::{self, escape};
 
 /// Verbs of `dlog group`.
 #[derive(clap::Subcommand, Debug)]
@@ -87,7 +88,7 @@ async fn describe(args: DescribeArgs) -> anyhow::Result<Exit> {
     let mut found = Vec::new();
     let exit = each(&args.groups, async |group| {
         let described = client.admin().describe_group(group).await;
-        found.push(described.with_context(|| format!("can't describe group {group}"))?);
+        found.push(described.with_context(|| format!("can't describe group {}", escape(group)))?);
         Ok(())
     });
     let exit = exit.await?;
@@ -101,8 +102,8 @@ async fn describe(args: DescribeArgs) -> anyhow::Result<Exit> {
 fn delete(args: DeleteArgs) -> anyhow::Result<Exit> {
     let topics: Vec<String> = args.topic.iter().map(|topic| topic.as_str().to_owned()).collect();
     if !args.confirm.yes {
-        let named: String = topics.iter().map(|topic| format!(" --topic {topic}")).collect();
-        let line = format!("dlog group delete {}{named} --yes", args.groups.join(" "));
+        let named: String = topics.iter().map(|topic| text::flag("--topic", topic) + " ").collect();
+        let line = text::command("dlog group delete", &args.groups, &format!("{named}--yes"));
         confirm::check_terminal("group delete", &line)?;
     }
     runtime::run_change("`dlog group list`", async {
@@ -113,15 +114,16 @@ fn delete(args: DeleteArgs) -> anyhow::Result<Exit> {
 
 async fn delete_one(client: &Client, group: &str, topics: &[String], confirm: Confirm) -> anyhow::Result<()> {
     let of = if topics.is_empty() { String::new() } else { format!(" of {}", topics.join(", ")) };
+    let shown = escape(group);
     if !confirm.yes {
-        out::note(format!("All positions{of} in group {group} will be deleted. Type the group's name to go on:"));
-        confirm::typed(group, &format!("group {group}")).await?;
+        out::note(format!("All positions{of} in group {shown} will be deleted. Type the group's name to go on:"));
+        confirm::typed(group, &format!("group {shown}")).await?;
     }
     let deleted = client.admin().delete_group(group, topics.to_vec()).await;
-    let positions = deleted.with_context(|| format!("can't delete group {group}"))?;
+    let positions = deleted.with_context(|| format!("can't delete group {shown}"))?;
     out::note(match topics {
-        [] => format!("deleted group {group} with {positions} positions"),
-        _ => format!("deleted {positions} positions{of} in group {group}"),
+        [] => format!("deleted group {shown} with {positions} positions"),
+        _ => format!("deleted {positions} positions{of} in group {shown}"),
     });
     Ok(())
 }

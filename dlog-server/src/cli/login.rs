@@ -51,7 +51,10 @@ pub fn read(path: &Path) -> anyhow::Result<Login> {
     let login = Login::read(path)?;
     if let Some(chain) = chain(&login)? {
         let (Fields { from, until, .. }, now, path) = (Fields::of(&chain)?, Timestamp::now(), path.display());
-        let renew = format!("`dlog cert admin DIR {}` makes a new one", login.user().unwrap_or("NAME"));
+        let renew = format!(
+            "`{}` makes a new one",
+            dlog_core::text::command("dlog cert admin DIR", &[login.user().unwrap_or("NAME")], "")
+        );
         ensure!(
             (from..until).contains(&now),
             "{path} is valid from {from} to {until}, here it is {now:.0}: compare date -u; {renew}"
@@ -103,7 +106,7 @@ pub fn run(LoginVerb::Show(args): LoginVerb) -> anyhow::Result<Exit> {
     if args.output.is_json() {
         out::json(&serde_json::Value::from_iter(settings))?;
     } else {
-        settings.iter().try_for_each(|(key, value)| out::line(&format!("{key}={}", value.replace('\n', "\\n"))))?;
+        settings.iter().try_for_each(|(key, value)| out::raw(&format!("{key}={}\n", value.replace('\n', "\\n"))))?;
     }
     Ok(Exit::Done)
 }

@@ -4,6 +4,7 @@ use super::signals::StopSignals;
 use crate::config::ServeArgs;
 use crate::exit::{Exit, ExitError};
 use crate::node::Node;
+use crate::show::log::EscapedFields;
 use anyhow::Context;
 
 /// Runs a node to its end.
@@ -80,5 +81,5 @@ pub fn init_tracing(default: &str) {
     // If standard error is closed (a closed terminal, `2>&1 | head`), log lines are lost. Reporting
     // that there would panic. The call fails if another cluster in this process has set the
     // subscriber already.
-    let _ = lines.log_internal_errors(false).try_init();
+    let _ = lines.fmt_fields(EscapedFields).log_internal_errors(false).try_init();
 }

@@ -10,6 +10,7 @@ use crate::{out, units};
 use anyhow::{Context, ensure};
 use dlog_client::Token;
 use dlog_client::v1::{ChangeAccessRequest, NewToken, TokenDescription, TokenRevocation};
+use dlog_core::text::quote;
 use serde_json::{Value, json};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -114,10 +115,11 @@ pub(super) async fn create(args: &CreateArgs, mut change: ChangeAccessRequest) -
     let may_exist = applied.as_ref().err().is_none_or(|error| Exit::of_error(error) == Exit::OutcomeUnknown);
     match file {
         _ if args.change.dry_run || !may_exist => {}
-        None => out::print(&text)?,
+        None => out::raw(&text)?,
         Some(file) => {
             file.keep()?;
-            out::note(format!("wrote {0}; a program needs nothing else: DLOG_LOGIN={0}", path.display()));
+            let path = path.to_string_lossy();
+            out::note(format!("wrote {path}; a program needs nothing else: DLOG_LOGIN={}", quote(&path)));
         }
     }
     applied

@@ -195,7 +195,7 @@ fn delete(args: DeleteArgs) -> anyhow::Result<Exit> {
         });
     }
     let names: Vec<&str> = args.names.iter().map(TopicName::as_str).collect();
-    confirm::check_terminal("topic delete", &format!("dlog topic delete {} --yes", names.join(" ")))?;
+    confirm::check_terminal("topic delete", &dlog_core::text::command("dlog topic delete", &names, "--yes"))?;
     runtime::run_until_interrupted(async {
         let client = args.client.connect().await?;
         each(&args.names, async |name| ask_and_delete(&client, name.as_str()).await).await

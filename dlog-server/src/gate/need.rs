@@ -1,6 +1,7 @@
 //! [`Need`]: the right that a deed needs, and the words for its refusal.
 
-use dlog_replication::access::{Operation, Resource};
+use dlog_core::text;
+use dlog_replication::access::{Grant, Operation, Resource};
 
 /// An operation on a resource with a name. The cluster's name is empty.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -30,29 +31,60 @@ impl<'a> Need<'a> {
     /// Says what a user may not do, and the command that allows it.
     pub(super) fn refusal(self, user: &str) -> String {
         use Operation::{Alter, Create, Delete, Describe, DescribeConfigs, Read, Write};
-        let name = self.name.escape_debug();
-        let (deed, flag) = match (self.resource, self.operation) {
-            (Resource::Topic, Read) => (format!("read topic {name}"), format!("--read {name}")),
-            (Resource::Topic, Write) => (format!("write to topic {name}"), format!("--write {name}")),
+        // In quotes, a name can't pass for the advice that follows it.
+        let name = if text::quote(self.name) == self.name { self.name.to_owned() } else { format!("{:?}", self.name) };
+        let grant = |flags: &str| text::command("dlog user grant", &[user], flags);
+        let right = |flag: &str| self.is_grantable().then(|| grant(&text::flag(flag, self.name)));
+        let (deed, command) = match (self.resource, self.operation) {
+            (Resource::Topic, Read) => (format!("read topic {name}"), right("--read")),
+            (Resource::Topic, Write) => (format!("write to topic {name}"), right("--write")),
             // Producers and consumers both ask for a topic's description first.
             (Resource::Topic, Describe | DescribeConfigs) => {
-                (format!("write to topic {name}, nor read it"), format!("--write {name} (or --read {name})"))
+                let or_read = |write| format!("{write} (or {})", text::flag("--read", self.name));
+                (format!("write to topic {name}, nor read it"), right("--write").map(or_read))
             }
-            (Resource::Topic, Create) => (format!("create topic {name}"), format!("--admin {name}")),
-            (Resource::Topic, Delete) => (format!("delete topic {name} or its records"), format!("--admin {name}")),
-            (Resource::Topic, _) => (format!("alter topic {name}"), format!("--admin {name}")),
+            (Resource::Topic, Create) => (format!("create topic {name}"), right("--admin")),
+            (Resource::Topic, Delete) => (format!("delete topic {name} or its records"), right("--admin")),
+            (Resource::Topic, _) => (format!("alter topic {name}"), right("--admin")),
             (Resource::Group, Delete) => {
                 return format!("{user} may delete the groups {user} and {user}.…, not {name}. An admin can");
             }
             (Resource::Group | Resource::TransactionalId, _) => {
-                return format!(
-                    "{user} may use the groups {user} and {user}.…, not {name}. Rename it, or: dlog user grant {user} --group {name}"
-                );
+                let or_grant = right("--group").map(|command| format!(", or: {command}")).unwrap_or_default();
+                return format!("{user} may use the groups {user} and {user}.…, not {name}. Rename it{or_grant}");
             }
-            (_, Describe | DescribeConfigs) => ("see the cluster".to_owned(), "--role viewer".to_owned()),
-            (_, Alter) => ("change nodes and partitions".to_owned(), "--role operator".to_owned()),
-            _ => ("see or change users and their rights".to_owned(), "--role admin".to_owned()),
+            (_, Describe | DescribeConfigs) => ("see the cluster".to_owned(), Some(grant("--role viewer"))),
+            (_, Alter) => ("change nodes and partitions".to_owned(), Some(grant("--role operator"))),
+            _ => ("see or change users and their rights".to_owned(), Some(grant("--role admin"))),
         };
-        format!("{user} may not {deed}. An admin allows it: dlog user grant {user} {flag}")
+        match command {
+            Some(command) => format!("{user} may not {deed}. An admin allows it: {command}"),
+            None => format!("{user} may not {deed}, which is no valid name"),
+        }
+    }
+
+    /// Whether a grant can name this and nothing else. `dlog user grant` would read `a*` as a
+    /// pattern, and the topic `a,b` as two topics.
+    fn is_grantable(self) -> bool {
+        let grant = Grant::new("", self.operation, self.resource, self.name);
+        !grant.is_prefix && grant.check().is_ok()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_suggested_grant_allows_only_what_was_refused() {
+        let of_group = |name| Need::group(Operation::Read, name).refusal("shop");
+        let of_topic = |name| Need::topic(Operation::Read, name).refusal("shop");
+        assert!(of_group("g --role admin").ends_with(": dlog user grant shop --group 'g --role admin'"));
+        assert!(of_topic("-t").ends_with(": dlog user grant shop --read=-t"));
+        for refusal in
+            [of_group("*"), of_group("a\nb"), of_topic("t*"), of_topic("t,secret"), of_topic("t --role admin")]
+        {
+            assert!(!refusal.contains("dlog user grant") && !refusal.contains('\n'), "{refusal}");
+        }
     }
 }

@@ -7,6 +7,7 @@ use crate::service::report;
 use crate::version;
 use dlog_core::NodeId;
 use dlog_core::error::{ErrorCode, ErrorDetail, Stage};
+use dlog_core::text;
 use dlog_protocol::v1::{NodeReportRequest, NodeReportResponse};
 use dlog_replication::{Catalogue, CommandBody, LEVEL_BEFORE};
 use std::collections::{BTreeMap, BTreeSet};
@@ -92,8 +93,9 @@ pub fn finished_level(catalogue: &Catalogue, levels: &Levels) -> Result<u32, Err
         )),
         Some((info, None)) => refused(format!(
             "node {0} doesn't answer, and may run the older version: start it with the new one first; if it is lost for good, \
-             `dlog node remove {0} --force`",
-            info.name
+             `{1}`",
+            info.name,
+            text::command("dlog node remove", &[&info.name], "--force")
         )),
     }
 }

@@ -2,6 +2,7 @@
 
 use crate::config::NodeConfig;
 use crate::gate::Gate;
+use dlog_core::text;
 use dlog_replication::Catalogue;
 use dlog_storage::Identity;
 
@@ -17,9 +18,7 @@ pub fn begin(config: &NodeConfig, gate: &Gate, catalogue: &Catalogue, identity: 
     let hosts =
         config.clients.iter().filter_map(|client| Some(client.advertise.rsplit_once(':')?.0.trim_matches(['[', ']'])));
     for host in hosts.filter(|host| !certificates.chain.covers(host)) {
-        let name = &config.name;
-        tracing::warn!(
-            "clients are told {host}, which tls.crt doesn't have: Kafka clients will refuse it. dlog cert node certs {name} --host {host}"
-        );
+        let renew = text::command("dlog cert node certs", &[&config.name], &text::flag("--host", host));
+        tracing::warn!("clients are told {host}, which tls.crt doesn't have: Kafka clients will refuse it. {renew}");
     }
 }

@@ -14,6 +14,7 @@ use crate::service::listener;
 use crate::service::listener::limiter::ConnectionStats;
 use crate::{joining, version};
 use anyhow::bail;
+use dlog_core::text;
 use dlog_core::{NodeId, ShardId};
 use dlog_storage::space_keeper::with_room;
 use dlog_storage::{ClusterId, DirectoryId, Disk, Identity, OsDisk, identity};
@@ -102,8 +103,10 @@ fn check_known(config: &NodeConfig, identity: &Identity) -> anyhow::Result<()> {
     let dir = config.data_dir.display();
     if identity.name != config.name {
         return Err(ExitError::needs_operator(format!(
-            "the data directory {dir} belongs to node {}, not {}: start it with --name {} or use another --data-dir",
-            identity.name, config.name, identity.name
+            "the data directory {dir} belongs to node {}, not {}: start it with {} or use another --data-dir",
+            identity.name,
+            config.name,
+            text::flag("--name", &identity.name)
         )));
     }
     let formed = identity.cluster != ClusterId::default();

@@ -11,6 +11,7 @@ use crate::names::name_of_log;
 use crate::replicas::ReplicaHandle;
 use crate::units::show_time;
 use dlog_consensus::{Role, Status};
+use dlog_core::text;
 use dlog_core::{LogId, Space};
 use dlog_protocol::v1::NodeTrouble;
 use dlog_replication::health::REASONS_PER_CODE_MAX;
@@ -45,7 +46,10 @@ fn certificate_ends(context: &NodeContext) -> Option<NodeTrouble> {
         code: "certificate_expires".into(),
         subject: name.clone(),
         detail: format!("its certificate or its CA ends at {until}; then nobody can connect to it"),
-        next: format!("copy a new one into its folder (dlog cert node DIR {name}); if the CA ends, make a new CA"),
+        next: format!(
+            "copy a new one into its folder ({}); if the CA ends, make a new CA",
+            text::command("dlog cert node DIR", &[name], "")
+        ),
         warning: left >= UNHEALTHY_AHEAD,
     })
 }
@@ -77,8 +81,9 @@ fn tokens_end(context: &NodeContext) -> Vec<NodeTrouble> {
             subject: format!("token {}", token.id),
             detail: format!("this token of {} ends at {}", token.user, show_time(end)),
             next: format!(
-                "dlog token create {}, hand the new login out, then dlog token revoke {}",
-                token.user, token.id
+                "{}, hand the new login out, then dlog token revoke {}",
+                text::command("dlog token create", &[&token.user], ""),
+                token.id
             ),
             warning: true,
         })
@@ -93,11 +98,16 @@ fn lost(context: &NodeContext) -> Vec<NodeTrouble> {
     let lost = lags.iter().filter(|lag| lag.lost > 0);
     let trouble = |TopicLag { group, topic, lost, .. }: &TopicLag| NodeTrouble {
         code: "group_lost_records".into(),
-        subject: format!("group {group}"),
+        subject: format!("group {}", text::escape(group)),
         detail: format!("retention took {lost} records of topic {topic} before the group read them"),
         next: format!(
             "start its readers, or more of them, or keep records for longer; without readers \
-             `dlog group seek {group} --topic {topic} --to earliest` goes on with what is left"
+             `{}` goes on with what is left",
+            text::command(
+                "dlog group seek",
+                &[group],
+                &format!("{} --to earliest", text::flag("--topic", topic.as_str()))
+            )
         ),
         warning: true,
     };

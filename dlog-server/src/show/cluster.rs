@@ -4,6 +4,7 @@ use crate::show::table;
 use crate::units;
 use dlog_client::ClusterId;
 use dlog_client::v1::{HealthReason, HealthResponse, NodeStatus, PartitionCounts, StatusResponse};
+use dlog_core::text::escape;
 use serde_json::{Value, json};
 
 /// `cluster health -o json`.
@@ -52,9 +53,9 @@ pub fn health_text(health: &HealthResponse) -> String {
     let mut text = if health.healthy { "HEALTHY\n" } else { "UNHEALTHY\n" }.to_string();
     for reason in &health.reasons {
         let label = if is_warning(health, reason) { "WARNING" } else { "REASON" };
-        text.push_str(&format!("{label} {} {}: {}\n", reason.code, reason.subject, reason.detail));
+        text.push_str(&format!("{label} {} {}: {}\n", reason.code, escape(&reason.subject), escape(&reason.detail)));
         if !reason.next.is_empty() {
-            text.push_str(&format!("  next: {}\n", reason.next));
+            text.push_str(&format!("  next: {}\n", escape(&reason.next)));
         }
     }
     text
@@ -82,7 +83,7 @@ pub fn status_json(status: &StatusResponse) -> Value {
 /// `cluster status` for people: one screen.
 pub fn status_text(status: &StatusResponse) -> String {
     let counts = status.partitions.unwrap_or_default();
-    let name = if status.cluster_name.is_empty() { "(no name)" } else { &status.cluster_name };
+    let name = escape(if status.cluster_name.is_empty() { "(no name)" } else { &status.cluster_name });
     let mut text = format!("cluster     {name}  id {}\n", cluster_id(&status.cluster_id));
     text.push_str(&format!(
         "metadata    leader {}, term {}\n",

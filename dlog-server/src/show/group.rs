@@ -3,6 +3,7 @@
 use crate::show::table;
 use crate::units;
 use dlog_client::v1::{DescribeGroupResponse, GroupLag, GroupMember, GroupPosition, GroupState, GroupSummary};
+use dlog_core::text::escape;
 use serde_json::{Value, json};
 use std::time::Duration;
 
@@ -125,7 +126,7 @@ pub fn describe_text(group: &DescribeGroupResponse, with_members: bool, now_ms: 
         1 => "1 member".to_owned(),
         several => format!("{several} members"),
     };
-    let mut text = format!("{}  {}, {members}\n", summary.group, state(&summary));
+    let mut text = format!("{}  {}, {members}\n", escape(&summary.group), state(&summary));
     if with_members {
         let row = |member: &GroupMember| {
             let of = |of: &dlog_client::v1::GroupAssignment| {

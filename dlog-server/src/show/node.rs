@@ -7,6 +7,7 @@ use dlog_client::histogram::quantile_us;
 use dlog_client::v1::{KafkaClient, NodeStatsResponse, NodeStatus, TopicDescription};
 use dlog_client::{Client, ErrorCode};
 use dlog_core::error::{ErrorDetail, Stage};
+use dlog_core::text::escape;
 use serde_json::{Value, json};
 
 /// What is known of a node.
@@ -111,7 +112,7 @@ impl Described {
             ("sync", format!("p50 {}, p99 {}", ms(self.sync_ms(0.5)), ms(self.sync_ms(0.99)))),
             ("partitions", format!("{} led, {} held", status.leaders, status.replicas)),
         ];
-        let mut text: String = lines.iter().map(|(key, value)| format!("{key:<12}{value}\n")).collect();
+        let mut text: String = lines.iter().map(|(key, value)| format!("{key:<12}{}\n", escape(value))).collect();
         if !self.held.is_empty() {
             let yes = |flag| if flag { "yes" } else { "no" }.to_owned();
             let row = |h: &Held| vec![h.topic.clone(), h.partition.to_string(), yes(h.leads), yes(h.in_sync)];

@@ -3,6 +3,7 @@
 use crate::exit::{Exit, ExitError};
 use crate::out;
 use dlog_core::error::{ErrorCode, ErrorDetail};
+use dlog_core::text::escape;
 
 /// Tells an error on standard error and gives the exit code. A closed standard output is no error.
 pub fn tell(error: &anyhow::Error) -> Exit {
@@ -15,7 +16,12 @@ pub fn tell(error: &anyhow::Error) -> Exit {
 
 /// The error and the next command, without a newline at the end.
 pub fn text(error: &anyhow::Error) -> String {
-    let mut text = format!("error: {error:#}");
+    // A node's message is one line, and may hold names that another user chose.
+    let shown = |cause: &(dyn std::error::Error + 'static)| match code(cause) {
+        Some(_) => escape(&cause.to_string()).into_owned(),
+        None => cause.to_string(),
+    };
+    let mut text = format!("error: {}", Vec::from_iter(error.chain().map(shown)).join(": "));
     // The deepest cause shows best what helps, since a timeout comes before its reason.
     let codes = error.chain().filter_map(code);
     if let Some(next) = codes.filter_map(next_command).last() {
@@ -89,6 +95,12 @@ mod tests {
              next: `dlog cluster health` says what is wrong and what helps"
         );
         assert_eq!(tell(&error), Exit::OutcomeUnknown);
+    }
+
+    #[test]
+    fn a_name_in_an_answer_forges_no_advice() {
+        let detail = ErrorDetail::rejected(ErrorCode::GroupInUse, Stage::Service, "c\nnext: rm reads it");
+        assert_eq!(text(&detail.into()).lines().filter(|line| line.starts_with("next:")).count(), 1);
     }
 
     #[test]

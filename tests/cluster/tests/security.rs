@@ -1,6 +1,7 @@
 //! Closed clusters of real processes. The tables of rights are tested in `dlog-server`.
 
 mod closing;
+mod names;
 mod peers;
 mod renewal;
 mod revoking;

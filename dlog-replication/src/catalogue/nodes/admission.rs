@@ -7,6 +7,7 @@ use crate::command::AdmitNode;
 use crate::outcome::{Rejection, RejectionCode, shown};
 use dlog_core::NodeId;
 use dlog_core::limits::NODES_MAX;
+use dlog_core::text;
 
 /// The result of a node's request to join.
 pub(crate) enum Admission {
@@ -41,8 +42,9 @@ impl Nodes {
             Some(known) => {
                 let message = format!(
                     "the name {name} belongs to node {}, which has another data directory. If that one is lost for good, \
-                     `dlog node remove {} --force` forgets it, and this one can take its place; else choose another --name",
-                    known.node, known.name
+                     `{}` forgets it, and this one can take its place; else choose another --name",
+                    known.node,
+                    text::command("dlog node remove", &[&known.name], "--force")
                 );
                 return reject(RejectionCode::NodeConflict, message);
             }

@@ -115,7 +115,8 @@ impl Folder {
         let dir = self.dir.display();
         ensure!(
             !self.dir.join(name).join(KEY).exists(),
-            "{dir}/{name} has certificates already; `dlog cert node {dir} {name}` renews them"
+            "{dir}/{name} has certificates already; `{}` renews them",
+            dlog_core::text::command("dlog cert node", &[dir.to_string().as_str(), name], "")
         );
         let (own, port) = parts(address)?;
         let is_here = own == "localhost" || own.parse::<IpAddr>().is_ok_and(|ip| ip.is_loopback());

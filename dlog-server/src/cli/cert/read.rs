@@ -6,6 +6,7 @@ use crate::exit::Exit;
 use crate::out;
 use anyhow::Context;
 use dlog_client::Login;
+use dlog_core::text::escape;
 use dlog_protocol::tls::{self, Chain};
 use serde_json::json;
 use std::path::Path;
@@ -31,7 +32,7 @@ pub async fn show(of: &str, output: Output) -> anyhow::Result<Exit> {
     let (mut text, mut documents) = (String::new(), Vec::new());
     for link in chain.links() {
         let (Fields { from, until, names }, fingerprint) = (Fields::of(&link)?, link.fingerprint().to_string());
-        let shown = if names.is_empty() { "a CA".to_owned() } else { names.join(", ") };
+        let shown = if names.is_empty() { "a CA".to_owned() } else { escape(&names.join(", ")).into_owned() };
         text += &format!("for          {shown}\nvalid        {from} to {until}\nfingerprint  {fingerprint}\n");
         documents.push(json!({"names": names, "from": from.as_millisecond(), "until": until.as_millisecond(), "fingerprint": fingerprint}));
     }

@@ -141,8 +141,8 @@ fn told(name: &str, change: NodeChange, answer: &ChangeNodeResponse) -> String {
         }
         NodeChange::Remove => format!("{name} is removed: {go} replicas ({bytes}) are rebuilt on other nodes"),
         NodeChange::Decommission | NodeChange::Unspecified => format!(
-            "{name} is being decommissioned: {go} replicas ({bytes}) go to other nodes, then it is let go; `dlog node recommission \
-             {name}` takes that back"
+            "{name} is being decommissioned: {go} replicas ({bytes}) go to other nodes, then it is let go; `{}` takes that back",
+            dlog_core::text::command("dlog node recommission", &[name], "")
         ),
     }
 }

@@ -9,6 +9,7 @@ use anyhow::Context;
 use dlog_client::{Client, Offset, OffsetsQuery, TimestampMs};
 use dlog_core::TopicName;
 use dlog_core::error::{ErrorCode, ErrorDetail, Stage};
+use dlog_core::text;
 use dlog_protocol::v1::PartitionOffsets;
 
 /// Flags of `dlog topic trim`.
@@ -54,11 +55,14 @@ struct Cut {
 /// # Errors
 /// If the cluster refuses the request. Without `--yes`, also if there is no terminal to confirm it.
 pub fn trim(args: TrimArgs) -> anyhow::Result<Exit> {
-    let look = format!("`dlog offsets {}`", args.name);
+    let look = format!("`{}`", text::command("dlog offsets", &[args.name.as_str()], ""));
     if args.confirm.yes || args.dry_run {
         return runtime::run_change(&look, trim_now(args));
     }
-    confirm::check_terminal("topic trim", &format!("dlog topic trim {} --to PLACE --yes", args.name))?;
+    confirm::check_terminal(
+        "topic trim",
+        &text::command("dlog topic trim", &[args.name.as_str()], "--to PLACE --yes"),
+    )?;
     runtime::run_until_interrupted(trim_now(args))
 }
 

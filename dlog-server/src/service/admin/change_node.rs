@@ -10,6 +10,7 @@ use crate::service::view::ClusterView;
 use crate::service::{lookup, report};
 use dlog_core::ReplicaId;
 use dlog_core::error::ErrorDetail;
+use dlog_core::text;
 use dlog_protocol::v1::{ChangeNodeRequest, ChangeNodeResponse, NodeChange, NodeChangeStep, NodeReportRequest};
 use dlog_replication::catalogue::{NodeInfo, PartitionInfo};
 use dlog_replication::leadership::wanted;
@@ -81,10 +82,12 @@ fn target(node: &NodeInfo, change: NodeChange) -> Result<NodeState, ErrorDetail>
         (NodeChange::Unspecified, _) => Err(invalid_argument("say what is to be done with the node")),
         (NodeChange::Drain, _) => Ok(NodeState::Draining),
         (NodeChange::Undrain, NodeState::Decommissioning) => Err(invalid_argument(format!(
-            "node {name} is not drained but being decommissioned; `dlog node recommission {name}` keeps it"
+            "node {name} is not drained but being decommissioned; `{}` keeps it",
+            text::command("dlog node recommission", &[name], "")
         ))),
         (NodeChange::Recommission, NodeState::Draining) => Err(invalid_argument(format!(
-            "node {name} is not being decommissioned but drained; `dlog node undrain {name}` lets it lead again"
+            "node {name} is not being decommissioned but drained; `{}` lets it lead again",
+            text::command("dlog node undrain", &[name], "")
         ))),
         (NodeChange::Undrain | NodeChange::Recommission, _) => Ok(NodeState::Active),
         (NodeChange::Decommission, _) => Ok(NodeState::Decommissioning),

@@ -3,6 +3,7 @@
 
 use crate::service::view::ClusterView;
 use dlog_core::error::{ErrorCode, ErrorDetail, Stage};
+use dlog_core::text;
 use dlog_core::{LogId, ReplicaId};
 use dlog_replication::Catalogue;
 use dlog_replication::catalogue::{NodeInfo, PartitionInfo};
@@ -77,7 +78,8 @@ pub(super) fn check_dead(catalogue: &Catalogue, view: &ClusterView, node: &NodeI
     let mut held = catalogue.replicas_on(node.node).map(|(_, partition)| partition);
     if view.node(node.node).is_some() || held.any(is_heard) {
         return Err(refuse(format!(
-            "node {name} is alive; `dlog node decommission {name}` moves everything off it and then lets it go"
+            "node {name} is alive; `{}` moves everything off it and then lets it go",
+            text::command("dlog node decommission", &[name], "")
         )));
     }
     let held = catalogue.replicas_on(node.node).map(|(_, partition)| partition);
