@@ -15,19 +15,19 @@ use std::sync::Arc;
 /// The topic that a request names.
 ///
 /// # Errors
-/// `unknown_topic`; `not_leader` (retryable) for an id that is greater than all topic ids in this
-/// node's catalogue.
+/// `unknown_topic`; `not_leader` (retryable) for an id that this node's catalogue hasn't given out
+/// yet.
 pub fn topic<'a>(catalogue: &'a Catalogue, topic: &TopicRef) -> Result<&'a TopicInfo, ErrorDetail> {
     let unknown = |text: String| ErrorDetail::rejected(ErrorCode::UnknownTopic, Stage::Service, text);
     match topic {
-        TopicRef::Name(name) => catalogue
-            .topic_by_name(name.as_str())
-            .ok_or_else(|| unknown(format!("there is no topic {name}; `dlog topic create {name}` makes it"))),
+        TopicRef::Name(name) => catalogue.topic_by_name(name.as_str()).ok_or_else(|| {
+            let create = dlog_core::text::command("dlog topic create", &[name.as_str()], "");
+            unknown(format!("there is no topic {name}; `{create}` makes it"))
+        }),
         TopicRef::Id(id) => match catalogue.topic(*id) {
             Some(info) => Ok(info),
-            // Ids only rise, so an id that is greater than all known ones belongs to a newer topic:
-            // this node lags.
-            None if catalogue.topics().last().is_none_or(|last| last.topic < *id) => Err(ErrorDetail::rejected(
+            // Ids only rise, so one that this catalogue hasn't given out belongs to a newer topic.
+            None if !catalogue.was_topic_deleted(*id) => Err(ErrorDetail::rejected(
                 ErrorCode::NotLeader,
                 Stage::Service,
                 format!("this node doesn't know the topic with id {id} (yet); ask for its metadata again"),
@@ -173,6 +173,13 @@ pub(crate) mod tests {
         assert_eq!(find(TopicRef::Id(TopicId(1))).expect_err("deleted").code, ErrorCode::UnknownTopic);
         let newer = find(TopicRef::Id(TopicId(3))).expect_err("not known here");
         assert!(newer.is_retryable(), "this node may lag: {newer}");
+    }
+
+    #[test]
+    fn the_newest_topic_is_known_to_be_deleted_too() {
+        let mut catalogue = catalogue();
+        apply(&mut catalogue, CommandBody::DeleteTopic(DeleteTopic { name: "a".into(), ..DeleteTopic::default() }));
+        assert_eq!(topic(&catalogue, &TopicRef::Id(TopicId(2))).expect_err("deleted").code, ErrorCode::UnknownTopic);
     }
 
     #[test]
