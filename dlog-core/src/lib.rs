@@ -11,6 +11,7 @@
 pub mod acks;
 pub mod batch;
 mod batch_builder;
+pub mod batch_cut;
 mod batch_error;
 mod batch_records;
 mod batch_times;

@@ -9,6 +9,7 @@ mod meter;
 mod replicas;
 mod restore;
 mod side_by_side;
+mod topics;
 
 use super::args::{TIMEOUT_DEFAULT, WAIT_DEFAULT};
 use super::{ClientArgs, Output, access, runtime};

@@ -1,9 +1,12 @@
 //! `dlog cluster backup` and `dlog cluster restore`: every record comes back as it was, however
 //! often either is cut off; damage and other content are refused in words.
 
+mod changes;
+mod files;
+
 use dlog_cluster_tests::cluster::partitions;
 use dlog_cluster_tests::process::Process;
-use dlog_cluster_tests::{Cluster, Ran, Random, Turn, short_or_full, wait};
+use dlog_cluster_tests::{Cluster, Ran, Random, Turn, Verb, short_or_full, wait};
 use rustix::process::Signal;
 use serde_json::{Value, json};
 use std::path::Path;
@@ -110,6 +113,11 @@ fn assert_equal(source: &Cluster, target: &Cluster) {
         assert_eq!(source.describe(topic)["config"], target.describe(topic)["config"], "settings of {topic}");
         assert!(!ours.is_empty() || topic == EMPTY);
     }
+}
+
+/// A command whose words have no spaces.
+fn dlog(cluster: &Cluster, line: &str) -> Verb {
+    cluster.dlog(line.split(' '))
 }
 
 #[track_caller]
@@ -255,7 +263,7 @@ fn damage_and_other_content_are_refused_in_words() {
     }
     cluster.create_topic(MIXED, 3, &[]);
     cluster.dlog(["produce", MIXED, "-p", "1"]).stdin("another\n").ok();
-    let refused = ["nothing was restored", "topic mixed has other content there: partition 1", "dlog topic delete"];
+    let refused = ["nothing was restored", "topic mixed has other content there: partition 1", "another cluster"];
     run(&cluster, "restore", &dir, &[]).expect_code(11).expect_says(&refused);
     assert!(cluster.try_describe(STAMPED).is_err(), "nothing was written");
     let told = ["deleted and made again since its last backup"];

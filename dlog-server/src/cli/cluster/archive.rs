@@ -1,7 +1,7 @@
 //! The directory of a backup: its files, and the order in which they become durable.
 //!
 //! ```text
-//! cluster.json                 which cluster it is of
+//! cluster.json                 which cluster it is of, and what belongs to the backup
 //! groups.json                  how far consumer groups had come
 //! users.json                   users, their grants and quotas
 //! topics/NAME/topic.json       settings, and how much of each file below counts
@@ -12,32 +12,61 @@
 //! come from a backup that was cut off. The next one keeps their intact batches.
 
 pub mod batches;
+mod contents;
 pub mod groups;
-mod users;
+pub mod users;
 
 use crate::out;
 use anyhow::{Context, bail};
-use batches::Extent;
+use batches::{Batches, Extent};
+use contents::Contents;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
-use std::fs::{self, DirBuilder, File, TryLockError};
+use std::fs::{self, DirBuilder, File, OpenOptions, Permissions, TryLockError};
 use std::io::{ErrorKind, Write};
-use std::os::unix::fs::DirBuilderExt;
+use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 
 /// The version of the directory's layout.
 const VERSION: u32 = 1;
+/// Names that a directory may have and still count as empty: those of file systems and file
+/// managers, and that of a first backup that was interrupted at once.
+const IGNORED: [&str; 5] = ["lost+found", ".DS_Store", "Thumbs.db", "desktop.ini", "cluster.json.new"];
 
 /// `cluster.json`.
 #[derive(Serialize, Deserialize, Debug)]
 struct ClusterFile {
     version: u32,
     cluster_id: String,
+    contents: Option<Contents>,
+}
+
+impl ClusterFile {
+    fn new(cluster_id: &str, contents: Option<Contents>) -> ClusterFile {
+        ClusterFile { version: VERSION, cluster_id: cluster_id.to_owned(), contents }
+    }
+}
+
+/// A JSON file of a backup that is damaged or missing.
+#[derive(Debug, thiserror::Error)]
+#[error("{path} is damaged ({why})")]
+pub struct BadFile {
+    /// The file.
+    pub path: String,
+    /// What is wrong.
+    pub why: String,
+}
+
+impl BadFile {
+    /// The error for this file.
+    pub fn new(path: &Path, why: impl Into<String>) -> BadFile {
+        BadFile { path: path.display().to_string(), why: why.into() }
+    }
 }
 
 /// `topic.json`.
-#[derive(Serialize, Deserialize, Clone, Debug, PartialEq, Eq)]
+#[derive(Serialize, Deserialize, Clone, Debug, Default, PartialEq, Eq)]
 pub struct TopicFile {
     /// The topic's name.
     pub name: String,
@@ -51,6 +80,9 @@ pub struct TopicFile {
     pub backed_up_at: Option<String>,
     /// How much of each partition's file counts, in order.
     pub partitions: Vec<Extent>,
+    /// Each partition's log start at the newest backup; empty if version 0.2 made that.
+    #[serde(default)]
+    pub log_starts: Vec<u64>,
 }
 
 impl TopicFile {
@@ -65,7 +97,7 @@ impl TopicFile {
     }
 
     fn is_in_order(&self) -> bool {
-        (0..).zip(&self.partitions).all(|(number, has)| has.partition == number)
+        !self.partitions.is_empty() && (0..).zip(&self.partitions).all(|(number, has)| has.partition == number)
     }
 }
 
@@ -73,6 +105,10 @@ impl TopicFile {
 #[derive(Debug)]
 pub struct Archive {
     dir: PathBuf,
+    /// The id of the cluster that it is a backup of.
+    pub cluster_id: String,
+    /// `None` if only version 0.2 has written to it.
+    contents: Option<Contents>,
     _lock: File,
 }
 
@@ -84,29 +120,29 @@ impl Archive {
     pub fn for_backup(dir: &Path, cluster_id: &str) -> anyhow::Result<Archive> {
         let cannot = || format!("can't make {}", dir.display());
         DirBuilder::new().recursive(true).mode(0o700).create(dir).with_context(cannot)?;
-        let archive = Archive { dir: dir.to_owned(), _lock: lock(dir, File::try_lock)? };
+        let lock = lock(dir, File::try_lock)?;
         let path = dir.join("cluster.json");
-        match read_json::<ClusterFile>(&path)? {
+        let contents = match read_json::<ClusterFile>(&path)? {
             Some(known) => {
                 check_version(&path, known.version)?;
                 if known.cluster_id != cluster_id {
                     let (dir, other) = (dir.display(), known.cluster_id);
                     bail!("{dir} has a backup of cluster {other}, and this is {cluster_id}; give another directory");
                 }
+                known.contents
             }
             None => {
                 let names = names(dir)?;
-                // A new file system has a folder of its own.
-                let foreign = names.iter().find(|name| !["lost+found", "cluster.json.new"].contains(&name.as_str()));
+                let foreign = names.iter().find(|name| !IGNORED.contains(&name.as_str()) && !name.starts_with("._"));
                 if let Some(foreign) = foreign {
                     bail!("{} has no backup and isn't empty: it has {foreign}; give another directory", dir.display());
                 }
-                write_json(&path, &ClusterFile { version: VERSION, cluster_id: cluster_id.to_owned() })?;
+                write_json(&path, &ClusterFile::new(cluster_id, None))?;
+                None
             }
-        }
-        fs::create_dir_all(dir.join("topics")).with_context(cannot)?;
-        sync_dir(dir)?;
-        Ok(archive)
+        };
+        private_dir(&dir.join("topics"))?;
+        Ok(Archive { dir: dir.to_owned(), cluster_id: cluster_id.to_owned(), contents, _lock: lock })
     }
 
     /// The directory of a backup that is there. Nothing is written to it.
@@ -115,19 +151,12 @@ impl Archive {
     /// If it is none, or a backup works on it.
     pub fn for_restore(dir: &Path) -> anyhow::Result<Archive> {
         let path = dir.join("cluster.json");
-        let known: Option<ClusterFile> = read_json(&path)?;
-        let known =
-            known.with_context(|| format!("{} has no backup; `dlog cluster backup DIR` makes one", dir.display()))?;
-        check_version(&path, known.version)?;
-        Ok(Archive { dir: dir.to_owned(), _lock: lock(dir, File::try_lock_shared)? })
-    }
-
-    /// Names of the topics that it has something of, sorted.
-    ///
-    /// # Errors
-    /// If it can't be read.
-    pub fn topic_names(&self) -> anyhow::Result<Vec<String>> {
-        names(&self.dir.join("topics"))
+        let no_backup =
+            || format!("{} has no backup (no cluster.json); `dlog cluster backup DIR` makes one", dir.display());
+        let lock = dir.exists().then(|| lock(dir, File::try_lock_shared)).with_context(no_backup)??;
+        let ClusterFile { version, cluster_id, contents } = read_json(&path)?.with_context(no_backup)?;
+        check_version(&path, version)?;
+        Ok(Archive { dir: dir.to_owned(), cluster_id, contents, _lock: lock })
     }
 
     /// The saved description of a topic, if there is one.
@@ -135,10 +164,10 @@ impl Archive {
     /// # Errors
     /// If it can't be read, or isn't consistent.
     pub fn topic(&self, name: &str) -> anyhow::Result<Option<TopicFile>> {
-        let path = self.topic_dir(name).join("topic.json");
+        let path = self.topic_path(name);
         let topic: Option<TopicFile> = read_json(&path)?;
         if topic.as_ref().is_some_and(|topic| topic.name != name || !topic.is_in_order()) {
-            bail!("{} is damaged: its name isn't {name}, or its partitions aren't 0, 1, 2, …", path.display());
+            bail!(BadFile::new(&path, format!("its name isn't {name}, or its partitions aren't 0, 1, 2, …")));
         }
         Ok(topic)
     }
@@ -148,12 +177,26 @@ impl Archive {
     /// # Errors
     /// If it can't be written.
     pub fn write_topic(&self, topic: &TopicFile) -> anyhow::Result<()> {
-        let dir = self.topic_dir(&topic.name);
-        if !dir.exists() {
-            fs::create_dir(&dir).with_context(|| format!("can't make {}", dir.display()))?;
-            sync_dir(&self.dir.join("topics"))?;
+        private_dir(&self.topic_dir(&topic.name))?;
+        write_json(&self.topic_path(&topic.name), topic)
+    }
+
+    /// How many saved records of a partition come before an offset of the cluster that they came
+    /// from. A restore gives the record at that offset this number as its offset.
+    ///
+    /// # Errors
+    /// As [`Batches::records_before`].
+    pub fn records_before(&self, topic: &str, has: Extent, offset: u64) -> anyhow::Result<u64> {
+        if has.missed() == 0 || offset <= has.first_offset {
+            return Ok(offset.saturating_sub(has.first_offset).min(has.records));
         }
-        write_json(&dir.join("topic.json"), topic)
+        let path = self.partition_path(topic, has.partition);
+        Batches::open(&path, Extent::empty(has.partition), has.bytes)?.records_before(offset)
+    }
+
+    /// A topic's `topic.json`.
+    pub fn topic_path(&self, topic: &str) -> PathBuf {
+        self.topic_dir(topic).join("topic.json")
     }
 
     /// The file of a partition.
@@ -161,16 +204,21 @@ impl Archive {
         self.topic_dir(topic).join(format!("{partition}.batches"))
     }
 
-    fn topic_dir(&self, name: &str) -> PathBuf {
+    /// A topic's folder.
+    pub fn topic_dir(&self, name: &str) -> PathBuf {
         self.dir.join("topics").join(name)
     }
 }
 
-/// The names in a folder, sorted.
+/// The names in a folder, sorted; none if it is missing.
 fn names(dir: &Path) -> anyhow::Result<Vec<String>> {
     let cannot = || format!("can't read {}", dir.display());
+    let entries = match fs::read_dir(dir) {
+        Err(error) if error.kind() == ErrorKind::NotFound => return Ok(Vec::new()),
+        entries => entries.with_context(cannot)?,
+    };
     let mut names = Vec::new();
-    for entry in fs::read_dir(dir).with_context(cannot)? {
+    for entry in entries {
         names.push(entry.with_context(cannot)?.file_name().to_string_lossy().into_owned());
     }
     names.sort();
@@ -202,8 +250,7 @@ fn check_version(path: &Path, version: u32) -> anyhow::Result<()> {
 fn read_json<T: DeserializeOwned>(path: &Path) -> anyhow::Result<Option<T>> {
     match fs::read(path) {
         Ok(bytes) => {
-            let read = serde_json::from_slice(&bytes);
-            read.map(Some).with_context(|| format!("{} is damaged", path.display()))
+            serde_json::from_slice(&bytes).map(Some).map_err(|error| BadFile::new(path, error.to_string()).into())
         }
         Err(error) if error.kind() == ErrorKind::NotFound => Ok(None),
         Err(error) => Err(error).with_context(|| format!("can't read {}", path.display())),
@@ -214,7 +261,7 @@ fn read_json<T: DeserializeOwned>(path: &Path) -> anyhow::Result<Option<T>> {
 fn write_json(path: &Path, value: &impl Serialize) -> anyhow::Result<()> {
     let new = path.with_extension("json.new");
     let write = || -> anyhow::Result<()> {
-        let mut file = File::create(&new)?;
+        let mut file = private_file(&new, OpenOptions::new().create(true).truncate(true))?;
         file.write_all(&serde_json::to_vec_pretty(value)?)?;
         file.write_all(b"\n")?;
         file.sync_all()?;
@@ -222,6 +269,24 @@ fn write_json(path: &Path, value: &impl Serialize) -> anyhow::Result<()> {
         sync_dir(path.parent().unwrap_or(Path::new(".")))
     };
     write().with_context(|| format!("can't write {}", path.display()))
+}
+
+/// Opens a file for writing, and lets only its owner read it.
+fn private_file(path: &Path, options: &mut OpenOptions) -> std::io::Result<File> {
+    let file = options.write(true).mode(0o600).open(path)?;
+    // For a file that was there already. Some file systems have no modes, and refuse this.
+    let _ = file.set_permissions(Permissions::from_mode(0o600));
+    Ok(file)
+}
+
+/// Makes a folder if it is missing, and lets only its owner enter it.
+fn private_dir(dir: &Path) -> anyhow::Result<()> {
+    if dir.is_dir() {
+        let _ = fs::set_permissions(dir, Permissions::from_mode(0o700));
+        return Ok(());
+    }
+    DirBuilder::new().mode(0o700).create(dir).with_context(|| format!("can't make {}", dir.display()))?;
+    sync_dir(dir.parent().unwrap_or(Path::new(".")))
 }
 
 /// Makes names in a folder durable.
@@ -257,7 +322,15 @@ mod tests {
         assert_eq!(archive.topic("t").expect("readable"), None);
         let config = [("retention.ms".to_owned(), "5".to_owned())].into();
         let partitions = vec![Extent { partition: 0, bytes: 9, records: 2, first_offset: 3, next_offset: 5 }];
-        let topic = TopicFile { name: "t".into(), id: 7, replicas: 3, config, backed_up_at: None, partitions };
+        let topic = TopicFile {
+            name: "t".into(),
+            id: 7,
+            replicas: 3,
+            config,
+            backed_up_at: None,
+            partitions,
+            log_starts: vec![4],
+        };
         archive.write_topic(&topic).expect("written");
         assert_eq!(archive.topic("t").expect("readable"), Some(topic));
         assert_eq!(archive.topic_names().expect("readable"), ["t"]);

@@ -198,7 +198,8 @@ impl Growing {
     pub fn open(path: &Path, known: Extent) -> anyhow::Result<Growing> {
         let cannot = || format!("can't write {}", path.display());
         let mut options = OpenOptions::new();
-        let mut file = options.create(known.bytes == 0).truncate(false).write(true).open(path).with_context(cannot)?;
+        let mut file =
+            super::private_file(path, options.create(known.bytes == 0).truncate(false)).with_context(cannot)?;
         let end = file.metadata().with_context(cannot)?.len();
         if end < known.bytes {
             // Reading the file finds the damaged place.

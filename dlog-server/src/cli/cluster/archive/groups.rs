@@ -1,9 +1,14 @@
 //! `groups.json`: how far consumer groups had come.
 
-use super::{Archive, read_json, write_json};
+use super::{Archive, BadFile, TopicFile, read_json, write_json};
 use anyhow::Context;
 use dlog_client::{Client, ErrorCode};
+use dlog_core::text::escape;
 use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
+
+/// The file's name.
+const FILE: &str = "groups.json";
 
 /// A group's positions.
 #[derive(Serialize, Deserialize, Clone, Debug, PartialEq, Eq)]
@@ -19,6 +24,8 @@ pub struct GroupFile {
 pub struct PositionFile {
     /// The topic's name.
     pub topic: String,
+    /// The topic's id; `None` in files of version 0.2.
+    pub topic_id: Option<u64>,
     /// The partition.
     pub partition: u32,
     /// The next offset to read, in the cluster that it is of.
@@ -27,8 +34,15 @@ pub struct PositionFile {
     pub metadata: String,
 }
 
+impl PositionFile {
+    /// Whether it belongs to this topic, and not to another one that had its name.
+    pub fn is_in(&self, topic: &TopicFile) -> bool {
+        self.topic == topic.name && self.topic_id.is_none_or(|id| id == topic.id)
+    }
+}
+
 /// The positions of a cluster's groups. Read them before records are copied, so that no group is
-/// ahead of the copy.
+/// ahead of the copy. The cluster doesn't say the topics' ids.
 ///
 /// # Errors
 /// The cluster's error.
@@ -43,11 +57,12 @@ pub async fn of_cluster(client: &Client) -> anyhow::Result<Vec<GroupFile>> {
     for group in listed.into_iter().map(|summary| summary.group) {
         let described = match admin.describe_group(&group).await {
             Err(error) if error.code() == ErrorCode::UnknownGroup => continue,
-            described => described.with_context(|| format!("can't tell how far group {group} has come"))?,
+            described => described.with_context(|| format!("can't tell how far group {} has come", escape(&group)))?,
         };
         let positions = described.positions.into_iter().filter_map(|lag| lag.position);
         let positions = positions.map(|at| PositionFile {
             topic: at.topic,
+            topic_id: None,
             partition: at.partition,
             offset: at.offset,
             metadata: at.metadata,
@@ -61,50 +76,92 @@ impl Archive {
     /// Every group that it has positions of.
     ///
     /// # Errors
-    /// If that can't be read.
+    /// [`BadFile`], also if it is missing, since every backup writes it; that it can't be read.
     pub fn groups(&self) -> anyhow::Result<Vec<GroupFile>> {
-        Ok(read_json(&self.dir.join("groups.json"))?.unwrap_or_default())
+        let path = self.dir.join(FILE);
+        Ok(read_json(&path)?.ok_or_else(|| BadFile::new(&path, "the file is missing"))?)
     }
 
-    /// Saves and syncs the groups' positions in these topics. Positions in other topics stay.
+    fn groups_so_far(&self) -> anyhow::Result<Vec<GroupFile>> {
+        let known = read_json(&self.dir.join(FILE));
+        Ok(known
+            .context("can't update the committed offsets; move the file away to save them anew")?
+            .unwrap_or_default())
+    }
+
+    /// Drops the positions in topics whose folders were removed. Otherwise those without an id
+    /// would pass for positions in a new topic of the same name.
     ///
     /// # Errors
     /// If it can't be read or written.
-    pub fn write_groups(&self, groups: &[GroupFile], topics: &[&str]) -> anyhow::Result<()> {
-        let groups = merged(self.groups()?, groups, |topic| topics.contains(&topic));
-        write_json(&self.dir.join("groups.json"), &groups)
+    pub fn drop_stale_positions(&self) -> anyhow::Result<()> {
+        let known = self.groups_so_far()?;
+        let mut groups = known.clone();
+        groups.iter_mut().for_each(|group| group.positions.retain(|at| self.topic_dir(&at.topic).exists()));
+        if groups == known { Ok(()) } else { write_json(&self.dir.join(FILE), &groups) }
+    }
+
+    /// Saves and syncs the groups' positions in these topics. Positions in other topics stay, and
+    /// so do those of other groups unless `groups` are all that the cluster has.
+    ///
+    /// # Errors
+    /// If it can't be read or written.
+    pub fn write_groups(&self, groups: &[GroupFile], are_all: bool, topics: &[&TopicFile]) -> anyhow::Result<()> {
+        let ids = topics.iter().map(|topic| (topic.name.as_str(), topic.id)).collect();
+        write_json(&self.dir.join(FILE), &merged(self.groups_so_far()?, groups, are_all, &ids))
     }
 }
 
-/// The positions in chosen topics as they are now, all others as they were.
-fn merged(known: Vec<GroupFile>, now: &[GroupFile], is_chosen: impl Fn(&str) -> bool) -> Vec<GroupFile> {
-    let mut merged = known;
-    merged.iter_mut().for_each(|group| group.positions.retain(|at| !is_chosen(&at.topic)));
-    for group in now {
-        let positions = group.positions.iter().filter(|at| is_chosen(&at.topic)).cloned();
-        match merged.iter_mut().find(|known| known.group == group.group) {
-            Some(known) => known.positions.extend(positions),
-            None => merged.push(GroupFile { group: group.group.clone(), positions: positions.collect() }),
-        }
+/// The positions in the topics of `ids` as they are now, all others as they were.
+fn merged(known: Vec<GroupFile>, now: &[GroupFile], are_all: bool, ids: &BTreeMap<&str, u64>) -> Vec<GroupFile> {
+    let mut merged: BTreeMap<String, Vec<PositionFile>> =
+        known.into_iter().map(|group| (group.group, group.positions)).collect();
+    let is_other = |at: &PositionFile| !ids.contains_key(at.topic.as_str());
+    if are_all {
+        merged.values_mut().for_each(|positions| positions.retain(is_other));
     }
-    merged.retain(|group| !group.positions.is_empty());
-    merged.sort_by(|a, b| a.group.cmp(&b.group));
-    merged
+    let with_id = |at: &PositionFile| Some(PositionFile { topic_id: Some(*ids.get(at.topic.as_str())?), ..at.clone() });
+    for group in now {
+        let positions = merged.entry(group.group.clone()).or_default();
+        positions.retain(is_other);
+        positions.extend(group.positions.iter().filter_map(with_id));
+    }
+    merged.retain(|_, positions| !positions.is_empty());
+    merged.into_iter().map(|(group, positions)| GroupFile { group, positions }).collect()
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
+    fn at(topic: &str, topic_id: Option<u64>, offset: u64) -> PositionFile {
+        PositionFile { topic: topic.into(), topic_id, partition: 0, offset, metadata: String::new() }
+    }
+
+    fn of(group: &str, positions: &[PositionFile]) -> GroupFile {
+        GroupFile { group: group.into(), positions: positions.into() }
+    }
+
     #[test]
-    fn a_backup_of_some_topics_keeps_the_positions_in_others() {
-        let at =
-            |topic: &str, offset| PositionFile { topic: topic.into(), partition: 0, offset, metadata: String::new() };
-        let of =
-            |group: &str, positions: &[PositionFile]| GroupFile { group: group.into(), positions: positions.into() };
-        let known = vec![of("b", &[at("t", 1), at("u", 1)]), of("gone", &[at("t", 1)])];
-        let now = [of("b", &[at("t", 5), at("u", 5)]), of("a", &[at("t", 5)]), of("c", &[at("u", 5)])];
-        let merged = merged(known, &now, |topic| topic == "t");
-        assert_eq!(merged, [of("a", &[at("t", 5)]), of("b", &[at("u", 1), at("t", 5)])]);
+    fn a_backup_of_some_topics_or_groups_keeps_the_other_positions() {
+        let (old, new) = (|topic| at(topic, None, 1), |topic| at(topic, None, 5));
+        let known = vec![of("b", &[old("t"), old("u")]), of("unlisted", &[old("t")])];
+        let now = [of("b", &[new("t"), new("u")]), of("a", &[new("t")]), of("c", &[new("u")])];
+        let (ids, saved) = ([("t", 7)].into(), at("t", Some(7), 5));
+        let expected = [of("a", std::slice::from_ref(&saved)), of("b", &[old("u"), saved]), known[1].clone()];
+        assert_eq!(merged(known.clone(), &now, true, &ids), expected[..2]);
+        assert_eq!(merged(known, &now, false, &ids), expected);
+    }
+
+    #[test]
+    fn positions_never_pass_to_another_topic_of_the_same_name() {
+        let topic = TopicFile { name: "kept".into(), id: 7, ..TopicFile::default() };
+        assert_eq!([Some(7), Some(6), None].map(|id| at("kept", id, 1).is_in(&topic)), [true, false, true]);
+        let dir = tempfile::tempdir().expect("a folder");
+        let archive = Archive::for_backup(dir.path(), "c").expect("an empty folder");
+        archive.write_topic(&topic).expect("written");
+        write_json(&dir.path().join(FILE), &[of("g", &[at("kept", None, 1), at("moved", None, 1)])]).expect("written");
+        archive.drop_stale_positions().expect("written");
+        assert_eq!(archive.groups().expect("readable"), [of("g", &[at("kept", None, 1)])]);
     }
 }

@@ -1,6 +1,6 @@
 //! `users.json`: users with their grants and quotas. It has no token and no hash of one.
 
-use super::{Archive, read_json, write_json};
+use super::{Archive, BadFile, read_json, write_json};
 use crate::cli::cluster::choice;
 use crate::cli::user::show::User;
 use crate::out;
@@ -12,12 +12,13 @@ use dlog_replication::access::{EVERY_USER, Grant, Operation, Resource};
 use serde::{Deserialize, Serialize};
 
 /// The file's name.
-const FILE: &str = "users.json";
+pub(super) const FILE: &str = "users.json";
 /// Users that one command restores, so that it stays far below a command's size.
 const USERS_AT_ONCE: usize = 200;
 
+/// A user with its grants and quotas.
 #[derive(Serialize, Deserialize)]
-struct UserFile {
+pub struct UserFile {
     name: String,
     grants: Vec<GrantFile>,
     produce_quota: Option<u64>,
@@ -96,35 +97,48 @@ impl Archive {
         Ok(())
     }
 
-    /// Creates the users that the cluster lacks. The others stay as they are, so no right comes
-    /// back that was taken from them. What holds for every user is restored only where there is
-    /// none.
+    /// The saved users; none if no admin has made a backup.
     ///
     /// # Errors
-    /// The cluster's and the disk's.
-    pub async fn restore_users(&self, client: &Client, dry_run: bool) -> anyhow::Result<()> {
-        let mut users: Vec<UserFile> = read_json(&self.dir.join(FILE))?.unwrap_or_default();
-        let names = |users: &[UserFile]| Vec::from_iter(users.iter().map(|user| user.name.clone()));
-        let Seen::All(there) = look(client).await? else {
-            choice::print_left_out(&names(&users), "since only an admin's login restores users");
-            return Ok(());
-        };
-        let exists = |user: &mut UserFile| {
-            there.users.binary_search(&user.name).is_ok() || (user.name == EVERY_USER && !there.users.is_empty())
-        };
-        choice::print_left_out(
-            &names(&Vec::from_iter(users.extract_if(.., exists))),
-            "since the cluster has these users",
-        );
-        for some in users.chunks(USERS_AT_ONCE) {
-            let mut change = ChangeAccessRequest { dry_run, ..ChangeAccessRequest::default() };
-            some.iter().for_each(|user| user.add_to(&mut change));
-            client.security().change(change).await.context("can't restore the users")?;
+    /// [`BadFile`]; that it can't be read.
+    pub fn users(&self) -> anyhow::Result<Vec<UserFile>> {
+        let path = self.dir.join(FILE);
+        match read_json(&path)? {
+            None if self.contents.as_ref().is_some_and(|contents| contents.users) => {
+                Err(BadFile::new(&path, "the file is missing").into())
+            }
+            users => Ok(users.unwrap_or_default()),
         }
-        if !users.is_empty() {
-            let (verb, list) = (if dry_run { "would be" } else { "are" }, choice::list(&names(&users)));
-            out::note(format!("users that {verb} restored: {list}; each needs a new login: dlog token create USER"));
-        }
-        Ok(())
     }
+}
+
+/// Creates the users that the cluster lacks. The others stay as they are, so no right comes
+/// back that was taken from them. What holds for every user is restored only where there is
+/// none.
+///
+/// # Errors
+/// The cluster's.
+pub async fn restore(client: &Client, mut users: Vec<UserFile>, dry_run: bool) -> anyhow::Result<()> {
+    if users.is_empty() {
+        return Ok(());
+    }
+    let names = |users: &[UserFile]| Vec::from_iter(users.iter().map(|user| user.name.clone()));
+    let Seen::All(there) = look(client).await? else {
+        choice::print_left_out(&names(&users), "since only an admin's login restores users");
+        return Ok(());
+    };
+    let exists = |user: &mut UserFile| {
+        there.users.binary_search(&user.name).is_ok() || (user.name == EVERY_USER && !there.users.is_empty())
+    };
+    choice::print_left_out(&names(&Vec::from_iter(users.extract_if(.., exists))), "since the cluster has these users");
+    for some in users.chunks(USERS_AT_ONCE) {
+        let mut change = ChangeAccessRequest { dry_run, ..ChangeAccessRequest::default() };
+        some.iter().for_each(|user| user.add_to(&mut change));
+        client.security().change(change).await.context("can't restore the users")?;
+    }
+    if !users.is_empty() {
+        let (verb, list) = (if dry_run { "would be" } else { "are" }, choice::list(&names(&users)));
+        out::note(format!("users that {verb} restored: {list}; each needs a new login: dlog token create USER"));
+    }
+    Ok(())
 }

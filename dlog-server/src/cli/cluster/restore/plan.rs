@@ -1,14 +1,15 @@
 //! Plans what a restore does to each topic, before anything is written.
 
 use super::filling;
-use crate::cli::cluster::archive::batches::{Batches, Extent};
+use crate::cli::cluster::archive::batches::{Batches, Damage, Extent};
 use crate::cli::cluster::archive::{Archive, TopicFile};
 use crate::cli::cluster::replicas::Replicas;
+use crate::out;
 use anyhow::Context;
 use bytes::Bytes;
 use dlog_client::v1::PartitionOffsets;
 use dlog_client::{Client, NewTopic, OffsetsQuery};
-use dlog_core::batch::decode_records;
+use dlog_core::batch::{BatchHeader, decode_records};
 use dlog_core::limits::BATCH_BYTES_MAX;
 use dlog_core::{Offset, Record, TopicId};
 use std::collections::BTreeMap;
@@ -47,6 +48,12 @@ pub struct TopicPlan {
     pub unfinished: bool,
     /// How many replicas each partition gets.
     pub replicas: u32,
+    /// Partitions that are added to a topic that exists.
+    pub new_partitions: u32,
+    /// How many of the missing records were below the log start at the newest backup, if it says.
+    pub deleted_records: Option<u64>,
+    /// Whether the cluster's topic is the very one that was backed up, with its own offsets.
+    pub is_original: bool,
 }
 
 impl TopicPlan {
@@ -57,7 +64,7 @@ impl TopicPlan {
 
     /// Whether nothing is to be done.
     pub fn is_done(&self) -> bool {
-        self.there.is_some() && !self.unfinished && self.missing_records() == 0
+        self.there.is_some() && !self.unfinished && self.missing_records() == 0 && self.new_partitions == 0
     }
 
     /// The action, in a word or two.
@@ -87,31 +94,127 @@ impl Planner<'_> {
     ///
     /// # Errors
     /// What the cluster says, and what can't be read.
-    pub async fn plan(&self, topic: TopicFile, exists: bool) -> anyhow::Result<Result<TopicPlan, String>> {
-        let replicas = topic.replicas.min(self.nodes);
-        if !exists {
-            let missing = topic.partitions.iter().map(|partition| partition.records).collect();
-            let plan = TopicPlan { there: None, missing, unfinished: true, replicas, topic };
-            let checked = self.client.admin().create_topic(NewTopic { dry_run: true, ..plan.new_topic() }).await;
-            checked.with_context(|| format!("can't create topic {}", plan.topic.name))?;
-            return Ok(Ok(plan));
+    pub async fn plan(&self, topic: TopicFile, there: Option<TopicId>) -> anyhow::Result<Result<TopicPlan, String>> {
+        let (admin, name) = (self.client.admin(), topic.name.clone());
+        let mut plan = TopicPlan {
+            there,
+            missing: topic.partitions.iter().map(|partition| partition.records).collect(),
+            unfinished: there.is_none(),
+            replicas: topic.replicas.min(self.nodes),
+            new_partitions: 0,
+            deleted_records: Some(0),
+            is_original: false,
+            topic,
+        };
+        if let Some(id) = there {
+            let marks = admin.offsets(&name, &[], OffsetsQuery::default()).await?;
+            if self.is_original(&plan.topic, id, &marks) {
+                explain_original(&plan.topic, &marks);
+                plan.missing.fill(0);
+                return Ok(Ok(TopicPlan { is_original: true, ..plan }));
+            }
+            for (missing, marks) in plan.missing.iter_mut().zip(&marks) {
+                *missing = missing.saturating_sub(marks.high_watermark);
+            }
+            plan.new_partitions = plan.missing.len().saturating_sub(marks.len()) as u32;
+            if let Some(why) = self.conflict(&plan, id, &marks).await? {
+                return Ok(Err(format!("topic {name} has other content there: {why}")));
+            }
+            let config = admin.describe_topic(&name).await?.config;
+            plan.unfinished = config.get("retention.ms").is_some_and(|value| value == UNFINISHED_MS);
+        } else {
+            let checked = admin.create_topic(NewTopic { dry_run: true, ..plan.new_topic() }).await;
+            checked.with_context(|| format!("can't create topic {name}"))?;
         }
-        let name = &topic.name;
-        let there = self.client.admin().describe_topic(name).await?;
-        if there.partitions.len() != topic.partitions.len() {
-            let (theirs, ours) = (there.partitions.len(), topic.partitions.len());
-            return Ok(Err(format!("topic {name} has {theirs} partitions there and {ours} in the backup")));
+        if plan.new_partitions > 0 {
+            let checked = admin.add_partitions(&name, plan.missing.len() as u32, true).await;
+            checked.with_context(|| format!("can't add partitions to topic {name}"))?;
         }
-        let marks = self.client.admin().offsets(name, &[], OffsetsQuery::default()).await?;
-        for (has, marks) in topic.partitions.iter().zip(&marks) {
-            if let Some(why) = self.differs(name, TopicId(there.id), *has, marks).await? {
-                return Ok(Err(format!("topic {name} has other content there: partition {} {why}", has.partition)));
+        if plan.missing_records() > 0 {
+            plan.deleted_records = tokio::task::block_in_place(|| self.deleted_records(&plan))?;
+        }
+        Ok(Ok(plan))
+    }
+
+    fn is_original(&self, topic: &TopicFile, id: TopicId, marks: &[PartitionOffsets]) -> bool {
+        let is_same_cluster = self.client.cluster_id().is_some_and(|id| id.to_string() == self.archive.cluster_id);
+        let reaches = |has: &Extent| {
+            marks.get(has.partition as usize).is_some_and(|marks| marks.high_watermark >= has.next_offset)
+        };
+        is_same_cluster && id.0 == topic.id && topic.partitions.iter().all(reaches)
+    }
+
+    fn deleted_records(&self, plan: &TopicPlan) -> anyhow::Result<Option<u64>> {
+        let TopicFile { name, partitions, log_starts, .. } = &plan.topic;
+        if log_starts.len() != partitions.len() {
+            return Ok(None);
+        }
+        let mut deleted = 0;
+        for ((has, log_start), missing) in partitions.iter().zip(log_starts).zip(&plan.missing) {
+            let before = match self.archive.records_before(name, *has, *log_start) {
+                Ok(before) => before,
+                // Nothing after the damage is restored. It is reported when the file is read.
+                Err(error) => error.downcast::<Damage>()?.whole.records,
+            };
+            deleted += before.saturating_sub(has.records - missing);
+        }
+        Ok(Some(deleted))
+    }
+
+    /// Why the cluster's topic can't be one that a restore of this backup made.
+    async fn conflict(
+        &self,
+        plan: &TopicPlan,
+        id: TopicId,
+        marks: &[PartitionOffsets],
+    ) -> anyhow::Result<Option<String>> {
+        let TopicFile { name, partitions, .. } = &plan.topic;
+        let would_write = plan.missing_records() > 0 || plan.new_partitions > 0;
+        if would_write && marks.len() > partitions.len() {
+            return Ok(Some(format!("it has {} partitions, and {} in the backup", marks.len(), partitions.len())));
+        }
+        let mut has_match = false;
+        for (has, marks) in partitions.iter().zip(marks) {
+            if let Some(why) = self.differs(name, id, *has, marks).await? {
+                return Ok(Some(format!("partition {} {why}", has.partition)));
+            }
+            has_match |= marks.log_start < has.records.min(marks.high_watermark);
+        }
+        if has_match && !would_write {
+            return Ok(None);
+        }
+        for marks in marks {
+            let saved = partitions.get(marks.partition as usize).map_or(0, |has| has.records);
+            let (partition, extra) = (marks.partition, saved.max(marks.log_start));
+            if extra >= marks.high_watermark {
+                continue;
+            }
+            // Records of other producers: the topic may be unrelated, and new partitions would move
+            // those producers' keys.
+            if would_write && (!has_match || plan.new_partitions > 0) {
+                return Ok(Some(format!("partition {partition} has records that the backup lacks")));
+            }
+            if filling::after(&self.batch_at(name, id, partition, extra).await?.0).is_some() {
+                return Ok(Some(format!(
+                    "partition {partition} was restored from an earlier topic of this name, or from another backup"
+                )));
             }
         }
-        let missing = topic.partitions.iter().zip(&marks);
-        let missing = missing.map(|(has, marks)| has.records.saturating_sub(marks.high_watermark)).collect();
-        let unfinished = there.config.get("retention.ms").is_some_and(|value| value == UNFINISHED_MS);
-        Ok(Ok(TopicPlan { there: Some(TopicId(there.id)), missing, unfinished, replicas, topic }))
+        Ok(None)
+    }
+
+    /// The cluster's batch that holds an offset.
+    async fn batch_at(
+        &self,
+        name: &str,
+        id: TopicId,
+        partition: u32,
+        offset: u64,
+    ) -> anyhow::Result<(BatchHeader, Bytes)> {
+        let replicas =
+            Replicas { client: self.client.clone(), topic: name.to_owned(), id, partition, timeout: self.timeout };
+        let batches = replicas.read(offset, offset + 1).next().await?.unwrap_or_default();
+        batches.into_iter().next().context("the node gave nothing")
     }
 
     /// Why a partition can't be one that a restore of this backup made. Its first and its last
@@ -132,13 +235,10 @@ impl Planner<'_> {
             let gone = "has none of the backup's records left, so nobody can tell what they were";
             return Ok(lacks.then(|| gone.to_owned()));
         }
-        let (client, topic, timeout) = (self.client.clone(), name.to_owned(), self.timeout);
-        let replicas = Replicas { client, topic, id, partition: has.partition, timeout };
         let path = self.archive.partition_path(name, has.partition);
         let mut last = None;
         for number in [marks.log_start, common - 1] {
-            let there = replicas.read(number, number + 1).next().await?.unwrap_or_default();
-            let (header, bytes) = there.into_iter().next().context("the node gave nothing")?;
+            let (header, bytes) = self.batch_at(name, id, has.partition, number).await?;
             let skipped = number.saturating_sub(header.base_offset.0);
             let mut ours = Batches::open(&path, Extent::empty(has.partition), has.bytes)?;
             ours.skip_to(number)?;
@@ -164,6 +264,19 @@ impl TopicPlan {
             config: meanwhile(&self.topic.config),
             ..NewTopic::default()
         }
+    }
+}
+
+/// Says how a topic differs from its own backup.
+fn explain_original(topic: &TopicFile, marks: &[PartitionOffsets]) {
+    let (name, saved) = (&topic.name, topic.partitions.len());
+    if marks.len() > saved {
+        out::note(format!("topic {name} has {} partitions, and {saved} in the backup; back up again", marks.len()));
+    }
+    if topic.partitions.iter().zip(marks).any(|(has, marks)| has.records > 0 && has.first_offset < marks.log_start) {
+        out::note(format!(
+            "topic {name} is the one that was backed up; to get its trimmed or expired records, restore into another cluster"
+        ));
     }
 }
 
