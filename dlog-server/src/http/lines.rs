@@ -107,6 +107,7 @@ impl Progress {
                 Err(_) => self.tally.rejected(line),
             }
         }
-        results.into_iter().find_map(Result::err).or(wrong).map_or(Ok(()), Err)
+        let problems = results.iter().filter_map(|result| result.as_ref().err()).chain(&wrong);
+        Problem::of_request(problems).map_or(Ok(()), Err)
     }
 }

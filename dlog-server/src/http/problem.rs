@@ -15,6 +15,8 @@ const RETRY_AFTER_SECONDS: &str = "1";
 pub struct Problem {
     pub status: StatusCode,
     detail: Box<ErrorDetail>,
+    /// Whether other records of the request were, or may have been, written.
+    is_partial: bool,
     /// One more field of the answer, such as the results of the records that were appended.
     more: Option<Box<(&'static str, Value)>>,
 }
@@ -62,7 +64,7 @@ impl From<Error> for Problem {
         if let Some(cause) = error.source().and_then(|cause| cause.downcast_ref::<Error>()) {
             detail.message = format!("{}: {}", detail.message, cause.detail().message);
         }
-        Problem { status: status(error.code(), error.outcome()), detail, more: None }
+        Problem { status: status(error.code(), error.outcome()), detail, is_partial: false, more: None }
     }
 }
 
@@ -74,7 +76,8 @@ impl Problem {
 
     /// An error with a given status.
     pub fn new(status: StatusCode, code: ErrorCode, text: impl Into<String>) -> Problem {
-        Problem { status, detail: ErrorDetail::rejected(code, Stage::Service, text).into(), more: None }
+        let detail = ErrorDetail::rejected(code, Stage::Service, text).into();
+        Problem { status, detail, is_partial: false, more: None }
     }
 
     pub fn too_large(text: &str) -> Problem {
@@ -101,10 +104,28 @@ impl Problem {
         self.detail.outcome
     }
 
+    /// Whether the sender has to change its request: the same one would fail again.
+    fn is_senders_mistake(&self) -> bool {
+        self.status.is_client_error() && self.status != StatusCode::TOO_MANY_REQUESTS
+    }
+
+    /// Chooses a request's error from those of its records: the sender's first mistake, otherwise
+    /// the first error.
+    pub fn of_request<'a>(problems: impl IntoIterator<Item = &'a Problem>) -> Option<Problem> {
+        problems.into_iter().min_by_key(|problem| !problem.is_senders_mistake()).cloned()
+    }
+
     /// Makes the error of one record that of its request. If others were or may have been written,
-    /// the request must not look as if it could be repeated.
+    /// the status must not invite a retry. The sender's own mistake stays a 4xx, because senders
+    /// repeat a 5xx, and would store the records before the mistake each time.
     pub fn after_writing(mut self, has_written: bool) -> Problem {
-        if has_written {
+        if has_written && self.is_senders_mistake() {
+            self.is_partial = true;
+            // Clients and browsers retry after 408.
+            if self.status == StatusCode::REQUEST_TIMEOUT {
+                self.status = StatusCode::BAD_REQUEST;
+            }
+        } else if has_written {
             (self.status, self.detail.outcome) = (StatusCode::GATEWAY_TIMEOUT, Outcome::Unknown);
         }
         self
@@ -129,7 +150,7 @@ impl Problem {
             "detail": message,
             "code": code.name(),
             "stage": stage.name(),
-            "outcome": outcome.name(),
+            "outcome": if self.is_partial { "partial" } else { outcome.name() },
             "next": next_command(*code),
             "node": node,
         });
@@ -170,5 +191,39 @@ mod tests {
             (&json!(404), &json!("unknown_topic"), &json!([1]))
         );
         assert!(json["next"].as_str().is_some_and(|next| next.contains("dlog topic list")));
+    }
+
+    fn rejected(code: ErrorCode) -> Problem {
+        Error::from(ErrorDetail::rejected(code, Stage::Service, "no")).into()
+    }
+
+    #[test]
+    fn after_a_partial_write_only_the_senders_mistakes_are_4xx() {
+        let after = |problem: Problem| {
+            let json = problem.after_writing(true).to_json();
+            format!("{} {}", json["status"], json["outcome"].as_str().expect("text"))
+        };
+        for (code, answer) in [
+            (ErrorCode::InvalidArgument, "400 partial"),
+            (ErrorCode::Unauthenticated, "401 partial"),
+            (ErrorCode::PermissionDenied, "403 partial"),
+            (ErrorCode::UnknownTopic, "404 partial"),
+            (ErrorCode::UnknownPartition, "404 partial"),
+            (ErrorCode::BatchTooLarge, "413 partial"),
+        ] {
+            assert_eq!(after(rejected(code)), answer);
+        }
+        assert_eq!(after(Problem::new(StatusCode::REQUEST_TIMEOUT, ErrorCode::InvalidArgument, "")), "400 partial");
+        for &code in ErrorCode::ALL.iter().filter(|code| code.is_retryable()) {
+            assert_eq!(after(rejected(code)), "504 unknown", "{code}");
+        }
+        assert_eq!(rejected(ErrorCode::InvalidArgument).after_writing(false).to_json()["outcome"], "rejected");
+    }
+
+    #[test]
+    fn a_mistake_is_reported_before_a_temporary_error() {
+        let problems = [ErrorCode::NoLeader, ErrorCode::BatchTooLarge, ErrorCode::InvalidArgument].map(rejected);
+        let status = |problems: &[Problem]| Problem::of_request(problems).map(|problem| problem.status.as_u16());
+        assert_eq!([status(&problems), status(&problems[..1]), status(&[])], [Some(413), Some(503), None]);
     }
 }

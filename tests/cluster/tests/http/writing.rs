@@ -57,7 +57,9 @@ fn a_request_that_was_written_in_part_does_not_look_refused() {
     let cluster = Cluster::start(&turn, 1);
     cluster.create_topic("t", 2, &["--config", "max.batch.bytes=1024"]);
     let records = json!([{"partition": 0, "value": "1"}, {"partition": 1, "value": "2".repeat(2000)}]);
-    let results = &json_of(&cluster.nodes[0], WRITE, &records.to_string(), 504)["results"];
+    let problem = json_of(&cluster.nodes[0], WRITE, &records.to_string(), 413);
+    assert_eq!(problem["outcome"], "partial");
+    let results = &problem["results"];
     assert_eq!((&results[0]["offset"], &results[1]["error"]["outcome"]), (&json!(0), &json!("rejected")));
     cluster.finish();
 }
@@ -88,9 +90,10 @@ fn lines_are_written_while_they_come_and_end_at_a_wrong_one() {
     http.write(&format!("{WRITE} HTTP/1.1\r\n{kind}Content-Length: {}\r\n\r\n{first}", first.len() + rest.len()));
     wait::until("the first line is written", Duration::from_secs(30), || (stored(node) == [1]).then_some(()));
     http.write(rest);
-    let problem = http.reply().json(504);
+    let problem = http.reply().json(400);
     assert!(problem["detail"].to_string().contains("line 4"), "{problem}");
     assert_eq!((stored(node), &problem["report"]["records"]), (vec![1, 2], &json!(2)));
+    assert_eq!((&problem["outcome"], &problem["report"]["missing"]), (&json!("partial"), &json!([[4, null]])));
     // More than all bodies may have in memory together.
     let many = format!("{{\"value\":\"{}\"}}\n", "x".repeat(100_000)).repeat(700);
     assert_eq!(Http::to(node).ask(WRITE, kind, many.trim_end()).json(200)["records"], 700);
