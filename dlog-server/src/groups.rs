@@ -16,6 +16,7 @@ use coordinator::{Asked, Task, Waiting};
 use dlog_core::error::{ErrorCode, ErrorDetail, Stage};
 use dlog_core::limits::{COORDINATOR_TOPIC, COORDINATORS};
 use dlog_core::{LogId, PartitionIndex, ReplicaId, Term};
+use dlog_groups::request::Listed;
 use dlog_groups::{Answer, GroupError, Request, coordinator_of};
 use dlog_replication::Catalogue;
 use dlog_replication::command::{CommandBody, CreateCoordinators};
@@ -24,6 +25,7 @@ use states::States;
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 use tokio::sync::{mpsc, oneshot};
+use tokio::task::JoinSet;
 use tokio::time::Instant;
 
 /// The coordinators on this node. Each runs while the node leads its log.
@@ -85,6 +87,23 @@ impl Groups {
             let text = "the group's coordinator has moved; ask for it again";
             ErrorDetail::unknown(ErrorCode::NotLeader, Stage::Replication, text)
         })
+    }
+
+    /// The groups of the coordinators on this node, by the coordinator's number. Coordinators that
+    /// this node doesn't lead are missing.
+    pub async fn list_here(context: &Arc<NodeContext>) -> BTreeMap<u32, Vec<Listed>> {
+        let mut asked = JoinSet::new();
+        for number in 0..COORDINATORS {
+            let context = Arc::clone(context);
+            asked.spawn(async move { (number, context.groups.ask_number(&context, number, Request::List).await) });
+        }
+        let mut lists = BTreeMap::new();
+        while let Some(answer) = asked.join_next().await {
+            if let Ok((number, Ok(Ok(Answer::Groups(groups))))) = answer {
+                lists.insert(number, groups);
+            }
+        }
+        lists
     }
 
     /// The queue of the coordinator of a log that this node leads. The first request starts its

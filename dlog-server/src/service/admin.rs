@@ -229,7 +229,8 @@ impl Admin for AdminService {
         &self,
         request: Request<v1::ListTopicsRequest>,
     ) -> Result<Response<v1::ListTopicsResponse>, Status> {
-        Ok(Response::new(describe::list_topics(&self.context, &caller(&request), request.into_inner()).await))
+        let listed = describe::list_topics(&self.context, &caller(&request), request.into_inner()).await;
+        listed.map(Response::new).map_err(|error| to_status(&self.context, error))
     }
 
     async fn describe_topic(

@@ -4,7 +4,8 @@
 use super::report;
 use super::view::ClusterView;
 use crate::context::NodeContext;
-use dlog_core::{TopicId, TopicName};
+use dlog_core::error::{ErrorCode, ErrorDetail, Stage};
+use dlog_core::{LogIndex, TopicId, TopicName};
 use dlog_protocol::v1::{NodeReportRequest, TopicSummary};
 use dlog_replication::Catalogue;
 use dlog_replication::catalogue::TopicInfo;
@@ -19,6 +20,8 @@ use tokio::time::Instant;
 pub struct Look {
     pub catalogue: Arc<Catalogue>,
     pub view: ClusterView,
+    /// The last change of the catalogue that any reporting node has applied.
+    reported: LogIndex,
     health: OnceLock<Health>,
     topics: OnceLock<BTreeMap<TopicName, TopicSummary>>,
 }
@@ -47,6 +50,30 @@ pub async fn take(context: &Arc<NodeContext>, max_age_ms: u32) -> Arc<Look> {
     look
 }
 
+/// As [`take`], for a list of topics or partitions: the look has every change of the catalogue that
+/// a node has reported.
+///
+/// # Errors
+/// `not_yet_available` if this node doesn't catch up in time. The client then asks another one.
+pub async fn for_list(context: &Arc<NodeContext>, max_age_ms: u32) -> Result<Arc<Look>, ErrorDetail> {
+    let look = take(context, max_age_ms).await;
+    if look.catalogue.applied() >= look.reported {
+        return Ok(look);
+    }
+    catch_up(context, look.reported).await?;
+    Ok(take(context, max_age_ms).await)
+}
+
+async fn catch_up(context: &NodeContext, index: LogIndex) -> Result<(), ErrorDetail> {
+    let mut catalogue = context.catalogue.clone();
+    let caught_up = catalogue.wait_for(|catalogue| catalogue.applied() >= index);
+    if matches!(tokio::time::timeout(report::REPORT_TIMEOUT, caught_up).await, Ok(Ok(_))) {
+        return Ok(());
+    }
+    let text = "this node lacks the newest changes of the cluster, so its list may be incomplete; ask another node";
+    Err(ErrorDetail::rejected(ErrorCode::NotYetAvailable, Stage::Service, text))
+}
+
 /// A new look that has only the reports about one topic.
 pub async fn at_topic(context: &Arc<NodeContext>, topic: TopicId) -> Look {
     let logs = context.catalogue().partitions_of(topic).map(|partition| partition.log.0).collect();
@@ -56,9 +83,10 @@ pub async fn at_topic(context: &Arc<NodeContext>, topic: TopicId) -> Look {
 impl Look {
     async fn gather(context: &Arc<NodeContext>, logs: Vec<u64>) -> Look {
         let reports = report::gather(context, &NodeReportRequest { logs, ..NodeReportRequest::default() }).await;
+        let reported = LogIndex(reports.values().flatten().map(|report| report.applied_index).max().unwrap_or(0));
         let catalogue = context.catalogue();
         let view = ClusterView::new(reports, &catalogue);
-        Look { catalogue, view, health: OnceLock::new(), topics: OnceLock::new() }
+        Look { catalogue, view, reported, health: OnceLock::new(), topics: OnceLock::new() }
     }
 
     /// The cluster's health.
@@ -93,7 +121,9 @@ impl Look {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::service::lookup::tests::apply;
     use crate::service::testing::TestNode;
+    use dlog_replication::command::{CommandBody, CreateTopic};
 
     #[tokio::test]
     async fn callers_that_allow_an_age_share_one_round() {
@@ -101,5 +131,23 @@ mod tests {
         let (first, second) = tokio::join!(take(&node.context, u32::MAX), take(&node.context, u32::MAX));
         assert!(Arc::ptr_eq(&first, &second));
         assert!(!Arc::ptr_eq(&first, &take(&node.context, 0).await));
+    }
+
+    #[tokio::test]
+    async fn a_node_that_is_behind_another_gives_no_list() {
+        let node = TestNode::start().await;
+        let mut look = Look::gather(&node.context, Vec::new()).await;
+        look.reported = look.catalogue.applied().next();
+        *node.context.looks.0.lock().await = Some((Instant::now(), Arc::new(look)));
+        let refused = for_list(&node.context, u32::MAX).await.err().expect("it is behind");
+        assert_eq!(refused.code, ErrorCode::NotYetAvailable);
+
+        let create = CreateTopic { name: "new".into(), partitions: 1, ..CreateTopic::default() };
+        let learn = async {
+            tokio::task::yield_now().await;
+            node.catalogue.send_modify(|known| apply(Arc::make_mut(known), CommandBody::CreateTopic(create)));
+        };
+        let (look, ()) = tokio::join!(for_list(&node.context, u32::MAX), learn);
+        assert!(look.expect("it has caught up").topics().contains_key("new"));
     }
 }

@@ -1,8 +1,12 @@
 //! ListGroups, DescribeGroups and DeleteGroups.
 
 use super::ask;
+use crate::context::NodeContext;
+use crate::groups::{Groups, log_of};
 use crate::kafka::Broker;
-use dlog_core::limits::COORDINATORS;
+use crate::service::look;
+use dlog_core::ReplicaId;
+use dlog_core::limits::{COORDINATOR_TOPIC, COORDINATORS};
 use dlog_groups::request::{Described, DescribedMember, Listed};
 use dlog_groups::{Answer, Request};
 use kafka_protocol::ResponseError;
@@ -11,26 +15,51 @@ use kafka_protocol::messages::describe_groups_response::{DescribedGroup, Describ
 use kafka_protocol::messages::list_groups_response::ListedGroup;
 use kafka_protocol::messages::{
     ApiKey, DeleteGroupsRequest, DeleteGroupsResponse, DescribeGroupsRequest, DescribeGroupsResponse,
-    ListGroupsRequest, ListGroupsResponse,
+    GroupId, ListGroupsRequest, ListGroupsResponse,
 };
 use kafka_protocol::protocol::StrBytes;
+use std::collections::HashSet;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::time::Instant;
 
 /// From this version on, an unknown group is an error. Older versions get a group in the state
 /// `Dead`.
 const UNKNOWN_SINCE: i16 = 6;
 /// Kafka's value for authorized operations that weren't requested.
 const NO_RIGHTS: i32 = i32::MIN;
+/// How long a list waits for coordinators without a leader. It is enough for an election.
+const LEADERS_WAIT: Duration = Duration::from_secs(2);
+const ASK_EVERY: Duration = Duration::from_millis(100);
 
-/// Lists the groups that this node coordinates. Clients ask every node.
-pub async fn list(broker: &Broker, request: ListGroupsRequest) -> ListGroupsResponse {
-    let context = broker.context();
-    let mut groups = Vec::new();
-    for coordinator in 0..COORDINATORS {
-        // An error means that another node coordinates these groups and lists them.
-        if let Ok(Ok(Answer::Groups(some))) = context.groups.ask_number(context, coordinator, Request::List).await {
-            groups.extend(some);
+/// The groups that this node coordinates, and whether all other groups have a coordinator on
+/// another node. A client joins the lists of all nodes, and can't see for itself what none has.
+async fn own_groups(context: &Arc<NodeContext>) -> (Vec<Listed>, bool) {
+    let Some(topic) = context.catalogue().topic_by_name(COORDINATOR_TOPIC).map(|info| info.topic) else {
+        return (Vec::new(), true);
+    };
+    let deadline = Instant::now() + LEADERS_WAIT;
+    loop {
+        // Only a leader's own report counts: followers name a dead leader for a while.
+        let view = look::at_topic(context, topic).await.view;
+        let is_elsewhere = |number| {
+            view.leader(log_of(number)).is_some_and(|leader| ReplicaId(leader.replica).node() != context.node_id())
+        };
+        let lists = Groups::list_here(context).await;
+        let is_complete = (0..COORDINATORS).all(|number| lists.contains_key(&number) || is_elsewhere(number));
+        if is_complete || Instant::now() >= deadline {
+            return (lists.into_values().flatten().collect(), is_complete);
         }
+        tokio::time::sleep(ASK_EVERY).await;
     }
+}
+
+/// Lists the groups that this node coordinates. Clients ask every node. The answer has an error
+/// while some groups have no coordinator, since no node lists those.
+pub async fn list(broker: &Broker, request: ListGroupsRequest) -> ListGroupsResponse {
+    let (mut groups, is_complete) = own_groups(broker.context()).await;
+    let error = if is_complete { 0 } else { ResponseError::CoordinatorNotAvailable.code() };
+    broker.count_error(ApiKey::ListGroups, error);
     let is_one_of = |filter: &[StrBytes], name: &str| {
         filter.is_empty() || filter.iter().any(|wanted| wanted.as_str().eq_ignore_ascii_case(name))
     };
@@ -44,13 +73,20 @@ pub async fn list(broker: &Broker, request: ListGroupsRequest) -> ListGroupsResp
             .with_group_state(StrBytes::from_static_str(group.phase.name()))
             .with_group_type(StrBytes::from_static_str("classic"))
     };
-    ListGroupsResponse::default().with_groups(groups.into_iter().map(listed).collect())
+    ListGroupsResponse::default().with_error_code(error).with_groups(groups.into_iter().map(listed).collect())
+}
+
+/// Drops repeated names, so that a small request can't ask for a large answer many times.
+fn distinct(mut groups: Vec<GroupId>) -> Vec<GroupId> {
+    let mut seen = HashSet::new();
+    groups.retain(|group| seen.insert(group.clone()));
+    groups
 }
 
 /// Describes groups and their members.
 pub async fn describe(broker: &Broker, request: DescribeGroupsRequest, version: i16) -> DescribeGroupsResponse {
     let mut groups = Vec::new();
-    for group in request.groups {
+    for group in distinct(request.groups) {
         let wish = Request::Describe { group: group.to_string() };
         let response = DescribedGroup::default().with_authorized_operations(NO_RIGHTS);
         let response = match ask(broker, ApiKey::DescribeGroups, &group, wish).await {
@@ -86,7 +122,7 @@ fn describe_one(response: DescribedGroup, group: Described) -> DescribedGroup {
 /// Deletes groups without members, and their positions.
 pub async fn delete(broker: &Broker, request: DeleteGroupsRequest) -> DeleteGroupsResponse {
     let mut results = Vec::new();
-    for group in request.groups_names {
+    for group in distinct(request.groups_names) {
         let error = ask(broker, ApiKey::DeleteGroups, &group, Request::Delete { group: group.to_string() }).await.err();
         let result = DeletableGroupResult::default().with_error_code(error.map_or(0, |error| error.code()));
         results.push(result.with_group_id(group));

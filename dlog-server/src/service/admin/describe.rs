@@ -35,12 +35,15 @@ pub async fn describe(
 }
 
 /// The topics that a request selects.
+///
+/// # Errors
+/// As [`look::for_list`].
 pub async fn list_topics(
     context: &Arc<NodeContext>,
     caller: &Caller,
     request: ListTopicsRequest,
-) -> ListTopicsResponse {
-    let look = look::take(context, request.max_age_ms).await;
+) -> Result<ListTopicsResponse, ErrorDetail> {
+    let look = look::for_list(context, request.max_age_ms).await?;
     let shown = look.topics().iter().filter(|(name, _)| request.internal || !name.is_reserved());
     let mut topics: Vec<&TopicSummary> =
         shown.map(|(_, topic)| topic).filter(|topic| topic.name.starts_with(&request.prefix)).collect();
@@ -50,7 +53,7 @@ pub async fn list_topics(
     if request.by_size {
         topics.sort_by_key(|topic| Reverse(topic.bytes));
     }
-    ListTopicsResponse { topics: topics.into_iter().take(at_most(request.limit)).cloned().collect(), total }
+    Ok(ListTopicsResponse { topics: topics.into_iter().take(at_most(request.limit)).cloned().collect(), total })
 }
 
 fn at_most(limit: u32) -> usize {
@@ -72,7 +75,7 @@ pub async fn list_partitions(
             let topic = lookup::topic_for(caller, Operation::Describe, &context.catalogue(), wanted)?.topic;
             Arc::new(look::at_topic(context, topic).await)
         }
-        _ => look::take(context, request.max_age_ms).await,
+        _ => look::for_list(context, request.max_age_ms).await?,
     };
     let (catalogue, view) = (&*look.catalogue, &look.view);
     let mut topics: Vec<&TopicInfo> = match &wanted {

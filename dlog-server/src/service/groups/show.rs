@@ -1,7 +1,7 @@
 //! Lists and describes groups.
 
 use super::{GroupsService, assignment, positions, unexpected};
-use crate::groups::{lag, unread};
+use crate::groups::{Groups, lag, unread};
 use crate::service::report::REPORT_TIMEOUT;
 use dlog_core::Offset;
 use dlog_core::error::{ErrorCode, ErrorDetail, Stage};
@@ -30,20 +30,9 @@ fn state(phase: PhaseName) -> GroupState {
 
 /// The groups whose coordinators are on this node.
 pub(super) async fn list_here(service: &GroupsService) -> v1::ListGroupsResponse {
-    let mut asked = JoinSet::new();
-    for coordinator in 0..COORDINATORS {
-        let context = Arc::clone(&service.context);
-        asked
-            .spawn(async move { (coordinator, context.groups.ask_number(&context, coordinator, Request::List).await) });
-    }
-    let (mut coordinators, mut groups) = (Vec::new(), Vec::new());
-    while let Some(answer) = asked.join_next().await {
-        // Other nodes report their own groups.
-        if let Ok((coordinator, Ok(Ok(Answer::Groups(some))))) = answer {
-            coordinators.push(coordinator);
-            groups.extend(some);
-        }
-    }
+    let lists = Groups::list_here(&service.context).await;
+    let coordinators = lists.keys().copied().collect();
+    let groups: Vec<Listed> = lists.into_values().flatten().collect();
     if groups.is_empty() {
         return v1::ListGroupsResponse { groups: Vec::new(), coordinators };
     }
