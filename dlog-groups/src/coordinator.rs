@@ -158,15 +158,20 @@ impl<C: Caller> Coordinator<C> {
         if let Some(group) = self.touch(&from.group) {
             group.check_commit(now.monotonic, &from)?;
         }
+        // A partition that is named many times is stored once, with its last position.
+        let mut kept = BTreeMap::new();
         let keep = |(partition, position): (Partition, Position)| {
             if position.metadata.len() > METADATA_BYTES_MAX {
                 return Err(GroupError::Metadata);
             }
-            let position = Position { at_ms: now.wall_ms, ..position };
-            changes.push((position_key(&from.group, partition), Some(encode_position(&position))));
+            kept.insert(partition, Position { at_ms: now.wall_ms, ..position });
             Ok(())
         };
-        Ok(Answer::Committed(positions.into_iter().map(keep).collect()))
+        let results = positions.into_iter().map(keep).collect();
+        for (partition, position) in kept {
+            changes.push((position_key(&from.group, partition), Some(encode_position(&position))));
+        }
+        Ok(Answer::Committed(results))
     }
 
     fn list(&self) -> Answer {
@@ -211,7 +216,9 @@ impl<C: Caller> Coordinator<C> {
         if read.any(|topic| topics.contains(&topic)) {
             return Err(GroupError::Subscribed);
         }
-        changes.extend(partitions.iter().map(|partition| (position_key(name, *partition), None)));
+        changes.extend(
+            BTreeSet::from_iter(partitions).into_iter().map(|partition| (position_key(name, *partition), None)),
+        );
         Ok(())
     }
 

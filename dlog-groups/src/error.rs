@@ -28,8 +28,8 @@ pub enum GroupError {
     /// The session timeout is too short or too long.
     #[error("a session timeout is {} to {} seconds", crate::request::SESSION_MIN.as_secs(), crate::request::SESSION_MAX.as_secs())]
     Session,
-    /// The protocols and assignments of the group's members take too many bytes.
-    #[error("the group is full: its members' metadata and assignments are too large")]
+    /// The ids, protocols and assignments of the group's members take too many bytes.
+    #[error("the group is full: its members' ids and metadata may take 1 MiB, and less than 2 MiB with assignments")]
     Full,
     /// The group has members, so it can't be deleted.
     #[error("the group has members; stop them first")]

@@ -13,7 +13,9 @@
 //! Metadata and assignments are opaque bytes, because Kafka Connect, Kafka Streams and others have
 //! their own formats.
 
+mod invitations;
 mod member;
+mod size;
 
 use crate::error::GroupError;
 use crate::request::{
@@ -23,6 +25,7 @@ use crate::request::{
 use crate::state::GroupValue;
 use bytes::Bytes;
 use dlog_core::MonotonicTime;
+use invitations::Invitations;
 use member::Member;
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -34,9 +37,6 @@ pub const SOLE_READER: &str = "dlog";
 const FIRST_WAIT: Duration = Duration::from_millis(250);
 /// How long a new group waits for more members in total.
 const FIRST_WAIT_MAX: Duration = Duration::from_secs(3);
-/// The most bytes that the protocols and assignments of a group's members may take. A group is
-/// stored as one value.
-const GROUP_BYTES_MAX: usize = 1 << 20;
 
 /// A client that waits for an answer.
 pub trait Caller {
@@ -76,8 +76,7 @@ pub(crate) struct Group<C> {
     protocol: String,
     leader: String,
     members: BTreeMap<String, Member<C>>,
-    /// Ids that new clients were told to join with, and when each offer ends.
-    invited: BTreeMap<String, MonotonicTime>,
+    invited: Invitations,
     phase: Phase,
     /// When the last member left, in milliseconds since the Unix epoch; 0 while there are members.
     empty_since_ms: i64,
@@ -94,7 +93,7 @@ impl<C: Caller> Group<C> {
             protocol: String::new(),
             leader: String::new(),
             members: BTreeMap::new(),
-            invited: BTreeMap::new(),
+            invited: Invitations::default(),
             phase: Phase::Empty,
             empty_since_ms: 0,
             is_changed: true,
@@ -109,7 +108,7 @@ impl<C: Caller> Group<C> {
             protocol: value.protocol,
             leader: value.leader,
             members: value.members.into_iter().map(|member| Member::load(member, now)).collect(),
-            invited: BTreeMap::new(),
+            invited: Invitations::default(),
             phase: Phase::Empty,
             empty_since_ms: value.empty_since_ms,
             is_changed: false,
@@ -229,10 +228,10 @@ impl<C: Caller> Group<C> {
                 _ => Err(GroupError::Fenced),
             };
         }
-        let is_known = self.members.contains_key(&join.member) || self.invited.remove(&join.member).is_some();
+        let is_known = self.members.contains_key(&join.member) || self.invited.remove(&join.member);
         match join.member.as_str() {
             "" if join.names_id_first && join.instance.is_none() => {
-                self.invited.insert(join.fresh_id.clone(), now.plus(join.session));
+                self.invited.add(join.fresh_id.clone(), now.plus(join.session));
                 Err(GroupError::IdRequired(join.fresh_id.clone()))
             }
             "" => Ok(join.fresh_id.clone()),
@@ -258,11 +257,7 @@ impl<C: Caller> Group<C> {
         {
             return Err(GroupError::Protocol);
         }
-        let bytes =
-            |protocols: &[(String, Bytes)]| protocols.iter().map(|(name, data)| name.len() + data.len() + 200).sum();
-        let taken: usize = others().map(|member| bytes(&member.protocols) + member.assignment.len()).sum();
-        let own: usize = bytes(&join.protocols);
-        if taken + own > GROUP_BYTES_MAX { Err(GroupError::Full) } else { Ok(()) }
+        self.check_size_with(join)
     }
 
     /// Gives a restarted member a new id; its instance id shows which member it is.
@@ -368,7 +363,7 @@ impl<C: Caller> Group<C> {
     /// instance id stay, until their session ends.
     fn begin(&mut self, now: MonotonicTime, out: &mut Answers<C>) {
         self.members.retain(|_, member| member.has_joined() || member.instance.is_some());
-        self.invited.clear();
+        self.invited = Invitations::default();
         self.is_changed = true;
         let Some(joined) = self.members.iter().find(|(_, member)| member.has_joined()).map(|(id, _)| id.clone()) else {
             // Nobody has joined. Members with an instance id may still come back.
@@ -441,11 +436,17 @@ impl<C: Caller> Group<C> {
             out.push((caller, Ok(self.assigned(&id))));
             return;
         }
+        let mut given: BTreeMap<String, Bytes> = sync.assignments.into_iter().collect();
+        if self.leader == id
+            && let Err(error) = self.check_assignments(&given)
+        {
+            out.push((caller, Err(error)));
+            return;
+        }
         if let Some(before) = self.members.get_mut(&id).and_then(|member| member.syncing.replace(caller)) {
             out.push((before, Err(GroupError::Rebalancing)));
         }
         if self.leader == id {
-            let mut given: BTreeMap<String, Bytes> = sync.assignments.into_iter().collect();
             for (id, member) in &mut self.members {
                 member.assignment = given.remove(id).unwrap_or_default();
             }
@@ -487,7 +488,7 @@ impl<C: Caller> Group<C> {
         leaver: &Leaver,
         out: &mut Answers<C>,
     ) -> Result<(), GroupError> {
-        if self.invited.remove(&leaver.member).is_some() {
+        if self.invited.remove(&leaver.member) {
             self.begin_if_all_joined(now, out);
             return Ok(());
         }
@@ -522,7 +523,7 @@ impl<C: Caller> Group<C> {
 
     /// Applies the timeouts of sessions, invitations and the current phase.
     pub(crate) fn tick(&mut self, now: MonotonicTime, out: &mut Answers<C>) {
-        self.invited.retain(|_, until| now < *until);
+        self.invited.expire(now);
         for member in self.members.values_mut() {
             for waiting in [&mut member.joining, &mut member.syncing] {
                 if waiting.as_ref().is_some_and(Caller::is_gone) {
@@ -557,14 +558,14 @@ impl<C: Caller> Group<C> {
             Phase::Empty | Phase::Stable => None,
         };
         let sessions = self.members.values().map(|member| member.expires);
-        sessions.chain(self.invited.values().copied()).chain(phase).min()
+        sessions.chain(self.invited.next_end()).chain(phase).min()
     }
 
     /// Extends all timeouts after a pause of this process. Members' heartbeats couldn't arrive in
     /// it.
     pub(crate) fn forgive(&mut self, pause: Duration) {
         self.members.values_mut().for_each(|member| member.expires = member.expires.plus(pause));
-        self.invited.values_mut().for_each(|until| *until = until.plus(pause));
+        self.invited.extend_by(pause);
         match &mut self.phase {
             Phase::Preparing { until, .. } | Phase::Completing { until } => *until = until.plus(pause),
             Phase::Empty | Phase::Stable => {}

@@ -5,12 +5,13 @@ use crate::coordinator::StateView;
 use crate::request::{Partition, Position};
 use crate::state::{POSITIONS, decode_position, group_of, partition_of, position_key, positions_prefix};
 use dlog_core::TopicId;
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 /// How long a group without members keeps its positions: longer than a holiday weekend.
 pub const KEPT: Duration = Duration::from_secs(7 * 24 * 3600);
 
-/// Returns the known positions in these partitions, or in all.
+/// Returns the known positions in these partitions, or in all; each of them once.
 pub(crate) fn read(state: &impl StateView, group: &str, of: Option<&[Partition]>) -> Vec<(Partition, Position)> {
     match of {
         None => all(state, group),
@@ -18,7 +19,7 @@ pub(crate) fn read(state: &impl StateView, group: &str, of: Option<&[Partition]>
             let known = |partition: &Partition| {
                 Some((*partition, decode_position(&state.get(&position_key(group, *partition))?)?))
             };
-            partitions.iter().filter_map(known).collect()
+            BTreeSet::from_iter(partitions).into_iter().filter_map(known).collect()
         }
     }
 }

@@ -2,7 +2,7 @@
 
 use crate::error::GroupError;
 use bytes::Bytes;
-use dlog_core::{PartitionIndex, TopicId};
+use dlog_core::{Offset, PartitionIndex, TopicId};
 use std::time::Duration;
 
 /// The most bytes of a group's name.
@@ -130,6 +130,14 @@ pub struct Position {
     pub metadata: String,
     /// When it was committed, in milliseconds since the Unix epoch. The coordinator sets it.
     pub at_ms: i64,
+}
+
+impl Position {
+    /// The next offset to read. `None` for a negative one, which Kafka's clients commit to reset a
+    /// partition: it counts as no position.
+    pub fn next_offset(&self) -> Option<Offset> {
+        u64::try_from(self.offset).ok().map(Offset)
+    }
 }
 
 /// A coordinator's answer.

@@ -1,5 +1,7 @@
 //! Tests groups from their members' side. The stored state is a map.
 
+mod sizes;
+
 use super::*;
 use crate::group::SOLE_READER;
 use crate::request::{Joined, Leaver, PhaseName, Sync};
@@ -51,6 +53,8 @@ impl World {
 
     fn keep(&mut self, outcome: Outcome<Waiting>) {
         for (key, value) in outcome.changes {
+            let entry = crate::changes::encode(vec![(key.clone(), value.clone())]);
+            assert!(entry.len() <= dlog_core::limits::COMMAND_BYTES_MAX, "a change has {} bytes", entry.len());
             match value {
                 Some(value) => self.state.0.insert(key, value),
                 None => self.state.0.remove(&key),
