@@ -4,7 +4,7 @@ use bytes::{Buf, BufMut, Bytes, BytesMut};
 use dlog_protocol::v1::GroupAssignment;
 use kafka_protocol::messages::consumer_protocol_assignment::TopicPartition;
 use kafka_protocol::messages::{ConsumerProtocolAssignment, ConsumerProtocolSubscription};
-use kafka_protocol::protocol::{Decodable, Encodable, StrBytes};
+use kafka_protocol::protocol::{Encodable, StrBytes};
 
 /// The first version of the format, which has all fields that are used here.
 const VERSION: i16 = 0;
@@ -34,17 +34,26 @@ pub(super) fn assignment(assignments: &[GroupAssignment]) -> Bytes {
 
 /// Decodes an assignment. Returns no partitions if the bytes have another format, since clients may
 /// use any.
-pub(super) fn assigned(mut bytes: Bytes) -> Vec<GroupAssignment> {
-    let Ok(version) = bytes.try_get_i16() else { return Vec::new() };
-    let range = <ConsumerProtocolAssignment as kafka_protocol::protocol::Message>::VERSIONS;
-    // Newer versions only add fields at the end, so they can be decoded as the newest known one.
-    let version = version.clamp(range.min, range.max);
-    let Ok(found) = ConsumerProtocolAssignment::decode(&mut bytes, version) else { return Vec::new() };
-    let topic = |of: TopicPartition| GroupAssignment {
-        topic: of.topic.to_string(),
-        partitions: of.partitions.into_iter().filter_map(|partition| u32::try_from(partition).ok()).collect(),
-    };
-    found.assigned_partitions.into_iter().map(topic).collect()
+pub(super) fn assigned(bytes: Bytes) -> Vec<GroupAssignment> {
+    decode(bytes).unwrap_or_default()
+}
+
+/// A client has chosen these bytes, and `kafka_protocol` would allocate memory for whatever lengths
+/// they announce. Newer versions only add fields at the end.
+fn decode(mut bytes: Bytes) -> Option<Vec<GroupAssignment>> {
+    let _version = bytes.try_get_i16().ok()?;
+    let mut assignments = Vec::new();
+    for _ in 0..bytes.try_get_i32().ok()? {
+        let length = usize::try_from(bytes.try_get_i16().ok()?).ok()?;
+        let topic = str::from_utf8(bytes.get(..length)?).ok()?.to_owned();
+        bytes.advance(length);
+        let mut partitions = Vec::new();
+        for _ in 0..bytes.try_get_i32().ok()? {
+            partitions.extend(u32::try_from(bytes.try_get_i32().ok()?).ok());
+        }
+        assignments.push(GroupAssignment { topic, partitions });
+    }
+    Some(assignments)
 }
 
 #[cfg(test)]
@@ -62,6 +71,7 @@ mod tests {
             assigned(bytes.slice(..end));
         }
         assert_eq!(assigned(Bytes::from_static(b"\0\x09\0\0\0\0\xff\xff\xff\xff")), []);
+        assert_eq!(assigned(Bytes::from_static(b"\0\0\x7f\xff\xff\xff")), [], "two billion topics");
         assert_eq!(subscription(&["a".to_owned()])[..], *b"\0\0\0\0\0\x01\0\x01a\xff\xff\xff\xff");
     }
 }
