@@ -136,7 +136,8 @@ impl Admin {
         }
     }
 
-    /// The number of partitions of a topic.
+    /// The number of partitions of a topic, from the client's cached metadata if it has any. See
+    /// [`Admin::refresh_topic`].
     ///
     /// # Errors
     /// `unknown_topic`, `timeout`.
@@ -173,13 +174,21 @@ impl Admin {
         partitions: &[u32],
         query: OffsetsQuery,
     ) -> Result<Vec<v1::PartitionOffsets>, Error> {
-        let deadline = self.client.deadline();
-        let topic = self.client.topic(&topic_name(name)?, false, deadline).await?;
-        let partitions = match partitions {
-            [] => (0..topic.partitions.len() as u32).map(PartitionIndex).collect(),
-            some => some.iter().copied().map(PartitionIndex).collect::<Vec<_>>(),
-        };
-        self.client.leader_offsets(&topic, &partitions, query, deadline).await
+        let (client, name, deadline) = (&self.client, topic_name(name)?, self.client.deadline());
+        let mut partitions: Vec<_> = partitions.iter().copied().map(PartitionIndex).collect();
+        // Cached metadata may lack added partitions. For named ones it either works or fails.
+        if !partitions.is_empty() {
+            let topic = client.topic(&name, false, deadline).await?;
+            match client.leader_offsets(&topic, &partitions, query, deadline).await {
+                Err(error) if matches!(error.code(), ErrorCode::UnknownTopic | ErrorCode::UnknownPartition) => {}
+                found => return found,
+            }
+        }
+        let topic = client.refresh(&name, false, Instant::now(), deadline).await?;
+        if partitions.is_empty() {
+            partitions = (0..topic.partitions.len() as u32).map(PartitionIndex).collect();
+        }
+        client.leader_offsets(&topic, &partitions, query, deadline).await
     }
 
     /// Allocates up to `count` producer ids. Returns the first id and the number of ids.
@@ -292,7 +301,8 @@ impl Admin {
         client.call(&node.address, within, call).await.map_err(Error::of_read)
     }
 
-    /// The id of a topic.
+    /// The id of a topic, from the client's cached metadata if it has any. A topic that is deleted
+    /// and created again gets another id.
     ///
     /// # Errors
     /// `unknown_topic`, `timeout`.

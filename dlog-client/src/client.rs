@@ -181,7 +181,9 @@ impl Client {
 
     /// As [`Client::consumer`], but the partitions in `positions` begin at the offsets given there,
     /// whatever the options say. This is for programs that store the result of
-    /// [`Consumer::positions`] themselves.
+    /// [`Consumer::positions`] themselves. Offsets are valid only in their own topic: store
+    /// [`Consumer::topic_id`] with them, and compare it with that of the new consumer. Partitions
+    /// that were added since begin where the options say, by default at their first record.
     ///
     /// # Errors
     /// As [`Client::consumer`].
@@ -426,8 +428,12 @@ impl Client {
         })
     }
 
-    /// Follows an error's hint, if it has one: `true` if the cache now names another leader.
+    /// Updates the cache by what a node's error says: `true` if it now names another leader.
     pub(crate) fn take_hint(&self, name: &TopicName, partition: PartitionIndex, error: &Error) -> bool {
+        if error.code() == ErrorCode::UnknownTopic && error.stage() != Stage::Client {
+            // The next request must find the topic that has the name now.
+            self.view().forget_topic(name);
+        }
         let Some(leader) = error.leader() else { return false };
         let mut view = self.view();
         if let Some(address) = error.detail().leader_address.as_ref().filter(|address| !address.is_empty()) {

@@ -17,7 +17,7 @@ use crate::error::Error;
 use crate::metadata::{NodeInfo, Topic};
 use added::Added;
 use dlog_core::limits::{CONSUME_ANSWER_BYTES_MAX, PARTITIONS_PER_TOPIC_MAX};
-use dlog_core::{ErrorCode, NodeId, Offset, PartitionIndex, Record, TimestampMs};
+use dlog_core::{ErrorCode, NodeId, Offset, PartitionIndex, Record, TimestampMs, TopicId};
 use reader::{Chunk, Reader};
 use std::collections::{BTreeMap, VecDeque};
 use std::pin::Pin;
@@ -165,6 +165,7 @@ pub struct ConsumedRecord {
 /// reading.
 #[derive(Debug)]
 pub struct Consumer {
+    topic: TopicId,
     chunks: mpsc::Receiver<Result<Chunk, Error>>,
     current: VecDeque<ConsumedRecord>,
     warnings: Vec<String>,
@@ -183,10 +184,31 @@ impl Consumer {
         options: ConsumerOptions,
         places: &BTreeMap<u32, Offset>,
     ) -> Result<Consumer, Error> {
+        let deadline = Deadline::after(options.timeout);
+        let topic = Consumer::find_topic(&client, &options, deadline).await?;
+        Consumer::of_topic(client, topic, options, places, deadline).await
+    }
+
+    /// Checks the options, and asks a node for their topic. Cached metadata may lack added
+    /// partitions, or be that of a deleted topic with the same name.
+    pub(crate) async fn find_topic(
+        client: &Client,
+        options: &ConsumerOptions,
+        deadline: Deadline,
+    ) -> Result<Arc<Topic>, Error> {
         let name = topic_name(&options.topic)?;
         options.check()?;
-        let deadline = Deadline::after(options.timeout);
-        let topic = client.topic(&name, false, deadline).await.map_err(Error::of_read)?;
+        client.refresh(&name, false, Instant::now(), deadline).await.map_err(Error::of_read)
+    }
+
+    /// As [`Consumer::open`], for the result of [`Consumer::find_topic`].
+    pub(crate) async fn of_topic(
+        client: Client,
+        topic: Arc<Topic>,
+        options: ConsumerOptions,
+        places: &BTreeMap<u32, Offset>,
+        deadline: Deadline,
+    ) -> Result<Consumer, Error> {
         let mut partitions = options.partitions.clone();
         if partitions.is_empty() {
             partitions = (0..topic.partitions.len() as u32).collect();
@@ -230,7 +252,14 @@ impl Consumer {
             }
         }
         let (current, chunk_end) = (VecDeque::new(), None);
-        Ok(Consumer { chunks, current, warnings, failed: false, positions, chunk_end, _readers: readers })
+        let topic = topic.id;
+        Ok(Consumer { topic, chunks, current, warnings, failed: false, positions, chunk_end, _readers: readers })
+    }
+
+    /// The id of the topic that it reads. A topic that is deleted and created again gets another
+    /// id, and the consumer then fails with `unknown_topic`.
+    pub fn topic_id(&self) -> TopicId {
+        self.topic
     }
 
     /// Returns the warnings for the caller's user since the last call, such as a jump over a gap.

@@ -2,9 +2,9 @@
 
 mod reader;
 
-use crate::admin::topic_name;
 use crate::client::Client;
-use crate::consumer::{ConsumedRecord, Consumer, ConsumerOptions};
+use crate::consumer::{ConsumedRecord, Consumer, ConsumerOptions, Start};
+use crate::deadline::Deadline;
 use crate::error::Error;
 use dlog_core::Offset;
 use reader::{Place, Reader, Wish};
@@ -46,10 +46,19 @@ pub struct GroupConsumer {
 impl GroupConsumer {
     pub(crate) async fn open(client: Client, group: String, options: ConsumerOptions) -> Result<GroupConsumer, Error> {
         // A missing topic must give its own error before the reader joins the group.
-        client.topic(&topic_name(&options.topic)?, false, client.deadline()).await.map_err(Error::of_read)?;
-        let (done, (wishes, wished), (lose, lost)) = (Arc::default(), mpsc::channel(1), mpsc::channel(1));
-        let reader = Reader::join(client.clone(), group, &options.topic, Arc::clone(&done)).await?;
-        let consumer = Consumer::open(client, options, reader.committed()).await?;
+        let topic = Consumer::find_topic(&client, &options, client.deadline()).await?;
+        let (done, (wishes, wished), (lose, lost)) =
+            (Arc::<Mutex<Place>>::default(), mpsc::channel(1), mpsc::channel(1));
+        let reader = Reader::join(client.clone(), group, &topic, Arc::clone(&done)).await?;
+        let (from, deadline) = (options.from, Deadline::after(options.timeout));
+        let consumer = Consumer::of_topic(client, topic, options, reader.committed(), deadline).await?;
+        // A start such as "latest" moves. Unless it is committed, the next run would skip the
+        // records that come meanwhile, and the earlier ones would count as lag.
+        if from != Start::Earliest {
+            let mut starts = consumer.positions();
+            starts.retain(|partition, _| !reader.committed().contains_key(partition));
+            *done.lock().unwrap_or_else(PoisonError::into_inner) = starts;
+        }
         tokio::spawn(reader.run(wished, lose));
         let (read, last) = (BTreeMap::new(), None);
         Ok(GroupConsumer { consumer, done, read, last, is_by_hand: false, wishes, lost, is_lost: false })

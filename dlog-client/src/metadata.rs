@@ -101,7 +101,11 @@ impl View {
         }
         for topic in &answer.topics {
             let mut topic = Topic::read(topic, asked_at)?;
-            if let Some(known) = self.topics.get(&topic.name).filter(|known| known.id == topic.id) {
+            let known = self.topics.get(&topic.name);
+            if let Some(known) = known.filter(|known| known.id > topic.id) {
+                // Ids only rise, so this node lags and still has the deleted topic of that name.
+                topic = Topic { asked_at, ..Topic::clone(known) };
+            } else if let Some(known) = known.filter(|known| known.id == topic.id) {
                 // A node that lags may know fewer partitions. Their number never falls, so the
                 // cached ones stay.
                 topic.partitions.extend(known.partitions.iter().skip(topic.partitions.len()).cloned());
@@ -168,6 +172,8 @@ mod tests {
         assert_eq!(leader(&view), Some(1));
         view.learn(&answer(Some(2), 1, 9), now).expect("another topic of the same name");
         assert_eq!(leader(&view), Some(2));
+        view.learn(&answer(Some(1), 7, 1), now).expect("the deleted topic again");
+        assert_eq!((view.topics["t"].id, leader(&view)), (TopicId(9), Some(2)));
     }
 
     #[tokio::test]

@@ -43,7 +43,8 @@ export const group = (query, name) => ({
   every: () => 10000,
   load: () => Promise.all([ask(`groups/${segment(name)}`), hasRole("viewer") && ask("recent", { group: name })]),
   draw([found, recent]) {
-    const { members, positions, lag } = found;
+    const { members, lag, unstarted = [] } = found;
+    const positions = [...found.positions, ...unstarted].sort((a, b) => a.topic.localeCompare(b.topic) || a.partition - b.partition);
     const readers = new Map(members.map((member) => [member.member, visible(`${member.client} at ${member.host}`)]));
     const rows = positions.slice(Number(query.skip) || 0).slice(0, ROWS).map((at) => [
       [topicLink(at.topic), ` / ${at.partition} `, at.lost > 0 && state("bad.aside", `${count(at.lost)} deleted unread`)],

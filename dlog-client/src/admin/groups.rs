@@ -34,7 +34,7 @@ impl Admin {
     /// # Errors
     /// `group_in_use`, `unknown_topic`, `unknown_partition`, `timeout`.
     pub async fn set_positions(&self, group: &str, positions: Vec<v1::GroupPosition>) -> Result<(), Error> {
-        let request = v1::CommitPositionsRequest { group: group.to_owned(), membership: None, positions };
+        let request = v1::CommitPositionsRequest { group: group.to_owned(), positions, ..Default::default() };
         self.client.commit_positions(request, self.client.deadline()).await
     }
 

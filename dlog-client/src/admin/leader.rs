@@ -41,10 +41,11 @@ impl Client {
             };
             let error = match tried.await {
                 Ok(answer) => return Ok(answer),
-                Err(error) => tries.judge(error)?,
+                Err(error) => error,
             };
             let failed_at = Instant::now();
             let hinted = self.take_hint(&topic.name, partition, &error);
+            let error = tries.judge(error)?;
             let next = tries.pause(error, hinted, &what, deadline).await?;
             stale_since = (next == Next::Ask).then_some(failed_at);
         }

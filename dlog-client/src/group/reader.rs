@@ -5,6 +5,7 @@ use crate::client::{Client, Retry};
 use crate::connection::Connection;
 use crate::deadline::Deadline;
 use crate::error::Error;
+use crate::metadata::Topic;
 use dlog_core::{ErrorCode, Offset};
 use dlog_protocol::services;
 use dlog_protocol::v1::{CommitPositionsRequest, GroupMembership, GroupPosition, JoinGroupRequest, JoinGroupResponse};
@@ -66,18 +67,19 @@ impl Reader {
     pub(super) async fn join(
         client: Client,
         group: String,
-        topic: &str,
+        topic: &Topic,
         done: Arc<Mutex<Place>>,
     ) -> Result<Reader, Error> {
         let request = JoinGroupRequest {
             group,
             reader: format!("{:016x}{:016x}", random_seed(), random_seed()),
             client: own_name(),
-            topics: vec![topic.to_owned()],
+            topics: vec![topic.name.to_string()],
             host: String::new(),
+            topic_ids: [(topic.name.to_string(), topic.id.0)].into(),
         };
         let (committed, attempted) = (Place::new(), Place::new());
-        let (call, membership, topic) = (None, None, topic.to_owned());
+        let (call, membership, topic) = (None, None, topic.name.to_string());
         let mut reader = Reader { client, request, topic, call, membership, done, committed, attempted };
         reader.committed = reader.call().await?;
         reader.attempted.clone_from(&reader.committed);
@@ -200,7 +202,8 @@ impl Reader {
 
     async fn send(&self, positions: Vec<GroupPosition>) -> Result<(), Error> {
         let (group, membership) = (self.request.group.clone(), self.membership.clone());
-        let request = CommitPositionsRequest { group, membership, positions };
+        let request =
+            CommitPositionsRequest { group, membership, positions, topic_ids: self.request.topic_ids.clone() };
         self.client.commit_positions(request, self.client.deadline()).await
     }
 

@@ -150,7 +150,7 @@ impl Groups for GroupsService {
             return Err(self.status(super::errors::invalid_argument("the call ended before it named a group")));
         };
         let group = first.group.clone();
-        self.check(&caller, Operation::Read, &group, &first.topics)?;
+        self.check(&caller, Operation::Read, &group, first.topics.iter().chain(first.topic_ids.keys()))?;
         if self.passes_on {
             first.host = caller.address().map(|address| address.to_string()).unwrap_or_default();
         }
@@ -169,7 +169,8 @@ impl Groups for GroupsService {
         request: Request<v1::CommitPositionsRequest>,
     ) -> Result<Response<v1::CommitPositionsResponse>, Status> {
         let (caller, request) = (caller(&request), request.into_inner());
-        self.check(&caller, Operation::Read, &request.group, request.positions.iter().map(|position| &position.topic))?;
+        let topics = request.positions.iter().map(|position| &position.topic).chain(request.topic_ids.keys());
+        self.check(&caller, Operation::Read, &request.group, topics)?;
         match self.coordinator(&request.group).await.map_err(|error| self.status(error))? {
             Some(mut node) => self.passed(node.commit_positions(self.context.peers.request(request)).await),
             None => positions::commit(self, request).await.map(Response::new).map_err(|error| self.status(error)),
@@ -199,8 +200,9 @@ impl Groups for GroupsService {
             Some(mut node) => self.passed(node.describe_group(self.context.peers.request(request)).await),
             None => show::describe(self, request).await.map(Response::new).map_err(|error| self.status(error)),
         }?;
-        let positions = &mut described.get_mut().positions;
-        positions.retain(|lag| lag.position.as_ref().is_some_and(|position| caller.sees_topic(&position.topic)));
+        let is_seen = |lag: &v1::GroupLag| lag.position.as_ref().is_some_and(|at| caller.sees_topic(&at.topic));
+        described.get_mut().positions.retain(is_seen);
+        described.get_mut().unstarted.retain(is_seen);
         Ok(described)
     }
 

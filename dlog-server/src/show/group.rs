@@ -87,13 +87,13 @@ fn called(member: &GroupMember) -> String {
 
 /// `group describe -o json`.
 pub fn describe_json(group: &DescribeGroupResponse, now_ms: i64) -> Value {
-    let position = |lag: &GroupLag| {
+    let position = |lag: &GroupLag, is_committed: bool| {
         let at = lag.position.clone().unwrap_or_default();
         let behind = behind(lag, &at, now_ms);
         json!({
             "topic": at.topic,
             "partition": at.partition,
-            "committed": at.offset,
+            "committed": is_committed.then_some(at.offset),
             "log_start": lag.log_start,
             "high_watermark": lag.high_watermark,
             "lag": behind.records,
@@ -114,7 +114,8 @@ pub fn describe_json(group: &DescribeGroupResponse, now_ms: i64) -> Value {
     };
     let mut described = summary_json(&group.summary.clone().unwrap_or_default());
     described["members"] = group.members.iter().map(member).collect();
-    described["positions"] = group.positions.iter().map(position).collect();
+    described["positions"] = group.positions.iter().map(|lag| position(lag, true)).collect();
+    described["unstarted"] = group.unstarted.iter().map(|lag| position(lag, false)).collect();
     described
 }
 
@@ -139,21 +140,24 @@ pub fn describe_text(group: &DescribeGroupResponse, with_members: bool, now_ms: 
         let rows: Vec<Vec<String>> = group.members.iter().map(row).collect();
         text.push_str(&table::render(&["MEMBER", "CLIENT", "HOST", "READS"], &rows));
     }
-    let row = |lag: &GroupLag| {
+    let row = |(lag, is_committed): (&GroupLag, bool)| {
         let at = lag.position.clone().unwrap_or_default();
         let behind = behind(lag, &at, now_ms);
         let lost = if behind.lost > 0 { format!(", lost {} records", behind.lost) } else { String::new() };
         vec![
             at.topic.clone(),
             at.partition.to_string(),
-            at.offset.to_string(),
+            or_dash(is_committed.then_some(at.offset)),
             or_dash(lag.high_watermark),
             or_dash(behind.records) + &lost,
             or_dash(behind.age.map(units::show_duration)),
             or_dash(reader(group, &at).map(called)),
         ]
     };
-    let rows: Vec<Vec<String>> = group.positions.iter().map(row).collect();
+    let unstarted = group.unstarted.iter().map(|lag| (lag, false));
+    let mut all: Vec<_> = group.positions.iter().map(|lag| (lag, true)).chain(unstarted).collect();
+    all.sort_by_key(|(lag, _)| lag.position.as_ref().map(|at| (&at.topic, at.partition)));
+    let rows: Vec<Vec<String>> = all.into_iter().map(row).collect();
     text.push_str(&table::render(&["TOPIC", "PARTITION", "COMMITTED", "END", "LAG", "OLDEST", "MEMBER"], &rows));
     text
 }
@@ -182,6 +186,7 @@ mod tests {
             summary: Some(summary),
             members: vec![member],
             positions: vec![known(0, 8), known(1, 2), unheard],
+            unstarted: Vec::new(),
         }
     }
 

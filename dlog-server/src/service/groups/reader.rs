@@ -32,13 +32,18 @@ const READER_BYTES_MAX: usize = 255;
 /// `group_in_use` with the name of the present reader, and those of the coordinator.
 pub(super) async fn join(
     service: &GroupsService,
-    first: v1::JoinGroupRequest,
+    mut first: v1::JoinGroupRequest,
     requests: Streaming<v1::JoinGroupRequest>,
 ) -> Result<Joined, ErrorDetail> {
     if !(1..=READER_BYTES_MAX).contains(&first.reader.len()) {
         return Err(invalid_argument(format!("`reader` has 1 to {READER_BYTES_MAX} bytes, drawn by the client")));
     }
+    // A repeated topic would repeat all its partitions in the assignment.
+    first.topics.sort_unstable();
+    first.topics.dedup();
+    first.topics.iter().try_for_each(|topic| positions::topic_name(topic).map(drop))?;
     let (group, topics) = (first.group.clone(), first.topics.clone());
+    positions::confirm_ids(service, &group, &first.topic_ids).await?;
     let membership = enter(service, first).await?;
     let known = positions::of_group(service, &group).await?;
     let positions = known.into_iter().map(|(said, ..)| said).filter(|said| topics.contains(&said.topic)).collect();
@@ -54,7 +59,7 @@ pub(super) async fn join(
 
 /// Joins the group, and assigns all partitions to the reader.
 async fn enter(service: &GroupsService, first: v1::JoinGroupRequest) -> Result<Membership, ErrorDetail> {
-    let v1::JoinGroupRequest { group, reader, client, topics, host } = first;
+    let v1::JoinGroupRequest { group, reader, client, topics, host, .. } = first;
     let deadline = Instant::now() + KILLED_WITHIN;
     let joined = loop {
         let join = Join {

@@ -3,12 +3,12 @@
 use super::{GroupsService, assignment, positions, unexpected};
 use crate::groups::{Groups, lag, unread};
 use crate::service::report::REPORT_TIMEOUT;
-use dlog_core::Offset;
 use dlog_core::error::{ErrorCode, ErrorDetail, Stage};
 use dlog_core::limits::COORDINATORS;
-use dlog_groups::request::{DescribedMember, Listed, PhaseName};
+use dlog_core::{Offset, TopicId};
+use dlog_groups::request::{DescribedMember, Listed, Partition, PhaseName};
 use dlog_groups::{Answer, Request};
-use dlog_protocol::v1::{self, GroupLag, GroupMember, GroupState, GroupSummary};
+use dlog_protocol::v1::{self, GroupLag, GroupMember, GroupPosition, GroupState, GroupSummary};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
@@ -114,24 +114,7 @@ pub(super) async fn describe(
         return Err(unexpected());
     };
     let known = positions::of_group(service, &group).await?;
-    let catalogue = service.context.catalogue();
-    let place = |(said, partition, _): &(v1::GroupPosition, dlog_groups::request::Partition, i64)| {
-        Some((catalogue.partition(partition.0, partition.1)?.log, Offset(said.offset)))
-    };
-    let found = unread::find(&service.context, known.iter().filter_map(place).collect()).await;
-    let positions: Vec<GroupLag> = known
-        .into_iter()
-        .map(|known| {
-            let unread = place(&known).and_then(|place| found.get(&place));
-            GroupLag {
-                position: Some(known.0),
-                committed_ms: known.2,
-                log_start: unread.map(|unread| unread.log_start),
-                high_watermark: unread.map(|unread| unread.high_watermark),
-                unread_since_ms: unread.and_then(|unread| unread.since_ms),
-            }
-        })
-        .collect();
+    let (positions, unstarted) = lags(service, known).await;
     let lag = |of: &GroupLag| {
         let offset = of.position.as_ref()?.offset.max(of.log_start?);
         Some(of.high_watermark?.saturating_sub(offset))
@@ -141,8 +124,41 @@ pub(super) async fn describe(
         kind: described.kind,
         state: state(described.phase).into(),
         members: described.members.len() as u32,
-        lag_records: positions.iter().map(lag).sum(),
+        lag_records: positions.iter().chain(&unstarted).map(lag).sum(),
     };
     let members = described.members.into_iter().map(member).collect();
-    Ok(v1::DescribeGroupResponse { summary: Some(summary), members, positions })
+    Ok(v1::DescribeGroupResponse { summary: Some(summary), members, positions, unstarted })
+}
+
+/// The lag in each partition of a group's topics: those with a position, and those without.
+async fn lags(service: &GroupsService, known: Vec<(GroupPosition, Partition, i64)>) -> (Vec<GroupLag>, Vec<GroupLag>) {
+    let catalogue = service.context.catalogue();
+    let started: BTreeSet<Partition> = known.iter().map(|(_, partition, _)| *partition).collect();
+    let topics: BTreeMap<&String, TopicId> = known.iter().map(|(said, (topic, _), _)| (&said.topic, *topic)).collect();
+    let mut unstarted = Vec::new();
+    for (name, topic) in topics {
+        for info in catalogue.partitions_of(topic).filter(|info| !started.contains(&(topic, info.index))) {
+            let said = GroupPosition { topic: name.clone(), partition: info.index.0, ..GroupPosition::default() };
+            unstarted.push((said, (topic, info.index), 0));
+        }
+    }
+    let place = |(said, (topic, index), _): &(GroupPosition, Partition, i64)| {
+        Some((catalogue.partition(*topic, *index)?.log, Offset(said.offset)))
+    };
+    let found = unread::find(&service.context, known.iter().chain(&unstarted).filter_map(place).collect()).await;
+    let lag = |known: (GroupPosition, Partition, i64)| {
+        let unread = place(&known).and_then(|place| found.get(&place));
+        GroupLag {
+            position: Some(known.0),
+            committed_ms: known.2,
+            log_start: unread.map(|unread| unread.log_start),
+            high_watermark: unread.map(|unread| unread.high_watermark),
+            unread_since_ms: unread.and_then(|unread| unread.since_ms),
+        }
+    };
+    let at_log_start = |mut lag: GroupLag| {
+        lag.position.get_or_insert_default().offset = lag.log_start.unwrap_or(0);
+        lag
+    };
+    (known.into_iter().map(lag).collect(), unstarted.into_iter().map(lag).map(at_log_start).collect())
 }

@@ -113,10 +113,47 @@ async fn dlogs_own_reader_goes_on_at_its_position() {
 async fn a_commit_of_dlogs_own_client_is_kept() {
     let world = behind(MADE_AGAIN).await;
     let positions = vec![v1::GroupPosition { topic: MADE_AGAIN.into(), offset: 9, ..Default::default() }];
-    let request = v1::CommitPositionsRequest { group: "g".into(), positions, membership: None };
+    let request = v1::CommitPositionsRequest { group: "g".into(), positions, ..Default::default() };
     GroupsClient::new(world.node.channel().await).commit_positions(request).await.expect("acked");
     world.learn();
     assert_eq!(offsets(&world, None).await, Ok(vec![9]));
+}
+
+#[tokio::test]
+async fn a_commit_for_a_deleted_topic_does_not_count_for_its_successor() {
+    let world = Coordinating::start("g").await;
+    let id = || world.node.context.catalogue().topic_by_name(MADE_AGAIN).expect("it exists").topic.0;
+    let deleted = id();
+    world.change(CommandBody::DeleteTopic(DeleteTopic { name: MADE_AGAIN.into(), ..DeleteTopic::default() }));
+    world.change(create(MADE_AGAIN));
+    world.learn();
+    let mut client = GroupsClient::new(world.node.channel().await);
+    for (id, committed) in [(deleted, vec![]), (id(), vec![9])] {
+        let positions = vec![v1::GroupPosition { topic: MADE_AGAIN.into(), offset: 9, ..Default::default() }];
+        let topic_ids = [(MADE_AGAIN.to_owned(), id)].into();
+        let request = v1::CommitPositionsRequest { group: "g".into(), positions, topic_ids, membership: None };
+        assert_eq!(client.commit_positions(request).await.is_ok(), id != deleted);
+        assert_eq!(offsets(&world, None).await, Ok(committed));
+    }
+}
+
+#[tokio::test]
+async fn a_commit_of_dlogs_own_client_is_kept_whole_or_not_at_all() {
+    let world = Coordinating::start("g").await;
+    let at = |partition, metadata| v1::GroupPosition { topic: "a".into(), partition, offset: 9, metadata };
+    let positions = vec![at(0, String::new()), at(1, "x".repeat(5000))];
+    let request = v1::CommitPositionsRequest { group: "g".into(), positions, ..Default::default() };
+    GroupsClient::new(world.node.channel().await).commit_positions(request).await.expect_err("too much metadata");
+    assert_eq!(offsets(&world, None).await, Ok(vec![]));
+}
+
+#[tokio::test]
+async fn a_reader_with_an_invalid_topic_name_is_refused() {
+    let world = Coordinating::start("g").await;
+    let (group, reader, topics) = ("g".into(), "r".into(), vec!["x".repeat(40_000)]);
+    let join = v1::JoinGroupRequest { group, reader, topics, ..Default::default() };
+    let call = GroupsClient::new(world.node.channel().await).join_group(tokio_stream::once(join)).await;
+    assert_eq!(call.expect_err("refused").code(), tonic::Code::InvalidArgument);
 }
 
 #[tokio::test]
