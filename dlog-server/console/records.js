@@ -11,6 +11,8 @@ import { topicHead } from "./topics.js";
 const PAGE = 50;
 // The most partitions that a node merges.
 const MERGED = 100;
+// How often a page that stays open asks for added partitions.
+const COUNT_EVERY_MS = 10000;
 const STARTS = [["", "newest first"], ["earliest", "oldest first"], ["@-5m", "from 5 min ago"], ["@-1h", "from 1 h ago"], ["@-1d", "from 1 day ago"]];
 
 // Each run of partitions that can be merged, and the single ones of the chosen run.
@@ -21,13 +23,23 @@ function partitionChoices(total, chosen) {
   return [...runs, ...numbers(first, Math.min(total, first + MERGED), 1).map((one) => [String(one)])];
 }
 
-// Saves the whole records of which the page shows the beginnings.
-async function download(path, filter, shown) {
-  const parts = [...Map.groupBy(shown, (record) => record.partition)];
-  const side = (pick) => parts.map(([partition, all]) => `${partition}:${pick(all.map((record) => record.offset))}`).join();
+// A cursor such as "0:17,1:5,*@7" as its offsets by partition, and what follows them.
+function parseCursor(text) {
+  const [, offsets, rest] = text.match(/^(.*?)((?:,\*)?(?:@\d+)?)$/);
+  return { offsets: new Map(offsets.split(",").map((part) => part.split(":").map(Number))), rest };
+}
+
+// Saves the whole records of which the page shows the beginnings. `cursor` says from which topic of
+// this name they are.
+async function download(path, filter, shown, cursor) {
+  const [parts, topicId] = [[...Map.groupBy(shown, (record) => record.partition)], parseCursor(cursor).rest.replace(",*", "")];
+  const side = (pick) => parts.map(([partition, all]) => `${partition}:${pick(all.map((record) => record.offset))}`).join() + topicId;
   const span = { from: side((offsets) => Math.min(...offsets)), to: side((offsets) => Math.max(...offsets) + 1) };
-  const answer = await request(address(path, { ...filter, ...span }), { headers: { accept: "application/x-ndjson" } });
-  const href = URL.createObjectURL(await answer.blob());
+  const answer = await request(address(path, { ...filter, ...span, summary: true }), { headers: { accept: "application/x-ndjson" } });
+  const text = await answer.text();
+  const summary = text.lastIndexOf('{"summary":');
+  if (summary < 0) throw new Error("The download broke off. Try again.");
+  const href = URL.createObjectURL(new Blob([text.slice(0, summary)], { type: "application/x-ndjson" }));
   h("a", { href, download: `${shown[0].topic}.ndjson` }).click();
   setTimeout(() => URL.revokeObjectURL(href), 60000);
 }
@@ -38,7 +50,7 @@ export function records(query, topic) {
   const filter = { key, contains, header: header && (header.includes(":") ? header : `${header}:`) };
   const [isSearch, isHead] = [Boolean(key || contains || header), !from && !query.page];
   let isLive = isHead && Boolean(query.live), isStopped = false;
-  let shown = [], partitions, partition, last, end, searched = 0, skipped = 0;
+  let shown = [], partitions, countedAt, partition, last, end, searched = 0, skipped = 0;
 
   const read = (span) => ask(path, { partition, value_max: ROW_BYTES, ...filter, ...span });
   const isFilling = () => !last || (last.left > 0 && shown.length < PAGE && !isStopped && isSearch && !isLive);
@@ -55,22 +67,29 @@ export function records(query, topic) {
   // jumps to the newest, so that it never has a hidden gap.
   async function readNew() {
     const page = await read({ from: end, newest: ROWS }).catch((error) => {
-      if (error.status !== 416) throw error;
-      shown = [];
-      return read({ newest: PAGE });
+      if (![410, 416].includes(error.status)) throw error;
     });
+    // The topic was made again, or its records were deleted.
+    if (!page) {
+      [shown, last, end] = [[]];
+      return readOn();
+    }
     end = page.end;
     searched += page.searched?.records ?? 0;
     skipped += page.left ?? 0;
     shown = [...page.records, ...(page.left ? [] : shown)];
-    const next = new Map((page.left ? page : last).next.split(",").map((part) => part.split(":").map(Number)));
+    // Added partitions are only in the newer cursor.
+    const { offsets, rest } = parseCursor(page.next);
+    const next = new Map([...offsets, ...(page.left ? [] : parseCursor(last.next).offsets)]);
     const dropped = shown.splice(ROWS);
     for (const record of dropped.toReversed()) next.set(record.partition, record.offset + 1);
-    last = { ...last, next: [...next].map((part) => part.join(":")).join(), left: (last.left ?? 0) + (page.left ?? 0) + dropped.length };
+    last = { ...last, next: [...next].map((part) => part.join(":")).join() + rest, left: (last.left ?? 0) + (page.left ?? 0) + dropped.length };
   }
 
   async function load() {
-    partitions ??= (await list(`topics/${segment(topic)}/partitions`, { limit: 1 })).total;
+    if (!partitions || Date.now() - countedAt > COUNT_EVERY_MS) {
+      [partitions, countedAt] = [(await list(`topics/${segment(topic)}/partitions`, { limit: 1 })).total, Date.now()];
+    }
     partition = query.partition ?? partitionChoices(partitions)[0][0];
     const isFirst = !last;
     if (isFilling()) await readOn(); else if (isHead) await readNew();
@@ -120,7 +139,7 @@ export function records(query, topic) {
       bar(),
       h("p.foot", {}, h("span", {}, progress()),
         isFilling() && button("Stop", () => { isStopped = true; redraw(); }, "plain"),
-        shown.length > 0 && button("Download as NDJSON", () => download(path, filter, shown).catch((error) => tell(error.message)), "plain"),
+        shown.length > 0 && button("Download as NDJSON", () => download(path, filter, shown, last.next).catch((error) => tell(error.message)), "plain"),
         next()),
       shown.length ? h("div.card", {}, h("div.record.names", { "aria-hidden": "true" }, names), h("ol.records", {}, shown.map(row))) : none(),
       further && shown.length > 15 && h("p.foot", {}, h("span"), next()),

@@ -10,10 +10,12 @@ use dlog_client::v1::PartitionOffsets;
 use dlog_client::{Client, ClientOptions, ClusterId, Error, Login, Producer, ProducerOptions};
 use dlog_core::error::{ErrorCode, ErrorDetail, Stage};
 use dlog_protocol::token::{NotAToken, Token};
+use dlog_replication::Catalogue;
 use std::collections::HashMap;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use std::sync::{Arc, Mutex};
 use std::time::Instant;
+use tokio::sync::watch;
 use tonic::codegen::http::HeaderMap;
 
 /// The most tokens for which a client is kept. The one that was unused for longest makes room.
@@ -46,6 +48,7 @@ pub enum Callers {
 
 pub struct Logins {
     gate: Arc<Gate>,
+    catalogue: watch::Receiver<Arc<Catalogue>>,
     options: ClientOptions,
     /// For callers without a token. It uses no TLS, which nodes of an open cluster may lack.
     anybody: Arc<Caller>,
@@ -70,7 +73,16 @@ impl Callers {
         let mut options = ClientOptions::new([own_address(context)]).with_timeout(TIMEOUT);
         options.cluster_id = Some(ClusterId(context.identity.cluster.0));
         let anybody = Caller::new(Client::lazy(options.clone(), None).expect("it has a server"));
-        Callers::Node(Box::new(Logins { gate: Arc::clone(&context.gate), options, anybody, users: Mutex::default() }))
+        let (gate, catalogue) = (Arc::clone(&context.gate), context.catalogue.clone());
+        Callers::Node(Box::new(Logins { gate, catalogue, options, anybody, users: Mutex::default() }))
+    }
+
+    /// Whether everything that may get a caller's next request supports this level of the catalogue.
+    pub fn has_level(&self, level: u32) -> bool {
+        match self {
+            Callers::Node(logins) => logins.catalogue.borrow().level() >= level,
+            Callers::Console(..) => true,
+        }
     }
 
     /// Whether a request needs no token.

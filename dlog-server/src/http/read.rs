@@ -7,14 +7,13 @@ use super::problem::Problem;
 use super::query::Query;
 use super::routes::Call;
 use super::search::Filter;
-use super::span::{POSITIONS_MAX, Span, token};
+use super::span::{Bookmark, POSITIONS_MAX, Span};
 use super::{follow, names};
 use crate::records::range::{From, To};
 use dlog_core::error::ErrorCode;
 use jiff::Timestamp;
 use jiff::fmt::rfc2822::DateTimePrinter;
 use serde_json::json;
-use std::collections::BTreeMap;
 use std::sync::Arc;
 use tonic::codegen::http::StatusCode;
 
@@ -41,12 +40,14 @@ pub async fn records(mut call: Call) -> Answered {
     let span = Span::take(&mut call.query, From::Earliest)?;
     call.query.end()?;
     let wish = Arc::new(Wish { newest_first: newest.is_some(), ..wish });
-    let all = span.find(&call, if wish.newest_first { page::PARTITIONS_MAX } else { POSITIONS_MAX }).await?;
+    let partitions_max = if wish.newest_first { page::PARTITIONS_MAX } else { POSITIONS_MAX };
+    let (source, all) = span.find(&call, partitions_max).await?;
     let mut rest = all.clone();
-    let page = Page::read(&call, &wish, &mut rest, count).await?;
+    let page = source.confirm(&call, Page::read(&call, &wish, &mut rest, count).await).await?;
+    let end_of = |ranges| source.bookmark(&call, ranges, |range| range.end);
     let mut more = match wish.newest_first {
-        true => json!({"next": token(&rest, |range| range.end), "end": token(&all, |range| range.end)}),
-        false => json!({"next": token(&rest, |range| range.start)}),
+        true => json!({"next": end_of(&rest), "end": end_of(&all)}),
+        false => json!({"next": source.bookmark(&call, &rest, |range| range.start)}),
     };
     if left(&rest) > 0 {
         more["left"] = left(&rest).into();
@@ -66,9 +67,10 @@ async fn one(call: Call, shape: Shape, kind: &'static str, after: &str) -> Answe
         return Err(Problem::wrong("a record's path ends with its partition and its offset, like records/0/17"));
     };
     let (from, to) = (From::Offset(offset), Some(To::Offset(offset.saturating_add(1))));
-    let span = Span { partitions: vec![partition], from, to, starts: BTreeMap::new(), ends: BTreeMap::new() };
+    let span = Span { partitions: vec![partition], from, to, starts: Bookmark::default(), ends: Bookmark::default() };
     let wish = Arc::new(Wish { topic: call.name().to_owned(), shape, ..Wish::default() });
-    let page = Page::read(&call, &wish, &mut span.find(&call, 1).await?, 1).await?;
+    let (source, mut ranges) = span.find(&call, 1).await?;
+    let page = source.confirm(&call, Page::read(&call, &wish, &mut ranges, 1).await).await?;
     let Some(ms) = page.records.first().map(|found| found.timestamp) else {
         let text = format!("{}/{partition} has no record at offset {offset}", call.name());
         return Err(Problem::new(StatusCode::NOT_FOUND, ErrorCode::OffsetOutOfRange, text));

@@ -25,7 +25,7 @@ const ANSWER_AGE: Duration = Duration::from_secs(1);
 /// `?timeout` if there is none. It is longer than the client's own, whose error says more.
 const TIMEOUT_DEFAULT: Duration = Duration::from_secs(30);
 /// How old the client's knowledge of a topic may be. It lives as long as the node.
-const TOPIC_AGE: Duration = Duration::from_secs(5);
+pub const TOPIC_AGE: Duration = Duration::from_secs(5);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Kind {

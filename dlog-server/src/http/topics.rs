@@ -171,7 +171,7 @@ pub async fn partitions(mut call: Call) -> Answered {
 pub async fn offsets(mut call: Call) -> Answered {
     let at = call.query.read("at", |text| units::moment_ms(text, units::now_ms()))?;
     call.query.end()?;
-    let (admin, wanted) = (call.admin(), OffsetsQuery { at: at.map(TimestampMs), ..OffsetsQuery::default() });
-    let found = call.with_topic(|| admin.offsets(call.name(), &[], wanted)).await?;
+    let wanted = OffsetsQuery { at: at.map(TimestampMs), ..OffsetsQuery::default() };
+    let found = call.admin().offsets(call.name(), &[], wanted).await?;
     Ok(Answer::json(&found.iter().map(|one| show::topic::offsets_json(call.name(), one, false)).collect()))
 }

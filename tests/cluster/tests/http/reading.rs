@@ -64,7 +64,7 @@ fn a_follower_goes_on_behind_its_last_event() {
     let node = &cluster.nodes[0];
     cluster.create_topic("t", 2, &[]);
     let (mut last, mut seen) = (follow(node, "").event().0, Vec::new());
-    assert_eq!(last, "0:0,1:0", "it has a position before its first record");
+    assert_eq!(last, "0:0,1:0,*@1", "it has a position before its first record");
     let write = |number: usize| {
         json_of(node, &format!("POST /v1/topics/t/records?raw&partition={}", number % 2), &number.to_string(), 200)
     };
