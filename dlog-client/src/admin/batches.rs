@@ -4,8 +4,8 @@ use super::{Admin, topic_name};
 use crate::connection::Connection;
 use crate::error::Error;
 use bytes::Bytes;
-use dlog_core::batch::BatchHeader;
-use dlog_core::{ErrorCode, PartitionIndex};
+use dlog_core::batch::{BatchHeader, BatchLimits, validate};
+use dlog_core::{ErrorCode, Offset, PartitionIndex, batch_cut};
 use dlog_protocol::{TopicRef, services, v1};
 use std::ops::Range;
 use std::time::Duration;
@@ -45,7 +45,8 @@ impl Admin {
 
     /// Reads the batches that hold these committed offsets from the leader, neither checked nor
     /// decompressed. It stops early after the answer with which it has `enough_bytes`; an answer
-    /// has up to 1 MiB, or one larger batch.
+    /// has up to 1 MiB, or one larger batch. A batch that begins below the log start is encoded
+    /// again without its deleted records, and without its producer id.
     ///
     /// # Errors
     /// `unknown_topic`, `unknown_partition`, `offset_out_of_range`, `corrupt_data`, `timeout`.
@@ -56,6 +57,35 @@ impl Admin {
         offsets: Range<u64>,
         enough_bytes: usize,
     ) -> Result<Vec<Bytes>, Error> {
+        let from = Offset(offsets.start);
+        let (mut batches, log_start) = self.read_stored_batches(name, partition, offsets, enough_bytes).await?;
+        // The log start may have passed `from` during the read.
+        let start = log_start.min(from);
+        if let Some(first) = batches.first()
+            && BatchHeader::decode(first).is_ok_and(|header| header.base_offset < start)
+        {
+            // A new checksum must not cover damaged bytes.
+            let cut = validate(first, BatchLimits::HARD).and_then(|_| batch_cut::from_offset(first, start));
+            let cut = cut.map_err(|error| {
+                let message = format!("the batch at offset {start} of {name}/{partition} can't be read: {error}");
+                Error::rejected(ErrorCode::CorruptData, message)
+            })?;
+            batches.splice(..1, cut.into_iter().map(|(_, batch)| batch));
+        }
+        Ok(batches)
+    }
+
+    /// As [`Admin::read_batches`], but the first batch stays whole, and the log start comes with
+    /// it. This is for dlog's own gateway, which skips records itself and limits how many batches
+    /// are decompressed at once.
+    #[doc(hidden)]
+    pub async fn read_stored_batches(
+        &self,
+        name: &str,
+        partition: u32,
+        offsets: Range<u64>,
+        enough_bytes: usize,
+    ) -> Result<(Vec<Bytes>, Offset), Error> {
         let (client, deadline) = (&self.client, self.client.deadline());
         let topic = client.topic(&topic_name(name)?, false, deadline).await?;
         let request = v1::ConsumeRequest {
@@ -69,14 +99,15 @@ impl Admin {
             let request = client.timed_request(request.clone(), within);
             async move {
                 let mut answers = services::log_client(connection.channel).consume(request).await?.into_inner();
-                let mut batches: Vec<Bytes> = Vec::new();
+                let (mut batches, mut log_start) = (Vec::new(), Offset::ZERO);
                 while let Some(answer) = answers.message().await? {
                     batches.extend(answer.batches);
+                    log_start = Offset(answer.log_start);
                     if batches.iter().map(Bytes::len).sum::<usize>() >= enough_bytes {
                         break;
                     }
                 }
-                Ok(Response::new(batches))
+                Ok(Response::new((batches, log_start)))
             }
         };
         client.ask_leader(&topic, PartitionIndex(partition), "reading", deadline, call).await.map_err(Error::of_read)

@@ -92,7 +92,8 @@ impl Cursor {
             let Range { start, end } = self.unread;
             let count = self.window.clamp(1, end - start);
             let offsets = if wish.newest_first { end - count..end } else { start..start + count };
-            let mut batches = admin.read_batches(&wish.topic, self.partition, offsets.clone(), FETCH_BYTES).await?;
+            let (mut batches, _) =
+                admin.read_stored_batches(&wish.topic, self.partition, offsets.clone(), FETCH_BYTES).await?;
             let last =
                 BatchHeader::decode(batches.last().map_or(&[], |batch| batch)).map_err(corrupt).map_err(damaged)?;
             let got = last.next_offset().0.saturating_sub(offsets.start);

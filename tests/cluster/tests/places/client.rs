@@ -5,6 +5,7 @@ use dlog_client::{
     Client, ClientOptions, ConsumerOptions, ErrorCode, OffsetsQuery, ProducerOptions, Record, TimestampMs,
 };
 use dlog_cluster_tests::{Cluster, Turn};
+use dlog_core::batch::decode_records;
 use tokio::runtime::Runtime;
 
 fn connect(cluster: &Cluster) -> (Runtime, Client) {
@@ -79,5 +80,25 @@ fn a_reader_of_a_deleted_topic_commits_nothing_to_its_successor() {
     consumer.mark_done();
     runtime.block_on(consumer.close()).expect_err("its topic is gone");
     assert_eq!(run(&cluster, "consume t --group g"), "10\n11\n12\n");
+    cluster.finish();
+}
+
+#[test]
+fn batches_have_no_records_below_the_log_start() {
+    let turn = Turn::take("places-batches");
+    let cluster = Cluster::start(&turn, 1);
+    cluster.create_topic("t", 1, &[]);
+    write(&cluster, 0, 0..10);
+    write(&cluster, 0, 10..12);
+    run(&cluster, "topic trim t --to 6 --yes");
+    let (runtime, client) = connect(&cluster);
+    let read = |offsets| runtime.block_on(client.admin().read_batches("t", 0, offsets, usize::MAX));
+    for from in [6, 8] {
+        let batches = read(from..12).expect("they are there");
+        let records = batches.iter().flat_map(|batch| decode_records(batch).expect("a valid batch"));
+        let offsets: Vec<u64> = records.map(|record| record.expect("a valid record").offset.0).collect();
+        assert_eq!(offsets, [6, 7, 8, 9, 10, 11]);
+    }
+    assert_eq!(read(5..12).expect_err("deleted").code(), ErrorCode::OffsetOutOfRange);
     cluster.finish();
 }
