@@ -8,6 +8,7 @@ use anyhow::{Context, bail};
 use dlog_client::v1::{GroupPosition, PartitionOffsets};
 use dlog_client::{ErrorCode, OffsetsQuery, TimestampMs};
 use dlog_core::TopicName;
+use dlog_core::text::escape;
 use std::collections::BTreeMap;
 
 /// Flags of `dlog group seek`.
@@ -61,7 +62,7 @@ fn offset(to: From, marks: &PartitionOffsets) -> u64 {
 /// # Errors
 /// If the group has members, the cluster can't be reached, or it refuses the request.
 pub async fn seek(args: SeekArgs) -> anyhow::Result<Exit> {
-    let (group, (topic, partition)) = (&args.group, &args.topic);
+    let (group, (topic, partition)) = (escape(&args.group), &args.topic);
     let client = args.client.connect().await?;
     let admin = client.admin();
     let query = match args.to {
@@ -74,12 +75,16 @@ pub async fn seek(args: SeekArgs) -> anyhow::Result<Exit> {
     let marks = similar::explain(&admin, topic.as_str(), marks).await;
     let marks = marks.with_context(|| format!("can't tell where topic {topic} begins and ends"))?;
     let cannot = || format!("can't move group {group}");
-    let before = match admin.describe_group(group).await {
+    let before = match admin.describe_group(&args.group).await {
         Err(error) if error.code() == ErrorCode::UnknownGroup => Default::default(),
         described => described.with_context(cannot)?,
     };
     if let Some(member) = before.members.first() {
-        bail!("can't move group {group}: {} at {} reads as it; stop it first", member.client, member.host);
+        bail!(
+            "can't move group {group}: {} at {} reads as it; stop it first",
+            escape(&member.client),
+            escape(&member.host)
+        );
     }
     let known = before.positions.into_iter().filter_map(|lag| lag.position).filter(|at| at.topic == topic.as_str());
     let known: BTreeMap<u32, u64> = known.map(|at| (at.partition, at.offset)).collect();
@@ -94,7 +99,7 @@ pub async fn seek(args: SeekArgs) -> anyhow::Result<Exit> {
         out::note(format!("nothing was changed; without --dry-run group {group} would move there"));
         return Ok(Exit::Done);
     }
-    admin.set_positions(group, positions).await.with_context(cannot)?;
+    admin.set_positions(&args.group, positions).await.with_context(cannot)?;
     out::note(format!("moved group {group}"));
     Ok(Exit::Done)
 }
