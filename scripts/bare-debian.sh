@@ -17,11 +17,7 @@ make_debian() {
     local root=$1 packages=$2 cargo_config=${CARGO_HOME:-$HOME/.cargo}/config.toml
     [ "$(id -u)" -eq 0 ] || die "needs root to make a chroot: run it with sudo"
     rustc --version >/dev/null || die "a Rust toolchain must be on the PATH (with sudo: sudo env PATH=\"\$PATH\" $0)"
-    if ! command -v debootstrap >/dev/null; then
-        command -v apt-get >/dev/null || die "debootstrap is missing: install it with this system's package manager"
-        say "installing debootstrap with apt-get"
-        apt-get update -qq && DEBIAN_FRONTEND=noninteractive apt-get install -y -qq --no-install-recommends debootstrap >&2
-    fi
+    scripts/setup.sh --debootstrap
 
     say "making a bare Debian $suite (some minutes)"
     debootstrap --variant=minbase --include="$packages" "$suite" "$root" ${MIRROR:+"$MIRROR"} >"$root.log" 2>&1 || {

@@ -4,10 +4,13 @@
 #
 #   scripts/setup.sh             what a build needs, with RocksDB compiled and made known to cargo
 #   scripts/setup.sh --tools     the same without RocksDB
-#   scripts/setup.sh --python    what the tests in Python need instead (Python with venv and pip, and kcat)
+#   scripts/setup.sh --python    what the tests in Python need instead (Python with venv and pip, curl and kcat)
 #   scripts/setup.sh --browser   what the console's tests need beside that (Chromium and its driver)
 #   scripts/setup.sh --package   what making a .deb needs instead
 #   scripts/setup.sh --faults    what the tests that break networks, disks and clocks need instead
+#   scripts/setup.sh --java      what the tests with Java's clients need instead (a JDK and Maven)
+#   scripts/setup.sh --debootstrap  what making a bare Debian needs instead
+#   scripts/setup.sh --ci        all that .ci/run needs beside a build, a Docker engine included
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
@@ -54,31 +57,51 @@ has_python() {
 }
 
 missing=()
+# need COMMAND PACKAGE…: the packages are missing if the command is.
+need() { command -v "$1" >/dev/null || missing+=("${@:2}"); }
+
+# Adds the packages that are missing for a purpose.
+look_for() {
+    case $1 in
+    build | tools)
+        has_compiler || missing+=(g++)
+        has_libclang || missing+=(libclang-dev)
+        ;;
+    python)
+        has_python || missing+=(python3 python3-venv)
+        need curl curl
+        # A Kafka client as people have it installed. Elsewhere the tests go without it.
+        ! command -v apt-get >/dev/null || need kcat kcat
+        ;;
+    browser) need chromedriver chromium chromium-driver ;;
+    package) need dpkg-shlibdeps dpkg-dev ;;
+    faults)
+        need ip iproute2
+        need nft nftables
+        need strace strace
+        compgen -G "/usr/lib/*/faketime/libfaketimeMT.so.1" >/dev/null || missing+=(faketime)
+        ;;
+    java)
+        need javac default-jdk-headless
+        need mvn maven
+        ;;
+    debootstrap) need debootstrap debootstrap ;;
+    ci)
+        local part
+        for part in python browser package faults java debootstrap; do look_for $part; done
+        need rsync rsync
+        need openssl openssl
+        need promtool prometheus
+        need systemd-analyze systemd
+        timeout 20 docker info >/dev/null 2>&1 || need dockerd docker.io
+        docker compose version >/dev/null 2>&1 || need docker-compose docker-compose
+        ;;
+    esac
+}
+
 find_missing() {
     missing=()
-    if [ "$purpose" = python ]; then
-        has_python || missing+=(python3 python3-venv)
-        # A Kafka client as people have it installed. Elsewhere the tests go without it.
-        ! command -v apt-get >/dev/null || command -v kcat >/dev/null || missing+=(kcat)
-        return
-    fi
-    if [ "$purpose" = browser ]; then
-        command -v chromedriver >/dev/null || missing+=(chromium chromium-driver)
-        return
-    fi
-    if [ "$purpose" = package ]; then
-        command -v dpkg-shlibdeps >/dev/null || missing+=(dpkg-dev)
-        return
-    fi
-    if [ "$purpose" = faults ]; then
-        command -v ip >/dev/null || missing+=(iproute2)
-        command -v nft >/dev/null || missing+=(nftables)
-        command -v strace >/dev/null || missing+=(strace)
-        compgen -G "/usr/lib/*/faketime/libfaketimeMT.so.1" >/dev/null || missing+=(faketime)
-        return
-    fi
-    has_compiler || missing+=(g++)
-    has_libclang || missing+=(libclang-dev)
+    look_for "$purpose"
 }
 
 install_with_apt() {
@@ -96,24 +119,25 @@ install_with_apt() {
     "${as_root[@]}" env DEBIAN_FRONTEND=noninteractive apt-get install -y -qq --no-install-recommends "${missing[@]}" >&2
 }
 
-purpose=build
-reason="building RocksDB"
-if [ "${1:-}" = --python ]; then
-    purpose=python
-    reason="running the tests in Python"
-elif [ "${1:-}" = --browser ]; then
-    purpose=browser
-    reason="looking at the console"
-elif [ "${1:-}" = --package ]; then
-    purpose=package
-    reason="making a .deb"
-elif [ "${1:-}" = --faults ]; then
-    purpose=faults
-    reason="breaking networks, disks and clocks"
-else
-    [ "${1:-}" != --tools ] || purpose=tools
+purpose=${1:---build}
+purpose=${purpose#--}
+case $purpose in
+build | tools)
+    reason="building RocksDB"
     check_rust
-fi
+    ;;
+python) reason="running the tests in Python" ;;
+browser) reason="looking at the console" ;;
+package) reason="making a .deb" ;;
+faults) reason="breaking networks, disks and clocks" ;;
+java) reason="running Java's clients" ;;
+debootstrap) reason="making a bare Debian" ;;
+ci) reason="CI" ;;
+*)
+    say "unknown option $1"
+    exit 2
+    ;;
+esac
 find_missing
 if [ ${#missing[@]} -gt 0 ]; then
     if command -v apt-get >/dev/null; then
@@ -121,7 +145,7 @@ if [ ${#missing[@]} -gt 0 ]; then
         find_missing
     fi
     if [ ${#missing[@]} -gt 0 ] && [ "$purpose" = python ]; then
-        say "missing: Python 3.10 or newer with its modules venv and ensurepip. Install it, and run the same command again:"
+        say "missing: curl, or Python 3.10 or newer with its modules venv and ensurepip. Install them, and run the same command again:"
         say "    Fedora: sudo dnf install python3           Arch: sudo pacman -S python"
         say "    openSUSE: sudo zypper install python3      Alpine: doas apk add python3"
         exit 1
@@ -137,6 +161,10 @@ if [ ${#missing[@]} -gt 0 ]; then
     if [ ${#missing[@]} -gt 0 ] && [ "$purpose" = faults ]; then
         say "missing: ${missing[*]} (Debian's names). The tests that need them are skipped, and say so."
         exit 0
+    fi
+    if [ ${#missing[@]} -gt 0 ] && [ "$purpose" != build ] && [ "$purpose" != tools ]; then
+        say "missing: ${missing[*]} (Debian's names). Install them, and run the same command again."
+        exit 1
     fi
     if [ ${#missing[@]} -gt 0 ]; then
         say "missing: ${missing[*]/libclang-dev/libclang with its headers}. Install a C++ compiler and libclang, and run the same command again:"

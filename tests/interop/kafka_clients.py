@@ -228,7 +228,7 @@ class Kcat:
 
 
 def java_program(libraries, name):
-    """The command that runs a program of this folder, which scripts/kafka.sh has compiled beside Kafka's libraries."""
+    """The command that runs a program of this folder, which scripts/java-client.sh has compiled beside Kafka's jars."""
     return ["java", "-XX:TieredStopAtLevel=1", "-cp", f"{libraries}:{libraries}/*", name]
 
 
@@ -295,7 +295,7 @@ def java(libraries):
 
 
 ALL = tuple(client for client in (Confluent, Python, Aio, Kcat) if client is not Kcat or shutil.which("kcat"))
-# Folders of Java's clients, with colons between: the long tests bring them.
+# Folders of Java's clients, with colons between: CI and the long tests bring them.
 JAVA_CLIENTS = tuple(java(folder) for folder in os.environ.get("DLOG_JAVA_CLIENTS", "").split(":") if folder)
 PROGRAMS = JAVA_CLIENTS
 if rdkafka := os.environ.get("DLOG_RDKAFKA"):

@@ -131,7 +131,7 @@ class Closed(unittest.TestCase):
         consumer.commit()
         self.assertEqual(consumer.committed(kafka.TopicPartition("snake", 0)), 1)
 
-    @unittest.skipUnless(os.environ.get("DLOG_JAVA_CLIENTS"), "make kafka fetches Java's clients")
+    @unittest.skipUnless(os.environ.get("DLOG_JAVA_CLIENTS"), "CI and make kafka bring Java's clients")
     def test_java_takes_the_settings_that_dlog_prints(self):
         self.owner("java")
         settings = [f"{key}={value}" for key, value in self.nodes.settings("java", "java").items()]
