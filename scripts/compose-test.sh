@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
 # Brings the compose file up for real: runs the tour of deploy/README.md, then looks at what a tour can't show (who the nodes
-# run as, what brings them back and what doesn't). Skips, loudly, where there is no engine or no way to a base image.
+# run as, what brings them back and what doesn't). Skips, loudly, where there is no engine or no way to a base image;
+# scripts/with-engine.sh starts an engine for it.
 #
 # Everything that it makes has a name of its own and is removed at the end, whatever happens; only Debian's image stays.
 set -euo pipefail
@@ -21,6 +22,18 @@ skip() {
 
 command -v docker >/dev/null || skip "there is no docker"
 timeout 20 docker info >/dev/null 2>&1 || skip "no container engine answers"
+
+# Debian's image under the name that the Dockerfile uses: pulled where there is a registry, else made from packages.
+base=$(sed -n 's/^FROM \([^ ]*\) AS runtime$/\1/p' deploy/Dockerfile)
+if ! docker image inspect "$base" >/dev/null 2>&1; then
+    if [ -n "${DLOG_ENGINE_NETWORK:-}" ] || ! timeout 120 docker pull --quiet "$base" >/dev/null 2>&1; then
+        [ "$(id -u)" -eq 0 ] || skip "$base can't be pulled, and only root can make it from Debian's packages"
+        scripts/base-image.sh "$base" || skip "$base can neither be pulled nor made from Debian's packages"
+    fi
+fi
+# The published ports are in the engine's network.
+[ -z "${DLOG_ENGINE_NETWORK:-}" ] || exec nsenter --net="$DLOG_ENGINE_NETWORK" env -u DLOG_ENGINE_NETWORK scripts/compose-test.sh
+
 top=$(mktemp -d "${TMPDIR:-/tmp}/dlog-compose.XXXXXXXX")
 project=dlog-test-$$
 image=dlog-test:$$
@@ -60,24 +73,6 @@ cleanup() {
 } >/dev/null 2>&1
 trap cleanup EXIT
 trap 'exit 130' INT TERM
-
-# Debian's image under the name that the Dockerfile uses: pulled where there is a registry, else made from packages.
-base=$(sed -n 's/^FROM \([^ ]*\) AS runtime$/\1/p' deploy/Dockerfile)
-suite=${base#debian:} suite=${suite%-slim}
-if ! docker image inspect "$base" >/dev/null 2>&1 && ! timeout 120 docker pull --quiet "$base" >/dev/null 2>&1; then
-    [ "$(id -u)" -eq 0 ] || skip "$base can't be pulled, and only root can make it from Debian's packages"
-    if ! command -v debootstrap >/dev/null; then
-        command -v apt-get >/dev/null || skip "$base can't be pulled, and there is no debootstrap"
-        { apt-get update -qq && apt-get install -y -qq --no-install-recommends debootstrap; } >/dev/null 2>&1 \
-            || skip "$base can't be pulled, and debootstrap can't be installed"
-    fi
-    say "making $base from Debian's packages (a minute)"
-    timeout 600 debootstrap --variant=minbase "$suite" "$top/base" >"$top/debootstrap.log" 2>&1 \
-        || skip "$base can't be pulled, and debootstrap failed: $(tail -n 1 "$top/debootstrap.log")"
-    tar -C "$top/base" --exclude='./var/cache/apt/archives/*.deb' --exclude='./var/lib/apt/lists/*' \
-        --exclude='./proc/*' --exclude='./sys/*' --exclude='./dev/*' -c . | docker import --change 'CMD ["bash"]' - "$base" >/dev/null
-    rm -rf "$top/base"
-fi
 
 # ---- The tour --------------------------------------------------------------------------------------------------------
 
@@ -163,7 +158,7 @@ if [ $crash -eq $crashes ]; then
     until_true "it is healthy again" is_healthy "$n3"
     say "a node that crashed $crashes times came back by itself"
 else
-    say "note: its processes can't be killed from here, so crashing was not tried"
+    printf '*** SKIPPED crashes of a container: its processes cannot be killed from here ***\n' >&2
 fi
 
 "${compose[@]}" stop n3 >/dev/null 2>&1
