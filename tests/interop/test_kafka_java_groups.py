@@ -1,5 +1,6 @@
-"""Groups of Java's own members: what they hear while others come, go and are restarted. For `make kafka`."""
+"""Groups of Java's own members: what they hear while others come, go and are restarted."""
 
+import json
 import subprocess
 import tempfile
 import time
@@ -26,7 +27,15 @@ def setUpModule():
     assert producer.flush(TIMEOUT) == 0
 
 
-@unittest.skipUnless(kafka_clients.JAVA_CLIENTS, "only make kafka brings Java's clients")
+def committed(group):
+    groups = json.loads(nodes.dlog(CLUSTER.servers, "group", "list", "-o", "json"))
+    if group not in [known["group"] for known in groups]:
+        return []
+    described = json.loads(nodes.dlog(CLUSTER.servers, "group", "describe", group, "-o", "json"))
+    return [position["committed"] for position in described["positions"]]
+
+
+@unittest.skipUnless(kafka_clients.JAVA_CLIENTS, "CI and make kafka bring Java's clients")
 class JavaGroups(unittest.TestCase):
     def setUp(self):
         folder = tempfile.TemporaryDirectory(prefix="dlog-java-groups.")
@@ -96,6 +105,33 @@ class JavaGroups(unittest.TestCase):
                 self.assertEqual(self.told(restarts)[-1], ("assigned", ",".join(sorted(before[1]))))
                 self.assertEqual(self.told(stays), before[0], "the other one has heard nothing")
                 self.members.kill_all()
+
+    def test_a_committed_offset_outlives_its_records_and_their_leader(self):
+        def dlog(*arguments, stdin=b""):
+            return nodes.dlog(CLUSTER.servers, *arguments, stdin=stdin)
+
+        for version in kafka_clients.JAVA_CLIENTS:
+            with self.subTest(version=version.name):
+                name = f"quiet-{version.name}"
+
+                def read_until(end, reset, name=name, version=version):
+                    settings = (f"bootstrap.servers={CLUSTER.servers}", f"auto.offset.reset={reset}")
+                    # A static member takes its own place at once after a kill.
+                    self.members.start(name, java(version.libraries, name, name, *settings, "group.instance.id=one"))
+                    self.until(lambda: committed(name) == [end], f"the group has committed {end}")
+                    self.members.kill(name)
+                    return [int(words[3]) for words in self.members.said("read") if words[1] == name]
+
+                dlog("topic", "create", name)
+                dlog("produce", name, stdin=b"old\n" * 10)
+                read_until(10, "earliest")
+                dlog("topic", "trim", name, "--to", "latest", "--yes")
+                [partition] = json.loads(dlog("partition", "list", name, "-o", "json"))
+                follower = next(node for node in partition["replicas"] if node != partition["leader"])
+                dlog("partition", "transfer", f"{name}/0", "--to", follower, "--wait")
+                dlog("produce", name, stdin=b"new\n" * 5)
+                # With Java's default, a reset would skip the five.
+                self.assertEqual(read_until(15, "latest"), list(range(15)))
 
 
 if __name__ == "__main__":
