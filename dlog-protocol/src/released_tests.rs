@@ -1,4 +1,4 @@
-//! What version 0.1.0 has on the wire stays as it is: later versions only gain messages, fields,
+//! What version 0.2.0 has on the wire stays as it is: later versions only gain messages, fields,
 //! values and methods.
 
 use prost::Message;
@@ -57,5 +57,5 @@ fn methods(scope: &str, service: &ServiceDescriptorProto, lines: &mut BTreeSet<S
 fn what_was_released_is_still_there() {
     let now = listing(&FileDescriptorSet::decode(crate::FILE_DESCRIPTOR_SET).expect("own bytes"));
     let missing: Vec<&str> = RELEASED.lines().filter(|line| !now.contains(*line)).collect();
-    assert!(RELEASED.lines().count() > 400 && missing.is_empty(), "gone or changed: {missing:#?}");
+    assert!(RELEASED.lines().count() > 600 && missing.is_empty(), "gone or changed: {missing:#?}");
 }

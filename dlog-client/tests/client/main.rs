@@ -7,4 +7,5 @@ mod fake;
 mod places;
 mod producer;
 mod released;
+mod released_0_2;
 mod retries;

@@ -21,6 +21,7 @@ macro_rules! has {
         $(has::<$type>();)+
     }};
 }
+pub(crate) use has;
 
 fn types() {
     has!(Client, ClientOptions, Admin, Producer, ProducerOptions, ConsumerOptions, NewTopic: Clone + Debug + Send + Sync + 'static);

@@ -149,7 +149,7 @@ fn every_command_that_an_error_names_is_there() {
     assert!(named > 10, "{named}");
 }
 
-/// Each verb of version 0.1.0, with its flags: scripts use them.
+/// Each command of version 0.2.0, with its flags: scripts use them.
 const RELEASED: &str = include_str!("released.txt");
 
 #[test]

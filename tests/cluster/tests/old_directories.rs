@@ -1,24 +1,35 @@
 //! Data directories that a release made (`tests/data/directories`) are opened, whether their
 //! node was stopped or killed: nothing in them is lost, and they go on.
 
-use dlog_cluster_tests::{Cluster, NodeOptions, Turn, wait};
-use serde_json::Value;
+use dlog_cluster_tests::{Cluster, NodeOptions, Turn, Verb, wait};
+use serde_json::{Value, json};
 use sha2::{Digest, Sha256};
+use std::collections::BTreeMap;
 use std::fs::{self, File};
 use std::net::TcpListener;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::process::{Command, Stdio};
+use std::sync::{Mutex, PoisonError};
 
-fn archives() -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join("../data/directories")
+/// The directories of all releases name the same ports.
+static PORTS: Mutex<()> = Mutex::new(());
+
+/// Unpacks what a release made.
+fn unpack(commit: &str, into: &Path) {
+    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join(format!("../data/directories/released-{commit}.tar.zst"));
+    let mut tar = Command::new("tar").arg("-x").arg("-C").arg(into).stdin(Stdio::piped()).spawn().expect("tar runs");
+    let archive = File::open(path).expect("it is there");
+    zstd::stream::copy_decode(archive, tar.stdin.take().expect("piped")).expect("an archive");
+    assert!(tar.wait().expect("it ends").success());
 }
 
-/// Starts the three nodes of the last release's directories: their catalogue names these ports.
+/// Starts the three nodes of a release's directories: their catalogue names these ports.
 #[track_caller]
-fn start_released(dir: &Path) -> Cluster {
+fn start_released(dir: &Path, flags: impl Fn(&str) -> Vec<String>) -> Cluster {
     let options = (1u16..=3).map(|number| {
         let client = 27_001 + 10 * number;
-        NodeOptions { client, peer: client + 1, ops: client + 2, ..NodeOptions::new(dir, &format!("n{number}")) }
+        let name = format!("n{number}");
+        NodeOptions { client, peer: client + 1, ops: client + 2, flags: flags(&name), ..NodeOptions::new(dir, &name) }
     });
     let options: Vec<NodeOptions> = options.collect();
     let ports: Vec<u16> = options.iter().flat_map(|node| [node.client, node.peer, node.ops]).collect();
@@ -34,24 +45,36 @@ fn digest(cluster: &Cluster, topic: &str) -> String {
     let read = cluster.dlog(["consume", topic, "-f", "json"]).ok();
     let mut lines: Vec<&str> = read.text().lines().collect();
     lines.sort_unstable();
-    let digest = Sha256::digest(lines.iter().map(|line| format!("{line}\n")).collect::<String>());
-    digest.iter().map(|byte| format!("{byte:02x}")).collect()
+    sha256(&lines.iter().map(|line| format!("{line}\n")).collect::<String>())
+}
+
+fn sha256(text: &str) -> String {
+    Sha256::digest(text).iter().map(|byte| format!("{byte:02x}")).collect()
+}
+
+/// Finishes the upgrade, stops the nodes, and checks every checksum of their directories.
+#[track_caller]
+fn finish_and_verify(mut cluster: Cluster) {
+    let finished = cluster.dlog(["cluster", "finish-upgrade", "-o", "json"]).ok().json();
+    assert_eq!(finished["level"], dlog_replication::LEVEL);
+    cluster.nodes.iter_mut().for_each(|node| assert_eq!(node.terminate(), 0));
+    for node in 0..3 {
+        let data = cluster.data_dir(node).display().to_string();
+        cluster.dlog(["verify", "--data-dir", &data]).ok();
+    }
 }
 
 /// The directories of a cluster of three, two nodes stopped in order and one killed; beside them
 /// `expect.txt`: for each topic the digest of its records, and its offsets.
 #[test]
-fn of_the_last_release_hold_all_that_they_held() {
+fn of_version_0_1_hold_all_that_they_held() {
+    let _ports = PORTS.lock().unwrap_or_else(PoisonError::into_inner);
     let turn = Turn::take("released-directories");
-    let mut tar =
-        Command::new("tar").arg("-x").arg("-C").arg(turn.dir()).stdin(Stdio::piped()).spawn().expect("tar runs");
-    let archive = File::open(archives().join("released-10476b0.tar.zst")).expect("it is there");
-    zstd::stream::copy_decode(archive, tar.stdin.take().expect("piped")).expect("an archive");
-    assert!(tar.wait().expect("it ends").success());
+    unpack("10476b0", turn.dir());
     let expected = fs::read_to_string(turn.dir().join("expect.txt")).expect("it is there");
     let expected: Vec<&str> = expected.lines().collect();
 
-    let mut cluster = start_released(turn.dir());
+    let cluster = start_released(turn.dir(), |_| Vec::new());
     cluster.wait_healthy();
     for (topic, expected) in ["plain", "small"].into_iter().zip(expected.chunks(2)) {
         let offsets = || cluster.dlog(["offsets", topic, "-o", "json"]).ok().json();
@@ -62,9 +85,74 @@ fn of_the_last_release_hold_all_that_they_held() {
         let end = |offsets: &Value| offsets[1]["high_watermark"].as_u64().expect("a number");
         assert_eq!(end(&offsets()), end(&before) + 2, "{topic}");
     }
-    cluster.nodes.iter_mut().for_each(|node| assert_eq!(node.terminate(), 0));
-    for node in 0..3 {
-        let data = cluster.data_dir(node).display().to_string();
-        cluster.dlog(["verify", "--data-dir", &data]).ok();
+    finish_and_verify(cluster);
+}
+
+/// These fields of each object in a list.
+fn fields(list: &Value, names: &[&str]) -> Value {
+    let each = list.as_array().unwrap_or_else(|| panic!("no list: {list}")).iter();
+    each.map(|object| Value::from_iter(names.iter().map(|name| object[name].clone()))).collect()
+}
+
+/// SHA-256 of the newest value of each key, as Python's `json.dumps(…, sort_keys=True)` prints them.
+fn digest_of_newest(cluster: &Cluster, topic: &str) -> String {
+    let records = cluster.dlog(["consume", topic, "-f", "json"]).ok().json_lines();
+    let newest = BTreeMap::from_iter(records.iter().map(|record| (record["key"].as_str(), &record["value"])));
+    let pairs = Vec::from_iter(newest.iter().map(|(key, value)| format!("{}: {value}", json!(key))));
+    sha256(&format!("{{{}}}", pairs.join(", ")))
+}
+
+fn committed(cluster: &Cluster, group: &str) -> Value {
+    let described = cluster.dlog(["group", "describe", group, "-o", "json"]).ok().json();
+    fields(&described["positions"], &["topic", "partition", "committed"])
+}
+
+#[track_caller]
+fn assert_has_the_user(cluster: &Cluster) {
+    let shown = cluster.dlog(["user", "describe", "shop", "-o", "json"]).ok().json().to_string();
+    assert!(["grown", "orders*", "10485760"].iter().all(|part| shown.contains(part)), "{shown}");
+}
+
+/// As above, with added partitions, a trim, consumer groups and a user; beside them `expect.json`
+/// and a backup.
+#[test]
+fn and_the_backup_of_version_0_2_hold_all_that_they_held() {
+    let _ports = PORTS.lock().unwrap_or_else(PoisonError::into_inner);
+    let turn = Turn::take("released-directories");
+    unpack("ce388af", turn.dir());
+    let expected = fs::read_to_string(turn.dir().join("expect.json")).expect("it is there");
+    let expected: Value = expected.parse().expect("JSON");
+    let each = |key: &str| expected[key].as_object().expect("an object");
+
+    let certs = turn.dir().join("certs");
+    let members = "n1=127.0.0.1:27012,n2=127.0.0.1:27022,n3=127.0.0.1:27032";
+    Verb::new("", ["cert", "new", "--initial-cluster", members]).args([&certs]).ok();
+    let mut cluster = start_released(turn.dir(), |name| vec!["--certs".into(), certs.join(name).display().to_string()]);
+    cluster.login = Some(certs.join("admin.login"));
+    cluster.wait_healthy();
+    for (topic, wanted) in each("offsets") {
+        let offsets = cluster.dlog(["offsets", topic, "-o", "json"]).ok().json();
+        assert_eq!(&fields(&offsets, &["log_start", "high_watermark"]), wanted, "{topic}");
     }
+    each("records").iter().for_each(|(topic, wanted)| assert_eq!(&digest(&cluster, topic), wanted, "{topic}"));
+    each("groups").iter().for_each(|(group, wanted)| assert_eq!(&committed(&cluster, group), wanted, "{group}"));
+    assert_eq!(digest_of_newest(&cluster, "latest"), expected["newest_of_latest"]);
+    assert_has_the_user(&cluster);
+
+    let restored = Cluster::start_closed(&turn.dir().join("restored"), 1, &[]);
+    restored.dlog(["cluster", "restore"]).args([turn.dir().join("backup")]).ok();
+    assert_eq!(digest(&restored, "grown"), expected["records"]["grown"]);
+    assert_eq!(digest_of_newest(&restored, "latest"), expected["newest_of_latest"]);
+    assert_eq!(committed(&restored, "theirs"), expected["groups"]["theirs"]);
+    assert_has_the_user(&restored);
+    // Offsets begin at 0 there, and the group goes on with the same record.
+    let rest = |cluster: &Cluster| cluster.dlog(["consume", "trimmed", "--group", "ours"]).ok().stdout;
+    assert_eq!(rest(&restored), rest(&cluster));
+    restored.finish();
+
+    // The new version goes on with the old backup.
+    cluster.dlog(["produce", "grown", "--partition", "3"]).stdin("one\ntwo\n").ok();
+    let saved = cluster.dlog(["cluster", "backup", "-o", "json"]).args([turn.dir().join("backup")]).ok().json();
+    assert_eq!(saved["new_records"], 2, "{saved}");
+    finish_and_verify(cluster);
 }
