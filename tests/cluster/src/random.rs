@@ -10,8 +10,13 @@ pub struct Random {
 }
 
 impl Random {
-    /// Draws a seed, or takes the one that is set, and prints it.
+    /// The generator of [`Random::seed`].
     pub fn new(test: &str) -> Random {
+        Random::of_seed(Random::seed(test))
+    }
+
+    /// Draws a seed, or takes the one that is set, and prints it.
+    pub fn seed(test: &str) -> u64 {
         let given = std::env::var("DLOG_TEST_SEED").ok().map(|text| {
             text.parse().unwrap_or_else(|_| panic!("DLOG_TEST_SEED is {text:?}, it must be a number of 64 bits"))
         });
@@ -20,7 +25,7 @@ impl Random {
             now.as_secs() ^ u64::from(now.subsec_nanos()) << 20
         });
         eprintln!("{test}: DLOG_TEST_SEED={seed}");
-        Random { state: seed }
+        seed
     }
 
     /// The generator of this seed.

@@ -24,6 +24,7 @@ mod http;
 mod idempotence;
 mod joining;
 mod leader_death;
+mod lifecycle;
 mod listeners;
 mod metrics;
 mod misuse;

@@ -1,0 +1,138 @@
+//! The lifecycle test: three real nodes live through a seeded sequence of [`OPERATIONS`]. After
+//! every few of them, all [`READERS`] are compared with a model of what the cluster must hold.
+//!
+//! A new operation or reader is one function and one line in its table. An operation changes the
+//! cluster and the model alike, and notes what it does. A reader panics at a difference.
+//!
+//! | variable | means |
+//! |---|---|
+//! | `DLOG_LIFECYCLE_SECONDS` | `fresh_seeds` begins new lives for so long (`make lifecycle`) |
+//! | `DLOG_TEST_SEED` | its first seed. Even seeds run a closed cluster, odd ones an open one |
+//! | `DLOG_LIFECYCLE_ROUNDS` | the length of its lives, in rounds of all operations |
+//! | `DLOG_LIFECYCLE_WITHOUT` | names of operations and readers to leave out, with commas between |
+
+mod backup;
+mod groups;
+mod http;
+mod kafka;
+mod life;
+mod model;
+mod nodes;
+mod producers;
+mod readers;
+mod topics;
+
+use dlog_cluster_tests::{Random, Turn};
+use life::Life;
+use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::time::{Duration, Instant};
+
+type Action = fn(&mut Life);
+
+/// Each operation with its name, and how often it comes in one round.
+const OPERATIONS: &[(&str, usize, Action)] = &[
+    ("create", 1, topics::create),
+    ("grow", 2, topics::grow),
+    ("alter", 1, topics::alter),
+    ("trim", 3, topics::trim),
+    ("expire", 1, topics::expire),
+    ("delete", 1, topics::delete),
+    ("recreate", 1, topics::recreate),
+    ("produce-grpc", 4, producers::by_grpc),
+    ("produce-kafka", 4, producers::by_kafka),
+    ("produce-http", 3, producers::by_http),
+    ("commit-grpc", 2, groups::read_by_grpc),
+    ("commit-kafka", 4, groups::read_by_kafka),
+    ("seek", 1, groups::seek),
+    ("move-replicas", 1, nodes::move_replicas),
+    ("move-leader", 2, nodes::move_leader),
+    ("restart", 1, nodes::restart),
+    ("kill", 1, nodes::kill),
+    ("kill-all", 1, nodes::kill_all),
+    ("rotate-token", 1, nodes::rotate_token),
+    ("backup", 3, backup::back_up),
+];
+
+const READERS: &[(&str, Action)] = &[
+    ("describe", readers::description),
+    ("replicas", readers::each_replica),
+    ("last", readers::last_records),
+    ("time", readers::seeks_by_time),
+    ("kafka", groups::kafka_resumes),
+    ("lag", groups::lag),
+    ("pages", http::pages),
+    ("events", http::events),
+    ("newest", http::newest),
+    ("export", http::export),
+    ("restore", backup::restore),
+];
+
+/// Operations between two comparisons.
+const COMPARE_EVERY: usize = 4;
+/// Rounds of a life with a fresh seed. One with a fixed seed has one.
+const LONG_ROUNDS: usize = 3;
+
+fn is_left_out(name: &str) -> bool {
+    std::env::var("DLOG_LIFECYCLE_WITHOUT").is_ok_and(|names| names.split(',').any(|one| one == name))
+}
+
+/// All operations in a random order, so that even a short life has each of them.
+fn round(random: &mut Random) -> Vec<(&'static str, Action)> {
+    let each = OPERATIONS.iter().flat_map(|&(name, times, action)| std::iter::repeat_n((name, action), times));
+    let mut all = Vec::from_iter(each);
+    for last in (1..all.len()).rev() {
+        all.swap(last, random.below(last + 1));
+    }
+    all
+}
+
+fn live(seed: u64, rounds: usize) {
+    let mut turn = Turn::take("lifecycle");
+    turn.keep_if_failed();
+    let mut life = Life::begin(turn.dir(), seed);
+    let mut random = Random::of_seed(seed);
+    // Each action draws from a generator of its own, so that leaving one out doesn't change the rest.
+    let mut act = |life: &mut Life, name: &'static str, action: Action| {
+        (life.doing, life.random) = (name, Random::of_seed(random.number()));
+        if !is_left_out(name) {
+            action(life);
+        }
+    };
+    let mut order = Random::of_seed(!seed);
+    let steps = Vec::from_iter((0..rounds).flat_map(|_| round(&mut order)));
+    for few in steps.chunks(COMPARE_EVERY) {
+        few.iter().for_each(|&(name, action)| act(&mut life, name, action));
+        READERS.iter().for_each(|&(name, action)| act(&mut life, name, action));
+        life.note("(all readers agree)");
+    }
+    life.end();
+}
+
+#[test]
+fn of_a_closed_cluster() {
+    live(2, 1);
+}
+
+#[test]
+fn of_an_open_cluster() {
+    live(1, 1);
+}
+
+/// Goes on after a life that fails, and names all that did.
+#[test]
+fn fresh_seeds() {
+    let Ok(seconds) = std::env::var("DLOG_LIFECYCLE_SECONDS") else { return };
+    let wanted = Duration::from_secs(seconds.parse().expect("DLOG_LIFECYCLE_SECONDS is a number"));
+    let rounds = std::env::var("DLOG_LIFECYCLE_ROUNDS").map_or(LONG_ROUNDS, |rounds| rounds.parse().expect("a number"));
+    let (began, first) = (Instant::now(), Random::seed("lifecycle"));
+    let mut failed = Vec::new();
+    for seed in first.. {
+        let passed = catch_unwind(AssertUnwindSafe(|| live(seed, rounds))).is_ok();
+        eprintln!("lifecycle: seed {seed} {} after {:.0?}", if passed { "passed" } else { "FAILED" }, began.elapsed());
+        failed.extend((!passed).then_some(seed));
+        if began.elapsed() >= wanted {
+            break;
+        }
+    }
+    assert!(failed.is_empty(), "these seeds failed: {failed:?}");
+}

@@ -1,0 +1,101 @@
+//! Backups into one folder, and their restore into a second cluster that follows the first.
+
+use super::groups::GROUPS;
+use super::life::{Life, start_cluster};
+use super::model::{Partition, Row, Topic, assert_rows};
+use super::readers::{assert_described, rows_of};
+use dlog_cluster_tests::Cluster;
+use serde_json::{Value, json};
+use std::collections::BTreeMap;
+
+#[derive(Default)]
+pub struct Backup {
+    /// What the folder must hold. Its partitions have only the saved records, with their old
+    /// offsets, and the committed offsets that a restore must give.
+    topics: BTreeMap<&'static str, Topic>,
+    is_restored: bool,
+    pub second: Option<Cluster>,
+    /// The id in the first cluster of each topic that the second one has.
+    restored: BTreeMap<&'static str, u64>,
+}
+
+pub fn back_up(life: &mut Life) {
+    life.start_all();
+    life.note("dlog cluster backup");
+    let folder = life.dir.join("saved");
+    let back_up = |life: &Life| life.admin("cluster backup -o json --timeout 60s").args([&folder]).run();
+    let is_other = |saved: &&Topic| life.topics.get(saved.name).is_some_and(|topic| topic.id != saved.id);
+    let made_again = Vec::from_iter(life.backup.topics.values().filter(is_other).map(|saved| saved.name));
+    if !made_again.is_empty() {
+        // The old topic's records are neither mixed with the new one's nor overwritten.
+        assert_eq!(back_up(life).expect_code(1).json()["failed"], json!(made_again));
+        for name in made_again {
+            std::fs::remove_dir_all(folder.join("topics").join(name)).expect("the topic's folder");
+            life.backup.topics.remove(name);
+        }
+    }
+    back_up(life).expect_code(0);
+    for topic in life.topics.values() {
+        let saved =
+            life.backup.topics.entry(topic.name).or_insert_with(|| Topic { partitions: Vec::new(), ..topic.clone() });
+        saved.settings.clone_from(&topic.settings);
+        saved.partitions.resize_with(topic.partitions.len(), Partition::default);
+        saved.partitions.iter_mut().zip(&topic.partitions).for_each(|(saved, partition)| save(saved, partition));
+    }
+    life.backup.is_restored = false;
+}
+
+/// What was saved stays, even if the cluster has deleted it since.
+fn save(saved: &mut Partition, partition: &Partition) {
+    let next = saved.rows.last().map_or(0, |row| row.offset + 1);
+    saved.rows.extend_from_slice(partition.from(next));
+    let moved = |offset: u64| saved.rows.partition_point(|row| row.offset < offset) as u64;
+    saved.committed = partition.committed.iter().map(|(group, offset)| (*group, moved(*offset))).collect();
+}
+
+pub fn restore(life: &mut Life) {
+    let Life { backup, dir, login, topics, .. } = life;
+    if backup.is_restored || backup.topics.is_empty() {
+        return;
+    }
+    let second = backup.second.get_or_insert_with(|| start_cluster(&dir.join("second"), 1, login.is_some()));
+    for saved in backup.topics.values() {
+        if backup.restored.insert(saved.name, saved.id).is_some_and(|id| id != saved.id) {
+            second.dlog(["topic", "delete", saved.name, "--yes"]).ok();
+        }
+    }
+    let before = GROUPS.map(|group| committed(second, group));
+    second.dlog(["cluster", "restore", "--timeout", "60s"]).args([dir.join("saved")]).ok();
+    let after = GROUPS.map(|group| committed(second, group));
+    for saved in backup.topics.values() {
+        assert_described(second, saved);
+        let renumbered = saved.partitions.iter().flat_map(|partition| (0..).zip(&partition.rows));
+        let wanted = renumbered.map(|(offset, row)| Row { offset, ..row.clone() }).collect();
+        assert_rows(&format!("the restored {}", saved.name), rows_of(second.dlog(["consume", saved.name])), wanted);
+        // The committed offsets of a deleted topic are gone with it.
+        if topics.get(saved.name).is_none_or(|topic| topic.id != saved.id) {
+            continue;
+        }
+        for (group, (before, after)) in GROUPS.into_iter().zip(before.iter().zip(&after)) {
+            for (number, partition) in saved.numbered() {
+                let place = (saved.name.to_owned(), number);
+                // A restore moves no group back.
+                let wanted = partition.committed.get(group).max(before.get(&place));
+                assert_eq!(after.get(&place), wanted, "the restored offset of {group} in {place:?}");
+            }
+        }
+    }
+    backup.is_restored = true;
+}
+
+/// A group's committed offsets, by topic and partition.
+fn committed(cluster: &Cluster, group: &str) -> BTreeMap<(String, u32), u64> {
+    let ran = cluster.dlog(["group", "describe", group, "-o", "json"]).run();
+    if ran.stderr.contains("there is no") {
+        return BTreeMap::new();
+    }
+    let one = |at: &Value| {
+        Some(((at["topic"].as_str()?.to_owned(), at["partition"].as_u64()? as u32), at["committed"].as_u64()?))
+    };
+    ran.expect_code(0).json()["positions"].as_array().expect("a list").iter().filter_map(one).collect()
+}

@@ -1,0 +1,117 @@
+//! Consumer groups: operations that commit offsets, and readers that go on from them. Both
+//! protocols use the same groups.
+
+use super::kafka::{Client, EARLIEST, Position};
+use super::life::Life;
+use super::model::{Partition, Row, Topic, assert_rows};
+use super::readers::rows_of;
+use dlog_cluster_tests::wait;
+
+pub const GROUPS: [&str; 2] = ["billing", "search"];
+
+/// How many of the records that wait a consumer reads: mostly all.
+fn how_many(life: &mut Life, waiting: usize) -> usize {
+    let some = life.between(1, waiting.max(1) as u64) as usize;
+    life.pick(&[waiting, waiting, some]).min(waiting)
+}
+
+pub fn read_by_grpc(life: &mut Life) {
+    let (topic, group) = (life.some_topic(), life.pick(&GROUPS));
+    for (number, partition) in topic.numbered() {
+        let waiting = partition.from(partition.next_of(group));
+        let wanted = &waiting[..how_many(life, waiting.len())];
+        let Some(last) = wanted.last() else { continue };
+        let line =
+            format!("consume {} -p {number} --group {group} --count {} --on-gap earliest", topic.name, wanted.len());
+        life.note(format!("dlog {line}"));
+        assert_rows(&line, rows_of(life.user(&line)), wanted.to_vec());
+        life.partition(topic.name, number).committed.insert(group, last.offset + 1);
+    }
+}
+
+pub fn read_by_kafka(life: &mut Life) {
+    let (topic, group) = (life.some_topic(), life.pick(&GROUPS));
+    for (number, partition) in topic.numbered() {
+        let (start, rows) = resume(&mut Client::new(life), group, &topic, number, partition);
+        // Java's consumer also commits a position from which it has read nothing.
+        let position = match rows[..how_many(life, rows.len())].last() {
+            Some((row, epoch)) => Position { offset: row.offset + 1, epoch: *epoch },
+            None => start,
+        };
+        life.note(format!("Kafka's consumer of group {group} commits {position:?} in {}/{number}", topic.name));
+        Client::new(life).commit(group, topic.name, number, position);
+        life.partition(topic.name, number).committed.insert(group, position.offset);
+    }
+}
+
+pub fn seek(life: &mut Life) {
+    let (topic, group) = (life.some_topic(), life.pick(&GROUPS));
+    let time = life.some_time(&topic);
+    life.step(format!("group seek {group} --topic {} --to @{time}", topic.name));
+    for partition in &mut life.topic(topic.name).partitions {
+        partition.committed.insert(group, partition.offset_at(time).unwrap_or(partition.end()));
+    }
+}
+
+/// Does what Java's consumer does at its start, and reads to the end. Returns where it began, and
+/// the records with their leader epochs.
+fn resume(
+    client: &mut Client,
+    group: &str,
+    topic: &Topic,
+    number: u32,
+    model: &Partition,
+) -> (Position, Vec<(Row, i32)>) {
+    let (name, what) = (topic.name, format!("group {group} in {}/{number}", topic.name));
+    let committed = client.committed(group, name, number);
+    assert_eq!(committed.map(|at| at.offset), model.committed.get(group).copied(), "the committed offset of {what}");
+    let start = match committed {
+        Some(position) if position.offset >= model.log_start => position,
+        _ => {
+            let is_refused = committed.is_none_or(|below| client.fetch(name, number, below.offset).is_none());
+            assert!(is_refused, "{what} can fetch at {committed:?}, below the log start {}", model.log_start);
+            client.offset_at(name, number, EARLIEST).expect("a log start")
+        }
+    };
+    if let Err(why) = client.is_valid(name, number, start) {
+        panic!("Java's consumer of {what} would reset the valid {start:?}: {why}");
+    }
+    let mut rows: Vec<(Row, i32)> = Vec::new();
+    wait::until("a Kafka client has read to the end", wait::LONG, || {
+        let next = rows.last().map_or(start.offset, |(row, _)| row.offset + 1);
+        let (more, end) = client.fetch(name, number, next).unwrap_or_else(|| panic!("{what}: {next} is out of range"));
+        rows.extend(more);
+        (next >= end.max(model.end())).then_some(())
+    });
+    assert_rows(&what, rows.iter().map(|(row, _)| row.clone()).collect(), model.from(model.next_of(group)).to_vec());
+    (start, rows)
+}
+
+pub fn kafka_resumes(life: &mut Life) {
+    let topics = life.available();
+    let mut client = Client::new(life);
+    for (topic, group) in topics.iter().flat_map(|topic| GROUPS.map(|group| (topic, group))) {
+        for (number, partition) in topic.numbered() {
+            resume(&mut client, group, topic, number, partition);
+        }
+    }
+}
+
+/// A group's lag is what it has yet to read in the topics in which it has a committed offset.
+pub fn lag(life: &mut Life) {
+    if life.available().len() < life.topics.len() {
+        return;
+    }
+    for group in GROUPS {
+        let reads = |topic: &&Topic| topic.partitions.iter().any(|partition| partition.committed.contains_key(group));
+        let partitions = Vec::from_iter(life.topics.values().filter(reads).flat_map(|topic| &topic.partitions));
+        if !partitions.is_empty() {
+            let wanted: u64 = partitions.iter().map(|partition| partition.end() - partition.next_of(group)).sum();
+            // The figures come from the nodes' reports, which may be a moment old.
+            wait::until_ok(&format!("the lag of {group} is {wanted}"), wait::LONG / 3, || {
+                let described = life.admin(&format!("group describe {group} -o json")).ok().json();
+                (described["lag"] == wanted).then_some(()).ok_or_else(|| described.to_string())
+            });
+        }
+    }
+}

@@ -1,0 +1,114 @@
+//! What the cluster must hold.
+
+use serde_json::{Value, json};
+use std::collections::BTreeMap;
+
+/// A record and its place.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Row {
+    pub partition: u32,
+    pub offset: u64,
+    pub timestamp: i64,
+    pub key: Option<String>,
+    pub value: String,
+    pub headers: Vec<(String, String)>,
+}
+
+#[derive(Clone, Debug, Default)]
+pub struct Partition {
+    /// Every record that was acknowledged, deleted ones too: the index is the offset.
+    pub rows: Vec<Row>,
+    pub log_start: u64,
+    /// By the group's name.
+    pub committed: BTreeMap<&'static str, u64>,
+    /// The next sequence number of the one producer that speaks Kafka's protocol.
+    pub kafka_sequence: i32,
+}
+
+#[derive(Clone, Debug)]
+pub struct Topic {
+    pub name: &'static str,
+    /// Tells it from earlier and later topics of its name.
+    pub id: u64,
+    pub replicas: usize,
+    /// The settings that were given.
+    pub settings: BTreeMap<&'static str, u64>,
+    pub partitions: Vec<Partition>,
+}
+
+impl Row {
+    /// From a record as the command line and HTTP print it.
+    #[track_caller]
+    pub fn from_json(record: &Value) -> Row {
+        let text = |value: &Value| value.as_str().map(str::to_owned);
+        let header = |header: &Value| text(&header["key"]).zip(text(&header["value"]));
+        let row = || {
+            Some(Row {
+                partition: record["partition"].as_u64()?.try_into().ok()?,
+                offset: record["offset"].as_u64()?,
+                timestamp: record["timestamp"].as_i64()?,
+                key: text(&record["key"]),
+                value: text(&record["value"])?,
+                headers: record["headers"].as_array()?.iter().map(header).collect::<Option<_>>()?,
+            })
+        };
+        row().unwrap_or_else(|| panic!("this is no record: {record}"))
+    }
+
+    /// As the command line and HTTP take it.
+    pub fn to_json(&self) -> Value {
+        let headers = Value::from_iter(self.headers.iter().map(|(key, value)| json!({"key": key, "value": value})));
+        let Row { partition, timestamp, key, value, .. } = self;
+        json!({"partition": partition, "timestamp": timestamp, "key": key, "value": value, "headers": headers})
+    }
+}
+
+impl Partition {
+    pub fn end(&self) -> u64 {
+        self.rows.len() as u64
+    }
+
+    /// The records that are kept, from this offset on.
+    pub fn from(&self, offset: u64) -> &[Row] {
+        &self.rows[offset.max(self.log_start) as usize..]
+    }
+
+    /// Where a group reads on.
+    pub fn next_of(&self, group: &str) -> u64 {
+        self.committed.get(group).copied().unwrap_or(0).max(self.log_start)
+    }
+
+    /// The first record that is kept and not older than `time`.
+    pub fn offset_at(&self, time: i64) -> Option<u64> {
+        self.from(0).iter().find(|row| row.timestamp >= time).map(|row| row.offset)
+    }
+}
+
+impl Topic {
+    pub fn numbered(&self) -> impl Iterator<Item = (u32, &Partition)> {
+        (0..).zip(&self.partitions)
+    }
+
+    /// All records that are kept.
+    pub fn rows(&self) -> Vec<Row> {
+        self.partitions.iter().flat_map(|partition| partition.from(0)).cloned().collect()
+    }
+}
+
+/// Compares what a reader gave with what it must give. Partitions may interleave in any way.
+#[track_caller]
+pub fn assert_rows(what: &str, mut got: Vec<Row>, mut wanted: Vec<Row>) {
+    got.sort_by_key(|row| row.partition);
+    wanted.sort_by_key(|row| row.partition);
+    if got != wanted {
+        let at = got.iter().zip(&wanted).take_while(|(got, wanted)| got == wanted).count();
+        let show = |rows: &[Row]| rows.get(at).map_or("nothing".to_owned(), |row| format!("{row:.40?}"));
+        panic!(
+            "{what}: {} records instead of {}, first {} instead of {}",
+            got.len(),
+            wanted.len(),
+            show(&got),
+            show(&wanted)
+        );
+    }
+}

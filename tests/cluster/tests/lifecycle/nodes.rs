@@ -1,0 +1,85 @@
+//! Operations on nodes, replicas and logins. They must change nothing that a reader sees.
+
+use super::life::{Life, NODES, USER};
+use dlog_cluster_tests::http::Http;
+use dlog_cluster_tests::{Node, wait};
+
+/// The names of the nodes that hold a partition.
+pub fn replicas_of(life: &Life, topic: &str, partition: u32) -> Vec<String> {
+    wait::until_ok(&format!("{topic}/{partition} has replicas"), wait::LONG, || {
+        let described = life.cluster().try_describe(topic)?;
+        serde_json::from_value(described["partitions"][partition as usize]["replicas"].clone())
+            .map_err(|_| described.to_string())
+    })
+}
+
+pub fn move_replicas(life: &mut Life) {
+    life.start_all();
+    let movable = Vec::from_iter(life.available().into_iter().filter(|topic| topic.replicas < NODES));
+    if movable.is_empty() {
+        return move_leader(life);
+    }
+    let topic = life.pick(&movable);
+    let partition = life.some_partition(&topic);
+    let mut replicas = replicas_of(life, topic.name, partition);
+    let others = Vec::from_iter((1..=NODES).map(|number| format!("n{number}")).filter(|node| !replicas.contains(node)));
+    replicas[life.random.below(topic.replicas)] = life.pick(&others);
+    life.step(format!(
+        "partition move {}/{partition} --replicas {} --wait --timeout 90s",
+        topic.name,
+        replicas.join(",")
+    ));
+}
+
+pub fn move_leader(life: &mut Life) {
+    life.start_all();
+    let topic = life.some_topic();
+    life.cluster().wait_in_sync(topic.name);
+    for (partition, _) in topic.numbered() {
+        let leader = life.cluster().leader_of(topic.name, partition);
+        let followers =
+            Vec::from_iter(replicas_of(life, topic.name, partition).into_iter().filter(|node| *node != leader));
+        if !followers.is_empty() {
+            let to = life.pick(&followers);
+            life.step(format!("partition transfer {}/{partition} --to {to} --wait --timeout 90s", topic.name));
+        }
+    }
+}
+
+pub fn restart(life: &mut Life) {
+    life.start_all();
+    let node = life.some_node();
+    life.note(format!("stop n{}", node + 1));
+    assert_eq!(life.nodes()[node].terminate(), 0);
+    life.start_all();
+}
+
+/// The node stays down until an operation needs it.
+pub fn kill(life: &mut Life) {
+    life.start_all();
+    let node = life.some_node();
+    life.note(format!("kill -9 n{}", node + 1));
+    life.nodes()[node].kill();
+}
+
+pub fn kill_all(life: &mut Life) {
+    life.note("kill -9 all nodes");
+    life.nodes().iter_mut().filter(|node| node.is_started()).for_each(Node::kill);
+    life.start_all();
+}
+
+/// From then on the user has only the new token, and every node refuses the old one.
+pub fn rotate_token(life: &mut Life) {
+    let Some(old) = life.user_login() else { return };
+    life.start_all();
+    let shown = life.user("login show").ok();
+    let id = shown.text().lines().find_map(|line| line.strip_prefix("token_id=")).expect("a token's id");
+    let new = life.dir.join(format!("after-{id}.login"));
+    life.note("rotate the token");
+    life.admin(&format!("token create {USER} --save")).args([&new]).ok();
+    life.admin(&format!("token revoke {id}")).ok();
+    life.login = Some(new);
+    for node in &life.cluster().nodes {
+        assert_eq!(Http::with_login(node, Some(&old)).ask("GET /v1/topics", "", "").status, 401, "at {}", node.name());
+    }
+}

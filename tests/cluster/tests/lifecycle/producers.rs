@@ -1,0 +1,71 @@
+//! Operations that write records: some to each partition of a topic.
+
+use super::http;
+use super::kafka::Client;
+use super::life::Life;
+use super::model::Row;
+use bytes::Bytes;
+use dlog_core::batch::{BATCH_CRC_START, BATCH_HEADER_BYTES};
+use dlog_core::{BatchBuilder, BatchHeader, Codec, ProducerId, Record, TimestampMs};
+use serde_json::{Value, json};
+
+/// New records for all partitions of some topic.
+fn new_rows(life: &mut Life, how: &str) -> (&'static str, Vec<Vec<Row>>) {
+    let topic = life.some_topic();
+    let rows = Vec::from_iter(topic.numbered().map(|(number, _)| life.append(topic.name, number)));
+    let offsets = Vec::from_iter(rows.iter().map(|rows| rows[0].offset..rows[0].offset + rows.len() as u64));
+    life.note(format!("produce to {} by {how}, offsets {offsets:?}", topic.name));
+    (topic.name, rows)
+}
+
+pub fn by_grpc(life: &mut Life) {
+    let codec = life.pick(&Codec::ALL);
+    let (name, rows) = new_rows(life, &format!("gRPC with {codec}"));
+    let lines = String::from_iter(rows.iter().flatten().map(|row| format!("{}\n", row.to_json())));
+    life.user(&format!("produce {name} --format json --keep-partitions --compression {codec} --timeout 60s"))
+        .stdin(lines)
+        .ok();
+}
+
+pub fn by_http(life: &mut Life) {
+    let (name, rows) = new_rows(life, "HTTP");
+    let body = Value::from_iter(rows.iter().flatten().map(Row::to_json)).to_string();
+    let results = http::ask(life, &format!("POST /v1/topics/{name}/records"), http::JSON, &body).json(200);
+    let places = rows.iter().flatten().map(|row| json!({"partition": row.partition, "offset": row.offset}));
+    assert_eq!(results["results"], Value::from_iter(places));
+}
+
+/// One idempotent producer for the whole life, which sends each batch twice.
+pub fn by_kafka(life: &mut Life) {
+    let (codec, without_greatest_time) = (life.pick(&Codec::ALL), life.pick(&[false, true]));
+    let (name, rows) =
+        new_rows(life, &format!("Kafka with {codec}, without the greatest timestamp: {without_greatest_time}"));
+    let producer = life.kafka_producer.unwrap_or_else(|| Client::new(life).producer_id());
+    life.kafka_producer = Some(producer);
+    for rows in rows {
+        let sequence = &mut life.partition(name, rows[0].partition).kafka_sequence;
+        let mut batch = BatchBuilder::new(codec).producer(ProducerId(producer), 0, *sequence);
+        *sequence += rows.len() as i32;
+        rows.iter().for_each(|row| batch.push(&record_of(row)).expect("a small record"));
+        let batch = batch.build().expect("a small batch");
+        let batch = if without_greatest_time { forget_greatest_time(&batch) } else { batch };
+        let mut client = Client::new(life);
+        for _ in 0..2 {
+            assert_eq!(client.produce(name, rows[0].partition, &batch), rows[0].offset);
+        }
+    }
+}
+
+fn record_of(row: &Row) -> Record {
+    let record =
+        Record { key: row.key.clone().map(Bytes::from), ..Record::new(TimestampMs(row.timestamp), row.value.clone()) };
+    row.headers.iter().fold(record, |record, (key, value)| record.with_header(key, Some(value.clone().into())))
+}
+
+/// Older versions of the Go client sarama send -1 there.
+fn forget_greatest_time(batch: &[u8]) -> Bytes {
+    let mut header = BatchHeader { max_timestamp: TimestampMs(-1), ..BatchHeader::decode(batch).expect("a batch") };
+    let records = &batch[BATCH_HEADER_BYTES..];
+    header.crc = crc32c::crc32c_append(crc32c::crc32c(&header.encode()[BATCH_CRC_START..]), records);
+    [&header.encode(), records].concat().into()
+}

@@ -1,0 +1,81 @@
+//! Readers that keep no place of their own.
+
+use super::kafka::Client;
+use super::life::Life;
+use super::model::{Row, Topic, assert_rows};
+use super::nodes::replicas_of;
+use dlog_cluster_tests::{Cluster, Verb};
+use serde_json::{Value, json};
+
+/// Runs a `dlog consume`.
+#[track_caller]
+pub fn rows_of(consume: Verb) -> Vec<Row> {
+    consume.args(["--format", "json", "--timeout", "60s"]).ok().json_lines().iter().map(Row::from_json).collect()
+}
+
+/// The topics, their numbers of partitions, and their settings.
+pub fn description(life: &mut Life) {
+    let listed = life.user("topic list -o json").ok().json();
+    let names = Vec::from_iter(listed.as_array().expect("a list").iter().filter_map(|topic| topic["name"].as_str()));
+    assert_eq!(names, Vec::from_iter(life.topics.keys().copied()));
+    life.available().iter().for_each(|topic| assert_described(life.cluster(), topic));
+}
+
+#[track_caller]
+pub fn assert_described(cluster: &Cluster, topic: &Topic) {
+    let described = cluster.describe(topic.name);
+    assert_eq!(described["partitions"].as_array().map(Vec::len), Some(topic.partitions.len()), "{described}");
+    for (setting, value) in &topic.settings {
+        assert_eq!(described["config"][setting], value.to_string(), "{setting} in {described}");
+    }
+}
+
+/// `dlog consume` of every replica that runs.
+pub fn each_replica(life: &mut Life) {
+    let running = life.cluster().nodes.iter().filter(|node| node.is_started()).map(|node| node.name());
+    let running = Vec::from_iter(running);
+    let compare =
+        |line: String, wanted| assert_rows(&line, rows_of(life.user(&line).args(["--read", "linearizable"])), wanted);
+    for topic in life.available() {
+        if topic.replicas == life.cluster().nodes.len() {
+            running.iter().for_each(|node| compare(format!("consume {} --node {node}", topic.name), topic.rows()));
+            continue;
+        }
+        for (number, partition) in topic.numbered() {
+            for node in replicas_of(life, topic.name, number) {
+                compare(format!("consume {} -p {number} --node {node}", topic.name), partition.from(0).to_vec());
+            }
+        }
+    }
+}
+
+/// `dlog consume --from -N`.
+pub fn last_records(life: &mut Life) {
+    for topic in life.available() {
+        let count = life.between(1, 30);
+        let last = topic.partitions.iter().flat_map(|partition| partition.from(partition.end().saturating_sub(count)));
+        let line = format!("consume {} --from -{count}", topic.name);
+        assert_rows(&line, rows_of(life.user(&line)), last.cloned().collect());
+    }
+}
+
+/// `dlog offsets --at`, and Kafka's ListOffsets.
+pub fn seeks_by_time(life: &mut Life) {
+    for topic in life.available() {
+        let time = life.some_time(&topic);
+        let wanted = Value::from_iter(topic.numbered().map(|(number, partition)| {
+            let (log_start, end, at) = (partition.log_start, partition.end(), partition.offset_at(time));
+            json!({"partition": number, "log_start": log_start, "high_watermark": end, "at": at})
+        }));
+        let line = format!("offsets {} --at {time} -o json", topic.name);
+        assert_eq!(life.user(&line).ok().json(), wanted, "{line}");
+        let times = [(); 4].map(|()| life.some_time(&topic));
+        let mut client = Client::new(life);
+        for (time, (number, partition)) in
+            times.into_iter().flat_map(|time| topic.numbered().map(move |one| (time, one)))
+        {
+            let found = client.offset_at(topic.name, number, time).map(|position| position.offset);
+            assert_eq!(found, partition.offset_at(time), "ListOffsets of {}/{number} at {time}", topic.name);
+        }
+    }
+}
