@@ -10,6 +10,7 @@ N ?= 100
 DLOG_FUZZ_SEED ?= 1
 DLOG_FUZZ_SECONDS ?= 600
 GATE ?=
+MINUTES ?= 30
 
 # In their long form (10,000 logins, 2,000 partitions) these tests are too much for unoptimised nodes on two cores.
 OPTIMISED_TESTS = security::storm slow::idle
@@ -18,7 +19,7 @@ OPTIMISED_TESTS = security::storm slow::idle
 WITH_FULL_ROCKSDB = full=$$(scripts/rocksdb.sh --full) && ROCKSDB_LIB_DIR=$$full ROCKSDB_STATIC=1
 
 .DEFAULT_GOAL := help
-.PHONY: help map setup build check dist package install-test demo test slow full soak lint docs chaos compose interop console console-load sim sim-many mutants state-store fuzz fuzz-corpus kafka bench bench-storage fresh-machine
+.PHONY: help map setup build check dist package install-test demo test slow full soak lifecycle lint lint-sources docs chaos compose interop console console-load sim sim-many mutants state-store fuzz fuzz-corpus kafka bench bench-storage fresh-machine
 
 help: ## list the verbs
 	@grep -E '^[a-z-]+:.*## ' $(MAKEFILE_LIST) | sed -E 's/^([a-z-]+):.*## /  make \1\t/' | expand -t 24
@@ -52,15 +53,12 @@ demo: build ## a three-node cluster that loses its leader and no record; ends by
 	@scripts/demo.sh
 
 test: build ## all tests but the slow ones, the documents' commands, the compose file and the demo
-	$(CARGO) test --workspace --locked -- --skip slow::
-	@scripts/interop.sh
-	@scripts/docs.sh
-	@scripts/compose-test.sh
-	@scripts/demo.sh
+	@scripts/test.sh
 
 slow: build ## the cluster tests that take long: load, chaos, upgrades
 	@scripts/released.sh >/dev/null
-	$(CARGO) test --workspace --locked --test cluster slow::
+	@scripts/rust-tests.sh build
+	@scripts/rust-tests.sh slow
 
 full: build ## the acceptance tests in their long form (takes long)
 	@scripts/released.sh >/dev/null
@@ -72,17 +70,22 @@ full: build ## the acceptance tests in their long form (takes long)
 soak: build ## an hour of load, a random node restarted every 20 s (DLOG_SOAK_SECONDS=3600)
 	DLOG_TEST_FULL=1 DLOG_SOAK_SECONDS=$(DLOG_SOAK_SECONDS) $(CARGO) test --workspace --locked --test cluster soak -- --nocapture
 
+lifecycle: build ## random lives of a cluster against a model, from fresh seeds, for MINUTES=30
+	DLOG_LIFECYCLE_SECONDS=$$(($(MINUTES) * 60)) $(CARGO) test --workspace --locked --test cluster lifecycle::fresh_seeds -- --nocapture
+
 chaos: build ## nodes killed, paused, cut off, with full disks and wrong clocks, in their long form (as root)
 	@scripts/setup.sh --faults
 	DLOG_TEST_FULL=1 $(CARGO) test --workspace --locked --test cluster -- --nocapture $(CHAOS)
 
-lint: setup ## formatting, clippy, links in comments, dependencies and licences
+lint: lint-sources ## formatting, clippy, links in comments, dependencies and licences
+	@scripts/deny.sh
+
+lint-sources: setup
 	$(CARGO) fmt --all --check
 	$(CARGO) clippy --workspace --all-targets --locked -- -D warnings
 	RUSTDOCFLAGS="-D warnings -A rustdoc::private_intra_doc_links" \
 		$(CARGO) doc --workspace --no-deps --document-private-items --locked
 	@scripts/lint-python.sh
-	@scripts/deny.sh
 
 docs: build ## run the commands of README and docs as they stand
 	@scripts/docs.sh
@@ -107,7 +110,8 @@ sim-many: setup ## N simulated clusters, seeds SEED to SEED+N-1: make sim-many N
 	$(CARGO) run --locked -p dlog-sim -- --seed $(SEED) --count $(N)
 
 mutants: setup ## the mutation gate: each way to do it wrong is found, by how many seeds and by whom (GATE=--short)
-	$(CARGO) run --locked -p dlog-sim --features mutants -- mutants $(GATE)
+	$(CARGO) build --workspace --locked --features dlog-sim/mutants --bin dlog-sim
+	$${CARGO_TARGET_DIR:-target}/debug/dlog-sim mutants $(GATE)
 	$(CARGO) test --locked -p dlog-storage --features mutants --lib walk_tests::wrong -- --nocapture
 
 state-store: setup ## the state store's tests on the RocksDB that ships

@@ -22,5 +22,5 @@ database=https://github.com/RustSec/advisory-db
 if timeout 60 cargo deny fetch db >/dev/null 2>&1; then
     cargo deny --locked check --disable-fetch advisories
 else
-    echo "lint: advisories were NOT checked: $database cannot be reached from here" >&2
+    echo "*** SKIPPED the check of advisories: $database cannot be reached ***" >&2
 fi

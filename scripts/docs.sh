@@ -57,6 +57,7 @@ done
 
 # ---- What stands on the PATH -----------------------------------------------------------------------------------------
 
+command -v curl >/dev/null || die "curl is missing: install it (scripts/setup.sh --python does on Debian and Ubuntu)"
 mkdir "$top/bin"
 # `dlog dev` has its ports from a flag's default, so a wrapper gives them.
 cat >"$top/bin/dlog" <<END
@@ -73,17 +74,9 @@ for tool in make cargo; do
 done
 # Where there is no kcat, what it would do is left out.
 command -v kcat >/dev/null || {
-    say "kcat is missing, so its commands do nothing"
+    printf '*** SKIPPED the commands of kcat in the documents: it is not installed ***\n' >&2
     printf '#!/bin/sh\nexit 0\n' >"$top/bin/kcat"
 }
-# As much of curl as the documents use, for machines that have none.
-command -v curl >/dev/null || cat >"$top/bin/curl" <<'END'
-#!/usr/bin/env bash
-[ $# -eq 2 ] && [ "$1" = -s ] && [[ $2 =~ ^http://([^:/]+):([0-9]+)(/.*)$ ]] || { echo "this curl knows curl -s URL" >&2; exit 2; }
-exec 3<>"/dev/tcp/${BASH_REMATCH[1]}/${BASH_REMATCH[2]}" || exit 7
-printf 'GET %s HTTP/1.0\r\nHost: localhost\r\n\r\n' "${BASH_REMATCH[3]}" >&3
-sed '1,/^\r$/d' <&3
-END
 chmod +x "$top/bin/"*
 
 # ---- From a document to a script -------------------------------------------------------------------------------------

@@ -2,11 +2,11 @@
 # Tests dlog against other people's libraries, in Python: its batches against kafka-python, its API against a client that knows only
 # the published .proto files. Brings what it needs: Python by apt where it is missing, packages of exact versions into target/python.
 #
-#   scripts/interop.sh [PATTERN]        all test files, or those of this name; DLOG_BIN names another binary than target/debug/dlog
-#   scripts/interop.sh --console [ARG…] the console in a browser and openapi.json instead; ARGs are for unittest, like -k hostile
+#   scripts/interop.sh [PATTERN [-k WORD]]  all test files, or those of this name; DLOG_BIN names another binary than target/debug/dlog
+#   scripts/interop.sh --console [ARG…] the console in a browser and openapi.json instead; -k WORD chooses tests
 #   scripts/interop.sh --make-golden    writes tests/interop/golden anew
 #
-# Where the package index can't be reached, it says so in a line that begins with SKIPPED, and passes.
+# Where the package index can't be reached, it says so in a line that begins with *** SKIPPED, and passes.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
@@ -39,7 +39,7 @@ install_packages() {
         return 0
     fi
     if grep -qiE 'connection broken|NewConnectionError|NameResolutionError|ConnectTimeout|ReadTimeout|ProxyError|Temporary failure in name|Network is unreachable' <<<"$said"; then
-        say "SKIPPED: the Python package index can't be reached, so nothing was tested with the packages of $wanted"
+        printf '*** SKIPPED all that needs %s: the Python package index cannot be reached ***\n' "$wanted" >&2
         exit 0
     fi
     printf '%s\n' "$said" >&2
@@ -63,7 +63,7 @@ DLOG_BIN=$(realpath -m "${DLOG_BIN:-$build_dir/debug/dlog}")
 if [ "${1:-}" = --console ]; then
     scripts/setup.sh --browser
     export DLOG_BIN DLOG_PICTURES=$build_dir/console PATH=$venv/bin:$PATH
-    python -m unittest discover --start-directory tests/interop --pattern 'console_*.py' "${@:2}"
+    python tests/interop/run.py 'console_*.py' "${@:2}"
     say "whoever has changed the console looks at the pictures in $DLOG_PICTURES"
     exit 0
 fi
@@ -80,5 +80,7 @@ mkdir "$venv/protos"
     --python_out="$venv/protos" --grpc_python_out="$venv/protos" dlog/v1/{common,log,admin,cluster,groups}.proto)
 
 export DLOG_BIN DLOG_BATCHES PYTHONPATH=$venv/protos
-"$venv/bin/python" -m unittest discover --start-directory tests/interop --pattern "${1:-test_*.py}"
+# The short forms mostly wait; the long ones load the machine.
+[ -n "${DLOG_KAFKA_LONG:-}" ] && jobs=1 || jobs=2
+"$venv/bin/python" tests/interop/run.py --jobs $jobs "${1:-test_*.py}" "${@:2}"
 say "kafka-python and grpcio agree with dlog"

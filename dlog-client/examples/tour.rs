@@ -1,5 +1,5 @@
 //! A tour of the client library: a topic, a producer, consumers of both kinds. With a cluster on
-//! this machine (`dlog dev`): `cargo run -p dlog-client --example tour`; `DLOG_SERVER` names
+//! this machine (`dlog dev`): `cargo run --example tour`; `DLOG_SERVER` names
 //! another one.
 
 use dlog_client::{

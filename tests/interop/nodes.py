@@ -1,5 +1,6 @@
 """A cluster of real `dlog serve` processes on free ports of loopback, for as long as a test class runs."""
 
+import itertools
 import json
 import os
 import shutil
@@ -13,14 +14,23 @@ from pathlib import Path
 DLOG = os.environ["DLOG_BIN"]
 # How long a cluster may take to be ready, in seconds: machines that run tests are slow.
 READY_WITHIN = 120
+# The ports of this process: run.py gives each test file its own, so none takes those of a stopped node.
+PORTS = range(*map(int, os.environ.get("DLOG_TEST_PORTS", "8000-12000").split("-")))
+NEXT_PORTS = itertools.cycle(PORTS)
+
+
+def is_free(port):
+    try:
+        socket.create_server(("127.0.0.1", port)).close()
+    except OSError:
+        return False
+    return True
 
 
 def free_ports(count):
-    """Ports that nobody has now. All are held until the last is found, so that none is given twice."""
-    holders = [socket.create_server(("127.0.0.1", 0)) for _ in range(count)]
-    ports = [holder.getsockname()[1] for holder in holders]
-    for holder in holders:
-        holder.close()
+    """Ports that nobody has now."""
+    ports = list(itertools.islice(filter(is_free, itertools.islice(NEXT_PORTS, len(PORTS))), count))
+    assert len(ports) == count, f"fewer than {count} ports of {PORTS} are free"
     return ports
 
 

@@ -63,5 +63,7 @@ pub fn short_or_full<T>(short: T, long: T) -> T {
 
 /// Says loudly that a test proves nothing on this machine, and why.
 pub fn skip(test: &str, why: &str) {
-    eprintln!("\n*** SKIPPED {test}: {why} ***\n");
+    // Not by `eprintln!`, which the test harness hides if a test passes.
+    let line = format!("\n*** SKIPPED {test}: {} ***\n", why.replace('\n', " "));
+    std::io::Write::write_all(&mut std::io::stderr(), line.as_bytes()).expect("standard error is open");
 }

@@ -8,7 +8,8 @@ use std::time::{SystemTime, UNIX_EPOCH};
 /// Ports below those that the kernel gives to outgoing connections (from 32768 on Linux): while a
 /// node is down, none of those may take its port away.
 const FIRST: u16 = 12_000;
-const COUNT: u16 = 20_000;
+/// They end below the fixed ports of the released directories, 27,011 and up.
+const COUNT: u16 = 14_900;
 /// Enough that none means a machine without free ports.
 const TRIES: u16 = 2_000;
 

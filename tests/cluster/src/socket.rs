@@ -2,6 +2,7 @@
 
 use dlog_client::Login;
 use dlog_protocol::tls::NODE_NAME;
+use rustls::crypto::aws_lc_rs;
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, ServerName};
 use rustls::{ClientConfig, ClientConnection, RootCertStore, StreamOwned};
@@ -28,7 +29,9 @@ impl Socket {
         let Some(login) = login else { return Socket::Plain(stream) };
         let mut roots = RootCertStore::empty();
         roots.add_parsable_certificates(CertificateDer::pem_slice_iter(login.ca().as_bytes()).flatten());
-        let config = ClientConfig::builder().with_root_certificates(roots).with_no_client_auth();
+        let config = ClientConfig::builder_with_provider(Arc::new(aws_lc_rs::default_provider()));
+        let config = config.with_safe_default_protocol_versions().expect("the provider has them");
+        let config = config.with_root_certificates(roots).with_no_client_auth();
         let name = ServerName::try_from(NODE_NAME).expect("a valid name");
         let tls = ClientConnection::new(Arc::new(config), name).expect("valid settings");
         Socket::Tls(Box::new(StreamOwned::new(tls, stream)))

@@ -1,13 +1,15 @@
 //! [`Turn`]: a test's right to run a cluster, and its folder.
 
-use crate::binary;
+use crate::{binary, wait};
 use std::fs::{self, File};
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 use tempfile::TempDir;
 
-/// One test at a time runs nodes, also across processes: on a small machine two clusters only slow
-/// each other down, and a test that waits for an election must not compete with another one's bulk
-/// load.
+/// How many tests may run nodes at once, also across processes. Most of them mostly wait.
+const SLOTS: usize = 3;
+
+/// A test's share of the machine: one of [`SLOTS`], or all of them.
 ///
 /// Its folder lies below the target folder: a real disk, where an fdatasync means something. It
 /// goes with the turn, unless `DLOG_TEST_KEEP` is set.
@@ -16,18 +18,26 @@ pub struct Turn {
     dir: Option<TempDir>,
     path: PathBuf,
     keep_if_failed: bool,
-    /// Unlocked when it is closed, which a killed test does too.
-    _lock: File,
+    /// Unlocked when they are closed, which a killed test does too.
+    _slots: Vec<File>,
 }
 
 impl Turn {
-    /// Waits until no other test runs nodes. `name` goes into the folder's name.
+    /// Waits for a free slot. `name` goes into the folder's name.
     pub fn take(name: &str) -> Turn {
+        Turn::with_slots(name, 1)
+    }
+
+    /// Waits until no other test runs nodes: for a test that loads the machine, fills its disk, or
+    /// depends on how fast something is.
+    pub fn alone(name: &str) -> Turn {
+        Turn::with_slots(name, SLOTS)
+    }
+
+    fn with_slots(name: &str, count: usize) -> Turn {
         let root = binary::build_dir().join("cluster-tests");
         fs::create_dir_all(&root).unwrap_or_else(|e| panic!("can't make {}: {e}", root.display()));
-        let path = root.join("turn.lock");
-        let lock = File::create(&path).unwrap_or_else(|e| panic!("can't open {}: {e}", path.display()));
-        lock.lock().unwrap_or_else(|e| panic!("can't lock {}: {e}", path.display()));
+        let slots = lock_slots(&root, count);
         let dir = tempfile::Builder::new().prefix(&format!("{name}-")).tempdir_in(&root);
         let mut dir = dir.unwrap_or_else(|e| panic!("can't make a folder in {}: {e}", root.display()));
         if std::env::var_os("DLOG_TEST_KEEP").is_some() {
@@ -35,7 +45,7 @@ impl Turn {
             eprintln!("{name}: its files stay in {}", dir.path().display());
         }
         let path = dir.path().to_path_buf();
-        Turn { dir: Some(dir), path, keep_if_failed: false, _lock: lock }
+        Turn { dir: Some(dir), path, keep_if_failed: false, _slots: slots }
     }
 
     /// Lets the folder stay if the test fails: for failures that can't be had again at will.
@@ -49,13 +59,27 @@ impl Turn {
     }
 }
 
+fn lock_slots(root: &Path, count: usize) -> Vec<File> {
+    let open = |name: String| File::create(root.join(&name)).unwrap_or_else(|e| panic!("can't open {name}: {e}"));
+    // One test collects slots at a time, so that a test that needs all of them isn't overtaken.
+    let queue = open("queue.lock".to_owned());
+    queue.lock().unwrap_or_else(|e| panic!("can't lock a file in {}: {e}", root.display()));
+    let mut slots = Vec::new();
+    wait::until("other tests end", Duration::MAX, || {
+        let free = (0..SLOTS).map(|slot| open(format!("slot-{slot}.lock"))).filter(|file| file.try_lock().is_ok());
+        slots.extend(free.take(count - slots.len()));
+        (slots.len() == count).then_some(())
+    });
+    slots
+}
+
 impl Drop for Turn {
     fn drop(&mut self) {
         if let Some(dir) = self.dir.as_mut().filter(|_| self.keep_if_failed && std::thread::panicking()) {
             dir.disable_cleanup(true);
             eprintln!("what the failed test leaves stays in {}", dir.path().display());
         }
-        // Before the lock: the next test's measurement of free space counts these files no more.
+        // Before the slots: the next test's measurement of free space counts these files no more.
         drop(self.dir.take());
     }
 }

@@ -73,7 +73,7 @@ fn full_metric(cluster: &Cluster, node: usize) -> String {
 
 #[test]
 fn refuses_records_until_there_is_room() {
-    let turn = Turn::take("disk-full");
+    let turn = Turn::alone("disk-full");
     let Some(filling) = Filling::new(&turn) else { return };
     let cluster = Cluster::start_with(&turn, 1, &["--disk-reserve", &filling.flag()]);
     cluster.create_topic(TOPIC, 1, &[]);
@@ -109,7 +109,7 @@ fn refuses_records_until_there_is_room() {
 
 #[test]
 fn on_one_node_stops_nobody() {
-    let turn = Turn::take("disk-full-one");
+    let turn = Turn::alone("disk-full-one");
     let Some(filling) = Filling::new(&turn) else { return };
     let flag = filling.flag();
     let cluster = Cluster::start_each(turn.dir(), &[&["--disk-reserve", &flag], &[], &[]]);

@@ -72,7 +72,7 @@ fn assert_disk(cluster: &Cluster, node: usize, data: u64) -> Disk {
 
 #[test]
 fn stays_bounded_at_full_speed() {
-    let turn = Turn::take("bench-memory");
+    let turn = Turn::alone("bench-memory");
     // A minute a round: each round's topic is deleted, so that ten minutes don't fill the disk.
     let (rounds, duration) = short_or_full((1, Duration::from_secs(10)), (10, Duration::from_secs(60)));
     let mut cluster = Cluster::start(&turn, 3);

@@ -16,7 +16,7 @@ const HEALTH_MAX: Duration = Duration::from_secs(1);
 
 #[test]
 fn partitions_cost_little() {
-    let turn = Turn::take("idle");
+    let turn = Turn::alone("idle");
     let mut cluster = Cluster::start(&turn, 3);
     let partitions = short_or_full(200, 2_000);
     cluster.create_topic(TOPIC, partitions, &["--replicas", "3"]);

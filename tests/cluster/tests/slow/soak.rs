@@ -119,7 +119,7 @@ fn save(dir: &Path, verdict: &Verdict, history: &History, errors: &[String]) {
 
 #[test]
 fn restarts_lose_double_and_reorder_nothing_and_everything_stays_flat() {
-    let mut turn = Turn::take("soak");
+    let mut turn = Turn::alone("soak");
     turn.keep_if_failed();
     let mut random = Random::new("soak");
     let mut cluster = Cluster::start_each(turn.dir(), &[&["--rack", "r1"], &["--rack", "r2"], &["--rack", "r3"]]);

@@ -75,7 +75,7 @@ fn p99_ms(acks: &mut [Duration]) -> f64 {
 
 #[test]
 fn of_all_machines_loses_nothing() {
-    let turn = Turn::take("turnover");
+    let turn = Turn::alone("turnover");
     let loops = short_or_full(1, 10);
     let mut random = Random::new("turnover");
     let input = Input::chosen();

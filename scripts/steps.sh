@@ -1,0 +1,56 @@
+#!/usr/bin/env bash
+# Timed steps, for scripts that source this file:
+#
+#   step NAME COMMAND…       runs a command with its output in a log, which is shown if it fails
+#   side_by_side FUNCTION…   runs the functions at once, and fails if one of them does
+#
+# At its end, the outermost of those scripts prints the seconds of each step, the slowest tests and
+# the skipped ones. The logs stay in target/steps.
+
+if [ -z "${DLOG_STEP_LOGS:-}" ]; then
+    DLOG_STEP_LOGS=$(realpath -m "${CARGO_TARGET_DIR:-target}")/steps
+    export DLOG_STEP_LOGS
+    rm -rf "$DLOG_STEP_LOGS"
+    mkdir -p "$DLOG_STEP_LOGS"
+    trap report EXIT
+fi
+
+step() {
+    local name=$1 started=$SECONDS log=$DLOG_STEP_LOGS/${1// /-}.log result=passed
+    shift
+    printf '%s: started\n' "$name"
+    "$@" >"$log" 2>&1 </dev/null || result=FAILED
+    printf '%6d s  %s\n' $((SECONDS - started)) "$name" >>"$DLOG_STEP_LOGS/times"
+    [ $result = passed ] || grep -avE '^test .* \.\.\. ok' "$log" | tail -n 400
+    printf '%s: %s after %d s\n' "$name" $result $((SECONDS - started))
+    [ $result = passed ]
+}
+
+side_by_side() {
+    local lane lanes=() failed=0
+    for lane in "$@"; do
+        # A background job ignores Ctrl-C unless it is told not to, and so would all that it starts.
+        (trap - INT QUIT; $lane) &
+        lanes+=($!)
+    done
+    for lane in "${lanes[@]}"; do wait "$lane" || failed=1; done
+    return $failed
+}
+
+logged() { cat "$DLOG_STEP_LOGS"/*.log 2>/dev/null; }
+
+# One line for each test that was skipped, with the reason.
+skipped() { logged | sed -n 's/.*\*\*\* SKIPPED \(.*\) \*\*\*.*/\1/p' | sort -u; }
+
+report() {
+    local passed failed
+    printf '\nSteps, in the order of their ends (%d s in all):\n' $SECONDS
+    cat "$DLOG_STEP_LOGS/times" 2>/dev/null || true
+    printf '\nThe slowest tests:\n'
+    logged | sed -n 's/^test \(.*\) \.\.\. [a-zA-Z]* <\([0-9]*\)\.[0-9]*s>$/\2 \1/p' | sort -rn |
+        awk 'NR <= 20 { printf "%6d s  %s\n", $1, $2 }' || true
+    [ -z "$(skipped)" ] || printf '\nSkipped:\n%s\n' "$(skipped | sed 's/^/  /')"
+    passed=$(logged | grep -acE '^test .* \.\.\. ok' || true)
+    failed=$(logged | grep -acE '^test .* \.\.\. FAILED' || true)
+    printf '\n%d passed, %d failed, %d skipped\n' "$passed" "$failed" "$(skipped | wc -l)"
+}

@@ -1,0 +1,32 @@
+#!/usr/bin/env bash
+# `make test`: all tests but the slow ones. Those that mostly compute run beside those that mostly
+# wait, at a lower priority.
+set -euo pipefail
+cd "$(dirname "$0")/.."
+. scripts/steps.sh
+
+computing() {
+    step "unit tests" nice -n 19 scripts/rust-tests.sh unit
+}
+
+waiting() {
+    step "cluster tests" scripts/rust-tests.sh cluster
+    side_by_side clients documents
+}
+
+clients() {
+    step "other clients" scripts/interop.sh
+}
+
+# One after the other: they use the ports of the manual.
+documents() {
+    step "examples in comments" cargo test --workspace --locked --doc
+    step documents scripts/docs.sh
+    step demo scripts/demo.sh
+    step compose scripts/compose-test.sh
+}
+
+# Not as a step: it may ask for sudo's password.
+scripts/setup.sh --python
+step "compile the tests" scripts/rust-tests.sh build
+side_by_side computing waiting
