@@ -88,6 +88,10 @@ impl Page {
             if is_spent && cursor.time().is_some() && !(cursor.is_stuck && page.records.is_empty()) {
                 break;
             }
+            // The records before one that can't be decoded get a page of their own.
+            if cursor.is_blocked && !page.records.is_empty() {
+                break;
+            }
             let most = if cursor.time().is_some() { count - page.records.len() } else { share };
             let batches = cursor.fetch(&admin, wish).await?;
             let place = wait_for(&gateway.unpackers, 1, "readers").await?;
