@@ -6,7 +6,8 @@ use crate::{BatchBuilder, Offset, Term};
 use bytes::Bytes;
 
 /// The batch's records from `from` on, with their offsets, timestamps and codec. The result has
-/// more than one batch only if the records, uncompressed, exceed the size of one.
+/// more than one batch only if the records, uncompressed, exceed the size of one, or if a record
+/// is above a limit.
 ///
 /// # Errors
 /// If the records can't be decoded.
@@ -24,8 +25,15 @@ pub fn from_offset(batch: &Bytes, from: Offset) -> Result<Vec<(BatchHeader, Byte
         let found = found?;
         if builder.push(&found.record).is_err() {
             let mut next = BatchBuilder::new(header.codec());
-            next.push(&found.record)?;
-            batches.push(finish(std::mem::replace(&mut builder, next), base)?);
+            if next.push(&found.record).is_err() {
+                // An earlier version has stored a record above the limits of admission.
+                next = BatchBuilder::for_stored(header.codec());
+                next.push(&found.record)?;
+            }
+            let full = std::mem::replace(&mut builder, next);
+            if !full.is_empty() {
+                batches.push(finish(full, base)?);
+            }
             base = found.offset;
         }
     }
@@ -41,6 +49,20 @@ mod tests {
 
     fn records(batch: &Bytes) -> Vec<OffsetRecord> {
         decode_records(batch).expect("a batch").collect::<Result<_, _>>().expect("records")
+    }
+
+    #[test]
+    fn a_record_above_the_limits_of_admission_is_kept() {
+        let mut builder = BatchBuilder::for_stored(Codec::Zstd);
+        for bytes in [1, 1, 9_000_000, 1] {
+            builder.push(&Record::new(TimestampMs(5), vec![b'a'; bytes])).expect("no limits");
+        }
+        let whole = builder.build().expect("small when compressed");
+        for from in [1, 2] {
+            let cut = from_offset(&whole, Offset(from)).expect("cut");
+            let rest: Vec<OffsetRecord> = cut.iter().flat_map(|(_, batch)| records(batch)).collect();
+            assert!(rest == records(&whole)[from as usize..]);
+        }
     }
 
     #[test]

@@ -47,7 +47,7 @@ fn begin(at: u64) -> ProducerSequence {
 
 /// The sequence after this batch, if a restore wrote it.
 pub fn after(last: &BatchHeader) -> Option<ProducerSequence> {
-    let producer = last.producer().filter(|producer| producer.id.0 > i64::MAX / 2)?;
+    let producer = last.producer().filter(ProducerSequence::is_restore)?;
     let base_sequence = ProducerSequence::advance(producer.base_sequence, last.record_count);
     Some(ProducerSequence { base_sequence, ..producer })
 }

@@ -1,10 +1,12 @@
 //! [`Packing`]: prepares a partition's batches for sending. Large ones are sent unchanged. Small
-//! ones are joined, since each batch that is sent waits for a sync.
+//! ones are joined, since each batch that is sent waits for a sync. A batch whose records are
+//! malformed or above a limit can't be built again, so it is sent unchanged too.
 
 use crate::cli::cluster::archive::batches::{Batches, Extent};
 use anyhow::Context;
 use bytes::Bytes;
-use dlog_core::batch::{BatchHeader, TimestampType, decode_records};
+use dlog_core::batch::{BATCH_HEADER_BYTES, BatchHeader, TimestampType, check_records, decode_records};
+use dlog_core::limits::BATCH_BYTES_MAX;
 use dlog_core::{BatchBuilder, Codec, Record};
 use std::collections::VecDeque;
 use std::path::Path;
@@ -71,7 +73,10 @@ impl Packing {
 
     fn take(&mut self, header: &BatchHeader, bytes: Bytes) -> anyhow::Result<()> {
         let first = self.batches.passed().records - u64::from(header.record_count);
-        if bytes.len() >= LARGE_BYTES && first >= self.from && header.timestamp_type() == TimestampType::Create {
+        let is_large = bytes.len() >= LARGE_BYTES && header.timestamp_type() == TimestampType::Create;
+        if first >= self.from
+            && (is_large || check_records(header, &bytes, BATCH_BYTES_MAX - BATCH_HEADER_BYTES).is_err())
+        {
             self.close()?;
             self.ready.push_back(Packed { bytes, records: header.record_count });
             return Ok(());

@@ -9,7 +9,7 @@ use anyhow::Context;
 use bytes::Bytes;
 use dlog_client::v1::PartitionOffsets;
 use dlog_client::{Client, NewTopic, OffsetsQuery};
-use dlog_core::batch::{BatchHeader, decode_records};
+use dlog_core::batch::{BATCH_HEADER_BYTES, BatchHeader, decode_records};
 use dlog_core::limits::BATCH_BYTES_MAX;
 use dlog_core::{Offset, Record, TopicId};
 use std::collections::BTreeMap;
@@ -244,7 +244,14 @@ impl Planner<'_> {
             ours.skip_to(number)?;
             let before = ours.passed().records;
             let (_, in_backup) = ours.next()?.with_context(|| format!("{} ends too early", path.display()))?;
-            if record(&bytes, skipped)? != record(&in_backup, number - before)? {
+            // A restore sends a batch with malformed records unchanged.
+            let is_same_batch =
+                skipped == number - before && bytes[BATCH_HEADER_BYTES..] == in_backup[BATCH_HEADER_BYTES..];
+            let is_same = match record(&in_backup, number - before) {
+                Ok(ours) => record(&bytes, skipped).is_ok_and(|theirs| theirs == ours),
+                Err(_) => is_same_batch,
+            };
+            if !is_same {
                 return Ok(Some(format!("has another record at offset {number}")));
             }
             last = Some(header);
