@@ -2,7 +2,8 @@
 # Timed steps, for scripts that source this file:
 #
 #   step NAME COMMAND…       runs a command with its output in a log, which is shown if it fails
-#   side_by_side FUNCTION…   runs the functions at once, and fails if one of them does
+#   side_by_side FUNCTION…   runs the functions at once. Each goes on after a step that fails
+#   all_passed               fails if a step has failed
 #
 # At its end, the outermost of those scripts prints the seconds of each step, the slowest tests and
 # the skipped ones. The logs stay in target/steps.
@@ -21,21 +22,28 @@ step() {
     printf '%s: started\n' "$name"
     "$@" >"$log" 2>&1 </dev/null || result=FAILED
     printf '%6d s  %s\n' $((SECONDS - started)) "$name" >>"$DLOG_STEP_LOGS/times"
-    [ $result = passed ] || grep -avE '^test .* \.\.\. ok' "$log" | tail -n 400
+    if [ $result = FAILED ]; then
+        echo "$name" >>"$DLOG_STEP_LOGS/failed"
+        grep -avE '^test .* \.\.\. ok' "$log" | tail -n 400
+    fi
     printf '%s: %s after %d s\n' "$name" $result $((SECONDS - started))
     [ $result = passed ]
 }
 
 side_by_side() {
-    local lane lanes=() failed=0
+    local lane lanes=()
     for lane in "$@"; do
         # A background job ignores Ctrl-C unless it is told not to, and so would all that it starts.
-        (trap - INT QUIT; $lane) &
+        (set +e; trap - INT QUIT; $lane) &
         lanes+=($!)
     done
-    for lane in "${lanes[@]}"; do wait "$lane" || failed=1; done
-    return $failed
+    # A function may also fail outside of its steps.
+    for lane in "${!lanes[@]}"; do
+        wait "${lanes[lane]}" || [ -s "$DLOG_STEP_LOGS/failed" ] || echo "${*:lane+1:1}" >>"$DLOG_STEP_LOGS/failed"
+    done
 }
+
+all_passed() { [ ! -s "$DLOG_STEP_LOGS/failed" ]; }
 
 logged() { cat "$DLOG_STEP_LOGS"/*.log 2>/dev/null; }
 
@@ -50,6 +58,7 @@ report() {
     logged | sed -n 's/^test \(.*\) \.\.\. [a-zA-Z]* <\([0-9]*\)\.[0-9]*s>$/\2 \1/p' | sort -rn |
         awk 'NR <= 20 { printf "%6d s  %s\n", $1, $2 }' || true
     [ -z "$(skipped)" ] || printf '\nSkipped:\n%s\n' "$(skipped | sed 's/^/  /')"
+    all_passed || printf '\nFAILED:\n%s\n' "$(sed 's/^/  /' "$DLOG_STEP_LOGS/failed")"
     passed=$(logged | grep -acE '^test .* \.\.\. ok' || true)
     failed=$(logged | grep -acE '^test .* \.\.\. FAILED' || true)
     printf '\n%d passed, %d failed, %d skipped\n' "$passed" "$failed" "$(skipped | wc -l)"

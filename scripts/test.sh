@@ -30,3 +30,4 @@ documents() {
 scripts/setup.sh --python
 step "compile the tests" scripts/rust-tests.sh build
 side_by_side computing waiting
+all_passed
