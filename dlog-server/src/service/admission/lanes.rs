@@ -90,9 +90,8 @@ impl Lane {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use dlog_core::batch::{BatchLimits, stamp, validate};
-    use dlog_core::{BatchBuilder, Offset, Record, Term};
-    use std::hint::black_box;
+    use dlog_core::batch::{BatchLimits, validate};
+    use dlog_core::{BatchBuilder, Record};
     use std::time::Duration;
 
     /// Lz4 declares no size, so the batch looks small.
@@ -121,41 +120,5 @@ mod tests {
             assert_eq!(check(&lanes, &batches[busy], Duration::ZERO).await, Err(ErrorCode::Timeout));
         }
         assert_eq!(check(&lanes, &batches[2], long).await, Ok(TimestampMs(5)));
-    }
-
-    /// Prints, for each codec, the time of admission with and without the check of the records.
-    #[tokio::test]
-    #[ignore = "a measurement; run it with --release and --nocapture"]
-    async fn cost_of_the_check() {
-        let lanes = Lanes::new(2);
-        for (codec, records) in Codec::ALL.into_iter().flat_map(|codec| [(codec, 100), (codec, 5000)]) {
-            let mut builder = BatchBuilder::new(codec);
-            for number in 0..records {
-                let (id, user) = (number * 2_654_435_761u64 % 1_000_000_007, number * 7919 % 1000);
-                let value = format!(
-                    r#"{{"id":{id},"user":"user-{user}","path":"/orders/{number}/items","status":200,"agent":"curl/8.5.0","bytes":{}}}"#,
-                    id % 9973
-                );
-                builder.push(&Record::new(TimestampMs(number as i64), value).with_key(user.to_string())).expect("fits");
-            }
-            let (batch, rounds) = (builder.build().expect("records"), (200_000 / records) as u32);
-            let mut times = [Duration::ZERO; 2];
-            for _ in 0..rounds {
-                for (with_check, time) in [false, true].into_iter().zip(&mut times) {
-                    let begun = Instant::now();
-                    let header = validate(&batch, BatchLimits::HARD).expect("valid");
-                    if with_check {
-                        lanes.check(header, &batch, begun + Duration::from_secs(60)).await.expect("valid");
-                    }
-                    black_box(stamp(&batch, Offset(1), Term(1), None));
-                    *time += begun.elapsed();
-                }
-            }
-            let ([without, with], bytes) = (times.map(|time| time / rounds), batch.len());
-            let ratio = with.as_secs_f64() / without.as_secs_f64();
-            println!(
-                "{codec}: {records} records in {bytes} bytes: {without:?} without, {with:?} with, ratio {ratio:.1}"
-            );
-        }
     }
 }
