@@ -14,6 +14,8 @@ pub struct Http {
     socket: BufReader<Socket>,
     /// The `Authorization` header of every request, or nothing.
     authorization: String,
+    /// What has arrived of the next events. One may come in several chunks.
+    events: Vec<u8>,
 }
 
 pub struct Reply {
@@ -48,6 +50,7 @@ impl Http {
             authorization: token
                 .map(|token| format!("Authorization: Bearer {}\r\n", token.reveal()))
                 .unwrap_or_default(),
+            events: Vec::new(),
         }
     }
 
@@ -104,7 +107,15 @@ impl Http {
 
     /// The id and the data of the next event.
     pub fn event(&mut self) -> (String, Value) {
-        let text = String::from_utf8(self.chunk()).expect("text");
+        let end = loop {
+            if let Some(at) = self.events.windows(2).position(|pair| pair == b"\n\n") {
+                break at + 2;
+            }
+            let chunk = self.chunk();
+            assert!(!chunk.is_empty(), "the stream has ended");
+            self.events.extend(chunk);
+        };
+        let text = String::from_utf8(self.events.drain(..end).collect()).expect("text");
         let field = |name| text.lines().find_map(|line| line.strip_prefix(name));
         (field("id: ").unwrap_or_default().to_owned(), field("data: ").unwrap_or("[]").parse().expect("JSON"))
     }
