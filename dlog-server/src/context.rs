@@ -6,6 +6,7 @@ use crate::config::NodeConfig;
 use crate::gate::Gate;
 use crate::grouped_log::GroupedLog;
 use crate::groups::Groups;
+use crate::memory::Memory;
 use crate::metadata::group_zero::GroupZero;
 use crate::metadata::producer_ids::ProducerIds;
 use crate::metrics::Metrics;
@@ -52,6 +53,8 @@ pub struct NodeContext {
     pub peers: Arc<PeerPool>,
     /// The peers that have a stream open to this node.
     pub presence: Arc<Presence>,
+    /// The memory that clients may use.
+    pub memory: Arc<Memory>,
     /// The node's counters.
     pub metrics: Arc<Metrics>,
     /// The reports of all nodes that callers share.

@@ -31,13 +31,13 @@ pub use connection::{begins_request, serve};
 
 use crate::config::{HttpConfig, HttpMode};
 use crate::context::NodeContext;
+use crate::memory::Memory;
 use crate::service::listener::ConnectionInfo;
 use answer::Answered;
 use bytes::Bytes;
 use callers::{Caller, Callers};
 use dlog_client::{Client, ClusterId, Error, Token};
 use dlog_core::error::ErrorCode;
-use dlog_core::limits::MIB;
 use dlog_protocol::token::NotAToken;
 use guard::Guard;
 use problem::Problem;
@@ -52,15 +52,13 @@ use tonic::codegen::StdError;
 use tonic::codegen::http::request::Parts;
 use tonic::codegen::http::{HeaderMap, Request, Response, StatusCode};
 
-/// The most bytes of all request bodies in memory.
-const BODIES_BYTES_MAX: usize = 64 * MIB;
-/// The most bytes of all pages that wait for their readers.
-const PAGES_BYTES_MAX: usize = 64 * MIB;
 /// The most streams of records.
 const FOLLOWERS_MAX: usize = 256;
 /// The most pages that are put together at once.
 const READERS_MAX: usize = 6;
-/// How many of them may be searches, which take long.
+/// How many more may be put together if they have only a few small records.
+const LIGHT_READERS_MAX: usize = 2;
+/// How many pages may be searches, which take long.
 const SEARCHES_MAX: usize = 2;
 /// The most batches that are decompressed at once. Each may take 64 MiB.
 const UNPACKERS_MAX: usize = 2;
@@ -75,10 +73,10 @@ pub struct Gateway {
     cookie: Cookie,
     cluster_name: String,
     closing: CancellationToken,
-    bodies: Arc<Semaphore>,
-    pages: Arc<Semaphore>,
+    memory: Arc<Memory>,
     followers: Arc<Semaphore>,
     readers: Arc<Semaphore>,
+    light_readers: Arc<Semaphore>,
     searches: Arc<Semaphore>,
     unpackers: Arc<Semaphore>,
 }
@@ -90,7 +88,13 @@ impl Gateway {
         let HttpConfig { mode, origins } = &context.config.http;
         let cookie = Cookie::of_cluster(ClusterId(context.identity.cluster.0));
         let gateway = Gateway::new(Callers::of_node(context), cookie, context.config.cluster_name.clone());
-        Gateway { mode: *mode, guard: Guard::new(origins, &names), closing, ..gateway }
+        Gateway {
+            mode: *mode,
+            guard: Guard::new(origins, &names),
+            closing,
+            memory: Arc::clone(&context.memory),
+            ..gateway
+        }
     }
 
     /// Creates the gateway of `dlog console` at this port. It acts as `client` for whoever knows
@@ -112,10 +116,10 @@ impl Gateway {
             cookie,
             cluster_name,
             closing: CancellationToken::new(),
-            bodies: bound(BODIES_BYTES_MAX),
-            pages: bound(PAGES_BYTES_MAX),
+            memory: Arc::new(Memory::new(1)),
             followers: bound(FOLLOWERS_MAX),
             readers: bound(READERS_MAX),
+            light_readers: bound(LIGHT_READERS_MAX),
             searches: bound(SEARCHES_MAX),
             unpackers: bound(UNPACKERS_MAX),
         }
@@ -165,10 +169,12 @@ where
         (None, Some(gateway)) => gateway.handle(&connection, &head, body).await,
     };
     let mut answer = answered.unwrap_or_else(Problem::into_answer);
-    if let Some(gateway) = gateway {
-        answer = gateway.guard.share(&head, answer);
-    }
-    answer.into_response(&head).await
+    let Some(gateway) = gateway else { return answer.into_response(&head, None).await };
+    answer = match head.method.is_safe() {
+        true => answer.try_counted(&gateway.memory.answers).unwrap_or_else(|error| Problem::from(error).into_answer()),
+        false => answer.counted(&gateway.memory.answers).await,
+    };
+    gateway.guard.share(&head, answer).into_response(&head, Some(&gateway.memory)).await
 }
 
 /// A header's value, if it is there and is text.

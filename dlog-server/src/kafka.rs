@@ -9,6 +9,7 @@ mod alter_configs;
 mod alteration;
 mod api_versions;
 mod apis;
+mod budget;
 mod configs;
 mod connection;
 mod create_partitions;
@@ -19,9 +20,11 @@ mod describe_cluster;
 mod describe_configs;
 mod describe_log_dirs;
 mod describe_topic_partitions;
+mod dispatch;
 mod errors;
 mod fetch;
 mod fetch_answer;
+mod framing;
 mod groups;
 mod incremental_alter_configs;
 mod leader_epochs;
@@ -31,6 +34,7 @@ mod order;
 mod produce;
 mod producer_id;
 mod questions;
+mod repeats;
 pub mod request;
 mod sasl;
 pub mod seen;
@@ -48,6 +52,7 @@ use crate::replicas::ReplicaHandle;
 use crate::service::cluster::metadata::Metadata;
 use crate::service::log::LogService;
 use crate::service::lookup;
+use budget::Budget;
 use dlog_core::error::ErrorDetail;
 use dlog_core::{PartitionIndex, Term};
 use dlog_protocol::TopicRef;
@@ -56,23 +61,23 @@ use kafka_protocol::ResponseError;
 use kafka_protocol::messages::{ApiKey, TopicName};
 use kafka_protocol::protocol::StrBytes;
 use std::sync::Arc;
-use tokio::sync::Semaphore;
 
 /// Answers the requests of Kafka clients on a running node. Clones share all state.
 #[derive(Clone)]
 pub struct Broker {
     log: LogService,
     metadata: Arc<Metadata>,
-    /// Limits the bytes of records that are in memory and not yet sent to their clients.
-    answers: Arc<Semaphore>,
+    /// The memory of the request that it answers. A connection sets this in its own clone.
+    budget: Budget,
     /// Whose request it answers. A connection sets this in its own clone.
     caller: Caller,
 }
 
 impl Broker {
-    /// Creates the broker of one listener. All listeners share `answers`, the memory for answers.
-    pub fn new(log: LogService, metadata: Arc<Metadata>, answers: Arc<Semaphore>) -> Broker {
-        Broker { caller: Caller::stranger(&log.context.gate), log, metadata, answers }
+    /// Creates the broker of one listener.
+    pub fn new(log: LogService, metadata: Arc<Metadata>) -> Broker {
+        let budget = Budget::new(log.context.memory.requests.reservation());
+        Broker { caller: Caller::stranger(&log.context.gate), log, metadata, budget }
     }
 
     fn context(&self) -> &Arc<NodeContext> {

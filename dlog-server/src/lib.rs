@@ -23,6 +23,7 @@ pub mod http;
 pub mod joining;
 pub mod kafka;
 pub mod listen_on;
+pub mod memory;
 pub mod metadata;
 pub mod metrics;
 pub mod names;

@@ -71,15 +71,6 @@ pub struct ConnectionCounts {
     pub ops: Arc<ConnectionStats>,
 }
 
-/// The log service's permits. Those that are taken show how much is in flight.
-#[derive(Debug)]
-pub struct Rooms {
-    /// Bytes of produce requests.
-    pub in_flight: Arc<Semaphore>,
-    /// Consume streams.
-    pub consumers: Arc<Semaphore>,
-}
-
 /// What was under way during a stall, as the labels of its metric.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Stall {
@@ -129,8 +120,8 @@ pub struct Metrics {
     pub kafka: Seen,
     /// The last hour.
     pub recent: Recent,
-    /// Set once clients are served.
-    pub rooms: OnceLock<Rooms>,
+    /// The permits for consume streams. Set once clients are served.
+    pub consumers: OnceLock<Arc<Semaphore>>,
     errors: Vec<Count>,
     /// A lock costs nothing here: a shard stalls at most ten times a second.
     stalls: Mutex<BTreeMap<Stall, u64>>,
@@ -158,7 +149,7 @@ impl Default for Metrics {
             connections: ConnectionCounts::default(),
             kafka: Seen::default(),
             recent: Recent::default(),
-            rooms: OnceLock::new(),
+            consumers: OnceLock::new(),
             // One series is always there, so that a query finds the metric.
             stalls: Mutex::new([(Stall { cause: Work::JournalSync.name(), beside: "nothing" }, 0)].into()),
             errors: ErrorCode::ALL.iter().map(|_| Count::default()).collect(),

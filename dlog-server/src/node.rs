@@ -14,6 +14,7 @@ use crate::context::NodeContext;
 use crate::gate::{Gate, keeping};
 use crate::groups::{Groups, lag};
 use crate::listen_on::ListenOn;
+use crate::memory::Memory;
 use crate::metadata::group_zero::GroupZero;
 use crate::metadata::reconciler::Reconciler;
 use crate::metadata::{confirmations, leadership, planner, registration, upgrade, voters};
@@ -102,6 +103,7 @@ impl Node {
         let known = catalogue.clone();
         let context = Arc::new(NodeContext {
             group_zero: GroupZero::new(identity.node, Arc::clone(&replicas), Arc::clone(&peers), known, applied),
+            memory: Arc::new(Memory::new(config.shards.into())),
             config,
             clock,
             clock_agreement,

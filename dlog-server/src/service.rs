@@ -19,6 +19,7 @@ pub mod lookup;
 pub mod offsets;
 pub mod produce;
 pub mod reach;
+pub mod reading;
 pub mod report;
 pub mod security;
 pub mod troubles;

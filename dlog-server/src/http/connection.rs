@@ -2,10 +2,11 @@
 
 use super::Gateway;
 use crate::service::listener::ConnectionInfo;
+use hyper::Request;
+use hyper::body::Incoming;
 use hyper::server::conn::http1;
 use hyper::service::service_fn;
 use hyper_util::rt::{TokioIo, TokioTimer};
-use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncWrite};
@@ -31,9 +32,12 @@ pub async fn serve(
     gateway: impl Fn() -> Option<Arc<Gateway>>,
     closing: CancellationToken,
 ) {
-    let service = service_fn(move |request| {
+    let service = service_fn(move |request: Request<Incoming>| {
+        let is_safe = request.method().is_safe();
         let answer = super::answer(gateway(), info.clone(), request);
-        async move { Ok::<_, Infallible>(answer.await) }
+        // hyper drops the answer's future when the client disconnects. A change that has arrived
+        // whole is made anyway.
+        async move { if is_safe { Ok(answer.await) } else { tokio::spawn(answer).await } }
     });
     let serving = http1::Builder::new()
         .timer(TokioTimer::new())

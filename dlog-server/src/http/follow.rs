@@ -1,7 +1,7 @@
 //! Streams of records: all that there are as NDJSON, or all that come as Server-Sent Events. A
 //! stream is one page after the other, and keeps only its positions in between.
 
-use super::answer::{Answer, Answered, EVENTS, LINES, Sink};
+use super::answer::{Answer, Answered, EVENTS, LINES, Sink, Text};
 use super::cursor::Wish;
 use super::header;
 use super::page::{Page, Ranges, left};
@@ -9,7 +9,6 @@ use super::problem::Problem;
 use super::routes::Call;
 use super::span::{Bookmark, POSITIONS_MAX, Source, Span};
 use crate::records::range::From;
-use bytes::Bytes;
 use dlog_client::OffsetsQuery;
 use serde_json::json;
 use std::sync::Arc;
@@ -79,7 +78,7 @@ async fn start(mut call: Call, wish: Wish, span: Span, form: Form) -> Answered {
     call.query.end()?;
     let place = Arc::clone(&call.gateway.followers).try_acquire_owned().map_err(|_| Problem::busy("streams"))?;
     let (source, ranges) = span.find(&call, if form == Form::Events { POSITIONS_MAX } else { usize::MAX }).await?;
-    let (mut answer, sink) = Answer::stream(if form == Form::Events { EVENTS } else { LINES });
+    let (mut answer, sink) = Answer::stream(if form == Form::Events { EVENTS } else { LINES }, &call.gateway.memory);
     // HTTP/1.0, which proxies often speak, can't tell the end of an answer from a broken
     // connection. Offsets have no gaps, so the number of records is known unless they are filtered.
     if form != Form::Events && wish.filter.is_none() {
@@ -108,20 +107,20 @@ impl Stream {
     /// The text of the next page of up to `most` records; empty if it has none. `frame` gets the
     /// ranges behind the page, and returns what [`Page::join`] needs. After an error, the stream
     /// stands where it stood.
-    async fn next(&mut self, most: usize, frame: impl FnOnce(&Self, &Ranges) -> [String; 3]) -> Result<Bytes, Problem> {
+    async fn next(&mut self, most: usize, frame: impl FnOnce(&Self, &Ranges) -> [String; 3]) -> Result<Text, Problem> {
         let mut rest = self.ranges.clone();
         let page = Page::read(&self.call, &self.wish, &mut rest, most.min(self.count)).await;
         let page = self.source.confirm(&self.call, page).await?;
         let count = page.records.len();
         let text = match count {
-            0 => Bytes::new(),
+            0 => Text::default(),
             _ => page.join(&self.call, frame(self, &rest).each_ref().map(String::as_str)).await?,
         };
         (self.ranges, self.count) = (rest, self.count - count);
         Ok(text)
     }
 
-    async fn next_event(&mut self) -> Result<Bytes, Problem> {
+    async fn next_event(&mut self) -> Result<Text, Problem> {
         self.next(EVENT_RECORDS, |stream, rest| [stream.id(rest) + "data: [", ",".into(), "]\n\n".into()]).await
     }
 
@@ -140,8 +139,9 @@ impl Stream {
         while self.count > 0 && left(&self.ranges) > 0 {
             let frame = move |_: &Stream, _: &Ranges| [withheld, "\n", "\n"].map(String::from);
             // The status is sent already, so only a broken stream can tell of an error.
-            let Ok(text) = self.next(LINES_AT_ONCE, frame).await else { return };
-            let Some(text) = text.strip_suffix(LINE_END.as_bytes()) else { continue };
+            let Ok(mut text) = self.next(LINES_AT_ONCE, frame).await else { return };
+            let Some(length) = text.bytes.strip_suffix(LINE_END.as_bytes()).map(<[u8]>::len) else { continue };
+            text.bytes.truncate(length);
             if !sink.send(text).await {
                 return;
             }
@@ -152,8 +152,8 @@ impl Stream {
             let summary = json!({"summary": {"records": wanted - self.count, "next": self.bookmark(&self.ranges)}});
             end += &format!("{summary}\n");
         }
-        if sink.send(end.as_bytes()).await {
-            sink.finish().await;
+        if sink.send(end).await {
+            sink.finish();
         }
     }
 
@@ -183,23 +183,22 @@ impl Stream {
                 Ok(text) => text,
                 Err(problem) if problem.status == StatusCode::SERVICE_UNAVAILABLE => {
                     tokio::time::sleep(ASK_EVERY).await;
-                    Bytes::new()
+                    Text::default()
                 }
                 Err(problem) => {
-                    sink.send(format!("event: problem\ndata: {}\n\n", problem.to_json()).as_bytes()).await;
+                    sink.send(format!("event: problem\ndata: {}\n\n", problem.to_json())).await;
                     break;
                 }
             };
-            if text.is_empty() && Instant::now() >= beat_at {
+            if text.bytes.is_empty() && Instant::now() >= beat_at {
                 text = (self.id(&self.ranges) + "\n").into();
             }
-            if !text.is_empty() {
+            if !text.bytes.is_empty() {
                 beat_at = Instant::now() + BEAT_EVERY;
             }
-            if !sink.send(&text).await {
+            if !sink.send(text).await {
                 return;
             }
-            drop(text);
             if self.count == 0 {
                 break;
             }
@@ -209,6 +208,6 @@ impl Stream {
                 Err(problem) => Err(problem),
             };
         }
-        sink.finish().await;
+        sink.finish();
     }
 }

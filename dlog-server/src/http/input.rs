@@ -2,15 +2,23 @@
 
 use super::problem::Problem;
 use super::query::Query;
+use crate::memory::{ELEMENT_BYTES, REQUEST_BYTES};
 use crate::records::envelope::{Field, NamedField};
 use bytes::Bytes;
 use dlog_client::{Header, Record, TimestampMs};
-use serde::de::IgnoredAny;
+use dlog_core::limits::RECORD_HEADERS_MAX;
+use serde::de::{IgnoredAny, SeqAccess, Visitor};
 use serde::{Deserialize, Deserializer};
 use serde_json::value::RawValue;
 
 /// The most records of a request that gets a result for each.
-const RECORDS_MAX: usize = 10_000;
+pub const RECORDS_MAX: usize = 10_000;
+/// The most headers of all records of such a request.
+const HEADERS_MAX: usize = 200_000;
+/// What a parsed header costs, with its copy in the producer.
+const HEADER_BYTES: usize = 256;
+/// The bytes of the shortest record, `{"json":0}`, and a separator.
+const RECORD_TEXT_BYTES_MIN: usize = 11;
 
 /// A record, and its partition if the client chose one.
 pub type Given = (Option<u32>, Record);
@@ -32,13 +40,43 @@ struct Input<'a> {
     value: Option<Field>,
     #[serde(borrow, default, deserialize_with = "given")]
     json: Option<&'a RawValue>,
-    #[serde(default)]
+    #[serde(default, deserialize_with = "headers")]
     headers: Vec<NamedField>,
 }
 
 /// Keeps `null`, which is a value, apart from a missing field.
 fn given<'de, D: Deserializer<'de>, T: Deserialize<'de>>(deserializer: D) -> Result<Option<T>, D::Error> {
     T::deserialize(deserializer).map(Some)
+}
+
+/// Parses a record's headers. Of too many it keeps only as many as make the record invalid.
+fn headers<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Vec<NamedField>, D::Error> {
+    struct Headers;
+    impl<'de> Visitor<'de> for Headers {
+        type Value = Vec<NamedField>;
+
+        fn expecting(&self, formatter: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+            formatter.write_str("a list of headers")
+        }
+
+        fn visit_seq<A: SeqAccess<'de>>(self, mut list: A) -> Result<Vec<NamedField>, A::Error> {
+            let mut headers = Vec::new();
+            while let Some(header) = list.next_element()? {
+                headers.extend((headers.len() <= RECORD_HEADERS_MAX).then_some(header));
+            }
+            Ok(headers)
+        }
+    }
+    deserializer.deserialize_seq(Headers)
+}
+
+/// The most memory that the records in `text` take beyond the text, until they are acked and their
+/// results are encoded. Every record and every header begins with a bracket.
+pub fn decoded_bytes(text: &[u8], records_max: usize) -> usize {
+    let brackets = memchr::memchr2_iter(b'{', b'[', text).take(records_max + HEADERS_MAX).count();
+    let records = brackets.min(records_max).min(text.len() / RECORD_TEXT_BYTES_MIN + 1);
+    // Keys and values are copied into records, and those into batches.
+    REQUEST_BYTES + 2 * text.len() + records * ELEMENT_BYTES + (brackets - records).min(HEADERS_MAX) * HEADER_BYTES
 }
 
 /// Parses one record. The error says what is wrong with it.
@@ -87,7 +125,16 @@ pub fn lines(body: &[u8]) -> Result<Vec<Given>, Problem> {
 
 fn numbered<'a>(texts: impl Iterator<Item = &'a [u8]>) -> Result<Vec<Given>, Problem> {
     let parse = |(text, number)| record(text).map_err(|why| Problem::wrong(format!("record {number}: {why}")));
-    texts.zip(1..).map(parse).collect()
+    let (mut all, mut headers) = (Vec::new(), 0);
+    for given in texts.zip(1..).map(parse) {
+        let given: Given = given?;
+        headers += given.1.headers.len();
+        if headers > HEADERS_MAX {
+            return Err(Problem::too_large("the records of a request have at most 200,000 headers; send several"));
+        }
+        all.push(given);
+    }
+    Ok(all)
 }
 
 /// The record whose value is the whole body. Its other parts are in the query.
@@ -115,6 +162,18 @@ mod tests {
         let mut query = Query::parse(Some("key=k&header=a:%20b&timestamp=7")).expect("text");
         let wanted = Record::new(TimestampMs(7), "[1]").with_key("k").with_header("a", some("b"));
         assert_eq!(plain("[1]".into(), &mut query).expect("one"), wanted);
+    }
+
+    #[test]
+    fn records_and_headers_count_before_they_are_parsed_and_are_limited() {
+        let many = |one: &str, count: usize| format!("[{}]", vec![one; count].join(","));
+        let tiny = many(r#"{"value":"a"}"#, RECORDS_MAX);
+        assert!(decoded_bytes(tiny.as_bytes(), RECORDS_MAX) > RECORDS_MAX * ELEMENT_BYTES);
+        let with = |headers| format!(r#"{{"json":0,"headers":{}}}"#, many(r#"["",null]"#, headers));
+        assert!(decoded_bytes(with(1000).as_bytes(), RECORDS_MAX) > 1000 * HEADER_BYTES);
+        let (_, record) = record(with(5000).as_bytes()).expect("well-formed");
+        assert!(record.headers.len() == RECORD_HEADERS_MAX + 1 && record.check().is_err());
+        assert_eq!(list(many(&with(1000), 201).as_bytes()).expect_err("too many").status, 413);
     }
 
     #[test]

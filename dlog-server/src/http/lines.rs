@@ -5,6 +5,7 @@ use super::answer::{Answer, Answered};
 use super::problem::Problem;
 use super::routes::Call;
 use super::{body, input, write};
+use crate::memory::heavy;
 use crate::records::ranges::Ranges;
 use crate::records::report::Tally;
 use bytes::{Bytes, BytesMut};
@@ -34,20 +35,39 @@ struct Progress {
 pub async fn records(mut call: Call, partition: Option<u32>) -> Answered {
     call.query.end()?;
     let (begun, mut progress) = (Instant::now(), Progress::default());
-    let all = async {
-        while !progress.has_ended {
-            let text = progress.receive(&mut call).await?;
-            progress.append(&call, &text, partition).await?;
-            call.body.release(text.len());
+    let problem = loop {
+        if progress.has_ended {
+            return Ok(Answer::json(&json!(progress.tally.report(begun.elapsed()))));
         }
-        Ok::<(), Problem>(())
+        let (text, decoded) = match progress.receive_counted(&mut call).await {
+            Ok(received) => received,
+            Err(problem) => break problem,
+        };
+        let work = async move {
+            let appended = progress.append(&call, &text, partition).await;
+            call.body.release(text.len());
+            (call, progress, appended)
+        };
+        let appended;
+        (call, progress, appended) = heavy::run_if(heavy::is_heavy(decoded), work).await;
+        if let Err(problem) = appended {
+            break problem;
+        }
     };
-    let Err(problem) = all.await else { return Ok(Answer::json(&json!(progress.tally.report(begun.elapsed())))) };
     progress.tally.unsent(&Ranges::all_from(1), progress.lines + 1, None);
     Err(problem.after_writing(progress.has_written).with("report", json!(progress.tally.report(begun.elapsed()))))
 }
 
 impl Progress {
+    /// Waits for the next whole lines, and for the memory that their records take, which it returns
+    /// with them.
+    async fn receive_counted(&mut self, call: &mut Call) -> Result<(BytesMut, usize), Problem> {
+        let text = self.receive(call).await?;
+        let decoded = input::decoded_bytes(&text, memchr::memchr_iter(b'\n', &text).count() + 1);
+        call.body.reserve_decoded(decoded).await?;
+        Ok((text, decoded))
+    }
+
     /// Waits for the next whole lines.
     async fn receive(&mut self, call: &mut Call) -> Result<BytesMut, Problem> {
         let (mut whole, mut until) = (0, Instant::now() + body::TIME_MAX);
@@ -56,7 +76,7 @@ impl Progress {
                 Ok(part) => part?,
                 Err(_) if whole > 0 => break,
                 // A client that holds little room may pause as long as it likes, as `tail -f` does.
-                Err(_) if self.waiting.len() < 8 * KIB => {
+                Err(_) if self.waiting.len() < body::UNCOUNTED_BYTES => {
                     until += body::TIME_MAX;
                     continue;
                 }

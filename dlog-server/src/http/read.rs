@@ -57,7 +57,7 @@ pub async fn records(mut call: Call) -> Answered {
             json!({"records": left(&all) - left(&rest), "until": page.reached, "complete": left(&rest) == 0});
     }
     let after = format!("],{}\n", &more.to_string()[1..]);
-    Ok(Answer::new(JSON, page.join(&call, ["{\"records\":[", ",", &after]).await?))
+    Ok(Answer::of_text(JSON, page.join(&call, ["{\"records\":[", ",", &after]).await?))
 }
 
 /// Returns the record that the path names, with its time in the headers.
@@ -75,7 +75,7 @@ async fn one(call: Call, shape: Shape, kind: &'static str, after: &str) -> Answe
         let text = format!("{}/{partition} has no record at offset {offset}", call.name());
         return Err(Problem::new(StatusCode::NOT_FOUND, ErrorCode::OffsetOutOfRange, text));
     };
-    let answer = Answer::new(kind, page.join(&call, ["", "", after]).await?).with("dlog-timestamp", ms);
+    let answer = Answer::of_text(kind, page.join(&call, ["", "", after]).await?).with("dlog-timestamp", ms);
     Ok(
         match Timestamp::from_millisecond(ms).and_then(|time| DateTimePrinter::new().timestamp_to_rfc9110_string(&time))
         {

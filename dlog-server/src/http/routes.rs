@@ -123,7 +123,7 @@ impl Call {
         if timeout.is_zero() {
             return Err(Problem::wrong("timeout is 0; write it like 5s"));
         }
-        let body = Upload::new(&head.headers, body, &gateway.bodies)?;
+        let body = Upload::new(head, body, &gateway.memory.uploads)?;
         let (headers, target) = (head.headers.clone(), head.uri.to_string());
         Ok(Call { gateway, caller, names, query, headers, body, timeout, target, reports_age: Duration::ZERO })
     }

@@ -5,7 +5,9 @@ use super::input::{self, Given};
 use super::problem::Problem;
 use super::routes::{Call, is_outdated, within};
 use super::{lines, names};
+use crate::memory::heavy;
 use crate::units;
+use bytes::Bytes;
 use dlog_client::{Codec, Delivered, Error, Offset, Outcome, Stage, TimestampMs};
 use dlog_core::batch::BatchError;
 use dlog_core::{BatchBuilder, ProducerId, ProducerSequence};
@@ -14,6 +16,9 @@ use tonic::codegen::http::StatusCode;
 
 /// What became of each record.
 pub type Results = Vec<Result<Delivered, Problem>>;
+
+/// Parses the records of a body.
+type Parse = fn(&[u8]) -> Result<Vec<Given>, Problem>;
 
 /// Returns a new producer id.
 pub async fn producer(call: Call) -> Answered {
@@ -41,22 +46,41 @@ pub async fn records(mut call: Call) -> Answered {
         return lines::records(call, partition).await;
     }
     let body = call.body.whole().await?;
-    let mut given = match (is_json, is_lines) {
-        (true, _) => input::list(&body)?,
-        (_, true) => input::lines(&body)?,
-        _ => vec![(None, input::plain(body, &mut call.query)?)],
+    let parse: Option<Parse> = if is_json { Some(input::list) } else { is_lines.then_some(input::lines) };
+    let decoded = if parse.is_some() { input::decoded_bytes(&body, input::RECORDS_MAX) } else { body.len() };
+    call.body.reserve_decoded(decoded).await?;
+    // An error has a result for each record as well, so it is encoded there too.
+    let work = async move {
+        let answered = append_body(&mut call, body, parse, partition, sequence).await;
+        // The call's reservation covers the results until they have their own.
+        answered.unwrap_or_else(Problem::into_answer).counted(&call.gateway.memory.answers).await
+    };
+    Ok(heavy::run_if(parse.is_some() && heavy::is_heavy(decoded), work).await)
+}
+
+/// Appends the records of a whole body. Without `parse`, the body is the value of one record.
+async fn append_body(
+    call: &mut Call,
+    body: Bytes,
+    parse: Option<Parse>,
+    partition: Option<u32>,
+    sequence: Option<(u32, ProducerSequence)>,
+) -> Answered {
+    let mut given = match parse {
+        Some(parse) => parse(&body)?,
+        None => vec![(None, input::plain(body, &mut call.query)?)],
     };
     call.query.end()?;
     given.iter_mut().for_each(|(own, _)| *own = partition.or(*own));
     answer(&match sequence {
         Some((partition, sequence)) if !given.is_empty() => {
             let count = given.len() as u64;
-            let first = append_once(&call, given, partition, sequence).await;
+            let first = append_once(call, given, partition, sequence).await;
             (0..count)
                 .map(|number| first.clone().map(|first| Delivered { partition, offset: Offset(first + number) }))
                 .collect()
         }
-        _ => append(&call, &given).await,
+        _ => append(call, &given).await,
     })
 }
 
@@ -106,11 +130,13 @@ fn answer(results: &Results) -> Answered {
         Ok(at) => json!({"partition": at.partition, "offset": at.offset.0}),
         Err(problem) => json!({"error": problem.brief()}),
     };
+    let Some(problem) = Problem::of_request(results.iter().filter_map(|result| result.as_ref().err())) else {
+        // One result at a time: a tree of them all would take twenty times the size of the text.
+        let texts: Vec<String> = results.iter().map(|result| told(result).to_string()).collect();
+        return Ok(Answer::new(JSON, format!("{{\"results\":[{}]}}\n", texts.join(","))));
+    };
     let list: Value = results.iter().map(told).collect();
-    match results.iter().find_map(|result| result.clone().err()) {
-        None => Ok(Answer::json(&json!({"results": list}))),
-        Some(problem) => Err(problem.after_writing(results.iter().any(may_be_written)).with("results", list)),
-    }
+    Err(problem.after_writing(results.iter().any(may_be_written)).with("results", list))
 }
 
 #[cfg(test)]

@@ -1,42 +1,34 @@
 //! A connection of a Kafka client. It answers one request at a time, because clients expect the
 //! answers in order. Meanwhile clients collect larger batches.
 
-use super::groups::membership::Client;
+use super::budget::Budget;
 use super::request::{Answer, Fault, Parsed, Request, answer_in_first_version};
 use super::sasl::Login;
 use super::seen::{Connected, Program};
-use super::{Broker, api_versions, fetch, groups, order, produce, questions};
+use super::{Broker, api_versions, dispatch, framing, order};
 use crate::gate::Direction;
+use crate::memory::{Arriving, Pool, RESERVATION_BYTES_MAX, Reservation, heavy};
 use crate::service::listener::ConnectionInfo;
 use crate::service::listener::limiter::ConnectionSlot;
-use bytes::{Buf, BufMut, Bytes, BytesMut};
+use bytes::Bytes;
 use dlog_core::limits;
 use dlog_protocol::wire::Wire;
 use kafka_protocol::messages::{ApiKey, ApiVersionsRequest};
 use std::convert::Infallible;
-use std::io::{self, IoSlice};
-use std::sync::Arc;
+use std::io;
 use std::time::Duration;
-use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::io::AsyncReadExt;
 use tokio::net::TcpStream;
-use tokio::sync::OwnedSemaphorePermit;
 use tokio::time::{Instant, timeout_at};
 use tokio_util::sync::CancellationToken;
 
 /// How long a client may send no request before its connection is closed. This is Kafka's default,
 /// which clients expect.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(600);
-/// How long a client may stop in the middle of a request or an answer before its connection is
-/// closed.
-const STALL_TIMEOUT: Duration = Duration::from_secs(30);
-/// The least bytes that a request counts for in the limit of bytes in flight.
-const REQUEST_BYTES_MIN: usize = 512;
 /// The longest request of a client that needs a login and has none yet.
 const STRANGER_BYTES_MAX: usize = 16 * 1024;
 /// The time within which such a client must log in.
 const LOGIN_TIMEOUT: Duration = Duration::from_secs(5);
-/// The most parts of an answer in one write.
-const PARTS_AT_ONCE: usize = 64;
 
 /// Whether a connection's first four bytes can be the length of a Kafka request. The first bytes of
 /// HTTP and TLS would be far too large a length.
@@ -65,12 +57,15 @@ pub struct Connection {
     slot: ConnectionSlot,
     session: Session,
     login: Login,
+    /// Whether the client has closed the connection. The requests that it sent before are still
+    /// handled, without answers.
+    is_closed: bool,
 }
 
 impl Connection {
     /// Creates a connection whose first four bytes were read already.
     pub fn new(stream: Wire, info: ConnectionInfo, slot: ConnectionSlot) -> Connection {
-        Connection { stream, info, slot, session: Session::default(), login: Login::default() }
+        Connection { stream, info, slot, session: Session::default(), login: Login::default(), is_closed: false }
     }
 
     /// Answers requests until the client disconnects, another connection needs the slot, or the
@@ -150,153 +145,131 @@ impl Connection {
                 next.await.ok_or(Fault::Later("the node stops"))?.map_err(|_| idle())??.to_be_bytes()
             }
         };
-        let mut running = broker();
-        let (bytes, room) = self.read_request(length, running.as_ref()).await?;
-        let answer = self.answer(bytes, running.as_mut()).await?;
-        drop(room);
-        if self.is_let_in(running.as_ref()) {
+        let running = broker();
+        // Requests without a login are small and have a short deadline. They must not take the
+        // memory of users, so each has a pool of its own.
+        let own = || Pool::new(0).reservation();
+        let counted = running.as_ref().filter(|broker| self.is_let_in(Some(broker)));
+        let memory = counted.map_or_else(own, |broker| broker.context().memory.requests.reservation());
+        let (bytes, memory) = self.read_request(length, counted.is_some(), memory).await?;
+        let answer = self.answer(bytes, memory, running).await?;
+        if self.is_let_in(broker().as_ref()) {
             self.info.settle();
             self.slot.count_as_kafka();
         }
-        if let Some(answer) = answer {
-            self.write(answer).await?;
+        if let Some((answer, memory)) = answer.filter(|_| !self.is_closed) {
+            match framing::write(&mut self.stream, answer, memory).await {
+                Err(Fault::Gone(_)) => self.is_closed = true,
+                written => written?,
+            }
         }
         if matches!(self.login, Login::Failed) { Err(Fault::NoLogin) } else { Ok(()) }
     }
 
-    /// Reads a request after its length. It first waits until the user's quota allows it, and the
-    /// node has room for it.
+    /// Reads a request after its length. It first waits until the user's quota allows it.
     async fn read_request(
         &mut self,
         length: [u8; 4],
-        broker: Option<&Broker>,
-    ) -> Result<(Bytes, Option<OwnedSemaphorePermit>), Fault> {
+        is_let_in: bool,
+        mut memory: Reservation,
+    ) -> Result<(Bytes, Reservation), Fault> {
         let length = u32::from_be_bytes(length) as usize;
-        let mut bytes = BytesMut::new();
-        self.read_to(&mut bytes, length.min(2)).await?;
-        let is_produce = bytes[..] == (ApiKey::Produce as i16).to_be_bytes();
+        let key = &mut [0; 2][..length.min(2)];
+        memory.wait_for_client(self.stream.read_exact(key)).await??;
+        let is_produce = *key == (ApiKey::Produce as i16).to_be_bytes();
         let max = if is_produce { limits::KAFKA_REQUEST_BYTES_MAX } else { limits::KAFKA_QUESTION_BYTES_MAX };
         if length > max {
             return Err(Fault::Refused(format!("a request of {length} bytes, and {max} are allowed")));
         }
-        let is_let_in = self.is_let_in(broker);
         if length > STRANGER_BYTES_MAX && !is_let_in {
             return Err(Fault::NoLogin);
         }
-        let is_fetch = bytes[..] == (ApiKey::Fetch as i16).to_be_bytes();
+        let is_fetch = *key == (ApiKey::Fetch as i16).to_be_bytes();
         if let (Login::Done(caller), true) = (&self.login, is_produce || is_fetch) {
             caller.throttle(if is_fetch { Direction::Consume } else { Direction::Produce }, 0).await;
         }
-        let permit = match broker.filter(|_| is_let_in).map(|broker| &broker.log.in_flight) {
-            Some(room) => {
-                let permits = u32::try_from(length.max(REQUEST_BYTES_MIN)).expect("far less");
-                let taken = Arc::clone(room).acquire_many_owned(permits).await;
-                Some(taken.map_err(|_| Fault::Later("the node stops"))?)
-            }
-            None => None,
-        };
-        bytes.reserve(length - bytes.len());
-        self.read_to(&mut bytes, length).await?;
-        Ok((bytes.freeze(), permit))
+        let mut request = Arriving::new(length, memory);
+        request.reserve(key.len()).await?;
+        request.try_push(key)?;
+        framing::read(&mut self.stream, &mut request).await?;
+        Ok(request.finish())
     }
 
-    /// Reads until `bytes` has `length` bytes.
-    async fn read_to(&mut self, bytes: &mut BytesMut, length: usize) -> Result<(), Fault> {
-        while bytes.len() < length {
-            let left = length - bytes.len();
-            let mut part = (&mut *bytes).limit(left);
-            let read = tokio::time::timeout(STALL_TIMEOUT, self.stream.read_buf(&mut part)).await;
-            if read.map_err(|_| idle())?? == 0 {
-                return Err(Fault::Gone(io::ErrorKind::UnexpectedEof.into()));
-            }
-        }
-        Ok(())
-    }
-
-    async fn answer(&mut self, bytes: Bytes, broker: Option<&mut Broker>) -> Result<Option<Answer>, Fault> {
+    /// Returns the answer to a request, and its reservation. `memory` is that of the request.
+    async fn answer(
+        &mut self,
+        bytes: Bytes,
+        mut memory: Reservation,
+        broker: Option<Broker>,
+    ) -> Result<Option<(Answer, Reservation)>, Fault> {
         if let (Login::AgreedBare, Some(broker)) = (&self.login, &broker) {
-            return self.login.authenticate_bare(&broker.context().gate, &self.info, &bytes).await.map(Some);
+            return Ok(Some((self.login.authenticate_bare(&broker.context().gate, &self.info, &bytes).await?, memory)));
         }
-        let mut request = match Request::parse(bytes)? {
+        let mut request = match Request::parse_without_blocking(bytes).await? {
             Parsed::Known(request) => request,
             Parsed::NewerVersions { correlation } => {
-                return answer_in_first_version(correlation, &api_versions::newer()).map(Some);
+                return Ok(Some((answer_in_first_version(correlation, &api_versions::newer())?, memory)));
             }
         };
         if let Some(why) = self.info.refused.as_deref() {
             return Err(Fault::Refused(format!("a place: {why}")));
         }
-        if request.key() == ApiKey::ApiVersions {
-            let said: ApiVersionsRequest = request.decode()?;
-            self.session.client = api_versions::client(&said, request.client_id());
-            if let Some(broker) = broker {
-                let address = self.info.address();
-                let program = Program { name: self.session.client.clone(), address };
-                let seen = &broker.context().metrics.kafka;
-                seen.request(ApiKey::ApiVersions);
-                self.session.connected = Some(seen.connect(program));
-            }
-            return request.answer(&api_versions::all()).map(Some);
+        let decoded = memory.bytes() + request.decoded_bytes();
+        if decoded > RESERVATION_BYTES_MAX {
+            let (key, elements) = (request.key(), request.elements());
+            return Err(Fault::Refused(format!("{key:?} with {elements} list elements, which is too much at once")));
         }
-        let broker = broker.ok_or(Fault::Later("the node doesn't run yet"))?;
-        let version = request.version();
+        memory.resize(decoded).await?;
+        if request.key() == ApiKey::ApiVersions {
+            return Ok(Some((self.api_versions(request, broker.as_ref())?, memory)));
+        }
+        let mut broker = broker.ok_or(Fault::Later("the node doesn't run yet"))?;
         broker.context().metrics.kafka.request(request.key());
         let gate = &broker.context().gate;
         broker.caller = match request.key() {
-            ApiKey::SaslHandshake => return self.login.handshake(&self.info, &mut request).map(Some),
-            ApiKey::SaslAuthenticate => return self.login.authenticate(gate, &self.info, &mut request).await.map(Some),
+            ApiKey::SaslHandshake => return Ok(Some((self.login.handshake(&self.info, &mut request)?, memory))),
+            ApiKey::SaslAuthenticate => {
+                return Ok(Some((self.login.authenticate(gate, &self.info, &mut request).await?, memory)));
+            }
             _ => self.login.caller(gate, &self.info).await?,
         };
-        match request.key() {
-            ApiKey::Produce => {
-                let sent = request.decode()?;
-                let answer = produce::answer(broker, &mut self.session, sent, version).await?;
-                answer.map(|answer| request.answer(&answer)).transpose()
-            }
-            ApiKey::Fetch => {
-                let asked = request.decode()?;
-                fetch::answer(broker, &mut self.session, &request, asked).await.map(Some)
-            }
-            _ => match questions::answer(broker, &mut request).await? {
-                Some(answer) => Ok(Some(answer)),
-                None => self.answer_member(broker, request).await.map(Some),
-            },
+        broker.budget = Budget::new(memory);
+        if self.is_closed && dispatch::only_reads(request.key()) {
+            return Ok(None);
         }
+        self.dispatch(broker, request).await
     }
 
-    /// Answers a request about a consumer group. Some answers wait for other members of the group.
-    /// If the client disconnects meanwhile, the coordinator must not count it as a member.
-    async fn answer_member(&self, broker: &Broker, mut request: Request) -> Result<Answer, Fault> {
-        let (key, name) = (request.key(), request.client_id().unwrap_or_default().to_owned());
-        let client = Client { name: &name, address: self.info.remote.map(|remote| remote.ip()) };
-        let answer = tokio::select! {
-            answer = groups::answer(broker, client, &mut request) => answer?,
-            () = gone(self.stream.tcp()) => return Err(Fault::Gone(io::ErrorKind::UnexpectedEof.into())),
-        };
-        answer.ok_or_else(|| Fault::Refused(format!("{key:?}, which dlog failed to answer; please report it")))
+    fn api_versions(&mut self, mut request: Request, broker: Option<&Broker>) -> Result<Answer, Fault> {
+        let said: ApiVersionsRequest = request.decode()?;
+        self.session.client = api_versions::client(&said, request.client_id());
+        if let Some(broker) = broker {
+            let program = Program { name: self.session.client.clone(), address: self.info.address() };
+            let seen = &broker.context().metrics.kafka;
+            seen.request(ApiKey::ApiVersions);
+            self.session.connected = Some(seen.connect(program));
+        }
+        request.answer(&api_versions::all())
     }
 
-    async fn write(&mut self, answer: Answer) -> Result<(), Fault> {
-        let Answer { mut parts, room } = answer;
-        while !parts.is_empty() {
-            let slices: Vec<IoSlice<'_>> = parts.iter().take(PARTS_AT_ONCE).map(|part| IoSlice::new(part)).collect();
-            let written = tokio::time::timeout(STALL_TIMEOUT, self.stream.write_vectored(&slices)).await;
-            let mut written = written.map_err(|_| idle())??;
-            if written == 0 {
-                return Err(Fault::Gone(io::ErrorKind::WriteZero.into()));
-            }
-            while let Some(part) = parts.front_mut() {
-                if written < part.len() {
-                    part.advance(written);
-                    break;
-                }
-                written -= part.len();
-                parts.pop_front();
-            }
+    /// Handles a request of a known caller.
+    async fn dispatch(&mut self, broker: Broker, request: Request) -> Result<Option<(Answer, Reservation)>, Fault> {
+        let address = self.info.remote.map(|remote| remote.ip());
+        if matches!(request.key(), ApiKey::JoinGroup | ApiKey::SyncGroup) {
+            // These wait for other members. If the client disconnects meanwhile, the coordinator
+            // must not count it as a member. The first poll passes the request on.
+            return tokio::select! {
+                biased;
+                answer = dispatch::answer(&broker, &mut self.session, address, request) => answer,
+                () = gone(self.stream.tcp()) => Err(Fault::Gone(io::ErrorKind::UnexpectedEof.into())),
+                () = broker.budget.needed_by_others() => Err(Fault::Later("other requests need the memory")),
+            };
         }
-        tokio::time::timeout(STALL_TIMEOUT, self.stream.flush()).await.map_err(|_| idle())??;
-        drop(room);
-        Ok(())
+        let (is_heavy, mut session) = (dispatch::is_heavy(&broker, &request), std::mem::take(&mut self.session));
+        let work = async move { (dispatch::answer(&broker, &mut session, address, request).await, session) };
+        let answer;
+        (answer, self.session) = heavy::run_if(is_heavy, Box::pin(work)).await;
+        answer
     }
 }
 

@@ -7,15 +7,15 @@ use super::metadata::broker_id;
 use super::request::{Answer, Fault, Request};
 use super::{Broker, errors, topic_ids};
 use crate::gate::{Direction, Operation};
+use crate::memory::Reservation;
 use crate::replicas::{ReplicaHandle, ReplicaProgress};
-use crate::service::errors::from_storage;
+use crate::service::reading::{Read, Reading};
 use crate::service::{lookup, offsets};
 use bytes::Bytes;
 use dlog_consensus::Role;
-use dlog_core::error::{ErrorCode, ErrorDetail};
+use dlog_core::error::ErrorCode;
 use dlog_core::{LogId, Offset, PartitionIndex, Term, limits};
 use dlog_protocol::TopicRef;
-use dlog_storage::StorageError;
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::fetch_request::FetchPartition;
 use kafka_protocol::messages::{ApiKey, FetchRequest};
@@ -24,7 +24,7 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::task::Poll;
 use std::time::Duration;
-use tokio::sync::{OwnedSemaphorePermit, watch};
+use tokio::sync::watch;
 use tokio::time::Instant;
 
 /// The longest wait for records, even if the client allows more.
@@ -33,6 +33,8 @@ const WAIT_MAX: Duration = Duration::from_secs(300);
 const BETWEEN: Duration = Duration::from_millis(2);
 /// The longest wait until a majority confirms where a log ends.
 const END_TIMEOUT: Duration = Duration::from_secs(5);
+/// The longest wait for the memory of a first batch. Clients give up on a request after 30 seconds.
+const MEMORY_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// A partition in the request.
 struct Part {
@@ -45,7 +47,8 @@ struct Part {
     next: Offset,
 }
 
-/// Answers once there are as many bytes as the client wants, or its time is up.
+/// Answers once there are as many bytes as the client wants, a limit has cut the answer, or its time
+/// is up. Also returns the reservation for the batches.
 ///
 /// # Errors
 /// If the client is a Kafka broker that replicates.
@@ -54,19 +57,20 @@ pub async fn answer(
     session: &mut Session,
     request: &Request,
     asked: FetchRequest,
-) -> Result<Answer, Fault> {
+) -> Result<(Answer, Reservation), Fault> {
     if asked.replica_id.0 >= 0 {
         return Err(Fault::Refused("a copy of a log for a broker of Kafka".into()));
     }
-    let deadline = Instant::now() + Duration::from_millis(asked.max_wait_ms.max(0) as u64).min(WAIT_MAX);
+    let mut deadline = Instant::now() + Duration::from_millis(asked.max_wait_ms.max(0) as u64).min(WAIT_MAX);
     let bytes_min = usize::try_from(asked.min_bytes).unwrap_or_default();
     let bytes_max = usize::try_from(asked.max_bytes).unwrap_or_default().min(limits::KAFKA_ANSWER_BYTES_MAX);
     // An answer has the bytes of one second at most, so that the client's pauses stay short.
     let bytes_max = broker.caller.quota(Direction::Consume).map_or(bytes_max, |rate| bytes_max.min(rate as usize));
     let mut rights_changed = std::pin::pin!(broker.context().gate.changed());
+    let mut memory_needed = std::pin::pin!(broker.budget.needed_by_others());
     let mut parts = find(broker, request.version(), &asked);
     let _awaiting: Vec<_> = parts.iter().filter_map(|part| Some(part.replica.as_ref()?.0.inbox.await_news())).collect();
-    let room = loop {
+    let memory = loop {
         let (mut is_refused, mut has_more) = (false, false);
         for part in &mut parts {
             part.look(broker, deadline).await;
@@ -74,31 +78,30 @@ pub async fn answer(
             has_more |= part.has_more();
         }
         let is_late = Instant::now() >= deadline;
-        let mut room = None;
         if has_more {
-            room = Some(take_room(broker, bytes_max).await?);
-            let bytes = read(broker, session, &mut parts, bytes_max).await;
+            let mut reading = Reading::new(&broker.context().memory, session.reads_memory);
+            let is_cut = read(broker, &mut reading, &mut parts, bytes_max).await;
+            session.reads_memory = reading.is_cached;
             is_refused |= parts.iter().any(|part| part.answer.error != 0);
-            if bytes > 0 && (bytes >= bytes_min || is_refused || is_late) {
-                break shrunk(room, bytes);
+            if is_cut || is_refused || is_late || reading.bytes() >= bytes_min.max(1) {
+                break Some(reading.finish());
             }
-            if bytes == 0 && !is_refused && !is_late {
+            if reading.bytes() == 0 {
                 // The records are committed, but not written to their segment yet.
-                drop(room);
                 tokio::time::sleep(BETWEEN).await;
                 continue;
             }
+            // The batches may stay only as long as their memory is reserved.
+            parts.iter_mut().for_each(|part| part.answer.batches.clear());
         }
         if is_refused || is_late || bytes_min == 0 {
             break None;
         }
-        // The batches may stay only as long as their memory is reserved.
-        parts.iter_mut().for_each(|part| part.answer.batches.clear());
-        drop(room);
         tokio::select! {
             biased;
             // The client asks again, and is judged again.
             () = &mut rights_changed => break None,
+            () = &mut memory_needed => deadline = Instant::now(),
             () = any_change(&mut parts) => {}
             () = tokio::time::sleep_until(deadline) => {}
             // When the node stops, the client continues at another one.
@@ -113,23 +116,8 @@ pub async fn answer(
         let partitions = topic.partitions.iter().zip(&mut parts).map(|(_, part)| part.answer).collect();
         TopicAnswer { name: topic.topic.0, id: topic.topic_id, partitions }
     });
-    fetch_answer::write(request, asked.isolation_level == 1, throttle_ms, topics.collect(), room)
-}
-
-/// Reserves memory for an answer before anything is read for it. It waits if there is none, because
-/// an empty answer would mean that there are no records.
-async fn take_room(broker: &Broker, bytes_max: usize) -> Result<OwnedSemaphorePermit, Fault> {
-    let permits = bytes_max.max(1) + limits::BATCH_BYTES_MAX;
-    let permits = u32::try_from(permits).expect("bounded by KAFKA_ANSWER_BYTES_MAX");
-    let taken = Arc::clone(&broker.answers).acquire_many_owned(permits).await;
-    taken.map_err(|_| Fault::Later("the node stops"))
-}
-
-/// Keeps only as much of the reserved memory as the answer needs.
-fn shrunk(room: Option<OwnedSemaphorePermit>, bytes: usize) -> Option<OwnedSemaphorePermit> {
-    let mut room = room?;
-    // The rest is released here.
-    room.split(bytes.min(room.num_permits()))
+    let answer = fetch_answer::write(request, asked.isolation_level == 1, throttle_ms, topics.collect())?;
+    Ok((answer, memory.unwrap_or_else(|| broker.context().memory.answers.reservation())))
 }
 
 fn find(broker: &Broker, version: i16, asked: &FetchRequest) -> Vec<Part> {
@@ -275,61 +263,36 @@ fn leader(broker: &Broker, log: LogId) -> Option<(i32, i32)> {
     (node != broker.context().node_id()).then(|| (broker_id(node).0, errors::epoch(term)))
 }
 
-/// Reads the partitions in the order of the request until there are enough bytes. Returns the
-/// number of bytes.
-async fn read(broker: &Broker, session: &mut Session, parts: &mut [Part], bytes_max: usize) -> usize {
-    let mut bytes = 0;
-    for part in parts {
-        part.answer.batches.clear();
-        // The first batch is sent even if it is larger than `bytes_max`, so that the client can go
-        // on.
-        if !part.has_more() || (bytes > 0 && bytes >= bytes_max) {
-            continue;
-        }
+/// Reads the partitions in the order of the request. Returns whether a limit has cut the answer, so
+/// that waiting for more records would not make it longer.
+async fn read(broker: &Broker, reading: &mut Reading<'_>, parts: &mut [Part], bytes_max: usize) -> bool {
+    let mut is_cut = false;
+    for part in parts.iter_mut().filter(|part| part.has_more()) {
         let (Some((replica, _)), Some(from)) = (&part.replica, part.from()) else { continue };
-        let wanted = usize::try_from(part.asked.partition_max_bytes).unwrap_or_default().min(bytes_max - bytes);
-        let end = Offset(part.answer.high_watermark as u64);
-        match read_part(replica, from, end, wanted, session).await {
-            Ok((batches, next)) => {
-                bytes += batches.iter().map(Bytes::len).sum::<usize>();
-                (part.answer.batches, part.next) = (batches, next);
+        let (before, end) = (reading.bytes(), Offset(part.answer.high_watermark as u64));
+        if before >= bytes_max.max(1) {
+            return true;
+        }
+        let wanted = usize::try_from(part.asked.partition_max_bytes).unwrap_or_default().min(bytes_max - before);
+        let mut read = reading.read(replica, from..end, wanted).await;
+        if let (Ok(Read::Lacks(bytes)), 0) = (&read, before)
+            && tokio::time::timeout(MEMORY_TIMEOUT, reading.wait_for(*bytes)).await == Ok(true)
+        {
+            read = reading.read(replica, from..end, wanted).await;
+        }
+        match read {
+            // Only the first batch of the answer may exceed the limit, so that the client can go on.
+            Ok(Read::Batches(_)) if before > 0 && reading.bytes() > bytes_max => return true,
+            Ok(Read::Batches(read)) => {
+                is_cut |= !read.batches.is_empty() && read.next < end;
+                (part.answer.batches, part.next) = (read.batches, read.next);
             }
-            Err(error) => {
-                part.answer.error = broker.number(&error);
-            }
+            Ok(Read::Lacks(_)) => return true,
+            Ok(Read::BeforeStart(_)) => part.refuse(ResponseError::OffsetOutOfRange),
+            Err(error) => part.answer.error = broker.number(&error),
         }
     }
-    bytes
-}
-
-async fn read_part(
-    replica: &Arc<ReplicaHandle>,
-    from: Offset,
-    end: Offset,
-    wanted: usize,
-    session: &mut Session,
-) -> Result<(Vec<Bytes>, Offset), ErrorDetail> {
-    let none = (Vec::new(), from);
-    let Some(reader) = replica.reader() else { return Ok(none) };
-    let read = if session.reads_memory {
-        reader.read_batches(from, end, wanted)
-    } else {
-        let reader = reader.clone();
-        let reading = tokio::task::spawn_blocking(move || reader.read_batches(from, end, wanted));
-        reading.await.map_err(|_| crate::service::errors::shutting_down())?
-    };
-    match read {
-        Ok(read) => {
-            session.reads_memory = read.from_cache;
-            Ok((read.batches, read.next))
-        }
-        // The records are committed, but not written to their segment yet.
-        Err(StorageError::OutOfRange { log_start, .. }) if from >= log_start => Ok(none),
-        Err(error) => {
-            replica.report(&error);
-            Err(from_storage(&error))
-        }
-    }
+    is_cut
 }
 
 /// Waits until one of the partitions has changed.

@@ -4,7 +4,6 @@ use super::request::{Answer, Fault, Request};
 use bytes::{BufMut, Bytes, BytesMut};
 use kafka_protocol::protocol::StrBytes;
 use std::collections::VecDeque;
-use tokio::sync::OwnedSemaphorePermit;
 use uuid::Uuid;
 
 /// From this version on, lengths are compact and there are tagged fields.
@@ -41,7 +40,6 @@ pub struct TopicAnswer {
 }
 
 /// Encodes the answer. `committed_only` says that the client wants no records of open transactions.
-/// `room` is released once the client has the answer.
 ///
 /// # Errors
 /// Only after a programming error.
@@ -50,7 +48,6 @@ pub fn write(
     committed_only: bool,
     throttle_ms: i32,
     topics: Vec<TopicAnswer>,
-    room: Option<OwnedSemaphorePermit>,
 ) -> Result<Answer, Fault> {
     let version = request.version();
     let mut out = Writer { parts: VecDeque::new(), open: request.begin_answer()?, version };
@@ -73,7 +70,7 @@ pub fn write(
         out.tags(&[]);
     }
     out.tags(&[]);
-    Ok(Answer::of(out.parts, out.open, room))
+    Answer::of(out.parts, out.open)
 }
 
 struct Writer {

@@ -6,13 +6,18 @@ pub mod membership;
 pub mod positions;
 
 use super::Broker;
+use super::repeats::Distinct;
 use super::request::{Answer as Reply, Fault, Request};
 use crate::gate::{Need, Operation};
+use crate::memory::ELEMENT_BYTES;
 use dlog_core::error::{ErrorCode, ErrorDetail};
 use dlog_groups::{Answer, GroupError};
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::ApiKey;
 use membership::Client;
+
+/// The memory of one committed offset in an answer, without its metadata.
+const OFFSET_BYTES: usize = 128;
 
 /// Answers a request about groups. Returns `None` for other requests.
 ///
@@ -47,7 +52,7 @@ pub async fn answer(broker: &Broker, client: Client<'_>, request: &mut Request) 
         }
         ApiKey::OffsetFetch => {
             let asked = request.decode()?;
-            request.answer(&positions::fetch(broker, asked, version).await)
+            request.answer(&positions::fetch(broker, Distinct::distinct(asked), version).await)
         }
         ApiKey::OffsetDelete => {
             let asked = request.decode()?;
@@ -59,11 +64,11 @@ pub async fn answer(broker: &Broker, client: Client<'_>, request: &mut Request) 
         }
         ApiKey::DescribeGroups => {
             let asked = request.decode()?;
-            request.answer(&listing::describe(broker, asked, version).await)
+            request.answer(&listing::describe(broker, Distinct::distinct(asked), version).await)
         }
         ApiKey::DeleteGroups => {
             let asked = request.decode()?;
-            request.answer(&listing::delete(broker, asked).await)
+            request.answer(&listing::delete(broker, Distinct::distinct(asked)).await)
         }
         _ => return Ok(None),
     };
@@ -93,12 +98,29 @@ async fn ask(
     check_right(broker, key, group).inspect_err(|error| broker.count_error(key, error.code()))?;
     let context = broker.context();
     let answer = match context.groups.ask(context, group, request).await {
-        Ok(Ok(answer)) => return Ok(answer),
+        Ok(Ok(answer)) => match broker.budget.add(description_bytes(&answer)).await {
+            Ok(()) => return Ok(answer),
+            Err(_) => ResponseError::CoordinatorNotAvailable,
+        },
         Ok(Err(error)) => number(&error),
         Err(error) => not_here(&error),
     };
     broker.count_error(key, answer.code());
     Err(answer)
+}
+
+/// The memory that the description of a group or its committed offsets takes until it is encoded.
+/// One request may ask for those of many groups.
+fn description_bytes(answer: &Answer) -> usize {
+    match answer {
+        Answer::Described(group) => {
+            let texts = group.members.iter().map(|member| member.member.len() + member.client.len());
+            let blobs = group.members.iter().map(|member| member.metadata.len() + member.assignment.len());
+            group.members.len() * ELEMENT_BYTES + texts.chain(blobs).sum::<usize>()
+        }
+        Answer::Positions(all) => all.iter().map(|(_, position)| OFFSET_BYTES + 2 * position.metadata.len()).sum(),
+        _ => 0,
+    }
 }
 
 /// The error for a client whose coordinator isn't here. It makes the client search for the

@@ -1,5 +1,6 @@
 //! Calls the handler of each request that needs nothing but the node's own state.
 
+use super::repeats::Distinct;
 use super::request::{Answer, Fault, Request};
 use super::{
     Broker, acls, alter_configs, create_partitions, create_topics, delete_records, delete_topics, describe_cluster,
@@ -24,15 +25,21 @@ macro_rules! reply {
 pub async fn answer(broker: &Broker, request: &mut Request) -> Result<Option<Answer>, Fault> {
     let version = request.version();
     match request.key() {
-        ApiKey::Metadata => reply!(request, asked => metadata::answer(broker, asked, version).await),
-        ApiKey::ListOffsets => reply!(request, asked => list_offsets::answer(broker, asked, version).await),
+        ApiKey::Metadata => {
+            reply!(request, asked => metadata::answer(broker, Distinct::distinct(asked), version).await)
+        }
+        ApiKey::ListOffsets => {
+            reply!(request, asked => list_offsets::answer(broker, Distinct::distinct(asked), version).await)
+        }
         ApiKey::OffsetForLeaderEpoch => reply!(request, asked => leader_epochs::answer(broker, asked).await),
         ApiKey::InitProducerId => reply!(request, asked => producer_id::answer(broker, asked).await),
         ApiKey::CreateTopics => reply!(request, asked => create_topics::answer(broker, asked, version).await),
         ApiKey::CreatePartitions => reply!(request, asked => create_partitions::answer(broker, asked).await),
         ApiKey::DeleteRecords => reply!(request, asked => delete_records::answer(broker, asked).await),
         ApiKey::DeleteTopics => reply!(request, asked => delete_topics::answer(broker, asked, version).await),
-        ApiKey::DescribeConfigs => reply!(request, asked => describe_configs::answer(broker, asked, version).await),
+        ApiKey::DescribeConfigs => {
+            reply!(request, asked => describe_configs::answer(broker, Distinct::distinct(asked), version).await)
+        }
         ApiKey::AlterConfigs => reply!(request, asked => alter_configs::answer(broker, asked).await),
         ApiKey::IncrementalAlterConfigs => {
             reply!(request, asked => incremental_alter_configs::answer(broker, asked).await)

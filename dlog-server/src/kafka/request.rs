@@ -3,12 +3,15 @@
 
 use super::apis::{self, Api};
 use super::shape;
+use crate::memory::{ELEMENT_BYTES, NoMemory, REQUEST_BYTES, RESERVATION_BYTES_MAX, TooSlow, heavy};
 use bytes::{BufMut, Bytes, BytesMut};
-use kafka_protocol::messages::{ApiKey, RequestHeader, ResponseHeader};
+use kafka_protocol::messages::{ApiKey, ResponseHeader};
 use kafka_protocol::protocol::{Decodable, Encodable, StrBytes};
 use std::collections::VecDeque;
 use std::io;
-use tokio::sync::OwnedSemaphorePermit;
+
+/// What an element costs whose answer lists the settings of a topic.
+const SETTINGS_BYTES: usize = 16 * ELEMENT_BYTES;
 
 /// Why a connection ends.
 #[derive(Debug, thiserror::Error)]
@@ -25,15 +28,27 @@ pub enum Fault {
     /// The gate has refused the client, and has logged why.
     #[error("the client has no valid login")]
     NoLogin,
+    #[error(transparent)]
+    NoMemory(#[from] NoMemory),
+    #[error(transparent)]
+    TooSlow(#[from] TooSlow),
+}
+
+impl Fault {
+    pub(super) fn answer_too_large(bytes: usize) -> Fault {
+        Fault::Refused(format!("an answer of {bytes} bytes, and {RESERVATION_BYTES_MAX} are allowed"))
+    }
 }
 
 /// A request that was checked and can be decoded.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub struct Request {
     api: &'static Api,
     version: i16,
     correlation: i32,
-    client_id: Option<StrBytes>,
+    client_id: StrBytes,
+    /// The number of list elements and tagged fields.
+    elements: usize,
     body: Bytes,
 }
 
@@ -51,7 +66,24 @@ impl Request {
     ///
     /// # Errors
     /// Names the request if it is unsupported or malformed.
-    pub fn parse(mut bytes: Bytes) -> Result<Parsed, Fault> {
+    pub fn parse(bytes: Bytes) -> Result<Parsed, Fault> {
+        Request::parse_within(&bytes, shape::ELEMENTS_MAX)
+    }
+
+    /// Like [`Request::parse`], but a request with many elements is checked on another thread.
+    ///
+    /// # Errors
+    /// As [`Request::parse`].
+    pub async fn parse_without_blocking(bytes: Bytes) -> Result<Parsed, Fault> {
+        match Request::parse_within(&bytes, heavy::LIGHT_ELEMENTS_MAX) {
+            Err(_) if bytes.len() > heavy::LIGHT_ELEMENTS_MAX => {
+                heavy::run_if(true, async { Request::parse(bytes) }).await
+            }
+            parsed => parsed,
+        }
+    }
+
+    fn parse_within(bytes: &Bytes, elements_max: usize) -> Result<Parsed, Fault> {
         let Some(first) = bytes.first_chunk::<8>() else {
             return Err(Fault::Refused("a request of less than 8 bytes".into()));
         };
@@ -67,12 +99,37 @@ impl Request {
         }
         let malformed =
             |why: String| Fault::Refused(format!("{:?} in version {version} that is malformed: {why}", api.key));
-        let header_version = api.key.request_header_version(version);
-        let header = RequestHeader::decode(&mut bytes, header_version).map_err(|error| malformed(error.to_string()))?;
-        let flexible = header_version >= 2;
-        shape::check(api.fields, version, flexible, api.brokers_tags, &bytes)
+        let flexible = api.key.request_header_version(version) >= 2;
+        let (client_id, body) = shape::split_header(flexible, elements_max, &bytes[first.len()..])
             .map_err(|error| malformed(error.to_string()))?;
-        Ok(Parsed::Known(Request { api, version, correlation, client_id: header.client_id, body: bytes }))
+        let client_id =
+            StrBytes::from_utf8(bytes.slice_ref(client_id)).map_err(|error| malformed(error.to_string()))?;
+        let elements = shape::check(api.fields, version, flexible, api.brokers_tags, elements_max, body)
+            .map_err(|error| malformed(error.to_string()))?;
+        Ok(Parsed::Known(Request { api, version, correlation, client_id, elements, body: bytes.slice_ref(body) }))
+    }
+
+    /// The bytes of the body that aren't decoded yet.
+    pub fn bytes(&self) -> usize {
+        self.body.len()
+    }
+
+    /// The number of list elements and tagged fields.
+    pub fn elements(&self) -> usize {
+        self.elements
+    }
+
+    /// The memory that the request takes beyond its own bytes, while it is decoded and handled.
+    pub fn decoded_bytes(&self) -> usize {
+        REQUEST_BYTES
+            + match self.key() {
+                ApiKey::CreateTopics => self.elements * SETTINGS_BYTES,
+                // Only topics that exist have settings, and tools ask for all of them at once.
+                ApiKey::DescribeConfigs => {
+                    (self.elements * SETTINGS_BYTES).min(RESERVATION_BYTES_MAX / 2).max(self.elements * ELEMENT_BYTES)
+                }
+                _ => self.elements * ELEMENT_BYTES,
+            }
     }
 
     pub fn key(&self) -> ApiKey {
@@ -85,7 +142,7 @@ impl Request {
 
     /// The client id, which the client chooses.
     pub fn client_id(&self) -> Option<&str> {
-        self.client_id.as_deref()
+        Some(self.client_id.as_str()).filter(|id| !id.is_empty())
     }
 
     /// Decodes the body.
@@ -106,11 +163,16 @@ impl Request {
     /// Encodes an answer.
     ///
     /// # Errors
-    /// If this version can't express the answer, which is an error in dlog.
+    /// If the answer is too large, or if this version can't express it, which is an error in dlog.
     pub fn answer(&self, body: &impl Encodable) -> Result<Answer, Fault> {
+        let size = body.compute_size(self.version).map_err(|error| unsayable(&error))?;
+        if size > RESERVATION_BYTES_MAX {
+            return Err(Fault::answer_too_large(size));
+        }
         let mut bytes = self.begin_answer()?;
+        bytes.reserve(size);
         body.encode(&mut bytes, self.version).map_err(|error| unsayable(&error))?;
-        Ok(Answer::whole(bytes))
+        Answer::whole(bytes)
     }
 }
 
@@ -141,7 +203,7 @@ fn begin_answer(correlation: i32, header_version: i16) -> Result<BytesMut, Fault
 pub fn answer_in_first_version(correlation: i32, body: &impl Encodable) -> Result<Answer, Fault> {
     let mut bytes = begin_answer(correlation, 0)?;
     body.encode(&mut bytes, 0).map_err(|error| unsayable(&error))?;
-    Ok(Answer::whole(bytes))
+    Answer::whole(bytes)
 }
 
 /// An encoded answer. Its records are the bytes that were read, without a copy.
@@ -149,20 +211,30 @@ pub fn answer_in_first_version(correlation: i32, body: &impl Encodable) -> Resul
 pub struct Answer {
     /// The parts to send, in order.
     pub parts: VecDeque<Bytes>,
-    /// The reserved memory, released once the answer is sent.
-    pub room: Option<OwnedSemaphorePermit>,
 }
 
 impl Answer {
-    fn whole(bytes: BytesMut) -> Answer {
-        Answer::of(VecDeque::new(), bytes, None)
+    /// An answer of one part, whose first four bytes are reserved for the length.
+    ///
+    /// # Errors
+    /// As [`Answer::of`].
+    pub fn whole(bytes: BytesMut) -> Result<Answer, Fault> {
+        Answer::of(VecDeque::new(), bytes)
+    }
+
+    /// The bytes of all parts.
+    pub fn bytes(&self) -> usize {
+        self.parts.iter().map(Bytes::len).sum()
     }
 
     /// Joins the parts of an answer. Fills in the length, for which the first four bytes are
     /// reserved.
-    pub fn of(mut parts: VecDeque<Bytes>, mut last: BytesMut, room: Option<OwnedSemaphorePermit>) -> Answer {
+    ///
+    /// # Errors
+    /// If the length doesn't fit into them.
+    pub fn of(mut parts: VecDeque<Bytes>, mut last: BytesMut) -> Result<Answer, Fault> {
         let length = parts.iter().map(Bytes::len).sum::<usize>() + last.len() - 4;
-        let length = u32::try_from(length).expect("answers are bounded far below").to_be_bytes();
+        let length = i32::try_from(length).map_err(|_| Fault::answer_too_large(length))?.to_be_bytes();
         match parts.front_mut() {
             Some(first) => {
                 let rest = first.split_off(4);
@@ -172,6 +244,6 @@ impl Answer {
             None => last[..4].copy_from_slice(&length),
         }
         parts.push_back(last.freeze());
-        Answer { parts, room }
+        Ok(Answer { parts })
     }
 }

@@ -11,7 +11,6 @@ use kafka_protocol::messages::{
     SaslAuthenticateRequest, SaslAuthenticateResponse, SaslHandshakeRequest, SaslHandshakeResponse,
 };
 use kafka_protocol::protocol::StrBytes;
-use std::collections::VecDeque;
 use std::sync::Arc;
 
 /// The only mechanism.
@@ -96,7 +95,7 @@ impl Login {
         message: &[u8],
     ) -> Result<Answer, Fault> {
         self.finish(gate, connection, message).await.map_err(|_| Fault::NoLogin)?;
-        Ok(Answer::of(VecDeque::new(), BytesMut::zeroed(4), None))
+        Answer::whole(BytesMut::zeroed(4))
     }
 
     async fn finish(

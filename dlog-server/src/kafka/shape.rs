@@ -5,11 +5,15 @@
 //! could make it allocate gigabytes and end the process. This check compares every list's length
 //! with the remaining bytes first.
 
+use crate::memory::{ELEMENT_BYTES, RESERVATION_BYTES_MAX};
 use dlog_core::limits;
 
-/// The most list elements in one request. The largest useful request names every partition of a
-/// cluster. A decoded element takes about a hundred bytes.
-const ELEMENTS_MAX: usize = 2 * limits::PARTITIONS_MAX as usize;
+/// The most list elements and tagged fields in one request.
+pub const ELEMENTS_MAX: usize = 250_000;
+
+// The largest useful request names every partition of a cluster.
+const _: () = assert!(ELEMENTS_MAX > limits::PARTITIONS_MAX as usize);
+const _: () = assert!(ELEMENTS_MAX * ELEMENT_BYTES + limits::KAFKA_QUESTION_BYTES_MAX < RESERVATION_BYTES_MAX);
 
 /// One field of a request, and the versions that have it.
 #[derive(Clone, Copy, Debug)]
@@ -64,21 +68,45 @@ pub enum Malformed {
     /// A length below zero that doesn't mean "absent".
     #[error("a length in it is negative")]
     Negative,
-    #[error("its lists have more than {ELEMENTS_MAX} elements")]
+    #[error("it has more than {ELEMENTS_MAX} list elements and tagged fields")]
     Elements,
     #[error("it has a field that only brokers send")]
     BrokersField,
 }
 
-/// Checks the body of a request. `flexible` says that this version has compact lengths and tagged
-/// fields. Tagged fields below `brokers_tags` are refused, because only Kafka's brokers send them.
+/// Checks the body of a request, and returns the number of its list elements and tagged fields.
+/// `flexible` says that this version has compact lengths and tagged fields. Tagged fields below
+/// `brokers_tags` are refused, because only Kafka's brokers send them. It stops at `elements_max`.
 ///
 /// # Errors
 /// If the body is malformed. It must not be decoded then.
-pub fn check(fields: &[Field], version: i16, flexible: bool, brokers_tags: u32, body: &[u8]) -> Result<(), Malformed> {
-    let mut walk = Walk { rest: body, version, flexible, elements: 0 };
+pub fn check(
+    fields: &[Field],
+    version: i16,
+    flexible: bool,
+    brokers_tags: u32,
+    elements_max: usize,
+    body: &[u8],
+) -> Result<usize, Malformed> {
+    let mut walk = Walk { rest: body, version, flexible, elements: 0, elements_max };
     walk.fields(fields)?;
-    walk.tags(brokers_tags)
+    walk.tags(brokers_tags)?;
+    Ok(walk.elements)
+}
+
+/// Splits what follows a request's correlation id into the client id and the body. The header's
+/// tagged fields are skipped, so they take no memory.
+///
+/// # Errors
+/// If the header is malformed.
+pub fn split_header(flexible: bool, elements_max: usize, bytes: &[u8]) -> Result<(&[u8], &[u8]), Malformed> {
+    // The client id has no compact length in any version.
+    let mut walk = Walk { rest: bytes, version: 0, flexible: false, elements: 0, elements_max };
+    let length = walk.length(true)?;
+    let client_id = walk.take(length)?;
+    walk.flexible = flexible;
+    walk.tags(0)?;
+    Ok((client_id, walk.rest))
 }
 
 struct Walk<'a> {
@@ -86,6 +114,7 @@ struct Walk<'a> {
     version: i16,
     flexible: bool,
     elements: usize,
+    elements_max: usize,
 }
 
 impl<'a> Walk<'a> {
@@ -163,12 +192,16 @@ impl<'a> Walk<'a> {
 
     fn count(&mut self) -> Result<usize, Malformed> {
         let count = self.length(false)?;
+        self.add_elements(count)
+    }
+
+    fn add_elements(&mut self, count: usize) -> Result<usize, Malformed> {
         // Every element takes at least one byte.
         if count > self.rest.len() {
             return Err(Malformed::Short);
         }
         self.elements += count;
-        if self.elements > ELEMENTS_MAX { Err(Malformed::Elements) } else { Ok(count) }
+        if self.elements > self.elements_max { Err(Malformed::Elements) } else { Ok(count) }
     }
 
     /// Skips tagged fields by their lengths. Fields below `known` are refused: the decoder ignores
@@ -177,7 +210,8 @@ impl<'a> Walk<'a> {
         if !self.flexible {
             return Ok(());
         }
-        for _ in 0..self.varint()? {
+        let count = self.varint()?;
+        for _ in 0..self.add_elements(count as usize)? {
             if self.varint()? < known {
                 return Err(Malformed::BrokersField);
             }

@@ -2,7 +2,7 @@
 //! Also tests that malformed requests are refused.
 
 use super::apis::APIS;
-use super::shape;
+use super::shape::{self, ELEMENTS_MAX};
 use crate::service::testing::{TestNode, batch_of};
 use bytes::{BufMut, Bytes, BytesMut};
 use kafka_protocol::ResponseError;
@@ -98,6 +98,7 @@ fn configs_of_a() -> DescribeConfigsRequest {
 }
 
 mod groups;
+mod memory;
 mod rights;
 mod topics;
 
@@ -182,8 +183,9 @@ fn the_guard_knows_every_request_to_its_last_byte() {
         for version in api.versions.clone() {
             let body = sample(api.key, version);
             let flexible = api.key.request_header_version(version) >= 2;
-            let check = |bytes: &[u8]| shape::check(api.fields, version, flexible, api.brokers_tags, bytes);
-            assert_eq!(check(&body), Ok(()), "{:?} {version}", api.key);
+            let check =
+                |bytes: &[u8]| shape::check(api.fields, version, flexible, api.brokers_tags, ELEMENTS_MAX, bytes);
+            assert_eq!(check(&body).err(), None, "{:?} {version}", api.key);
             for length in 0..body.len() {
                 assert!(check(&body[..length]).is_err(), "{:?} {version} of {length} bytes", api.key);
             }
@@ -196,7 +198,7 @@ fn no_list_is_longer_than_its_bytes() {
     let api = APIS.iter().find(|api| api.key == ApiKey::Metadata).expect("answered");
     let promises = |version: i16, count: &[u8]| {
         let flexible = version >= 9;
-        shape::check(api.fields, version, flexible, 0, &[count, &[0; 64]].concat())
+        shape::check(api.fields, version, flexible, 0, ELEMENTS_MAX, &[count, &[0; 64]].concat())
     };
     assert!(promises(1, &i32::MAX.to_be_bytes()).is_err());
     assert!(promises(1, &(-2i32).to_be_bytes()).is_err());
@@ -204,7 +206,7 @@ fn no_list_is_longer_than_its_bytes() {
     // Decoding a request of 4 MiB with as many empty topics as possible would take a hundred times
     // as much memory.
     let many = [&[0xff, 0xff, 0x7f][..], &vec![1; 4 << 20]].concat();
-    assert_eq!(shape::check(api.fields, 9, true, 0, &many), Err(shape::Malformed::Elements));
+    assert_eq!(shape::check(api.fields, 9, true, 0, ELEMENTS_MAX, &many), Err(shape::Malformed::Elements));
 }
 
 /// Versions that clients test for. Never remove one of them.

@@ -91,6 +91,8 @@ families! {
     KAFKA_ERRORS = Counter "dlog_kafka_errors", "Errors told to Kafka's clients, by kind of request and Kafka's name of the error.";
 
     IN_FLIGHT = Gauge "dlog_produce_in_flight_bytes", "Bytes of produce requests that wait for their acks.";
+    CLIENT_MEMORY = Gauge "dlog_client_memory_bytes", "Memory that is reserved for the requests and answers of clients, by pool.";
+    CLIENT_MEMORY_WAITERS = Gauge "dlog_client_memory_waiters", "Requests that wait for memory, by pool.";
     ADMITTED = Gauge "dlog_shard_admitted_bytes", "Bytes of producers' batches between admission and reply.";
     RECEIVED = Gauge "dlog_shard_received_bytes", "Bytes of peers' entries that are not durable here yet.";
     PEER_QUEUE = Gauge "dlog_peer_queue_bytes", "Bytes that wait to be sent to another node.";

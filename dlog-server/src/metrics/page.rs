@@ -102,12 +102,13 @@ impl Page {
 }
 
 fn queues(samples: &mut Samples, context: &NodeContext, outboxes: &Outboxes) {
-    if let Some(rooms) = context.metrics.rooms.get() {
-        let taken = |all: usize, left: usize| all.saturating_sub(left) as u64;
-        let in_flight = taken(limits::NODE_IN_FLIGHT_BYTES_MAX, rooms.in_flight.available_permits());
-        samples.whole(families::IN_FLIGHT, in_flight);
-        let streams = taken(limits::CONSUME_STREAMS_MAX, rooms.consumers.available_permits());
-        samples.whole(families::CONSUME_STREAMS, streams);
+    if let Some(consumers) = context.metrics.consumers.get() {
+        samples.whole(families::CONSUME_STREAMS, (limits::CONSUME_STREAMS_MAX - consumers.available_permits()) as u64);
+    }
+    samples.whole(families::IN_FLIGHT, context.shards.iter().map(|shard| shard.inbox.admitted_bytes() as u64).sum());
+    for (name, pool) in context.memory.pools() {
+        samples.labelled(families::CLIENT_MEMORY, "pool", name.to_owned(), pool.used() as u64);
+        samples.labelled(families::CLIENT_MEMORY_WAITERS, "pool", name.to_owned(), pool.waiting() as u64);
     }
     for (number, shard) in context.shards.iter().enumerate() {
         let number = number.to_string();

@@ -1,35 +1,37 @@
 //! The consume streams. They return whole batches that are committed and readable on this node's
 //! replica.
 //!
-//! Each stream is a task that reads chunks and passes them to the transport through a channel for
-//! one chunk. At the end of the log it waits for the replica's progress. It does so only if it has
-//! read everything up to the last bound that it saw, so it misses no record. The task ends when the
-//! client disconnects or loses its right, the node stops, or the replica is deleted.
+//! Each stream is a task that reads a chunk, sends it, and reads the next. At the end of the log it
+//! waits for the replica's progress. It does so only if it has read everything up to the last bound
+//! that it saw, so it misses no record. The task ends when the client disconnects, loses its right
+//! or leaves a chunk unread for too long, the node stops, or the replica is deleted.
 
+mod encoding;
 mod start;
 
-use super::errors::{from_storage, shutting_down, to_status};
+use super::errors::{no_memory, shutting_down, to_status};
+use super::listener::responses::{STREAM_PATIENCE, Sender};
 use super::log::LogService;
 use super::lookup;
+use super::reading::{Read, Reading};
 use crate::context::NodeContext;
 use crate::gate::{Caller, Direction, Need, Operation};
+use crate::memory::Reservation;
 use crate::replicas::{ReplicaHandle, ReplicaProgress};
 use bytes::Bytes;
 use dlog_core::error::{ErrorCode, ErrorDetail, Stage};
 use dlog_core::{BatchHeader, Offset, TopicName, limits};
 use dlog_protocol::ConsumeInput;
 use dlog_protocol::v1::{ConsumeRequest, ConsumeResponse};
-use dlog_storage::{BatchRead, StorageError};
+use dlog_storage::BatchRead;
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::sync::{mpsc, watch};
+use tokio::sync::watch;
 use tokio::time::Instant;
-use tokio_stream::wrappers::ReceiverStream;
 use tonic::Status;
+use tonic::body::Body;
+use tonic::codegen::http::Response;
 
-/// Answers that are read ahead of the client. Together with the answer in the transport they take
-/// at most [`limits::CONSUME_WINDOW_BYTES_MAX`], unless each has a batch of the greatest size.
-const ANSWERS_AHEAD: usize = 1;
 /// Pause before another read if the bound says that there are more records, but the list of
 /// segments doesn't have them yet. The writer updates the two one after the other.
 const BETWEEN: Duration = Duration::from_millis(2);
@@ -50,6 +52,22 @@ struct Consumer {
     topic: TopicName,
 }
 
+/// Batches that were read, and their reservation.
+type Chunk = (BatchRead, Reservation);
+
+/// Why a stream ends early.
+enum Ended {
+    Failed(ErrorDetail),
+    /// The client is gone or doesn't read.
+    Unsent(Status),
+}
+
+impl From<ErrorDetail> for Ended {
+    fn from(error: ErrorDetail) -> Ended {
+        Ended::Failed(error)
+    }
+}
+
 /// The next action of a stream.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Step {
@@ -66,11 +84,7 @@ enum Step {
 /// # Errors
 /// A status with details, if this node doesn't have the topic, the partition or the replica, or if
 /// too many streams are open.
-pub fn start(
-    service: &LogService,
-    caller: Caller,
-    request: ConsumeRequest,
-) -> Result<ReceiverStream<Result<ConsumeResponse, Status>>, Status> {
+pub fn start(service: &LogService, caller: Caller, request: ConsumeRequest) -> Result<Response<Body>, Status> {
     let context = &service.context;
     let consumer = open(context, caller, request).map_err(|error| to_status(context, error))?;
     let permit = Arc::clone(&service.consumers).try_acquire_owned().map_err(|_| {
@@ -78,30 +92,20 @@ pub fn start(
             format!("{} consume streams are open on this node; try another replica", limits::CONSUME_STREAMS_MAX);
         to_status(context, ErrorDetail::rejected(ErrorCode::Overloaded, Stage::Service, text))
     })?;
-    let (answers, receiver) = mpsc::channel(ANSWERS_AHEAD);
+    let (answers, response) = Sender::new(context, STREAM_PATIENCE, permit);
     let closing = service.closing.clone();
     tokio::spawn(async move {
         let need = Need::topic(Operation::Read, consumer.topic.as_str());
         let result = tokio::select! {
             biased;
             () = answers.closed() => Ok(()),
-            () = closing.cancelled() => Err(shutting_down()),
-            error = consumer.caller.loses(Some(need)) => Err(error),
+            () = closing.cancelled() => Err(shutting_down().into()),
+            error = consumer.caller.loses(Some(need)) => Err(error.into()),
             result = consumer.serve(&answers) => result,
         };
-        if let Err(error) = result {
-            if error.code == ErrorCode::CorruptData
-                && let Some(times) = consumer.context.grouped_log.warns(&error.message)
-            {
-                let partition = consumer.context.replicas.names.of_log(consumer.handle.log);
-                tracing::error!(partition, error = error.message, times, "damaged data was not served");
-            }
-            // Sending fails only if the client has disconnected.
-            let _ = answers.send(Err(to_status(&consumer.context, error))).await;
-        }
-        drop(permit);
+        answers.end(result.map_err(|ended| consumer.status(ended)));
     });
-    Ok(ReceiverStream::new(receiver))
+    Ok(response)
 }
 
 fn open(context: &Arc<NodeContext>, caller: Caller, request: ConsumeRequest) -> Result<Consumer, ErrorDetail> {
@@ -125,8 +129,23 @@ fn next_step(next: Offset, until: Option<Offset>, read_bound: Offset) -> Step {
 }
 
 impl Consumer {
+    /// The status with which the stream ends.
+    fn status(&self, ended: Ended) -> Status {
+        let error = match ended {
+            Ended::Failed(error) => error,
+            Ended::Unsent(status) => return status,
+        };
+        if error.code == ErrorCode::CorruptData
+            && let Some(times) = self.context.grouped_log.warns(&error.message)
+        {
+            let partition = self.context.replicas.names.of_log(self.handle.log);
+            tracing::error!(partition, error = error.message, times, "damaged data was not served");
+        }
+        to_status(&self.context, error)
+    }
+
     /// Sends all requested records.
-    async fn serve(&self, answers: &mpsc::Sender<Result<ConsumeResponse, Status>>) -> Result<(), ErrorDetail> {
+    async fn serve(&self, answers: &Sender) -> Result<(), Ended> {
         let _awaiting = self.handle.inbox.await_news();
         let mut watch = self.handle.watch();
         let confirmed = self.confirmed_end().await?;
@@ -145,45 +164,56 @@ impl Consumer {
         loop {
             let progress = *watch.borrow_and_update();
             if watch.has_changed().is_err() {
-                return Err(self.gone());
+                return Err(self.gone().into());
             }
             match next_step(next, until, progress.read_bound) {
                 Step::End => return Ok(()),
                 Step::Read => {
-                    let read = self.read(next, progress.read_bound, inline).await?;
+                    let chunk = self.read(next, progress.read_bound, until, inline).await?;
+                    let (read, mut memory) = self.throttle(chunk, next, answers).await?;
                     if read.batches.is_empty() {
                         tokio::time::sleep(BETWEEN).await;
                         continue;
                     }
-                    inline = read.from_cache;
-                    let (batches, after) = trim(read, until);
-                    self.throttle(&batches, next, answers).await;
-                    self.count(&batches, after.0.saturating_sub(next.0));
-                    next = after;
-                    let Ok(()) = answers.send(Ok(self.answer(batches, next, &progress))).await else { return Ok(()) };
+                    self.count(&read.batches, read.next.0.saturating_sub(next.0));
+                    (next, inline) = (read.next, read.from_cache);
+                    let pieces = encoding::pieces(self.answer(read.batches, next, &progress));
+                    answers.send(pieces, &mut memory).await.map_err(Ended::Unsent)?;
                     silent_until = Instant::now() + self.input.max_wait;
                 }
                 Step::Wait => match tokio::time::timeout_at(silent_until, watch.changed()).await {
                     Ok(Ok(())) => {}
-                    Ok(Err(_)) => return Err(self.gone()),
+                    Ok(Err(_)) => return Err(self.gone().into()),
                     Err(_) if self.input.follow => {
-                        let marks = self.answer(Vec::new(), next, &progress);
-                        let Ok(()) = answers.send(Ok(marks)).await else { return Ok(()) };
+                        self.send_marks(next, &progress, answers).await?;
                         silent_until = Instant::now() + self.input.max_wait;
                     }
-                    Err(_) => return Err(self.not_yet(next, progress.read_bound)),
+                    Err(_) => return Err(self.not_yet(next, progress.read_bound).into()),
                 },
             }
         }
     }
 
-    /// Waits until the caller's quota allows these batches. Empty answers tell the client meanwhile
-    /// that the stream lives.
-    async fn throttle(&self, batches: &[Bytes], next: Offset, answers: &mpsc::Sender<Result<ConsumeResponse, Status>>) {
-        let mut allowed =
-            std::pin::pin!(self.caller.throttle(Direction::Consume, batches.iter().map(Bytes::len).sum()));
-        while tokio::time::timeout(THROTTLED_SILENCE, &mut allowed).await.is_err() {
-            let _ = answers.try_send(Ok(self.answer(Vec::new(), next, &self.handle.progress())));
+    /// Sends an answer without batches, which tells the client that the stream lives.
+    async fn send_marks(&self, next: Offset, progress: &ReplicaProgress, answers: &Sender) -> Result<(), Ended> {
+        let pieces = encoding::pieces(self.answer(Vec::new(), next, progress));
+        answers.send(pieces, &mut self.context.memory.answers.reservation()).await.map_err(Ended::Unsent)
+    }
+
+    /// Waits until the caller's quota allows a chunk that begins at `from`. If that takes long, the
+    /// chunk is dropped and read again, so that it takes no memory meanwhile.
+    async fn throttle(&self, chunk: Chunk, from: Offset, answers: &Sender) -> Result<Chunk, Ended> {
+        let (bytes, end) = (chunk.0.batches.iter().map(Bytes::len).sum(), chunk.0.next);
+        let mut allowed = std::pin::pin!(self.caller.throttle(Direction::Consume, bytes));
+        if tokio::time::timeout(THROTTLED_SILENCE, &mut allowed).await.is_ok() {
+            return Ok(chunk);
+        }
+        drop(chunk);
+        loop {
+            self.send_marks(from, &self.handle.progress(), answers).await?;
+            if tokio::time::timeout(THROTTLED_SILENCE, &mut allowed).await.is_ok() {
+                return Ok(self.read(from, end, None, false).await?);
+            }
         }
     }
 
@@ -204,28 +234,26 @@ impl Consumer {
         }
     }
 
-    /// The next chunk. It has no batches if they aren't readable yet. `inline` says that the last
-    /// chunk came from memory, so this one is read directly on this task. If it needs the disk
-    /// after all, the following chunks are read on a thread that may block.
-    async fn read(&self, from: Offset, bound: Offset, inline: bool) -> Result<BatchRead, ErrorDetail> {
-        let none = BatchRead { batches: Vec::new(), next: from, from_cache: inline };
-        let Some(reader) = self.handle.reader() else { return Ok(none) };
-        let result = if inline {
-            reader.read_batches(from, bound, self.input.max_bytes)
-        } else {
-            let (reader, max_bytes) = (reader.clone(), self.input.max_bytes);
-            tokio::task::spawn_blocking(move || reader.read_batches(from, bound, max_bytes)).await.map_err(|_| {
-                let text = "the read was given up because the node goes down; go on at another one";
-                ErrorDetail::rejected(ErrorCode::ShuttingDown, Stage::Storage, text)
-            })?
-        };
-        match result {
-            Ok(read) => Ok(read),
-            Err(StorageError::OutOfRange { log_start, .. }) if from >= log_start => Ok(none),
-            Err(StorageError::OutOfRange { log_start, .. }) => Err(self.out_of_range(from, log_start, bound)),
-            Err(error) => {
-                self.handle.report(&error);
-                Err(from_storage(&error))
+    /// The next chunk below `bound`, without the batches from `until` on. It has no batches if they
+    /// aren't readable yet. `inline` says that the last chunk came from memory.
+    async fn read(
+        &self,
+        from: Offset,
+        bound: Offset,
+        until: Option<Offset>,
+        inline: bool,
+    ) -> Result<Chunk, ErrorDetail> {
+        let mut reading = Reading::new(&self.context.memory, inline);
+        loop {
+            match reading.read(&self.handle, from..bound, self.input.max_bytes).await? {
+                Read::Batches(read) => {
+                    let from_cache = read.from_cache;
+                    let (batches, next) = trim(read, until);
+                    return Ok((BatchRead { batches, next, from_cache }, reading.finish()));
+                }
+                Read::Lacks(bytes) if reading.wait_for(bytes).await => {}
+                Read::Lacks(_) => return Err(no_memory()),
+                Read::BeforeStart(log_start) => return Err(self.out_of_range(from, log_start, bound)),
             }
         }
     }

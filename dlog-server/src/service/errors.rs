@@ -33,6 +33,18 @@ pub fn shutting_down() -> ErrorDetail {
     ErrorDetail::rejected(ErrorCode::ShuttingDown, Stage::Service, "the node is going down; go on at another one")
 }
 
+/// The error for a request or an answer for which the node has no memory now.
+pub fn no_memory() -> ErrorDetail {
+    let text = "the node has too many bytes of requests and answers in memory; try again in a moment";
+    ErrorDetail::rejected(ErrorCode::Overloaded, Stage::Admission, text).with_retry_after_ms(20)
+}
+
+/// The error for a client that has stopped in the middle of a request or an answer.
+pub fn too_slow() -> ErrorDetail {
+    let text = "the client sent its request or read its answer too slowly, and the node gave it up; try again";
+    ErrorDetail::unknown(ErrorCode::Unavailable, Stage::Connection, text)
+}
+
 /// The error of a replica that doesn't lead. The hint names the leader, if known. `own` is this
 /// node, which is never named as the leader.
 pub fn not_leader(own: NodeId, progress: &ReplicaProgress) -> ErrorDetail {

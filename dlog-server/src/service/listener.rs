@@ -1,13 +1,21 @@
 //! The listeners for clients and for other nodes. Both use the same accept loop ([`incoming`]) and
 //! [`limiter`].
 
+mod calls;
+pub mod fields;
 mod handshake;
 pub mod incoming;
 pub mod limiter;
+pub mod messages;
 mod methods;
+mod pacing;
 mod peer_routes;
+pub mod responses;
 mod routes;
 pub mod settling;
+
+#[cfg(test)]
+mod tests;
 
 pub use incoming::{Connection, ConnectionInfo};
 pub use routes::SERVICES;
@@ -42,6 +50,9 @@ const PING_INTERVAL: Duration = Duration::from_secs(20);
 const PING_TIMEOUT: Duration = Duration::from_secs(10);
 /// Bytes of a request's headers. dlog's own clients need a tenth of this.
 const HEADER_BYTES_MAX: u32 = 16 * 1024;
+/// Bytes of a request for health or reflection, which only names a service or a file. tonic
+/// allocates the announced length at once.
+const NAME_BYTES_MAX: usize = 4 * 1024;
 /// Streams that a client opened and reset before the server handled them. If there are more, the
 /// connection is closed, as a protection against rapid reset attacks.
 const PENDING_RESETS_MAX: usize = 20;
@@ -100,11 +111,12 @@ pub async fn serve(
     };
     let own = Arc::new(Own::new(Arc::clone(&readiness), closing.clone()));
     let routes = Routes {
-        health: HealthServer::new(HealthService::new(readiness, closing.clone())),
+        health: HealthServer::new(HealthService::new(readiness, closing.clone()))
+            .max_decoding_message_size(NAME_BYTES_MAX),
         own: Arc::clone(&own),
         gate: Arc::clone(&gate),
-        reflection: described().build_v1()?,
-        reflection_v1alpha: described().build_v1alpha()?,
+        reflection: described().build_v1()?.max_decoding_message_size(NAME_BYTES_MAX),
+        reflection_v1alpha: described().build_v1alpha()?.max_decoding_message_size(NAME_BYTES_MAX),
     };
     // Each connection of a Kafka client has a clone, so that the channel closes when the last
     // connection ends.

@@ -3,19 +3,21 @@
 //! ([`answer_order`]), when the shard has replied.
 //!
 //! Each request has three limits: the connection's bytes in flight (above the limit, the stream
-//! isn't read), the bytes in flight of the node and of the shard (above it, the producer gets
-//! `overloaded`), and its own deadline. The stream isn't read either while its user is over its
-//! quota.
+//! isn't read), the node's memory for requests and the shard's bytes in flight (above them, the
+//! producer gets `overloaded`), and its own deadline. The stream isn't read either while its user is
+//! over its quota, or while the client doesn't read the answers.
 
 pub mod answer_order;
 mod once;
+mod receiving;
 pub mod successor;
 
 pub use once::once;
 
 use super::admission::Origin;
-use super::errors::{invalid_argument, shutting_down, to_status, to_wire};
+use super::errors::{invalid_argument, no_memory, shutting_down, to_status, to_wire};
 use super::listener::ConnectionInfo;
+use super::listener::messages::Messages;
 use super::log::LogService;
 use super::{admission, lookup};
 use crate::clock::wall_clock;
@@ -30,14 +32,14 @@ use dlog_consensus::{Appended, Proposal, Reply};
 use dlog_core::batch::TimestampType;
 use dlog_core::error::{ErrorCode, ErrorDetail, Stage};
 use dlog_core::{LogId, Offset, PartitionIndex, RequestId, TimestampMs};
-use dlog_protocol::v1::{ProduceRequest, ProduceResponse, TopicSelector};
+use dlog_protocol::v1::{ProduceResponse, TopicSelector};
 use dlog_protocol::{Acks, ProduceInput, TopicRef};
+use receiving::Next;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, oneshot};
 use tokio::time::Instant;
-use tokio_stream::wrappers::ReceiverStream;
-use tonic::{Status, Streaming};
+use tonic::Status;
 
 /// Answers of one stream that wait for the client to read them; about 100 bytes each.
 const ANSWERS_QUEUED: usize = 256;
@@ -69,7 +71,7 @@ pub struct Submitted {
     bytes: usize,
     metrics: Arc<Metrics>,
     /// Released once the answer is known.
-    _in_flight: Option<[OwnedSemaphorePermit; 2]>,
+    _in_flight: Option<OwnedSemaphorePermit>,
 }
 
 /// The target of a batch that passed all checks.
@@ -125,7 +127,7 @@ pub async fn submit(
     let checked = check(&service.context, caller, &submission)?;
     let refused = |error| Refused { log: Some(checked.log), error };
     let bytes = submission.batch.len().max(REQUEST_BYTES_MIN);
-    let in_flight = take_room(service, connection, bytes, submission.deadline).await.map_err(refused)?;
+    let in_flight = take_room(connection, bytes, submission.deadline).await.map_err(refused)?;
     let admitted = admission::check_records(submission.batch, checked.origin, submission.deadline).await;
     submission.batch = admitted.map_err(|error| refused(error.into()))?;
     hand_over(&service.context, submission, checked, Some(in_flight)).map_err(refused)
@@ -164,7 +166,7 @@ pub fn hand_over(
     context: &NodeContext,
     submission: Submission,
     Checked { log, any_first_sequence, append_time, .. }: Checked,
-    in_flight: Option<[OwnedSemaphorePermit; 2]>,
+    in_flight: Option<OwnedSemaphorePermit>,
 ) -> Result<Submitted, ErrorDetail> {
     let arrived = Instant::now();
     let acks = submission.acks;
@@ -199,25 +201,19 @@ fn going_down(context: &NodeContext, log: LogId) -> ErrorDetail {
     ErrorDetail::rejected(ErrorCode::NotLeader, Stage::Service, text).with_leader(leader, None).with_retry_after_ms(50)
 }
 
-/// Waits for room on the connection, whose stream isn't read meanwhile. Then takes room on the
-/// node. If the node has none, the request is refused.
+/// Waits until the connection may have more bytes in flight. Its stream isn't read meanwhile.
 async fn take_room(
-    service: &LogService,
     connection: &ConnectionInfo,
     bytes: usize,
     deadline: Instant,
-) -> Result<[OwnedSemaphorePermit; 2], ErrorDetail> {
+) -> Result<OwnedSemaphorePermit, ErrorDetail> {
     let permits = u32::try_from(bytes).map_err(|_| invalid_argument("the batch is too large to be counted"))?;
     let wait = Arc::clone(&connection.in_flight).acquire_many_owned(permits);
     let own = tokio::time::timeout_at(deadline, wait).await.map_err(|_| {
         let text = "the connection had too much in flight until the deadline; read the answers, or send less at once";
         ErrorDetail::rejected(ErrorCode::Timeout, Stage::Admission, text)
     })?;
-    let node = Arc::clone(&service.in_flight).try_acquire_many_owned(permits).map_err(|_| {
-        let text = "the node has too many bytes of all producers in flight; send again in a moment";
-        ErrorDetail::rejected(ErrorCode::Overloaded, Stage::Admission, text).with_retry_after_ms(20)
-    })?;
-    Ok([own.map_err(|_| shutting_down())?, node])
+    own.map_err(|_| shutting_down())
 }
 
 impl Submitted {
@@ -270,11 +266,11 @@ pub fn start(
     service: LogService,
     connection: ConnectionInfo,
     caller: Caller,
-    requests: Streaming<ProduceRequest>,
-) -> ReceiverStream<Result<ProduceResponse, Status>> {
+    requests: Messages,
+) -> mpsc::Receiver<Result<ProduceResponse, Status>> {
     let (answers, receiver) = mpsc::channel(ANSWERS_QUEUED);
     tokio::spawn(run(service, connection, caller, requests, answers));
-    ReceiverStream::new(receiver)
+    receiver
 }
 
 /// Reads requests until the client ends the stream, then waits for the requests in flight.
@@ -282,7 +278,7 @@ async fn run(
     service: LogService,
     connection: ConnectionInfo,
     caller: Caller,
-    mut requests: Streaming<ProduceRequest>,
+    mut requests: Messages,
     answers: mpsc::Sender<Result<ProduceResponse, Status>>,
 ) {
     let mut answer_order = AnswerOrder::new(answers.clone());
@@ -290,7 +286,7 @@ async fn run(
     let end = loop {
         let reading = async {
             caller.throttle(Direction::Produce, 0).await;
-            requests.message().await
+            receiving::next(&service.context, &mut requests, &answers).await
         };
         let next = tokio::select! {
             biased;
@@ -305,6 +301,8 @@ async fn run(
             Err(status) => break Some(status),
         }
     };
+    // The HTTP/2 library keeps what arrives for a stream that exists and isn't read.
+    drop(requests);
     answer_order.finish().await;
     if let Some(status) = end {
         // Sending fails only if the client has disconnected.
@@ -319,11 +317,11 @@ async fn take(
     caller: &Caller,
     answer_order: &mut AnswerOrder,
     answers: &mpsc::Sender<Result<ProduceResponse, Status>>,
-    request: ProduceRequest,
+    Next { request, is_refused }: Next,
 ) {
     let id = request.request_id;
     let named = (request.topic.clone(), request.partition);
-    let submitted = match ProduceInput::try_from(request) {
+    let submitted = match if is_refused { Err(no_memory()) } else { ProduceInput::try_from(request) } {
         Ok(ProduceInput { topic, partition, batch, acks, timeout, .. }) => {
             let submission = Submission { topic, partition, batch, acks, deadline: Instant::now() + timeout };
             submit(service, connection, caller, submission).await

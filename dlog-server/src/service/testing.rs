@@ -9,6 +9,7 @@ use crate::context::NodeContext;
 use crate::gate::Gate;
 use crate::groups::Groups;
 use crate::groups::states::States;
+use crate::memory::{Memory, Pool, Reservation};
 use crate::metadata::group_zero::GroupZero;
 use crate::peer::pool::PeerPool;
 use crate::readiness::{Readiness, Running};
@@ -200,6 +201,7 @@ impl TestNode {
             gate: Gate::new(None),
             groups: groups_in(dir.path()),
             producer_ids: Arc::default(),
+            memory: Arc::new(Memory::new(1)),
             metrics: Arc::default(),
             looks: Arc::default(),
             grouped_log: Arc::default(),
@@ -272,6 +274,15 @@ impl TestNode {
         shard.progress = None;
     }
 
+    /// Takes all memory of a pool that requests or answers above 256 KiB could have.
+    pub(crate) fn fill(pool: &Pool) -> Vec<Reservation> {
+        let take = || {
+            let mut reservation = pool.reservation();
+            reservation.try_resize(512 << 10).ok().map(|()| reservation)
+        };
+        std::iter::from_fn(take).collect()
+    }
+
     /// Stops as a node does.
     pub(crate) fn stop(&mut self) {
         self.context.stopping.store(true, Ordering::Release);
@@ -279,6 +290,20 @@ impl TestNode {
             let _ = shutdown.send(());
         }
     }
+}
+
+/// Waits until a condition holds.
+pub(crate) async fn until(holds: impl Fn() -> bool) {
+    while !holds() {
+        tokio::time::sleep(std::time::Duration::from_millis(1)).await;
+    }
+}
+
+/// A batch of one record of 400 KiB.
+pub(crate) fn large_batch() -> Bytes {
+    let mut builder = dlog_core::BatchBuilder::new(dlog_core::Codec::None);
+    builder.push(&dlog_core::Record::new(dlog_core::TimestampMs(1), vec![7; 400 << 10])).expect("fits");
+    builder.build().expect("a record")
 }
 
 /// A batch of `records` records, all of this time.

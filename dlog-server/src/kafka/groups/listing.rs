@@ -14,11 +14,10 @@ use kafka_protocol::messages::delete_groups_response::DeletableGroupResult;
 use kafka_protocol::messages::describe_groups_response::{DescribedGroup, DescribedGroupMember};
 use kafka_protocol::messages::list_groups_response::ListedGroup;
 use kafka_protocol::messages::{
-    ApiKey, DeleteGroupsRequest, DeleteGroupsResponse, DescribeGroupsRequest, DescribeGroupsResponse, GroupId,
+    ApiKey, DeleteGroupsRequest, DeleteGroupsResponse, DescribeGroupsRequest, DescribeGroupsResponse,
     ListGroupsRequest, ListGroupsResponse,
 };
 use kafka_protocol::protocol::StrBytes;
-use std::collections::HashSet;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
@@ -76,17 +75,10 @@ pub async fn list(broker: &Broker, request: ListGroupsRequest) -> ListGroupsResp
     ListGroupsResponse::default().with_error_code(error).with_groups(groups.into_iter().map(listed).collect())
 }
 
-/// Drops repeated names, so that a small request can't ask for a large answer many times.
-fn distinct(mut groups: Vec<GroupId>) -> Vec<GroupId> {
-    let mut seen = HashSet::new();
-    groups.retain(|group| seen.insert(group.clone()));
-    groups
-}
-
 /// Describes groups and their members.
 pub async fn describe(broker: &Broker, request: DescribeGroupsRequest, version: i16) -> DescribeGroupsResponse {
     let mut groups = Vec::new();
-    for group in distinct(request.groups) {
+    for group in request.groups {
         let wish = Request::Describe { group: group.to_string() };
         let response = DescribedGroup::default().with_authorized_operations(NO_RIGHTS);
         let response = match ask(broker, ApiKey::DescribeGroups, &group, wish).await {
@@ -122,7 +114,7 @@ fn describe_one(response: DescribedGroup, group: Described) -> DescribedGroup {
 /// Deletes groups without members, and their positions.
 pub async fn delete(broker: &Broker, request: DeleteGroupsRequest) -> DeleteGroupsResponse {
     let mut results = Vec::new();
-    for group in distinct(request.groups_names) {
+    for group in request.groups_names {
         let error = ask(broker, ApiKey::DeleteGroups, &group, Request::Delete { group: group.to_string() }).await.err();
         let result = DeletableGroupResult::default().with_error_code(error.map_or(0, |error| error.code()));
         results.push(result.with_group_id(group));

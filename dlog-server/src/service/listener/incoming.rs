@@ -6,6 +6,7 @@
 
 use super::handshake;
 use super::limiter::{Bounds, ConnectionLimiter, ConnectionSlot, PendingConnection, Turned};
+use super::pacing::Pacing;
 use crate::gate::{Gate, Transport};
 use crate::service::produce::connection_room;
 use crate::{http, kafka};
@@ -123,6 +124,7 @@ pub struct Connection {
     /// Ends a plain connection when the cluster is closed.
     cut: Option<Pin<Box<WaitForCancellationFutureOwned>>>,
     slot: ConnectionSlot,
+    pacing: Pacing,
 }
 
 /// Where a listener gets its certificates, and for whom it is.
@@ -254,7 +256,7 @@ async fn greet(
         cut = tls.and_then(|(gate, _)| gate.while_open()).map(|open| Box::pin(open.cancelled_owned()));
     }
     // Sending fails only if the server has ended.
-    let _ = accepted.send(Ok(Connection { stream, info, first, leave, cut, slot })).await;
+    let _ = accepted.send(Ok(Connection { stream, info, first, leave, cut, slot, pacing: Pacing::default() })).await;
 }
 
 async fn begins_with_tls(stream: &TcpStream) -> io::Result<bool> {
@@ -334,13 +336,20 @@ impl AsyncRead for Connection {
         if this.cut.as_mut().is_some_and(|cut| cut.as_mut().poll(cx).is_ready()) {
             return Poll::Ready(Err(io::Error::new(io::ErrorKind::ConnectionAborted, "the cluster was closed")));
         }
-        Pin::new(&mut this.stream).poll_read(cx, buffer)
+        if !this.pacing.may_read(cx) {
+            return Poll::Pending;
+        }
+        let before = buffer.filled().len();
+        let read = Pin::new(&mut this.stream).poll_read(cx, buffer);
+        this.pacing.count_read(buffer.filled().len() - before);
+        read
     }
 }
 
 impl AsyncWrite for Connection {
     fn poll_write(mut self: Pin<&mut Self>, cx: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
-        Pin::new(&mut self.stream).poll_write(cx, bytes)
+        let written = Pin::new(&mut self.stream).poll_write(cx, bytes);
+        self.pacing.write(cx, written)
     }
 
     fn poll_write_vectored(
@@ -348,7 +357,8 @@ impl AsyncWrite for Connection {
         cx: &mut Context<'_>,
         parts: &[io::IoSlice<'_>],
     ) -> Poll<io::Result<usize>> {
-        Pin::new(&mut self.stream).poll_write_vectored(cx, parts)
+        let written = Pin::new(&mut self.stream).poll_write_vectored(cx, parts);
+        self.pacing.write(cx, written)
     }
 
     fn is_write_vectored(&self) -> bool {
@@ -356,7 +366,10 @@ impl AsyncWrite for Connection {
     }
 
     fn poll_flush(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        Pin::new(&mut self.stream).poll_flush(cx)
+        match Pin::new(&mut self.stream).poll_flush(cx) {
+            Poll::Pending => self.pacing.write(cx, Poll::Pending),
+            flushed => flushed,
+        }
     }
 
     fn poll_shutdown(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {

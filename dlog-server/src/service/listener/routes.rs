@@ -2,7 +2,9 @@
 //! node runs, and that the request has this cluster's id or none.
 
 use super::ConnectionInfo;
+use super::calls::Services;
 use super::methods::{self, Entry};
+use super::responses;
 use crate::gate::{Caller, Gate, REFUSAL_DELAY};
 use crate::http::{self, Gateway};
 use crate::kafka::Broker;
@@ -15,20 +17,18 @@ use crate::service::health::HealthService;
 use crate::service::log::LogService;
 use crate::service::security::SecurityService;
 use dlog_core::error::{ErrorCode, ErrorDetail, Outcome, Stage};
-use dlog_core::limits;
+use dlog_protocol::ClusterId;
 use dlog_protocol::cluster_id::CLUSTER_ID_HEADER;
 use dlog_protocol::status;
 use dlog_protocol::token::Token;
 use dlog_protocol::v1::admin_server::AdminServer;
 use dlog_protocol::v1::cluster_server::ClusterServer;
 use dlog_protocol::v1::groups_server::GroupsServer;
-use dlog_protocol::v1::log_server::LogServer;
+use dlog_protocol::v1::log_server;
 use dlog_protocol::v1::security_server::SecurityServer;
-use dlog_protocol::{ClusterId, services};
 use std::convert::Infallible;
 use std::sync::{Arc, OnceLock};
 use std::task::{Context, Poll};
-use tokio::sync::Semaphore;
 use tokio_util::sync::CancellationToken;
 use tonic::Status;
 use tonic::body::Body;
@@ -49,55 +49,38 @@ pub(super) struct Routes<R, A> {
     pub(super) reflection_v1alpha: A,
 }
 
-/// The services of a running node for clients of one listener.
-struct Services {
-    of: ClusterId,
+/// What a running node has for the clients of one listener.
+struct Listener {
     broker: Broker,
-    log: LogServer<LogService>,
-    admin: AdminServer<AdminService>,
-    cluster: ClusterServer<ClusterService>,
-    groups: GroupsServer<GroupsService>,
-    security: SecurityServer<SecurityService>,
+    services: Arc<Services>,
 }
 
 /// dlog's own services, which are available once the node runs.
 pub(super) struct Own {
     readiness: Arc<Readiness>,
     closing: CancellationToken,
-    /// The services by the number of the listener.
-    services: OnceLock<Vec<Services>>,
+    /// By the number of the listener.
+    listeners: OnceLock<Vec<Listener>>,
     gateway: OnceLock<Arc<Gateway>>,
 }
 
 impl Own {
     /// The services of a node that may not run yet. Long streams end once `closing` is cancelled.
     pub(super) fn new(readiness: Arc<Readiness>, closing: CancellationToken) -> Own {
-        Own { readiness, closing, services: OnceLock::new(), gateway: OnceLock::new() }
+        Own { readiness, closing, listeners: OnceLock::new(), gateway: OnceLock::new() }
     }
 
     /// The services of a listener, once the node runs.
-    fn running(&self, listener: usize) -> Option<&Services> {
+    fn running(&self, listener: usize) -> Option<&Listener> {
         let Running { context, .. } = self.readiness.running()?;
-        let all = self.services.get_or_init(|| {
+        let all = self.listeners.get_or_init(|| {
             let node = LogService::new(Arc::clone(context), self.closing.clone());
-            let answers = Arc::new(Semaphore::new(limits::KAFKA_ANSWERS_BYTES_MAX));
             let of_listener = |listener| {
                 let context = Arc::new(context.at_listener(listener));
                 let log = LogService { context: Arc::clone(&context), ..node.clone() };
-                let metadata = Arc::new(Metadata::new(Arc::clone(&context)));
-                Services {
-                    of: ClusterId(context.identity.cluster.0),
-                    broker: Broker::new(log.clone(), Arc::clone(&metadata), Arc::clone(&answers)),
-                    log: services::log_server(log),
-                    admin: services::admin_server(AdminService::new(Arc::clone(&context))),
-                    groups: services::groups_server(GroupsService::for_clients(
-                        Arc::clone(&context),
-                        Arc::clone(&metadata),
-                        self.closing.clone(),
-                    )),
-                    security: services::security_server(SecurityService::new(Arc::clone(&context))),
-                    cluster: services::cluster_server(ClusterService::new(context, metadata)),
-                }
+                let metadata = Arc::new(Metadata::new(context));
+                let broker = Broker::new(log.clone(), Arc::clone(&metadata));
+                Listener { broker, services: Arc::new(Services::new(log, metadata)) }
             };
             (0..context.config.clients.len()).map(of_listener).collect()
         });
@@ -106,7 +89,7 @@ impl Own {
 
     /// The handler for Kafka clients of a listener; `None` until the node runs.
     pub(super) fn broker(&self, listener: usize) -> Option<Broker> {
-        self.running(listener).map(|services| services.broker.clone())
+        self.running(listener).map(|listener| listener.broker.clone())
     }
 
     /// The handler for HTTP requests; `None` until the node runs.
@@ -116,36 +99,24 @@ impl Own {
     }
 
     /// The services for a call, if the node runs and the cluster id is right.
-    fn services(&self, request: &Request<Body>) -> Result<&Services, ErrorDetail> {
+    fn services(&self, request: &Request<Body>) -> Result<&Arc<Services>, ErrorDetail> {
         let listener = request.extensions().get::<ConnectionInfo>().map_or(0, |connection| connection.listener);
-        let Some(services) = self.running(listener) else {
+        let Some(Listener { services, .. }) = self.running(listener) else {
             let why = self.readiness.check().err().unwrap_or_default();
             let text = format!("this node can't answer yet: {why}");
             return Err(ErrorDetail::rejected(ErrorCode::Unavailable, Stage::Service, text));
         };
         let headers = request.headers();
         if headers.contains_key(CLUSTER_ID_HEADER) {
-            services.of.check(&MetadataMap::from_headers(headers.clone()))?;
+            ClusterId(services.context().identity.cluster.0).check(&MetadataMap::from_headers(headers.clone()))?;
         }
         Ok(services)
     }
 }
 
-impl Services {
-    fn call(&self, request: Request<Body>) -> Answer {
-        match service_of(request.uri().path()) {
-            <LogServer<LogService> as NamedService>::NAME => self.log.clone().call(request),
-            <AdminServer<AdminService> as NamedService>::NAME => self.admin.clone().call(request),
-            <GroupsServer<GroupsService> as NamedService>::NAME => self.groups.clone().call(request),
-            <SecurityServer<SecurityService> as NamedService>::NAME => self.security.clone().call(request),
-            _ => self.cluster.clone().call(request),
-        }
-    }
-}
-
 /// The names under which the services report their health.
 pub const SERVICES: [&str; 5] = [
-    <LogServer<LogService> as NamedService>::NAME,
+    log_server::SERVICE_NAME,
     <AdminServer<AdminService> as NamedService>::NAME,
     <ClusterServer<ClusterService> as NamedService>::NAME,
     <GroupsServer<GroupsService> as NamedService>::NAME,
@@ -248,14 +219,22 @@ where
             Err(error) => return refuse(&error),
         };
         request.extensions_mut().insert(caller.clone());
-        match service_of(request.uri().path()) {
+        let services = self.own.services(&request).cloned();
+        let reflected: Answer = match service_of(request.uri().path()) {
             service if service == R::NAME => Box::pin(self.reflection.call(request)),
             service if service == A::NAME => Box::pin(self.reflection_v1alpha.call(request)),
-            _ => match self.own.services(&request) {
-                Ok(services) => while_allowed(caller, entry, services.call(request)),
-                Err(error) => refuse(&error),
-            },
-        }
+            _ => {
+                let answer = match services {
+                    Ok(services) => services.answer(caller.clone(), request),
+                    Err(error) => return refuse(&error),
+                };
+                let answer = async move { Ok(answer.await.unwrap_or_else(Status::into_http)) };
+                return while_allowed(caller, entry, Box::pin(answer));
+            }
+        };
+        // Reflection is also available before the node runs and has memory to count in.
+        let Ok(services) = services else { return reflected };
+        Box::pin(async move { reflected.await.map(|response| responses::counted(services.context(), response)) })
     }
 }
 

@@ -1,0 +1,105 @@
+//! Passes a request to its handler, and reserves memory for the answer.
+
+use super::connection::Session;
+use super::groups::membership::Client;
+use super::repeats::Distinct;
+use super::request::{Answer, Fault, Request};
+use super::{Broker, fetch, groups, produce, questions};
+use crate::memory::{self, ELEMENT_BYTES, NoMemory, RESERVATION_BYTES_MAX, Reservation};
+use dlog_core::limits::BATCH_BYTES_MAX;
+use kafka_protocol::messages::{ApiKey, FetchRequest};
+use std::net::IpAddr;
+
+/// Metadata requests with more names than this may describe most of the cluster.
+const FEW_TOPICS: usize = 16;
+
+/// Whether handling a request would keep a thread busy for long.
+pub fn is_heavy(broker: &Broker, request: &Request) -> bool {
+    let may_describe_all = match request.key() {
+        ApiKey::Metadata => !(1..=FEW_TOPICS).contains(&request.elements()),
+        key => key == ApiKey::DescribeLogDirs,
+    };
+    let partitions = if may_describe_all { broker.context().catalogue().partitions().len() } else { 0 };
+    request.bytes() > BATCH_BYTES_MAX || memory::heavy::is_heavy(request.decoded_bytes() + partitions * ELEMENT_BYTES)
+}
+
+/// Whether a request changes nothing, so that it can be handled twice or not at all.
+pub fn only_reads(key: ApiKey) -> bool {
+    matches!(
+        key,
+        ApiKey::Fetch
+            | ApiKey::Metadata
+            | ApiKey::ListOffsets
+            | ApiKey::OffsetFetch
+            | ApiKey::ListGroups
+            | ApiKey::DescribeGroups
+            | ApiKey::DescribeConfigs
+            | ApiKey::DescribeLogDirs
+            | ApiKey::DescribeCluster
+            | ApiKey::DescribeTopicPartitions
+            | ApiKey::DescribeAcls
+    )
+}
+
+/// Handles a request. Returns the answer with its reservation, or `None` if the client wants none.
+///
+/// # Errors
+/// If the connection has to end.
+pub async fn answer(
+    broker: &Broker,
+    session: &mut Session,
+    address: Option<IpAddr>,
+    request: Request,
+) -> Result<Option<(Answer, Reservation)>, Fault> {
+    let mut memory = broker.context().memory.answers.reservation();
+    loop {
+        let Some(answer) = handle(broker, session, address, request.clone(), &mut memory).await? else {
+            return Ok(None);
+        };
+        let bytes = answer.bytes();
+        if bytes > RESERVATION_BYTES_MAX {
+            return Err(Fault::answer_too_large(bytes));
+        }
+        // An answer may wait for memory only while other reservations cover it.
+        if bytes <= memory.bytes() + broker.budget.bytes().await {
+            memory.resize(bytes).await?;
+        } else if memory.try_resize(bytes).is_err() {
+            if !only_reads(request.key()) {
+                return Err(NoMemory.into());
+            }
+            drop(answer);
+            broker.budget.restart().await;
+            memory.resize(bytes).await?;
+            continue;
+        }
+        return Ok(Some((answer, memory)));
+    }
+}
+
+/// Calls the handler. A Fetch replaces `memory` with the reservation for its batches.
+async fn handle(
+    broker: &Broker,
+    session: &mut Session,
+    address: Option<IpAddr>,
+    mut request: Request,
+    memory: &mut Reservation,
+) -> Result<Option<Answer>, Fault> {
+    let key = request.key();
+    if key == ApiKey::Produce {
+        let sent = request.decode()?;
+        let answer = produce::answer(broker, session, sent, request.version()).await?;
+        return answer.map(|answer| request.answer(&answer)).transpose();
+    }
+    if key == ApiKey::Fetch {
+        let asked = request.decode::<FetchRequest>()?.distinct();
+        let answer;
+        (answer, *memory) = fetch::answer(broker, session, &request, asked).await?;
+        return Ok(Some(answer));
+    }
+    if let Some(answer) = questions::answer(broker, &mut request).await? {
+        return Ok(Some(answer));
+    }
+    let name = request.client_id().unwrap_or_default().to_owned();
+    let answer = groups::answer(broker, Client { name: &name, address }, &mut request).await?;
+    answer.map(Some).ok_or_else(|| Fault::Refused(format!("{key:?}, which dlog failed to answer; please report it")))
+}

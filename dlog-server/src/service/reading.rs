@@ -1,0 +1,97 @@
+//! Reads batches from a log for an answer, within the memory for answers.
+
+use super::errors::{from_storage, shutting_down};
+use crate::memory::{Memory, Reservation};
+use crate::replicas::ReplicaHandle;
+use bytes::Bytes;
+use dlog_core::Offset;
+use dlog_core::error::ErrorDetail;
+use dlog_storage::{BatchRead, StorageError};
+use std::ops::Range;
+
+/// The batches that are being collected for one answer.
+pub struct Reading<'a> {
+    memory: &'a Memory,
+    reservation: Reservation,
+    /// The bytes of the batches so far.
+    bytes: usize,
+    /// Whether the last read came from memory. The next one then runs on the caller's thread. If it
+    /// needs the disk after all, the following ones run on a thread that may block.
+    pub is_cached: bool,
+}
+
+/// The result of one read.
+#[derive(Debug)]
+pub enum Read {
+    /// There are none if the records are committed, but not written to their segment yet.
+    Batches(BatchRead),
+    /// The next batch has so many bytes, and there is no memory for it now.
+    Lacks(usize),
+    /// The log begins at this later offset.
+    BeforeStart(Offset),
+}
+
+impl<'a> Reading<'a> {
+    pub fn new(memory: &'a Memory, is_cached: bool) -> Reading<'a> {
+        Reading { memory, reservation: memory.answers.reservation(), bytes: 0, is_cached }
+    }
+
+    /// The bytes of the batches so far.
+    pub fn bytes(&self) -> usize {
+        self.bytes
+    }
+
+    /// Reads at least one batch, and at most about `bytes_max` bytes; fewer if memory is short.
+    ///
+    /// # Errors
+    /// If the log can't be read.
+    pub async fn read(
+        &mut self,
+        replica: &ReplicaHandle,
+        Range { start: from, end }: Range<Offset>,
+        bytes_max: usize,
+    ) -> Result<Read, ErrorDetail> {
+        let none = Read::Batches(BatchRead { batches: Vec::new(), next: from, from_cache: self.is_cached });
+        let Some(reader) = replica.reader() else { return Ok(none) };
+        let _permit = if self.is_cached { None } else { Some(self.memory.reads.acquire().await) };
+        self.reservation.grow_if_spare(self.bytes + bytes_max);
+        let bytes_max = bytes_max.min(self.reservation.bytes() - self.bytes);
+        let read = if self.is_cached {
+            reader.read_batches(from, end, bytes_max)
+        } else {
+            let reader = reader.clone();
+            let reading = tokio::task::spawn_blocking(move || reader.read_batches(from, end, bytes_max));
+            reading.await.map_err(|_| shutting_down())?
+        };
+        let bytes = read.iter().flat_map(|read| &read.batches).map(Bytes::len).sum::<usize>();
+        if self.reservation.try_resize(self.bytes + bytes).is_err() {
+            self.reservation.shrink_to(self.bytes);
+            return Ok(Read::Lacks(bytes));
+        }
+        self.bytes += bytes;
+        match read {
+            Ok(read) => {
+                self.is_cached = read.from_cache;
+                Ok(Read::Batches(read))
+            }
+            Err(StorageError::OutOfRange { log_start, .. }) if from >= log_start => Ok(none),
+            Err(StorageError::OutOfRange { log_start, .. }) => Ok(Read::BeforeStart(log_start)),
+            Err(error) => {
+                replica.report(&error);
+                Err(from_storage(&error))
+            }
+        }
+    }
+
+    /// Waits for the memory that a read lacked, so that it can be repeated. Returns whether the
+    /// memory came before the deadline.
+    pub async fn wait_for(&mut self, bytes: usize) -> bool {
+        self.reservation.resize(self.bytes + bytes).await.is_ok()
+    }
+
+    /// The reservation for the batches that were read.
+    pub fn finish(mut self) -> Reservation {
+        self.reservation.shrink_to(self.bytes);
+        self.reservation
+    }
+}
