@@ -44,7 +44,7 @@ fn view(nodes: &[Node], rounds: u32) -> Vec<Duration> {
 
 #[test]
 fn a_thousand_tabs_cost_one_look_and_followers_are_bounded() {
-    let turn = Turn::take("http-tabs");
+    let turn = Turn::alone("http-tabs");
     let maximum = getrlimit(Resource::Nofile).maximum;
     setrlimit(Resource::Nofile, Rlimit { current: maximum, maximum }).expect("the hard limit is allowed");
     let env = vec![("RUST_LOG".to_owned(), "info,dlog_server::service::look=debug".to_owned())];
@@ -112,7 +112,7 @@ fn packed_tightly() -> Vec<u8> {
 
 #[test]
 fn batches_that_unpack_to_much_take_bounded_memory() {
-    let turn = Turn::take("http-unpack");
+    let turn = Turn::alone("http-unpack");
     let mut cluster = Cluster::start(&turn, 1);
     cluster.create_topic("t", 1, &[]);
     let ((clients, each), batch) = (short_or_full((16, 1), (100, 10)), packed_tightly());
@@ -149,7 +149,7 @@ fn batches_that_unpack_to_much_take_bounded_memory() {
 
 #[test]
 fn the_first_look_at_many_partitions_is_one_page() {
-    let turn = Turn::take("http-many");
+    let turn = Turn::alone("http-many");
     let cluster = Cluster::start(&turn, 3);
     let (node, count) = (&cluster.nodes[0], short_or_full(210, 10_000));
     let replicas = std::env::var("DLOG_TEST_REPLICAS").unwrap_or_else(|_| "1".to_owned());

@@ -48,7 +48,7 @@ async fn p99(producer: &Producer, is_over: impl Fn() -> bool) -> Duration {
 
 #[test]
 fn all_of_a_crowd_get_in_and_others_go_on() {
-    let turn = Turn::take("login-storm");
+    let turn = Turn::alone("login-storm");
     let secured = Secured::closed(&turn, 3);
     secured.cluster.create_topic("t", 1, &[]);
     let (login, runtime) = (secured.user("shop", "--write t"), runtime());

@@ -39,7 +39,7 @@ async fn crowd(address: &str) -> (Vec<Client>, Vec<String>) {
 
 #[test]
 fn neither_partitions_nor_clients_end_a_node() {
-    let turn = Turn::take("few-handles");
+    let turn = Turn::alone("few-handles");
     let nodes = [1, 2, 3].map(|number| limited(&NodeOptions::new(turn.dir(), &format!("n{number}")), 256));
     let mut cluster = Cluster::form(nodes.to_vec());
     cluster.create_topic(TOPIC, PARTITIONS, &["--replicas", "3"]);

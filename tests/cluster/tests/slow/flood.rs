@@ -150,7 +150,7 @@ fn connect(port: u16) -> Option<TcpStream> {
 
 #[test]
 fn of_silence_and_garbage() {
-    let turn = Turn::take("flood");
+    let turn = Turn::alone("flood");
     let allowed = connections_allowed();
     let mut besieged = Besieged::start(&turn, short_or_full(25, 120));
     let ports = [besieged.port(|o| o.client), besieged.port(|o| o.peer), besieged.port(|o| o.ops)];
@@ -270,7 +270,7 @@ async fn idling(from: Ipv4Addr, port: u16) -> Option<tokio::net::TcpStream> {
 
 #[test]
 fn of_idle_clients() {
-    let turn = Turn::take("flood-idle");
+    let turn = Turn::alone("flood-idle");
     let allowed = connections_allowed();
     let mut besieged = Besieged::start(&turn, short_or_full(12, 60));
     let port = besieged.port(|o| o.client);
@@ -311,7 +311,7 @@ fn of_idle_clients() {
 
 #[test]
 fn one_address_takes_no_more_than_its_share() {
-    let turn = Turn::take("flood-address");
+    let turn = Turn::alone("flood-address");
     connections_allowed();
     let cluster = Cluster::start(&turn, 1);
     let port = cluster.nodes[0].options().client;

@@ -95,7 +95,7 @@ fn post_tiny_records(node: &Node, headers: &str, body: &str) {
 
 #[test]
 fn small_requests_succeed_beside_connections_that_misbehave() {
-    let turn = Turn::take("memory-connections");
+    let turn = Turn::alone("memory-connections");
     let mut cluster = capped_node(&turn);
     beside_small_requests(&mut cluster, "alone", |_| thread::sleep(Duration::from_secs(1)));
     for load in LOADS {
@@ -107,7 +107,7 @@ fn small_requests_succeed_beside_connections_that_misbehave() {
 
 #[test]
 fn small_requests_succeed_beside_millions_of_tiny_records_over_http() {
-    let turn = Turn::take("memory-records");
+    let turn = Turn::alone("memory-records");
     let mut cluster = capped_node(&turn);
     let records = vec![r#"{"value":"a"}"#; 10_000];
     let (list, lines) = (format!("[{}]", records.join(",")), records.join("\n"));
@@ -120,7 +120,7 @@ fn small_requests_succeed_beside_millions_of_tiny_records_over_http() {
 /// Consumers that pause lose their streams when others need the memory, and go on without a gap.
 #[test]
 fn paused_consumers_give_way_and_then_read_everything() {
-    let turn = Turn::take("memory-paused");
+    let turn = Turn::alone("memory-paused");
     let cluster = capped_node(&turn);
     let node = &cluster.nodes[0];
     let all = BACKLOG_BATCHES * BACKLOG_PARTITIONS as usize;
