@@ -204,13 +204,11 @@ pub const GRPC_STREAM_WINDOW_BYTES: u32 = 4 * MIB as u32;
 pub const GRPC_CONNECTION_WINDOW_BYTES: u32 = 16 * MIB as u32;
 /// Bytes of batches in one answer of a consume stream, beyond its first batch.
 pub const CONSUME_ANSWER_BYTES_MAX: usize = MIB;
-/// Bytes of batches that one consume stream may have unread by its client.
-pub const CONSUME_WINDOW_BYTES_MAX: usize = 16 * MIB;
 /// Bytes of produce requests that one connection may have waiting for their acks. At this limit the
 /// node stops reading from the connection.
 pub const CONNECTION_IN_FLIGHT_BYTES_MAX: usize = 32 * MIB;
-/// Bytes of produce requests that one node may have waiting for their acks. At this limit producers
-/// get `overloaded`.
+/// The greatest limit of a node's pool of memory for requests. When the pool is full, producers wait
+/// or get `overloaded`.
 pub const NODE_IN_FLIGHT_BYTES_MAX: usize = 256 * MIB;
 /// Connections of clients to one node: each costs a socket and about 100 KiB of buffers.
 pub const CONNECTIONS_MAX: usize = 4096;
@@ -222,8 +220,7 @@ pub const CONNECTIONS_PER_ADDRESS_MAX: usize = 1024;
 pub const HANDSHAKES_MAX: usize = 256;
 /// Streams of one connection, open at once.
 pub const STREAMS_PER_CONNECTION_MAX: u32 = 1024;
-/// Consume streams of one node, open at once: each holds a reader and at most
-/// [`CONSUME_WINDOW_BYTES_MAX`].
+/// Consume streams of one node, open at once: each holds a reader.
 pub const CONSUME_STREAMS_MAX: usize = 4096;
 
 /// Bytes of a Kafka client's produce request. Some clients send up to 100 MiB of batches for many
@@ -231,10 +228,10 @@ pub const CONSUME_STREAMS_MAX: usize = 4096;
 pub const KAFKA_REQUEST_BYTES_MAX: usize = 100 * MIB;
 /// Bytes of any other request of a Kafka client. A request that names 200,000 partitions fits.
 pub const KAFKA_QUESTION_BYTES_MAX: usize = 4 * MIB;
-/// Bytes of records in one answer to a Kafka client, beyond its last batch, even if the client
-/// allows more.
+/// Bytes of records in one answer to a Kafka client, even if the client allows more. Only an
+/// answer of one batch may be larger.
 pub const KAFKA_ANSWER_BYTES_MAX: usize = 16 * MIB;
-/// Bytes of such answers that one node has read from its logs and not yet sent.
+/// The greatest limit of a node's pool of memory for answers that aren't sent yet, of all protocols.
 pub const KAFKA_ANSWERS_BYTES_MAX: usize = 256 * MIB;
 
 const _: () = assert!(GRPC_MESSAGE_BYTES_MAX >= BATCH_BYTES_MAX + GRPC_OVERHEAD_BYTES);
@@ -247,7 +244,6 @@ const _: () = assert!(GRPC_MESSAGE_BYTES_MAX >= COMMAND_BYTES_MAX + GRPC_OVERHEA
 const _: () = assert!(GRPC_FRAME_BYTES < 1 << 24, "HTTP/2 lengths have 24 bits");
 const _: () = assert!(GRPC_FRAME_BYTES <= GRPC_STREAM_WINDOW_BYTES);
 const _: () = assert!(GRPC_STREAM_WINDOW_BYTES <= GRPC_CONNECTION_WINDOW_BYTES);
-const _: () = assert!(CONSUME_WINDOW_BYTES_MAX >= CONSUME_ANSWER_BYTES_MAX + BATCH_BYTES_MAX);
 const _: () = assert!(CONNECTION_IN_FLIGHT_BYTES_MAX >= GRPC_MESSAGE_BYTES_MAX);
 const _: () = assert!(NODE_IN_FLIGHT_BYTES_MAX >= CONNECTION_IN_FLIGHT_BYTES_MAX);
 const _: () = assert!(HANDSHAKES_MAX <= CONNECTIONS_PER_ADDRESS_MAX && CONNECTIONS_PER_ADDRESS_MAX <= CONNECTIONS_MAX);
