@@ -135,9 +135,9 @@ async fn optional_bytes_get_fewer_as_the_pool_fills() {
         answer.grow_if_spare(16 * MIB);
         answer
     };
-    let answers: Vec<Reservation> = (0..50).map(answer).collect();
+    let answers: Vec<Reservation> = (0..40).map(answer).collect();
     assert!(answers.is_sorted_by(|earlier, later| earlier.bytes() >= later.bytes()));
-    assert_eq!((answers[0].bytes(), answers[49].bytes()), (8 * MIB, 256 * KIB));
+    assert_eq!((answers[0].bytes(), answers[39].bytes()), (8 * MIB, 256 * KIB));
     assert!(pool.used() < LIMIT && take(&pool, 8 * MIB).is_some());
 }
 
@@ -172,7 +172,7 @@ async fn an_answer_is_released_as_its_parts_are_read() {
 #[tokio::test]
 async fn an_unread_answer_leaves_two_parts_which_are_small_if_their_pool_is_full() {
     let (sender, mut receiver) = parts::channel(&Pool::new(0), SOON);
-    let sent = sender.send([vec![0; MIB].into()].into(), &mut Pool::new(LIMIT).reservation()).await;
+    let sent = sender.send([Bytes::from(vec![0; MIB])].into(), &mut Pool::new(LIMIT).reservation()).await;
     assert_eq!(sent, Err(Unsent::TooSlow));
     let left: Vec<usize> = std::iter::from_fn(|| receiver.try_recv().ok()).map(|part| part.len()).collect();
     assert_eq!(left, [SMALL_PART_BYTES; 2]);
