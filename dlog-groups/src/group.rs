@@ -353,10 +353,13 @@ impl<C: Caller> Group<C> {
     fn begin_if_all_joined(&mut self, now: MonotonicTime, out: &mut Answers<C>) {
         let Phase::Preparing { until, first } = self.phase else { return };
         let is_early = first.is_some_and(|(at, _)| now < at);
-        let all = self.invited.is_empty() && self.members.values().all(Member::has_joined);
-        if now >= until || (all && !is_early) {
+        if now >= until || (self.have_all_joined() && !is_early) {
             self.begin(now, out);
         }
+    }
+
+    fn have_all_joined(&self) -> bool {
+        self.invited.is_empty() && self.members.values().all(Member::has_joined)
     }
 
     /// Starts a new generation with the members that have joined. Of the others, only those with an
@@ -553,8 +556,9 @@ impl<C: Caller> Group<C> {
     /// When [`Group::tick`] is due, if no request comes before.
     pub(crate) fn next_tick(&self) -> Option<MonotonicTime> {
         let phase = match self.phase {
-            Phase::Preparing { until, first } => Some(first.map_or(until, |(at, _)| at.min(until))),
-            Phase::Completing { until } => Some(until),
+            // While somebody is missing, the end of the first wait changes nothing, and may be past.
+            Phase::Preparing { until, first: Some((at, _)) } if self.have_all_joined() => Some(at.min(until)),
+            Phase::Preparing { until, .. } | Phase::Completing { until } => Some(until),
             Phase::Empty | Phase::Stable => None,
         };
         let sessions = self.members.values().map(|member| member.expires);

@@ -71,7 +71,9 @@ fn the_oldest_invitations_make_way_for_new_ones() {
     let request = world.send(join(0, &id(0)));
     assert_eq!(world.answer(request), Err(GroupError::UnknownMember));
     let request = world.send(join(99, &id(99)));
-    world.pass(11_000);
+    world.pass(1_000);
+    assert!(world.coordinator.next_step() > Some(world.now.monotonic), "open invitations keep the coordinator busy");
+    world.pass(10_000);
     assert_eq!(world.joined(request).member, id(99));
 }
 
