@@ -97,7 +97,9 @@ fn fields(list: &Value, names: &[&str]) -> Value {
 /// SHA-256 of the newest value of each key, as Python's `json.dumps(…, sort_keys=True)` prints them.
 fn digest_of_newest(cluster: &Cluster, topic: &str) -> String {
     let records = cluster.dlog(["consume", topic, "-f", "json"]).ok().json_lines();
-    let newest = BTreeMap::from_iter(records.iter().map(|record| (record["key"].as_str(), &record["value"])));
+    let mut newest = BTreeMap::from_iter(records.iter().map(|record| (record["key"].as_str(), &record["value"])));
+    // A tombstone deletes its key.
+    newest.retain(|_, value| !value.is_null());
     let pairs = Vec::from_iter(newest.iter().map(|(key, value)| format!("{}: {value}", json!(key))));
     sha256(&format!("{{{}}}", pairs.join(", ")))
 }
