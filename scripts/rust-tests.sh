@@ -3,7 +3,8 @@
 # Each test is printed with its time.
 #
 #   scripts/rust-tests.sh build      compiles all of them
-#   scripts/rust-tests.sh unit       those that start no node: they mostly compute
+#   scripts/rust-tests.sh unit       those that only compute
+#   scripts/rust-tests.sh sockets    those of the server and the client, which have sockets and timeouts
 #   scripts/rust-tests.sh cluster    those with real processes, which mostly wait, without the slow ones
 #   scripts/rust-tests.sh slow       the slow ones
 set -euo pipefail
@@ -27,17 +28,19 @@ run() {
 }
 
 is_cluster='/deps\/cluster-[0-9a-f]+$/'
+has_sockets='/deps\/(dlog_server|dlog_protocol|client)-[0-9a-f]+$/'
 case ${1:-} in
 build)
     cargo test --workspace --locked --no-run --message-format json-render-diagnostics |
         sed -n 's|.*"manifest_path":"\([^"]*\)/Cargo.toml".*"profile":{[^}]*"test":true}.*"executable":"\([^"]*\)".*|\1\t\2|p' |
         sort >"$programs"
     ;;
-unit) run "!$is_cluster" ;;
+unit) run "!$is_cluster && !$has_sockets" ;;
+sockets) run "$has_sockets" ;;
 cluster) run "$is_cluster" --test-threads $clusters --skip slow:: ;;
 slow) run "$is_cluster" --test-threads $clusters slow:: ;;
 *)
-    echo "usage: $0 build|unit|cluster|slow" >&2
+    echo "usage: $0 build|unit|sockets|cluster|slow" >&2
     exit 2
     ;;
 esac

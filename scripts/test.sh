@@ -10,6 +10,7 @@ computing() {
 }
 
 waiting() {
+    step "server and client" scripts/rust-tests.sh sockets
     step "cluster tests" scripts/rust-tests.sh cluster
     side_by_side clients documents
 }

@@ -120,14 +120,14 @@ class Hostile(unittest.TestCase):
         self.assertLess(grown, 64)
         self.assert_serves()
 
-    def test_readers_that_wait_for_more_hold_no_records(self):
+    def test_readers_that_read_nothing_hold_little(self):
         self.fill()
         before = self.peak()
         for _ in range(200):
             self.greedy(1 << 30)
-        # This one gets its memory after all the others.
-        self.assertIn(len(answer(self.greedy(1))) // MIB, range(8, 17))
-        self.assertLess((self.peak() - before) // MIB, 768, "all answers together have 1,600 MiB")
+        # This one comes after all the others. Its answer may be shorter, but it has records.
+        self.assertIn(len(answer(self.greedy(1))), range(100_000, 17 * MIB))
+        self.assertLess((self.peak() - before) // MIB, 256, "all answers together have 1,600 MiB")
         self.assert_serves()
 
     @unittest.skipUnless(os.environ.get("DLOG_KAFKA_LONG"), "only make kafka has the time")

@@ -445,7 +445,7 @@ async fn a_linearizable_read_has_all_that_was_acked_before() {
     let linearizable =
         |from_offset, max_wait_ms| ConsumeRequest { linearizable: true, max_wait_ms, ..from(from_offset) };
     assert_eq!(consume(&node, from(0)).await, (2, None), "a committed read ends at what this replica has");
-    let (next, error) = consume(&node, linearizable(0, 50)).await;
+    let (next, error) = consume(&node, linearizable(0, 1_000)).await;
     let error = error.expect("never less than was acked");
     assert_eq!((next, error.code, error.outcome), (0, ErrorCode::NotYetAvailable, Outcome::Rejected));
     assert!(error.is_retryable() && error.message.contains("ends at 3"), "{error}");

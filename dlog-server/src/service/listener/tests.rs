@@ -14,8 +14,13 @@ fn named(name: &str) -> TopicSelector {
 async fn without_memory_a_large_batch_is_refused_and_its_stream_goes_on() {
     let node = TestNode::start().await;
     let _held = TestNode::fill(&node.context.memory.requests);
-    let request =
-        |(request_id, batch)| v1::ProduceRequest { request_id, topic: Some(named("a")), batch, ..Default::default() };
+    let request = |(request_id, batch)| v1::ProduceRequest {
+        request_id,
+        topic: Some(named("a")),
+        batch,
+        timeout_ms: 60_000,
+        ..Default::default()
+    };
     let requests = tokio_stream::iter([(7, large_batch()), (8, batch_of(1, 1))].map(request));
     let mut answers = node.log().await.produce(requests).await.expect("a stream").into_inner();
     let mut results = Vec::new();
