@@ -10,6 +10,7 @@ use hyper_util::rt::{TokioIo, TokioTimer};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncWrite};
+use tokio_util::either::Either;
 use tokio_util::sync::CancellationToken;
 
 /// The first four bytes of HTTP/1 requests.
@@ -35,9 +36,15 @@ pub async fn serve(
     let service = service_fn(move |request: Request<Incoming>| {
         let is_safe = request.method().is_safe();
         let answer = super::answer(gateway(), info.clone(), request);
-        // hyper drops the answer's future when the client disconnects. A change that has arrived
-        // whole is made anyway.
-        async move { if is_safe { Ok(answer.await) } else { tokio::spawn(answer).await } }
+        // hyper drops the answer's future when the client disconnects, maybe before its first poll.
+        // A change that has arrived whole is made anyway, so its task starts here.
+        let answer = if is_safe { Either::Left(answer) } else { Either::Right(tokio::spawn(answer)) };
+        async move {
+            match answer {
+                Either::Left(answer) => Ok(answer.await),
+                Either::Right(task) => task.await,
+            }
+        }
     });
     let serving = http1::Builder::new()
         .timer(TokioTimer::new())

@@ -92,7 +92,7 @@ fn commit(group: &str, offset: i64) -> OffsetCommitRequest {
 #[test]
 fn requests_that_arrived_whole_are_handled_after_the_client_has_closed() {
     let turn = Turn::take("closed-behind");
-    let (cluster, mut kafka) = with_batches(&turn);
+    let (mut cluster, mut kafka) = with_batches(&turn);
     let node = &cluster.nodes[0];
     wait::until("the group has a coordinator", wait::LONG, || {
         kafka.ask(3, &FindCoordinatorRequest::default().with_key(text("g")));
@@ -111,7 +111,10 @@ fn requests_that_arrived_whole_are_handled_after_the_client_has_closed() {
     assert_eq!(kafka.ask(5, &twice).groups.len(), 1);
 
     cluster.create_topic("posted", 1, &[]);
-    (0..20).for_each(|_| Http::to(node).send("POST /v1/topics/posted/records", "", "value"));
+    // The node sees each request only when its connection is closed already.
+    cluster.nodes[0].pause();
+    (0..20).for_each(|_| Http::to(&cluster.nodes[0]).send("POST /v1/topics/posted/records", "", "value"));
+    cluster.nodes[0].resume();
     wait::until("all records are stored", wait::LONG, || (cluster.consume("posted", None).len() == 20).then_some(()));
     cluster.finish();
 }
