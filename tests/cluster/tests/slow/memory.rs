@@ -16,6 +16,7 @@ use dlog_cluster_tests::usage::Memory;
 use dlog_cluster_tests::{Cluster, Node, NodeOptions, Turn, short_or_full, wait};
 use dlog_core::limits::MIB;
 use loads::{BACKLOG, BACKLOG_PARTITIONS, LOADS, Load, TINY, WIDE};
+use std::path::Path;
 use std::thread;
 use std::time::Duration;
 
@@ -27,11 +28,11 @@ const BACKLOG_BATCHES: usize = 12;
 const BACKLOG_BATCH_BYTES: usize = 900_000;
 
 /// A node that ends if it allocates more than [`MEMORY_BYTES`], with the topics of the loads.
-fn capped_node(turn: &Turn) -> Cluster {
+fn capped_node(dir: &Path) -> Cluster {
     let cluster = Cluster::form(vec![NodeOptions {
         prefix: vec!["prlimit".into(), format!("--data={MEMORY_BYTES}")],
         flags: vec!["--shards".into(), "1".into()],
-        ..NodeOptions::new(turn.dir(), "n1")
+        ..NodeOptions::new(dir, "n1")
     }]);
     for (topic, partitions) in [(BACKLOG, BACKLOG_PARTITIONS as u32), (WIDE, 100), (TINY, 1), (probe::TOPIC, 1)] {
         cluster.create_topic(topic, partitions, &[]);
@@ -77,43 +78,56 @@ fn hold(node: &Node, loads: &[Load]) {
     });
 }
 
-/// Posts 10,000 tiny records on each of 400 connections at once.
-fn post_tiny_records(node: &Node, headers: &str, body: &str) {
+/// Posts 10,000 tiny records on each of so many connections at once.
+fn post_tiny_records(node: &Node, count: usize, headers: &str, body: &str) {
     let post = || {
         let status = Http::to(node).ask(&format!("POST /v1/topics/{TINY}/records"), headers, body).status;
-        // A slow machine doesn't get to all of them within the deadline for memory.
-        assert!([200, 503].contains(&status), "{status}");
+        // A slow machine doesn't get through all of them within their deadlines.
+        assert!([200, 503, 504].contains(&status), "{status}");
         usize::from(status == 200)
     };
     let stored: usize = thread::scope(|scope| {
-        let posts: Vec<_> = (0..400).map(|_| scope.spawn(post)).collect();
+        let posts: Vec<_> = (0..count).map(|_| scope.spawn(post)).collect();
         posts.into_iter().map(|post| post.join().expect("it is answered")).sum()
     });
-    println!("{stored} of 400 requests were stored");
+    println!("{stored} of {count} requests were stored");
     assert!(stored > 0);
 }
 
 #[test]
 fn small_requests_succeed_beside_connections_that_misbehave() {
     let turn = Turn::alone("memory-connections");
-    let mut cluster = capped_node(&turn);
-    beside_small_requests(&mut cluster, "alone", |_| thread::sleep(Duration::from_secs(1)));
-    for load in LOADS {
-        beside_small_requests(&mut cluster, load.name, |node| hold(node, std::slice::from_ref(load)));
+    // A new node for each protocol: the limit counts address space, of which the allocator keeps
+    // much even after it has returned the pages.
+    for protocol in ["Kafka", "gRPC", "HTTP", "all"] {
+        let dir = turn.dir().join(protocol);
+        std::fs::create_dir(&dir).expect("our own folder");
+        let mut cluster = capped_node(&dir);
+        for load in LOADS.iter().filter(|load| load.name.starts_with(protocol)) {
+            beside_small_requests(&mut cluster, load.name, |node| hold(node, std::slice::from_ref(load)));
+        }
+        if protocol == "all" {
+            beside_small_requests(&mut cluster, "alone", |_| thread::sleep(Duration::from_secs(1)));
+            beside_small_requests(&mut cluster, "all kinds at once", |node| hold(node, LOADS));
+        }
+        cluster.finish();
     }
-    beside_small_requests(&mut cluster, "all kinds at once", |node| hold(node, LOADS));
-    cluster.finish();
 }
 
 #[test]
 fn small_requests_succeed_beside_millions_of_tiny_records_over_http() {
     let turn = Turn::alone("memory-records");
-    let mut cluster = capped_node(&turn);
+    let mut cluster = capped_node(turn.dir());
     let records = vec![r#"{"value":"a"}"#; 10_000];
     let (list, lines) = (format!("[{}]", records.join(",")), records.join("\n"));
-    beside_small_requests(&mut cluster, "JSON lists", |node| post_tiny_records(node, JSON, &list));
+    beside_small_requests(&mut cluster, "JSON lists", |node| {
+        post_tiny_records(node, short_or_full(200, 400), JSON, &list)
+    });
     let ndjson = "Content-Type: application/x-ndjson\r\n";
-    beside_small_requests(&mut cluster, "NDJSON", |node| post_tiny_records(node, ndjson, &lines));
+    // Lines are taken for as long as that needs, which is minutes without optimisation.
+    beside_small_requests(&mut cluster, "NDJSON", |node| {
+        post_tiny_records(node, short_or_full(30, 400), ndjson, &lines)
+    });
     cluster.finish();
 }
 
@@ -121,7 +135,7 @@ fn small_requests_succeed_beside_millions_of_tiny_records_over_http() {
 #[test]
 fn paused_consumers_give_way_and_then_read_everything() {
     let turn = Turn::alone("memory-paused");
-    let cluster = capped_node(&turn);
+    let cluster = capped_node(turn.dir());
     let node = &cluster.nodes[0];
     let all = BACKLOG_BATCHES * BACKLOG_PARTITIONS as usize;
     wire::run(async {
