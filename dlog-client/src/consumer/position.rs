@@ -31,7 +31,7 @@ impl Position {
     /// read, and `records` has those before it.
     ///
     /// # Errors
-    /// [`Unreadable`].
+    /// The reason why the records can't be taken.
     pub fn take(&mut self, batches: &[Bytes], records: &mut Vec<OffsetRecord>) -> Result<(), Unreadable> {
         for batch in batches {
             if self.is_at_end() {
