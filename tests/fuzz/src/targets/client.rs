@@ -33,6 +33,8 @@ fn check(input: &[u8]) -> bool {
     let taken = position.take(&[Bytes::copy_from_slice(batch)], &mut records).is_ok();
     let expected = (from.0..).take(records.len()).map(Offset);
     assert!(records.iter().map(|found| found.offset).eq(expected), "each offset once, in order");
-    assert_eq!(position.next, if taken { header.next_offset() } else { from }, "it moves by what it took");
+    // The records before one that can't be decoded are taken.
+    let next = if taken { header.next_offset() } else { from.plus(records.len() as u64) };
+    assert_eq!(position.next, next, "it moves by what it took");
     taken
 }
