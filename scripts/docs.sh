@@ -26,7 +26,11 @@ if [ "${1:-}" = --in ]; then
     shift 2
 fi
 files=("$@")
-[ $# -gt 0 ] || files=(README.md docs/*.md docs/developers/*.md deploy/README.md)
+if [ $# -eq 0 ]; then
+    shopt -s nullglob
+    files=(README.md docs/*.md docs/operating/*.md docs/reference/*.md docs/developers/*.md deploy/README.md)
+    shopt -u nullglob
+fi
 bounded=${DOCS_TIMEOUT:-900} # seconds for one document
 build=$(realpath -m "${CARGO_TARGET_DIR:-target}")/debug
 top=$(mktemp -d "${TMPDIR:-/tmp}/dlog-docs.XXXXXXXX")
