@@ -1,0 +1,67 @@
+{{- if .Values.admin.enabled }}
+{{- $name := include "dlog.name" . }}
+# A pod for the command line. Clients must reach every node by its name, which rules out
+# `kubectl port-forward`, and the nodes' own pods may be the ones that are down.
+apiVersion: apps/v1
+kind: Deployment
+metadata:
+  name: {{ $name }}-admin
+  {{- include "dlog.metadata" . | nindent 2 }}
+spec:
+  replicas: 1
+  selector:
+    matchLabels:
+      app.kubernetes.io/name: dlog-admin
+      app.kubernetes.io/instance: {{ .Release.Name | quote }}
+  template:
+    metadata:
+      labels:
+        app.kubernetes.io/name: dlog-admin
+        app.kubernetes.io/instance: {{ .Release.Name | quote }}
+    spec:
+      automountServiceAccountToken: false
+      enableServiceLinks: false
+      # As process 1, sleep ignores SIGTERM.
+      terminationGracePeriodSeconds: 1
+      securityContext:
+        {{- include "dlog.podSecurity" . | nindent 8 }}
+      {{- range $key := list "imagePullSecrets" "nodeSelector" "tolerations" }}
+      {{- with get $.Values $key }}
+      {{ $key }}: {{ toJson . }}
+      {{- end }}
+      {{- end }}
+      containers:
+        - name: admin
+          image: {{ include "dlog.image" . }}
+          imagePullPolicy: {{ .Values.image.pullPolicy }}
+          command: [sleep, infinity]
+          env:
+            # Each node by its name, because the Service leads nowhere while none is ready.
+            {{- $servers := list }}
+            {{- range $i := until (int .Values.replicas) }}
+            {{- $servers = append $servers (printf "%s-%d.%s:7411" $name $i (include "dlog.domain" $)) }}
+            {{- end }}
+            - {name: DLOG_SERVER, value: {{ join "," $servers | quote }}}
+            {{- if not .Values.insecure }}
+            - {name: DLOG_LOGIN, value: /etc/dlog/login/admin.login}
+            {{- end }}
+          resources:
+            requests: {cpu: 10m, memory: 32Mi}
+            limits: {memory: 256Mi}
+          securityContext:
+            {{- include "dlog.containerSecurity" . | nindent 12 }}
+          {{- if not .Values.insecure }}
+          volumeMounts:
+            - {name: login, mountPath: /etc/dlog/login, readOnly: true}
+      volumes:
+        - name: login
+          projected:
+            # 0440
+            defaultMode: 288
+            sources:
+              - secret:
+                  name: {{ .Values.admin.loginSecret | default (printf "%s-admin" $name) }}
+                  items:
+                    - {key: admin.login, path: admin.login}
+          {{- end }}
+{{- end }}

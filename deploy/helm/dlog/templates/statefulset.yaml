@@ -1,0 +1,154 @@
+{{- $name := include "dlog.name" . }}
+{{- $domain := include "dlog.domain" . }}
+apiVersion: apps/v1
+kind: StatefulSet
+metadata:
+  name: {{ $name }}
+  {{- include "dlog.metadata" . | nindent 2 }}
+spec:
+  replicas: {{ int .Values.replicas }}
+  serviceName: {{ include "dlog.headlessService" . }}
+  # A node is not ready without the others, so with OrderedReady the second pod would never start.
+  podManagementPolicy: Parallel
+  updateStrategy:
+    type: {{ .Values.updateStrategy }}
+  minReadySeconds: {{ int .Values.minReadySeconds }}
+  selector:
+    matchLabels:
+      {{- include "dlog.selector" . | nindent 6 }}
+  template:
+    metadata:
+      labels:
+        {{- include "dlog.selector" . | nindent 8 }}
+        {{- with .Values.podLabels }}
+        {{- toYaml . | nindent 8 }}
+        {{- end }}
+      annotations:
+        # A node reads its settings only when it starts. A changed member list needs no restart.
+        checksum/settings: {{ list .Values.settings .Values.podSettings | toJson | sha256sum | quote }}
+        {{- with .Values.podAnnotations }}
+        {{- toYaml . | nindent 8 }}
+        {{- end }}
+    spec:
+      automountServiceAccountToken: false
+      # The variables of a Service named dlog would begin with DLOG_, like the node's settings.
+      enableServiceLinks: false
+      terminationGracePeriodSeconds: {{ int .Values.terminationGracePeriodSeconds }}
+      securityContext:
+        {{- include "dlog.podSecurity" . | nindent 8 }}
+      affinity:
+        podAntiAffinity:
+          {{- if .Values.antiAffinity.required }}
+          requiredDuringSchedulingIgnoredDuringExecution:
+            - topologyKey: {{ .Values.antiAffinity.topologyKey }}
+              labelSelector:
+                matchLabels:
+                  {{- include "dlog.selector" . | nindent 18 }}
+          {{- else }}
+          preferredDuringSchedulingIgnoredDuringExecution:
+            - weight: 100
+              podAffinityTerm:
+                topologyKey: {{ .Values.antiAffinity.topologyKey }}
+                labelSelector:
+                  matchLabels:
+                    {{- include "dlog.selector" . | nindent 20 }}
+          {{- end }}
+      {{- if .Values.spreadOverZones }}
+      topologySpreadConstraints:
+        - maxSkew: 1
+          topologyKey: topology.kubernetes.io/zone
+          whenUnsatisfiable: ScheduleAnyway
+          labelSelector:
+            matchLabels:
+              {{- include "dlog.selector" . | nindent 14 }}
+      {{- end }}
+      {{- range $key := list "imagePullSecrets" "nodeSelector" "tolerations" "priorityClassName" }}
+      {{- with get $.Values $key }}
+      {{ $key }}: {{ toJson . }}
+      {{- end }}
+      {{- end }}
+      containers:
+        - name: dlog
+          image: {{ include "dlog.image" . }}
+          imagePullPolicy: {{ .Values.image.pullPolicy }}
+          command: [dlog]
+          args:
+            - serve
+            - --name=$(POD_NAME)
+            - --config=/etc/dlog/config/$(POD_NAME).toml
+            # A directory of its own, since the root of a volume belongs to root.
+            - --data-dir=/var/lib/dlog/data
+            - --listen={{ .Values.listenAddress }}:7411
+            - --advertise=$(POD_NAME).{{ $domain }}:7411
+            - --peer-listen={{ .Values.listenAddress }}:7412
+            - --peer-advertise=$(POD_NAME).{{ $domain }}:7412
+            - --ops-listen={{ .Values.listenAddress }}:7413
+            {{- if .Values.insecure }}
+            - --insecure
+            {{- else }}
+            - --certs=/etc/dlog/tls/$(POD_NAME)
+            {{- end }}
+          env:
+            - name: POD_NAME
+              valueFrom:
+                fieldRef:
+                  fieldPath: metadata.name
+            {{- with .Values.extraEnv }}
+            {{- toYaml . | nindent 12 }}
+            {{- end }}
+          ports:
+            - {name: client, containerPort: 7411}
+            - {name: peer, containerPort: 7412}
+            - {name: ops, containerPort: 7413}
+          # /livez answers during recovery and while the node waits, so no startup probe is needed.
+          livenessProbe:
+            httpGet: {path: /livez, port: ops}
+            timeoutSeconds: 5
+            failureThreshold: 6
+          readinessProbe:
+            httpGet: {path: /readyz, port: ops}
+            periodSeconds: 5
+            timeoutSeconds: 3
+          # Shows why a node refused to start in `kubectl describe pod`.
+          terminationMessagePolicy: FallbackToLogsOnError
+          resources:
+            {{- toYaml .Values.resources | nindent 12 }}
+          securityContext:
+            {{- include "dlog.containerSecurity" . | nindent 12 }}
+          volumeMounts:
+            - {name: data, mountPath: /var/lib/dlog}
+            - {name: config, mountPath: /etc/dlog/config, readOnly: true}
+            {{- if not .Values.insecure }}
+            # Not with subPath: Kubernetes wouldn't update renewed certificates.
+            - {name: tls, mountPath: /etc/dlog/tls, readOnly: true}
+            {{- end }}
+      volumes:
+        - name: config
+          configMap:
+            name: {{ $name }}
+        {{- if not .Values.insecure }}
+        - name: tls
+          projected:
+            # 0440. A node refuses a key that every user can read.
+            defaultMode: 288
+            sources:
+              {{- range $i := until (int .Values.replicas) }}
+              - secret:
+                  name: {{ $.Values.tls.secretPrefix | default (printf "%s-tls" $name) }}-{{ $i }}
+                  items:
+                    {{- range $file := list "ca.crt" "tls.crt" "tls.key" }}
+                    - {key: {{ $file }}, path: {{ $name }}-{{ $i }}/{{ $file }}}
+                    {{- end }}
+              {{- end }}
+        {{- end }}
+  volumeClaimTemplates:
+    - metadata:
+        name: data
+      spec:
+        accessModes: [ReadWriteOnce]
+        {{- with .Values.persistence.storageClass }}
+        storageClassName: {{ . | quote }}
+        {{- end }}
+        resources:
+          requests:
+            storage: {{ .Values.persistence.size }}

@@ -1,0 +1,75 @@
+# docs/operating/kubernetes.md describes how to install, upgrade and scale a cluster.
+
+image:
+  # Required: the image that you built from deploy/Dockerfile, without its tag.
+  repository: ""
+  # The default is the chart's appVersion.
+  tag: ""
+  pullPolicy: IfNotPresent
+imagePullSecrets: []
+
+# The number of nodes. Decommission a node before you lower it.
+replicas: 3
+
+# The first pods, this many, form a new cluster. All others join it. Don't raise this when you add
+# nodes. Set it to 0 once the cluster exists, so that a pod with an empty volume always joins.
+initialNodes: 3
+
+# Run without TLS and authentication. Anyone who can reach the pods may then do everything.
+insecure: false
+
+tls:
+  # Pod N reads ca.crt, tls.crt and tls.key from the Secret PREFIX-N. The default is NAME-tls,
+  # where NAME is the name of the StatefulSet.
+  secretPrefix: ""
+
+admin:
+  # Run a pod for the command line: kubectl exec deploy/NAME-admin -- dlog cluster health.
+  # Anyone who may exec into it is an administrator of the cluster.
+  enabled: true
+  # The Secret with the key admin.login. The default is NAME-admin. Not used with `insecure`.
+  loginSecret: ""
+
+# Keys of dlog's configuration file for all nodes, for example {disk_reserve: 2GiB}.
+settings: {}
+# The same for single pods, for example {dlog-0: {rack: zone-a}}.
+podSettings: {}
+# More environment variables, for example [{name: RUST_LOG, value: warn}].
+extraEnv: []
+
+# Use "[::]" in a cluster with IPv6.
+listenAddress: 0.0.0.0
+
+# Kubernetes doesn't allow changes to these after the installation.
+persistence:
+  size: 20Gi
+  # The default is the cluster's default class. Its volumes must honour fdatasync.
+  storageClass: ""
+
+# There is no CPU limit, because a throttled node sends late heartbeats and loses its leaderships.
+# The page cache counts against the memory limit, so it is higher than what the process needs.
+resources:
+  requests:
+    cpu: 500m
+    memory: 1Gi
+  limits:
+    memory: 1Gi
+
+antiAffinity:
+  # false lets pods share a machine if there are too few, for example in a test cluster.
+  required: true
+  topologyKey: kubernetes.io/hostname
+# Spread the pods over zones as far as the scheduler can.
+spreadOverZones: true
+nodeSelector: {}
+tolerations: []
+priorityClassName: ""
+podAnnotations: {}
+podLabels: {}
+
+# RollingUpdate, or OnDelete to restart each pod yourself once the cluster is healthy.
+updateStrategy: RollingUpdate
+# The time that a restarted node has to catch up before a rolling update stops the next one.
+minReadySeconds: 30
+# A node needs a few seconds to transfer its leaderships and complete the requests in flight.
+terminationGracePeriodSeconds: 30

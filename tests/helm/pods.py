@@ -1,0 +1,153 @@
+"""Runs the rendered pods as processes on this machine.
+
+Each pod gets a loopback address of its own, which replaces its DNS name and the wildcard address,
+and a directory, which holds its volumes. Everything else is used as the chart renders it.
+"""
+
+import http.client
+import os
+import random
+import re
+import shutil
+import subprocess
+import time
+from collections.abc import Callable
+from pathlib import Path
+
+from chart import NAMESPACE, Object
+
+DLOG = os.environ["DLOG_BIN"]
+# Seconds after which a wait fails. Machines that run tests are slow.
+DEADLINE = 120
+
+
+def wait_until(what: str, condition: Callable[[], bool]) -> None:
+    deadline = time.monotonic() + DEADLINE
+    while not condition():
+        assert time.monotonic() < deadline, f"timed out waiting until {what}"
+        time.sleep(0.1)
+
+
+class Pods:
+    """The pods of one release. Assigning to `objects` is an upgrade that restarts nothing."""
+
+    def __init__(self, folder: Path, objects: dict[str, Object]) -> None:
+        self.folder = folder
+        self.objects = objects
+        # For each Secret, the directory that `kubectl create secret --from-file` would read.
+        self.secrets: dict[str, Path] = {}
+        self.processes: dict[int, subprocess.Popen[bytes]] = {}
+        self.network = f"127.{random.randrange(1, 255)}.{random.randrange(256)}"
+
+    @property
+    def spec(self) -> Object:
+        return self.objects["StatefulSet/dlog"]["spec"]
+
+    @property
+    def container(self) -> Object:
+        return self.spec["template"]["spec"]["containers"][0]
+
+    def address(self, ordinal: int) -> str:
+        return f"{self.network}.{ordinal + 1}"
+
+    def host(self, ordinal: int) -> str:
+        """The DNS name that Kubernetes gives a pod of a StatefulSet."""
+        return f"dlog-{ordinal}.{self.spec['serviceName']}.{NAMESPACE}.svc"
+
+    def resolve(self, text: str) -> str:
+        for ordinal in range(self.spec["replicas"]):
+            text = text.replace(self.host(ordinal), self.address(ordinal))
+        assert ".svc" not in text, f"no pod has this name: {text}"
+        return text
+
+    def mount(self, volume: Object, target: Path) -> None:
+        if "configMap" in volume:
+            for name, text in self.objects[f"ConfigMap/{volume['configMap']['name']}"]["data"].items():
+                (target / name).write_text(self.resolve(text))
+            return
+        for source in volume["projected"]["sources"]:
+            for item in source["secret"]["items"]:
+                file = target / item["path"]
+                file.parent.mkdir(exist_ok=True)
+                file.unlink(missing_ok=True)
+                shutil.copyfile(self.secrets[source["secret"]["name"]] / item["key"], file)
+                file.chmod(volume["projected"]["defaultMode"])
+
+    def prepare(self, name: str, workload: Object) -> tuple[list[str], dict[str, str]]:
+        """Mounts a pod's volumes, and returns its command line and its environment."""
+        pod = workload["template"]["spec"]
+        [container] = pod["containers"]
+        volumes = {volume["name"]: volume for volume in pod.get("volumes", [])}
+        claims = [claim["metadata"]["name"] for claim in workload.get("volumeClaimTemplates", [])]
+        targets = {}
+        for mount in container.get("volumeMounts", []):
+            target = targets[mount["mountPath"]] = self.folder / name / mount["name"]
+            target.mkdir(parents=True, exist_ok=True)
+            if mount["name"] not in claims:
+                self.mount(volumes[mount["name"]], target)
+
+        def relocate(path: re.Match[str]) -> str:
+            # The root file system is read-only, so every path must be in a volume.
+            [mounted] = [mounted for mounted in targets if Path(path[0]).is_relative_to(mounted)]
+            return str(targets[mounted] / Path(path[0]).relative_to(mounted))
+
+        environment: dict[str, str] = {}
+
+        def expand(text: str) -> str:
+            text = re.sub(r"\$\((\w+)\)", lambda variable: environment[variable[1]], text)
+            return re.sub(r"/.*", relocate, self.resolve(text))
+
+        fields = {"metadata.name": name}
+        for variable in container["env"]:
+            field = variable.get("valueFrom", {}).get("fieldRef", {}).get("fieldPath")
+            environment[variable["name"]] = fields[field] if field else expand(variable["value"])
+        return [expand(word) for word in container["command"] + container.get("args", [])], environment
+
+    def start(self, ordinal: int) -> None:
+        command, environment = self.prepare(f"dlog-{ordinal}", self.spec)
+        command = [word.replace("=0.0.0.0:", f"={self.address(ordinal)}:") for word in command]
+        assert command[0] == "dlog"
+        with open(self.folder / f"dlog-{ordinal}.log", "ab") as log:
+            self.processes[ordinal] = subprocess.Popen(command, executable=DLOG, env=environment, stderr=log)
+
+    def stop(self, ordinal: int) -> int:
+        """Deletes a pod, and returns its exit code."""
+        self.processes[ordinal].terminate()
+        self.processes[ordinal].wait(DEADLINE)
+        return self.processes.pop(ordinal).returncode
+
+    def delete_volume(self, ordinal: int) -> None:
+        shutil.rmtree(self.folder / f"dlog-{ordinal}")
+
+    def probe(self, ordinal: int, kind: str) -> int | None:
+        """The HTTP status of a probe, or None if the pod doesn't listen yet."""
+        log = self.folder / f"dlog-{ordinal}.log"
+        assert self.processes[ordinal].poll() is None, f"dlog-{ordinal} has exited:\n{log.read_text()}"
+        request = self.container[kind]["httpGet"]
+        [port] = [port["containerPort"] for port in self.container["ports"] if port["name"] == request["port"]]
+        connection = http.client.HTTPConnection(self.address(ordinal), port, timeout=DEADLINE)
+        try:
+            connection.request("GET", request["path"])
+            return connection.getresponse().status
+        except ConnectionError:
+            return None
+        finally:
+            connection.close()
+
+    def wait_for(self, ordinal: int, kind: str) -> None:
+        wait_until(f"the {kind} of dlog-{ordinal} succeeds", lambda: self.probe(ordinal, kind) == 200)
+
+    def wait_until_ready(self) -> None:
+        for ordinal in self.processes:
+            self.wait_for(ordinal, "readinessProbe")
+
+    def admin(self, *arguments: str, stdin: str = "") -> subprocess.CompletedProcess[str]:
+        """Runs dlog as `kubectl exec deploy/dlog-admin` would."""
+        _, environment = self.prepare("dlog-admin", self.objects["Deployment/dlog-admin"]["spec"])
+        command = [DLOG, *arguments]
+        return subprocess.run(command, env=environment, input=stdin, capture_output=True, text=True, timeout=DEADLINE)
+
+    def kill_all(self) -> None:
+        for process in self.processes.values():
+            process.kill()
+            process.wait()

@@ -1,0 +1,168 @@
+"""The Helm chart renders consistent objects, and nodes that are started from them form a cluster."""
+
+import json
+import subprocess
+import tempfile
+import unittest
+from pathlib import Path
+
+from chart import HelmError, Object, lint, render
+from pods import DEADLINE, DLOG, Pods, wait_until
+
+# Takes the other branch of each optional part.
+CUSTOM: Object = {
+    "insecure": True,
+    "admin.enabled": False,
+    "antiAffinity.required": False,
+    "spreadOverZones": False,
+    "listenAddress": "[::]",
+    "image.tag": "custom",
+    "imagePullSecrets": [{"name": "registry"}],
+    "nodeSelector": {"disk": "ssd"},
+    "tolerations": [{"key": "dlog", "operator": "Exists"}],
+    "podLabels": {"team": "data"},
+    "persistence.storageClass": "fast",
+}
+
+
+def dlog(*arguments: str | Path) -> str:
+    return subprocess.run([DLOG, *arguments], env={}, check=True, capture_output=True, text=True).stdout
+
+
+def template(values: Object) -> Object:
+    return render(values)["StatefulSet/dlog"]["spec"]["template"]
+
+
+class Rendering(unittest.TestCase):
+    def test_lint_passes(self) -> None:
+        lint({})
+        lint(CUSTOM)
+
+    def test_the_default_image_has_this_version(self) -> None:
+        [container] = template({})["spec"]["containers"]
+        self.assertEqual(container["image"], f"dlog:{dlog('--version').split()[1]}")
+
+    def test_selectors_match_the_nodes_and_not_the_admin_pod(self) -> None:
+        objects = render({})
+        nodes = objects["StatefulSet/dlog"]["spec"]
+        admin = objects["Deployment/dlog-admin"]["spec"]["template"]
+        [apart] = nodes["template"]["spec"]["affinity"]["podAntiAffinity"][
+            "requiredDuringSchedulingIgnoredDuringExecution"
+        ]
+        for selector in [
+            nodes["selector"]["matchLabels"],
+            apart["labelSelector"]["matchLabels"],
+            objects["Service/dlog"]["spec"]["selector"],
+            objects["Service/dlog-nodes"]["spec"]["selector"],
+            objects["PodDisruptionBudget/dlog"]["spec"]["selector"]["matchLabels"],
+        ]:
+            self.assertTrue(selector.items() <= nodes["template"]["metadata"]["labels"].items(), selector)
+            self.assertFalse(selector.items() <= admin["metadata"]["labels"].items(), selector)
+
+    def test_pods_find_each_other_before_they_are_ready(self) -> None:
+        objects = render({})
+        nodes = objects["StatefulSet/dlog"]["spec"]
+        service = objects[f"Service/{nodes['serviceName']}"]["spec"]
+        self.assertEqual(nodes["podManagementPolicy"], "Parallel")
+        self.assertEqual((service["clusterIP"], service["publishNotReadyAddresses"]), ("None", True))
+
+    def test_settings_restart_the_pods_and_the_member_list_does_not(self) -> None:
+        default = template({})
+        self.assertEqual(template({"initialNodes": 0}), default)
+        self.assertNotEqual(template({"settings.http": "api"}), default)
+
+    def test_optional_values_reach_the_pod(self) -> None:
+        objects = render(CUSTOM)
+        nodes = objects["StatefulSet/dlog"]["spec"]
+        pod = nodes["template"]["spec"]
+        for key in ["imagePullSecrets", "nodeSelector", "tolerations"]:
+            self.assertEqual(pod[key], CUSTOM[key])
+        self.assertIn("--listen=[::]:7411", pod["containers"][0]["args"])
+        self.assertEqual(nodes["volumeClaimTemplates"][0]["spec"]["storageClassName"], "fast")
+        self.assertNotIn("Deployment/dlog-admin", objects)
+
+    def test_values_that_cannot_work_are_refused(self) -> None:
+        for values, named in [
+            ({"image.repository": ""}, "image.repository"),
+            ({"replicas": 1}, "initialNodes is greater"),
+            ({"replicas": 1, "initialNodes": 0}, "set initialNodes to 1"),
+        ]:
+            with self.assertRaisesRegex(HelmError, named):
+                render(values)
+
+
+class Running(unittest.TestCase):
+    def install(self, values: Object) -> None:
+        folder = tempfile.TemporaryDirectory(prefix="dlog-helm.")
+        self.addCleanup(folder.cleanup)
+        self.pods = Pods(Path(folder.name), render(values))
+        self.addCleanup(self.pods.kill_all)
+
+    def admin(self, *arguments: str, stdin: str = "") -> str:
+        ran = self.pods.admin(*arguments, stdin=stdin)
+        self.assertEqual(ran.returncode, 0, f"dlog {' '.join(arguments)}:\n{ran.stdout}{ran.stderr}")
+        return ran.stdout
+
+    def form_and_write(self) -> None:
+        self.pods.start(0)
+        self.pods.wait_for(0, "livenessProbe")
+        self.assertEqual(self.pods.probe(0, "readinessProbe"), 503, "it waits for the others")
+        self.pods.start(1)
+        self.pods.start(2)
+        self.pods.wait_until_ready()
+        self.admin("cluster", "health", "--wait")
+        self.admin("topic", "create", "orders")
+        self.admin("produce", "orders", stdin="hello\n")
+        self.assertEqual(self.admin("consume", "orders", "--node", "dlog-2"), "hello\n")
+
+    def test_with_certificates_a_cluster_forms_and_grows(self) -> None:
+        self.install({})
+        pods, certs = self.pods, self.pods.folder / "certs"
+        dlog("cert", "new", certs, "--initial-cluster", ",".join(f"dlog-{i}={pods.host(i)}:7412" for i in range(3)))
+        pods.secrets = {"dlog-admin": certs, **{f"dlog-tls-{i}": certs / f"dlog-{i}" for i in range(4)}}
+        self.form_and_write()
+        with self.assertRaises(subprocess.CalledProcessError) as anonymous:
+            dlog("topic", "list", "--server", f"{pods.address(0)}:7411")
+        self.assertIn("login", anonymous.exception.stderr)
+
+        dlog("cert", "node", certs, f"dlog-3={pods.host(3)}:7412")
+        pods.objects = render({"replicas": 4})
+        pods.start(3)
+        pods.wait_until_ready()
+        self.assertIn(f"{pods.address(3)}:7411", self.admin("node", "describe", "dlog-3"))
+
+    def test_without_certificates_a_cluster_forms_and_replaces_a_lost_volume(self) -> None:
+        values = {"insecure": True, "settings.shards": 1, "podSettings.dlog-1.rack": "zone-b"}
+        self.install(values)
+        pods = self.pods
+        # On loopback a node would start without the flag.
+        self.assertIn("--insecure", pods.container["args"])
+        self.form_and_write()
+        nodes = json.loads(self.admin("cluster", "health", "--wait", "-o", "json"))["nodes"]
+        self.assertEqual([node["name"] for node in nodes if node["rack"] == "zone-b"], ["dlog-1"])
+
+        pods.objects = render({**values, "initialNodes": 0})
+        self.assertEqual(pods.stop(0), 0)
+        pods.start(0)
+        pods.wait_until_ready()
+        self.admin("cluster", "health", "--wait")
+
+        self.assertEqual(pods.stop(1), 0)
+        pods.delete_volume(1)
+        pods.start(1)
+        self.assertEqual(pods.processes[1].wait(DEADLINE), 12, "its name belongs to the old node")
+        wait_until("dlog-1 is removed", lambda: pods.admin("node", "remove", "dlog-1", "--force").returncode == 0)
+        pods.start(1)
+        pods.wait_until_ready()
+        self.admin("cluster", "health", "--wait")
+        self.assertEqual(self.admin("consume", "orders", "--node", "dlog-1"), "hello\n")
+
+    def test_a_single_node_accepts_writes(self) -> None:
+        self.install({"insecure": True, "replicas": 1, "initialNodes": 1})
+        # On loopback a node would accept writes without the setting.
+        self.assertIn("single = true", self.pods.objects["ConfigMap/dlog"]["data"]["dlog-0.toml"])
+        self.pods.start(0)
+        self.pods.wait_until_ready()
+        self.admin("topic", "create", "orders")
+        self.admin("produce", "orders", stdin="hello\n")
+        self.assertEqual(self.admin("consume", "orders"), "hello\n")
