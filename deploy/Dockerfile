@@ -1,17 +1,18 @@
-# The image of dlog: one binary on Debian, as an ordinary user. From the repository's root:
+# The image of dlog: one binary on Debian, run as an unprivileged user. From the repository's root:
 #
 #   make build && docker build -f deploy/Dockerfile --target runtime -t dlog .
-#       takes the binary that was built before. Fetches nothing but the base image; this is what `make test` tries.
+#       copies a binary that is already built, and downloads only the base image. `make test` does this.
 #   docker build -f deploy/Dockerfile -t dlog .
-#       compiles inside, the way that ships (`make dist`). Needs the network and a quarter of an hour; UNTESTED.
+#       compiles the release binary (`make dist`) inside the image. Needs network access; not tested.
 #
-# Nothing here needs BuildKit.
+# BuildKit is not required.
 
-# ---- A binary from outside ------------------------------------------------------------------------------------------
+# ---- A prebuilt binary ----
 FROM debian:bookworm-slim AS runtime
-# Relative to the build's context. It must be made for this Debian or an older one: glibc is not in the binary.
+# Relative to the build context. The binary links glibc dynamically, so it must be built on this
+# Debian release or an older one.
 ARG BINARY=target/debug/dlog
-# A fixed number, so that volumes keep their owner. The folder's owner is what a new volume takes over.
+# A fixed id, so that volumes keep their owner. A new volume inherits the owner of the directory.
 RUN groupadd --system --gid 7411 dlog \
     && useradd --system --uid 7411 --gid dlog --home-dir /var/lib/dlog --no-create-home --shell /usr/sbin/nologin dlog \
     && install -d -m 0700 -o dlog -g dlog /var/lib/dlog /etc/dlog
@@ -21,21 +22,21 @@ ENV DLOG_DATA_DIR=/var/lib/dlog
 VOLUME /var/lib/dlog
 EXPOSE 7411 7412 7413
 STOPSIGNAL SIGTERM
-# Whether this node answers. It needs no login, and what is wrong elsewhere in the cluster doesn't make this container ill.
+# Checks only that this node responds. That needs no login, and doesn't fail because of other nodes.
 HEALTHCHECK --interval=10s --timeout=8s --start-period=60s --retries=3 \
     CMD bash -c 'ops=${DLOG_OPS_LISTEN:-127.0.0.1:7413}; host=${ops%:*}; exec 3<>"/dev/tcp/${host//[][]/}/${ops##*:}" \
         && printf "GET /livez HTTP/1.0\r\n\r\n" >&3 && head -n 1 <&3 | grep -q " 200"'
 ENTRYPOINT ["dlog"]
 CMD ["serve"]
 
-# ---- A binary from source (untested: it needs the network) -----------------------------------------------------------
+# ---- A binary compiled from source (not tested) ----
 FROM rust:1-bookworm AS build
 RUN apt-get update && apt-get install -y --no-install-recommends libclang-dev && rm -rf /var/lib/apt/lists/*
 WORKDIR /src
 COPY . .
 RUN make dist
 
-# The same as `runtime`, but for where the binary comes from: a stage can't take its file from two places.
+# Repeats `runtime` except for the source of the binary, which a stage can't choose.
 FROM debian:bookworm-slim
 RUN groupadd --system --gid 7411 dlog \
     && useradd --system --uid 7411 --gid dlog --home-dir /var/lib/dlog --no-create-home --shell /usr/sbin/nologin dlog \

@@ -1,5 +1,5 @@
-# What to be woken for (severity page) and what to look at in the morning (ticket). Each runbook is a section of docs/operations.md.
-# Tests hold each expression against a node's own /metrics, and each runbook against the headings.
+# Alerting rules for dlog. The severity `page` needs attention at once, and `ticket` can wait for
+# working hours. Tests check each expression against a node's /metrics, and each runbook link.
 groups:
   - name: dlog
     rules:
@@ -9,8 +9,8 @@ groups:
         labels:
           severity: page
         annotations:
-          summary: "{{ $labels.instance }} does not answer"
-          runbook: docs/operations.md#a-node-is-down
+          summary: "{{ $labels.instance }} does not respond"
+          runbook: docs/operating/runbook.md#a-node-is-down
 
       - alert: DlogNodeNotReady
         expr: dlog_ready == 0
@@ -18,8 +18,8 @@ groups:
         labels:
           severity: page
         annotations:
-          summary: "{{ $labels.instance }} takes no writes; its /readyz says why"
-          runbook: docs/operations.md#a-node-isnt-ready
+          summary: "{{ $labels.instance }} does not accept writes; its /readyz gives the reason"
+          runbook: docs/operating/runbook.md#a-node-is-not-ready
 
       - alert: DlogPartitionsWithoutLeader
         expr: dlog_replicas_without_leader > 0
@@ -27,8 +27,8 @@ groups:
         labels:
           severity: page
         annotations:
-          summary: "{{ $value }} partitions take no writes, as {{ $labels.instance }} sees it"
-          runbook: docs/operations.md#nobody-leads
+          summary: "{{ $labels.instance }} sees {{ $value }} partitions without a leader"
+          runbook: docs/operating/runbook.md#there-is-no-leader
 
       - alert: DlogUnderReplicated
         expr: dlog_partitions_under_replicated > 0
@@ -36,16 +36,16 @@ groups:
         labels:
           severity: ticket
         annotations:
-          summary: "{{ $value }} partitions led by {{ $labels.instance }} miss a replica: one more failure may stop writes"
-          runbook: docs/operations.md#replicas-are-missing
+          summary: "{{ $value }} partitions led by {{ $labels.instance }} are under-replicated; one more failure may stop writes"
+          runbook: docs/operating/runbook.md#partitions-are-under-replicated
 
       - alert: DlogDiskFull
         expr: max by (instance) (dlog_disk_full) > 0
         labels:
           severity: page
         annotations:
-          summary: "the disk of {{ $labels.instance }} is full: it takes no records"
-          runbook: docs/operations.md#a-disk-is-full
+          summary: "The disk of {{ $labels.instance }} is full, and the node rejects records"
+          runbook: docs/operating/runbook.md#a-disk-is-full
 
       - alert: DlogDiskNearlyFull
         expr: dlog_disk_free_bytes / dlog_disk_capacity_bytes < 0.15
@@ -53,16 +53,16 @@ groups:
         labels:
           severity: ticket
         annotations:
-          summary: "the disk of {{ $labels.instance }} has {{ $value | humanizePercentage }} left"
-          runbook: docs/operations.md#a-disk-is-full
+          summary: "The disk of {{ $labels.instance }} has {{ $value | humanizePercentage }} free"
+          runbook: docs/operating/runbook.md#a-disk-is-full
 
       - alert: DlogDiskStuck
         expr: max by (instance) (dlog_disk_stuck) > 0
         labels:
           severity: page
         annotations:
-          summary: "the disk of {{ $labels.instance }} doesn't answer: nothing is led there"
-          runbook: docs/operations.md#a-disk-is-stuck
+          summary: "The disk of {{ $labels.instance }} does not respond"
+          runbook: docs/operating/runbook.md#a-disk-is-stuck
 
       - alert: DlogDiskSlow
         expr: histogram_quantile(0.99, sum by (instance, le) (rate(dlog_journal_sync_duration_seconds_bucket[5m]))) > 0.1
@@ -70,24 +70,24 @@ groups:
         labels:
           severity: ticket
         annotations:
-          summary: "one of a hundred syncs of {{ $labels.instance }} takes {{ $value | humanizeDuration }}, and acks wait for them"
-          runbook: docs/operations.md#a-disk-is-slow
+          summary: "The p99 sync latency of {{ $labels.instance }} is {{ $value | humanizeDuration }}"
+          runbook: docs/operating/runbook.md#a-disk-is-slow
 
       - alert: DlogDataDamaged
         expr: increase(dlog_faults_found_total[1d]) > 0
         labels:
           severity: ticket
         annotations:
-          summary: "the disk of {{ $labels.instance }} loses bytes: they are mended from other replicas, but it may lose more"
-          runbook: docs/operations.md#data-is-damaged
+          summary: "{{ $labels.instance }} found damaged data on its disk; the disk may be failing"
+          runbook: docs/operating/runbook.md#data-is-damaged
 
       - alert: DlogCorruptDataTold
         expr: increase(dlog_errors_total{code="corrupt_data"}[15m]) > 0
         labels:
           severity: page
         annotations:
-          summary: "readers of {{ $labels.instance }} are refused data that no replica has whole"
-          runbook: docs/operations.md#data-is-damaged
+          summary: "Consumers of {{ $labels.instance }} requested damaged data of which no replica has an intact copy"
+          runbook: docs/operating/runbook.md#data-is-damaged
 
       - alert: DlogClocksDiffer
         expr: dlog_wall_clock_agrees == 0
@@ -95,8 +95,8 @@ groups:
         labels:
           severity: ticket
         annotations:
-          summary: "the wall clock of {{ $labels.instance }} isn't that of the others: nothing is dropped by age there"
-          runbook: docs/operations.md#clocks-differ
+          summary: "The clock of {{ $labels.instance }} differs from the others; time-based retention is suspended there"
+          runbook: docs/operating/runbook.md#clocks-differ
 
       - alert: DlogLeadersChange
         expr: rate(dlog_leader_changes_total[15m]) > 0.05
@@ -104,8 +104,8 @@ groups:
         labels:
           severity: ticket
         annotations:
-          summary: "leaders keep changing without a restart, as {{ $labels.instance }} sees it"
-          runbook: docs/operations.md#leaders-keep-changing
+          summary: "{{ $labels.instance }} sees frequent leader changes"
+          runbook: docs/operating/runbook.md#leaders-keep-changing
 
       - alert: DlogClientsTurnedAway
         expr: sum by (instance, code) (rate(dlog_errors_total{code=~"overloaded|timeout|internal"}[5m])) > 0
@@ -113,8 +113,8 @@ groups:
         labels:
           severity: ticket
         annotations:
-          summary: "{{ $labels.instance }} answers clients with {{ $labels.code }}"
-          runbook: docs/operations.md#clients-are-turned-away
+          summary: "{{ $labels.instance }} returns {{ $labels.code }} to clients"
+          runbook: docs/operating/runbook.md#clients-are-rejected
 
       - alert: DlogConnectionsTurnedAway
         expr: sum by (instance, listener) (rate(dlog_connections_turned_away_total{reason=~"full|address_full"}[5m])) > 0
@@ -122,8 +122,8 @@ groups:
         labels:
           severity: ticket
         annotations:
-          summary: "{{ $labels.instance }} has no place left for connections ({{ $labels.listener }})"
-          runbook: docs/operations.md#clients-are-turned-away
+          summary: "{{ $labels.instance }} has reached its connection limit ({{ $labels.listener }})"
+          runbook: docs/operating/runbook.md#clients-are-rejected
 
       - alert: DlogFewFileDescriptors
         expr: dlog_process_open_fds / dlog_process_max_fds > 0.8
@@ -131,8 +131,8 @@ groups:
         labels:
           severity: ticket
         annotations:
-          summary: "{{ $labels.instance }} has {{ $value | humanizePercentage }} of its file descriptors open"
-          runbook: docs/operations.md#clients-are-turned-away
+          summary: "{{ $labels.instance }} uses {{ $value | humanizePercentage }} of its file descriptors"
+          runbook: docs/operating/runbook.md#clients-are-rejected
 
       - alert: DlogGroupBehind
         expr: max by (group, topic) (dlog_group_lag_seconds) > 3600
@@ -140,8 +140,8 @@ groups:
         labels:
           severity: ticket
         annotations:
-          summary: "consumer group {{ $labels.group }} is {{ $value | humanizeDuration }} behind in {{ $labels.topic }}"
-          runbook: docs/operations.md#a-consumer-group-is-stuck
+          summary: "Consumer group {{ $labels.group }} is {{ $value | humanizeDuration }} behind in {{ $labels.topic }}"
+          runbook: docs/operating/runbook.md#a-consumer-group-is-stuck
 
       - alert: DlogGroupLostRecords
         expr: max by (group, topic) (dlog_group_lost_records) > 0
@@ -149,15 +149,15 @@ groups:
           severity: ticket
         annotations:
           summary: "{{ $value }} records of {{ $labels.topic }} were deleted before consumer group {{ $labels.group }} read them"
-          runbook: docs/operations.md#a-consumer-group-is-stuck
+          runbook: docs/operating/runbook.md#a-consumer-group-is-stuck
 
       - alert: DlogCertificateExpires
         expr: dlog_certificate_expires_timestamp_seconds - time() < 30 * 86400
         labels:
           severity: ticket
         annotations:
-          summary: "the certificate of {{ $labels.instance }} or its CA ends in {{ $value | humanizeDuration }}"
-          runbook: docs/operations.md#a-certificate-or-token-ends
+          summary: "The certificate of {{ $labels.instance }} or its CA expires in {{ $value | humanizeDuration }}"
+          runbook: docs/operating/runbook.md#a-certificate-or-token-expires
 
       - alert: DlogVersionsDiffer
         expr: count(count by (version) (dlog_build_info)) > 1
@@ -165,5 +165,5 @@ groups:
         labels:
           severity: ticket
         annotations:
-          summary: "the nodes have run {{ $value }} versions for a day: was an upgrade forgotten?"
-          runbook: docs/operations.md#versions-differ
+          summary: "The nodes have run {{ $value }} different versions for a day"
+          runbook: docs/operating/runbook.md#versions-differ

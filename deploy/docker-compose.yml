@@ -1,22 +1,17 @@
-# Three nodes on one machine, each with a volume of its own:
+# Three nodes on one machine, each with its own volume:
 #
 #   make build && docker compose -f deploy/docker-compose.yml up --build --detach
 #
-# For docker-compose 1.29 and for Compose v2. To try dlog and to develop against it: three nodes on one machine share its
-# disk and its fate. A fourth node joins them where the profile `grow` is asked for (COMPOSE_PROFILES=grow). deploy/README.md goes
-# through it.
+# It works with Compose v2 and docker-compose 1.29. Use it for development only, because the nodes
+# share one machine and one disk. deploy/README.md describes it and its variables.
 #
-# Clients connect to the addresses that they are told, and n1 means nothing on the host. So each node has two listeners: one for the
-# network of the containers, and one behind the published port (7414 inside). Each tells its clients addresses that they can reach.
+# Clients connect to the addresses that the nodes advertise, and n1 doesn't resolve on the host. So
+# each node has two listeners: one for the Compose network, and one behind the published port (7414
+# inside the container).
 #
-# The cluster is closed: the service `certs` makes a CA, the nodes' certificates and an admin's login. All nodes read one volume with
-# all of them but the CA's key. That is right only on one machine; elsewhere each node gets its own folder alone.
-#
-#   variable              default    what
-#   DLOG_COMPOSE_IMAGE    dlog       the image's name; without --build it must be there
-#   DLOG_COMPOSE_HOST     localhost  the host under which clients outside the containers are told to reach the nodes
-#   DLOG_COMPOSE_BIND     127.0.0.1  where the ports are published: other machines are kept out
-#   DLOG_COMPOSE_PORTS    74         how each published port begins: 74 gives 7411, 174 gives 17411
+# Authentication is on. The service `certs` creates a CA, the node certificates and an
+# administrator's login. All nodes mount one volume with all of these except the CA's key. That is
+# acceptable only on one machine; elsewhere, give each node only its own directory.
 
 x-node: &node
   image: ${DLOG_COMPOSE_IMAGE:-dlog}
@@ -24,16 +19,16 @@ x-node: &node
     context: ..
     dockerfile: deploy/Dockerfile
     target: runtime
-  # A node that crashed comes back, each time: a number here would count the restarts of the container's whole life. Compose can't
-  # tell exit codes apart, so one that refuses its data directory (exit 12) or its settings (2) is tried again too, harmlessly and
-  # ever more seldom: the engine doubles the pause each time, up to a minute.
+  # No limit, because it would count restarts over the container's whole life. Compose can't
+  # distinguish exit codes, so it also retries after 2 (settings) and 12 (data directory). That does
+  # no harm, and the delay doubles up to a minute.
   restart: on-failure
-  # SIGTERM hands leadership over and finishes what is in flight.
+  # On SIGTERM the node transfers its leaderships and completes the requests in flight.
   stop_grace_period: 30s
   depends_on:
     certs:
       condition: service_completed_successfully
-  # A core dump would have records, the node's key and tokens.
+  # A core dump would contain records, the node's key and tokens.
   ulimits:
     core: 0
   read_only: true
@@ -50,7 +45,7 @@ x-node: &node
       max-file: "3"
 
 x-environment: &environment
-  # What `docker compose exec n1 dlog …` asks, whichever node is down.
+  # All nodes, so that `docker compose exec n1 dlog …` works while one is down.
   DLOG_SERVER: n1:${DLOG_COMPOSE_PORTS:-74}11,n2:${DLOG_COMPOSE_PORTS:-74}21,n3:${DLOG_COMPOSE_PORTS:-74}31
   DLOG_CLUSTER_NAME: compose
   DLOG_LOGIN: /etc/dlog/admin.login
@@ -61,7 +56,7 @@ x-founders: &founders
   DLOG_INITIAL_CLUSTER: n1=n1:7412,n2=n2:7412,n3=n3:7412
 
 services:
-  # Runs at each `up`, and renews admin.login, which ends after a year.
+  # Runs at each `up` and renews admin.login, which expires after a year.
   certs:
     <<: *node
     restart: "no"
@@ -141,7 +136,7 @@ services:
       - n3:/var/lib/dlog
       - certs:/etc/dlog:ro
 
-  # Not among the founders: it asks them to be let in, once. Started again, it goes on as a member.
+  # Joins the existing cluster at its first start, and is an ordinary member from then on.
   n4:
     <<: *node
     profiles:

@@ -1,8 +1,9 @@
-# Prometheus for dlog: where the nodes answer, and what to be woken for. Copy it and alerts.yml side by side, name your nodes, then:
+# A Prometheus configuration for dlog. Copy it and alerts.yml into one directory, list your nodes
+# below, and run:
 #
 #   prometheus --config.file=prometheus.yml
 #
-# docs/operations.md lists every metric.
+# docs/reference/metrics.md lists every metric.
 global:
   scrape_interval: 15s
   evaluation_interval: 15s
@@ -13,7 +14,7 @@ rule_files:
 scrape_configs:
   - job_name: dlog
     static_configs:
-      # Each node's --ops-listen. These are the three of dlog dev and of deploy/docker-compose.yml, seen from their own machine.
+      # Each node's --ops-listen. These are the addresses of `dlog dev` and of the Compose cluster.
       - targets:
           - 127.0.0.1:7413
           - 127.0.0.1:7423

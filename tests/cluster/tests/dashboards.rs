@@ -1,5 +1,5 @@
-//! What `deploy/` has for Prometheus and Grafana speaks of metrics and labels that a node has, of
-//! values that it gives them, and of sections that the manual has.
+//! The alerts and the dashboard in `deploy/` use only metrics, labels and values that a node
+//! exports, and link to sections that the manual has.
 
 use dlog_cluster_tests::{Turn, scrape, skip};
 use serde_json::Value;
@@ -9,6 +9,9 @@ use std::process::Command;
 
 /// What Prometheus itself adds.
 const LABELS_OF_PROMETHEUS: [&str; 3] = ["instance", "job", "le"];
+const RUNBOOK: &str = "docs/operating/runbook.md";
+const MONITORING: &str = "docs/operating/monitoring.md";
+const HEALTH_CODES: &str = "docs/reference/health.md";
 
 fn repository() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("../..")
@@ -149,8 +152,8 @@ fn anchor(heading: &str) -> String {
 
 #[test]
 fn name_sections_of_the_manual() {
-    let manual = read("docs/operations.md");
-    let headings: BTreeSet<String> = manual
+    let monitoring = read(MONITORING);
+    let headings: BTreeSet<String> = read(RUNBOOK)
         .lines()
         .filter(|line| line.starts_with('#'))
         .map(|line| anchor(line.trim_start_matches('#').trim()))
@@ -159,16 +162,16 @@ fn name_sections_of_the_manual() {
     let (names, runbooks) = (values(&alerts, "alert"), values(&alerts, "runbook"));
     assert_eq!(names.len(), runbooks.len(), "each alert has a runbook");
     for (name, runbook) in names.iter().zip(&runbooks) {
-        let section = runbook.strip_prefix("docs/operations.md#").unwrap_or_else(|| panic!("{name}: {runbook}"));
-        assert!(headings.contains(section), "{name}: docs/operations.md has no section {section}");
-        assert!(manual.contains(&format!("`{name}`")), "docs/operations.md doesn't list {name}");
+        let section = runbook.strip_prefix(&format!("{RUNBOOK}#")).unwrap_or_else(|| panic!("{name}: {runbook}"));
+        assert!(headings.contains(section), "{name}: {RUNBOOK} has no section {section}");
+        assert!(monitoring.contains(&format!("`{name}`")), "{MONITORING} doesn't list {name}");
     }
 }
 
 /// The codes of health's reasons stand in the code as literals.
 #[test]
 fn every_reason_of_health_is_explained() {
-    let manual = read("docs/operations.md");
+    let manual = read(HEALTH_CODES);
     let mut codes = BTreeSet::new();
     let parts = std::fs::read_dir(repository().join("dlog-replication/src/health")).expect("a folder");
     let parts = parts.map(|file| file.expect("an entry").file_name().to_string_lossy().into_owned());
@@ -188,5 +191,5 @@ fn every_reason_of_health_is_explained() {
     }
     assert!(codes.len() >= 16, "{codes:?}");
     let missing: Vec<&String> = codes.iter().filter(|code| !manual.contains(&format!("| `{code}` |"))).collect();
-    assert!(missing.is_empty(), "docs/operations.md doesn't explain {missing:?}");
+    assert!(missing.is_empty(), "{HEALTH_CODES} doesn't explain {missing:?}");
 }
