@@ -1,0 +1,50 @@
+name: CI
+
+on:
+  push:
+    branches: [main]
+  pull_request:
+  workflow_dispatch:
+
+permissions:
+  contents: read
+
+concurrency:
+  group: ci-${{ github.ref }}
+  cancel-in-progress: ${{ github.event_name == 'pull_request' }}
+
+jobs:
+  ci:
+    # The tests run the binary in Debian 12, which a newer Ubuntu's glibc would rule out.
+    runs-on: ubuntu-22.04
+    timeout-minutes: 240
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          # The upgrade tests build the last release from its commit.
+          fetch-depth: 0
+          persist-credentials: false
+
+      - name: Install the oldest supported Rust
+        run: |
+          version=$(sed -n 's/^rust-version = "\(.*\)"/\1/p' Cargo.toml)
+          rustup toolchain install "$version" --profile minimal --component clippy,rustfmt
+          rustup default "$version"
+
+      # As root, because it installs packages and creates network namespaces.
+      - name: Run the tests and lints
+        run: >-
+          sudo env "PATH=$PATH" "RUSTUP_HOME=$HOME/.rustup" "CARGO_HOME=$HOME/.cargo"
+          "XDG_CACHE_HOME=$RUNNER_TEMP/cache" bash .ci/run
+
+      - name: Collect the logs of the steps
+        if: failure()
+        run: |
+          sudo cp -r "$RUNNER_TEMP/cache/dlog-ci/tree/target/steps" "$RUNNER_TEMP/steps"
+          sudo chown -R "$USER" "$RUNNER_TEMP/steps"
+
+      - uses: actions/upload-artifact@v4
+        if: failure()
+        with:
+          name: steps
+          path: ${{ runner.temp }}/steps
