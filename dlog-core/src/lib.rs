@@ -22,6 +22,7 @@ mod earlier_boots;
 pub mod error;
 pub mod fault;
 pub mod frame;
+pub mod grant;
 pub mod identity;
 pub mod ids;
 pub mod limits;

@@ -397,3 +397,6 @@ pub const PRODUCERS_PER_PARTITION_MAX: usize = 10_000;
 pub const PRODUCER_ID_BLOCK: u32 = 1000;
 
 const _: () = assert!(PRODUCERS_PER_PARTITION_MAX * (32 + PRODUCER_WINDOW_BATCHES * 32) <= GRPC_MESSAGE_BYTES_MAX / 4);
+
+/// The pause before a refused login is answered, so that clients that try for ever cost little.
+pub const LOGIN_REFUSAL_DELAY: std::time::Duration = std::time::Duration::from_millis(100);

@@ -80,6 +80,20 @@ pub fn command(start: &str, operands: &[impl AsRef<str>], flags: &str) -> String
     parts.join(" ")
 }
 
+/// Checks the name of a node, a rack or a cluster, which goes into file names, metrics and command
+/// lines. `setting` says where it was given.
+///
+/// # Errors
+/// The setting, its value and what is allowed.
+pub fn check_name(setting: &str, name: &str) -> Result<(), String> {
+    const BYTES_MAX: usize = 64;
+    let is_allowed = |c: char| c.is_ascii_alphanumeric() || "._-".contains(c);
+    if !name.is_empty() && name.len() <= BYTES_MAX && name.chars().all(is_allowed) {
+        return Ok(());
+    }
+    Err(format!("{setting} is {name:?}; allowed are 1 to {BYTES_MAX} of the characters A-Z a-z 0-9 . _ -"))
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

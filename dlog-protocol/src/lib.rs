@@ -11,6 +11,7 @@
 pub mod cluster_id;
 pub mod codec;
 pub mod convert;
+mod grant;
 pub mod peer_stream;
 pub mod services;
 pub mod status;

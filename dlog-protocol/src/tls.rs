@@ -49,7 +49,7 @@ pub const FIRST_BYTE: u8 = 0x16;
 pub struct TlsError(String);
 
 impl TlsError {
-    fn new(what: &str, why: impl fmt::Display) -> TlsError {
+    pub fn new(what: &str, why: impl fmt::Display) -> TlsError {
         TlsError(format!("{what}: {why}"))
     }
 }

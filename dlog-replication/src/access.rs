@@ -5,11 +5,10 @@
 //! catalogue knows only the hashes of tokens.
 
 mod change;
-mod grant;
 mod rights;
 
 pub use change::{ChangeAccess, EndToken, SetQuota};
-pub use grant::{EVERY_USER, Grant, Operation, Resource};
+pub use dlog_core::grant::{EVERY_USER, Grant, Operation, Resource};
 
 use crate::catalogue::state::{Changes, Key, decode};
 use prost::Message;

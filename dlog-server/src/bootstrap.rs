@@ -2,10 +2,10 @@
 //! others. Only then each node syncs the set, whose hash is the cluster's id. From then on no node
 //! waits for another one to start.
 
-use crate::exit::{Exit, ExitError};
 use crate::peer::pool::chain;
 use crate::peer::pool::endpoint;
 use crate::readiness::Readiness;
+use crate::service::errors::StartError;
 use anyhow::{Context, bail};
 use dlog_core::text;
 use dlog_core::{BootstrapMember, NodeId};
@@ -175,7 +175,7 @@ fn judge(state: &BootstrapState, name: &str, address: &str, answer: &BootstrapRe
                  --initial-cluster, or start with empty directories on every node to form another"
             )
         };
-        return Err(ExitError { exit: Exit::NeedsOperator, message }.into());
+        return Err(StartError::needs_operator(message));
     }
     if answer.list_hash[..] != state.list_hash[..] {
         bail!("{name} at {address} was started with another --initial-cluster; give every node the same list");
@@ -255,6 +255,6 @@ mod tests {
         };
         assert!(matches!(formed(1), Ok(Verdict::Formed(members)) if members.len() == 2));
         let error = formed(9).err().expect("a wiped directory");
-        assert_eq!(Exit::of_error(&error), Exit::NeedsOperator);
+        assert!(matches!(error.downcast_ref(), Some(StartError::NeedsOperator(_))));
     }
 }

@@ -4,25 +4,16 @@ pub mod fields;
 
 use anyhow::{Context, bail, ensure};
 use dlog_protocol::tls::{self, Callers, Chain, NODE_NAME, TlsClient, TlsServer};
-use fields::Fields;
-use jiff::{SignedDuration, Timestamp};
+use fields::{CA, CERTIFICATE, Fields, KEY, name_of};
+use jiff::Timestamp;
 use sha2::{Digest, Sha256};
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
-/// The CA's certificate, by which nodes and clients know each other.
-pub const CA: &str = "ca.crt";
-/// The node's certificate.
-pub const CERTIFICATE: &str = "tls.crt";
-/// Its key.
-pub const KEY: &str = "tls.key";
 /// A certificate of a CA that browsers know, for other names of the node. It may be missing.
 const WEB_CERTIFICATE: &str = "web.crt";
 /// Its key.
 const WEB_KEY: &str = "web.key";
-
-/// How long before the end of a certificate or a token dlog warns of it.
-pub const WARN_AHEAD: SignedDuration = SignedDuration::from_hours(30 * 24);
 
 /// A node's certificate, and the CA that it trusts.
 #[derive(Clone, Debug)]
@@ -43,11 +34,6 @@ pub struct Certificates {
     pub dir: PathBuf,
     /// The hash of the files, by which a change is noticed.
     digest: [u8; 32],
-}
-
-/// The name in the certificate of the node that is called so.
-pub fn name_of(node: &str) -> String {
-    format!("{node}.{NODE_NAME}")
 }
 
 impl Certificates {

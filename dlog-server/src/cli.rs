@@ -39,8 +39,8 @@ pub mod wrong_port;
 
 pub use args::{ClientArgs, Output};
 
-use crate::config::ServeArgs;
-use crate::config::file::Places;
+use crate::serve_args::ServeArgs;
+use crate::serve_args::file::Places;
 use crate::show::problem;
 use crate::{exit, out};
 use clap::{CommandFactory, FromArgMatches, Parser, Subcommand};
@@ -160,7 +160,7 @@ pub fn run(cli: Cli) -> ExitCode {
         Verb::Completions(args) => completions::run(&args),
         Verb::Version => out::print(&Cli::command().render_version()).map(|()| exit::Exit::Done),
     };
-    result.unwrap_or_else(|error| problem::tell(&error)).into()
+    result.unwrap_or_else(|error| problem::tell(&serve::with_exit_code(error))).into()
 }
 
 #[cfg(test)]

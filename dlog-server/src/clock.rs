@@ -1,6 +1,7 @@
-//! The process's clocks. The server reads the time only here.
+//! A node's monotonic clock, and the wall clock.
 
 pub mod agreement;
+pub mod comparison;
 
 use dlog_core::{MonotonicTime, TimestampMs};
 use std::time::{Instant, SystemTime, UNIX_EPOCH};
@@ -28,4 +29,9 @@ impl Clock {
 pub fn wall_clock() -> TimestampMs {
     let since = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
     TimestampMs(i64::try_from(since.as_millis()).unwrap_or(i64::MAX))
+}
+
+/// Milliseconds since the epoch as an RFC 3339 time in UTC, to the second.
+pub fn show_time(ms: i64) -> String {
+    jiff::Timestamp::from_millisecond(ms).map_or_else(|_| ms.to_string(), |time| format!("{time:.0}"))
 }

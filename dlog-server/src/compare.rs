@@ -6,7 +6,7 @@
 //! entry, all entries before it agree, too, and it is enough to compare the ends of ranges.
 
 use crate::context::NodeContext;
-use crate::replicas::ReplicaHandle;
+use crate::replicas::{Difference, ReplicaHandle};
 use dlog_consensus::Role;
 use dlog_core::limits::SCRUB_EVERY_SECONDS;
 use dlog_core::write::LogPoint;
@@ -28,17 +28,6 @@ const EVERY: Duration = Duration::from_secs(SCRUB_EVERY_SECONDS);
 const PAUSE: Duration = Duration::from_millis(20);
 /// A node that doesn't answer within this time is asked again in the next round.
 const TIMEOUT: Duration = Duration::from_secs(2);
-
-/// Entries that two replicas have differently.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Difference {
-    /// The other replica's node.
-    pub node: NodeId,
-    /// Up to here both have the same.
-    pub same: LogIndex,
-    /// Up to here they don't.
-    pub differs: LogIndex,
-}
 
 /// Runs until the node stops.
 pub async fn keep_comparing(context: Arc<NodeContext>) {

@@ -1,107 +1,18 @@
-//! The configuration of a node. Flags, environment and file become one [`NodeConfig`], which is
-//! checked once and never read again.
-//!
-//! Precedence: flag, then environment (`DLOG_…`), then the file's key (the flag's name with `_` for
-//! `-`), then the default. An unknown key in the file and a nonsense value anywhere are refused
-//! with the name and what is allowed.
+//! The settings of a node.
 
-mod client_listeners;
-pub mod file;
-mod http;
-
-pub use client_listeners::ClientListener;
-pub use http::{HttpConfig, HttpMode, Origins};
+pub mod http;
 
 use crate::certificates::Certificates;
 use crate::handles::Handles;
 use crate::listen_on::ListenOn;
-use crate::metrics::process;
-use crate::units;
-use anyhow::{Context, bail, ensure};
+use anyhow::{bail, ensure};
 use dlog_core::limits;
+use dlog_core::text::check_name;
 use dlog_protocol::tls::TlsClient;
 use dlog_storage::StallBounds;
-use file::Places;
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::time::Duration;
-
-/// `dlog serve`: flags and their environment variables.
-#[derive(clap::Args, Debug, Default, Clone)]
-pub struct ServeArgs {
-    /// This node's name, unique in the cluster
-    #[arg(long, env = "DLOG_NAME")]
-    pub name: Option<String>,
-    /// Where this node keeps its data; made if it is missing
-    #[arg(long, env = "DLOG_DATA_DIR", value_name = "DIR")]
-    pub data_dir: Option<PathBuf>,
-    /// Where clients connect; may be given again, for another network [default: 127.0.0.1:7411]
-    #[arg(long, env = "DLOG_LISTEN", value_name = "HOST:PORT")]
-    pub listen: Option<Vec<String>>,
-    /// The address that clients are told, one for each --listen [default: the listen address]
-    #[arg(long, env = "DLOG_ADVERTISE", value_name = "HOST:PORT")]
-    pub advertise: Option<Vec<String>>,
-    /// Where other nodes connect (gRPC) [default: 127.0.0.1:7412]
-    #[arg(long, env = "DLOG_PEER_LISTEN", value_name = "HOST:PORT")]
-    pub peer_listen: Option<String>,
-    /// The address that other nodes are told [default: the peer listen address]
-    #[arg(long, env = "DLOG_PEER_ADVERTISE", value_name = "HOST:PORT")]
-    pub peer_advertise: Option<String>,
-    /// Where HTTP answers /livez, /readyz and /metrics [default: 127.0.0.1:7413]
-    #[arg(long, env = "DLOG_OPS_LISTEN", value_name = "HOST:PORT")]
-    pub ops_listen: Option<String>,
-    /// Form a new cluster of these nodes: name=HOST:PEERPORT,… (the same list on each)
-    #[arg(long, env = "DLOG_INITIAL_CLUSTER", value_name = "LIST")]
-    pub initial_cluster: Option<String>,
-    /// Join the cluster of these nodes: HOST:PEERPORT,… (may stay once it has)
-    #[arg(long, env = "DLOG_JOIN", value_name = "LIST")]
-    pub join: Option<String>,
-    /// The rack this node stands in: replicas are spread over racks
-    #[arg(long, env = "DLOG_RACK", value_name = "NAME")]
-    pub rack: Option<String>,
-    /// A name for the cluster, shown by `cluster status`
-    #[arg(long, env = "DLOG_CLUSTER_NAME", value_name = "NAME")]
-    pub cluster_name: Option<String>,
-    /// Shards of a new data directory [default: one for every four cores, at least one]
-    #[arg(long, env = "DLOG_SHARDS", value_name = "N", value_parser = parse_shards)]
-    pub shards: Option<u16>,
-    /// A TOML file with these settings
-    #[arg(long, env = "DLOG_CONFIG", value_name = "FILE")]
-    pub config: Option<PathBuf>,
-    /// A folder with ca.crt, tls.crt and tls.key, as `dlog cert new` makes them: connections are
-    /// encrypted, and a cluster that is founded so lets nobody in without a login
-    #[arg(long, env = "DLOG_CERTS", value_name = "DIR")]
-    pub certs: Option<PathBuf>,
-    /// Listen beyond loopback although anybody who reaches the node may do everything
-    #[arg(long, env = "DLOG_INSECURE", num_args = 0..=1, default_missing_value = "true", value_name = "BOOL")]
-    #[arg(value_parser = units::switch)]
-    pub insecure: Option<bool>,
-    /// What clients' ports answer over HTTP: the API and the console, the API alone, or nothing
-    /// [default: on]
-    #[arg(long, env = "DLOG_HTTP", num_args = 0..=1, default_missing_value = "on", value_name = "on|api|off")]
-    pub http: Option<HttpMode>,
-    /// Web sites whose pages may call the HTTP API, and the addresses of reverse proxies:
-    /// SCHEME://HOST or SCHEME://HOST:PORT, separated by commas
-    #[arg(long, env = "DLOG_HTTP_ORIGINS", value_name = "LIST")]
-    pub http_origins: Option<Origins>,
-    /// A cluster of one beyond loopback takes writes only with this
-    #[arg(long, env = "DLOG_SINGLE", num_args = 0..=1, default_missing_value = "true", value_name = "BOOL")]
-    #[arg(value_parser = units::switch)]
-    pub single: Option<bool>,
-    /// Bytes that stay free on the disk: below, no records are taken [default: a twentieth of the
-    /// disk, 64MiB to 1GiB]
-    #[arg(long, env = "DLOG_DISK_RESERVE", value_name = "SIZE")]
-    pub disk_reserve: Option<String>,
-    /// A write that the disk doesn't answer for so long: leadership is handed over [default: 10s]
-    #[arg(long, env = "DLOG_DISK_STUCK_AFTER", value_name = "DURATION")]
-    pub disk_stuck_after: Option<String>,
-    /// And for so long: the process ends, with 1 [default: 60s]
-    #[arg(long, env = "DLOG_DISK_EXIT_AFTER", value_name = "DURATION")]
-    pub disk_exit_after: Option<String>,
-    /// Where these settings came from.
-    #[arg(skip)]
-    pub places: Places,
-}
 
 /// A node's settings, complete and checked.
 #[derive(Debug, Clone)]
@@ -134,8 +45,6 @@ pub struct NodeConfig {
     pub certificates: Option<Certificates>,
     /// Listening beyond loopback was asked for.
     pub insecure: bool,
-    /// What clients' listeners answer over HTTP.
-    pub http: HttpConfig,
     /// A cluster of one takes writes beyond loopback.
     pub single: bool,
     /// Bytes that stay free on the disk; `None`: a part of it.
@@ -146,6 +55,15 @@ pub struct NodeConfig {
     pub file_handles: u64,
 }
 
+/// One listener for clients.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ClientListener {
+    /// Where it listens.
+    pub listen: ListenOn,
+    /// The address at which its clients can reach the node.
+    pub advertise: String,
+}
+
 /// Bounds of `--shards`: more than this many journals on one disk only compete for its syncs.
 pub const SHARDS_MAX: u16 = 64;
 /// How long the disk may take where nobody says otherwise: longer than a cloud's disk pauses for,
@@ -154,60 +72,6 @@ pub const DISK_STALL: StallBounds =
     StallBounds { stuck_after: Duration::from_secs(10), hopeless_after: Duration::from_secs(60) };
 /// The shortest of these bounds: some ticks of the thread that looks.
 const DISK_STALL_MIN: Duration = Duration::from_millis(500);
-/// Names go into file names, metrics and command lines.
-pub const NAME_BYTES_MAX: usize = 64;
-
-impl ServeArgs {
-    /// Fills in defaults and checks. What a config file says is there already, see
-    /// [`ServeArgs::with_file`].
-    ///
-    /// # Errors
-    /// Names the setting, its value and what is allowed.
-    pub fn into_config(self) -> anyhow::Result<NodeConfig> {
-        let name = self.name.context("--name is missing: each node of a cluster has a name of its own")?;
-        let data_dir = self.data_dir.context("--data-dir is missing: where shall this node keep its data?")?;
-        let listen_on =
-            |flag, given: Option<String>, default: &str| ListenOn::resolve(flag, given.as_deref().unwrap_or(default));
-        let clients = client_listeners::pair(self.listen.as_deref(), self.advertise.as_deref())?;
-        let peer_listen = listen_on("--peer-listen", self.peer_listen, "127.0.0.1:7412")?;
-        let ops_listen = listen_on("--ops-listen", self.ops_listen, "127.0.0.1:7413")?;
-        let peer_advertise = advertised("--peer-advertise", self.peer_advertise.as_deref(), &peer_listen)?;
-        let initial_cluster = match self.initial_cluster {
-            Some(list) => parse_initial_cluster(&list)?,
-            None => BTreeMap::new(),
-        };
-        let join = self.join.map(|list| parse_join(&list)).transpose()?.unwrap_or_default();
-        let certificates = self.certs.map(|dir| Certificates::read(&dir, &name)).transpose()?;
-        let config = NodeConfig {
-            certificates,
-            name,
-            data_dir,
-            clients,
-            peer_listen,
-            peer_advertise,
-            ops_listen: Some(ops_listen),
-            initial_cluster,
-            join,
-            rack: self.rack.unwrap_or_default(),
-            cluster_name: self.cluster_name.unwrap_or_default(),
-            shards: self.shards.unwrap_or_else(default_shards),
-            auto_create_topics: None,
-            insecure: self.insecure.unwrap_or(false),
-            http: HttpConfig { mode: self.http.unwrap_or_default(), origins: self.http_origins.unwrap_or_default() },
-            single: self.single.unwrap_or(false),
-            disk_reserve: parsed("--disk-reserve", self.disk_reserve, units::size)?,
-            disk_stall: StallBounds {
-                stuck_after: parsed("--disk-stuck-after", self.disk_stuck_after, units::duration)?
-                    .unwrap_or(DISK_STALL.stuck_after),
-                hopeless_after: parsed("--disk-exit-after", self.disk_exit_after, units::duration)?
-                    .unwrap_or(DISK_STALL.hopeless_after),
-            },
-            file_handles: process::max_fds().unwrap_or(u64::MAX),
-        };
-        config.validate()?;
-        Ok(config)
-    }
-}
 
 impl NodeConfig {
     /// Who gets how many of its file handles.
@@ -223,10 +87,10 @@ impl NodeConfig {
     /// # Errors
     /// The setting, its value and the allowed range.
     pub fn validate(&self) -> anyhow::Result<()> {
-        check_name("--name", &self.name)?;
+        check_name("--name", &self.name).map_err(anyhow::Error::msg)?;
         for (flag, value) in [("--rack", &self.rack), ("--cluster-name", &self.cluster_name)] {
             if !value.is_empty() {
-                check_name(flag, value)?;
+                check_name(flag, value).map_err(anyhow::Error::msg)?;
             }
         }
         ensure!(
@@ -285,189 +149,5 @@ impl NodeConfig {
     /// Whether any client listener can be reached from another machine.
     pub fn beyond_loopback(&self) -> bool {
         self.clients.iter().any(|client| client.listen.beyond_loopback().is_some())
-    }
-}
-
-/// A number of shards, or what is allowed.
-fn parse_shards(text: &str) -> Result<u16, String> {
-    let number = text.parse().ok().filter(|number| (1..=SHARDS_MAX).contains(number));
-    number.ok_or_else(|| format!("it must be a number from 1 to {SHARDS_MAX}"))
-}
-
-/// A value with a unit, or what is allowed.
-fn parsed<T>(flag: &str, text: Option<String>, parse: fn(&str) -> Result<T, String>) -> anyhow::Result<Option<T>> {
-    let value = text.map(|text| parse(&text).map_err(|allowed| anyhow::anyhow!("{flag}: {allowed}")));
-    value.transpose()
-}
-
-fn default_shards() -> u16 {
-    let cores = std::thread::available_parallelism().map_or(1, |n| n.get());
-    u16::try_from(cores / 4).unwrap_or(SHARDS_MAX).clamp(1, SHARDS_MAX)
-}
-
-fn check_name(flag: &str, name: &str) -> anyhow::Result<()> {
-    let good = |c: char| c.is_ascii_alphanumeric() || "._-".contains(c);
-    ensure!(
-        !name.is_empty() && name.len() <= NAME_BYTES_MAX && name.chars().all(good),
-        "{flag} is {name:?}; allowed are 1 to {NAME_BYTES_MAX} of the characters A-Z a-z 0-9 . _ -"
-    );
-    Ok(())
-}
-
-fn advertised(flag: &str, given: Option<&str>, listen: &ListenOn) -> anyhow::Result<String> {
-    match given {
-        Some(text) => {
-            check_host_port(flag, text)?;
-            Ok(text.to_string())
-        }
-        None if listen.addresses().iter().any(|address| address.ip().is_unspecified()) => {
-            bail!(
-                "listening on {listen} needs {flag} HOST:PORT, one for each listener: others can't connect to a wildcard address"
-            )
-        }
-        None => Ok(listen.advertised()),
-    }
-}
-
-/// Checks the form of an address that may name a host which doesn't resolve yet.
-fn check_host_port(flag: &str, text: &str) -> anyhow::Result<()> {
-    let port = text.rsplit_once(':').and_then(|(host, port)| (!host.is_empty()).then_some(port)?.parse::<u16>().ok());
-    ensure!(port.is_some_and(|p| p > 0), "{flag} is {text:?}; it must be HOST:PORT with a port from 1 to 65535");
-    Ok(())
-}
-
-/// Parses `n1=HOST:PORT,n2=…`.
-///
-/// # Errors
-/// The part that is wrong: no `=`, a bad name, a bad address, or a name or address given twice.
-pub fn parse_initial_cluster(list: &str) -> anyhow::Result<BTreeMap<String, String>> {
-    let mut nodes = BTreeMap::new();
-    for part in list.split(',').map(str::trim).filter(|p| !p.is_empty()) {
-        let Some((name, address)) = part.split_once('=') else {
-            bail!("--initial-cluster has {part:?}; each part must be NAME=HOST:PEERPORT");
-        };
-        check_name("a name in --initial-cluster", name)?;
-        check_host_port("an address in --initial-cluster", address)?;
-        ensure!(!nodes.values().any(|a| a == address), "--initial-cluster gives the address {address} to two nodes");
-        ensure!(
-            nodes.insert(name.to_string(), address.to_string()).is_none(),
-            "--initial-cluster names {name} twice: two nodes can't share a name"
-        );
-    }
-    ensure!(!nodes.is_empty(), "--initial-cluster is empty; it must be NAME=HOST:PEERPORT,…");
-    Ok(nodes)
-}
-
-/// Parses `HOST:PEERPORT,…`.
-fn parse_join(list: &str) -> anyhow::Result<Vec<String>> {
-    let parts = list.split(',').map(str::trim).filter(|part| !part.is_empty());
-    let addresses: Vec<String> = parts.map(str::to_string).collect();
-    for address in &addresses {
-        check_host_port("an address in --join", address)?;
-    }
-    ensure!(!addresses.is_empty(), "--join is empty; it must be HOST:PEERPORT,… of nodes of the cluster");
-    Ok(addresses)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    fn args() -> ServeArgs {
-        ServeArgs { name: Some("n1".into()), data_dir: Some("d".into()), shards: Some(1), ..ServeArgs::default() }
-    }
-
-    fn one(address: &str) -> Option<Vec<String>> {
-        Some(vec![address.into()])
-    }
-
-    #[test]
-    fn defaults_are_loopback() {
-        let config = args().into_config().expect("valid");
-        let [clients] = &config.clients[..] else { panic!("one listener") };
-        assert_eq!(
-            (clients.listen.to_string().as_str(), clients.advertise.as_str()),
-            ("127.0.0.1:7411", "127.0.0.1:7411")
-        );
-        assert_eq!(config.peer_advertise, "127.0.0.1:7412");
-        assert!(config.initial_cluster.is_empty() && config.join.is_empty(), "a cluster of one");
-    }
-
-    #[test]
-    fn beyond_loopback_needs_insecure() {
-        let open = || ServeArgs { listen: one("0.0.0.0:7411"), advertise: one("db1:7411"), ..args() };
-        let error = open().into_config().expect_err("refused").to_string();
-        assert!(error.contains("--insecure"), "{error}");
-        assert!(ServeArgs { insecure: Some(true), ..open() }.into_config().is_ok());
-    }
-
-    #[test]
-    fn a_wildcard_needs_an_advertised_address() {
-        let wild = ServeArgs { listen: one("0.0.0.0:7411"), insecure: Some(true), ..args() };
-        assert!(wild.into_config().expect_err("refused").to_string().contains("--advertise"));
-    }
-
-    #[test]
-    fn the_list_names_each_node_once() {
-        assert_eq!(parse_initial_cluster("a=h:1,b=h:2").expect("valid").len(), 2);
-        for (list, says) in [
-            ("a=h:1,a=h:2", "twice"),
-            ("a=h:1,b=h:1", "two nodes"),
-            ("a", "NAME=HOST"),
-            ("a=h", "HOST:PORT"),
-            ("", "empty"),
-        ] {
-            let error = parse_initial_cluster(list).expect_err(list).to_string();
-            assert!(error.contains(says), "{list}: {error}");
-        }
-        let other = ServeArgs { initial_cluster: Some("x=h:1".into()), ..args() };
-        assert!(other.into_config().expect_err("refused").to_string().contains("doesn't list this node"));
-    }
-
-    #[test]
-    fn a_node_joins_a_cluster_or_forms_one() {
-        let join = |list: &str| ServeArgs { join: Some(list.into()), ..args() };
-        assert_eq!(join("a:1, b:2").into_config().expect("valid").join, ["a:1", "b:2"]);
-        for (args, says) in [
-            (join("a"), "--join"),
-            (join(","), "--join is empty"),
-            (ServeArgs { initial_cluster: Some("n1=h:1".into()), ..join("a:1") }, "only one of them"),
-        ] {
-            let error = args.into_config().expect_err(says).to_string();
-            assert!(error.contains(says), "{error}");
-        }
-    }
-
-    #[test]
-    fn nonsense_is_refused_by_name() {
-        for (bad, flag) in [
-            (ServeArgs { name: Some("a b".into()), ..args() }, "--name"),
-            (ServeArgs { shards: Some(0), ..args() }, "--shards"),
-            (ServeArgs { listen: one("nonsense"), ..args() }, "--listen"),
-            (ServeArgs { peer_listen: Some("127.0.0.1:7411".into()), ..args() }, "two listeners"),
-            (ServeArgs { rack: Some("r/1".into()), ..args() }, "--rack"),
-            (ServeArgs { disk_reserve: Some("much".into()), ..args() }, "--disk-reserve"),
-            (ServeArgs { disk_stuck_after: Some("1ms".into()), ..args() }, "--disk-stuck-after"),
-            (ServeArgs { disk_exit_after: Some("5s".into()), ..args() }, "--disk-exit-after"),
-        ] {
-            let error = format!("{:#}", bad.into_config().expect_err(flag));
-            assert!(error.contains(flag), "{error}");
-        }
-    }
-
-    #[test]
-    fn every_flag_has_its_variable_and_its_key() {
-        use clap::Args as _;
-        let command = ServeArgs::augment_args(clap::Command::new("serve"));
-        for argument in command.get_arguments() {
-            let flag = argument.get_long().expect("every setting has a long flag");
-            let key = flag.replace('-', "_");
-            let variable = argument.get_env().expect("every flag has a variable").to_string_lossy().into_owned();
-            assert_eq!(variable, format!("DLOG_{}", key.to_uppercase()));
-            assert!(
-                !variable.starts_with("DLOG_PORT") && !variable.starts_with("DLOG_SERVICE"),
-                "those are Kubernetes'"
-            );
-        }
     }
 }

@@ -1,7 +1,6 @@
 //! Exit codes, a contract with scripts and supervisors.
 
 use dlog_core::error::{ErrorCode, ErrorDetail, Outcome};
-use dlog_storage::StorageError;
 use std::process::ExitCode;
 
 /// How a verb ends.
@@ -47,11 +46,6 @@ impl ExitError {
     pub fn usage(message: impl Into<String>) -> anyhow::Error {
         ExitError { exit: Exit::Usage, message: message.into() }.into()
     }
-
-    /// The data directory needs an operator.
-    pub fn needs_operator(message: impl Into<String>) -> anyhow::Error {
-        ExitError { exit: Exit::NeedsOperator, message: message.into() }.into()
-    }
 }
 
 impl Exit {
@@ -60,9 +54,6 @@ impl Exit {
         for cause in error.chain() {
             if let Some(known) = cause.downcast_ref::<ExitError>() {
                 return known.exit;
-            }
-            if let Some(StorageError::NeedsOperator { .. }) = cause.downcast_ref() {
-                return Exit::NeedsOperator;
             }
             if let Some(detail) = cause.downcast_ref::<ErrorDetail>() {
                 return Exit::of_detail(detail);

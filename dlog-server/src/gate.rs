@@ -38,9 +38,6 @@ use std::time::Duration;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
-/// The pause before a refused login is answered, so that clients that try for ever cost little.
-pub const REFUSAL_DELAY: Duration = Duration::from_millis(100);
-
 /// Whether callers need a login.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Mode {

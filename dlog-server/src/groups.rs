@@ -4,39 +4,46 @@ pub mod coordinator;
 pub mod finding;
 pub mod lag;
 pub mod states;
-#[cfg(test)]
-pub(crate) mod testing;
+pub mod testing;
 pub mod unread;
 
 use crate::context::NodeContext;
-use crate::gate::Caller;
-use crate::service::cluster::metadata::Metadata;
-use crate::service::lookup;
 use coordinator::{Asked, Task, Waiting};
 use dlog_core::error::{ErrorCode, ErrorDetail, Stage};
-use dlog_core::limits::{COORDINATOR_TOPIC, COORDINATORS};
+use dlog_core::limits::COORDINATORS;
 use dlog_core::{LogId, PartitionIndex, ReplicaId, Term};
 use dlog_groups::request::Listed;
 use dlog_groups::{Answer, GroupError, Request, coordinator_of};
-use dlog_replication::Catalogue;
-use dlog_replication::command::{CommandBody, CreateCoordinators};
-use lag::TopicLag;
 use states::States;
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 use tokio::sync::{mpsc, oneshot};
 use tokio::task::JoinSet;
-use tokio::time::Instant;
 
 /// The coordinators on this node. Each runs while the node leads its log.
 ///
 /// Invariant: there is at most one task for a replica.
 pub struct Groups {
-    states: States,
+    pub(crate) states: States,
     queues: Mutex<BTreeMap<ReplicaId, mpsc::UnboundedSender<Asked>>>,
     /// For each log, the term in which this node led it and caught up with group 0.
-    caught_up: Mutex<BTreeMap<LogId, Term>>,
-    lags: Mutex<Arc<Vec<TopicLag>>>,
+    pub(crate) caught_up: Mutex<BTreeMap<LogId, Term>>,
+    pub(crate) lags: Mutex<Arc<Vec<TopicLag>>>,
+}
+
+/// The lag of a group in a topic.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct TopicLag {
+    pub group: String,
+    pub topic: String,
+    /// Records that the group has yet to read, in all partitions together.
+    pub records: u64,
+    /// The time stamp of the oldest unread batch, in milliseconds since the Unix epoch.
+    pub since_ms: Option<i64>,
+    /// Records that were deleted before the group read them.
+    pub lost: u64,
+    /// Whether some partitions are missing in the numbers, because their leaders didn't answer.
+    pub is_partial: bool,
 }
 
 /// The log of the coordinator with this number.
@@ -55,28 +62,13 @@ impl Groups {
         Arc::clone(&self.lags.lock().expect("no holder panics"))
     }
 
-    /// Sends a request to a group's coordinator, if that is on this node.
+    /// Like [`NodeContext::ask_group`], for a coordinator by its number.
     ///
     /// # Errors
-    /// `not_leader` with a hint if another node coordinates the group, `no_leader` while no node
-    /// does. The request can be repeated in both cases. The inner result is the coordinator's
-    /// answer.
-    pub async fn ask(
-        &self,
-        context: &Arc<NodeContext>,
-        group: &str,
-        request: Request,
-    ) -> Result<Result<Answer, GroupError>, ErrorDetail> {
-        self.ask_number(context, coordinator_of(group), request).await
-    }
-
-    /// Like [`Groups::ask`], for a coordinator by its number.
-    ///
-    /// # Errors
-    /// As [`Groups::ask`].
+    /// As [`NodeContext::ask_group`].
     pub async fn ask_number(
         &self,
-        context: &Arc<NodeContext>,
+        context: &NodeContext,
         coordinator: u32,
         request: Request,
     ) -> Result<Result<Answer, GroupError>, ErrorDetail> {
@@ -108,8 +100,8 @@ impl Groups {
 
     /// The queue of the coordinator of a log that this node leads. The first request starts its
     /// task.
-    fn queue(&self, context: &Arc<NodeContext>, log: LogId) -> Result<mpsc::UnboundedSender<Asked>, ErrorDetail> {
-        let (handle, _) = lookup::leading_replica(context, log)?;
+    fn queue(&self, context: &NodeContext, log: LogId) -> Result<mpsc::UnboundedSender<Asked>, ErrorDetail> {
+        let (handle, _) = context.leading_replica(log)?;
         let mut queues = self.queues.lock().expect("no holder panics");
         queues.retain(|_, queue| !queue.is_closed());
         if let Some(queue) = queues.get(&handle.replica) {
@@ -129,50 +121,19 @@ impl Groups {
     }
 }
 
-/// The catalogue by which a group's coordinator translates between names and ids of topics.
-///
-/// A new coordinator may know less than the one before, above all just after its start. It would
-/// miss the positions of new topics, or take a deleted topic for its successor. So it catches up
-/// once in each term, and again if `is_enough` misses something.
-///
-/// # Errors
-/// As [`Groups::ask`], and `no_leader` if group 0 doesn't answer.
-pub async fn catalogue_for(
-    context: &NodeContext,
-    metadata: &Metadata,
-    group: &str,
-    is_enough: impl FnOnce(&Catalogue) -> bool,
-) -> Result<Arc<Catalogue>, ErrorDetail> {
-    let log = log_of(coordinator_of(group));
-    let caught_up = || context.groups.caught_up.lock().expect("no holder panics");
-    let mut is_enough = is_enough(&context.catalogue());
-    // The term can change during the wait.
-    loop {
-        let term = lookup::leading_replica(context, log)?.1.term;
-        if is_enough && caught_up().get(&log) == Some(&term) {
-            return Ok(context.catalogue());
-        }
-        let done = metadata.catch_up(Instant::now()).await;
-        done.map_err(|error| ErrorDetail::rejected(ErrorCode::NoLeader, Stage::Service, error.message))?;
-        caught_up().insert(log, term);
-        is_enough = true;
-    }
-}
-
-/// Creates the topic `__coordinator` if it doesn't exist. The first client that needs a coordinator
-/// causes this.
-///
-/// # Errors
-/// `unsupported` while some node's version doesn't know that topic, and the errors of group 0.
-pub async fn prepare(context: &Arc<NodeContext>) -> Result<(), ErrorDetail> {
-    if context.catalogue().topic_by_name(COORDINATOR_TOPIC).is_none() {
-        let body = CommandBody::CreateCoordinators(CreateCoordinators {});
-        crate::service::admin::execute(context, &Caller::node(&context.gate), None, body).await?;
-    }
-    Ok(())
-}
-
 /// The partition of the topic `__coordinator` that stores a group.
 pub fn partition_of(group: &str) -> PartitionIndex {
     PartitionIndex(coordinator_of(group))
+}
+
+impl NodeContext {
+    /// Sends a request to a group's coordinator, if that is on this node.
+    ///
+    /// # Errors
+    /// `not_leader` with a hint if another node coordinates the group, `no_leader` while no node
+    /// does. The request can be repeated in both cases. The inner result is the coordinator's
+    /// answer.
+    pub async fn ask_group(&self, group: &str, request: Request) -> Result<Result<Answer, GroupError>, ErrorDetail> {
+        self.groups.ask_number(self, coordinator_of(group), request).await
+    }
 }

@@ -1,9 +1,10 @@
 //! HTTP on the port for clients. It serves `curl`, browsers ([`console`]) and programs without a
-//! client library. [`guard`] checks a request, [`callers`] finds who sent it, and [`routes`] finds
-//! its call. The answer comes from a dlog client of the caller, so the gateway can do nothing that
-//! the caller can't.
+//! client library. [`guard`] checks a request, an [`Authenticator`] finds who sent it, and
+//! [`routes`] finds its call. The answer comes from a dlog client of the caller, so the gateway can
+//! do nothing that the caller can't.
 
 mod answer;
+pub mod authenticator;
 mod body;
 mod callers;
 mod cluster;
@@ -29,15 +30,15 @@ mod write;
 
 pub use connection::{begins_request, serve};
 
-use crate::config::{HttpConfig, HttpMode};
-use crate::context::NodeContext;
+use crate::config::http::{HttpConfig, HttpMode};
 use crate::memory::Memory;
-use crate::service::listener::ConnectionInfo;
 use answer::Answered;
+use authenticator::Authenticator;
 use bytes::Bytes;
-use callers::{Caller, Callers};
-use dlog_client::{Client, ClusterId, Error, Token};
+use callers::Callers;
+use dlog_client::{Client, ClientOptions, ClusterId, Error};
 use dlog_core::error::ErrorCode;
+use dlog_core::limits::LOGIN_REFUSAL_DELAY;
 use dlog_protocol::token::NotAToken;
 use guard::Guard;
 use problem::Problem;
@@ -65,11 +66,30 @@ const UNPACKERS_MAX: usize = 2;
 /// The longest time for one request to the cluster.
 const TIMEOUT: Duration = Duration::from_secs(10);
 
+/// Returns the cluster's feature level.
+type Level = Box<dyn Fn() -> u32 + Send + Sync>;
+
+/// The node in which a gateway runs.
+pub struct Host {
+    /// Where the gateway's clients reach it.
+    pub address: String,
+    /// The addresses under which browsers know it.
+    pub advertised: Vec<String>,
+    pub cluster: ClusterId,
+    pub cluster_name: String,
+    pub level: Level,
+    pub memory: Arc<Memory>,
+    /// Ends the gateway's streams when it is cancelled.
+    pub closing: CancellationToken,
+}
+
 /// Answers the HTTP requests of all connections.
 pub struct Gateway {
     mode: HttpMode,
     guard: Guard,
     callers: Callers,
+    /// The feature level of everything that may get a caller's next request.
+    level: Level,
     cookie: Cookie,
     cluster_name: String,
     closing: CancellationToken,
@@ -82,29 +102,24 @@ pub struct Gateway {
 }
 
 impl Gateway {
-    /// Creates the gateway of a running node. Its streams end once `closing` is cancelled.
-    pub fn of_node(context: &NodeContext, closing: CancellationToken) -> Gateway {
-        let names: Vec<&str> = context.config.clients.iter().map(|listener| &*listener.advertise).collect();
-        let HttpConfig { mode, origins } = &context.config.http;
-        let cookie = Cookie::of_cluster(ClusterId(context.identity.cluster.0));
-        let gateway = Gateway::new(Callers::of_node(context), cookie, context.config.cluster_name.clone());
-        Gateway {
-            mode: *mode,
-            guard: Guard::new(origins, &names),
-            closing,
-            memory: Arc::clone(&context.memory),
-            ..gateway
-        }
+    /// Creates the gateway of a running node.
+    pub fn of_node(host: Host, HttpConfig { mode, origins }: &HttpConfig) -> Gateway {
+        let Host { address, advertised, cluster, cluster_name, level, memory, closing } = host;
+        let mut options = ClientOptions::new([address]).with_timeout(TIMEOUT);
+        options.cluster_id = Some(cluster);
+        let callers = Callers::new(Client::lazy(options.clone(), None).expect("it has a server"), Some(options));
+        let guard = Guard::new(origins, &Vec::from_iter(advertised.iter().map(String::as_str)));
+        let gateway = Gateway::new(callers, Cookie::of_cluster(cluster), cluster_name);
+        Gateway { mode: *mode, guard, level, closing, memory, ..gateway }
     }
 
-    /// Creates the gateway of `dlog console` at this port. It acts as `client` for whoever knows
-    /// `secret`.
+    /// Creates the gateway of `dlog console` at this port, which acts as `client`.
     ///
     /// # Errors
     /// If the cluster doesn't answer.
-    pub async fn of_client(client: Client, port: u16, secret: &Token) -> Result<Gateway, Error> {
+    pub async fn of_client(client: Client, port: u16) -> Result<Gateway, Error> {
         let name = client.admin().metadata(&[], false).await?.cluster_name;
-        Ok(Gateway::new(Callers::Console(secret.hash(), Caller::new(client)), Cookie::of_console(port), name))
+        Ok(Gateway::new(Callers::new(client, None), Cookie::of_console(port), name))
     }
 
     fn new(callers: Callers, cookie: Cookie, cluster_name: String) -> Gateway {
@@ -113,6 +128,7 @@ impl Gateway {
             mode: HttpMode::On,
             guard: Guard::default(),
             callers,
+            level: Box::new(|| u32::MAX),
             cookie,
             cluster_name,
             closing: CancellationToken::new(),
@@ -125,10 +141,10 @@ impl Gateway {
         }
     }
 
-    async fn handle(self: &Arc<Gateway>, connection: &ConnectionInfo, head: &Parts, body: Body) -> Answered {
-        let is_open = self.callers.are_open();
+    async fn handle(self: &Arc<Gateway>, authenticator: &dyn Authenticator, head: &Parts, body: Body) -> Answered {
+        let is_open = authenticator.is_open();
         if is_open {
-            connection.settle();
+            authenticator.admitted();
         }
         let switched_off = |text| Err(Problem::new(StatusCode::NOT_FOUND, ErrorCode::Unsupported, text));
         match (self.mode, console::answer(&head.method, head.uri.path(), &head.headers)) {
@@ -150,23 +166,31 @@ impl Gateway {
             // A proxy may have a login of its own in that header.
             token = self.cookie.read(head).or(token);
         }
-        let caller = self.callers.find(connection, token).await?;
-        connection.settle();
-        route.run(Call::new(Arc::clone(self), caller, names, head, body)?).await
+        let found = authenticator.authenticate(token).map_err(Error::new).and_then(|who| self.callers.find(who));
+        if found.is_err() {
+            tokio::time::sleep(LOGIN_REFUSAL_DELAY).await;
+        }
+        let caller = found?;
+        authenticator.admitted();
+        route.run(Call::new(Arc::clone(self), caller, is_open, names, head, body)?).await
     }
 }
 
 /// Answers one request of any HTTP version. `gateway` is `None` until the node runs.
-pub async fn answer<B>(gateway: Option<Arc<Gateway>>, connection: ConnectionInfo, request: Request<B>) -> Response<Body>
+pub async fn answer<B>(
+    gateway: Option<Arc<Gateway>>,
+    authenticator: Arc<dyn Authenticator>,
+    request: Request<B>,
+) -> Response<Body>
 where
     B: hyper::body::Body<Data = Bytes> + Send + 'static,
     B::Error: Into<StdError>,
 {
     let (head, body) = request.map(Body::new).into_parts();
-    let answered = match (connection.refused.as_deref(), &gateway) {
+    let answered = match (authenticator.refusal(), &gateway) {
         (Some(why), _) => Err(Problem::unavailable(why)),
         (None, None) => Err(Problem::unavailable("the node is still starting")),
-        (None, Some(gateway)) => gateway.handle(&connection, &head, body).await,
+        (None, Some(gateway)) => gateway.handle(&*authenticator, &head, body).await,
     };
     let mut answer = answered.unwrap_or_else(Problem::into_answer);
     let Some(gateway) = gateway else { return answer.into_response(&head, None).await };

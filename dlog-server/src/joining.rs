@@ -8,9 +8,9 @@
 
 use crate::bootstrap::{self, BootstrapState};
 use crate::config::NodeConfig;
-use crate::exit::ExitError;
 use crate::peer::pool::endpoint;
 use crate::readiness::Readiness;
+use crate::service::errors::StartError;
 use anyhow::{bail, ensure};
 use dlog_core::error::{ErrorCode, ErrorDetail, Outcome, Stage};
 use dlog_core::{BootstrapMember, NodeId};
@@ -123,7 +123,7 @@ async fn ask_to_join(config: &NodeConfig, identity: &Identity, address: &str) ->
 fn refused(config: &NodeConfig, address: &str, error: &ErrorDetail) -> anyhow::Error {
     let message = format!("the cluster at {address} doesn't let node {} in: {}", config.name, error.message);
     match error.code {
-        ErrorCode::UnsafeRefused => ExitError::needs_operator(message),
+        ErrorCode::UnsafeRefused => StartError::needs_operator(message),
         _ => anyhow::anyhow!(message),
     }
 }
@@ -165,7 +165,7 @@ pub async fn check_cluster(
         }
         _ => "",
     };
-    Err(ExitError::needs_operator(format!(
+    Err(StartError::needs_operator(format!(
         "the data directory {} belongs to cluster {}{alone}; {} belongs to cluster {other}. Use an empty directory to join that \
          one, or leave --join out to go on in the old one",
         config.data_dir.display(),
@@ -177,7 +177,6 @@ pub async fn check_cluster(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::exit::Exit;
     use dlog_protocol::v1;
 
     fn answer() -> JoinResponse {
@@ -207,15 +206,9 @@ mod tests {
 
     #[test]
     fn a_taken_name_needs_an_operator_and_a_wrong_one_a_correction() {
-        let args = crate::config::ServeArgs {
-            name: Some("n4".into()),
-            data_dir: Some("d".into()),
-            join: Some("h:1".into()),
-            ..Default::default()
-        };
-        let config = args.into_config().expect("valid");
-        let exit = |code| Exit::of_error(&refused(&config, "h:1", &ErrorDetail::rejected(code, Stage::Apply, "why")));
-        assert_eq!(exit(ErrorCode::UnsafeRefused), Exit::NeedsOperator);
-        assert_eq!(exit(ErrorCode::InvalidArgument), Exit::Failed);
+        let config = crate::testing::config("d".as_ref());
+        let error = |code| refused(&config, "h:1", &ErrorDetail::rejected(code, Stage::Apply, "why"));
+        assert!(matches!(error(ErrorCode::UnsafeRefused).downcast_ref(), Some(StartError::NeedsOperator(_))));
+        assert!(!error(ErrorCode::InvalidArgument).is::<StartError>());
     }
 }

@@ -50,7 +50,6 @@ use crate::context::NodeContext;
 use crate::gate::{Caller, Direction, Need, Operation};
 use crate::replicas::ReplicaHandle;
 use crate::service::cluster::metadata::Metadata;
-use crate::service::log::LogService;
 use crate::service::lookup;
 use budget::Budget;
 use dlog_core::error::ErrorDetail;
@@ -61,11 +60,14 @@ use kafka_protocol::ResponseError;
 use kafka_protocol::messages::{ApiKey, TopicName};
 use kafka_protocol::protocol::StrBytes;
 use std::sync::Arc;
+use tokio_util::sync::CancellationToken;
 
 /// Answers the requests of Kafka clients on a running node. Clones share all state.
 #[derive(Clone)]
 pub struct Broker {
-    log: LogService,
+    context: Arc<NodeContext>,
+    /// Cancelled when the listener closes, so that waiting requests end.
+    closing: CancellationToken,
     metadata: Arc<Metadata>,
     /// The memory of the request that it answers. A connection sets this in its own clone.
     budget: Budget,
@@ -75,13 +77,13 @@ pub struct Broker {
 
 impl Broker {
     /// Creates the broker of one listener.
-    pub fn new(log: LogService, metadata: Arc<Metadata>) -> Broker {
-        let budget = Budget::new(log.context.memory.requests.reservation());
-        Broker { caller: Caller::stranger(&log.context.gate), log, metadata, budget }
+    pub fn new(context: Arc<NodeContext>, metadata: Arc<Metadata>, closing: CancellationToken) -> Broker {
+        let budget = Budget::new(context.memory().requests.reservation());
+        Broker { caller: Caller::stranger(context.gate()), context, closing, metadata, budget }
     }
 
     fn context(&self) -> &Arc<NodeContext> {
-        &self.log.context
+        &self.context
     }
 
     /// Returns this node's replica of a partition and its term, if it leads and the caller may do
@@ -102,7 +104,7 @@ impl Broker {
         let catalogue = context.catalogue();
         let found = lookup::topic_for(&self.caller, operation, &catalogue, &TopicRef::Name(name))
             .and_then(|topic| lookup::partition(&catalogue, topic, index))
-            .and_then(|partition| lookup::leading_replica(context, partition.log));
+            .and_then(|partition| context.leading_replica(partition.log));
         let (replica, progress) = found.map_err(|error| self.number(&error))?;
         match fetch::wrong_epoch(epoch, progress.term) {
             Some(error) => Err(error.code()),
@@ -125,7 +127,7 @@ impl Broker {
 
     /// Counts an error that a client gets, and returns Kafka's code for it.
     fn number(&self, error: &ErrorDetail) -> i16 {
-        self.context().metrics.error(error.code);
+        self.context().metrics().error(error.code);
         errors::number(error)
     }
 
@@ -138,6 +140,6 @@ impl Broker {
 
     /// Counts an error that a client gets. The code 0 is no error.
     fn count_error(&self, key: ApiKey, error: i16) {
-        self.context().metrics.kafka.error(key, error);
+        seen::count_error(&self.context().metrics().kafka, key, error);
     }
 }

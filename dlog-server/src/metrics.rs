@@ -3,21 +3,24 @@
 //!
 //! Writing is a few relaxed atomic additions for each batch, journal group or connection, never for
 //! a record, and never a lock. States (leaders, offsets, queues, sizes) are not counted here:
-//! [`page`] reads them when it is requested.
+//! the page reads them when it is requested.
 
+pub mod connections;
 pub mod families;
 pub mod histogram;
+pub mod kafka;
 pub mod page;
 pub mod process;
 pub mod recent;
 pub mod render;
+pub mod sampling;
 
-use crate::kafka::seen::Seen;
-use crate::service::listener::limiter::ConnectionStats;
+use crate::metrics::connections::ConnectionStats;
 use dlog_core::error::ErrorCode;
 use dlog_protocol::Acks;
 use dlog_shard::Work;
 use histogram::Histogram;
+use kafka::KafkaStats;
 use recent::Recent;
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -117,7 +120,7 @@ pub struct Metrics {
     pub compared_ranges: Count,
     pub connections: ConnectionCounts,
     /// Kafka's clients.
-    pub kafka: Seen,
+    pub kafka: KafkaStats,
     /// The last hour.
     pub recent: Recent,
     /// The permits for consume streams. Set once clients are served.
@@ -129,6 +132,12 @@ pub struct Metrics {
 
 impl Default for Metrics {
     fn default() -> Metrics {
+        Metrics::new(KafkaStats::default())
+    }
+}
+
+impl Metrics {
+    pub fn new(kafka: KafkaStats) -> Metrics {
         Metrics {
             ack: std::array::from_fn(|_| Histogram::of_durations()),
             append: Histogram::of_durations(),
@@ -147,7 +156,7 @@ impl Default for Metrics {
             scrub_passes: Count::default(),
             compared_ranges: Count::default(),
             connections: ConnectionCounts::default(),
-            kafka: Seen::default(),
+            kafka,
             recent: Recent::default(),
             consumers: OnceLock::new(),
             // One series is always there, so that a query finds the metric.

@@ -1,5 +1,5 @@
-//! One node from start to stop: lock, identity, cluster, shards, peers, services, in that order,
-//! and back.
+//! A node from start to stop: lock, identity, cluster, shards, peers and tasks, in that order, and
+//! back. Its caller runs the listeners.
 
 mod engine;
 mod exposure;
@@ -7,29 +7,27 @@ mod formation;
 mod leaders;
 pub mod notify;
 
-use crate::clock::{Clock, agreement};
+use crate::clock::{Clock, comparison};
 use crate::compare;
-use crate::config::{ClientListener, NodeConfig};
+use crate::config::NodeConfig;
 use crate::context::NodeContext;
 use crate::gate::{Gate, keeping};
 use crate::groups::{Groups, lag};
-use crate::listen_on::ListenOn;
 use crate::memory::Memory;
 use crate::metadata::group_zero::GroupZero;
 use crate::metadata::reconciler::Reconciler;
 use crate::metadata::{confirmations, leadership, planner, registration, upgrade, voters};
 use crate::metrics::page::Page;
-use crate::metrics::{Metrics, recent};
+use crate::metrics::{Metrics, sampling};
 use crate::peer::address_book::AddressBook;
 use crate::peer::arrivals::Arrivals;
 use crate::peer::hello::HelloCheck;
 use crate::peer::outbox::{Outboxes, Priority};
 use crate::peer::outgoing::Outgoing;
 use crate::peer::pool::PeerPool;
-use crate::peer::service::{Formed, Greeter};
+use crate::peer::service::{Formed, Greeter, PeerApi};
 use crate::readiness::{Readiness, Running};
 use crate::shard::inbox::{Inbox, ShardMessage};
-use crate::{ops, service};
 use anyhow::Context;
 use dlog_core::{NodeId, limits};
 use dlog_replication::PeerTable;
@@ -37,10 +35,9 @@ use dlog_storage::{DirectoryLock, Identity, OsDisk, boots};
 use engine::{Engine, EngineThreads};
 use formation::Formation;
 use std::os::unix::fs::DirBuilderExt;
-use std::sync::Arc;
 use std::sync::atomic::Ordering;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
-use tokio::net::TcpListener;
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
 
@@ -60,34 +57,67 @@ const HANDLES_WANTED: u64 = limits::CONNECTIONS_MAX as u64 + 4096;
 pub struct Node {
     context: Arc<NodeContext>,
     registered: watch::Receiver<bool>,
-    shutdown: watch::Sender<bool>,
     tasks: Vec<JoinHandle<()>>,
-    listeners: Vec<JoinHandle<anyhow::Result<()>>>,
     threads: EngineThreads,
     outboxes: Arc<Outboxes>,
     hello: Arc<HelloCheck>,
     _lock: DirectoryLock,
 }
 
-impl Node {
-    /// Starts a node: returns once it runs. Its ports answer from the first moment, and say what
-    /// the node waits for. It may accept writes only later, see [`Node::ready`].
+/// A node that has locked its directory and doesn't run yet. Listeners can already say what it
+/// waits for.
+pub struct Starting {
+    /// The caller enters the real addresses once its listeners are bound.
+    pub config: NodeConfig,
+    pub metrics: Arc<Metrics>,
+    pub readiness: Arc<Readiness>,
+    pub gate: Arc<Gate>,
+    clock: Clock,
+    lock: DirectoryLock,
+}
+
+impl Starting {
+    /// Checks the settings, and locks the data directory.
     ///
     /// # Errors
-    /// Why it can't start, and what to do. A directory that needs an operator has an error type of
-    /// its own.
-    pub async fn start(mut config: NodeConfig) -> anyhow::Result<Node> {
+    /// Why the node can't start, and what to do.
+    pub fn new(config: NodeConfig, metrics: Metrics) -> anyhow::Result<Starting> {
         config.validate()?;
-        let lock = prepare(&config)?;
-        let (clock, metrics, readiness) = (Clock::start(), Arc::<Metrics>::default(), Arc::<Readiness>::default());
-        let ((shutdown, shutdown_seen), gate) = (watch::channel(false), Gate::new(config.certificates.clone()));
-        let (mut listeners, peer_listeners) =
-            open_ports(&mut config, clock, &metrics, &readiness, &gate, &shutdown_seen).await?;
+        let (lock, gate) = (prepare(&config)?, Gate::new(config.certificates.clone()));
+        Ok(Starting {
+            config,
+            metrics: Arc::new(metrics),
+            readiness: Arc::default(),
+            gate,
+            clock: Clock::start(),
+            lock,
+        })
+    }
+
+    /// The source of `/metrics`.
+    pub fn metrics_page(&self) -> Page {
+        Page {
+            readiness: Arc::clone(&self.readiness),
+            clock: self.clock,
+            metrics: Arc::clone(&self.metrics),
+            data_dir: self.config.data_dir.clone(),
+            gate: Arc::clone(&self.gate),
+            beyond_loopback: self.config.beyond_loopback(),
+        }
+    }
+
+    /// Returns once the node runs. It may accept writes only later, see [`Node::ready`].
+    /// `serve_peers` must start to answer other nodes, since a new cluster is formed with them.
+    ///
+    /// # Errors
+    /// Why the node can't start, and what to do. Some reasons are a
+    /// [`StartError`](crate::service::errors::StartError).
+    pub async fn run(self, serve_peers: impl FnOnce(PeerApi)) -> anyhow::Result<Node> {
+        let Starting { config, metrics, readiness, gate, clock, lock } = self;
         let disk = OsDisk::bounded(&config.data_dir, config.handles()?.files)?;
-        let stats = Arc::clone(&metrics.connections.peer);
-        let formation = Formation::begin(&config, &disk, &gate, peer_listeners, stats, shutdown_seen)?;
-        let (identity, peer_server, formed) = formation.finish(&config, &disk, &readiness).await?;
-        listeners.push(peer_server);
+        let (formation, formed) = (Formation::begin(&config, &disk)?, Arc::new(OnceLock::new()));
+        serve_peers(PeerApi::new(formation.bootstrap(), Arc::clone(&formed), Arc::clone(&gate)));
+        let identity = formation.finish(&config, &disk, &readiness).await?;
         let book = Arc::new(address_book(&config, &identity));
         readiness.waits("the node recovers what its disk holds".to_string());
         let engine = {
@@ -143,9 +173,11 @@ impl Node {
         let running =
             Running { context: Arc::clone(&context), outboxes: Arc::clone(&outboxes), registered: registered.clone() };
         readiness.set_running(running);
-        Ok(Node { context, registered, shutdown, tasks, listeners, threads, outboxes, hello, _lock: lock })
+        Ok(Node { context, registered, tasks, threads, outboxes, hello, _lock: lock })
     }
+}
 
+impl Node {
     /// The state that the services share.
     pub fn context(&self) -> &Arc<NodeContext> {
         &self.context
@@ -163,24 +195,12 @@ impl Node {
         self.hello.refused().await
     }
 
-    /// Stops in order: no new work, leadership handed over, what is in flight finished, files
-    /// closed.
+    /// Stops in order: no new work, requests in flight finished, `close_listeners` awaited, files
+    /// closed. Call [`Node::hand_over`] before, unless all other nodes stop too.
     ///
     /// # Errors
-    /// A thread or listener that ended badly; the data is safe either way.
-    pub async fn stop(self) -> anyhow::Result<()> {
-        self.context.stopping.store(true, Ordering::Release);
-        tracing::info!("stopping");
-        self.hand_over().await;
-        self.stop_with_cluster().await
-    }
-
-    /// Does what [`Node::stop`] does, but hands no leadership over, because every other node stops
-    /// too.
-    ///
-    /// # Errors
-    /// As [`Node::stop`].
-    pub async fn stop_with_cluster(self) -> anyhow::Result<()> {
+    /// A thread that ended badly; the data is safe either way.
+    pub async fn stop(self, close_listeners: impl Future<Output = ()>) -> anyhow::Result<()> {
         self.context.stopping.store(true, Ordering::Release);
         let drained = tokio::time::Instant::now() + DRAIN_TIMEOUT;
         while self.context.shards.iter().any(|s| s.inbox.admitted_bytes() > 0) && tokio::time::Instant::now() < drained
@@ -190,14 +210,7 @@ impl Node {
         for task in &self.tasks {
             task.abort();
         }
-        let _ = self.shutdown.send(true);
-        for listener in self.listeners {
-            match tokio::time::timeout(DRAIN_TIMEOUT, listener).await {
-                Ok(Ok(Ok(()))) | Err(_) => {}
-                Ok(Ok(Err(error))) => tracing::warn!(%error, "a listener ended badly"),
-                Ok(Err(error)) => tracing::warn!(%error, "a listener ended badly"),
-            }
-        }
+        close_listeners.await;
         self.outboxes.close();
         let (threads, hello) = (self.threads, self.hello);
         tokio::task::spawn_blocking(move || {
@@ -210,8 +223,10 @@ impl Node {
         Ok(())
     }
 
-    /// Asks again until nothing is led here that another could lead, or until time is up.
-    async fn hand_over(&self) {
+    /// Refuses new work, and transfers every leadership that another node can take in time.
+    pub async fn hand_over(&self) {
+        self.context.stopping.store(true, Ordering::Release);
+        tracing::info!("stopping");
         let deadline = tokio::time::Instant::now() + HAND_OVER_TIMEOUT;
         loop {
             let mut led = 0;
@@ -240,9 +255,9 @@ fn keepers(context: &Arc<NodeContext>) -> [JoinHandle<()>; 11] {
         tokio::spawn(leadership::balance(Arc::clone(context))),
         tokio::spawn(voters::keep_healthy(Arc::clone(context))),
         tokio::spawn(planner::keep_placed(Arc::clone(context))),
-        tokio::spawn(agreement::compare(Arc::clone(context))),
+        tokio::spawn(comparison::compare(Arc::clone(context))),
         tokio::spawn(lag::keep_measuring(Arc::clone(context))),
-        tokio::spawn(recent::keep(Arc::clone(context))),
+        tokio::spawn(sampling::keep(Arc::clone(context))),
     ]
 }
 
@@ -266,63 +281,6 @@ fn prepare(config: &NodeConfig) -> anyhow::Result<DirectoryLock> {
         tracing::warn!("--insecure: there are no logins; anyone who reaches the ports can read and write");
     }
     Ok(lock)
-}
-
-/// Listens on all ports, and starts to answer clients and HTTP. [`Formation`] answers peers.
-/// Afterwards the advertised addresses have the real ports.
-async fn open_ports(
-    config: &mut NodeConfig,
-    clock: Clock,
-    metrics: &Arc<Metrics>,
-    readiness: &Arc<Readiness>,
-    gate: &Arc<Gate>,
-    shutdown: &watch::Receiver<bool>,
-) -> anyhow::Result<(Vec<JoinHandle<anyhow::Result<()>>>, Vec<TcpListener>)> {
-    let mut clients = Vec::with_capacity(config.clients.len());
-    for ClientListener { listen, advertise } in &mut config.clients {
-        clients.push(bind("--listen", listen, advertise).await?);
-    }
-    let peers = bind("--peer-listen", &mut config.peer_listen, &mut config.peer_advertise).await?;
-    let ops = match &mut config.ops_listen {
-        Some(listen) => Some(listen.bind("--ops-listen").await?),
-        None => None,
-    };
-    let (down, stats) = (until(shutdown.clone()), Arc::clone(&metrics.connections.client));
-    let limiter = service::listener::limiter_for_clients(config, stats)?;
-    let serving = service::listener::serve(clients, Arc::clone(readiness), limiter, Arc::clone(gate), down);
-    let mut listeners = vec![tokio::spawn(serving)];
-    if let Some(ops) = ops {
-        let page = Page {
-            readiness: Arc::clone(readiness),
-            clock,
-            metrics: Arc::clone(metrics),
-            data_dir: config.data_dir.clone(),
-            gate: Arc::clone(gate),
-            beyond_loopback: config.beyond_loopback(),
-        };
-        listeners.push(tokio::spawn(ops::serve(
-            ops,
-            page,
-            config.console_address(),
-            config.handles()?.operators,
-            until(shutdown.clone()),
-        )));
-    }
-    Ok((listeners, peers))
-}
-
-async fn bind(flag: &str, listen: &mut ListenOn, advertise: &mut String) -> anyhow::Result<Vec<TcpListener>> {
-    let by_default = *advertise == listen.advertised();
-    let listeners = listen.bind(flag).await?;
-    if by_default {
-        *advertise = listen.advertised();
-    }
-    Ok(listeners)
-}
-
-/// Resolves once the node shuts down.
-async fn until(mut shutdown: watch::Receiver<bool>) {
-    let _ = shutdown.wait_for(|down| *down).await;
 }
 
 /// A function that opens the two streams to a peer, once.
@@ -383,6 +341,6 @@ fn greeter(book: &Arc<AddressBook>, meet: &Arc<impl Fn(NodeId) + Send + Sync + '
 
 async fn register(context: Arc<NodeContext>, registered: watch::Sender<bool>) {
     if let Err(rejection) = registration::register(&context, &registered).await {
-        crate::fatal(&format!("the cluster refuses this node: {rejection}"));
+        crate::fatal::fatal(&format!("the cluster refuses this node: {rejection}"));
     }
 }

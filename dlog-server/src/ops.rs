@@ -75,7 +75,6 @@ fn bounds(connections: usize) -> Bounds {
         per_address: CONNECTIONS_PER_ADDRESS_MAX,
         pending_max: NEWCOMERS_MAX,
         first_bytes: 1,
-        takes_kafka: false,
         ..Bounds::of_clients()
     }
 }

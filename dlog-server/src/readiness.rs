@@ -3,7 +3,7 @@
 //! until they are closed.
 
 use crate::context::NodeContext;
-use crate::out;
+use crate::fatal::note;
 use crate::peer::outbox::Outboxes;
 use dlog_core::LogId;
 use std::sync::{Arc, Mutex, OnceLock};
@@ -14,7 +14,7 @@ use tokio::sync::watch;
 const REPORT_INTERVAL: Duration = Duration::from_secs(5);
 
 /// A node whose shards run.
-pub struct Running {
+pub(crate) struct Running {
     /// What its services share.
     pub context: Arc<NodeContext>,
     /// What waits for its peers.
@@ -39,22 +39,26 @@ impl Default for Readiness {
 impl Readiness {
     /// The node waits for this: "waiting for n2 to form the cluster". It is also said on standard
     /// error now and then.
-    pub fn waits(&self, what: String) {
+    pub(crate) fn waits(&self, what: String) {
         let mut waits = self.waits.lock().expect("no holder panics");
         if waits.1.elapsed() >= REPORT_INTERVAL {
             waits.1 = Instant::now();
-            out::note(&what);
+            note(&what);
         }
         waits.0 = what;
     }
 
     /// From now on the running node gives the answer.
-    pub fn set_running(&self, running: Running) {
+    pub(crate) fn set_running(&self, running: Running) {
         let _ = self.running.set(running);
     }
 
     /// The node, once its shards run.
-    pub fn running(&self) -> Option<&Running> {
+    pub fn context(&self) -> Option<&Arc<NodeContext>> {
+        self.running().map(|running| &running.context)
+    }
+
+    pub(crate) fn running(&self) -> Option<&Running> {
         self.running.get()
     }
 

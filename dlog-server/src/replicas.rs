@@ -1,26 +1,37 @@
 //! The replicas of this node. Services use a replica's handle to send it messages, to read its log
 //! and to watch its progress.
 
-use crate::compare::Difference;
+pub mod reads;
+
 use crate::metrics::Traffic;
 use crate::names::Names;
 use crate::shard::inbox::{Inbox, ShardMessage};
 use crate::shard::repair::RepairMessage;
 pub use dlog_consensus::ReplicaProgress;
-use dlog_core::{LogId, Offset, ReplicaId};
+use dlog_core::{LogId, LogIndex, NodeId, Offset, ReplicaId};
 use dlog_storage::{LogReader, OsDisk, StorageError, WrittenOut};
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
 use std::sync::{Arc, Mutex, OnceLock, RwLock};
 use tokio::sync::watch;
 
+/// Entries that two replicas have differently.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Difference {
+    /// The other replica's node.
+    pub node: NodeId,
+    /// Up to here both have the same.
+    pub same: LogIndex,
+    /// Up to here they don't.
+    pub differs: LogIndex,
+}
+
 /// One replica on this node.
 pub struct ReplicaHandle {
     pub log: LogId,
-    /// Its id.
     pub replica: ReplicaId,
     /// Its shard's replicator.
-    pub inbox: Inbox,
+    pub(crate) inbox: Inbox,
     /// Records read from this replica.
     pub reads: Traffic,
     reader: OnceLock<LogReader<OsDisk>>,
@@ -31,7 +42,7 @@ pub struct ReplicaHandle {
 impl ReplicaHandle {
     /// A new handle. `reader` is there if the replica has segments from an earlier start; otherwise
     /// it is added later.
-    pub fn new(
+    pub(crate) fn new(
         log: LogId,
         replica: ReplicaId,
         inbox: Inbox,
@@ -48,12 +59,12 @@ impl ReplicaHandle {
     }
 
     /// The result of the last comparison with the other replicas. Only a leader compares.
-    pub fn difference(&self) -> Option<Difference> {
+    pub(crate) fn difference(&self) -> Option<Difference> {
         *self.difference.lock().expect("no holder panics")
     }
 
     /// Stores the result of a comparison.
-    pub fn note_difference(&self, found: Option<Difference>) {
+    pub(crate) fn note_difference(&self, found: Option<Difference>) {
         *self.difference.lock().expect("no holder panics") = found;
     }
 
@@ -67,6 +78,11 @@ impl ReplicaHandle {
         self.progress.clone()
     }
 
+    /// Tells the shard that a reader waits for new records, until the result is dropped.
+    pub fn await_news(&self) -> impl Send + Sync + use<> {
+        self.inbox.await_news()
+    }
+
     /// The first readable offset. Records below it may still be on the disk, but are never
     /// returned.
     pub fn log_start(&self) -> Offset {
@@ -74,7 +90,7 @@ impl ReplicaHandle {
     }
 
     /// Reports a failed read. If the reason is damage, its repair begins.
-    pub fn report(&self, error: &StorageError) {
+    pub(crate) fn report(&self, error: &StorageError) {
         if let Some(segment) = error.segment() {
             let replica = self.replica;
             self.inbox.send(ShardMessage::Repair(RepairMessage::Met { replica, segment }));
@@ -82,7 +98,7 @@ impl ReplicaHandle {
     }
 
     /// The reader of its segments; `None` until the first frames are in a segment.
-    pub fn reader(&self) -> Option<&LogReader<OsDisk>> {
+    pub(crate) fn reader(&self) -> Option<&LogReader<OsDisk>> {
         self.reader.get()
     }
 }

@@ -5,23 +5,32 @@
 //! records, and group 0 those about topics. [`listener`] limits the number of connections.
 
 pub mod admin;
+pub mod admin_grpc;
 pub mod admission;
+pub mod append;
 pub mod audit;
+pub mod callers;
 pub mod cluster;
+pub mod cluster_grpc;
 pub mod consume;
 pub mod errors;
 pub mod groups;
+pub mod groups_grpc;
 pub mod health;
 pub mod listener;
 pub mod log;
 pub mod look;
 pub mod lookup;
 pub mod offsets;
+pub mod peer_grpc;
 pub mod produce;
 pub mod reach;
 pub mod reading;
 pub mod report;
 pub mod security;
+pub mod security_grpc;
+pub mod snapshot;
+pub mod status;
 pub mod troubles;
 pub mod view;
 
@@ -29,10 +38,3 @@ pub mod view;
 pub(crate) mod testing;
 #[cfg(test)]
 mod tests;
-
-use crate::gate::Caller;
-
-/// Who makes a call. Both listeners add the caller to every call that they let in.
-fn caller<T>(request: &tonic::Request<T>) -> Caller {
-    request.extensions().get::<Caller>().expect("the listener has asked the gate").clone()
-}

@@ -4,6 +4,7 @@
 //! [`replicator`] is a state that a thread and a task share, and [`inbox`] has its messages.
 
 pub mod committer_thread;
+pub mod confirmation;
 pub mod disk_health;
 pub mod flusher_thread;
 pub mod inbox;
@@ -19,6 +20,7 @@ pub mod start;
 pub mod sync_times;
 
 use disk_health::DiskHealth;
+use dlog_core::ReplicaId;
 use dlog_shard::CommitterMessage;
 use inbox::{Inbox, ShardMessage};
 use replicator::ShardStatus;
@@ -53,4 +55,9 @@ impl ShardHandle {
         self.inbox.send(ShardMessage::Look { done });
         let _ = tokio::time::timeout(CHECK_TIMEOUT, looked).await;
     }
+}
+
+/// The shard that owns a replica: fixed for life by its number.
+pub fn shard_of(replica: ReplicaId, shards: usize) -> usize {
+    replica.number() as usize % shards
 }

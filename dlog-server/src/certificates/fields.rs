@@ -1,8 +1,8 @@
-//! Reads the dates and names of a certificate, to show them. rustls decides whether one is valid.
+//! The certificates of nodes: their files and names, and the dates and names in one, which are only
+//! shown. rustls decides whether a certificate is valid.
 
-use anyhow::anyhow;
-use dlog_protocol::tls::Chain;
-use jiff::Timestamp;
+use dlog_protocol::tls::{Chain, NODE_NAME, TlsError};
+use jiff::{SignedDuration, Timestamp};
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use yasna::{ASN1Error, ASN1ErrorKind, ASN1Result, BERReaderSeq, Tag};
 
@@ -10,6 +10,21 @@ use yasna::{ASN1Error, ASN1ErrorKind, ASN1Result, BERReaderSeq, Tag};
 const NAMES: [u64; 4] = [2, 5, 29, 17];
 /// The tag of a name that is an IP address.
 const ADDRESS: u64 = 7;
+
+/// The CA's certificate, by which nodes and clients know each other.
+pub const CA: &str = "ca.crt";
+/// The node's certificate.
+pub const CERTIFICATE: &str = "tls.crt";
+/// Its key.
+pub const KEY: &str = "tls.key";
+
+/// How long before the end of a certificate or a token dlog warns of it.
+pub const WARN_AHEAD: SignedDuration = SignedDuration::from_hours(30 * 24);
+
+/// The name in the certificate of the node that is called so.
+pub fn name_of(node: &str) -> String {
+    format!("{node}.{NODE_NAME}")
+}
 
 /// What a certificate says of itself.
 #[derive(Debug)]
@@ -25,9 +40,9 @@ impl Fields {
     ///
     /// # Errors
     /// If it is malformed.
-    pub fn of(chain: &Chain) -> anyhow::Result<Fields> {
+    pub fn of(chain: &Chain) -> Result<Fields, TlsError> {
         yasna::parse_der(chain.der(), |reader| reader.read_sequence(certificate))
-            .map_err(|error| anyhow!("the certificate can't be read: {error}"))
+            .map_err(|error| TlsError::new("the certificate can't be read", error))
     }
 }
 
@@ -35,7 +50,7 @@ impl Fields {
 ///
 /// # Errors
 /// If there is no certificate, or a malformed one.
-pub fn last_end(pem: &str) -> anyhow::Result<Timestamp> {
+pub fn last_end(pem: &str) -> Result<Timestamp, TlsError> {
     Chain::from_pem(pem.as_bytes())?.links().try_fold(Timestamp::MIN, |last, ca| Ok(last.max(Fields::of(&ca)?.until)))
 }
 

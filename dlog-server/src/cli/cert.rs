@@ -6,9 +6,9 @@ mod read;
 
 use super::access::{ChangeArgs, LOOK};
 use super::{Output, runtime};
-use crate::certificates::CERTIFICATE;
+use crate::addresses::parse_initial_cluster;
+use crate::certificates::fields::CERTIFICATE;
 use crate::certificates::fields::Fields;
-use crate::config::parse_initial_cluster;
 use crate::exit::{Exit, ExitError};
 use crate::out;
 use anyhow::{Context, bail, ensure};
@@ -195,7 +195,8 @@ fn fingerprint(given: &str) -> anyhow::Result<Fingerprint> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::certificates::Certificates;
+    use crate::certificates::fields::{CA, KEY, name_of};
+    use dlog_protocol::tls::{self, NODE_NAME};
 
     #[test]
     fn what_is_made_fits_together_and_nothing_else() {
@@ -206,10 +207,11 @@ mod tests {
         new(&NewArgs { dir: certs.clone(), initial_cluster: list.clone(), host: hosts }).expect("made");
         node(&NodeArgs { dir: certs.clone(), node: "n4=[::1]:7442".to_owned(), host: Vec::new() }).expect("one more");
         for name in ["n1", "n_2", "n4"] {
-            Certificates::read(&certs.join(name), name).expect(name);
+            let file = |file| std::fs::read(certs.join(name).join(file)).expect("written");
+            tls::check(&file(CA), &file(CERTIFICATE), NODE_NAME).expect(name);
+            tls::TlsServer::new(&file(CA), &file(CERTIFICATE), &file(KEY), tls::Callers::Nodes).expect(name);
+            assert!(read::of_file(&certs.join(name).join(CERTIFICATE)).expect("written").is_for(&name_of(name)));
         }
-        let error = Certificates::read(&certs.join("n1"), "n4").expect_err("another node's");
-        assert!(format!("{error:#}").contains("is for n1, and this node is n4"), "{error:#}");
         let again = new(&NewArgs { dir: certs.clone(), initial_cluster: list, host: Vec::new() });
         assert!(format!("{:#}", again.expect_err("there is one")).contains("has a CA already"));
         let settings = std::fs::read_to_string(certs.join("n4/dlog.toml")).expect("written");

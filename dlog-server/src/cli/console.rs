@@ -4,11 +4,13 @@
 use super::signals::StopSignals;
 use super::{ClientArgs, runtime};
 use crate::exit::Exit;
+use crate::http::authenticator::{Authenticator, Identity};
 use crate::http::{self, Gateway};
 use crate::out;
-use crate::service::listener::ConnectionInfo;
 use anyhow::Context;
 use dlog_client::Token;
+use dlog_core::error::{ErrorCode, ErrorDetail, Stage};
+use dlog_protocol::token::NotAToken;
 use std::net::Ipv4Addr;
 use std::sync::Arc;
 use tokio::net::TcpListener;
@@ -26,6 +28,19 @@ pub struct ConsoleArgs {
     port: u16,
     #[command(flatten)]
     client: ClientArgs,
+}
+
+/// Lets in whoever knows the secret with this hash.
+struct Secret([u8; 32]);
+
+impl Authenticator for Secret {
+    fn authenticate(&self, token: Option<Result<Token, NotAToken>>) -> Result<Identity, ErrorDetail> {
+        if matches!(token, Some(Ok(token)) if token.has_hash(&self.0)) {
+            return Ok(Identity::Gateway);
+        }
+        let text = "open the link that `dlog console` has printed";
+        Err(ErrorDetail::rejected(ErrorCode::Unauthenticated, Stage::Service, text))
+    }
 }
 
 /// Prints the console's link, and serves it until a signal comes.
@@ -47,7 +62,8 @@ async fn serve(args: ConsoleArgs) -> anyhow::Result<Exit> {
     let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, args.port)).await.with_context(taken)?;
     // Other users of this machine reach the port too, and must not get this login's rights.
     let (address, secret) = (listener.local_addr()?, Token::draw());
-    let gateway = Arc::new(Gateway::of_client(args.client.connect().await?, address.port(), &secret).await?);
+    let gateway = Arc::new(Gateway::of_client(args.client.connect().await?, address.port()).await?);
+    let authenticator: Arc<dyn Authenticator> = Arc::new(Secret(secret.hash()));
     // A browser sends nothing that stands behind the `#`, so no log has it.
     out::line(&format!("http://{address}/#secret={}", secret.reveal()))?;
     out::note("Open this link. Whoever has it on this machine acts as you, until Ctrl-C ends this command.");
@@ -60,7 +76,7 @@ async fn serve(args: ConsoleArgs) -> anyhow::Result<Exit> {
         let _ = stream.set_nodelay(true);
         let gateway = Some(Arc::clone(&gateway));
         connections.spawn(http::serve(
-            ConnectionInfo::default(),
+            Arc::clone(&authenticator),
             stream,
             move || gateway.clone(),
             CancellationToken::new(),

@@ -3,11 +3,12 @@
 use super::cert::folder::{CA_KEY, FIRST_ADMIN, Folder};
 use super::signals::StopSignals;
 use crate::certificates::Certificates;
+use crate::config::http::HttpConfig;
 use crate::config::{ClientListener, NodeConfig};
 use crate::exit::{Exit, ExitError};
 use crate::metrics::process;
-use crate::node::Node;
 use crate::out::note;
+use crate::server::{Server, Settings};
 use anyhow::Context;
 use dlog_core::limits::PARTITIONS_PER_TOPIC_MAX;
 use dlog_core::text;
@@ -61,7 +62,6 @@ impl DevArgs {
             shards: 1,
             auto_create_topics: Some(self.partitions),
             certificates: None,
-            http: crate::config::HttpConfig::default(),
             insecure: false,
             single: true,
             disk_reserve: None,
@@ -78,7 +78,7 @@ impl DevArgs {
 /// What keeps a node from starting.
 pub fn run(args: DevArgs) -> anyhow::Result<Exit> {
     // All nodes are here: that one hears another a moment late while they start is no news.
-    super::serve::init_tracing("warn,dlog_server::peer=error");
+    super::runtime::init_tracing("warn,dlog_server::peer=error");
     let last_port = u32::from(args.port_base) + 10 * u32::from(args.nodes - 1) + 3;
     if last_port > u32::from(u16::MAX) {
         return Err(ExitError::usage("--port-base is too high for so many nodes: ports end at 65535"));
@@ -109,7 +109,8 @@ async fn run_cluster(args: &DevArgs, data_dir: &Path) -> anyhow::Result<Exit> {
         for config in configs {
             starting.spawn(async move {
                 let name = config.name.clone();
-                Node::start(config).await.with_context(|| format!("node {name} can't start")).map_err(other_ports)
+                let started = Server::start(Settings { node: config, http: HttpConfig::default() }).await;
+                started.with_context(|| format!("node {name} can't start")).map_err(other_ports)
             });
         }
         let mut nodes = Vec::new();
@@ -117,7 +118,7 @@ async fn run_cluster(args: &DevArgs, data_dir: &Path) -> anyhow::Result<Exit> {
             nodes.push(joined.context("a node's start was cut short")??);
         }
         for node in &nodes {
-            node.ready().await;
+            node.node().ready().await;
         }
         anyhow::Ok(nodes)
     };

@@ -1,8 +1,8 @@
 //! `dlog login`, and how verbs read and write login files.
 
 use super::{ClientArgs, Output};
-use crate::certificates::WARN_AHEAD;
 use crate::certificates::fields::Fields;
+use crate::certificates::fields::WARN_AHEAD;
 use crate::exit::{Exit, ExitError};
 use crate::out;
 use anyhow::{Context, ensure};

@@ -19,7 +19,7 @@ impl NewFile {
     /// If the folder can't be written.
     pub fn write(path: &Path, text: &str, is_secret: bool) -> anyhow::Result<NewFile> {
         let new = NewFile {
-            draft: path.with_added_extension(format!("{:x}", crate::random::random_seed())),
+            draft: path.with_added_extension(format!("{:x}", crate::cli::runtime::random().u64(..))),
             path: path.to_owned(),
         };
         let file = OpenOptions::new()

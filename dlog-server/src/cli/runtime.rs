@@ -2,8 +2,10 @@
 
 use crate::exit::Exit;
 use crate::out;
+use crate::show::log::EscapedFields;
 use anyhow::Context;
 use std::future::Future;
+use std::hash::{BuildHasher, RandomState};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
@@ -12,7 +14,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 /// # Errors
 /// The verb's.
 pub fn run(verb: impl Future<Output = anyhow::Result<Exit>>) -> anyhow::Result<Exit> {
-    super::serve::init_tracing("off");
+    init_tracing("off");
     let runtime =
         tokio::runtime::Builder::new_multi_thread().enable_all().build().context("can't start the runtime")?;
     let result = runtime.block_on(verb);
@@ -82,4 +84,24 @@ pub async fn interrupted() {
     if tokio::signal::ctrl_c().await.is_err() {
         std::future::pending::<()>().await;
     }
+}
+
+/// Traces go to standard error; `RUST_LOG` chooses what.
+pub fn init_tracing(default: &str) {
+    use std::io::IsTerminal;
+    use tracing_subscriber::EnvFilter;
+    let wanted = std::env::var("RUST_LOG").ok().filter(|filter| !filter.is_empty());
+    let filter = wanted.and_then(|filter| EnvFilter::try_new(filter).ok()).unwrap_or_else(|| EnvFilter::new(default));
+    let colour = std::io::stderr().is_terminal() && std::env::var_os("NO_COLOR").is_none_or(|set| set.is_empty());
+    let lines = tracing_subscriber::fmt().with_env_filter(filter).with_writer(std::io::stderr).with_ansi(colour);
+    // If standard error is closed (a closed terminal, `2>&1 | head`), log lines are lost. Reporting
+    // that there would panic. The call fails if another cluster in this process has set the
+    // subscriber already.
+    let _ = lines.fmt_fields(EscapedFields).log_internal_errors(false).try_init();
+}
+
+/// A generator with a seed that no other process and no other call gets.
+pub fn random() -> fastrand::Rng {
+    // The standard library seeds its hashers from the operating system's generator.
+    fastrand::Rng::with_seed(RandomState::new().hash_one(()))
 }

@@ -1,11 +1,13 @@
 //! `dlog serve`: one node, until a signal ends it.
 
+use super::runtime::init_tracing;
 use super::signals::StopSignals;
-use crate::config::ServeArgs;
 use crate::exit::{Exit, ExitError};
-use crate::node::Node;
-use crate::show::log::EscapedFields;
+use crate::serve_args::ServeArgs;
+use crate::server::Server;
+use crate::service::errors::StartError;
 use anyhow::Context;
+use dlog_storage::StorageError;
 
 /// Runs a node to its end.
 ///
@@ -14,7 +16,7 @@ use anyhow::Context;
 pub fn run(args: ServeArgs) -> anyhow::Result<Exit> {
     init_tracing("info");
     let (args, places) = args.with_file().map_err(|error| ExitError::usage(format!("{error:#}")))?;
-    serve(args).map_err(|error| places.name(error))
+    serve(args).map_err(|error| places.name(with_exit_code(error)))
 }
 
 fn serve(args: ServeArgs) -> anyhow::Result<Exit> {
@@ -27,22 +29,22 @@ fn serve(args: ServeArgs) -> anyhow::Result<Exit> {
         .context("can't start the runtime")?;
     let result = runtime.block_on(async {
         let mut signals = StopSignals::listen()?;
-        let name = config.name.clone();
-        let node = tokio::select! {
-            node = Node::start(config) => node.with_context(|| format!("node {name} can't start"))?,
+        let name = config.node.name.clone();
+        let server = tokio::select! {
+            server = Server::start(config) => server.with_context(|| format!("node {name} can't start"))?,
             _ = signals.stop() => return Ok(Exit::Done),
         };
         let mut is_ready = false;
         loop {
             tokio::select! {
-                ready = node.ready(), if !is_ready => {
+                ready = server.node().ready(), if !is_ready => {
                     is_ready = true;
                     if ready {
                         crate::node::notify::ready();
                     }
                 }
-                why = node.refused() => return end_refused(node, &why).await,
-                _ = signals.stop() => return signals.finish(node.stop()).await,
+                why = server.node().refused() => return end_refused(server, &why).await,
+                _ = signals.stop() => return signals.finish(server.stop()).await,
             }
         }
     });
@@ -62,24 +64,25 @@ fn socket_threads() -> usize {
 ///
 /// # Errors
 /// Always: why it ended, with what to do.
-async fn end_refused(node: Node, why: &str) -> anyhow::Result<Exit> {
+async fn end_refused(server: Server, why: &str) -> anyhow::Result<Exit> {
     tracing::error!(why, "refused for good");
-    if let Err(error) = node.stop_with_cluster().await {
+    if let Err(error) = server.stop_with_cluster().await {
         tracing::warn!(%error, "the stop went badly");
     }
-    Err(ExitError::needs_operator(why))
+    Err(ExitError { exit: Exit::NeedsOperator, message: why.to_owned() }.into())
 }
 
-/// Traces go to standard error; `RUST_LOG` chooses what.
-pub fn init_tracing(default: &str) {
-    use std::io::IsTerminal;
-    use tracing_subscriber::EnvFilter;
-    let wanted = std::env::var("RUST_LOG").ok().filter(|filter| !filter.is_empty());
-    let filter = wanted.and_then(|filter| EnvFilter::try_new(filter).ok()).unwrap_or_else(|| EnvFilter::new(default));
-    let colour = std::io::stderr().is_terminal() && std::env::var_os("NO_COLOR").is_none_or(|set| set.is_empty());
-    let lines = tracing_subscriber::fmt().with_env_filter(filter).with_writer(std::io::stderr).with_ansi(colour);
-    // If standard error is closed (a closed terminal, `2>&1 | head`), log lines are lost. Reporting
-    // that there would panic. The call fails if another cluster in this process has set the
-    // subscriber already.
-    let _ = lines.fmt_fields(EscapedFields).log_internal_errors(false).try_init();
+/// Gives the errors of a node and of its data directory their exit codes.
+pub fn with_exit_code(error: anyhow::Error) -> anyhow::Error {
+    let exit = error.chain().find_map(|cause| match (cause.downcast_ref(), cause.downcast_ref()) {
+        (Some(StartError::NeedsOperator(_)), _) | (_, Some(StorageError::NeedsOperator { .. })) => {
+            Some(Exit::NeedsOperator)
+        }
+        (Some(StartError::Settings(_)), _) => Some(Exit::Usage),
+        _ => None,
+    });
+    match exit {
+        Some(exit) => ExitError { exit, message: format!("{error:#}") }.into(),
+        None => error,
+    }
 }

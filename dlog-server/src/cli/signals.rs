@@ -8,7 +8,6 @@
 //!   here.
 
 use crate::exit::Exit;
-use crate::metrics::process;
 use crate::out;
 use anyhow::Context;
 use std::fs::File;
@@ -35,7 +34,7 @@ impl StopSignals {
         for changes_nothing in [SignalKind::user_defined1(), SignalKind::user_defined2()] {
             drop(listen(changes_nothing)?);
         }
-        let hangup = match process::ignores_hangup() {
+        let hangup = match ignores_hangup() {
             true => None,
             false => Some(listen(SignalKind::hangup())?).filter(|_| has_terminal()),
         };
@@ -81,4 +80,13 @@ impl StopSignals {
 fn has_terminal() -> bool {
     let uses_one = std::io::stdin().is_terminal() || std::io::stdout().is_terminal() || std::io::stderr().is_terminal();
     uses_one || File::open("/dev/tty").is_ok()
+}
+
+/// Whether the process was started with SIGHUP ignored, as by `nohup`. This must be asked before
+/// anything listens to the signal.
+fn ignores_hangup() -> bool {
+    let status = std::fs::read_to_string("/proc/self/status").unwrap_or_default();
+    let ignored = status.lines().find_map(|line| line.strip_prefix("SigIgn:"));
+    // One bit for each signal; SIGHUP is the first.
+    ignored.and_then(|set| u64::from_str_radix(set.trim(), 16).ok()).is_some_and(|set| set & 1 == 1)
 }

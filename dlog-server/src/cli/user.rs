@@ -9,7 +9,7 @@ use crate::exit::{Exit, ExitError};
 use crate::{out, units};
 use anyhow::ensure;
 use dlog_client::v1::{ChangeAccessRequest, DescribeAccessResponse, Grant, Operation, Quota, Resource};
-use dlog_replication::access::EVERY_USER;
+use dlog_core::grant::EVERY_USER;
 use serde_json::{Value, json};
 use show::User;
 

@@ -1,6 +1,5 @@
 //! The settings of HTTP on the ports for clients.
 
-use super::NodeConfig;
 use crate::units;
 use std::str::FromStr;
 use tonic::codegen::http::uri::Authority;
@@ -59,14 +58,6 @@ impl FromStr for Origins {
             Ok(origin.strip_suffix(default_port).unwrap_or(&origin).to_owned())
         };
         list.split(',').map(one).collect::<Result<_, _>>().map(Origins)
-    }
-}
-
-impl NodeConfig {
-    /// Where a browser finds this node's console; `None` if `--http` forbids it.
-    pub fn console_address(&self) -> Option<String> {
-        let scheme = if self.certificates.is_some() { "https" } else { "http" };
-        (self.http.mode == HttpMode::On).then(|| format!("{scheme}://{}/", self.clients[0].advertise))
     }
 }
 

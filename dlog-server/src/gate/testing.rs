@@ -1,9 +1,8 @@
 //! A real, closed cluster of one node in this process, and a check of a row of rights.
 
 use crate::cli::cert::folder::{FIRST_ADMIN, Folder};
-use crate::config::ServeArgs;
-use crate::node::Node;
-use crate::service::security::convert::grant_message;
+use crate::serve_args::ServeArgs;
+use crate::server::Server;
 use dlog_client::{Client, ClientOptions, Login, NewTopic, Token, v1};
 use dlog_protocol::tls::TlsClient;
 use dlog_replication::access::{Grant, Operation, Resource};
@@ -43,7 +42,7 @@ pub(crate) fn near_misses(needed: &[Right]) -> Vec<Vec<Right>> {
 }
 
 pub(crate) struct ClosedNode {
-    pub(crate) node: Node,
+    pub(crate) node: Server,
     pub(crate) admin: Client,
     /// Trusts the node, and shows no certificate.
     pub(crate) tls: TlsClient,
@@ -67,9 +66,9 @@ impl ClosedNode {
             disk_reserve: Some("16MiB".into()),
             ..ServeArgs::default()
         };
-        let node = Node::start(args.into_config().expect("valid")).await.expect("it starts");
-        assert!(node.ready().await);
-        let address = node.context().config.clients[0].advertise.clone();
+        let node = Server::start(args.into_config().expect("valid")).await.expect("it starts");
+        assert!(node.node().ready().await);
+        let address = node.node().context().config().clients[0].advertise.clone();
         let login = Login::read(folder.login_path(FIRST_ADMIN)).expect("a login");
         let tls = TlsClient::new(login.ca().as_bytes(), None).expect("a CA");
         let options = ClientOptions::new([&address]).with_timeout(std::time::Duration::from_secs(90));
@@ -87,7 +86,7 @@ impl ClosedNode {
         let token = Token::draw();
         let (user, hash) = (token.id().to_owned(), token.hash().to_vec().into());
         let grant =
-            |&(operation, resource, pattern): &Right| grant_message(Grant::new(&user, operation, resource, pattern));
+            |&(operation, resource, pattern): &Right| v1::Grant::from(Grant::new(&user, operation, resource, pattern));
         self.change(v1::ChangeAccessRequest {
             create_grants: rights.iter().map(grant).collect(),
             create_tokens: vec![v1::NewToken { id: user.clone(), user: user.clone(), hash, ..Default::default() }],

@@ -3,7 +3,7 @@
 
 use super::Operation::{Alter, AlterConfigs, Create, Delete, Describe, Read, Write};
 use super::testing::{ADMIN, ClosedNode, OPERATOR, Right, VIEWER, group, near_misses, topic};
-use crate::service::testing::batch_of;
+use crate::testing::batch_of;
 use bytes::Bytes;
 use dlog_client::{ErrorCode, Token, v1};
 use dlog_core::TopicId;
@@ -221,7 +221,7 @@ async fn no_way_leads_around_a_right() {
     // The headers come before a revocation, the request after it.
     for method in ["Admin/FinishUpgrade", "Security/ChangeAccess"] {
         let (token, logins, (sender, messages)) =
-            (node.user(&[ADMIN]).await, &node.node.context().gate.logins_accepted, mpsc::channel(1));
+            (node.user(&[ADMIN]).await, &node.node.node().context().gate().logins_accepted, mpsc::channel(1));
         let before = logins.get();
         let late =
             tokio::spawn(call_with(channel.clone(), format!("/dlog.v1.{method}"), Some(token.clone()), messages));

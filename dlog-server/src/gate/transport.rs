@@ -3,7 +3,7 @@
 
 use super::{Gate, Mode, Rules, not_yet, unauthenticated};
 use crate::certificates::fields::Fields;
-use crate::certificates::name_of;
+use crate::certificates::fields::name_of;
 use crate::clock::wall_clock;
 use dlog_core::error::ErrorDetail;
 use dlog_protocol::tls::{ADMIN_NAME, Chain, NODE_NAME};

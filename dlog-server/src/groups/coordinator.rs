@@ -10,7 +10,6 @@ use super::states::LogState;
 use crate::clock::agreement::ClockAgreement;
 use crate::clock::{Clock, wall_clock};
 use crate::replicas::ReplicaHandle;
-use crate::service::offsets;
 use crate::shard::inbox::ShardMessage;
 use dlog_consensus::{ReplicaProgress, Reply, Role};
 use dlog_core::error::{ErrorCode, ErrorDetail, Stage};
@@ -133,7 +132,7 @@ impl Task {
             }
         } else if outcome.reads {
             // Another node may lead already, and have newer positions.
-            offsets::read_index(&self.handle, Instant::now() + CONFIRM_TIMEOUT).await?;
+            self.handle.read_index(Instant::now() + CONFIRM_TIMEOUT).await?;
             // If this node follows that leader, the read above succeeds too. So the term decides.
             let now = self.handle.progress();
             if (now.role, now.term) != (Role::Leader, term) {

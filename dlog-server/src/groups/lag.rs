@@ -1,10 +1,9 @@
 //! The lag of consumer groups: how many records they have yet to read. Once a group has committed
 //! an offset in a topic, all partitions of that topic count.
 
-use super::log_of;
 use super::unread::{self, Place};
 use crate::context::NodeContext;
-use crate::service::lookup;
+use crate::groups::{TopicLag, log_of};
 use dlog_core::limits::COORDINATORS;
 use dlog_core::{Offset, PartitionIndex, TopicId};
 use dlog_groups::positions;
@@ -17,21 +16,6 @@ use std::time::Duration;
 
 /// How often the lag is measured for `/metrics` and the cluster's health.
 const MEASURE_EVERY: Duration = Duration::from_secs(10);
-
-/// The lag of a group in a topic.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct TopicLag {
-    pub group: String,
-    pub topic: String,
-    /// Records that the group has yet to read, in all partitions together.
-    pub records: u64,
-    /// The time stamp of the oldest unread batch, in milliseconds since the Unix epoch.
-    pub since_ms: Option<i64>,
-    /// Records that were deleted before the group read them.
-    pub lost: u64,
-    /// Whether some partitions are missing in the numbers, because their leaders didn't answer.
-    pub is_partial: bool,
-}
 
 impl TopicLag {
     /// Adds a partition that the group has read up to `offset`, or hasn't begun.
@@ -54,9 +38,9 @@ impl TopicLag {
 type Committed = BTreeMap<(String, TopicId), BTreeMap<PartitionIndex, Offset>>;
 
 /// Measures the lag of all groups that this node coordinates, by group and topic.
-/// [`Groups::lags`](super::Groups::lags) returns the result until the next measurement.
+/// [`Groups::lags`](crate::groups::Groups::lags) returns the result until the next measurement.
 pub async fn measure(context: &Arc<NodeContext>) -> Arc<Vec<TopicLag>> {
-    let led = (0..COORDINATORS).filter_map(|number| lookup::leading_replica(context, log_of(number)).ok());
+    let led = (0..COORDINATORS).filter_map(|number| context.leading_replica(log_of(number)).ok());
     let states: Vec<_> = led.map(|(handle, _)| context.groups.states.of(handle.replica)).collect();
     let read = move || committed(states.iter().flat_map(|state| positions::of_all_groups(&**state)));
     let known = tokio::task::spawn_blocking(read).await.unwrap_or_default();
@@ -142,7 +126,7 @@ mod tests {
 
     #[test]
     fn partitions_without_an_offset_count_from_their_log_start() {
-        let catalogue = lookup::tests::catalogue();
+        let catalogue = crate::testing::catalogue();
         let topic = catalogue.topic_by_name("a").expect("two partitions").topic;
         let at = |group: &str, index, offset| {
             (group.to_owned(), (topic, PartitionIndex(index)), Position { offset, ..Position::default() })

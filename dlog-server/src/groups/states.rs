@@ -2,8 +2,8 @@
 //! applies their entries.
 
 use crate::apply::StateMachine;
-use crate::peer::incoming::shard_of;
 use crate::shard::inbox::{Inbox, ShardMessage};
+use crate::shard::shard_of;
 use bytes::Bytes;
 use dlog_consensus::{StateFound, StateImage};
 use dlog_core::{Frame, FrameKind, LogIndex, ReplicaId};
@@ -30,7 +30,7 @@ impl LogState {
 
 /// Ends the process if the state store fails. Nothing could be served without it.
 fn or_end<T>(result: Result<T, StorageError>) -> T {
-    result.unwrap_or_else(|error| crate::fatal(&format!("the state store failed: {error}")))
+    result.unwrap_or_else(|error| crate::fatal::fatal(&format!("the state store failed: {error}")))
 }
 
 impl StateView for LogState {

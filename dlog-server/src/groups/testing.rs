@@ -1,24 +1,26 @@
-//! Plays group 0 and one coordinator's log for a [`TestNode`], whose catalogue can be behind.
+//! Plays group 0 and one coordinator's log for a [`PlayedNode`], whose catalogue can be behind.
 
-use super::log_of;
-use super::states::StatesMachine;
 use crate::apply::StateMachine;
+use crate::groups::log_of;
+use crate::groups::states::StatesMachine;
 use crate::replicas::{ReplicaHandle, ReplicaProgress};
-use crate::service::lookup::tests::apply;
-use crate::service::testing::{TestNode, leading};
 use crate::shard::inbox::{Inbox, ShardMessage};
+use crate::testing::PlayedNode;
+use crate::testing::apply;
+use crate::testing::leading;
 use bytes::Bytes;
 use dlog_consensus::Reply;
 use dlog_core::error::{ErrorCode, ErrorDetail, Stage};
 use dlog_core::{Frame, FrameKind, LogId, LogIndex, NodeId, Offset, ReplicaId, Term};
 use dlog_replication::Catalogue;
 use dlog_replication::command::{CommandBody, CreateCoordinators};
+use std::ops::Deref;
 use std::sync::{Arc, Mutex};
 use tokio::sync::watch;
 
 /// A node that coordinates a group. It learns of changes of the catalogue only if it asks group 0.
-pub(crate) struct Coordinating {
-    pub(crate) node: TestNode,
+pub struct Coordinating<N> {
+    pub node: N,
     /// The catalogue as group 0 has it; `None` if group 0 fails.
     newest: Arc<Mutex<Option<Catalogue>>>,
     first: Arc<Catalogue>,
@@ -27,7 +29,7 @@ pub(crate) struct Coordinating {
 
 /// Lets the node lead a log whose commands go to `commit`.
 fn lead(
-    node: &TestNode,
+    node: &PlayedNode,
     (log, replica): (LogId, ReplicaId),
     mut commit: impl FnMut(Bytes) -> Result<LogIndex, ErrorDetail> + Send + 'static,
 ) -> watch::Sender<ReplicaProgress> {
@@ -49,9 +51,8 @@ fn lead(
     progress
 }
 
-impl Coordinating {
-    pub(crate) async fn start(group: &str) -> Coordinating {
-        let node = TestNode::start().await;
+impl<N: Deref<Target = PlayedNode>> Coordinating<N> {
+    pub fn start(node: N, group: &str) -> Coordinating<N> {
         let create = CommandBody::CreateCoordinators(CreateCoordinators {});
         node.catalogue.send_modify(|known| apply(Arc::make_mut(known), create));
         let first = node.context.catalogue();
@@ -79,23 +80,23 @@ impl Coordinating {
     }
 
     /// Changes the catalogue through another node.
-    pub(crate) fn change(&self, body: CommandBody) {
+    pub fn change(&self, body: CommandBody) {
         apply(self.newest.lock().expect("no holder panics").as_mut().expect("group 0 works"), body);
     }
 
     /// The node gets all changes.
-    pub(crate) fn learn(&self) {
+    pub fn learn(&self) {
         let newest = self.newest.lock().expect("no holder panics").clone();
         self.node.catalogue.send_replace(Arc::new(newest.expect("group 0 works")));
     }
 
     /// The node becomes the next coordinator: it has all positions, and missed all changes.
-    pub(crate) fn fail_over(&self) {
+    pub fn fail_over(&self) {
         self.node.catalogue.send_replace(Arc::clone(&self.first));
         self.progress.send_modify(|now| now.term.0 += 1);
     }
 
-    pub(crate) fn lose_group_zero(&self) {
+    pub fn lose_group_zero(&self) {
         self.newest.lock().expect("no holder panics").take();
     }
 }

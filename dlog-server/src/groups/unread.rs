@@ -2,9 +2,8 @@
 
 use crate::context::NodeContext;
 use crate::replicas::ReplicaHandle;
-use crate::service::lookup;
 use crate::service::report::REPORT_TIMEOUT;
-use dlog_core::{BatchHeader, LogId, NodeId, Offset, TimestampMs, batch};
+use dlog_core::{LogId, NodeId, Offset};
 use dlog_protocol::v1::{LogPlace, UnreadRecords};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -15,7 +14,7 @@ pub type Place = (LogId, Offset);
 
 /// Reports the unread records after each place whose log this node leads.
 pub async fn here(context: &NodeContext, places: Vec<LogPlace>) -> Vec<UnreadRecords> {
-    let led = |place: LogPlace| Some((lookup::leading_replica(context, LogId(place.log)).ok()?.0, place));
+    let led = |place: LogPlace| Some((context.leading_replica(LogId(place.log)).ok()?.0, place));
     let led: Vec<_> = places.into_iter().filter_map(led).collect();
     let look = move || led.into_iter().map(|(handle, place)| behind(&handle, place)).collect();
     // Reading the time stamps from disk would block the runtime.
@@ -25,11 +24,7 @@ pub async fn here(context: &NodeContext, places: Vec<LogPlace>) -> Vec<UnreadRec
 fn behind(handle: &ReplicaHandle, place: LogPlace) -> UnreadRecords {
     let (log_start, high_watermark) = (handle.log_start(), handle.progress().high_watermark);
     let next = Offset(place.offset).max(log_start);
-    let first = handle.reader().filter(|_| next < high_watermark).and_then(|reader| {
-        let read = reader.read_batches(next, high_watermark, 1).ok()?;
-        let first = read.batches.first()?;
-        Some(batch::greatest_timestamp(&BatchHeader::decode(first).ok()?, first)).filter(|at| *at != TimestampMs::NONE)
-    });
+    let first = handle.blocking_first_timestamp(next..high_watermark);
     UnreadRecords {
         place: Some(place),
         log_start: log_start.0,

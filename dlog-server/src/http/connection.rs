@@ -1,7 +1,7 @@
 //! Connections that speak HTTP/1. tonic could serve them, but with 408 KiB of buffer for each.
 
 use super::Gateway;
-use crate::service::listener::ConnectionInfo;
+use super::authenticator::Authenticator;
 use hyper::Request;
 use hyper::body::Incoming;
 use hyper::server::conn::http1;
@@ -28,14 +28,14 @@ pub fn begins_request(first: &[u8]) -> bool {
 
 /// Answers the requests of a connection until it ends. `gateway` gives `None` until the node runs.
 pub async fn serve(
-    info: ConnectionInfo,
+    authenticator: Arc<dyn Authenticator>,
     stream: impl AsyncRead + AsyncWrite + Unpin,
     gateway: impl Fn() -> Option<Arc<Gateway>>,
     closing: CancellationToken,
 ) {
     let service = service_fn(move |request: Request<Incoming>| {
         let is_safe = request.method().is_safe();
-        let answer = super::answer(gateway(), info.clone(), request);
+        let answer = super::answer(gateway(), Arc::clone(&authenticator), request);
         // hyper drops the answer's future when the client disconnects, maybe before its first poll.
         // A change that has arrived whole is made anyway, so its task starts here.
         let answer = if is_safe { Either::Left(answer) } else { Either::Right(tokio::spawn(answer)) };

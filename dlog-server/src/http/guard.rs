@@ -4,7 +4,7 @@
 use super::answer::Answer;
 use super::header;
 use super::problem::Problem;
-use crate::config::Origins;
+use crate::config::http::Origins;
 use dlog_core::error::ErrorCode;
 use std::net::IpAddr;
 use tonic::codegen::http::request::Parts;

@@ -100,6 +100,8 @@ async fn openapi(call: Call) -> Answered {
 pub struct Call {
     pub gateway: Arc<Gateway>,
     pub caller: Arc<Caller>,
+    /// Whether requests need no token.
+    pub is_open: bool,
     /// What stands in the path for the route's `{…}`.
     pub names: Vec<String>,
     pub query: Query,
@@ -114,6 +116,7 @@ impl Call {
     pub fn new(
         gateway: Arc<Gateway>,
         caller: Arc<Caller>,
+        is_open: bool,
         names: Vec<String>,
         head: &Parts,
         body: Body,
@@ -125,7 +128,7 @@ impl Call {
         }
         let body = Upload::new(head, body, &gateway.memory.uploads)?;
         let (headers, target) = (head.headers.clone(), head.uri.to_string());
-        Ok(Call { gateway, caller, names, query, headers, body, timeout, target, reports_age: Duration::ZERO })
+        Ok(Call { gateway, caller, is_open, names, query, headers, body, timeout, target, reports_age: Duration::ZERO })
     }
 
     pub fn admin(&self) -> Admin {

@@ -48,7 +48,7 @@ impl Source {
         let offsets = ranges.iter().map(|(partition, range)| (*partition, side(range))).collect();
         // During an upgrade the next request may reach an older node. That would ignore an event's
         // id in the newer form, and skip records.
-        let bookmark = match call.gateway.callers.has_level(LEVEL_OF_TOPIC_IDS) {
+        let bookmark = match (call.gateway.level)() >= LEVEL_OF_TOPIC_IDS {
             true => Bookmark { offsets, is_of_all: self.is_all, topic: Some(self.topic) },
             false => Bookmark { offsets, ..Bookmark::default() },
         };
@@ -180,7 +180,7 @@ impl Span {
         }
         // Seeing a topic is enough for its offsets. Who may not read it must not be told that
         // there is nothing to read.
-        if let Some((partition, range)) = ranges.first_key_value().filter(|_| !call.gateway.callers.are_open()) {
+        if let Some((partition, range)) = ranges.first_key_value().filter(|_| !call.is_open) {
             admin.read_batches(topic, *partition, range.end..range.end, 0).await?;
         }
         Ok(ranges)

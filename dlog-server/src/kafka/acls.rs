@@ -5,8 +5,7 @@ use super::Broker;
 use super::errors::Refused;
 use crate::gate::Need;
 use crate::service::security::change::change;
-use crate::service::security::convert::grant_message;
-use dlog_protocol::v1::ChangeAccessRequest;
+use dlog_protocol::v1::{self, ChangeAccessRequest};
 use dlog_replication::access::{Grant, Operation, Resource};
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::create_acls_request::AclCreation;
@@ -63,7 +62,7 @@ pub async fn create(broker: &Broker, request: CreateAclsRequest) -> CreateAclsRe
     for creation in &request.creations {
         let creating = async {
             check_admin(broker)?;
-            let create_grants = vec![grant_message(grant(creation)?)];
+            let create_grants = vec![v1::Grant::from(grant(creation)?)];
             apply(broker, ChangeAccessRequest { create_grants, ..ChangeAccessRequest::default() }).await
         };
         let (error, text) = broker.told(ApiKey::CreateAcls, creating.await);
@@ -79,7 +78,7 @@ pub async fn delete(broker: &Broker, request: DeleteAclsRequest) -> DeleteAclsRe
         let deleting = async {
             let found = find(broker, filter)?;
             if !found.is_empty() {
-                let revoke_grants = found.iter().cloned().map(grant_message).collect();
+                let revoke_grants = found.iter().cloned().map(v1::Grant::from).collect();
                 apply(broker, ChangeAccessRequest { revoke_grants, ..ChangeAccessRequest::default() }).await?;
             }
             deleted.extend(found.iter().map(acl));

@@ -92,7 +92,7 @@ impl Alteration {
             ..AlterTopicRequest::default()
         };
         let told = |error: ErrorDetail| {
-            broker.context().metrics.error(error.code);
+            broker.context().metrics().error(error.code);
             match error.code {
                 ErrorCode::InvalidArgument => invalid(error.message),
                 _ => (errors::number(&error), error.message),

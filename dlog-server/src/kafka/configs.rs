@@ -155,7 +155,7 @@ pub fn of_topic(info: &TopicInfo) -> Vec<Config> {
 
 /// The settings of a node that Kafka's tools read.
 pub fn of_node(context: &NodeContext) -> Vec<Config> {
-    let auto_create = context.config.auto_create_topics;
+    let auto_create = context.config().auto_create_topics;
     let replicas = replicas_default(context.catalogue().nodes().len());
     let defaults =
         SHARED.iter().map(|&(_, ours, name, kind)| fixed(name, value(&TopicSettings::default(), ours), kind));
@@ -167,7 +167,7 @@ pub fn of_node(context: &NodeContext) -> Vec<Config> {
         fixed("delete.topic.enable", true, Kind::Boolean),
         // Web consoles decide by this version which requests to use.
         fixed("inter.broker.protocol.version", "3.9-IV0", Kind::Text),
-        fixed("log.dirs", context.config.data_dir.display(), Kind::Text),
+        fixed("log.dirs", context.config().data_dir.display(), Kind::Text),
         fixed(MAJORITY, replicas / 2 + 1, Kind::Int),
         fixed("num.partitions", auto_create.unwrap_or(1), Kind::Int),
         fixed("unclean.leader.election.enable", false, Kind::Boolean),
@@ -194,7 +194,7 @@ fn value(settings: &TopicSettings, ours: &str) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::service::lookup::tests::catalogue;
+    use crate::testing::catalogue;
 
     #[test]
     fn what_kafka_calls_it_dlog_has() {

@@ -4,11 +4,12 @@
 use super::budget::Budget;
 use super::request::{Answer, Fault, Parsed, Request, answer_in_first_version};
 use super::sasl::Login;
-use super::seen::{Connected, Program};
+use super::seen;
 use super::{Broker, api_versions, dispatch, framing, order};
 use crate::gate::Direction;
 use crate::memory::{Arriving, Pool, RESERVATION_BYTES_MAX, Reservation, heavy};
-use crate::service::listener::ConnectionInfo;
+use crate::metrics::kafka::{Connected, Program};
+use crate::service::listener::incoming::ConnectionInfo;
 use crate::service::listener::limiter::ConnectionSlot;
 use bytes::Bytes;
 use dlog_core::limits;
@@ -89,7 +90,7 @@ impl Connection {
             client => client,
         };
         // Clients reconnect and fail again, so the warnings are grouped.
-        let times = broker.map_or(Some(1), |broker| broker.context().grouped_log.warns(&format!("{client} {what}")));
+        let times = broker.map_or(Some(1), |broker| broker.context().warns(&format!("{client} {what}")));
         if let Some(times) = times {
             let remote = self.info.remote;
             tracing::warn!(client, ?remote, times, "the connection was closed: the client asks for {what}");
@@ -128,7 +129,7 @@ impl Connection {
     /// Whether the client has logged in, or needs no SASL.
     fn is_let_in(&self, broker: Option<&Broker>) -> bool {
         matches!(self.login, Login::Done(_))
-            || broker.is_some_and(|broker| broker.context().gate.needs_no_token(&self.info.transport))
+            || broker.is_some_and(|broker| broker.context().gate().needs_no_token(&self.info.transport))
     }
 
     /// Reads one request and answers it. `length` is its length, if that was read already.
@@ -150,7 +151,7 @@ impl Connection {
         // memory of users, so each has a pool of its own.
         let own = || Pool::new(0).reservation();
         let counted = running.as_ref().filter(|broker| self.is_let_in(Some(broker)));
-        let memory = counted.map_or_else(own, |broker| broker.context().memory.requests.reservation());
+        let memory = counted.map_or_else(own, |broker| broker.context().memory().requests.reservation());
         let (bytes, memory) = self.read_request(length, counted.is_some(), memory).await?;
         let answer = self.answer(bytes, memory, running).await?;
         if self.is_let_in(broker().as_ref()) {
@@ -203,7 +204,10 @@ impl Connection {
         broker: Option<Broker>,
     ) -> Result<Option<(Answer, Reservation)>, Fault> {
         if let (Login::AgreedBare, Some(broker)) = (&self.login, &broker) {
-            return Ok(Some((self.login.authenticate_bare(&broker.context().gate, &self.info, &bytes).await?, memory)));
+            return Ok(Some((
+                self.login.authenticate_bare(broker.context().gate(), &self.info, &bytes).await?,
+                memory,
+            )));
         }
         let mut request = match Request::parse_without_blocking(bytes).await? {
             Parsed::Known(request) => request,
@@ -224,8 +228,8 @@ impl Connection {
             return Ok(Some((self.api_versions(request, broker.as_ref())?, memory)));
         }
         let mut broker = broker.ok_or(Fault::Later("the node doesn't run yet"))?;
-        broker.context().metrics.kafka.request(request.key());
-        let gate = &broker.context().gate;
+        seen::count_request(&broker.context().metrics().kafka, request.key());
+        let gate = broker.context().gate();
         broker.caller = match request.key() {
             ApiKey::SaslHandshake => return Ok(Some((self.login.handshake(&self.info, &mut request)?, memory))),
             ApiKey::SaslAuthenticate => {
@@ -245,9 +249,9 @@ impl Connection {
         self.session.client = api_versions::client(&said, request.client_id());
         if let Some(broker) = broker {
             let program = Program { name: self.session.client.clone(), address: self.info.address() };
-            let seen = &broker.context().metrics.kafka;
-            seen.request(ApiKey::ApiVersions);
-            self.session.connected = Some(seen.connect(program));
+            let stats = &broker.context().metrics().kafka;
+            seen::count_request(stats, ApiKey::ApiVersions);
+            self.session.connected = Some(stats.connect(program));
         }
         request.answer(&api_versions::all())
     }

@@ -45,7 +45,7 @@ async fn add(broker: &Broker, topic: &CreatePartitionsTopic, validate_only: bool
     let topic = Some((&TopicRef::Name(name)).into());
     let request = AddPartitionsRequest { topic, partitions, dry_run: validate_only, ..AddPartitionsRequest::default() };
     let told = |error: ErrorDetail| {
-        context.metrics.error(error.code);
+        context.metrics().error(error.code);
         let number = match error.code {
             ErrorCode::InvalidArgument => ResponseError::InvalidPartitions.code(),
             _ => errors::number(&error),

@@ -80,7 +80,7 @@ async fn make(broker: &Broker, topic: &CreatableTopic, validate_only: bool) -> R
         ..CreateTopicRequest::default()
     };
     let told = |error: ErrorDetail| {
-        context.metrics.error(error.code);
+        context.metrics().error(error.code);
         let number = match error.code {
             ErrorCode::InvalidArgument if has_config => ResponseError::InvalidConfig.code(),
             _ => errors::number(&error),
@@ -106,7 +106,7 @@ fn details(
             .with_read_only(config.fixed)
             .with_config_source(config.source as i8)
     };
-    let id = |topic: TopicId| topic_ids::uuid_of(broker.context().identity.cluster, topic);
+    let id = |topic: TopicId| topic_ids::uuid_of(broker.context().cluster_id(), topic);
     let result = result
         .with_num_partitions(info.partitions as i32)
         .with_replication_factor(info.replicas as i16)

@@ -41,14 +41,14 @@ async fn remove(broker: &Broker, topic: &DeleteTopicState) -> Result<(), Refused
             .parse()
             .map(TopicRef::Name)
             .map_err(|_| refused(ResponseError::UnknownTopicOrPartition, "no topic can have this name")),
-        None => topic_ids::topic_of(context.identity.cluster, topic.topic_id)
+        None => topic_ids::topic_of(context.cluster_id(), topic.topic_id)
             .map(TopicRef::Id)
             .ok_or_else(|| refused(ResponseError::UnknownTopicId, "this cluster has no topic with this id")),
     }?;
     let request = DeleteTopicRequest { topic: Some((&named).into()), ..DeleteTopicRequest::default() };
     let deleted = delete(context, &broker.caller, request).await;
     deleted.map(drop).map_err(|error| {
-        context.metrics.error(error.code);
+        context.metrics().error(error.code);
         (errors::number(&error), error.message)
     })
 }

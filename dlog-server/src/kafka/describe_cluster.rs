@@ -26,7 +26,7 @@ pub fn answer(broker: &Broker, request: &DescribeClusterRequest) -> DescribeClus
     let brokers = metadata::brokers(context, &context.catalogue(), &[controller].into());
     DescribeClusterResponse::default()
         .with_endpoint_type(BROKERS)
-        .with_cluster_id(StrBytes::from_string(topic_ids::cluster_text(context.identity.cluster)))
+        .with_cluster_id(StrBytes::from_string(topic_ids::cluster_text(context.cluster_id())))
         .with_controller_id(controller)
         .with_brokers(brokers.into_iter().map(node).collect())
 }

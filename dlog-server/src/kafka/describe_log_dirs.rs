@@ -20,11 +20,11 @@ pub fn answer(broker: &Broker, request: DescribeLogDirsRequest) -> DescribeLogDi
     let context = broker.context();
     let catalogue = context.catalogue();
     let mut topics: BTreeMap<&str, Vec<DescribeLogDirsPartition>> = BTreeMap::new();
-    for replica in context.replicas.all() {
+    for replica in context.all_replicas() {
         let Some(partition) = catalogue.partition_of_log(replica.log) else { continue };
         let Some(info) = catalogue.topic(partition.topic) else { continue };
         if request.topics.as_ref().is_none_or(|wanted| names(wanted, info.name.as_str(), partition.index)) {
-            let bytes = replica.reader().map_or(0, |reader| reader.bytes());
+            let bytes = replica.stored_bytes();
             topics.entry(info.name.as_str()).or_default().push(
                 DescribeLogDirsPartition::default()
                     .with_partition_index(partition.index.0 as i32)
@@ -36,7 +36,7 @@ pub fn answer(broker: &Broker, request: DescribeLogDirsRequest) -> DescribeLogDi
         let name = StrBytes::from_string(name.to_owned()).into();
         DescribeLogDirsTopic::default().with_name(name).with_partitions(partitions)
     };
-    let dir = &context.config.data_dir;
+    let dir = &context.config().data_dir;
     let (free, size) = process::disk(dir).map_or((-1, -1), |(free, size)| (number(free), number(size)));
     let result = DescribeLogDirsResult::default()
         .with_log_dir(StrBytes::from_string(dir.display().to_string()))

@@ -113,7 +113,7 @@ fn name(name: &str) -> TopicName {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::service::lookup::tests::catalogue;
+    use crate::testing::catalogue;
 
     #[test]
     fn answers_go_on_where_the_last_one_ended() {

@@ -51,7 +51,7 @@ pub async fn answer(
     address: Option<IpAddr>,
     request: Request,
 ) -> Result<Option<(Answer, Reservation)>, Fault> {
-    let mut memory = broker.context().memory.answers.reservation();
+    let mut memory = broker.context().memory().answers.reservation();
     loop {
         let Some(answer) = handle(broker, session, address, request.clone(), &mut memory).await? else {
             return Ok(None);

@@ -9,8 +9,8 @@ use super::{Broker, errors, topic_ids};
 use crate::gate::{Direction, Operation};
 use crate::memory::Reservation;
 use crate::replicas::{ReplicaHandle, ReplicaProgress};
+use crate::service::lookup;
 use crate::service::reading::{Read, Reading};
-use crate::service::{lookup, offsets};
 use bytes::Bytes;
 use dlog_consensus::Role;
 use dlog_core::error::ErrorCode;
@@ -66,10 +66,10 @@ pub async fn answer(
     let bytes_max = usize::try_from(asked.max_bytes).unwrap_or_default().min(limits::KAFKA_ANSWER_BYTES_MAX);
     // An answer has the bytes of one second at most, so that the client's pauses stay short.
     let bytes_max = broker.caller.quota(Direction::Consume).map_or(bytes_max, |rate| bytes_max.min(rate as usize));
-    let mut rights_changed = std::pin::pin!(broker.context().gate.changed());
+    let mut rights_changed = std::pin::pin!(broker.context().gate().changed());
     let mut memory_needed = std::pin::pin!(broker.budget.needed_by_others());
     let mut parts = find(broker, request.version(), &asked);
-    let _awaiting: Vec<_> = parts.iter().filter_map(|part| Some(part.replica.as_ref()?.0.inbox.await_news())).collect();
+    let _awaiting: Vec<_> = parts.iter().filter_map(|part| Some(part.replica.as_ref()?.0.await_news())).collect();
     let memory = loop {
         let (mut is_refused, mut has_more) = (false, false);
         for part in &mut parts {
@@ -79,7 +79,7 @@ pub async fn answer(
         }
         let is_late = Instant::now() >= deadline;
         if has_more {
-            let mut reading = Reading::new(&broker.context().memory, session.reads_memory);
+            let mut reading = Reading::new(broker.context().memory(), session.reads_memory);
             let is_cut = read(broker, &mut reading, &mut parts, bytes_max).await;
             session.reads_memory = reading.is_cached;
             is_refused |= parts.iter().any(|part| part.answer.error != 0);
@@ -105,7 +105,7 @@ pub async fn answer(
             () = any_change(&mut parts) => {}
             () = tokio::time::sleep_until(deadline) => {}
             // When the node stops, the client continues at another one.
-            () = broker.log.closing.cancelled() => break None,
+            () = broker.closing.cancelled() => break None,
         }
     };
     parts.iter().for_each(|part| part.count(broker));
@@ -117,7 +117,7 @@ pub async fn answer(
         TopicAnswer { name: topic.topic.0, id: topic.topic_id, partitions }
     });
     let answer = fetch_answer::write(request, asked.isolation_level == 1, throttle_ms, topics.collect())?;
-    Ok((answer, memory.unwrap_or_else(|| broker.context().memory.answers.reservation())))
+    Ok((answer, memory.unwrap_or_else(|| broker.context().memory().answers.reservation())))
 }
 
 fn find(broker: &Broker, version: i16, asked: &FetchRequest) -> Vec<Part> {
@@ -126,7 +126,7 @@ fn find(broker: &Broker, version: i16, asked: &FetchRequest) -> Vec<Part> {
     let mut parts = Vec::new();
     for topic in &asked.topics {
         let named = match version {
-            13.. => topic_ids::topic_of(context.identity.cluster, topic.topic_id)
+            13.. => topic_ids::topic_of(context.cluster_id(), topic.topic_id)
                 .map(TopicRef::Id)
                 .ok_or(ResponseError::UnknownTopicId),
             _ => topic.topic.parse().map(TopicRef::Name).map_err(|_| ResponseError::UnknownTopicOrPartition),
@@ -153,7 +153,7 @@ impl Part {
         let answer =
             PartitionAnswer { index: asked.partition, high_watermark: -1, log_start: -1, ..PartitionAnswer::default() };
         let mut part = Part { asked, replica: None, end_checked: false, answer, next: Offset::ZERO };
-        match log.map(|log| (log, broker.context().replicas.get(log))) {
+        match log.map(|log| (log, broker.context().find_replica(log))) {
             Ok((_, Some(replica))) => {
                 let progress = replica.watch();
                 part.replica = Some((replica, progress));
@@ -174,7 +174,7 @@ impl Part {
         let batches = &self.answer.batches;
         if !batches.is_empty() {
             let bytes = batches.iter().map(Bytes::len).sum::<usize>() as u64;
-            for traffic in [&broker.context().metrics.consumed, &replica.reads] {
+            for traffic in [&broker.context().metrics().consumed, &replica.reads] {
                 traffic.add(batches.len() as u64, self.next.0.saturating_sub(from.0), bytes);
             }
         }
@@ -221,7 +221,7 @@ impl Part {
         if from > progress.high_watermark && !self.end_checked {
             // A new leader may not know yet up to where the log is committed.
             let deadline = deadline.min(Instant::now() + END_TIMEOUT);
-            if let Ok(end) = offsets::read_index(&replica, deadline).await {
+            if let Ok(end) = replica.read_index(deadline).await {
                 self.end_checked = true;
                 if from > end {
                     return self.refuse(ResponseError::OffsetOutOfRange);
@@ -249,7 +249,7 @@ pub fn wrong_epoch(known: i32, term: Term) -> Option<ResponseError> {
 /// Everything below `from` must be readable here.
 fn diverging(replica: &ReplicaHandle, last_epoch: i32, from: Offset) -> Option<(i32, i64)> {
     let last = Term(u64::try_from(last_epoch).ok()?);
-    let (term, next) = replica.reader()?.term_end(last)?;
+    let (term, next) = replica.term_end(last)?;
     let end = next.filter(|next| *next < from);
     match end {
         Some(end) => Some((errors::epoch(term), end.0 as i64)),

@@ -97,7 +97,7 @@ async fn ask(
 ) -> Result<Answer, ResponseError> {
     check_right(broker, key, group).inspect_err(|error| broker.count_error(key, error.code()))?;
     let context = broker.context();
-    let answer = match context.groups.ask(context, group, request).await {
+    let answer = match context.ask_group(group, request).await {
         Ok(Ok(answer)) => match broker.budget.add(description_bytes(&answer)).await {
             Ok(()) => return Ok(answer),
             Err(_) => ResponseError::CoordinatorNotAvailable,

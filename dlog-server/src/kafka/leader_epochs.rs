@@ -3,7 +3,6 @@
 
 use super::{Broker, errors};
 use crate::gate::Operation;
-use crate::service::offsets;
 use dlog_core::{Offset, Term};
 use kafka_protocol::messages::offset_for_leader_epoch_request::OffsetForLeaderPartition;
 use kafka_protocol::messages::offset_for_leader_epoch_response::{EpochEndOffset, OffsetForLeaderTopicResult};
@@ -51,10 +50,10 @@ async fn end_of(
     };
     // The answer must not be below what the client has read. The last entries may not be in their
     // segment yet.
-    let end = offsets::read_index(&replica, deadline).await.map_err(told)?;
-    offsets::readable(&replica, end, deadline).await.map_err(told)?;
+    let end = replica.read_index(deadline).await.map_err(told)?;
+    replica.readable(end, deadline).await.map_err(told)?;
     // The first entry of the current term may not be in a segment yet.
-    let found = replica.reader().filter(|_| wanted < current).and_then(|reader| reader.term_end(wanted));
+    let found = replica.term_end(wanted).filter(|_| wanted < current);
     let (term, next) = found.unwrap_or((wanted, None));
     Ok(Some((term, next.map_or(end, |next| next.min(end)))))
 }

@@ -4,12 +4,9 @@
 use super::{Broker, errors};
 use crate::gate::Operation;
 use crate::replicas::ReplicaHandle;
-use crate::service::errors::{from_storage, shutting_down};
-use crate::service::offsets;
-use bytes::Bytes;
+use crate::replicas::reads::{EndAsked, TimeQuery};
 use dlog_core::error::ErrorDetail;
-use dlog_core::{BatchHeader, Offset, Term, TimestampMs, batch};
-use dlog_storage::{LogReader, OsDisk, StorageError};
+use dlog_core::{Offset, Term, TimestampMs};
 use kafka_protocol::messages::list_offsets_request::ListOffsetsPartition;
 use kafka_protocol::messages::list_offsets_response::{ListOffsetsPartitionResponse, ListOffsetsTopicResponse};
 use kafka_protocol::messages::{ApiKey, ListOffsetsRequest, ListOffsetsResponse, TopicName};
@@ -34,7 +31,7 @@ const TIMEOUT: Duration = Duration::from_secs(5);
 /// A request for one partition that waits for its answer.
 struct Asked {
     replica: Arc<ReplicaHandle>,
-    end: offsets::EndAsked,
+    end: EndAsked,
     term: Term,
 }
 
@@ -76,7 +73,7 @@ pub async fn answer(broker: &Broker, request: ListOffsetsRequest, version: i16) 
 fn ask(broker: &Broker, topic: &TopicName, partition: &ListOffsetsPartition) -> Result<Asked, i16> {
     let (replica, term) =
         broker.leading(Operation::Describe, topic, partition.partition_index, partition.current_leader_epoch)?;
-    let end = offsets::ask_for_end(&replica).map_err(|error| broker.number(&error))?;
+    let end = replica.ask_for_end().map_err(|error| broker.number(&error))?;
     Ok(Asked { replica, end, term })
 }
 
@@ -92,36 +89,18 @@ impl Asked {
         let Asked { replica, end, term } = self;
         let end = end.answer(deadline).await?;
         let place = |offset, term| Ok(Some(Found { offset, time: TimestampMs::NONE, term }));
-        match what {
+        let query = match what {
             LATEST => return place(end, Some(term)),
             TIERED => return Ok(None),
             what if EARLIEST.contains(&what) => {
                 let start = replica.log_start();
-                return place(start, replica.reader().and_then(|reader| reader.term_of(start)));
+                return place(start, replica.term_of(start));
             }
-            GREATEST_TIME | 0.. => {}
+            GREATEST_TIME => TimeQuery::Greatest,
+            0.. => TimeQuery::AtOrAfter(TimestampMs(what)),
             _ => return Ok(None),
-        }
-        offsets::readable(&replica, end, deadline).await?;
-        let Some(reader) = replica.reader().cloned() else { return Ok(None) };
-        let found = tokio::task::spawn_blocking(move || find_time(&reader, what, end)).await;
-        found.map_err(|_| shutting_down())?.map_err(|error| {
-            replica.report(&error);
-            from_storage(&error)
-        })
+        };
+        let Some(offset) = replica.find_time(query, end, deadline).await? else { return Ok(None) };
+        Ok(Some(Found { offset, time: replica.timestamp_of(offset, end).await?, term: replica.term_of(offset) }))
     }
-}
-
-/// Finds the first record at or after a time, or the record with the greatest time stamp.
-fn find_time(reader: &LogReader<OsDisk>, what: i64, end: Offset) -> Result<Option<Found>, StorageError> {
-    let offset = match what {
-        GREATEST_TIME => reader.offset_of_greatest_time(end)?,
-        time => reader.offset_for_time(TimestampMs(time), end)?,
-    };
-    let Some(offset) = offset else { return Ok(None) };
-    let read = reader.read_batches(offset, end, 1)?;
-    let time_in =
-        |first: &Bytes| batch::timestamps(&BatchHeader::decode(first).ok()?, first).find(|(at, _)| *at == offset);
-    let time = read.batches.first().and_then(time_in).map_or(TimestampMs::NONE, |(_, time)| time);
-    Ok(Some(Found { offset, time, term: reader.term_of(offset) }))
 }

@@ -30,7 +30,7 @@ type Wanted = Result<TopicRef, ResponseError>;
 
 pub async fn answer(broker: &Broker, request: MetadataRequest, version: i16) -> MetadataResponse {
     let context = broker.context();
-    let cluster = context.identity.cluster;
+    let cluster = context.cluster_id();
     // In version 0, an empty list means all topics.
     let asked = request.topics.filter(|topics| version > 0 || !topics.is_empty());
     let wanted: Option<Vec<(MetadataRequestTopic, Wanted)>> = asked.map(|topics| {
@@ -96,7 +96,7 @@ async fn find_missing(broker: &Broker, wanted: &[(MetadataRequestTopic, Wanted)]
         return None;
     }
     catch_up(broker).await;
-    if !may_create || context.config.auto_create_topics.is_none() {
+    if !may_create || context.config().auto_create_topics.is_none() {
         return None;
     }
     let refused = broker.metadata.create_missing(&broker.caller, &names).await.err()?;
@@ -150,7 +150,7 @@ pub fn topic_message(
     });
     MetadataResponseTopic::default()
         .with_name(Some(StrBytes::from_string(info.name.to_string()).into()))
-        .with_topic_id(topic_ids::uuid_of(context.identity.cluster, info.topic))
+        .with_topic_id(topic_ids::uuid_of(context.cluster_id(), info.topic))
         .with_is_internal(info.name.is_reserved())
         .with_partitions(partitions.collect())
 }
@@ -164,7 +164,7 @@ pub fn brokers(
 ) -> Vec<MetadataResponseBroker> {
     let own = context.node_id();
     let all: BTreeSet<NodeId> = catalogue.nodes().map(|info| info.node).chain([own]).collect();
-    let nodes = usable(&all, |node| node == own || context.presence.has(node), named);
+    let nodes = usable(&all, |node| node == own || context.hears_from(node), named);
     let broker = |node: NodeId| {
         let (host, port) = endpoint(context, node)?;
         let rack = catalogue.node(node).and_then(|info| info.rack.clone());
@@ -202,7 +202,7 @@ pub fn broker_id(node: NodeId) -> BrokerId {
 /// The host and port at which clients of this listener reach a node.
 pub fn endpoint(context: &NodeContext, node: NodeId) -> Option<(String, i32)> {
     let known = context.client_address(node);
-    let own = || context.config.clients.get(context.listener).map(|client| client.advertise.clone());
+    let own = || context.config().clients.get(context.listener()).map(|client| client.advertise.clone());
     let address = known.or_else(|| own().filter(|_| node == context.node_id()))?;
     let (host, port) = address.rsplit_once(':')?;
     let host = host.trim_start_matches('[').trim_end_matches(']');

@@ -7,7 +7,8 @@ use super::request::Fault;
 use super::{Broker, errors, topic_ids};
 use crate::gate::Direction;
 use crate::service::admission::{self, NotAdmitted, Origin};
-use crate::service::produce::{Acked, Checked, Submission, Submitted, check, hand_over, successor};
+use crate::service::append::{Acked, Checked, Submission, Submitted, check, hand_over};
+use crate::service::produce::successor;
 use dlog_core::batch::{self, BatchError, BatchHeader, BatchLimits, ProducerSequence};
 use dlog_core::error::{ErrorCode, ErrorDetail, Outcome};
 use dlog_core::limits::RECORD_VALUE_BYTES_MAX;
@@ -65,7 +66,7 @@ impl Refusal {
 
     fn of(broker: &Broker, log: Option<LogId>, error: &ErrorDetail) -> Refusal {
         let context = broker.context();
-        context.metrics.error(error.code);
+        context.metrics().error(error.code);
         let number = errors::number(error);
         let leader = match number == ResponseError::NotLeaderOrFollower.code() {
             true => log.and_then(|log| broker.metadata.own_hint(log)).filter(|(node, _)| *node != context.node_id()),
@@ -112,7 +113,7 @@ pub async fn answer(
         0 | 1 => Ok(Acks::Leader),
         _ => Err(ResponseError::InvalidRequiredAcks),
     };
-    let cluster = broker.context().identity.cluster;
+    let cluster = broker.context().cluster_id();
     let mut parts = Vec::new();
     for topic in &request.topic_data {
         let named = match version {
@@ -269,7 +270,7 @@ fn message(
     // If the producer is unknown and the log start is missing, Kafka's Java client repeats the
     // request for ever.
     let log_start =
-        log.and_then(|log| broker.context().replicas.get(log)).map_or(-1, |replica| replica.log_start().0 as i64);
+        log.and_then(|log| broker.context().find_replica(log)).map_or(-1, |replica| replica.log_start().0 as i64);
     let response = response.with_log_start_offset(log_start).with_log_append_time_ms(-1);
     match answer {
         Ok(acked) => response

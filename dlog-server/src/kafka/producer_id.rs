@@ -15,7 +15,7 @@ pub async fn answer(broker: &Broker, request: InitProducerIdRequest) -> InitProd
     match allocate_producer_ids(broker.context(), 1).await {
         Ok((first, _)) => response.with_producer_id(ProducerId(first.0)).with_producer_epoch(0),
         Err(error) => {
-            broker.context().metrics.error(error.code);
+            broker.context().metrics().error(error.code);
             let number = match error.is_retryable() {
                 true => ResponseError::CoordinatorLoadInProgress.code(),
                 false => errors::number(&error),

@@ -2,10 +2,11 @@
 //! name and a token as the password.
 
 use super::request::{Answer, Fault, Request};
-use crate::gate::{Caller, Gate, REFUSAL_DELAY};
-use crate::service::listener::ConnectionInfo;
+use crate::gate::{Caller, Gate};
+use crate::service::listener::incoming::ConnectionInfo;
 use bytes::BytesMut;
 use dlog_core::error::{ErrorCode, ErrorDetail};
+use dlog_core::limits::LOGIN_REFUSAL_DELAY;
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::{
     SaslAuthenticateRequest, SaslAuthenticateResponse, SaslHandshakeRequest, SaslHandshakeResponse,
@@ -45,7 +46,7 @@ impl Login {
         if let Login::Done(caller) = self {
             return Ok(caller.clone());
         }
-        tokio::time::sleep(REFUSAL_DELAY).await;
+        tokio::time::sleep(LOGIN_REFUSAL_DELAY).await;
         Err(Fault::NoLogin)
     }
 
@@ -107,7 +108,7 @@ impl Login {
         let checked = check(gate, connection, message);
         *self = checked.clone().map_or(Login::Failed, Login::Done);
         if checked.is_err() {
-            tokio::time::sleep(REFUSAL_DELAY).await;
+            tokio::time::sleep(LOGIN_REFUSAL_DELAY).await;
         }
         checked.map(drop)
     }

@@ -3,7 +3,8 @@
 
 use super::apis::APIS;
 use super::shape::{self, ELEMENTS_MAX};
-use crate::service::testing::{TestNode, batch_of};
+use crate::service::testing::TestNode;
+use crate::testing::batch_of;
 use bytes::{BufMut, Bytes, BytesMut};
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::alter_configs_request::{AlterConfigsResource, AlterableConfig};
@@ -50,7 +51,7 @@ fn topic_a() -> TopicName {
 
 /// The UUID of topic `a` in the test's cluster.
 fn id_of_a() -> Uuid {
-    super::topic_ids::uuid_of(crate::service::testing::CLUSTER, dlog_core::TopicId(2))
+    super::topic_ids::uuid_of(crate::testing::CLUSTER, dlog_core::TopicId(2))
 }
 
 /// A topic has a name or an id, depending on the version.
@@ -302,16 +303,8 @@ async fn every_version_writes_and_reads_the_same_bytes() {
             (0, written, 0)
         );
         let records = partition.records.clone().expect("records");
-        let stored = node.context.replicas.all()[0].reader().expect("written").read_batches(
-            dlog_core::Offset(4),
-            dlog_core::Offset(written as u64),
-            1 << 20,
-        );
-        assert_eq!(
-            records,
-            stored.expect("readable").batches.concat(),
-            "whole batches, from the one that holds the offset"
-        );
+        let stored = node.stored(dlog_core::Offset(4), dlog_core::Offset(written as u64));
+        assert_eq!(records, stored.concat(), "whole batches, from the one that holds the offset");
     }
 }
 
@@ -339,7 +332,7 @@ async fn what_is_read_while_more_is_awaited_counts_once() {
     let patient = fetch(12, 0).with_min_bytes(1 << 20).with_max_wait_ms(20);
     let answer: FetchResponse = client.ask(ApiKey::Fetch, 12, &patient).await;
     assert!(answer.responses[0].partitions[0].records.is_some());
-    let consumed = &node.context.metrics.consumed;
+    let consumed = &node.context.metrics().consumed;
     assert_eq!((consumed.batches.get(), consumed.records.get()), (1, 3));
 }
 

@@ -1,8 +1,8 @@
 //! Letting new nodes in (`--join`): the node that is asked first tries the newcomer's address, then
 //! has the catalogue take it.
 
+use super::group_zero::check_level;
 use super::registration::command;
-use super::upgrade::check_level;
 use crate::bootstrap;
 use crate::context::NodeContext;
 use crate::gate::Caller;

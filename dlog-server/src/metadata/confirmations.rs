@@ -3,8 +3,8 @@
 
 use super::registration::command;
 use crate::context::NodeContext;
-use dlog_consensus::Membership;
-use dlog_core::{LogId, LogIndex};
+use crate::shard::confirmation::Confirmation;
+use dlog_core::LogId;
 use dlog_replication::{CommandBody, CommandOutcome, ConfirmReplicas, Intent};
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -18,17 +18,6 @@ pub const QUEUE_MAX: usize = 4096;
 const IN_FLIGHT_MAX: usize = 16;
 /// How long one is tried; the leader says it again if it didn't get through.
 const TIMEOUT: Duration = Duration::from_secs(5);
-
-/// A log has the members that an intent asks for.
-#[derive(Clone, Debug)]
-pub struct Confirmation {
-    pub log: LogId,
-    /// The intent's version.
-    pub intent: LogIndex,
-    /// The entry of the log that made its membership.
-    pub membership_index: LogIndex,
-    pub membership: Membership,
-}
 
 /// Proposes the confirmations until the shards are gone.
 pub async fn propose(context: Arc<NodeContext>, mut said: mpsc::Receiver<Confirmation>) {

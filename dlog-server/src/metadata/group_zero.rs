@@ -3,7 +3,6 @@
 //! its own write.
 
 use super::machine::AppliedWatch;
-use super::upgrade::check_level;
 use crate::peer::pool::PeerPool;
 use crate::replicas::Replicas;
 use crate::shard::inbox::ShardMessage;
@@ -11,7 +10,9 @@ use bytes::Bytes;
 use dlog_consensus::Reply;
 use dlog_core::error::{ErrorCode, ErrorDetail, Outcome, Stage};
 use dlog_core::{LogId, LogIndex, NodeId};
+use dlog_replication::CommandBody;
 use dlog_replication::{Catalogue, Command, CommandOutcome};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::{oneshot, watch};
@@ -144,4 +145,22 @@ fn gave_up(may_be_applied: bool, timeout: Duration) -> ErrorDetail {
     } else {
         ErrorDetail::rejected(ErrorCode::Timeout, Stage::Service, text)
     }
+}
+
+/// Whether the cluster may say such a command: an older node would have another catalogue from then
+/// on.
+///
+/// # Errors
+/// `unsupported`, with what to do.
+pub fn check_level(catalogue: &Catalogue, body: &CommandBody) -> Result<(), ErrorDetail> {
+    if body.level() <= catalogue.level() {
+        return Ok(());
+    }
+    let versions: BTreeSet<&str> = catalogue.nodes().map(|info| info.version.as_str()).collect();
+    let text = format!(
+        "this needs formats that older versions don't know, and the upgrade isn't finished (the nodes run {}): once every node has \
+         the new version, `dlog cluster finish-upgrade` allows it",
+        Vec::from_iter(versions).join(" and ")
+    );
+    Err(ErrorDetail::rejected(ErrorCode::Unsupported, Stage::Service, text))
 }

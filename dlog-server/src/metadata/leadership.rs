@@ -64,7 +64,7 @@ impl Preferred {
 /// this one counts for.
 fn look(context: &NodeContext, balancer: &mut Balancer, chosen: &BTreeSet<LogId>, counts: u32) {
     for WantedTransfer { log, replica, preferred } in balancer.look(&wanted_transfers(context), chosen, counts) {
-        let shard = crate::peer::incoming::shard_of(replica, context.shards.len());
+        let shard = crate::shard::shard_of(replica, context.shards.len());
         let names = &context.replicas.names;
         let what = format!("leadership is handed to {}", names.of_node(preferred.node()));
         context.grouped_log.note(&what, names.of_log(log));
@@ -89,7 +89,7 @@ fn wanted_transfers(context: &NodeContext) -> Vec<WantedTransfer> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::service::lookup::tests::catalogue;
+    use crate::testing::catalogue;
     use dlog_core::NodeId;
 
     #[test]

@@ -1,9 +1,9 @@
 //! Moves replicas and leaderships according to the nodes' states and their load. If this node leads
 //! group 0, it asks all others for their state and carries out the planner's next steps.
 
+use super::group_zero::check_level;
 use super::leads_here;
 use super::registration::command;
-use super::upgrade::check_level;
 use crate::context::NodeContext;
 use crate::service::report;
 use crate::service::view::ClusterView;
@@ -110,7 +110,7 @@ impl Silences {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::service::lookup::tests::{apply, catalogue};
+    use crate::testing::{apply, catalogue};
     use dlog_replication::{NodeState, SetNodeState};
 
     #[test]

@@ -4,10 +4,10 @@
 use crate::grouped_log::GroupedLog;
 use crate::names::name_of_log;
 use crate::peer::address_book::AddressBook;
-use crate::peer::incoming::shard_of;
 use crate::peer::outbox::Outboxes;
 use crate::shard::ShardHandle;
 use crate::shard::inbox::{NewReplica, ShardMessage};
+use crate::shard::shard_of;
 use dlog_consensus::Membership;
 use dlog_core::{NodeId, ReplicaId};
 use dlog_replication::reconcile::LocalAction;

@@ -1,6 +1,7 @@
 //! Upgrades: the cluster keeps to what the version before understands until an operator finishes
 //! the upgrade. Then older versions are refused.
 
+use super::group_zero::check_level;
 use crate::context::NodeContext;
 use crate::peer::hello::HelloCheck;
 use crate::service::report;
@@ -10,7 +11,7 @@ use dlog_core::error::{ErrorCode, ErrorDetail, Stage};
 use dlog_core::text;
 use dlog_protocol::v1::{NodeReportRequest, NodeReportResponse};
 use dlog_replication::{Catalogue, CommandBody, LEVEL_BEFORE};
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -100,28 +101,10 @@ pub fn finished_level(catalogue: &Catalogue, levels: &Levels) -> Result<u32, Err
     }
 }
 
-/// Whether the cluster may say such a command: an older node would have another catalogue from then
-/// on.
-///
-/// # Errors
-/// `unsupported`, with what to do.
-pub fn check_level(catalogue: &Catalogue, body: &CommandBody) -> Result<(), ErrorDetail> {
-    if body.level() <= catalogue.level() {
-        return Ok(());
-    }
-    let versions: BTreeSet<&str> = catalogue.nodes().map(|info| info.version.as_str()).collect();
-    let text = format!(
-        "this needs formats that older versions don't know, and the upgrade isn't finished (the nodes run {}): once every node has \
-         the new version, `dlog cluster finish-upgrade` allows it",
-        Vec::from_iter(versions).join(" and ")
-    );
-    Err(ErrorDetail::rejected(ErrorCode::Unsupported, Stage::Service, text))
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::service::lookup::tests::catalogue;
+    use crate::testing::catalogue;
     use dlog_replication::{AdmitNode, AllocateProducerIds};
 
     #[test]

@@ -11,13 +11,6 @@ pub fn resident_bytes() -> Option<u64> {
     Some(status("VmRSS:")?.strip_suffix(" kB")?.trim().parse::<u64>().ok()? * 1024)
 }
 
-/// Whether the process ignores SIGHUP: it was started so, by `nohup` or the like, as long as
-/// nothing here has listened to it.
-pub fn ignores_hangup() -> bool {
-    // One bit for each signal; SIGHUP is the first.
-    status("SigIgn:").and_then(|set| u64::from_str_radix(&set, 16).ok()).is_some_and(|set| set & 1 == 1)
-}
-
 /// What follows a name in `/proc/self/status`.
 fn status(name: &str) -> Option<String> {
     let status = std::fs::read_to_string("/proc/self/status").ok()?;

@@ -5,19 +5,20 @@ use crate::apply::{self, ApplyMessage, ApplySenders, StateMachine};
 use crate::clock::Clock;
 use crate::clock::agreement::ClockAgreement;
 use crate::config::NodeConfig;
-use crate::exit::ExitError;
 use crate::groups::states::{States, StatesMachine};
-use crate::metadata::confirmations::{self, Confirmation};
+use crate::metadata::confirmations;
 use crate::metadata::machine::{AppliedWatch, CatalogueMachine};
 use crate::metrics::Metrics;
 use crate::names::Names;
-use crate::peer::incoming::shard_of;
 use crate::peer::outbox::Outboxes;
 use crate::peer::synced::SyncedGroups;
 use crate::replicas::Replicas;
 use crate::scrub::Scrub;
+use crate::service::errors::StartError;
 use crate::shard::ShardHandle;
+use crate::shard::confirmation::Confirmation;
 use crate::shard::inbox::{Inbox, NewReplica, ShardMessage};
+use crate::shard::shard_of;
 use crate::shard::start::{self, ShardThreads};
 use crate::trash::Trash;
 use crate::version;
@@ -188,11 +189,14 @@ pub fn start(
 /// Checks that this version, with these settings, may serve the cluster.
 fn check_catalogue(config: &NodeConfig, catalogue: &Catalogue) -> anyhow::Result<()> {
     if let Some(why) = version::too_old(catalogue.level()) {
-        return Err(ExitError::needs_operator(why));
+        return Err(StartError::needs_operator(why));
     }
     if catalogue.access().is_closed() && config.certificates.is_none() {
         let dir = config.data_dir.display();
-        return Err(ExitError::usage(format!("{dir} belongs to a closed cluster: start the node with --certs DIR")));
+        return Err(StartError::Settings(format!(
+            "{dir} belongs to a closed cluster: start the node with --certs DIR"
+        ))
+        .into());
     }
     Ok(())
 }
@@ -205,7 +209,7 @@ fn spawn_apply(
 ) -> anyhow::Result<JoinHandle<()>> {
     let run = move || {
         if let Err(error) = apply::run(machine, &queue, disks) {
-            crate::fatal(&format!("the state store failed: {error}"));
+            crate::fatal::fatal(&format!("the state store failed: {error}"));
         }
     };
     Ok(std::thread::Builder::new().name(name.to_owned()).spawn(run)?)

@@ -1,50 +1,32 @@
 //! Turns a data directory into a node of a cluster: loads or draws the identity, forms the cluster
-//! if it is new, and numbers this start. The peer listener answers from the first moment, since
-//! other nodes wait for it.
+//! if it is new, and numbers this start.
 
 use crate::bootstrap::{self, BootstrapState};
 use crate::config::NodeConfig;
-use crate::exit::ExitError;
-use crate::gate::Gate;
-use crate::peer::incoming;
-use crate::peer::service::{Formed, PeerService};
 use crate::random::random_seed;
 use crate::readiness::Readiness;
-use crate::service::listener;
-use crate::service::listener::limiter::ConnectionStats;
+use crate::service::errors::StartError;
 use crate::{joining, version};
 use anyhow::bail;
 use dlog_core::text;
 use dlog_core::{NodeId, ShardId};
 use dlog_storage::space_keeper::with_room;
 use dlog_storage::{ClusterId, DirectoryId, Disk, Identity, OsDisk, identity};
-use std::sync::{Arc, OnceLock};
-use tokio::net::TcpListener;
-use tokio::sync::watch;
-use tokio::task::JoinHandle;
+use std::sync::Arc;
 
 /// A node between its directory and its cluster.
 pub struct Formation {
     identity: Identity,
     state: Arc<BootstrapState>,
-    formed: Arc<OnceLock<Formed>>,
-    server: JoinHandle<anyhow::Result<()>>,
 }
 
 impl Formation {
-    /// Loads or draws the identity and lets the peer listener answer.
+    /// Loads or draws the identity.
     ///
     /// # Errors
     /// A directory of another node or cluster, a damaged one, or one that is not empty but has no
     /// identity.
-    pub fn begin(
-        config: &NodeConfig,
-        disk: &OsDisk,
-        gate: &Arc<Gate>,
-        peer_listeners: Vec<TcpListener>,
-        stats: Arc<ConnectionStats>,
-        shutdown: watch::Receiver<bool>,
-    ) -> anyhow::Result<Formation> {
+    pub fn begin(config: &NodeConfig, disk: &OsDisk) -> anyhow::Result<Formation> {
         let identity = match identity::load(disk, "")? {
             Some(identity) => {
                 check_known(config, &identity)?;
@@ -53,16 +35,12 @@ impl Formation {
             None => draw(config, disk)?,
         };
         let state = Arc::new(BootstrapState::new(&identity, &config.initial_cluster, config.tls_to_peers()));
-        let formed = Arc::new(OnceLock::new());
-        let service = PeerService::new(Arc::clone(&state), Arc::clone(&formed), Arc::clone(gate));
-        let streams = {
-            let formed = Arc::clone(&formed);
-            move |stream, info| incoming::serve(Arc::clone(&formed), stream, info)
-        };
-        let shutdown = super::until(shutdown);
-        let limiter = listener::limiter_for_peers(config.handles()?.peers, stats);
-        let server = tokio::spawn(listener::serve_peers(peer_listeners, service, streams, limiter, shutdown));
-        Ok(Formation { identity, state, formed, server })
+        Ok(Formation { identity, state })
+    }
+
+    /// What other nodes ask while the cluster is formed.
+    pub fn bootstrap(&self) -> Arc<BootstrapState> {
+        Arc::clone(&self.state)
     }
 
     /// Forms or joins the cluster if this directory belongs to none, numbers this start, and makes
@@ -75,7 +53,7 @@ impl Formation {
         config: &NodeConfig,
         disk: &OsDisk,
         readiness: &Readiness,
-    ) -> anyhow::Result<(Identity, JoinHandle<anyhow::Result<()>>, Arc<OnceLock<Formed>>)> {
+    ) -> anyhow::Result<Identity> {
         match (self.identity.cluster == ClusterId::default(), config.join.is_empty()) {
             (true, true) => {
                 bootstrap::form(&self.state, &mut self.identity, readiness).await?;
@@ -95,14 +73,14 @@ impl Formation {
         self.state.set_formed(&self.identity);
         let start = self.identity.boot.number;
         tracing::info!(node = config.name, version = version::VERSION, start, "starting");
-        Ok((self.identity, self.server, self.formed))
+        Ok(self.identity)
     }
 }
 
 fn check_known(config: &NodeConfig, identity: &Identity) -> anyhow::Result<()> {
     let dir = config.data_dir.display();
     if identity.name != config.name {
-        return Err(ExitError::needs_operator(format!(
+        return Err(StartError::needs_operator(format!(
             "the data directory {dir} belongs to node {}, not {}: start it with {} or use another --data-dir",
             identity.name,
             config.name,
@@ -115,7 +93,7 @@ fn check_known(config: &NodeConfig, identity: &Identity) -> anyhow::Result<()> {
         && identity.bootstrap.iter().all(|member| listed(&member.name));
     if formed && !config.initial_cluster.is_empty() && !same_names {
         let names: Vec<&str> = identity.bootstrap.iter().map(|m| m.name.as_str()).collect();
-        return Err(ExitError::needs_operator(format!(
+        return Err(StartError::needs_operator(format!(
             "the data directory {dir} belongs to a cluster formed by {}, which isn't the one in --initial-cluster: use the \
              directory of that cluster, or an empty one",
             names.join(", ")
@@ -132,7 +110,7 @@ fn draw(config: &NodeConfig, disk: &OsDisk) -> anyhow::Result<Identity> {
         |name: &str| name.starts_with('.') || matches!(name, "lock" | "lost+found") || identity::is_unfinished(name);
     let foreign: Vec<&str> = entries.iter().map(String::as_str).filter(|name| !expected(name)).collect();
     if !foreign.is_empty() {
-        bail!(ExitError::needs_operator(format!(
+        bail!(StartError::needs_operator(format!(
             "the data directory {} isn't empty ({}) but has no identity file: it is no directory of dlog, or a part of one. \
              Use an empty directory, or put the missing file back",
             config.data_dir.display(),

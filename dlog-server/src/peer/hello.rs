@@ -199,7 +199,7 @@ impl HelloCheck {
     /// After a failed sync the process must end.
     fn save(&self, table: &PeerTable) -> Result<(), StorageError> {
         match boots::save(&self.disk, "", table.peers()) {
-            Err(StorageError::SyncFailed { path, source }) => crate::fatal(&format!("sync of {path}: {source}")),
+            Err(StorageError::SyncFailed { path, source }) => crate::fatal::fatal(&format!("sync of {path}: {source}")),
             Err(error @ StorageError::Full { .. }) => {
                 // The ballast is given back; the peer comes again, and so does the next time to
                 // save.

@@ -7,16 +7,18 @@ use super::hello::{Admitted, Refused};
 use super::removed;
 use super::service::Formed;
 use crate::context::NodeContext;
-use crate::service::listener::ConnectionInfo;
+use crate::gate::Transport;
 use crate::shard::inbox::{FromPeers, Inbox};
+use crate::shard::shard_of;
 use dlog_consensus::PeerMessage;
 use dlog_core::error::{ErrorCode, ErrorDetail, Stage};
-use dlog_core::{LogId, NodeId, ReplicaId};
+use dlog_core::{LogId, NodeId};
 use dlog_protocol::peer_stream::{self, BEAT_INTERVAL, Halves};
 use dlog_protocol::status::to_message;
 use dlog_protocol::v1::{self, PeerBundle, PeerNotice};
 use dlog_protocol::wire::Wire;
-use std::sync::{Arc, OnceLock};
+use std::net::IpAddr;
+use std::sync::OnceLock;
 use std::time::Duration;
 use tokio::sync::mpsc;
 use tokio::time::timeout;
@@ -26,16 +28,22 @@ const NOTICES_QUEUED: usize = 16;
 /// The first bundle must come within this.
 const FIRST_BUNDLE_TIMEOUT: Duration = Duration::from_secs(3);
 
+/// What the listener knows of the other end of a stream.
+pub struct PeerConnection {
+    pub transport: Transport,
+    pub address: Option<IpAddr>,
+}
+
 /// Serves a connection that has sent the preface, until either side ends it.
-pub async fn serve(formed: Arc<OnceLock<Formed>>, stream: Wire, connection: ConnectionInfo) {
+pub(crate) async fn serve(formed: &OnceLock<Formed>, stream: Wire, connection: PeerConnection, settle: impl FnOnce()) {
     let (mut bundles, mut notices) = peer_stream::halves(stream);
     // A stranger is refused before any of its bytes are kept.
-    let (first, admitted) = match certified(&formed, &connection, None) {
+    let (first, admitted) = match certified(formed, &connection, None) {
         Err(refused) => (PeerBundle::default(), Err(refused)),
         Ok(_) => {
-            connection.settle();
+            settle();
             let Ok(Ok(Some(first))) = timeout(FIRST_BUNDLE_TIMEOUT, bundles.next::<PeerBundle>()).await else { return };
-            let admitted = admitted(&formed, &connection, &first);
+            let admitted = admitted(formed, &connection, &first);
             (first, admitted)
         }
     };
@@ -59,7 +67,7 @@ pub async fn serve(formed: Arc<OnceLock<Formed>>, stream: Wire, connection: Conn
 
 /// A refused node tries again and again. In normal operation only a node that joins, or one that
 /// was removed, is refused.
-fn log_refused(formed: Option<&Formed>, connection: &ConnectionInfo, first: &PeerBundle, refused: &Refused) {
+fn log_refused(formed: Option<&Formed>, connection: &PeerConnection, first: &PeerBundle, refused: &Refused) {
     let node = first.hello.as_ref().map(|hello| hello.name.as_str());
     let error = &refused.error.message;
     let Some(formed) = formed else { return tracing::debug!(node, error, "a node was refused") };
@@ -69,7 +77,7 @@ fn log_refused(formed: Option<&Formed>, connection: &ConnectionInfo, first: &Pee
     } else {
         tracing::warn!(
             node,
-            address = connection.address().map(tracing::field::display),
+            address = connection.address.map(tracing::field::display),
             error,
             times,
             "a node was refused"
@@ -80,7 +88,7 @@ fn log_refused(formed: Option<&Formed>, connection: &ConnectionInfo, first: &Pee
 /// Checks that this node runs, and that the connection may be a node's, and that of `name`.
 fn certified<'a>(
     formed: &'a OnceLock<Formed>,
-    connection: &ConnectionInfo,
+    connection: &PeerConnection,
     name: Option<&str>,
 ) -> Result<&'a Formed, Refused> {
     let refused = |error| Refused { error: Box::new(error), start: None };
@@ -91,7 +99,7 @@ fn certified<'a>(
 
 fn admitted<'a>(
     formed: &'a OnceLock<Formed>,
-    connection: &ConnectionInfo,
+    connection: &PeerConnection,
     first: &PeerBundle,
 ) -> Result<(&'a Formed, Admitted), Refused> {
     let formed = certified(formed, connection, first.hello.as_ref().map(|hello| hello.name.as_str()))?;
@@ -119,7 +127,7 @@ async fn carry(formed: &Formed, peer: Admitted, first: PeerBundle, (mut bundles,
     let (refusals, mut refused) = mpsc::channel(NOTICES_QUEUED);
     let hear = async {
         while let Ok(Some(bundle)) = bundles.next::<PeerBundle>().await {
-            // Known before what rests on it is.
+            // Record how far the peer has synced before acting on messages that depend on it.
             formed.hello.told(peer, &bundle.synced);
             if !deliver(&formed.context, peer.node, bundle, &inboxes, &refusals).await {
                 break;
@@ -140,11 +148,6 @@ async fn carry(formed: &Formed, peer: Admitted, first: PeerBundle, (mut bundles,
         // The peer connects again, and then gets the reason.
         () = removed::seen(formed.context.catalogue.clone(), peer.node) => {}
     }
-}
-
-/// The shard that owns a replica: fixed for life by its number.
-pub fn shard_of(replica: ReplicaId, shards: usize) -> usize {
-    replica.number() as usize % shards
 }
 
 /// Hands a bundle's messages to their shards. `false` once this node goes down.

@@ -43,7 +43,7 @@ pub async fn seen(mut catalogue: watch::Receiver<Arc<Catalogue>>, node: NodeId) 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::service::lookup::tests::{apply, catalogue};
+    use crate::testing::{apply, catalogue};
     use dlog_core::Boot;
     use dlog_replication::{CommandBody, NodeState, SetNodeState};
 

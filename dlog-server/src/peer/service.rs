@@ -1,24 +1,22 @@
-//! The service that other nodes call: forwarded catalogue commands, reports, bootstrap and joining.
+//! Answers the calls of other nodes: forwarded catalogue commands, reports, bootstrap and joining.
 
 use super::hello::HelloCheck;
+use super::incoming::{self, PeerConnection};
 use crate::bootstrap::BootstrapState;
 use crate::compare;
 use crate::context::NodeContext;
-use crate::gate::Gate;
+use crate::gate::{Gate, Transport};
 use crate::groups::unread;
 use crate::metadata::admission;
-use crate::service::groups::GroupsService;
-use crate::service::listener::ConnectionInfo;
+use crate::service::errors::shutting_down;
+use crate::service::groups::GroupApi;
 use crate::service::report;
 use dlog_core::error::{ErrorCode, ErrorDetail, Stage};
 use dlog_core::{LogId, NodeId};
-use dlog_protocol::status::to_status;
-use dlog_protocol::v1::groups_server::GroupsServer;
-use dlog_protocol::v1::peer_server::Peer;
-use dlog_protocol::{services, v1};
+use dlog_protocol::v1;
+use dlog_protocol::wire::Wire;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
-use tonic::{Request, Response, Status};
 
 /// Longest wait for a forwarded command, whatever the caller says.
 const FORWARD_TIMEOUT_MAX: Duration = Duration::from_secs(60);
@@ -27,7 +25,7 @@ const FORWARD_TIMEOUT_MAX: Duration = Duration::from_secs(60);
 pub type Greeter = Box<dyn Fn(NodeId, &str) + Send + Sync>;
 
 /// The state that the peer service needs once the cluster is formed.
-pub struct Formed {
+pub(crate) struct Formed {
     /// The node.
     pub context: Arc<NodeContext>,
     /// Decides which peers are admitted.
@@ -35,13 +33,13 @@ pub struct Formed {
     /// Is informed of admitted peers.
     pub greet: Greeter,
     /// The consumer groups that this node coordinates.
-    pub groups: GroupsServer<GroupsService>,
+    pub groups: GroupApi,
 }
 
 impl Formed {
     /// The state of a node that belongs to a cluster.
     pub fn new(context: Arc<NodeContext>, hello: Arc<HelloCheck>, greet: Greeter) -> Formed {
-        let groups = services::groups_server(GroupsService::for_peers(Arc::clone(&context)));
+        let groups = GroupApi::for_peers(Arc::clone(&context));
         Formed { context, hello, greet, groups }
     }
 
@@ -52,125 +50,118 @@ impl Formed {
     }
 }
 
-/// The service. Before the cluster is formed it answers bootstrap calls alone.
+/// The calls of other nodes. Before the cluster is formed, only those of the bootstrap succeed.
 #[derive(Clone)]
-pub struct PeerService {
+pub struct PeerApi {
     bootstrap: Arc<BootstrapState>,
     formed: Arc<OnceLock<Formed>>,
-    pub(crate) gate: Arc<Gate>,
+    gate: Arc<Gate>,
 }
 
-impl PeerService {
-    /// A service that answers bootstrap calls, and everything once `formed` is set.
-    pub fn new(bootstrap: Arc<BootstrapState>, formed: Arc<OnceLock<Formed>>, gate: Arc<Gate>) -> PeerService {
-        PeerService { bootstrap, formed, gate }
+impl PeerApi {
+    /// Answers bootstrap calls, and everything once `formed` is set.
+    pub(crate) fn new(bootstrap: Arc<BootstrapState>, formed: Arc<OnceLock<Formed>>, gate: Arc<Gate>) -> PeerApi {
+        PeerApi { bootstrap, formed, gate }
     }
 
     /// The groups that this node coordinates, for other nodes.
-    pub(crate) fn groups(&self) -> Result<GroupsServer<GroupsService>, Status> {
+    ///
+    /// # Errors
+    /// `unavailable` until the cluster is formed.
+    pub fn groups(&self) -> Result<GroupApi, ErrorDetail> {
         self.formed().map(|formed| formed.groups.clone())
     }
 
-    fn formed(&self) -> Result<&Formed, Status> {
-        self.formed.get().ok_or_else(|| to_status(&Formed::not_yet()))
+    pub fn gate(&self) -> &Arc<Gate> {
+        &self.gate
     }
 
-    /// Checks that a call comes from the node that it names.
-    fn check_name<T>(&self, request: &Request<T>, name: &str) -> Result<(), Status> {
-        let transport = ConnectionInfo::of(request.extensions()).transport;
-        self.gate.admit_node(&transport, Some(name)).map_err(|error| to_status(&error))
+    /// The node, if it runs and belongs to the caller's cluster.
+    fn context(&self, cluster: &[u8]) -> Result<&Arc<NodeContext>, ErrorDetail> {
+        let context = &self.formed()?.context;
+        if cluster == context.identity.cluster.0 {
+            return Ok(context);
+        }
+        let text = "the call comes from a node of another cluster";
+        Err(ErrorDetail::rejected(ErrorCode::WrongCluster, Stage::Connection, text))
+    }
+
+    fn formed(&self) -> Result<&Formed, ErrorDetail> {
+        self.formed.get().ok_or_else(Formed::not_yet)
     }
 
     /// Checks the sender of a command. A node that this one doesn't know yet asks again.
-    fn check_sender(&self, formed: &Formed, request: &Request<v1::ForwardRequest>) -> Result<(), Status> {
+    fn check_sender(&self, formed: &Formed, transport: &Transport, from: NodeId) -> Result<(), ErrorDetail> {
         if self.gate.is_open() {
             return Ok(());
         }
-        let (from, catalogue) = (NodeId(request.get_ref().from_node), formed.context.catalogue());
+        let catalogue = formed.context.catalogue();
         let founder = || (1..).zip(&formed.context.identity.bootstrap).find(|(number, _)| *number == from.0);
         let name = catalogue.node(from).map(|info| &info.name).or_else(|| Some(&founder()?.1.name));
         let unknown = || {
             ErrorDetail::rejected(ErrorCode::Unavailable, Stage::Service, format!("node {from} is unknown or removed"))
         };
-        self.check_name(request, name.filter(|_| !catalogue.was_removed(from)).ok_or_else(|| to_status(&unknown()))?)
-    }
-
-    fn same_cluster(formed: &Formed, cluster: &[u8]) -> Result<(), Status> {
-        if cluster == &formed.context.identity.cluster.0[..] {
-            return Ok(());
-        }
-        let text = "the call comes from a node of another cluster";
-        Err(to_status(&ErrorDetail::rejected(ErrorCode::WrongCluster, Stage::Connection, text)))
+        self.gate.admit_node(transport, Some(name.filter(|_| !catalogue.was_removed(from)).ok_or_else(unknown)?))
     }
 }
 
-#[tonic::async_trait]
-impl Peer for PeerService {
-    async fn bootstrap(
+/// The calls. Each but the first two fails with `unavailable` until the cluster is formed, and with
+/// `wrong_cluster` for a node of another cluster.
+impl PeerApi {
+    /// Receives a stream of Raft messages until either side ends it. `admitted` is called once the
+    /// peer's certificate is accepted.
+    pub async fn receive(self, stream: Wire, connection: PeerConnection, admitted: impl FnOnce()) {
+        incoming::serve(&self.formed, stream, connection, admitted).await;
+    }
+
+    pub fn bootstrap(&self, request: &v1::BootstrapRequest) -> v1::BootstrapResponse {
+        self.bootstrap.answer(request)
+    }
+
+    /// Adds a new node to the cluster.
+    pub async fn join(&self, transport: &Transport, request: v1::JoinRequest) -> Result<v1::JoinResponse, ErrorDetail> {
+        let context = &self.formed()?.context;
+        self.gate.admit_node(transport, Some(&request.name))?;
+        admission::admit(context, request).await.map_err(|error| context.complete_error(error))
+    }
+
+    /// Proposes another node's command to the metadata group.
+    pub async fn forward(
         &self,
-        request: Request<v1::BootstrapRequest>,
-    ) -> Result<Response<v1::BootstrapResponse>, Status> {
-        Ok(Response::new(self.bootstrap.answer(request.get_ref())))
-    }
-
-    async fn join(&self, request: Request<v1::JoinRequest>) -> Result<Response<v1::JoinResponse>, Status> {
-        let formed = self.formed()?;
-        self.check_name(&request, &request.get_ref().name)?;
-        let answer = admission::admit(&formed.context, request.into_inner()).await;
-        answer.map(Response::new).map_err(|error| to_status(&formed.context.complete_error(error)))
-    }
-
-    async fn forward(&self, request: Request<v1::ForwardRequest>) -> Result<Response<v1::ForwardResponse>, Status> {
-        let formed = self.formed()?;
-        self.check_sender(formed, &request)?;
-        let request = request.into_inner();
-        Self::same_cluster(formed, &request.cluster_id)?;
+        transport: &Transport,
+        request: v1::ForwardRequest,
+    ) -> Result<v1::ForwardResponse, ErrorDetail> {
+        self.check_sender(self.formed()?, transport, NodeId(request.from_node))?;
+        let context = self.context(&request.cluster_id)?;
         let timeout = Duration::from_millis(u64::from(request.timeout_ms)).min(FORWARD_TIMEOUT_MAX);
-        let work = formed.context.group_zero.execute_here(request.command);
-        let (index, outcome) = tokio::time::timeout(timeout, work)
+        let (index, outcome) = tokio::time::timeout(timeout, context.group_zero.execute_here(request.command))
             .await
             .map_err(|_| {
                 let text = "the metadata group did not commit the command in time";
-                to_status(&ErrorDetail::unknown(ErrorCode::Timeout, Stage::Replication, text))
+                ErrorDetail::unknown(ErrorCode::Timeout, Stage::Replication, text)
             })?
-            .map_err(|error| to_status(&formed.context.complete_error(error)))?;
-        Ok(Response::new(v1::ForwardResponse { index: index.0, outcome: outcome.encode().into() }))
+            .map_err(|error| context.complete_error(error))?;
+        Ok(v1::ForwardResponse { index: index.0, outcome: outcome.encode().into() })
     }
 
-    async fn digests(&self, request: Request<v1::DigestsRequest>) -> Result<Response<v1::DigestsResponse>, Status> {
-        let formed = self.formed()?;
-        let request = request.into_inner();
-        Self::same_cluster(formed, &request.cluster_id)?;
-        let Some(handle) = formed.context.replicas.get(LogId(request.log)) else {
-            return Ok(Response::new(v1::DigestsResponse::default()));
+    /// Checksums of a log, for the leader that compares its replicas.
+    pub async fn digests(&self, request: v1::DigestsRequest) -> Result<v1::DigestsResponse, ErrorDetail> {
+        let Some(handle) = self.context(&request.cluster_id)?.replicas.get(LogId(request.log)) else {
+            return Ok(v1::DigestsResponse::default());
         };
-        let answer = tokio::task::spawn_blocking(move || compare::answer(&handle, &request)).await;
-        answer.map(Response::new).map_err(|_| Status::cancelled("the node goes down"))
+        tokio::task::spawn_blocking(move || compare::answer(&handle, &request)).await.map_err(|_| shutting_down())
     }
 
-    async fn unread(&self, request: Request<v1::UnreadRequest>) -> Result<Response<v1::UnreadResponse>, Status> {
-        let formed = self.formed()?;
-        let request = request.into_inner();
-        Self::same_cluster(formed, &request.cluster_id)?;
-        let places = unread::here(&formed.context, request.places).await;
-        Ok(Response::new(v1::UnreadResponse { places }))
+    /// The records after some offsets, for the lag of consumer groups.
+    pub async fn unread(&self, request: v1::UnreadRequest) -> Result<v1::UnreadResponse, ErrorDetail> {
+        Ok(v1::UnreadResponse { places: unread::here(self.context(&request.cluster_id)?, request.places).await })
     }
 
-    async fn access_report(
-        &self,
-        request: Request<v1::AccessReportRequest>,
-    ) -> Result<Response<v1::AccessReportResponse>, Status> {
-        let formed = self.formed()?;
-        Self::same_cluster(formed, &request.get_ref().cluster_id)?;
-        Ok(Response::new(self.gate.report(formed.context.node_id().0, request.get_ref().with_callers)))
+    pub fn access_report(&self, request: &v1::AccessReportRequest) -> Result<v1::AccessReportResponse, ErrorDetail> {
+        Ok(self.gate.report(self.context(&request.cluster_id)?.node_id().0, request.with_callers))
     }
 
-    async fn node_report(
-        &self,
-        request: Request<v1::NodeReportRequest>,
-    ) -> Result<Response<v1::NodeReportResponse>, Status> {
-        let formed = self.formed()?;
-        Self::same_cluster(formed, &request.get_ref().cluster_id)?;
-        Ok(Response::new(report::local_report(&formed.context, request.get_ref()).await))
+    pub async fn node_report(&self, request: &v1::NodeReportRequest) -> Result<v1::NodeReportResponse, ErrorDetail> {
+        Ok(report::local_report(self.context(&request.cluster_id)?, request).await)
     }
 }

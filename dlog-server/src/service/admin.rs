@@ -1,4 +1,5 @@
-//! The service `dlog.v1.Admin`. Every change is a command of group 0, which any node can propose.
+//! Changes and describes topics, partitions and nodes. Every change is a command of group 0, which
+//! any node can propose.
 
 mod add_partitions;
 mod alter;
@@ -13,10 +14,15 @@ pub mod trim;
 
 pub use add_partitions::add_partitions;
 pub use alter::alter;
+pub use change_node::change as change_node;
 pub use create::{create, create_missing};
+pub use describe::{describe, list_partitions, list_topics};
+pub use finish_upgrade::finish as finish_upgrade;
+pub use relocate::relocate;
+pub use transfer::transfer;
 
-use super::errors::{invalid_argument, to_status};
-use super::{audit, caller, lookup, report};
+use super::errors::invalid_argument;
+use super::{audit, lookup, report};
 use crate::context::NodeContext;
 use crate::gate::{Caller, Operation};
 use crate::metadata::registration::command;
@@ -25,22 +31,14 @@ use dlog_core::error::{ErrorCode, ErrorDetail, Stage};
 use dlog_core::limits::PRODUCER_ID_BLOCK;
 use dlog_core::{LogId, ProducerId, TopicId};
 use dlog_protocol::TopicRef;
-use dlog_protocol::v1::admin_server::Admin;
 use dlog_protocol::v1::{self, NodeReportRequest};
 use dlog_replication::command::{AllocateProducerIds, DeleteTopic};
 use dlog_replication::{Catalogue, Command, CommandBody, CommandId, CommandOutcome, Rejection};
 use std::sync::Arc;
 use std::time::Duration;
-use tonic::{Request, Response, Status};
 
 /// Longest wait for group 0, whatever the caller's own deadline.
 const COMMAND_TIMEOUT: Duration = Duration::from_secs(30);
-
-/// The service. Clones share the node.
-#[derive(Clone)]
-pub struct AdminService {
-    context: Arc<NodeContext>,
-}
 
 /// Converts the rejection of a command to an error for the client, with outcome rejected.
 pub(super) fn rejection(rejection: &Rejection) -> ErrorDetail {
@@ -59,22 +57,6 @@ pub(super) fn dry_run(catalogue: &Catalogue, body: CommandBody) -> (CommandOutco
     let mut copy = catalogue.clone();
     let outcome = copy.apply(catalogue.applied().next(), &command(body).encode()).outcome;
     (outcome, copy)
-}
-
-impl AdminService {
-    /// A service of this node.
-    pub fn new(context: Arc<NodeContext>) -> AdminService {
-        AdminService { context }
-    }
-
-    async fn allocate(
-        &self,
-        request: v1::AllocateProducerIdRequest,
-    ) -> Result<v1::AllocateProducerIdResponse, ErrorDetail> {
-        let count = request.count.max(1);
-        let (first, count) = allocate_producer_ids(&self.context, count).await?;
-        Ok(v1::AllocateProducerIdResponse { first_producer_id: first.0, count })
-    }
 }
 
 /// Deletes a topic.
@@ -207,117 +189,10 @@ pub(super) async fn barrier(context: &NodeContext, timeout: Duration) -> Result<
     }
 }
 
-#[tonic::async_trait]
-impl Admin for AdminService {
-    async fn create_topic(
-        &self,
-        request: Request<v1::CreateTopicRequest>,
-    ) -> Result<Response<v1::CreateTopicResponse>, Status> {
-        let created = create::create(&self.context, &caller(&request), request.into_inner()).await;
-        created.map(Response::new).map_err(|error| to_status(&self.context, error))
-    }
-
-    async fn delete_topic(
-        &self,
-        request: Request<v1::DeleteTopicRequest>,
-    ) -> Result<Response<v1::DeleteTopicResponse>, Status> {
-        let deleted = delete(&self.context, &caller(&request), request.into_inner()).await;
-        deleted.map(Response::new).map_err(|error| to_status(&self.context, error))
-    }
-
-    async fn list_topics(
-        &self,
-        request: Request<v1::ListTopicsRequest>,
-    ) -> Result<Response<v1::ListTopicsResponse>, Status> {
-        let listed = describe::list_topics(&self.context, &caller(&request), request.into_inner()).await;
-        listed.map(Response::new).map_err(|error| to_status(&self.context, error))
-    }
-
-    async fn describe_topic(
-        &self,
-        request: Request<v1::DescribeTopicRequest>,
-    ) -> Result<Response<v1::DescribeTopicResponse>, Status> {
-        let described = describe::describe(&self.context, &caller(&request), request.into_inner().topic).await;
-        described.map(Response::new).map_err(|error| to_status(&self.context, error))
-    }
-
-    async fn alter_topic(
-        &self,
-        request: Request<v1::AlterTopicRequest>,
-    ) -> Result<Response<v1::AlterTopicResponse>, Status> {
-        let altered = alter::alter(&self.context, &caller(&request), request.into_inner()).await;
-        altered.map(Response::new).map_err(|error| to_status(&self.context, error))
-    }
-
-    async fn add_partitions(
-        &self,
-        request: Request<v1::AddPartitionsRequest>,
-    ) -> Result<Response<v1::AddPartitionsResponse>, Status> {
-        let added = add_partitions(&self.context, &caller(&request), request.into_inner()).await;
-        added.map(Response::new).map_err(|error| to_status(&self.context, error))
-    }
-
-    async fn trim_partition(
-        &self,
-        request: Request<v1::TrimPartitionRequest>,
-    ) -> Result<Response<v1::TrimPartitionResponse>, Status> {
-        let trimmed = trim::trim_partition(&self.context, &caller(&request), request.into_inner()).await;
-        trimmed.map(Response::new).map_err(|error| to_status(&self.context, error))
-    }
-
-    async fn list_partitions(
-        &self,
-        request: Request<v1::ListPartitionsRequest>,
-    ) -> Result<Response<v1::ListPartitionsResponse>, Status> {
-        let listed = describe::list_partitions(&self.context, &caller(&request), request.into_inner()).await;
-        listed.map(Response::new).map_err(|error| to_status(&self.context, error))
-    }
-
-    async fn transfer_leadership(
-        &self,
-        request: Request<v1::TransferLeadershipRequest>,
-    ) -> Result<Response<v1::TransferLeadershipResponse>, Status> {
-        let begun = transfer::transfer(&self.context, &caller(&request), request.into_inner()).await;
-        begun.map(Response::new).map_err(|error| to_status(&self.context, error))
-    }
-
-    async fn move_partition(
-        &self,
-        request: Request<v1::MovePartitionRequest>,
-    ) -> Result<Response<v1::MovePartitionResponse>, Status> {
-        let begun = relocate::relocate(&self.context, &caller(&request), request.into_inner()).await;
-        begun.map(Response::new).map_err(|error| to_status(&self.context, error))
-    }
-
-    async fn change_node(
-        &self,
-        request: Request<v1::ChangeNodeRequest>,
-    ) -> Result<Response<v1::ChangeNodeResponse>, Status> {
-        let changed = change_node::change(&self.context, &caller(&request), request.into_inner()).await;
-        changed.map(Response::new).map_err(|error| to_status(&self.context, error))
-    }
-
-    async fn finish_upgrade(
-        &self,
-        request: Request<v1::FinishUpgradeRequest>,
-    ) -> Result<Response<v1::FinishUpgradeResponse>, Status> {
-        let finished = finish_upgrade::finish(&self.context, &caller(&request), request.into_inner()).await;
-        finished.map(Response::new).map_err(|error| to_status(&self.context, error))
-    }
-
-    async fn allocate_producer_id(
-        &self,
-        request: Request<v1::AllocateProducerIdRequest>,
-    ) -> Result<Response<v1::AllocateProducerIdResponse>, Status> {
-        let allocated = self.allocate(request.into_inner()).await;
-        allocated.map(Response::new).map_err(|error| to_status(&self.context, error))
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::service::lookup::tests::catalogue;
+    use crate::testing::catalogue;
 
     #[test]
     fn a_dry_run_leaves_the_catalogue_alone() {

@@ -95,8 +95,8 @@ pub fn single_node_rule(config: &NodeConfig, nodes: usize) -> Result<(), ErrorDe
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::config::ServeArgs;
-    use crate::service::lookup::tests::catalogue;
+    use crate::config::ClientListener;
+    use crate::testing::catalogue;
     use dlog_core::{BatchBuilder, Codec, ProducerId, Record, TimestampMs};
     use std::time::Duration;
 
@@ -188,16 +188,9 @@ mod tests {
     #[test]
     fn one_copy_must_be_asked_for_beyond_loopback() {
         let config = |listen: &str, single| {
-            let args = ServeArgs {
-                name: Some("n1".into()),
-                data_dir: Some("d".into()),
-                listen: Some(vec![listen.into()]),
-                advertise: Some(vec!["n1:7411".into()]),
-                insecure: Some(true),
-                single: Some(single),
-                ..ServeArgs::default()
-            };
-            args.into_config().expect("valid")
+            let listen = listen.parse::<std::net::SocketAddr>().expect("an address").into();
+            let clients = vec![ClientListener { listen, advertise: "n1:7411".into() }];
+            NodeConfig { clients, single, ..crate::testing::config("d".as_ref()) }
         };
         let open = "0.0.0.0:7411";
         let error = single_node_rule(&config(open, false), 1).expect_err("refused");

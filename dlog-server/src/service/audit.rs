@@ -117,7 +117,7 @@ fn access(change: &ChangeAccess) -> String {
     parts.extend(change.revoke_grants.iter().map(|grant| format!("revoke {grant} from {}", grant.user)));
     parts.extend(change.create_grants.iter().map(|grant| format!("grant {grant} to {}", grant.user)));
     parts.extend(change.end_tokens.iter().map(|end| match end.at_ms {
-        Some(at_ms) => format!("revoke token {} as of {}", end.id, crate::units::show_time(at_ms)),
+        Some(at_ms) => format!("revoke token {} as of {}", end.id, crate::clock::show_time(at_ms)),
         None => format!("revoke token {}", end.id),
     }));
     parts.extend(change.create_tokens.iter().map(|token| format!("create token {} for {}", token.id, token.user)));

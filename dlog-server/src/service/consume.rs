@@ -9,7 +9,7 @@
 mod encoding;
 mod start;
 
-use super::errors::{no_memory, shutting_down, to_status};
+use super::errors::{no_memory, shutting_down};
 use super::listener::responses::{STREAM_PATIENCE, Sender};
 use super::log::LogService;
 use super::lookup;
@@ -18,6 +18,7 @@ use crate::context::NodeContext;
 use crate::gate::{Caller, Direction, Need, Operation};
 use crate::memory::Reservation;
 use crate::replicas::{ReplicaHandle, ReplicaProgress};
+use crate::service::status::to_status;
 use bytes::Bytes;
 use dlog_core::error::{ErrorCode, ErrorDetail, Stage};
 use dlog_core::{BatchHeader, Offset, TopicName, limits};
@@ -136,9 +137,9 @@ impl Consumer {
             Ended::Unsent(status) => return status,
         };
         if error.code == ErrorCode::CorruptData
-            && let Some(times) = self.context.grouped_log.warns(&error.message)
+            && let Some(times) = self.context.warns(&error.message)
         {
-            let partition = self.context.replicas.names.of_log(self.handle.log);
+            let partition = self.context.name_of_log(self.handle.log);
             tracing::error!(partition, error = error.message, times, "damaged data was not served");
         }
         to_status(&self.context, error)
@@ -146,7 +147,7 @@ impl Consumer {
 
     /// Sends all requested records.
     async fn serve(&self, answers: &Sender) -> Result<(), Ended> {
-        let _awaiting = self.handle.inbox.await_news();
+        let _awaiting = self.handle.await_news();
         let mut watch = self.handle.watch();
         let confirmed = self.confirmed_end().await?;
         self.check_start(&mut watch, confirmed).await?;
@@ -197,7 +198,7 @@ impl Consumer {
     /// Sends an answer without batches, which tells the client that the stream lives.
     async fn send_marks(&self, next: Offset, progress: &ReplicaProgress, answers: &Sender) -> Result<(), Ended> {
         let pieces = encoding::pieces(self.answer(Vec::new(), next, progress));
-        answers.send(pieces, &mut self.context.memory.answers.reservation()).await.map_err(Ended::Unsent)
+        answers.send(pieces, &mut self.context.memory().answers.reservation()).await.map_err(Ended::Unsent)
     }
 
     /// Waits until the caller's quota allows a chunk that begins at `from`. If that takes long, the
@@ -220,7 +221,7 @@ impl Consumer {
     /// Counts batches before they are sent. `records` counts from the first requested one on.
     fn count(&self, batches: &[Bytes], records: u64) {
         let bytes = batches.iter().map(Bytes::len).sum::<usize>() as u64;
-        for traffic in [&self.context.metrics.consumed, &self.handle.reads] {
+        for traffic in [&self.context.metrics().consumed, &self.handle.reads] {
             traffic.add(batches.len() as u64, records, bytes);
         }
     }
@@ -243,7 +244,7 @@ impl Consumer {
         until: Option<Offset>,
         inline: bool,
     ) -> Result<Chunk, ErrorDetail> {
-        let mut reading = Reading::new(&self.context.memory, inline);
+        let mut reading = Reading::new(self.context.memory(), inline);
         loop {
             match reading.read(&self.handle, from..bound, self.input.max_bytes).await? {
                 Read::Batches(read) => {

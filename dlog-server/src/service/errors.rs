@@ -1,26 +1,28 @@
-//! Converts errors for clients, and adds this node's name and the leader's address to them.
+//! The errors that several parts of a node return.
 
-use crate::context::NodeContext;
-use crate::replicas::ReplicaProgress;
+use dlog_consensus::ReplicaProgress;
 use dlog_core::NodeId;
 use dlog_core::error::{ErrorCode, ErrorDetail, Stage};
-use dlog_protocol::{status, v1};
 use dlog_storage::StorageError;
-use tonic::Status;
 
 /// How long a client should wait during an election before it tries again: two heartbeats.
 const ELECTION_RETRY_MS: u32 = 200;
 
-/// Converts the error of a failed call to a status.
-pub fn to_status(context: &NodeContext, error: ErrorDetail) -> Status {
-    context.metrics.error(error.code);
-    status::to_status(&context.complete_error(error))
+/// Why a node can't start, where the binary has an exit code for the reason.
+#[derive(Debug, thiserror::Error)]
+pub enum StartError {
+    /// A restart doesn't help: an operator must look at the data directory.
+    #[error("{0}")]
+    NeedsOperator(String),
+    /// The settings don't fit the data directory.
+    #[error("{0}")]
+    Settings(String),
 }
 
-/// Converts the error of one part of an answer to a message.
-pub fn to_wire(context: &NodeContext, error: ErrorDetail) -> v1::ErrorDetail {
-    context.metrics.error(error.code);
-    status::to_message(&context.complete_error(error))
+impl StartError {
+    pub(crate) fn needs_operator(message: impl Into<String>) -> anyhow::Error {
+        StartError::NeedsOperator(message.into()).into()
+    }
 }
 
 /// The error for an invalid request, which a retry doesn't help.

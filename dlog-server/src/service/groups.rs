@@ -1,15 +1,13 @@
-//! The service `dlog.v1.Groups`: consumer groups for clients of dlog. A node that doesn't
-//! coordinate a group forwards the request to the node that does, with the same service on that
-//! node's listener for other nodes.
+//! Consumer groups for dlog's own clients. A node that doesn't coordinate a group forwards the
+//! request to the node that does, which handles it with the same functions.
 
 mod assignment;
 mod positions;
 mod reader;
 mod show;
 
-use super::caller;
 use super::cluster::metadata::Metadata;
-use super::errors::{shutting_down, to_status};
+use super::errors::shutting_down;
 use crate::context::NodeContext;
 use crate::gate::{Caller, Need, Operation};
 use crate::groups::{finding, partition_of};
@@ -19,18 +17,17 @@ use dlog_groups::{Answer, GroupError};
 use dlog_protocol::status::from_status;
 use dlog_protocol::v1;
 use dlog_protocol::v1::groups_client::GroupsClient;
-use dlog_protocol::v1::groups_server::Groups;
 use std::sync::Arc;
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
 use tokio_stream::{Stream, StreamExt};
 use tokio_util::sync::CancellationToken;
 use tonic::transport::Channel;
-use tonic::{Request, Response, Status, Streaming};
+use tonic::{Response, Status};
 
-/// The service. Clones share the node.
+/// The calls about consumer groups. Clones share the node.
 #[derive(Clone)]
-pub struct GroupsService {
+pub struct GroupApi {
     context: Arc<NodeContext>,
     metadata: Arc<Metadata>,
     /// Cancelled when the listener closes, so that long streams end.
@@ -39,20 +36,20 @@ pub struct GroupsService {
     passes_on: bool,
 }
 
-impl GroupsService {
-    /// The service for clients, with all groups of the cluster.
-    pub fn for_clients(
-        context: Arc<NodeContext>,
-        metadata: Arc<Metadata>,
-        closing: CancellationToken,
-    ) -> GroupsService {
-        GroupsService { context, metadata, closing, passes_on: true }
+impl GroupApi {
+    /// For clients, with all groups of the cluster.
+    pub fn for_clients(context: Arc<NodeContext>, metadata: Arc<Metadata>, closing: CancellationToken) -> GroupApi {
+        GroupApi { context, metadata, closing, passes_on: true }
     }
 
-    /// The service for other nodes, with only the groups that this node coordinates.
-    pub fn for_peers(context: Arc<NodeContext>) -> GroupsService {
+    /// For other nodes, with only the groups that this node coordinates.
+    pub(crate) fn for_peers(context: Arc<NodeContext>) -> GroupApi {
         let metadata = Arc::new(Metadata::new(Arc::clone(&context)));
-        GroupsService { context, metadata, closing: CancellationToken::new(), passes_on: false }
+        GroupApi { context, metadata, closing: CancellationToken::new(), passes_on: false }
+    }
+
+    pub fn context(&self) -> &Arc<NodeContext> {
+        &self.context
     }
 
     /// A client of the node that coordinates a group; `None` if that is this node.
@@ -66,7 +63,7 @@ impl GroupsService {
 
     /// Sends a request to a group's coordinator on this node.
     async fn ask(&self, group: &str, request: dlog_groups::Request) -> Result<Answer, ErrorDetail> {
-        self.context.groups.ask(&self.context, group, request).await?.map_err(|error| refusal(&error))
+        self.context.ask_group(group, request).await?.map_err(|error| refusal(&error))
     }
 
     /// Whether no consumer group was ever used. A list of groups is then empty, and needn't create
@@ -87,19 +84,10 @@ impl GroupsService {
         operation: Operation,
         group: &str,
         topics: impl IntoIterator<Item = &'a String>,
-    ) -> Result<(), Status> {
+    ) -> Result<(), ErrorDetail> {
         let of_topics = topics.into_iter().map(|topic| Need::topic(Operation::Read, topic));
         let mut needs = [Need::group(operation, group)].into_iter().chain(of_topics);
-        needs.try_for_each(|need| caller.may(need)).map_err(|error| self.status(error))
-    }
-
-    fn status(&self, error: ErrorDetail) -> Status {
-        to_status(&self.context, error)
-    }
-
-    /// Converts another node's answer to an answer of this node.
-    fn passed<T>(&self, answer: Result<Response<T>, Status>) -> Result<Response<T>, Status> {
-        answer.map(|answer| Response::new(answer.into_inner())).map_err(|status| self.status(from_status(&status)))
+        needs.try_for_each(|need| caller.may(need))
     }
 }
 
@@ -137,115 +125,130 @@ fn unknown_group(group: &str) -> ErrorDetail {
     ErrorDetail::rejected(ErrorCode::UnknownGroup, Stage::Service, format!("there is no group {group}"))
 }
 
-type Joined = ReceiverStream<Result<v1::JoinGroupResponse, Status>>;
+/// Converts another node's answer.
+fn forwarded<T>(answer: Result<Response<T>, Status>) -> Result<T, ErrorDetail> {
+    answer.map(Response::into_inner).map_err(|status| from_status(&status))
+}
 
-#[tonic::async_trait]
-impl Groups for GroupsService {
-    type JoinGroupStream = Joined;
+/// The answers to a reader that has joined a group.
+pub type Joined = ReceiverStream<Result<v1::JoinGroupResponse, ErrorDetail>>;
 
-    async fn join_group(&self, request: Request<Streaming<v1::JoinGroupRequest>>) -> Result<Response<Joined>, Status> {
-        let caller = caller(&request);
-        let mut requests = request.into_inner();
-        let Some(mut first) = requests.message().await? else {
-            return Err(self.status(super::errors::invalid_argument("the call ended before it named a group")));
-        };
+impl GroupApi {
+    /// Makes the caller the only member of a group, until `rest` ends or the result is dropped.
+    ///
+    /// # Errors
+    /// `permission_denied`, `group_in_use`, and those of the coordinator.
+    pub async fn join(
+        &self,
+        caller: Caller,
+        mut first: v1::JoinGroupRequest,
+        rest: impl Stream<Item = v1::JoinGroupRequest> + Send + Unpin + 'static,
+    ) -> Result<Joined, ErrorDetail> {
         let group = first.group.clone();
         self.check(&caller, Operation::Read, &group, first.topics.iter().chain(first.topic_ids.keys()))?;
         if self.passes_on {
             first.host = caller.address().map(|address| address.to_string()).unwrap_or_default();
         }
-        let coordinator = self.coordinator(&first.group).await.map_err(|error| self.status(error))?;
-        let Some(mut coordinator) = coordinator else {
-            let joined = reader::join(self, first, requests).await;
-            return joined.map(|answers| self.pass_back(caller, group, answers)).map_err(|error| self.status(error));
+        let Some(mut coordinator) = self.coordinator(&group).await? else {
+            return Ok(self.pass_back(caller, group, reader::join(self, first, rest).await?));
         };
-        let requests = tokio_stream::once(first).chain(requests.map_while(Result::ok));
-        let answers = coordinator.join_group(self.context.peers.request(requests)).await;
-        Ok(self.pass_back(caller, group, self.passed(answers)?.into_inner()))
+        let requests = self.context.peers.request(tokio_stream::once(first).chain(rest));
+        let answers = forwarded(coordinator.join_group(requests).await)?;
+        Ok(self.pass_back(caller, group, answers.map(|answer| answer.map_err(|status| from_status(&status)))))
     }
 
-    async fn commit_positions(
+    /// Commits offsets.
+    ///
+    /// # Errors
+    /// `permission_denied`, `unknown_topic`, and those of the coordinator.
+    pub async fn commit(
         &self,
-        request: Request<v1::CommitPositionsRequest>,
-    ) -> Result<Response<v1::CommitPositionsResponse>, Status> {
-        let (caller, request) = (caller(&request), request.into_inner());
+        caller: &Caller,
+        request: v1::CommitPositionsRequest,
+    ) -> Result<v1::CommitPositionsResponse, ErrorDetail> {
         let topics = request.positions.iter().map(|position| &position.topic).chain(request.topic_ids.keys());
-        self.check(&caller, Operation::Read, &request.group, topics)?;
-        match self.coordinator(&request.group).await.map_err(|error| self.status(error))? {
-            Some(mut node) => self.passed(node.commit_positions(self.context.peers.request(request)).await),
-            None => positions::commit(self, request).await.map(Response::new).map_err(|error| self.status(error)),
+        self.check(caller, Operation::Read, &request.group, topics)?;
+        match self.coordinator(&request.group).await? {
+            Some(mut node) => forwarded(node.commit_positions(self.context.peers.request(request)).await),
+            None => positions::commit(self, request).await,
         }
     }
 
-    async fn list_groups(
-        &self,
-        request: Request<v1::ListGroupsRequest>,
-    ) -> Result<Response<v1::ListGroupsResponse>, Status> {
-        let listed = if self.passes_on { show::list_all(self).await } else { Ok(show::list_here(self).await) };
-        let (caller, mut listed) = (caller(&request), listed.map_err(|error| self.status(error))?);
+    /// Lists the groups that the caller may see.
+    ///
+    /// # Errors
+    /// `no_leader` if a coordinator has no leader.
+    pub async fn list(&self, caller: &Caller) -> Result<v1::ListGroupsResponse, ErrorDetail> {
+        let mut listed = if self.passes_on { show::list_all(self).await? } else { show::list_here(self).await };
         listed.groups.retain(|summary| caller.sees_group(&summary.group));
-        Ok(Response::new(listed))
+        Ok(listed)
     }
 
-    async fn describe_group(
+    /// Describes a group, without the topics that the caller may not see.
+    ///
+    /// # Errors
+    /// `permission_denied`, `unknown_group`, and those of the coordinator.
+    pub async fn describe(
         &self,
-        request: Request<v1::DescribeGroupRequest>,
-    ) -> Result<Response<v1::DescribeGroupResponse>, Status> {
-        let (caller, request) = (caller(&request), request.into_inner());
-        self.check(&caller, Operation::Describe, &request.group, [])?;
-        if self.is_unused().await.map_err(|error| self.status(error))? {
-            return Err(self.status(unknown_group(&request.group)));
+        caller: &Caller,
+        request: v1::DescribeGroupRequest,
+    ) -> Result<v1::DescribeGroupResponse, ErrorDetail> {
+        self.check(caller, Operation::Describe, &request.group, [])?;
+        if self.is_unused().await? {
+            return Err(unknown_group(&request.group));
         }
-        let mut described = match self.coordinator(&request.group).await.map_err(|error| self.status(error))? {
-            Some(mut node) => self.passed(node.describe_group(self.context.peers.request(request)).await),
-            None => show::describe(self, request).await.map(Response::new).map_err(|error| self.status(error)),
-        }?;
+        let mut described = match self.coordinator(&request.group).await? {
+            Some(mut node) => forwarded(node.describe_group(self.context.peers.request(request)).await)?,
+            None => show::describe(self, request).await?,
+        };
         let is_seen = |lag: &v1::GroupLag| lag.position.as_ref().is_some_and(|at| caller.sees_topic(&at.topic));
-        described.get_mut().positions.retain(is_seen);
-        described.get_mut().unstarted.retain(is_seen);
+        described.positions.retain(is_seen);
+        described.unstarted.retain(is_seen);
         Ok(described)
     }
 
-    async fn delete_group(
+    /// Deletes a group, or its committed offsets in some topics.
+    ///
+    /// # Errors
+    /// `permission_denied`, `unknown_group`, and those of the coordinator.
+    pub async fn delete(
         &self,
-        request: Request<v1::DeleteGroupRequest>,
-    ) -> Result<Response<v1::DeleteGroupResponse>, Status> {
-        let (caller, request) = (caller(&request), request.into_inner());
-        self.check(&caller, Operation::Delete, &request.group, &request.topics)?;
-        if self.is_unused().await.map_err(|error| self.status(error))? {
-            return Err(self.status(unknown_group(&request.group)));
+        caller: &Caller,
+        request: v1::DeleteGroupRequest,
+    ) -> Result<v1::DeleteGroupResponse, ErrorDetail> {
+        self.check(caller, Operation::Delete, &request.group, &request.topics)?;
+        if self.is_unused().await? {
+            return Err(unknown_group(&request.group));
         }
-        match self.coordinator(&request.group).await.map_err(|error| self.status(error))? {
-            Some(mut node) => self.passed(node.delete_group(self.context.peers.request(request)).await),
-            None => positions::delete(self, request).await.map(Response::new).map_err(|error| self.status(error)),
+        match self.coordinator(&request.group).await? {
+            Some(mut node) => forwarded(node.delete_group(self.context.peers.request(request)).await),
+            None => positions::delete(self, request).await,
         }
     }
-}
 
-impl GroupsService {
-    /// Passes the coordinator's answers to a reader. If the reader disconnects or loses its right,
-    /// the coordinator sees the stream end.
+    /// Passes the coordinator's answers to a reader. If the reader disconnects or loses its
+    /// permission, the coordinator sees the stream end.
     fn pass_back(
         &self,
         caller: Caller,
         group: String,
-        mut answers: impl Stream<Item = Result<v1::JoinGroupResponse, Status>> + Send + Unpin + 'static,
-    ) -> Response<Joined> {
-        let ((reader, receiver), service) = (mpsc::channel(1), self.clone());
+        mut answers: impl Stream<Item = Result<v1::JoinGroupResponse, ErrorDetail>> + Send + Unpin + 'static,
+    ) -> Joined {
+        let ((reader, receiver), closing) = (mpsc::channel(1), self.closing.clone());
         tokio::spawn(async move {
             let passing = async {
                 while let Some(answer) = answers.next().await {
-                    let _ = reader.send(answer.map_err(|status| service.status(from_status(&status)))).await;
+                    let _ = reader.send(answer).await;
                 }
             };
             let error = tokio::select! {
                 () = reader.closed() => return,
                 () = passing => return,
-                () = service.closing.cancelled() => shutting_down(),
+                () = closing.cancelled() => shutting_down(),
                 error = caller.loses(Some(Need::group(Operation::Read, &group))) => error,
             };
-            let _ = reader.send(Err(service.status(error))).await;
+            let _ = reader.send(Err(error)).await;
         });
-        Response::new(ReceiverStream::new(receiver))
+        ReceiverStream::new(receiver)
     }
 }

@@ -1,7 +1,7 @@
 //! gRPC's standard health service (`grpc.health.v1`). It returns `SERVING` for the node and for
 //! each service exactly when `/readyz` returns 200.
 
-use super::listener::SERVICES;
+use super::listener::methods::SERVICES;
 use crate::readiness::Readiness;
 use std::sync::Arc;
 use std::time::Duration;

@@ -1,13 +1,14 @@
 //! The listeners for clients and for other nodes. Both use the same accept loop ([`incoming`]) and
 //! [`limiter`].
 
+mod authenticator;
 mod calls;
 pub mod fields;
 mod handshake;
 pub mod incoming;
 pub mod limiter;
 pub mod messages;
-mod methods;
+pub mod methods;
 mod pacing;
 mod peer_routes;
 pub mod responses;
@@ -17,20 +18,21 @@ pub mod settling;
 #[cfg(test)]
 mod tests;
 
-pub use incoming::{Connection, ConnectionInfo};
-pub use routes::SERVICES;
-
 use super::health::HealthService;
 use crate::config::NodeConfig;
+use crate::config::http::HttpConfig;
 use crate::gate::Gate;
 use crate::http;
-use crate::peer::service::PeerService;
+use crate::kafka;
+use crate::metrics::connections::ConnectionStats;
+use crate::peer::incoming::PeerConnection;
+use crate::peer::service::PeerApi;
 use crate::readiness::Readiness;
 use dlog_core::limits;
 use dlog_protocol::tls::Callers;
-use dlog_protocol::wire::Wire;
 use dlog_protocol::{FILE_DESCRIPTOR_SET, peer_stream};
-use limiter::{Bounds, ConnectionLimiter, ConnectionStats};
+use incoming::Connection;
+use limiter::{Bounds, ConnectionLimiter};
 use peer_routes::PeerRoutes;
 use routes::{Own, Routes};
 use std::future::Future;
@@ -95,6 +97,7 @@ fn server(streams_max: u32) -> Server {
 pub async fn serve(
     listeners: Vec<Vec<TcpListener>>,
     readiness: Arc<Readiness>,
+    http: HttpConfig,
     limiter: Arc<ConnectionLimiter>,
     gate: Arc<Gate>,
     shutdown: impl Future<Output = ()> + Send + 'static,
@@ -106,42 +109,33 @@ pub async fn serve(
         let builder = tonic_reflection::server::Builder::configure()
             .register_encoded_file_descriptor_set(FILE_DESCRIPTOR_SET)
             .register_encoded_file_descriptor_set(tonic_health::pb::FILE_DESCRIPTOR_SET);
-        let names = routes::SERVICES.into_iter().chain([routes::HEALTH]);
+        let names = methods::SERVICES.into_iter().chain([routes::HEALTH]);
         names.fold(builder, tonic_reflection::server::Builder::with_service_name)
     };
-    let own = Arc::new(Own::new(Arc::clone(&readiness), closing.clone()));
+    let own = Arc::new(Own::new(Arc::clone(&readiness), Arc::clone(&gate), http, closing.clone()));
     let routes = Routes {
         health: HealthServer::new(HealthService::new(readiness, closing.clone()))
             .max_decoding_message_size(NAME_BYTES_MAX),
         own: Arc::clone(&own),
-        gate: Arc::clone(&gate),
         reflection: described().build_v1()?.max_decoding_message_size(NAME_BYTES_MAX),
         reflection_v1alpha: described().build_v1alpha()?.max_decoding_message_size(NAME_BYTES_MAX),
     };
-    // Each connection of a Kafka client has a clone, so that the channel closes when the last
-    // connection ends.
+    // Each connection that tonic doesn't serve has a clone, so that the channel closes when the
+    // last one ends.
     let (alive, mut all_ended) = mpsc::channel::<()>(1);
-    let (kafka_closing, alive_here) = (closing.clone(), alive);
-    let incoming = incoming::accept(listeners, limiter, Some((gate, Callers::Clients))).filter_map(move |accepted| {
-        let connection = match accepted {
-            Ok(connection) if connection.speaks_http1() => {
-                let (own, closing, alive) = (Arc::clone(&own), kafka_closing.clone(), alive_here.clone());
+    let incoming = incoming::accept(listeners, limiter, Some((gate, Callers::Clients))).filter_map({
+        let closing = closing.clone();
+        move |accepted| match accepted {
+            Ok(connection) if is_short_start(connection.first_bytes()) => {
+                let (own, closing, alive) = (Arc::clone(&own), closing.clone(), alive.clone());
                 tokio::spawn(async move {
-                    http::serve(connection.info().clone(), connection, move || own.gateway(), closing).await;
+                    serve_without_tonic(connection, &own, closing).await;
                     drop(alive);
                 });
-                return None;
+                None
             }
-            Ok(connection) if connection.first_length().is_some() => connection,
-            http => return Some(http),
-        };
-        let (first, listener) = (connection.first_length()?, connection.listener());
-        let (own, closing, alive) = (Arc::clone(&own), kafka_closing.clone(), alive_here.clone());
-        tokio::spawn(async move {
-            connection.into_kafka().serve(first, || own.broker(listener), closing).await;
-            drop(alive);
-        });
-        None
+            http2 => Some(http2),
+        }
     });
     let signal = {
         let closing = closing.clone();
@@ -159,6 +153,23 @@ pub async fn serve(
     until_drained(all_served, closing, DRAIN_TIMEOUT).await
 }
 
+/// Whether a connection's first four bytes are those of Kafka's protocol or of HTTP/1.
+fn is_short_start(first: &[u8]) -> bool {
+    http::begins_request(first) || first.try_into().is_ok_and(kafka::begins_request)
+}
+
+/// Serves a connection for which [`is_short_start`] holds.
+async fn serve_without_tonic(connection: Connection, own: &Own, closing: CancellationToken) {
+    match connection.first_bytes().try_into() {
+        Ok(length) if !http::begins_request(connection.first_bytes()) => {
+            let (stream, info, slot) = connection.into_bare();
+            let listener = info.listener;
+            kafka::Connection::new(stream, info, slot).serve(length, || own.broker(listener), closing).await;
+        }
+        _ => http::serve(own.authenticator(connection.info().clone()), connection, || own.gateway(), closing).await,
+    }
+}
+
 /// The limiter for clients of a node with these settings.
 ///
 /// # Errors
@@ -167,7 +178,14 @@ pub fn limiter_for_clients(config: &NodeConfig, stats: Arc<ConnectionStats>) -> 
     let crate::handles::Handles { clients: connections, kafka, .. } = config.handles()?;
     let few_handles = (connections < limits::CONNECTIONS_MAX).then_some(config.file_handles);
     Ok(ConnectionLimiter::new(
-        Bounds { connections, kafka, few_handles, tells_why: true, ..Bounds::of_clients() },
+        Bounds {
+            connections,
+            kafka,
+            few_handles,
+            tells_why: true,
+            is_short_start: Some(is_short_start),
+            ..Bounds::of_clients()
+        },
         stats,
     ))
 }
@@ -175,18 +193,17 @@ pub fn limiter_for_clients(config: &NodeConfig, stats: Arc<ConnectionStats>) -> 
 /// The limiter for up to `connections` connections of other nodes.
 pub fn limiter_for_peers(connections: usize, stats: Arc<ConnectionStats>) -> Arc<ConnectionLimiter> {
     let per_address = PEER_CONNECTIONS_PER_ADDRESS_MAX;
-    ConnectionLimiter::new(Bounds { connections, per_address, takes_kafka: false, ..Bounds::of_clients() }, stats)
+    ConnectionLimiter::new(Bounds { connections, per_address, ..Bounds::of_clients() }, stats)
 }
 
-/// Serves other nodes on bound sockets until `shutdown`: gRPC by `service`, and plain connections
-/// for Raft messages by `streams`.
+/// Serves other nodes on bound sockets until `shutdown`: their calls by gRPC, and their streams of
+/// Raft messages.
 ///
 /// # Errors
 /// If the server fails.
-pub async fn serve_peers<F: Future<Output = ()> + Send + 'static>(
+pub async fn serve_peers(
     listeners: Vec<TcpListener>,
-    service: PeerService,
-    streams: impl Fn(Wire, ConnectionInfo) -> F + Send + 'static,
+    api: PeerApi,
     limiter: Arc<ConnectionLimiter>,
     shutdown: impl Future<Output = ()> + Send + 'static,
 ) -> anyhow::Result<()> {
@@ -194,11 +211,13 @@ pub async fn serve_peers<F: Future<Output = ()> + Send + 'static>(
     // The streams end with the listener.
     let served = CancellationToken::new();
     let _end = served.clone().drop_guard();
-    let tls = Some((Arc::clone(&service.gate), Callers::Nodes));
+    let tls = Some((Arc::clone(api.gate()), Callers::Nodes));
+    let service = PeerRoutes::new(api.clone());
     let incoming = incoming::accept([listeners], limiter, tls).filter_map(move |accepted| match accepted {
-        Ok(connection) if connection.has_begun_with(&peer_stream::PREFACE) => {
+        Ok(connection) if connection.first_bytes() == peer_stream::PREFACE => {
             let (stream, info, slot) = connection.into_bare();
-            let serving = streams(stream, info);
+            let peer = PeerConnection { transport: info.transport.clone(), address: info.address() };
+            let serving = api.clone().receive(stream, peer, move || info.settle());
             tokio::spawn(served.clone().run_until_cancelled_owned(async move {
                 slot.leave().run_until_cancelled(serving).await;
             }));
@@ -213,7 +232,6 @@ pub async fn serve_peers<F: Future<Output = ()> + Send + 'static>(
             closing.cancel();
         }
     };
-    let service = PeerRoutes::new(service);
     let serving = server(PEER_STREAMS_MAX).serve_with_incoming_shutdown(service, incoming, signal);
     until_drained(serving, closing, PEER_DRAIN_TIMEOUT).await
 }

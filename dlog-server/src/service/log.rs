@@ -23,7 +23,7 @@ impl LogService {
     pub fn new(context: Arc<NodeContext>, closing: CancellationToken) -> LogService {
         let consumers = Arc::new(Semaphore::new(limits::CONSUME_STREAMS_MAX));
         // A node has one log service. If there are several, the metrics show the first.
-        let _ = context.metrics.consumers.set(Arc::clone(&consumers));
+        let _ = context.metrics().consumers.set(Arc::clone(&consumers));
         LogService { context, consumers, closing }
     }
 }

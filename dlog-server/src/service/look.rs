@@ -1,40 +1,21 @@
-//! [`Look`]: one round of reports from all nodes, and what follows from it. Callers that allow an
-//! age share it, so a thousand viewers cost one round. While nobody asks, none is made.
+//! Takes a [`Look`] at the cluster. Callers that allow an age share one, so a thousand viewers cost
+//! one round of reports. While nobody asks, none is taken.
 
 use super::report;
-use super::view::ClusterView;
+use super::snapshot::Look;
 use crate::context::NodeContext;
 use dlog_core::error::{ErrorCode, ErrorDetail, Stage};
-use dlog_core::{LogIndex, TopicId, TopicName};
-use dlog_protocol::v1::{NodeReportRequest, TopicSummary};
-use dlog_replication::Catalogue;
-use dlog_replication::catalogue::TopicInfo;
-use dlog_replication::health::Health;
-use std::collections::BTreeMap;
-use std::sync::{Arc, OnceLock};
+use dlog_core::{LogIndex, TopicId};
+use dlog_protocol::v1::NodeReportRequest;
+use std::sync::Arc;
 use std::time::Duration;
-use tokio::sync::Mutex;
 use tokio::time::Instant;
-
-/// The cluster at one moment. It has all topics, whoever asked for it.
-pub struct Look {
-    pub catalogue: Arc<Catalogue>,
-    pub view: ClusterView,
-    /// The last change of the catalogue that any reporting node has applied.
-    reported: LogIndex,
-    health: OnceLock<Health>,
-    topics: OnceLock<BTreeMap<TopicName, TopicSummary>>,
-}
-
-/// The shared look, and when its round ended. The lock is held during a round.
-#[derive(Default)]
-pub struct Looks(Mutex<Option<(Instant, Arc<Look>)>>);
 
 /// A look whose reports are at most `max_age_ms` old. Its catalogue is never older than the call,
 /// so a change shows at once.
 pub async fn take(context: &Arc<NodeContext>, max_age_ms: u32) -> Arc<Look> {
     if max_age_ms == 0 {
-        return Arc::new(Look::gather(context, Vec::new()).await);
+        return Arc::new(gather(context, Vec::new()).await);
     }
     let (asked_at, applied) = (Instant::now(), context.catalogue().applied());
     let mut shared = context.looks.0.lock().await;
@@ -44,7 +25,7 @@ pub async fn take(context: &Arc<NodeContext>, max_age_ms: u32) -> Arc<Look> {
     {
         return Arc::clone(look);
     }
-    let look = Arc::new(Look::gather(context, Vec::new()).await);
+    let look = Arc::new(gather(context, Vec::new()).await);
     tracing::debug!(took = ?asked_at.elapsed(), "gathered a shared look");
     *shared = Some((Instant::now(), Arc::clone(&look)));
     look
@@ -77,57 +58,25 @@ async fn catch_up(context: &NodeContext, index: LogIndex) -> Result<(), ErrorDet
 /// A new look that has only the reports about one topic.
 pub async fn at_topic(context: &Arc<NodeContext>, topic: TopicId) -> Look {
     let logs = context.catalogue().partitions_of(topic).map(|partition| partition.log.0).collect();
-    Look::gather(context, logs).await
+    gather(context, logs).await
 }
 
-impl Look {
-    async fn gather(context: &Arc<NodeContext>, logs: Vec<u64>) -> Look {
-        let reports = report::gather(context, &NodeReportRequest { logs, ..NodeReportRequest::default() }).await;
-        let reported = LogIndex(reports.values().flatten().map(|report| report.applied_index).max().unwrap_or(0));
-        let catalogue = context.catalogue();
-        let view = ClusterView::new(reports, &catalogue);
-        Look { catalogue, view, reported, health: OnceLock::new(), topics: OnceLock::new() }
-    }
-
-    /// The cluster's health.
-    pub fn health(&self) -> &Health {
-        self.health.get_or_init(|| self.view.health(&self.catalogue))
-    }
-
-    /// All topics, dlog's internal ones too.
-    pub fn topics(&self) -> &BTreeMap<TopicName, TopicSummary> {
-        self.topics
-            .get_or_init(|| self.catalogue.topics().map(|info| (info.name.clone(), self.summary(info))).collect())
-    }
-
-    fn summary(&self, info: &TopicInfo) -> TopicSummary {
-        let mut topic = TopicSummary {
-            name: info.name.to_string(),
-            id: info.topic.0,
-            partitions: info.partitions,
-            replicas: info.replicas,
-            ..TopicSummary::default()
-        };
-        for partition in self.catalogue.partitions_of(info.topic) {
-            let leader = self.view.leader(partition.log);
-            topic.bytes += leader.or_else(|| self.view.best(partition.log)).map_or(0, |replica| replica.bytes);
-            topic.without_leader += u32::from(leader.is_none());
-            topic.under_replicated += u32::from(leader.is_none_or(|led| led.in_sync.len() < info.replicas as usize));
-        }
-        topic
-    }
+async fn gather(context: &Arc<NodeContext>, logs: Vec<u64>) -> Look {
+    let reports = report::gather(context, &NodeReportRequest { logs, ..NodeReportRequest::default() }).await;
+    Look::new(context.catalogue(), reports)
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::service::lookup::tests::apply;
-    use crate::service::testing::TestNode;
+    use crate::testing::PlayedNode;
+    use crate::testing::apply;
     use dlog_replication::command::{CommandBody, CreateTopic};
 
     #[tokio::test]
     async fn callers_that_allow_an_age_share_one_round() {
-        let node = TestNode::start().await;
+        let dir = tempfile::tempdir().expect("a folder");
+        let node = PlayedNode::start(dir.path());
         let (first, second) = tokio::join!(take(&node.context, u32::MAX), take(&node.context, u32::MAX));
         assert!(Arc::ptr_eq(&first, &second));
         assert!(!Arc::ptr_eq(&first, &take(&node.context, 0).await));
@@ -135,8 +84,9 @@ mod tests {
 
     #[tokio::test]
     async fn a_node_that_is_behind_another_gives_no_list() {
-        let node = TestNode::start().await;
-        let mut look = Look::gather(&node.context, Vec::new()).await;
+        let dir = tempfile::tempdir().expect("a folder");
+        let node = PlayedNode::start(dir.path());
+        let mut look = gather(&node.context, Vec::new()).await;
         look.reported = look.catalogue.applied().next();
         *node.context.looks.0.lock().await = Some((Instant::now(), Arc::new(look)));
         let refused = for_list(&node.context, u32::MAX).await.err().expect("it is behind");

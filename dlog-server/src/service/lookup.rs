@@ -1,16 +1,11 @@
 //! Finds the topics, partitions and replicas that a request names.
 
-use super::errors::not_leader;
-use crate::context::NodeContext;
 use crate::gate::{Caller, Need, Operation};
-use crate::replicas::{ReplicaHandle, ReplicaProgress};
-use dlog_consensus::Role;
+use dlog_core::PartitionIndex;
 use dlog_core::error::{ErrorCode, ErrorDetail, Stage};
-use dlog_core::{LogId, PartitionIndex};
 use dlog_protocol::TopicRef;
 use dlog_replication::Catalogue;
 use dlog_replication::catalogue::{NodeInfo, PartitionInfo, TopicInfo};
-use std::sync::Arc;
 
 /// The topic that a request names.
 ///
@@ -106,61 +101,13 @@ pub fn node<'a>(catalogue: &'a Catalogue, name: &str) -> Result<&'a NodeInfo, Er
     })
 }
 
-/// The replica of `log` here, if it leads.
-///
-/// # Errors
-/// `not_leader` or `no_leader`, both retryable.
-pub fn leading_replica(
-    context: &NodeContext,
-    log: LogId,
-) -> Result<(Arc<ReplicaHandle>, ReplicaProgress), ErrorDetail> {
-    let handle = context.replica(log)?;
-    let progress = handle.progress();
-    match progress.role {
-        Role::Leader => Ok((handle, progress)),
-        _ => Err(not_leader(context.node_id(), &progress)),
-    }
-}
-
 #[cfg(test)]
-pub(crate) mod tests {
+mod tests {
     use super::*;
-    use dlog_core::{LogIndex, TopicId};
-    use dlog_replication::command::{CreateTopic, DeleteTopic, RegisterNode};
-    use dlog_replication::{Command, CommandBody, CommandId, LEVEL, RaiseLevel};
-
-    pub(crate) fn apply(catalogue: &mut Catalogue, body: CommandBody) {
-        let index = LogIndex(catalogue.applied().0 + 1);
-        let command = Command::new(CommandId(u128::from(index.0)), body);
-        let applied = catalogue.apply(index, &command.encode());
-        assert!(!matches!(applied.outcome, dlog_replication::CommandOutcome::Rejected(_)), "{:?}", applied.outcome);
-    }
-
-    /// Three nodes `n1` to `n3`, topic `gone` (id 1) that was deleted, topic `a` (id 2) with two
-    /// partitions of three replicas.
-    pub(crate) fn catalogue() -> Catalogue {
-        let mut catalogue = Catalogue::new();
-        apply(&mut catalogue, CommandBody::RaiseLevel(RaiseLevel { level: LEVEL }));
-        for node in 1..=3u32 {
-            let register = RegisterNode {
-                node,
-                name: format!("n{node}"),
-                client_address: format!("127.0.0.1:{}", 7000 + node),
-                peer_address: format!("127.0.0.1:{}", 8000 + node),
-                version: "0".into(),
-                shards: 1,
-                boot: 1,
-                ..RegisterNode::default()
-            };
-            apply(&mut catalogue, CommandBody::RegisterNode(register));
-        }
-        let create = |name: &str, partitions| CreateTopic { name: name.into(), partitions, ..CreateTopic::default() };
-        apply(&mut catalogue, CommandBody::CreateTopic(create("gone", 1)));
-        apply(&mut catalogue, CommandBody::CreateTopic(create("a", 2)));
-        let delete = DeleteTopic { name: "gone".into(), ..DeleteTopic::default() };
-        apply(&mut catalogue, CommandBody::DeleteTopic(delete));
-        catalogue
-    }
+    use crate::testing::{apply, catalogue};
+    use dlog_core::TopicId;
+    use dlog_replication::CommandBody;
+    use dlog_replication::command::DeleteTopic;
 
     #[test]
     fn topics_are_found_by_name_and_id() {

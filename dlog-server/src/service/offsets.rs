@@ -3,22 +3,18 @@
 //! request. With `local` and `linearizable`, any replica gives the same guarantee: it asks the
 //! leader, and waits until it can return all these records.
 
-use super::errors::{from_storage, to_status, to_wire};
 use super::lookup;
 use crate::context::NodeContext;
 use crate::gate::{Caller, Operation};
 use crate::replicas::ReplicaHandle;
-use crate::shard::inbox::{ReplyResult, ShardMessage};
-use dlog_consensus::Reply;
-use dlog_core::error::{ErrorCode, ErrorDetail, Stage};
-use dlog_core::{LogId, Offset, PartitionIndex, TimestampMs};
+use crate::replicas::reads::{EndAsked, TimeQuery};
+use dlog_core::error::ErrorDetail;
+use dlog_core::{LogId, Offset, PartitionIndex};
 use dlog_protocol::ListOffsetsInput;
 use dlog_protocol::v1::{ListOffsetsRequest, ListOffsetsResponse, PartitionOffsets};
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::sync::oneshot;
 use tokio::time::Instant;
-use tonic::Status;
 
 /// Longest wait for a majority to confirm a leader: several elections.
 const READ_INDEX_TIMEOUT: Duration = Duration::from_secs(5);
@@ -40,10 +36,10 @@ pub async fn list(
     context: &Arc<NodeContext>,
     caller: &Caller,
     request: ListOffsetsRequest,
-) -> Result<ListOffsetsResponse, Status> {
-    let request = ListOffsetsInput::try_from(request).map_err(|error| to_status(context, error))?;
+) -> Result<ListOffsetsResponse, ErrorDetail> {
+    let request = ListOffsetsInput::try_from(request)?;
     let deadline = Instant::now() + READ_INDEX_TIMEOUT;
-    let wanted = wanted(context, caller, &request).map_err(|error| to_status(context, error))?;
+    let wanted = wanted(context, caller, &request)?;
     // Send all requests before waiting for an answer, so that their read indexes run in parallel.
     let asked: Vec<(PartitionIndex, Result<Asked, ErrorDetail>)> = wanted
         .into_iter()
@@ -59,7 +55,7 @@ pub async fn list(
             Ok(offsets) => PartitionOffsets { partition: partition.0, ..offsets },
             Err(error) => PartitionOffsets {
                 partition: partition.0,
-                error: Some(to_wire(context, error)),
+                error: Some(context.error_message(error)),
                 ..PartitionOffsets::default()
             },
         });
@@ -88,78 +84,12 @@ fn wanted(
 fn ask(context: &NodeContext, log: LogId, request: &ListOffsetsInput) -> Result<Asked, ErrorDetail> {
     if request.local {
         let handle = context.replica(log)?;
-        let answer = request.linearizable.then(|| ask_for_end(&handle)).transpose()?;
+        let answer = request.linearizable.then(|| handle.ask_for_end()).transpose()?;
         return Ok(Asked { handle, answer, readable: request.linearizable });
     }
-    let (handle, _) = lookup::leading_replica(context, log)?;
-    let answer = Some(ask_for_end(&handle)?);
+    let (handle, _) = context.leading_replica(log)?;
+    let answer = Some(handle.ask_for_end()?);
     Ok(Asked { handle, answer, readable: false })
-}
-
-/// A pending request for the end of a log.
-pub struct EndAsked(oneshot::Receiver<ReplyResult>);
-
-/// Requests the end of a log, without waiting for the answer.
-///
-/// # Errors
-/// `shutting_down`.
-pub fn ask_for_end(handle: &ReplicaHandle) -> Result<EndAsked, ErrorDetail> {
-    let (reply, answer) = oneshot::channel();
-    match handle.inbox.send(ShardMessage::ReadIndex { replica: handle.replica, reply }) {
-        true => Ok(EndAsked(answer)),
-        false => Err(super::errors::shutting_down()),
-    }
-}
-
-impl EndAsked {
-    /// Waits for the answer. It is the same as that of [`read_index`].
-    ///
-    /// # Errors
-    /// As [`read_index`].
-    pub async fn answer(self, deadline: Instant) -> Result<Offset, ErrorDetail> {
-        match tokio::time::timeout_at(deadline, self.0).await {
-            Ok(Ok(Ok(Reply::ReadIndex { high_watermark, .. }))) => Ok(high_watermark),
-            Ok(Ok(Ok(other))) => {
-                let text = format!("the shard answered a read index with {other:?}; this is a fault in dlog");
-                Err(ErrorDetail::rejected(ErrorCode::Internal, Stage::Replication, text))
-            }
-            Ok(Ok(Err(error))) => Err(error),
-            Ok(Err(_)) => Err(super::errors::shutting_down()),
-            Err(_) => {
-                let text =
-                    "no majority confirmed the leader in time; `dlog cluster health` says which replicas are missing";
-                Err(ErrorDetail::rejected(ErrorCode::Timeout, Stage::Replication, text))
-            }
-        }
-    }
-}
-
-/// The end of the log, confirmed by a majority. All records acked before the call are below it. A
-/// follower asks the leader, so the result may be greater than the end of the readable records on
-/// this replica.
-///
-/// # Errors
-/// `not_leader` and other answers of the replica; `timeout` at the deadline.
-pub async fn read_index(handle: &ReplicaHandle, deadline: Instant) -> Result<Offset, ErrorDetail> {
-    ask_for_end(handle)?.answer(deadline).await
-}
-
-/// Waits until all records below `end` are readable on this replica.
-///
-/// # Errors
-/// `not_yet_available` at the deadline, or if the replica is deleted.
-pub async fn readable(handle: &ReplicaHandle, end: Offset, deadline: Instant) -> Result<(), ErrorDetail> {
-    let _awaiting = handle.inbox.await_news();
-    let mut watch = handle.watch();
-    let readable = watch.wait_for(|progress| progress.read_bound >= end);
-    if matches!(tokio::time::timeout_at(deadline, readable).await, Ok(Ok(_))) {
-        return Ok(());
-    }
-    let has = handle.progress().read_bound;
-    let text = format!(
-        "the partition ends at {end}, and this replica has {has} so far; ask again in a moment, or the partition's leader"
-    );
-    Err(ErrorDetail::rejected(ErrorCode::NotYetAvailable, Stage::Storage, text))
 }
 
 impl Asked {
@@ -169,11 +99,11 @@ impl Asked {
             None => self.handle.progress().high_watermark,
         };
         if self.readable {
-            readable(&self.handle, high_watermark, deadline).await?;
+            self.handle.readable(high_watermark, deadline).await?;
         }
         let log_start = self.handle.log_start();
         let at_offset = match request.at {
-            Some(at) => find_time(&self.handle, at, high_watermark, deadline).await?,
+            Some(at) => self.handle.find_time(TimeQuery::AtOrAfter(at), high_watermark, deadline).await?,
             None => None,
         };
         Ok(PartitionOffsets {
@@ -190,23 +120,6 @@ impl Asked {
 /// can be counted.
 fn last_records(count: u64, log_start: Offset, end: Offset) -> Offset {
     Offset(end.0.saturating_sub(count)).max(log_start)
-}
-
-/// The offset of the first committed record with time stamp `at` or a later one. Waits until all
-/// committed records are readable on this replica.
-async fn find_time(
-    handle: &ReplicaHandle,
-    at: TimestampMs,
-    end: Offset,
-    deadline: Instant,
-) -> Result<Option<Offset>, ErrorDetail> {
-    readable(handle, end, deadline).await?;
-    let Some(reader) = handle.reader().cloned() else { return Ok(None) };
-    let found = tokio::task::spawn_blocking(move || reader.offset_for_time(at, end)).await;
-    found.map_err(|_| super::errors::shutting_down())?.map_err(|error| {
-        handle.report(&error);
-        from_storage(&error)
-    })
 }
 
 #[cfg(test)]

@@ -1,12 +1,12 @@
 //! Reads batches from a log for an answer, within the memory for answers.
 
-use super::errors::{from_storage, shutting_down};
 use crate::memory::{Memory, Reservation};
 use crate::replicas::ReplicaHandle;
+use crate::replicas::reads::LogRead;
 use bytes::Bytes;
 use dlog_core::Offset;
 use dlog_core::error::ErrorDetail;
-use dlog_storage::{BatchRead, StorageError};
+use dlog_storage::BatchRead;
 use std::ops::Range;
 
 /// The batches that are being collected for one answer.
@@ -48,39 +48,29 @@ impl<'a> Reading<'a> {
     pub async fn read(
         &mut self,
         replica: &ReplicaHandle,
-        Range { start: from, end }: Range<Offset>,
+        range: Range<Offset>,
         bytes_max: usize,
     ) -> Result<Read, ErrorDetail> {
-        let none = Read::Batches(BatchRead { batches: Vec::new(), next: from, from_cache: self.is_cached });
-        let Some(reader) = replica.reader() else { return Ok(none) };
         let _permit = if self.is_cached { None } else { Some(self.memory.reads.acquire().await) };
         self.reservation.grow_if_spare(self.bytes + bytes_max);
         let bytes_max = bytes_max.min(self.reservation.bytes() - self.bytes);
-        let read = if self.is_cached {
-            reader.read_batches(from, end, bytes_max)
-        } else {
-            let reader = reader.clone();
-            let reading = tokio::task::spawn_blocking(move || reader.read_batches(from, end, bytes_max));
-            reading.await.map_err(|_| shutting_down())?
+        let read = replica.read_batches(range, bytes_max, self.is_cached).await;
+        let bytes = match &read {
+            Ok(LogRead::Batches(read)) => read.batches.iter().map(Bytes::len).sum(),
+            _ => 0,
         };
-        let bytes = read.iter().flat_map(|read| &read.batches).map(Bytes::len).sum::<usize>();
         if self.reservation.try_resize(self.bytes + bytes).is_err() {
             self.reservation.shrink_to(self.bytes);
             return Ok(Read::Lacks(bytes));
         }
         self.bytes += bytes;
-        match read {
-            Ok(read) => {
+        Ok(match read? {
+            LogRead::Batches(read) => {
                 self.is_cached = read.from_cache;
-                Ok(Read::Batches(read))
+                Read::Batches(read)
             }
-            Err(StorageError::OutOfRange { log_start, .. }) if from >= log_start => Ok(none),
-            Err(StorageError::OutOfRange { log_start, .. }) => Ok(Read::BeforeStart(log_start)),
-            Err(error) => {
-                replica.report(&error);
-                Err(from_storage(&error))
-            }
-        }
+            LogRead::BeforeStart(log_start) => Read::BeforeStart(log_start),
+        })
     }
 
     /// Waits for the memory that a read lacked, so that it can be repeated. Returns whether the

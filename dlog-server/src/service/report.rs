@@ -39,7 +39,7 @@ pub async fn local_report(context: &NodeContext, request: &NodeReportRequest) ->
                 continue;
             };
             let progress = handle.progress();
-            let bytes = handle.reader().map_or(0, |reader| reader.bytes());
+            let bytes = handle.stored_bytes();
             report.bytes += bytes;
             if status.log != LogId::GROUP_ZERO {
                 report.replica_count += 1;

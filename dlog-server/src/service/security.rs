@@ -1,13 +1,11 @@
-//! The service `dlog.v1.Security`: users, tokens, grants and the audit.
+//! Describes and changes users, tokens and grants, and returns the audit log.
 
 pub mod change;
-pub mod convert;
+mod convert;
 
-use super::caller;
-use super::errors::to_status;
 use super::report::REPORT_TIMEOUT;
 use crate::context::NodeContext;
-use crate::gate::Need;
+use crate::gate::{Caller, Need};
 use dlog_core::NodeId;
 use dlog_protocol::v1::security_server::Security;
 use dlog_protocol::v1::{self, AccessReportResponse};
@@ -16,20 +14,6 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::task::JoinSet;
-use tonic::{Request, Response, Status};
-
-/// The service. Clones share the node.
-#[derive(Clone)]
-pub struct SecurityService {
-    context: Arc<NodeContext>,
-}
-
-impl SecurityService {
-    /// A service of this node.
-    pub fn new(context: Arc<NodeContext>) -> SecurityService {
-        SecurityService { context }
-    }
-}
 
 /// The report of each node; `None` from one that didn't answer.
 type Reports = BTreeMap<NodeId, Option<AccessReportResponse>>;
@@ -53,68 +37,56 @@ async fn gather(context: &Arc<NodeContext>, with_callers: bool, within: Duration
     reports
 }
 
-#[tonic::async_trait]
-impl Security for SecurityService {
-    async fn who_am_i(&self, request: Request<v1::WhoAmIRequest>) -> Result<Response<v1::WhoAmIResponse>, Status> {
-        let (caller, catalogue) = (caller(&request), self.context.catalogue());
-        let roles = [("admin", Need::ADMIN), ("operator", Need::OPERATOR), ("viewer", Need::VIEWER)];
-        let role = roles.into_iter().find(|(_, need)| caller.has(*need)).map_or("", |(role, _)| role);
-        let is_user = !caller.is_stranger() && caller.fingerprint().is_none();
-        let users = [caller.name(), EVERY_USER].into_iter().filter(|_| is_user);
-        Ok(Response::new(v1::WhoAmIResponse {
-            closed: !self.context.gate.is_open(),
-            user: caller.name().to_owned(),
-            role: role.to_owned(),
-            grants: users.flat_map(|user| catalogue.access().grants_of(user)).map(convert::grant_message).collect(),
-        }))
+/// The caller's name, role and grants.
+pub fn who_am_i(context: &NodeContext, caller: &Caller) -> v1::WhoAmIResponse {
+    let catalogue = context.catalogue();
+    let roles = [("admin", Need::ADMIN), ("operator", Need::OPERATOR), ("viewer", Need::VIEWER)];
+    let role = roles.into_iter().find(|(_, need)| caller.has(*need)).map_or("", |(role, _)| role);
+    let is_user = !caller.is_stranger() && caller.fingerprint().is_none();
+    let users = [caller.name(), EVERY_USER].into_iter().filter(|_| is_user);
+    v1::WhoAmIResponse {
+        closed: !context.gate.is_open(),
+        user: caller.name().to_owned(),
+        role: role.to_owned(),
+        grants: users.flat_map(|user| catalogue.access().grants_of(user)).map(v1::Grant::from).collect(),
     }
+}
 
-    async fn describe_access(
-        &self,
-        _: Request<v1::DescribeAccessRequest>,
-    ) -> Result<Response<v1::DescribeAccessResponse>, Status> {
-        let reports = gather(&self.context, true, REPORT_TIMEOUT).await;
-        let catalogue = self.context.catalogue();
-        let (access, reports) = (catalogue.access(), || reports.values().flatten());
-        let token = |token: &TokenInfo| v1::TokenDescription {
-            id: token.id.clone(),
-            user: token.user.clone(),
-            made_ms: token.made_ms,
-            expires_ms: token.expires_ms,
-            note: token.note.clone(),
-            last_use: reports()
-                .filter_map(|report| report.token_uses.get(&token.id))
-                .max_by_key(|used| used.at_ms)
-                .cloned(),
-        };
-        let refusals = reports().flat_map(|report| {
-            let node = catalogue.node_name(NodeId(report.node_id));
-            report.refusals.iter().map(move |refusal| v1::Refusal { node: node.clone(), ..refusal.clone() })
-        });
-        let quotas = [(EVERY_USER, access.quota(EVERY_USER))].into_iter().chain(access.users());
-        Ok(Response::new(v1::DescribeAccessResponse {
-            closed: access.is_closed(),
-            users: access.users().map(|(name, _)| name.to_owned()).collect(),
-            grants: access.grants().map(convert::grant_message).collect(),
-            quotas: quotas.filter_map(|(user, quota)| convert::quota_message(user, quota)).collect(),
-            tokens: access.tokens().map(token).collect(),
-            revoked_certificates: access.revoked().iter().map(|fingerprint| fingerprint.to_vec().into()).collect(),
-            refusals: refusals.collect(),
-        }))
+/// All users, grants, quotas and tokens, with what the nodes report of their use.
+pub async fn describe_access(context: &Arc<NodeContext>) -> v1::DescribeAccessResponse {
+    let reports = gather(context, true, REPORT_TIMEOUT).await;
+    let catalogue = context.catalogue();
+    let (access, reports) = (catalogue.access(), || reports.values().flatten());
+    let token = |token: &TokenInfo| v1::TokenDescription {
+        id: token.id.clone(),
+        user: token.user.clone(),
+        made_ms: token.made_ms,
+        expires_ms: token.expires_ms,
+        note: token.note.clone(),
+        last_use: reports()
+            .filter_map(|report| report.token_uses.get(&token.id))
+            .max_by_key(|used| used.at_ms)
+            .cloned(),
+    };
+    let refusals = reports().flat_map(|report| {
+        let node = catalogue.node_name(NodeId(report.node_id));
+        report.refusals.iter().map(move |refusal| v1::Refusal { node: node.clone(), ..refusal.clone() })
+    });
+    let quotas = [(EVERY_USER, access.quota(EVERY_USER))].into_iter().chain(access.users());
+    v1::DescribeAccessResponse {
+        closed: access.is_closed(),
+        users: access.users().map(|(name, _)| name.to_owned()).collect(),
+        grants: access.grants().map(v1::Grant::from).collect(),
+        quotas: quotas.filter_map(|(user, quota)| convert::quota_message(user, quota)).collect(),
+        tokens: access.tokens().map(token).collect(),
+        revoked_certificates: access.revoked().iter().map(|fingerprint| fingerprint.to_vec().into()).collect(),
+        refusals: refusals.collect(),
     }
+}
 
-    async fn change_access(
-        &self,
-        request: Request<v1::ChangeAccessRequest>,
-    ) -> Result<Response<v1::ChangeAccessResponse>, Status> {
-        let changed = change::change(&self.context, &caller(&request), request.into_inner()).await;
-        changed.map(Response::new).map_err(|error| to_status(&self.context, error))
-    }
-
-    async fn audit(&self, request: Request<v1::AuditRequest>) -> Result<Response<v1::AuditResponse>, Status> {
-        let (user, catalogue) = (request.into_inner().user, self.context.catalogue());
-        let wanted = catalogue.audit().filter(|(_, entry)| user.as_ref().is_none_or(|user| *user == entry.user));
-        let entries = wanted.map(|(index, entry)| convert::audit_message(index, entry.clone()));
-        Ok(Response::new(v1::AuditResponse { entries: entries.collect() }))
-    }
+/// The audit log, or its entries about one user.
+pub fn audit(context: &NodeContext, user: Option<&str>) -> v1::AuditResponse {
+    let catalogue = context.catalogue();
+    let wanted = catalogue.audit().filter(|(_, entry)| user.is_none_or(|user| user == entry.user));
+    v1::AuditResponse { entries: wanted.map(|(index, entry)| convert::audit_message(index, entry.clone())).collect() }
 }

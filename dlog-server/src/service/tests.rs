@@ -1,11 +1,11 @@
 //! The services through a real listener and real clients, over a shard that the test plays.
 
-use super::lookup::tests::apply;
-use super::testing::{self, CLUSTER, TestNode, batch_of};
-use crate::replicas::ReplicaHandle;
+use crate::service::testing::TestNode;
+use crate::testing::apply;
+use crate::testing::{self, CLUSTER, batch_of};
 use bytes::Bytes;
 use dlog_core::error::{ErrorCode, ErrorDetail, Outcome, Stage};
-use dlog_core::{LogId, NodeId, Offset, ReplicaId};
+use dlog_core::{NodeId, Offset, ReplicaId};
 use dlog_protocol::v1::topic_selector::By;
 use dlog_protocol::v1::{
     ConsumeRequest, ListOffsetsRequest, MetadataRequest, ProduceOnceRequest, ProduceRequest, ProduceResponse, Record,
@@ -14,7 +14,6 @@ use dlog_protocol::v1::{
 use dlog_protocol::{ClusterId, services, status};
 use dlog_replication::{CommandBody, RegisterNode};
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::sync::mpsc;
@@ -177,7 +176,7 @@ async fn a_stream_at_the_tail_goes_on() {
     let mut next = marks.next_offset;
     for _ in 0..50 {
         append(&node, 3, 1).await;
-        while next < node.context.replicas.all()[0].progress().high_watermark.0 {
+        while next < node.context.all_replicas()[0].progress().high_watermark.0 {
             let answer = answers.message().await.expect("goes on").expect("goes on");
             let mut expected = next;
             for batch in &answer.batches {
@@ -236,8 +235,7 @@ async fn streams_end_with_their_replica() {
     deleted.message().await.expect("goes on").expect("one batch");
     let mut without = (*node.context.catalogue()).clone();
     let delete = dlog_replication::command::DeleteTopic { name: "a".into(), ..Default::default() };
-    let command = crate::metadata::registration::command(dlog_replication::CommandBody::DeleteTopic(delete));
-    without.apply(without.applied().next(), &command.encode());
+    apply(&mut without, dlog_replication::CommandBody::DeleteTopic(delete));
     node.catalogue.send_replace(Arc::new(without));
     node.remove_replica();
     let error = status::from_status(&deleted.message().await.expect_err("the topic is gone"));
@@ -254,7 +252,7 @@ async fn a_node_that_stops_ends_its_streams() {
     node.hold();
     let (requests, mut answers) = stream(&node).await;
     requests.send(request(1, batch_of(1, 1))).await.expect("open");
-    while node.context.shards[0].inbox.admitted_bytes() == 0 {
+    while node.admitted_bytes() == 0 {
         tokio::task::yield_now().await;
     }
     node.stop();
@@ -273,7 +271,7 @@ async fn a_node_that_stops_ends_its_streams() {
 async fn new_records_are_refused_while_leadership_is_handed_over() {
     let node = TestNode::start().await;
     let (requests, mut answers) = stream(&node).await;
-    node.context.stopping.store(true, std::sync::atomic::Ordering::Release);
+    node.begin_stop();
     requests.send(request(1, batch_of(1, 1))).await.expect("open");
     let error = answer(&mut answers).await.1.expect("refused");
     assert_eq!((error.code, error.outcome, error.leader), (ErrorCode::NotLeader, Outcome::Rejected, None));
@@ -403,14 +401,13 @@ async fn health_says_what_readyz_says() {
     assert_eq!(changes().await, ServingStatus::NotServing);
     let replica = ReplicaId::new(NodeId(1), 7);
     let (_progress, watched) = tokio::sync::watch::channel(testing::leading(replica));
-    let inbox = node.context.shards[0].inbox.clone();
-    node.context.replicas.insert(Arc::new(ReplicaHandle::new(LogId::GROUP_ZERO, replica, inbox, watched, None)));
+    node.add_group_zero(replica, watched);
     for service in ["", "dlog.v1.Log"] {
         assert_eq!(health_of(&node, service).await, (Ok(ServingStatus::Serving), true));
     }
     assert_eq!(changes().await, ServingStatus::Serving);
     assert_eq!(health_of(&node, "nothing").await.0, Err(Code::NotFound));
-    node.context.stopping.store(true, Ordering::Release);
+    node.begin_stop();
     assert_eq!(health_of(&node, "").await, (Ok(ServingStatus::NotServing), false), "it is going down");
     assert_eq!(changes().await, ServingStatus::NotServing);
 }

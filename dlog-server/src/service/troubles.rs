@@ -1,15 +1,16 @@
 //! This node's own problems and warnings, with the same fields as the reasons in the cluster's
 //! health.
 
-use crate::certificates::WARN_AHEAD;
+use super::view::INSECURE;
+use crate::certificates::fields::WARN_AHEAD;
 use crate::clock::agreement::Verdict;
-use crate::compare::Difference;
+use crate::clock::show_time;
 use crate::context::NodeContext;
-use crate::groups::lag::TopicLag;
+use crate::groups::TopicLag;
 use crate::metrics::process;
 use crate::names::name_of_log;
+use crate::replicas::Difference;
 use crate::replicas::ReplicaHandle;
-use crate::units::show_time;
 use dlog_consensus::{Role, Status};
 use dlog_core::text;
 use dlog_core::{LogId, Space};
@@ -19,9 +20,6 @@ use jiff::{SignedDuration, Timestamp};
 use std::sync::Arc;
 use std::time::Duration;
 
-/// The code for a listener beyond loopback without logins. It is only a warning, but versions
-/// without the field `warning` send it as a problem.
-pub const INSECURE: &str = "insecure";
 /// How long before the end of a node's certificate the cluster is unhealthy.
 const UNHEALTHY_AHEAD: SignedDuration = SignedDuration::from_hours(3 * 24);
 /// A disk is nearly full while less than this many reserves are free. So an operator has time to

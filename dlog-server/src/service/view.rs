@@ -1,12 +1,15 @@
 //! The state of the cluster according to the reports of all nodes: leaders and progress.
 
-use super::troubles::INSECURE;
 use dlog_core::{LogId, NodeId, Offset, ReplicaId, Term};
 use dlog_protocol::v1::{NodeReportResponse, NodeTrouble, ReplicaReport};
 use dlog_replication::health::{self, NodeReport, Reason};
 use dlog_replication::planner::{Led, Seen};
 use dlog_replication::{Catalogue, health::Health};
 use std::collections::{BTreeMap, BTreeSet};
+
+/// The code for a listener beyond loopback without logins. It is only a warning, but versions
+/// without the field `warning` send it as a problem.
+pub const INSECURE: &str = "insecure";
 
 /// Reports of one round, indexed by log.
 ///
@@ -139,7 +142,7 @@ fn health_replica(replica: &ReplicaReport) -> health::ReplicaReport {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::service::lookup::tests::catalogue;
+    use crate::testing::catalogue;
 
     fn replica(log: u64, node: u32, term: u64, leader: Option<u32>, high_watermark: u64) -> ReplicaReport {
         let id = |node| ReplicaId::new(NodeId(node), 2).0;

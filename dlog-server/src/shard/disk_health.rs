@@ -118,7 +118,7 @@ impl DiskWatch {
         let busy = match self.stall.look(now, self.health.operation()) {
             Stall::Well => None,
             Stall::Stuck(busy) => Some(busy),
-            Stall::Hopeless(busy) => crate::give_up(&format!(
+            Stall::Hopeless(busy) => crate::fatal::give_up(&format!(
                 "the disk of the data directory hasn't answered a write for {} s; look at the kernel's log and the disk's health",
                 busy.as_secs()
             )),

@@ -15,12 +15,12 @@ use super::{ShardHandle, committer_thread, flusher_thread, read_thread};
 use crate::apply::ApplySenders;
 use crate::clock::agreement::ClockAgreement;
 use crate::clock::{Clock, wall_clock};
-use crate::metadata::confirmations::Confirmation;
 use crate::metrics::Metrics;
 use crate::peer::outbox::Outboxes;
 use crate::peer::synced::SyncedGroups;
 use crate::random::random_seed;
 use crate::replicas::{ReplicaProgress, Replicas};
+use crate::shard::confirmation::Confirmation;
 use anyhow::Context;
 use dlog_consensus::{DamagedReplica, Host};
 use dlog_core::limits::SEGMENTS_BEHIND_BYTES_MAX;
@@ -182,7 +182,7 @@ fn start_store(
     };
     spawn(format!("dlog-flush-{}", shard.0), move || {
         if let Err(error) = flusher_thread::run(flusher, segment_queue, channels) {
-            crate::fatal(&format!("shard {}'s segments: {error}", shard.0));
+            crate::fatal::fatal(&format!("shard {}'s segments: {error}", shard.0));
         }
     })?;
     let committer = Committer::new((journal, keeper), backlog, CommitterOptions::default(), now);
@@ -198,7 +198,7 @@ fn start_store(
     };
     spawn(format!("dlog-commit-{}", shard.0), move || {
         if let Err(error) = committer_thread::run(committer, queue, channels) {
-            crate::fatal(&format!("shard {}'s disk: {error}", shard.0));
+            crate::fatal::fatal(&format!("shard {}'s disk: {error}", shard.0));
         }
     })
 }

@@ -17,7 +17,7 @@ impl OwnTopic {
     /// # Errors
     /// The cluster's.
     pub async fn make(client: &Client, partitions: u32) -> anyhow::Result<OwnTopic> {
-        let name = format!("bench-{}-{:08x}", std::process::id(), crate::random::random().u32(..));
+        let name = format!("bench-{}-{:08x}", std::process::id(), crate::cli::runtime::random().u32(..));
         let topic = NewTopic { name: name.clone(), partitions, if_not_exists: true, ..NewTopic::default() };
         let admin = client.admin();
         admin.create_topic(topic).await.with_context(|| format!("can't create topic {name}"))?;

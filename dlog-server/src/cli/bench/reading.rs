@@ -71,7 +71,7 @@ impl Reading {
         let options = ProducerOptions { acks: self.acks, timeout: self.timeout, ..ProducerOptions::default() };
         let producer = client.producer(options).context("can't produce")?;
         // Noise: whatever compresses on the way would flatter the figures.
-        let mut random = crate::random::random();
+        let mut random = crate::cli::runtime::random();
         let value: Bytes = std::iter::repeat_with(|| random.u8(..)).take(self.record_bytes).collect::<Vec<u8>>().into();
         let partitions = self.partitions.unwrap_or(PARTITIONS_DEFAULT);
         let mut flying: VecDeque<Delivery> = VecDeque::new();

@@ -119,7 +119,7 @@ impl Sender {
     /// Of values with so many bytes.
     pub fn new(producers: Vec<Producer>, topic: &str, order: Order, record_bytes: usize) -> Sender {
         // Noise: whatever compresses on the way would flatter the figures.
-        let mut random = crate::random::random();
+        let mut random = crate::cli::runtime::random();
         let value: Vec<u8> = std::iter::repeat_with(|| random.u8(..)).take(record_bytes).collect();
         Sender { producers, topic: topic.to_string(), order, value: value.into(), acked: Arc::default() }
     }

@@ -2,7 +2,7 @@
 
 use super::make::{Authority, Issued};
 use crate::certificates::fields::Fields;
-use crate::certificates::{CA, CERTIFICATE, KEY};
+use crate::certificates::fields::{CA, CERTIFICATE, KEY};
 use crate::cli::login;
 use crate::cli::new_file::NewFile;
 use anyhow::{Context, ensure};

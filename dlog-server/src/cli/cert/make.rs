@@ -1,7 +1,7 @@
 //! Creates keys and certificates.
 
 use crate::base64;
-use crate::certificates::{fields, name_of};
+use crate::certificates::fields::{self, name_of};
 use anyhow::{Context, ensure};
 use dlog_protocol::tls::{ADMIN_NAME, Chain, NODE_NAME};
 use jiff::tz::TimeZone;

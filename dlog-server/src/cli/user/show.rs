@@ -2,11 +2,10 @@
 
 use crate::cli::access::cell;
 use crate::cli::token;
-use crate::service::security::convert;
 use crate::show::table;
 use crate::units;
 use dlog_client::v1::{DescribeAccessResponse, TokenDescription};
-use dlog_replication::access::{EVERY_USER, Grant};
+use dlog_core::grant::{EVERY_USER, Grant};
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 
@@ -29,7 +28,7 @@ impl User {
     /// The users by name. `*` is among them if it has a grant or a quota.
     pub fn all(access: &DescribeAccessResponse) -> Vec<User> {
         let mut users: BTreeMap<&String, User> = access.users.iter().map(|name| (name, User::default())).collect();
-        access.grants.iter().for_each(|grant| users.entry(&grant.user).or_default().grants.push(convert::grant(grant)));
+        access.grants.iter().for_each(|grant| users.entry(&grant.user).or_default().grants.push(Grant::from(grant)));
         access.tokens.iter().for_each(|token| users.entry(&token.user).or_default().tokens.push(token.clone()));
         for quota in &access.quotas {
             let user = users.entry(&quota.user).or_default();

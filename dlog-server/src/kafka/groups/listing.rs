@@ -2,9 +2,8 @@
 
 use super::ask;
 use crate::context::NodeContext;
-use crate::groups::{Groups, log_of};
+use crate::groups::finding::own_groups;
 use crate::kafka::Broker;
-use crate::service::look;
 use dlog_core::ReplicaId;
 use dlog_core::limits::{COORDINATOR_TOPIC, COORDINATORS};
 use dlog_groups::request::{Described, DescribedMember, Listed};
@@ -27,31 +26,6 @@ use tokio::time::Instant;
 const UNKNOWN_SINCE: i16 = 6;
 /// Kafka's value for authorized operations that weren't requested.
 const NO_RIGHTS: i32 = i32::MIN;
-/// How long a list waits for coordinators without a leader. It is enough for an election.
-const LEADERS_WAIT: Duration = Duration::from_secs(2);
-const ASK_EVERY: Duration = Duration::from_millis(100);
-
-/// The groups that this node coordinates, and whether all other groups have a coordinator on
-/// another node. A client joins the lists of all nodes, and can't see for itself what none has.
-async fn own_groups(context: &Arc<NodeContext>) -> (Vec<Listed>, bool) {
-    let Some(topic) = context.catalogue().topic_by_name(COORDINATOR_TOPIC).map(|info| info.topic) else {
-        return (Vec::new(), true);
-    };
-    let deadline = Instant::now() + LEADERS_WAIT;
-    loop {
-        // Only a leader's own report counts: followers name a dead leader for a while.
-        let view = look::at_topic(context, topic).await.view;
-        let is_elsewhere = |number| {
-            view.leader(log_of(number)).is_some_and(|leader| ReplicaId(leader.replica).node() != context.node_id())
-        };
-        let lists = Groups::list_here(context).await;
-        let is_complete = (0..COORDINATORS).all(|number| lists.contains_key(&number) || is_elsewhere(number));
-        if is_complete || Instant::now() >= deadline {
-            return (lists.into_values().flatten().collect(), is_complete);
-        }
-        tokio::time::sleep(ASK_EVERY).await;
-    }
-}
 
 /// Lists the groups that this node coordinates. Clients ask every node. The answer has an error
 /// while some groups have no coordinator, since no node lists those.

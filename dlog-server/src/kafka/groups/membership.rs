@@ -66,7 +66,7 @@ pub async fn join(broker: &Broker, client: Client<'_>, request: JoinGroupRequest
     if let Err(error) = super::check_right(broker, ApiKey::JoinGroup, &group) {
         return refused(error, member);
     }
-    match context.groups.ask(context, &group, Request::Join(join)).await {
+    match context.ask_group(&group, Request::Join(join)).await {
         Ok(Ok(Answer::Joined(joined))) => joined_response(joined, version),
         Ok(Err(GroupError::IdRequired(id))) => refused(ResponseError::MemberIdRequired, StrBytes::from_string(id)),
         Ok(Err(error)) => refused(super::number(&error), member),

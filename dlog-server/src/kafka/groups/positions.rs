@@ -3,7 +3,7 @@
 
 use super::ask;
 use crate::gate::{Need, Operation};
-use crate::groups::catalogue_for;
+use crate::groups::finding::catalogue_for;
 use crate::kafka::Broker;
 use dlog_core::{PartitionIndex, TopicId};
 use dlog_groups::request::{Commit, Membership, Partition, Position};

@@ -4,7 +4,7 @@ use super::*;
 use crate::kafka::repeats::Distinct;
 use crate::kafka::request::{Answer, Parsed, Request};
 use crate::memory::ELEMENT_BYTES;
-use crate::service::testing::{large_batch, until};
+use crate::testing::{large_batch, until};
 use dlog_core::limits::{KAFKA_REQUEST_BYTES_MAX, KIB, MIB};
 use kafka_protocol::messages::OffsetFetchRequest;
 use kafka_protocol::messages::offset_fetch_request::{OffsetFetchRequestGroup, OffsetFetchRequestTopics};
@@ -74,7 +74,7 @@ fn the_committed_offsets_of_a_group_are_asked_for_once() {
 #[tokio::test]
 async fn announced_requests_take_little_memory_and_stop_nobody() {
     let node = TestNode::start().await;
-    let (requests, mut silent) = (&node.context.memory.requests, Vec::new());
+    let (requests, mut silent) = (&node.context.memory().requests, Vec::new());
     for _ in 0..10 {
         let mut client = Client::of(&node).await;
         client.stream.write_u32(KAFKA_REQUEST_BYTES_MAX as u32).await.expect("open");
@@ -97,8 +97,8 @@ async fn while_memory_is_short_small_batches_are_fetched_and_large_ones_wait() {
         let _: ProduceResponse = client.ask(ApiKey::Produce, 9, &produce(9, batch.clone())).await;
     }
     let bytes = |answer: FetchResponse| answer.responses[0].partitions[0].records.as_ref().map(Bytes::len);
-    let answers = &node.context.memory.answers;
-    let held = TestNode::fill(answers);
+    let answers = &node.context.memory().answers;
+    let held = crate::testing::PlayedNode::fill(answers);
     let waiting = tokio::spawn(async move { client.ask(ApiKey::Fetch, 12, &fetch(12, 0)).await });
     until(|| answers.waiting() == 1).await;
     assert_eq!(bytes(Client::of(&node).await.ask(ApiKey::Fetch, 12, &fetch(12, 1)).await), Some(small.len()));

@@ -4,7 +4,7 @@ use super::create::{placements, silent_nodes, wait_for_leaders};
 use super::{dry_run, execute, rejection, request_id, unexpected};
 use crate::context::NodeContext;
 use crate::gate::{Caller, Operation};
-use crate::metadata::upgrade::check_level;
+use crate::metadata::group_zero::check_level;
 use crate::service::lookup;
 use dlog_core::TopicId;
 use dlog_core::error::ErrorDetail;
@@ -77,7 +77,7 @@ fn response(catalogue: &Catalogue, topic: TopicId, before: u32) -> AddPartitions
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::service::lookup::tests::catalogue;
+    use crate::testing::catalogue;
     use dlog_core::error::ErrorCode;
 
     #[test]

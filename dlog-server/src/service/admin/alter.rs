@@ -78,7 +78,7 @@ fn response(catalogue: &Catalogue, topic: TopicId) -> Result<AlterTopicResponse,
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::service::lookup::tests::catalogue;
+    use crate::testing::catalogue;
     use dlog_protocol::v1::TopicSelector;
     use dlog_protocol::v1::topic_selector::By;
 

@@ -5,7 +5,7 @@ use super::node_risks::{check_dead, check_places, check_stop};
 use super::{dry_run, execute, invalid_argument, rejection, request_id, unexpected};
 use crate::context::NodeContext;
 use crate::gate::Caller;
-use crate::metadata::upgrade::check_level;
+use crate::metadata::group_zero::check_level;
 use crate::service::view::ClusterView;
 use crate::service::{lookup, report};
 use dlog_core::ReplicaId;

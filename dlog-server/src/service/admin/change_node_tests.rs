@@ -1,7 +1,7 @@
 //! What is refused of a node's change, and what is said to follow from it.
 
 use super::*;
-use crate::service::lookup::tests::{apply, catalogue};
+use crate::testing::{apply, catalogue};
 use dlog_core::NodeId;
 use dlog_core::error::ErrorCode;
 use dlog_protocol::v1::{NodeReportResponse, ReplicaReport};

@@ -138,7 +138,7 @@ pub async fn create_missing(context: &Arc<NodeContext>, caller: &Caller, name: &
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::service::lookup::tests::catalogue;
+    use crate::testing::catalogue;
     use dlog_core::error::ErrorCode;
     use dlog_protocol::v1::{NodeReportResponse, ReplicaReport};
     use std::collections::BTreeMap;

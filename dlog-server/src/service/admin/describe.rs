@@ -148,7 +148,7 @@ fn moving(catalogue: &Catalogue, info: &PartitionInfo, view: &ClusterView) -> Pa
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::service::lookup::tests::catalogue;
+    use crate::testing::catalogue;
     use dlog_core::NodeId;
     use dlog_protocol::v1::{NodeReportResponse, ReplicaReport};
     use std::collections::BTreeMap;

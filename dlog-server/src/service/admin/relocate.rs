@@ -100,7 +100,7 @@ fn check_alive(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::service::lookup::tests::catalogue;
+    use crate::testing::catalogue;
     use dlog_core::ReplicaId;
     use dlog_protocol::v1::{NodeReportResponse, ReplicaReport};
     use std::collections::BTreeMap;

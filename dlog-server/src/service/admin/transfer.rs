@@ -109,7 +109,7 @@ fn check_in_sync(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::service::lookup::tests::catalogue;
+    use crate::testing::catalogue;
     use dlog_core::NodeId;
     use dlog_protocol::v1::{NodeReportResponse, ReplicaReport};
     use std::collections::BTreeMap;

@@ -32,7 +32,7 @@ pub async fn trim_partition(
         let catalogue = context.catalogue();
         let topic = lookup::topic_for(caller, Operation::Delete, &catalogue, &TopicRef::try_from(request.topic)?)?;
         let partition = lookup::partition(&catalogue, topic, PartitionIndex(request.partition))?;
-        lookup::leading_replica(context, partition.log)?
+        context.leading_replica(partition.log)?
     };
     let log_start = begin(context, caller, &replica, request.to.map(Offset))?.log_start().await?;
     Ok(TrimPartitionResponse { log_start: log_start.0 })

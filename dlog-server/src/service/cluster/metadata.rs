@@ -48,11 +48,7 @@ impl Metadata {
     /// # Errors
     /// An invalid topic; with `fresh`, the errors of group 0; with `create_missing`, the rejection
     /// of a topic.
-    pub(super) async fn answer(
-        &self,
-        caller: &Caller,
-        request: MetadataRequest,
-    ) -> Result<MetadataResponse, ErrorDetail> {
+    pub async fn answer(&self, caller: &Caller, request: MetadataRequest) -> Result<MetadataResponse, ErrorDetail> {
         let wanted: Vec<TopicRef> =
             request.topics.into_iter().map(|selector| TopicRef::try_from(Some(selector))).collect::<Result<_, _>>()?;
         for topic in &wanted {

@@ -5,7 +5,7 @@ use dlog_replication::Catalogue;
 use dlog_replication::risk::risk;
 
 /// The answer for this catalogue.
-pub(super) fn placement(catalogue: &Catalogue) -> PlacementResponse {
+pub fn placement(catalogue: &Catalogue) -> PlacementResponse {
     let risk = risk(catalogue);
     // The catalogue's limits are much lower than `u32::MAX`.
     let number = |count: usize| u32::try_from(count).unwrap_or(u32::MAX);
@@ -24,7 +24,7 @@ pub(super) fn placement(catalogue: &Catalogue) -> PlacementResponse {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::service::lookup::tests::catalogue;
+    use crate::testing::catalogue;
 
     #[test]
     fn three_nodes_with_three_replicas_share_everything() {

@@ -1,7 +1,7 @@
 //! The statistics of this node.
 
 use crate::context::NodeContext;
-use crate::kafka::seen::Program;
+use crate::metrics::kafka::Program;
 use crate::metrics::process;
 use dlog_protocol::v1::{self, NodeStatsResponse};
 use hdrhistogram::Histogram;
@@ -14,7 +14,7 @@ const BUCKETS_PER_DOUBLING: u32 = 16;
 const LONGEST_US: f64 = 60_000_000.0;
 
 /// This node's statistics.
-pub(super) fn node_stats(context: &NodeContext, request: &v1::NodeStatsRequest) -> NodeStatsResponse {
+pub fn node_stats(context: &NodeContext, request: &v1::NodeStatsRequest) -> NodeStatsResponse {
     let sizes = context.shards.iter().map(|shard| shard.sync_times.sizes());
     let (data_bytes, journal_bytes) = sizes.fold((0, 0), |(d, j), s| (d + s.segments.data_bytes, j + s.journal_bytes));
     let syncs: Vec<Histogram<u64>> = context.shards.iter().map(|shard| shard.sync_times.histogram()).collect();

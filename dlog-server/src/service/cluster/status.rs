@@ -1,7 +1,7 @@
 //! Converts health, status and nodes to messages.
 
 use crate::context::NodeContext;
-use crate::service::look::Look;
+use crate::service::snapshot::Look;
 use crate::service::view::ClusterView;
 use dlog_core::{LogId, NodeId, ReplicaId};
 use dlog_protocol::v1;
@@ -144,7 +144,7 @@ pub(super) fn status(context: &NodeContext, look: &Look) -> v1::StatusResponse {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::service::lookup::tests::catalogue;
+    use crate::testing::catalogue;
     use dlog_core::NodeId;
     use std::collections::BTreeMap;
 

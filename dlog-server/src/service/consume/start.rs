@@ -2,7 +2,6 @@
 //! above the end is refused only by the leader, or by a replica that has just asked the leader.
 
 use super::{Consumer, Progress};
-use crate::service::offsets::{read_index, readable};
 use dlog_consensus::Role;
 use dlog_core::Offset;
 use dlog_core::error::{ErrorCode, ErrorDetail, Outcome};
@@ -21,12 +20,12 @@ impl Consumer {
             return Ok(None);
         }
         let deadline = Instant::now() + self.input.max_wait;
-        let end = read_index(&self.handle, deadline).await.map_err(|error| match error.code {
+        let end = self.handle.read_index(deadline).await.map_err(|error| match error.code {
             // A read changes nothing, so its outcome is always rejected.
             ErrorCode::NotLeader | ErrorCode::Timeout => ErrorDetail { outcome: Outcome::Rejected, ..error },
             _ => error,
         })?;
-        readable(&self.handle, end, deadline).await?;
+        self.handle.readable(end, deadline).await?;
         Ok(Some(end))
     }
 
@@ -54,7 +53,7 @@ impl Consumer {
             if self.input.from > progress.high_watermark && progress.role == Role::Leader && end.is_none() {
                 // After an error this replica no longer leads, or can't confirm it. It then waits
                 // like any other replica.
-                end = read_index(&self.handle, deadline).await.ok();
+                end = self.handle.read_index(deadline).await.ok();
                 match end {
                     Some(end) if self.input.from > end => {
                         return Err(self.out_of_range(self.input.from, log_start, end));

@@ -1,8 +1,8 @@
 //! Commits and deletes positions. Clients send topic names, but groups store topic ids. So if a
 //! topic is deleted and created again, it begins without positions.
 
-use super::{GroupsService, refusal, unexpected};
-use crate::groups::catalogue_for;
+use super::{GroupApi, refusal, unexpected};
+use crate::groups::finding::catalogue_for;
 use crate::service::{errors, lookup};
 use dlog_core::error::{ErrorCode, ErrorDetail, Stage};
 use dlog_core::{PartitionIndex, TopicName};
@@ -37,7 +37,7 @@ fn check_ids(catalogue: &Catalogue, ids: &TopicIds) -> Result<(), ErrorDetail> {
 }
 
 /// Makes sure that the coordinator knows the topics by the same ids as the client.
-pub(super) async fn confirm_ids(service: &GroupsService, group: &str, ids: &TopicIds) -> Result<(), ErrorDetail> {
+pub(super) async fn confirm_ids(service: &GroupApi, group: &str, ids: &TopicIds) -> Result<(), ErrorDetail> {
     let agrees = |catalogue: &Catalogue| check_ids(catalogue, ids).is_ok();
     let catalogue = catalogue_for(&service.context, &service.metadata, group, agrees).await?;
     check_ids(&catalogue, ids)
@@ -74,7 +74,7 @@ fn named(catalogue: &Catalogue, known: Vec<(Partition, Position)>) -> Vec<(Group
 
 /// Commits positions.
 pub(super) async fn commit(
-    service: &GroupsService,
+    service: &GroupApi,
     request: v1::CommitPositionsRequest,
 ) -> Result<v1::CommitPositionsResponse, ErrorDetail> {
     let resolve = |catalogue: &Catalogue| -> Result<Vec<(Partition, Position)>, ErrorDetail> {
@@ -104,10 +104,7 @@ pub(super) async fn commit(
 }
 
 /// All that a group has committed, and the catalogue that has the topics' names.
-async fn stored(
-    service: &GroupsService,
-    group: &str,
-) -> Result<(Arc<Catalogue>, Vec<(Partition, Position)>), ErrorDetail> {
+async fn stored(service: &GroupApi, group: &str) -> Result<(Arc<Catalogue>, Vec<(Partition, Position)>), ErrorDetail> {
     let catalogue = catalogue_for(&service.context, &service.metadata, group, |_| true).await?;
     let request = Request::Positions { group: group.to_owned(), partitions: None };
     match service.ask(group, request).await? {
@@ -118,7 +115,7 @@ async fn stored(
 
 /// All positions of a group, each with its partition and the time of its commit.
 pub(super) async fn of_group(
-    service: &GroupsService,
+    service: &GroupApi,
     group: &str,
 ) -> Result<Vec<(GroupPosition, Partition, i64)>, ErrorDetail> {
     stored(service, group).await.map(|(catalogue, known)| named(&catalogue, known))
@@ -126,7 +123,7 @@ pub(super) async fn of_group(
 
 /// Deletes a group, or its positions in some topics.
 pub(super) async fn delete(
-    service: &GroupsService,
+    service: &GroupApi,
     request: v1::DeleteGroupRequest,
 ) -> Result<v1::DeleteGroupResponse, ErrorDetail> {
     let v1::DeleteGroupRequest { group, topics } = request;

@@ -1,7 +1,7 @@
 //! Handles a reader that is the only member of its group. It is a member as long as its call is
 //! open, and sends no heartbeats itself.
 
-use super::{GroupsService, Joined, assignment, positions, refusal, unexpected};
+use super::{GroupApi, Joined, assignment, positions, refusal, unexpected};
 use crate::service::errors::{invalid_argument, shutting_down};
 use dlog_core::error::ErrorDetail;
 use dlog_groups::group::SOLE_READER;
@@ -12,7 +12,7 @@ use std::time::Duration;
 use tokio::sync::mpsc;
 use tokio::time::Instant;
 use tokio_stream::wrappers::ReceiverStream;
-use tonic::{Status, Streaming};
+use tokio_stream::{Stream, StreamExt};
 use uuid::Uuid;
 
 /// The time within which a reader must join again through another node after its node has failed.
@@ -31,9 +31,9 @@ const READER_BYTES_MAX: usize = 255;
 /// # Errors
 /// `group_in_use` with the name of the present reader, and those of the coordinator.
 pub(super) async fn join(
-    service: &GroupsService,
+    service: &GroupApi,
     mut first: v1::JoinGroupRequest,
-    requests: Streaming<v1::JoinGroupRequest>,
+    requests: impl Stream<Item = v1::JoinGroupRequest> + Send + Unpin + 'static,
 ) -> Result<Joined, ErrorDetail> {
     if !(1..=READER_BYTES_MAX).contains(&first.reader.len()) {
         return Err(invalid_argument(format!("`reader` has 1 to {READER_BYTES_MAX} bytes, drawn by the client")));
@@ -58,7 +58,7 @@ pub(super) async fn join(
 }
 
 /// Joins the group, and assigns all partitions to the reader.
-async fn enter(service: &GroupsService, first: v1::JoinGroupRequest) -> Result<Membership, ErrorDetail> {
+async fn enter(service: &GroupApi, first: v1::JoinGroupRequest) -> Result<Membership, ErrorDetail> {
     let v1::JoinGroupRequest { group, reader, client, topics, host, .. } = first;
     let deadline = Instant::now() + KILLED_WITHIN;
     let joined = loop {
@@ -76,7 +76,7 @@ async fn enter(service: &GroupsService, first: v1::JoinGroupRequest) -> Result<M
             names_id_first: false,
             fresh_id: Uuid::from_u128(crate::random::random().u128(..)).to_string(),
         };
-        match service.context.groups.ask(&service.context, &group, Request::Join(join)).await? {
+        match service.context.ask_group(&group, Request::Join(join)).await? {
             Ok(Answer::Joined(joined)) => break joined,
             Ok(_) => return Err(unexpected()),
             Err(GroupError::InUse(_)) if Instant::now() < deadline => tokio::time::sleep(ASK_AGAIN_AFTER).await,
@@ -98,10 +98,10 @@ async fn enter(service: &GroupsService, first: v1::JoinGroupRequest) -> Result<M
 
 /// Sends heartbeats for the reader until the reader leaves or loses the group.
 async fn hold(
-    service: GroupsService,
+    service: GroupApi,
     membership: Membership,
-    mut requests: Streaming<v1::JoinGroupRequest>,
-    answers: mpsc::Sender<Result<v1::JoinGroupResponse, Status>>,
+    mut requests: impl Stream<Item = v1::JoinGroupRequest> + Unpin,
+    answers: mpsc::Sender<Result<v1::JoinGroupResponse, ErrorDetail>>,
 ) {
     let group = membership.group.clone();
     let error = loop {
@@ -110,7 +110,7 @@ async fn hold(
             biased;
             () = service.closing.cancelled() => break Some(shutting_down()),
             () = answers.closed() => break None,
-            next = requests.message() => if !matches!(next, Ok(Some(_))) { break None },
+            next = requests.next() => if next.is_none() { break None },
             () = tokio::time::sleep(HEARTBEAT_EVERY) => {
                 if let Err(error) = service.ask(&group, Request::Heartbeat(membership.clone())).await {
                     break Some(error);
@@ -121,7 +121,7 @@ async fn hold(
     match error {
         // The reader can join again with the same id, through this node or another one.
         Some(error) => {
-            let _ = answers.send(Err(service.status(error))).await;
+            let _ = answers.send(Err(error)).await;
         }
         None => {
             let leaver = Leaver { member: membership.member, instance: None };

@@ -1,6 +1,6 @@
 //! Lists and describes groups.
 
-use super::{GroupsService, assignment, positions, unexpected};
+use super::{GroupApi, assignment, positions, unexpected};
 use crate::groups::{Groups, lag, unread};
 use crate::service::report::REPORT_TIMEOUT;
 use dlog_core::error::{ErrorCode, ErrorDetail, Stage};
@@ -29,7 +29,7 @@ fn state(phase: PhaseName) -> GroupState {
 }
 
 /// The groups whose coordinators are on this node.
-pub(super) async fn list_here(service: &GroupsService) -> v1::ListGroupsResponse {
+pub(super) async fn list_here(service: &GroupApi) -> v1::ListGroupsResponse {
     let lists = Groups::list_here(&service.context).await;
     let coordinators = lists.keys().copied().collect();
     let groups: Vec<Listed> = lists.into_values().flatten().collect();
@@ -55,7 +55,7 @@ pub(super) async fn list_here(service: &GroupsService) -> v1::ListGroupsResponse
 ///
 /// # Errors
 /// `no_leader` if a coordinator has no leader.
-pub(super) async fn list_all(service: &GroupsService) -> Result<v1::ListGroupsResponse, ErrorDetail> {
+pub(super) async fn list_all(service: &GroupApi) -> Result<v1::ListGroupsResponse, ErrorDetail> {
     let deadline = Instant::now() + LIST_WITHIN;
     while !service.is_unused().await? {
         let (own, context) = (service.context.node_id(), &service.context);
@@ -106,7 +106,7 @@ fn member(member: DescribedMember) -> GroupMember {
 /// # Errors
 /// `unknown_group`, and those of the coordinator.
 pub(super) async fn describe(
-    service: &GroupsService,
+    service: &GroupApi,
     request: v1::DescribeGroupRequest,
 ) -> Result<v1::DescribeGroupResponse, ErrorDetail> {
     let group = request.group;
@@ -131,7 +131,7 @@ pub(super) async fn describe(
 }
 
 /// The lag in each partition of a group's topics: those with a position, and those without.
-async fn lags(service: &GroupsService, known: Vec<(GroupPosition, Partition, i64)>) -> (Vec<GroupLag>, Vec<GroupLag>) {
+async fn lags(service: &GroupApi, known: Vec<(GroupPosition, Partition, i64)>) -> (Vec<GroupLag>, Vec<GroupLag>) {
     let catalogue = service.context.catalogue();
     let started: BTreeSet<Partition> = known.iter().map(|(_, partition, _)| *partition).collect();
     let topics: BTreeMap<&String, TopicId> = known.iter().map(|(said, (topic, _), _)| (&said.topic, *topic)).collect();

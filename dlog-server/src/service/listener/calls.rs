@@ -1,20 +1,22 @@
 //! [`Services`]: runs the gRPC calls that were let in, within the memory that clients may use.
 
-use super::ConnectionInfo;
 use super::fields::{decoded_bytes, fields};
+use super::incoming::ConnectionInfo;
 use super::messages::{Messages, decode, prefix};
+use super::methods::service_of;
 use super::responses::{self, Unary};
-use super::routes::service_of;
 use crate::context::NodeContext;
 use crate::gate::Caller;
 use crate::memory::{ELEMENT_BYTES, RESERVATION_BYTES_MAX, Reservation, heavy};
-use crate::service::admin::AdminService;
-use crate::service::cluster::ClusterService;
+use crate::service::admin_grpc::AdminService;
 use crate::service::cluster::metadata::Metadata;
-use crate::service::errors::{invalid_argument, no_memory, to_status};
-use crate::service::groups::GroupsService;
+use crate::service::cluster_grpc::ClusterService;
+use crate::service::errors::{invalid_argument, no_memory};
+use crate::service::groups::GroupApi;
+use crate::service::groups_grpc::GroupsService;
 use crate::service::log::LogService;
-use crate::service::security::SecurityService;
+use crate::service::security_grpc::SecurityService;
+use crate::service::status::to_status;
 use crate::service::{consume, offsets, produce};
 use bytes::Bytes;
 use dlog_core::error::{ErrorDetail, Outcome};
@@ -66,7 +68,7 @@ fn only_reads(head: &Parts) -> bool {
 impl Services {
     pub(super) fn new(log: LogService, metadata: Arc<Metadata>) -> Services {
         let context = || Arc::clone(&log.context);
-        let groups = GroupsService::for_clients(context(), Arc::clone(&metadata), log.closing.clone());
+        let groups = GroupsService(GroupApi::for_clients(context(), Arc::clone(&metadata), log.closing.clone()));
         Services {
             admin: services::admin_server(AdminService::new(context())),
             cluster: services::cluster_server(ClusterService::new(context(), metadata)),
@@ -142,7 +144,7 @@ impl Services {
         message: Bytes,
         request: Reservation,
     ) -> Result<Response<Body>, Status> {
-        let mut memory = self.context().memory.answers.reservation();
+        let mut memory = self.context().memory().answers.reservation();
         let outcome = if only_reads(head) { Outcome::Rejected } else { Outcome::Unknown };
         let refused = |_| self.status(ErrorDetail { outcome, ..no_memory() });
         loop {
@@ -176,7 +178,8 @@ impl Services {
                 return Ok(Unary::of(&produce::once(&self.log, &connection, caller, decode(message)?).await?));
             }
             (_, "ListOffsets") => {
-                return Ok(Unary::of(&offsets::list(self.context(), caller, decode(message)?).await?));
+                let listed = offsets::list(self.context(), caller, decode(message)?).await;
+                return Ok(Unary::of(&listed.map_err(|error| self.status(error))?));
             }
             _ => self.cluster.clone().call(request(message)),
         }

@@ -5,11 +5,11 @@
 //! descriptors left.
 
 use super::handshake;
-use super::limiter::{Bounds, ConnectionLimiter, ConnectionSlot, PendingConnection, Turned};
+use super::limiter::{Bounds, ConnectionLimiter, ConnectionSlot, PendingConnection};
 use super::pacing::Pacing;
 use crate::gate::{Gate, Transport};
-use crate::service::produce::connection_room;
-use crate::{http, kafka};
+use crate::metrics::connections::Turned;
+use crate::service::append::InFlight;
 use dlog_core::limits;
 use dlog_protocol::tls::{self, Callers};
 use dlog_protocol::wire::Wire;
@@ -21,7 +21,7 @@ use std::task::{Context, Poll};
 use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, ReadBuf};
 use tokio::net::{TcpListener, TcpStream};
-use tokio::sync::{Semaphore, mpsc};
+use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
 use tokio_util::sync::WaitForCancellationFutureOwned;
 use tonic::Extensions;
@@ -30,8 +30,8 @@ use tonic::transport::server::Connected;
 /// The length of HTTP/2's preface, which a client sends first. Until it has arrived, the server
 /// allocates no buffers for the connection.
 const PREFACE_BYTES: usize = 24;
-/// Bytes of the length field with which every Kafka request begins.
-const LENGTH_BYTES: usize = 4;
+/// Enough bytes to recognise the length field of a Kafka request, or a method of HTTP/1.
+const SHORT_START_BYTES: usize = 4;
 /// The time within which a connection must send its first bytes.
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(5);
 /// The most refused connections that get the reason at the same time. The next one replaces one
@@ -49,7 +49,7 @@ impl Bounds {
             per_address: limits::CONNECTIONS_PER_ADDRESS_MAX,
             pending_max: limits::HANDSHAKES_MAX,
             first_bytes: PREFACE_BYTES,
-            takes_kafka: true,
+            is_short_start: None,
             handshake_timeout: HANDSHAKE_TIMEOUT,
             tells_why: false,
             few_handles: None,
@@ -71,8 +71,8 @@ pub struct ConnectionInfo {
     pub listener: usize,
     /// Whether it is encrypted, and the certificate that it has shown.
     pub transport: Transport,
-    /// The permits for the bytes of its produce requests in flight.
-    pub in_flight: Arc<Semaphore>,
+    /// The bytes of its produce requests in flight.
+    pub in_flight: InFlight,
     /// The reason if the connection is refused. All its requests get this error.
     pub refused: Option<Arc<str>>,
     pending: Option<Arc<PendingConnection>>,
@@ -103,7 +103,7 @@ impl Default for ConnectionInfo {
             remote: None,
             listener: 0,
             transport: Transport::Plain,
-            in_flight: connection_room(),
+            in_flight: InFlight::default(),
             refused: None,
             pending: None,
         }
@@ -233,9 +233,9 @@ async fn greet(
             }
             _ => Wire::Plain(stream),
         };
-        if bounds.takes_kafka {
-            (&mut stream).take(LENGTH_BYTES as u64).read_to_end(&mut first).await?;
-            if kafka_length(&first).is_some() || http::begins_request(&first) {
+        if let Some(is_short_start) = bounds.is_short_start {
+            (&mut stream).take(SHORT_START_BYTES as u64).read_to_end(&mut first).await?;
+            if is_short_start(&first) {
                 return Ok(Some(stream));
             }
         }
@@ -265,45 +265,20 @@ async fn begins_with_tls(stream: &TcpStream) -> io::Result<bool> {
     Ok(first == [tls::FIRST_BYTE])
 }
 
-/// The length field of a Kafka client's first request, if the connection begins with one.
-fn kafka_length(first: &[u8]) -> Option<[u8; LENGTH_BYTES]> {
-    first.try_into().ok().filter(|length| kafka::begins_request(*length))
-}
-
 impl Connection {
-    /// The number of the listener that it came to.
-    pub(super) fn listener(&self) -> usize {
-        self.info.listener
-    }
-
-    /// The length of its first request, if it is a Kafka client's.
-    pub(super) fn first_length(&self) -> Option<[u8; LENGTH_BYTES]> {
-        kafka_length(&self.first)
-    }
-
-    /// Whether it begins with a request of HTTP/1.
-    pub(super) fn speaks_http1(&self) -> bool {
-        http::begins_request(&self.first)
+    /// The bytes by which its protocol is recognised.
+    pub fn first_bytes(&self) -> &[u8] {
+        &self.first
     }
 
     /// The connection's data for services.
-    pub(crate) fn info(&self) -> &ConnectionInfo {
+    pub fn info(&self) -> &ConnectionInfo {
         &self.info
-    }
-
-    /// Converts it to a Kafka connection, whose next bytes follow the length field.
-    pub(super) fn into_kafka(self) -> kafka::Connection {
-        kafka::Connection::new(self.stream, self.info, self.slot)
-    }
-
-    /// Whether the connection begins with these bytes.
-    pub(super) fn has_begun_with(&self, preface: &[u8]) -> bool {
-        self.first == preface
     }
 
     /// The underlying connection after its first bytes, and its slot. This is for protocols other
     /// than HTTP.
-    pub(super) fn into_bare(self) -> (Wire, ConnectionInfo, ConnectionSlot) {
+    pub fn into_bare(self) -> (Wire, ConnectionInfo, ConnectionSlot) {
         (self.stream, self.info, self.slot)
     }
 }

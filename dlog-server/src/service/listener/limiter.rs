@@ -6,9 +6,10 @@
 //! replace only each other's connections, and a client that sends a request at once is always
 //! accepted. A connection that has made a request is never closed for another one.
 
+use crate::metrics::connections::{ConnectionStats, Turned};
 use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};
-use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::{Duration, Instant};
 use tokio_util::sync::CancellationToken;
@@ -26,9 +27,9 @@ pub struct Bounds {
     pub pending_max: usize,
     /// Bytes that a connection must send before the server allocates buffers for it.
     pub first_bytes: usize,
-    /// Whether a connection that begins like a Kafka client's is accepted after four bytes. Such a
-    /// client may wait for an answer before it sends as many bytes as `first_bytes`.
-    pub takes_kafka: bool,
+    /// Recognises by its first four bytes a connection that is accepted at once. Its client may wait
+    /// for an answer before it sends as many bytes as `first_bytes`.
+    pub is_short_start: Option<fn(&[u8]) -> bool>,
     /// The longest time until these bytes must have arrived.
     pub handshake_timeout: Duration,
     /// Whether some refused clients get the reason, as the answer to their first request.
@@ -47,81 +48,6 @@ impl Bounds {
             None => "end some".to_string(),
         };
         format!("all {places} places of the node for connections{whose} are taken; {cure}, or ask another node")
-    }
-}
-
-/// The reason why a connection was refused or closed.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Turned {
-    /// The listener has reached its limit, and all connections have made requests.
-    Full,
-    /// The address has reached its limit.
-    AddressFull,
-    /// The connection had made no request, and was closed for a newer one.
-    MadeRoom,
-    /// The connection did not send its first bytes in time.
-    Silent,
-}
-
-impl Turned {
-    /// Every reason.
-    pub const ALL: [Turned; 4] = [Turned::Full, Turned::AddressFull, Turned::MadeRoom, Turned::Silent];
-
-    /// The name in metrics.
-    pub const fn name(self) -> &'static str {
-        match self {
-            Turned::Full => "full",
-            Turned::AddressFull => "address_full",
-            Turned::MadeRoom => "made_room",
-            Turned::Silent => "silent",
-        }
-    }
-}
-
-/// The counters of one listener since its start.
-#[derive(Debug, Default)]
-pub struct ConnectionStats {
-    open: AtomicUsize,
-    accepted: AtomicU64,
-    plain: AtomicUsize,
-    handshakes: [AtomicU64; 2],
-    turned: [AtomicU64; Turned::ALL.len()],
-}
-
-impl ConnectionStats {
-    /// Connections open now.
-    pub fn open(&self) -> usize {
-        self.open.load(Ordering::Relaxed)
-    }
-
-    /// The number of accepted connections.
-    pub fn accepted(&self) -> u64 {
-        self.accepted.load(Ordering::Relaxed)
-    }
-
-    /// Open connections without TLS.
-    pub fn plain(&self) -> usize {
-        self.plain.load(Ordering::Relaxed)
-    }
-
-    /// The TLS handshakes so far that succeeded, or those that failed.
-    pub fn handshakes(&self, succeeded: bool) -> u64 {
-        self.handshakes[usize::from(succeeded)].load(Ordering::Relaxed)
-    }
-
-    /// Counts a TLS handshake.
-    pub fn handshake(&self, succeeded: bool) {
-        self.handshakes[usize::from(succeeded)].fetch_add(1, Ordering::Relaxed);
-    }
-
-    /// The number of connections that were refused or closed for this reason.
-    pub fn turned(&self, why: Turned) -> u64 {
-        self.turned[why as usize].load(Ordering::Relaxed)
-    }
-
-    /// Counts a connection that was refused or closed.
-    pub fn turn(&self, why: Turned) {
-        self.turned[why as usize].fetch_add(1, Ordering::Relaxed);
     }
 }
 
@@ -218,8 +144,8 @@ impl ConnectionLimiter {
         inside.open += 1;
         inside.pending.insert(number, (Instant::now(), address, leave.clone()));
         *inside.by_address.entry(address).or_default() += 1;
-        self.stats.open.store(inside.open, Ordering::Relaxed);
-        self.stats.accepted.fetch_add(1, Ordering::Relaxed);
+        self.stats.set_open(inside.open);
+        self.stats.accept();
         let pending =
             Arc::new(PendingConnection { limiter: Arc::clone(self), number, settled: AtomicBool::new(false) });
         Ok(ConnectionSlot { pending, address, leave, is_plain: false, is_kafka: false })
@@ -272,7 +198,7 @@ impl ConnectionSlot {
     /// Counts the connection among those without TLS, until it ends. Call it once at most.
     pub fn count_as_plain(&mut self) {
         self.is_plain = true;
-        self.pending.limiter.stats.plain.fetch_add(1, Ordering::Relaxed);
+        self.pending.limiter.stats.add_plain();
     }
 
     /// The connection's pending state, which its first request ends.
@@ -289,7 +215,9 @@ impl ConnectionSlot {
 impl Drop for ConnectionSlot {
     fn drop(&mut self) {
         let limiter = &self.pending.limiter;
-        limiter.stats.plain.fetch_sub(self.is_plain.into(), Ordering::Relaxed);
+        if self.is_plain {
+            limiter.stats.remove_plain();
+        }
         let mut inside = limiter.inside();
         inside.kafka -= usize::from(self.is_kafka);
         let was_newcomer = inside.pending.remove(&self.pending.number).is_some();
@@ -297,7 +225,7 @@ impl Drop for ConnectionSlot {
         if was_newcomer || self.pending.is_settled() {
             inside.release(self.address);
         }
-        limiter.stats.open.store(inside.open, Ordering::Relaxed);
+        limiter.stats.set_open(inside.open);
     }
 }
 

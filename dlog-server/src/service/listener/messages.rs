@@ -8,7 +8,8 @@
 
 use crate::context::NodeContext;
 use crate::memory::{Arriving, Reservation, TooSlow};
-use crate::service::errors::{no_memory, to_status, too_slow};
+use crate::service::errors::{no_memory, too_slow};
+use crate::service::status::to_status;
 use bytes::{Buf, Bytes};
 use dlog_core::limits::GRPC_MESSAGE_BYTES_MAX;
 use http_body_util::BodyExt;
@@ -46,7 +47,7 @@ impl Messages {
     /// # Errors
     /// As [`Messages::next`], and if the message is missing or there is no memory for it.
     pub async fn first(&mut self, bytes_max: usize) -> Result<(Bytes, Reservation), Status> {
-        let mut memory = self.context.memory.requests.reservation();
+        let mut memory = self.context.memory().requests.reservation();
         if !memory.wait_for_client(self.fill()).await.map_err(|slow| self.too_slow(slow))?? {
             return Err(Status::internal("the call ended without a request"));
         }
@@ -64,7 +65,7 @@ impl Messages {
         if !self.fill().await? {
             return Ok(None);
         }
-        self.receive(GRPC_MESSAGE_BYTES_MAX, self.context.memory.requests.reservation()).await.map(Some)
+        self.receive(GRPC_MESSAGE_BYTES_MAX, self.context.memory().requests.reservation()).await.map(Some)
     }
 
     /// Skips all further messages, until the client ends the stream.
@@ -109,7 +110,7 @@ impl Messages {
 
     /// Skips the rest of a message, and returns its beginning.
     async fn skip(&mut self, mut beginning: Vec<u8>, mut missing: usize) -> Result<Bytes, Status> {
-        let mut deadline = self.context.memory.requests.reservation();
+        let mut deadline = self.context.memory().requests.reservation();
         while missing > 0 {
             let part = self.take(missing, &mut deadline).await?;
             beginning.extend(part.iter().take(BEGINNING_BYTES - beginning.len()));

@@ -2,6 +2,7 @@
 //! served, so a new one can't be forgotten.
 
 use crate::gate::Need;
+use dlog_protocol::v1;
 
 /// What the caller of a method needs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -45,6 +46,34 @@ impl Entry {
             Entry::Login => None,
             Entry::Role(need) => Some(need),
             Entry::ChangesLogins => Some(Need::ADMIN),
+        }
+    }
+}
+
+/// The service in a path `/package.Service/Method`.
+pub fn service_of(path: &str) -> &str {
+    path.strip_prefix('/').and_then(|rest| rest.split_once('/')).map_or("", |(service, _)| service)
+}
+
+/// The names under which the services report their health.
+pub const SERVICES: [&str; 5] = [
+    v1::log_server::SERVICE_NAME,
+    v1::admin_server::SERVICE_NAME,
+    v1::cluster_server::SERVICE_NAME,
+    v1::groups_server::SERVICE_NAME,
+    v1::security_server::SERVICE_NAME,
+];
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn paths_name_a_service() {
+        assert_eq!(service_of("/dlog.v1.Log/Produce"), "dlog.v1.Log");
+        assert_eq!(SERVICES, ["dlog.v1.Log", "dlog.v1.Admin", "dlog.v1.Cluster", "dlog.v1.Groups", "dlog.v1.Security"]);
+        for odd in ["", "/", "dlog.v1.Log/Produce", "/dlog.v1.Log", "//"] {
+            assert!(!SERVICES.contains(&service_of(odd)), "{odd:?}");
         }
     }
 }

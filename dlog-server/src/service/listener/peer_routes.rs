@@ -1,10 +1,12 @@
 //! Routes the requests of other nodes to their services, once the gate has admitted them.
 
-use super::ConnectionInfo;
-use super::routes::{refuse, service_of};
+use super::incoming::ConnectionInfo;
+use super::methods::service_of;
 use crate::gate::Caller;
-use crate::peer::service::PeerService;
-use crate::service::groups::GroupsService;
+use crate::peer::service::PeerApi;
+use crate::service::groups_grpc::GroupsService;
+use crate::service::peer_grpc::PeerService;
+use crate::service::status::refuse;
 use dlog_core::error::{ErrorDetail, Outcome};
 use dlog_protocol::services;
 use dlog_protocol::v1::groups_server::GroupsServer;
@@ -20,22 +22,22 @@ use tonic::server::NamedService;
 /// The services of the listener for other nodes.
 #[derive(Clone)]
 pub(super) struct PeerRoutes {
-    service: PeerService,
+    api: PeerApi,
     peer: PeerServer<PeerService>,
 }
 
 impl PeerRoutes {
-    pub(super) fn new(service: PeerService) -> PeerRoutes {
-        PeerRoutes { peer: services::peer_server(service.clone()), service }
+    pub(super) fn new(api: PeerApi) -> PeerRoutes {
+        PeerRoutes { peer: services::peer_server(PeerService(api.clone())), api }
     }
 
     fn route(&mut self, request: Request<Body>) -> BoxFuture<Response<Body>, Infallible> {
         if service_of(request.uri().path()) != <GroupsServer<GroupsService> as NamedService>::NAME {
             return self.peer.call(request);
         }
-        match self.service.groups() {
-            Ok(mut groups) => groups.call(request),
-            Err(status) => Box::pin(std::future::ready(Ok(status.into_http()))),
+        match self.api.groups() {
+            Ok(groups) => services::groups_server(GroupsService(groups)).call(request),
+            Err(error) => refuse(&error),
         }
     }
 }
@@ -51,7 +53,7 @@ impl Service<Request<Body>> for PeerRoutes {
     }
 
     fn call(&mut self, mut request: Request<Body>) -> Self::Future {
-        let (connection, gate) = (ConnectionInfo::of(request.extensions()), Arc::clone(&self.service.gate));
+        let (connection, gate) = (ConnectionInfo::of(request.extensions()), Arc::clone(self.api.gate()));
         if let Err(error) = gate.admit_node(&connection.transport, None) {
             return refuse(&error);
         }

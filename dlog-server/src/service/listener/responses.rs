@@ -5,7 +5,8 @@ use super::messages::{PREFIX_BYTES, prefix};
 use crate::context::NodeContext;
 use crate::memory::Reservation;
 use crate::memory::parts::{self, SMALL_PART_BYTES, Unsent};
-use crate::service::errors::{no_memory, to_status, too_slow};
+use crate::service::errors::{no_memory, too_slow};
+use crate::service::status::to_status;
 use bytes::{BufMut, Bytes};
 use http_body_util::{BodyExt, StreamBody};
 use hyper::body::Frame;
@@ -144,7 +145,7 @@ impl Sender {
         kept: impl Unpin + Send + 'static,
     ) -> (Sender, Response<Body>) {
         let ((parts, mut receiver), (end, mut ended)) =
-            (parts::channel(&context.memory.parts, patience), oneshot::channel());
+            (parts::channel(&context.memory().parts, patience), oneshot::channel());
         let response = response(move |context| {
             let _kept = &kept;
             if let Some(part) = ready!(receiver.poll_recv(context)) {
@@ -190,7 +191,7 @@ pub fn counted(context: &Arc<NodeContext>, response: Response<Body>) -> Response
         let all = async {
             while let Some(piece) = next_piece(&mut body).await? {
                 let (context, bytes) = (&sender.context, piece.len());
-                let mut memory = context.memory.answers.reservation();
+                let mut memory = context.memory().answers.reservation();
                 if bytes > SMALL_PART_BYTES {
                     memory.try_resize(bytes).map_err(|_| to_status(context, no_memory()))?;
                 }

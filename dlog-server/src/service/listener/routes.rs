@@ -1,31 +1,25 @@
 //! Routes the requests of clients to their services. First checks the caller's login, that the
 //! node runs, and that the request has this cluster's id or none.
 
-use super::ConnectionInfo;
+use super::authenticator::{self, NodeAuthenticator};
 use super::calls::Services;
-use super::methods::{self, Entry};
+use super::incoming::ConnectionInfo;
+use super::methods::{self, Entry, service_of};
 use super::responses;
-use crate::gate::{Caller, Gate, REFUSAL_DELAY};
+use crate::config::http::HttpConfig;
+use crate::gate::{Caller, Gate};
+use crate::http::authenticator::Authenticator;
 use crate::http::{self, Gateway};
 use crate::kafka::Broker;
-use crate::readiness::{Readiness, Running};
-use crate::service::admin::AdminService;
-use crate::service::cluster::ClusterService;
+use crate::readiness::Readiness;
 use crate::service::cluster::metadata::Metadata;
-use crate::service::groups::GroupsService;
 use crate::service::health::HealthService;
 use crate::service::log::LogService;
-use crate::service::security::SecurityService;
+use crate::service::status::{Answer, refuse};
 use dlog_core::error::{ErrorCode, ErrorDetail, Outcome, Stage};
 use dlog_protocol::ClusterId;
 use dlog_protocol::cluster_id::CLUSTER_ID_HEADER;
-use dlog_protocol::status;
 use dlog_protocol::token::Token;
-use dlog_protocol::v1::admin_server::AdminServer;
-use dlog_protocol::v1::cluster_server::ClusterServer;
-use dlog_protocol::v1::groups_server::GroupsServer;
-use dlog_protocol::v1::log_server;
-use dlog_protocol::v1::security_server::SecurityServer;
 use std::convert::Infallible;
 use std::sync::{Arc, OnceLock};
 use std::task::{Context, Poll};
@@ -43,7 +37,6 @@ use tonic_health::pb::health_server::HealthServer;
 #[derive(Clone)]
 pub(super) struct Routes<R, A> {
     pub(super) own: Arc<Own>,
-    pub(super) gate: Arc<Gate>,
     pub(super) health: HealthServer<HealthService>,
     pub(super) reflection: R,
     pub(super) reflection_v1alpha: A,
@@ -58,6 +51,8 @@ struct Listener {
 /// dlog's own services, which are available once the node runs.
 pub(super) struct Own {
     readiness: Arc<Readiness>,
+    gate: Arc<Gate>,
+    http: HttpConfig,
     closing: CancellationToken,
     /// By the number of the listener.
     listeners: OnceLock<Vec<Listener>>,
@@ -66,23 +61,23 @@ pub(super) struct Own {
 
 impl Own {
     /// The services of a node that may not run yet. Long streams end once `closing` is cancelled.
-    pub(super) fn new(readiness: Arc<Readiness>, closing: CancellationToken) -> Own {
-        Own { readiness, closing, listeners: OnceLock::new(), gateway: OnceLock::new() }
+    pub(super) fn new(readiness: Arc<Readiness>, gate: Arc<Gate>, http: HttpConfig, closing: CancellationToken) -> Own {
+        Own { readiness, gate, http, closing, listeners: OnceLock::new(), gateway: OnceLock::new() }
     }
 
     /// The services of a listener, once the node runs.
     fn running(&self, listener: usize) -> Option<&Listener> {
-        let Running { context, .. } = self.readiness.running()?;
+        let context = self.readiness.context()?;
         let all = self.listeners.get_or_init(|| {
             let node = LogService::new(Arc::clone(context), self.closing.clone());
             let of_listener = |listener| {
                 let context = Arc::new(context.at_listener(listener));
                 let log = LogService { context: Arc::clone(&context), ..node.clone() };
-                let metadata = Arc::new(Metadata::new(context));
-                let broker = Broker::new(log.clone(), Arc::clone(&metadata));
+                let metadata = Arc::new(Metadata::new(Arc::clone(&context)));
+                let broker = Broker::new(context, Arc::clone(&metadata), self.closing.clone());
                 Listener { broker, services: Arc::new(Services::new(log, metadata)) }
             };
-            (0..context.config.clients.len()).map(of_listener).collect()
+            (0..context.config().clients.len()).map(of_listener).collect()
         });
         all.get(listener)
     }
@@ -94,8 +89,14 @@ impl Own {
 
     /// The handler for HTTP requests; `None` until the node runs.
     pub(super) fn gateway(&self) -> Option<Arc<Gateway>> {
-        let Running { context, .. } = self.readiness.running()?;
-        Some(Arc::clone(self.gateway.get_or_init(|| Arc::new(Gateway::of_node(context, self.closing.clone())))))
+        let context = self.readiness.context()?;
+        let new = || Arc::new(authenticator::gateway(context, &self.http, self.closing.clone()));
+        Some(Arc::clone(self.gateway.get_or_init(new)))
+    }
+
+    /// Authenticates the HTTP requests of a connection.
+    pub(super) fn authenticator(&self, connection: ConnectionInfo) -> Arc<dyn Authenticator> {
+        Arc::new(NodeAuthenticator { gate: Arc::clone(&self.gate), connection })
     }
 
     /// The services for a call, if the node runs and the cluster id is right.
@@ -108,45 +109,18 @@ impl Own {
         };
         let headers = request.headers();
         if headers.contains_key(CLUSTER_ID_HEADER) {
-            ClusterId(services.context().identity.cluster.0).check(&MetadataMap::from_headers(headers.clone()))?;
+            ClusterId(services.context().cluster_id().0).check(&MetadataMap::from_headers(headers.clone()))?;
         }
         Ok(services)
     }
 }
 
-/// The names under which the services report their health.
-pub const SERVICES: [&str; 5] = [
-    log_server::SERVICE_NAME,
-    <AdminServer<AdminService> as NamedService>::NAME,
-    <ClusterServer<ClusterService> as NamedService>::NAME,
-    <GroupsServer<GroupsService> as NamedService>::NAME,
-    <SecurityServer<SecurityService> as NamedService>::NAME,
-];
-
 /// The name of the health service.
 pub(super) const HEALTH: &str = <HealthServer<HealthService> as NamedService>::NAME;
-
-/// The service in a path `/package.Service/Method`.
-pub(super) fn service_of(path: &str) -> &str {
-    path.strip_prefix('/').and_then(|rest| rest.split_once('/')).map_or("", |(service, _)| service)
-}
 
 /// Whether a request is for the services. All others over HTTP/2 are for the gateway.
 fn is_grpc(request: &Request<Body>) -> bool {
     request.headers().get(header::CONTENT_TYPE).is_some_and(|kind| kind.as_bytes().starts_with(b"application/grpc"))
-}
-
-type Answer = BoxFuture<Response<Body>, Infallible>;
-
-/// Answers a call with an error, without reading its request.
-pub(super) fn refuse(error: &ErrorDetail) -> Answer {
-    let (response, is_of_login) = (status::to_status(error).into_http(), error.code == ErrorCode::Unauthenticated);
-    Box::pin(async move {
-        if is_of_login {
-            tokio::time::sleep(REFUSAL_DELAY).await;
-        }
-        Ok(response)
-    })
 }
 
 /// Checks a call by its headers. Returns the caller, and what the method needs if there is one.
@@ -196,7 +170,7 @@ where
     fn call(&mut self, mut request: Request<Body>) -> Self::Future {
         let connection = ConnectionInfo::of(request.extensions());
         if !is_grpc(&request) {
-            let answer = http::answer(self.own.gateway(), connection, request);
+            let answer = http::answer(self.own.gateway(), self.own.authenticator(connection), request);
             return Box::pin(async move { Ok(answer.await) });
         }
         if let Some(why) = connection.refused.as_deref() {
@@ -204,12 +178,12 @@ where
         }
         if service_of(request.uri().path()) == HEALTH {
             // Probes need no login, but without one they keep no place on a closed cluster.
-            if self.gate.is_open() {
+            if self.own.gate.is_open() {
                 connection.settle();
             }
             return self.health.call(request);
         }
-        let (caller, entry) = match admit(&self.gate, &connection, &request) {
+        let (caller, entry) = match admit(&self.own.gate, &connection, &request) {
             Ok((caller, Some(entry))) => (caller, entry),
             Ok((_, None)) => {
                 let text =
@@ -235,19 +209,5 @@ where
         // Reflection is also available before the node runs and has memory to count in.
         let Ok(services) = services else { return reflected };
         Box::pin(async move { reflected.await.map(|response| responses::counted(services.context(), response)) })
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn paths_name_a_service() {
-        assert_eq!(service_of("/dlog.v1.Log/Produce"), "dlog.v1.Log");
-        assert_eq!(SERVICES, ["dlog.v1.Log", "dlog.v1.Admin", "dlog.v1.Cluster", "dlog.v1.Groups", "dlog.v1.Security"]);
-        for odd in ["", "/", "dlog.v1.Log/Produce", "/dlog.v1.Log", "//"] {
-            assert!(!SERVICES.contains(&service_of(odd)), "{odd:?}");
-        }
     }
 }

@@ -1,6 +1,6 @@
 //! [`Settling`]: a service that notes the first request of each connection.
 
-use super::ConnectionInfo;
+use super::incoming::ConnectionInfo;
 use std::task::{Context, Poll};
 use tonic::codegen::Service;
 use tonic::codegen::http::Request;

@@ -1,6 +1,7 @@
 //! gRPC calls within the memory that clients may use.
 
-use crate::service::testing::{TestNode, batch_of, large_batch, until};
+use crate::service::testing::TestNode;
+use crate::testing::{batch_of, large_batch, until};
 use dlog_core::error::{ErrorCode, Outcome};
 use dlog_protocol::v1::topic_selector::By;
 use dlog_protocol::v1::{self, TopicSelector};
@@ -13,7 +14,7 @@ fn named(name: &str) -> TopicSelector {
 #[tokio::test]
 async fn without_memory_a_large_batch_is_refused_and_its_stream_goes_on() {
     let node = TestNode::start().await;
-    let _held = TestNode::fill(&node.context.memory.requests);
+    let _held = crate::testing::PlayedNode::fill(&node.context.memory().requests);
     let request = |(request_id, batch)| v1::ProduceRequest {
         request_id,
         topic: Some(named("a")),
@@ -47,8 +48,8 @@ async fn a_request_with_too_many_elements_is_refused_before_it_is_decoded() {
 #[tokio::test]
 async fn a_large_answer_waits_for_memory_and_releases_it_when_it_is_read() {
     let node = TestNode::start().await;
-    let (memory, mut cluster) = (&node.context.memory, services::cluster_client(node.channel().await));
-    let held = TestNode::fill(&memory.answers);
+    let (memory, mut cluster) = (node.context.memory(), services::cluster_client(node.channel().await));
+    let held = crate::testing::PlayedNode::fill(&memory.answers);
     let topics = (0..3000).map(|number| named(&format!("{number:0200}"))).collect();
     let asking =
         tokio::spawn(async move { cluster.metadata(v1::MetadataRequest { topics, ..Default::default() }).await });

@@ -1,13 +1,15 @@
 //! The unary produce call, with one batch, or with records that the server encodes.
 
-use super::{ONCE_TIMEOUT, Refused, Submission, submit, successor};
+use super::successor;
 use crate::clock::wall_clock;
 use crate::context::NodeContext;
 use crate::gate::{Caller, Direction, Operation};
-use crate::service::errors::{invalid_argument, to_status};
-use crate::service::listener::ConnectionInfo;
+use crate::service::append::{Refused, Submission, submit};
+use crate::service::errors::invalid_argument;
+use crate::service::listener::incoming::ConnectionInfo;
 use crate::service::log::LogService;
 use crate::service::lookup;
+use crate::service::status::to_status;
 use bytes::Bytes;
 use dlog_client::partitioner::partition_for_key;
 use dlog_consensus::Role;
@@ -16,8 +18,12 @@ use dlog_core::{BatchBuilder, Codec, PartitionIndex, Record};
 use dlog_protocol::{OnceBody, ProduceOnceInput, TopicRef, v1};
 use dlog_replication::Catalogue;
 use dlog_replication::catalogue::TopicInfo;
+use std::time::Duration;
 use tokio::time::Instant;
 use tonic::Status;
+
+/// Longest wait of a unary produce, whatever the caller's own deadline.
+const ONCE_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Appends one batch, and answers once it is as durable as `acks` requires.
 ///
@@ -56,7 +62,7 @@ async fn produce(
         }
     };
     let submission = Submission { topic, partition, batch, acks, deadline };
-    let submitted = match submit(service, connection, caller, submission).await {
+    let submitted = match submit(&service.context, &connection.in_flight, caller, submission).await {
         Ok(submitted) => submitted,
         Err(Refused { log: Some(log), error }) => return Err(successor::named(&service.context, log, error).await),
         Err(Refused { log: None, error }) => return Err(error),
@@ -119,10 +125,10 @@ fn partition_of_keys(records: &[Record], partitions: u32) -> Result<Option<u32>,
 /// A partition that this node leads, chosen by the present time. If there is none, partition 0,
 /// whose refusal names its leader.
 fn any_partition(context: &NodeContext, catalogue: &Catalogue, topic: &TopicInfo) -> u32 {
-    let leads = |log| context.replicas.get(log).is_some_and(|replica| replica.progress().role == Role::Leader);
+    let leads = |log| context.find_replica(log).is_some_and(|replica| replica.progress().role == Role::Leader);
     let led: Vec<u32> = catalogue.partitions_of(topic.topic).filter(|p| leads(p.log)).map(|p| p.index.0).collect();
     // The microseconds of the clock distribute the requests well enough.
-    let turn = (context.clock.now().0 / 1000) as usize;
+    let turn = (context.clock().now().0 / 1000) as usize;
     led.get(turn.checked_rem(led.len()).unwrap_or(0)).copied().unwrap_or(0)
 }
 

@@ -1,9 +1,10 @@
 //! Takes the next request from a produce stream, as far as the node has memory for it.
 
 use crate::context::NodeContext;
-use crate::service::errors::{no_memory, to_status, too_slow};
+use crate::service::errors::{no_memory, too_slow};
 use crate::service::listener::fields::fields;
 use crate::service::listener::messages::{Messages, Received, decode};
+use crate::service::status::to_status;
 use bytes::Bytes;
 use dlog_core::limits::GRPC_STREAM_WINDOW_BYTES;
 use dlog_protocol::v1::{ProduceRequest, ProduceResponse};
@@ -48,7 +49,7 @@ pub async fn next(context: &NodeContext, requests: &mut Messages, answers: &Answ
 /// Waits until the client has read some answers. The HTTP/2 library meanwhile buffers up to a window
 /// of requests, so that much is reserved.
 async fn wait_for_reader(context: &NodeContext, answers: &Answers) -> Result<(), Status> {
-    let mut memory = context.memory.requests.reservation();
+    let mut memory = context.memory().requests.reservation();
     let waited = match memory.try_resize(GRPC_STREAM_WINDOW_BYTES as usize) {
         Ok(()) => memory.wait_for_client(answers.reserve()).await,
         Err(_) => memory.wait_for_client_within(QUEUED_WITHOUT_MEMORY, answers.reserve()).await,

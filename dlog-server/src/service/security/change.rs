@@ -4,7 +4,7 @@ use super::{Reports, convert, gather};
 use crate::clock::wall_clock;
 use crate::context::NodeContext;
 use crate::gate::{Caller, Need};
-use crate::metadata::upgrade::check_level;
+use crate::metadata::group_zero::check_level;
 use crate::service::admin::{dry_run, execute, rejection, request_id, unexpected};
 use crate::service::audit;
 use crate::service::report::REPORT_TIMEOUT;

@@ -5,16 +5,6 @@ use dlog_protocol::v1;
 use dlog_replication::access::{ChangeAccess, EndToken, Grant, Quota, SetQuota, TokenInfo};
 use dlog_replication::catalogue::AuditEntry;
 
-/// The grant in a message. The catalogue rejects one with unknown numbers.
-pub fn grant(message: &v1::Grant) -> Grant {
-    let (operation, resource) = (message.operation.try_into(), message.resource.try_into());
-    Grant::new(&message.user, operation.unwrap_or_default(), resource.unwrap_or_default(), &message.pattern)
-}
-
-pub fn grant_message(grant: Grant) -> v1::Grant {
-    v1::Grant { pattern: grant.pattern(), user: grant.user, operation: grant.operation, resource: grant.resource }
-}
-
 /// `None` if neither limit is set.
 pub(super) fn quota_message(user: &str, quota: Quota) -> Option<v1::Quota> {
     let [produce, consume] = [quota.produce, quota.consume].map(|rate| (rate > 0).then_some(rate));
@@ -46,8 +36,8 @@ pub(super) fn command(request: v1::ChangeAccessRequest, now_ms: i64) -> ChangeAc
         delete_users: request.delete_users,
         create_users: request.create_users,
         set_quotas: request.set_quotas.into_iter().map(quota).collect(),
-        revoke_grants: request.revoke_grants.iter().map(grant).collect(),
-        create_grants: request.create_grants.iter().map(grant).collect(),
+        revoke_grants: request.revoke_grants.iter().map(Grant::from).collect(),
+        create_grants: request.create_grants.iter().map(Grant::from).collect(),
         end_tokens: request.revoke_tokens.into_iter().map(end).collect(),
         create_tokens: request.create_tokens.into_iter().map(token).collect(),
         revoke_certificates: request.revoke_certificates.into_iter().map(Vec::from).collect(),

@@ -3,9 +3,9 @@
 
 use super::{Caller, ReplicatorChannels};
 use crate::apply::ApplyMessage;
-use crate::metadata::confirmations::Confirmation;
 use crate::peer::outbox::TurnMessages;
 use crate::replicas::{ReplicaProgress, Replicas};
+use crate::shard::confirmation::Confirmation;
 use crate::shard::inbox::Inbox;
 use crate::shard::read_thread::{FetchRequest, ReadRequest};
 use dlog_consensus::{Output, Refusal, Role};
@@ -128,7 +128,7 @@ impl Port {
                 let (partition, peer) = (self.name(replica), self.replicas.names.of_node(from.node()));
                 tracing::warn!(partition, peer, %refusal, "a peer's message was refused");
             }
-            Output::Fatal { reason } => crate::fatal(&format!("{}: {reason}", self.name(replica))),
+            Output::Fatal { reason } => crate::fatal::fatal(&format!("{}: {reason}", self.name(replica))),
         }
     }
 

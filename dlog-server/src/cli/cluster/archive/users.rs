@@ -4,11 +4,10 @@ use super::{Archive, BadFile, read_json, write_json};
 use crate::cli::cluster::choice;
 use crate::cli::user::show::User;
 use crate::out;
-use crate::service::security::convert::grant_message;
 use anyhow::Context;
-use dlog_client::v1::{ChangeAccessRequest, DescribeAccessResponse, Quota};
+use dlog_client::v1::{self, ChangeAccessRequest, DescribeAccessResponse, Quota};
 use dlog_client::{Client, ErrorCode};
-use dlog_replication::access::{EVERY_USER, Grant, Operation, Resource};
+use dlog_core::grant::{EVERY_USER, Grant, Operation, Resource};
 use serde::{Deserialize, Serialize};
 
 /// The file's name.
@@ -58,7 +57,7 @@ impl UserFile {
         for grant in &self.grants {
             let operation = Operation::all().find(|known| known.name() == grant.operation).unwrap_or_default();
             let resource = Resource::ALL.into_iter().find(|known| known.name() == grant.resource).unwrap_or_default();
-            change.create_grants.push(grant_message(Grant::new(&self.name, operation, resource, &grant.pattern)));
+            change.create_grants.push(v1::Grant::from(Grant::new(&self.name, operation, resource, &grant.pattern)));
         }
     }
 }

@@ -1,12 +1,14 @@
 //! Positions at a coordinator whose catalogue is behind, by Kafka's protocol and by dlog's own.
 
 use super::*;
-use crate::groups::testing::Coordinating;
 use crate::kafka::tests::Client;
+use crate::service::testing::TestNode;
 use dlog_protocol::v1::{self, groups_client::GroupsClient};
 use dlog_replication::command::{CommandBody, CreateTopic, DeleteTopic};
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::{OffsetCommitResponse, OffsetDeleteResponse, OffsetFetchResponse};
+
+type Coordinating = crate::groups::testing::Coordinating<TestNode>;
 
 /// A topic that the next coordinator doesn't know.
 const NEW: &str = "b";
@@ -19,7 +21,7 @@ fn create(topic: &str) -> CommandBody {
 
 /// A new coordinator of group `g`, which is at 7 in `topic`, and was at 3 in the deleted topic.
 async fn behind(topic: &str) -> Coordinating {
-    let world = Coordinating::start("g").await;
+    let world = Coordinating::start(TestNode::start().await, "g");
     assert_eq!(commit(&world, MADE_AGAIN, 3).await, 0);
     world.change(CommandBody::DeleteTopic(DeleteTopic { name: MADE_AGAIN.into(), ..DeleteTopic::default() }));
     world.change(create(topic));
@@ -121,7 +123,7 @@ async fn a_commit_of_dlogs_own_client_is_kept() {
 
 #[tokio::test]
 async fn a_commit_for_a_deleted_topic_does_not_count_for_its_successor() {
-    let world = Coordinating::start("g").await;
+    let world = Coordinating::start(TestNode::start().await, "g");
     let id = || world.node.context.catalogue().topic_by_name(MADE_AGAIN).expect("it exists").topic.0;
     let deleted = id();
     world.change(CommandBody::DeleteTopic(DeleteTopic { name: MADE_AGAIN.into(), ..DeleteTopic::default() }));
@@ -139,7 +141,7 @@ async fn a_commit_for_a_deleted_topic_does_not_count_for_its_successor() {
 
 #[tokio::test]
 async fn a_commit_of_dlogs_own_client_is_kept_whole_or_not_at_all() {
-    let world = Coordinating::start("g").await;
+    let world = Coordinating::start(TestNode::start().await, "g");
     let at = |partition, metadata| v1::GroupPosition { topic: "a".into(), partition, offset: 9, metadata };
     let positions = vec![at(0, String::new()), at(1, "x".repeat(5000))];
     let request = v1::CommitPositionsRequest { group: "g".into(), positions, ..Default::default() };
@@ -149,7 +151,7 @@ async fn a_commit_of_dlogs_own_client_is_kept_whole_or_not_at_all() {
 
 #[tokio::test]
 async fn a_reader_with_an_invalid_topic_name_is_refused() {
-    let world = Coordinating::start("g").await;
+    let world = Coordinating::start(TestNode::start().await, "g");
     let (group, reader, topics) = ("g".into(), "r".into(), vec!["x".repeat(40_000)]);
     let join = v1::JoinGroupRequest { group, reader, topics, ..Default::default() };
     let call = GroupsClient::new(world.node.channel().await).join_group(tokio_stream::once(join)).await;
@@ -159,7 +161,7 @@ async fn a_reader_with_an_invalid_topic_name_is_refused() {
 #[tokio::test]
 async fn a_node_that_knows_no_coordinators_yet_denies_no_group() {
     let world = behind(NEW).await;
-    world.node.catalogue.send_replace(crate::service::lookup::tests::catalogue().into());
+    world.node.catalogue.send_replace(crate::testing::catalogue().into());
     let request = v1::DescribeGroupRequest { group: "g".into() };
     let described = GroupsClient::new(world.node.channel().await).describe_group(request).await;
     assert_eq!(described.expect("the group exists").into_inner().positions.len(), 1);

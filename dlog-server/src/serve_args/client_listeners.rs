@@ -2,21 +2,13 @@
 //! one network and not in another.
 
 use super::advertised;
+use crate::config::ClientListener;
 use crate::listen_on::ListenOn;
 use anyhow::ensure;
 use dlog_replication::catalogue::CLIENT_LISTENERS_MAX;
 
 /// Where clients connect if nobody says otherwise.
 const LISTEN: &str = "127.0.0.1:7411";
-
-/// One listener for clients.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct ClientListener {
-    /// Where it listens.
-    pub listen: ListenOn,
-    /// The address at which its clients can reach the node.
-    pub advertise: String,
-}
 
 /// Pairs what `--listen` and `--advertise` were given: each value is an address, or several with
 /// commas between.

@@ -184,7 +184,8 @@ mod tests {
     #[test]
     fn a_named_error_keeps_its_exit_code() {
         let places = Places([("data_dir".to_owned(), "DLOG_DATA_DIR".to_owned())].into());
-        let named = places.name(ExitError::needs_operator("--data-dir is another cluster's"));
+        let named = places
+            .name(ExitError { exit: Exit::NeedsOperator, message: "--data-dir is another cluster's".into() }.into());
         assert_eq!(
             (named.to_string().as_str(), Exit::of_error(&named)),
             ("DLOG_DATA_DIR is another cluster's", Exit::NeedsOperator)

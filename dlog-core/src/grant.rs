@@ -1,6 +1,6 @@
 //! [`Grant`]: one right of one user. Operations and resources have the numbers of Kafka's ACLs.
 
-use dlog_core::limits::GRANT_NAME_BYTES_MAX;
+use crate::limits::GRANT_NAME_BYTES_MAX;
 use std::fmt;
 
 /// The user of a grant or a quota that holds for all users.

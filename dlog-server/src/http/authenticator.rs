@@ -1,0 +1,36 @@
+//! [`Authenticator`]: decides who may use the gateway. A node checks the tokens of its users, and
+//! `dlog console` checks its own secret.
+
+use dlog_core::error::ErrorDetail;
+use dlog_protocol::token::{NotAToken, Token};
+
+/// Authenticates the requests of one connection.
+pub trait Authenticator: Send + Sync {
+    /// Checks the token of a request, if it has one. No result is kept, so a revoked token fails at
+    /// its next request.
+    ///
+    /// # Errors
+    /// Why the request is refused.
+    fn authenticate(&self, token: Option<Result<Token, NotAToken>>) -> Result<Identity, ErrorDetail>;
+
+    /// Whether requests need no token.
+    fn is_open(&self) -> bool {
+        false
+    }
+
+    /// The reason if all requests of the connection are refused.
+    fn refusal(&self) -> Option<&str> {
+        None
+    }
+
+    /// Called once a request is let in, so that the connection isn't closed as an idle one.
+    fn admitted(&self) {}
+}
+
+/// As whom the gateway calls the cluster.
+pub enum Identity {
+    /// With the gateway's own client.
+    Gateway,
+    /// With a user's token, over connections that trust the certificates in `ca`.
+    User { token: Token, ca: String },
+}

@@ -1,0 +1,62 @@
+//! [`Look`]: one round of reports from all nodes, and what follows from it.
+
+use super::view::ClusterView;
+use dlog_core::{LogIndex, NodeId, TopicName};
+use dlog_protocol::v1::{NodeReportResponse, TopicSummary};
+use dlog_replication::Catalogue;
+use dlog_replication::catalogue::TopicInfo;
+use dlog_replication::health::Health;
+use std::collections::BTreeMap;
+use std::sync::{Arc, OnceLock};
+use tokio::sync::Mutex;
+use tokio::time::Instant;
+
+/// The cluster at one moment. It has all topics, whoever asked for it.
+pub struct Look {
+    pub catalogue: Arc<Catalogue>,
+    pub view: ClusterView,
+    /// The last change of the catalogue that any reporting node has applied.
+    pub(crate) reported: LogIndex,
+    health: OnceLock<Health>,
+    topics: OnceLock<BTreeMap<TopicName, TopicSummary>>,
+}
+
+/// The shared look, and when its round ended. The lock is held during a round.
+#[derive(Default)]
+pub struct Looks(pub Mutex<Option<(Instant, Arc<Look>)>>);
+
+impl Look {
+    pub(crate) fn new(catalogue: Arc<Catalogue>, reports: BTreeMap<NodeId, Option<NodeReportResponse>>) -> Look {
+        let reported = LogIndex(reports.values().flatten().map(|report| report.applied_index).max().unwrap_or(0));
+        let view = ClusterView::new(reports, &catalogue);
+        Look { catalogue, view, reported, health: OnceLock::new(), topics: OnceLock::new() }
+    }
+
+    /// The cluster's health.
+    pub fn health(&self) -> &Health {
+        self.health.get_or_init(|| self.view.health(&self.catalogue))
+    }
+
+    /// All topics, dlog's internal ones too.
+    pub fn topics(&self) -> &BTreeMap<TopicName, TopicSummary> {
+        self.topics
+            .get_or_init(|| self.catalogue.topics().map(|info| (info.name.clone(), self.summary(info))).collect())
+    }
+
+    fn summary(&self, info: &TopicInfo) -> TopicSummary {
+        let mut topic = TopicSummary {
+            name: info.name.to_string(),
+            id: info.topic.0,
+            partitions: info.partitions,
+            replicas: info.replicas,
+            ..TopicSummary::default()
+        };
+        for partition in self.catalogue.partitions_of(info.topic) {
+            let leader = self.view.leader(partition.log);
+            topic.bytes += leader.or_else(|| self.view.best(partition.log)).map_or(0, |replica| replica.bytes);
+            topic.without_leader += u32::from(leader.is_none());
+            topic.under_replicated += u32::from(leader.is_none_or(|led| led.in_sync.len() < info.replicas as usize));
+        }
+        topic
+    }
+}
