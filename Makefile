@@ -31,7 +31,7 @@ setup: ## check (and on Debian or Ubuntu install) what a build needs
 	@scripts/setup.sh
 
 build: setup ## build the binary, target/debug/dlog
-	$(CARGO) build --workspace --locked --bin dlog
+	$(CARGO) build --workspace --locked --features dlog-node/testing --bin dlog
 
 dist: ## build the binary that ships, target/dist/dlog (some fifteen minutes)
 	@scripts/setup.sh --tools

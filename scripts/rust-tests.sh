@@ -28,7 +28,7 @@ run() {
 }
 
 is_cluster='/deps\/cluster-[0-9a-f]+$/'
-has_sockets='/deps\/(dlog_server|dlog_protocol|client)-[0-9a-f]+$/'
+has_sockets='/deps\/(dlog_server|dlog_node|dlog_tools|dlog_memory|dlog_protocol|client)-[0-9a-f]+$/'
 case ${1:-} in
 build)
     cargo test --workspace --locked --no-run --message-format json-render-diagnostics |

@@ -6,6 +6,8 @@
 //! port mappings work. The host names in a certificate are for other clients, such as browsers.
 //! Sessions are never resumed, since that would skip the check of certificates.
 
+#[cfg(feature = "certificates")]
+pub mod certificates;
 mod chain;
 
 pub use chain::{Chain, Fingerprint};
@@ -49,7 +51,7 @@ pub const FIRST_BYTE: u8 = 0x16;
 pub struct TlsError(String);
 
 impl TlsError {
-    pub fn new(what: &str, why: impl fmt::Display) -> TlsError {
+    fn new(what: &str, why: impl fmt::Display) -> TlsError {
         TlsError(format!("{what}: {why}"))
     }
 }
@@ -58,7 +60,7 @@ pub(crate) fn provider() -> Arc<CryptoProvider> {
     Arc::new(aws_lc_rs::default_provider())
 }
 
-fn certificates(what: &str, pem: &[u8]) -> Result<Vec<CertificateDer<'static>>, TlsError> {
+pub fn certificates(what: &str, pem: &[u8]) -> Result<Vec<CertificateDer<'static>>, TlsError> {
     let found: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(pem).collect();
     match found {
         Ok(certificates) if !certificates.is_empty() => Ok(certificates),

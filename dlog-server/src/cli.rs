@@ -1,49 +1,26 @@
-//! The command line: one file for each verb. The common parts are here and in [`args`]: the tree of
-//! verbs, exit codes ([`exit`]), and the output of errors ([`problem`]).
+//! The tree of commands, and those that need a node or its files. [`dlog_tools::cli`] has the others.
 
-pub mod access;
-pub mod args;
-pub mod audit;
-pub mod bench;
-pub mod cert;
-pub mod cluster;
-pub mod completions;
-pub mod confirm;
-pub mod console;
-pub mod consume;
-pub mod dev;
-pub mod each;
-pub mod group;
-pub mod inspect;
-pub mod leading;
-pub mod login;
-pub mod meant;
-pub mod new_file;
-pub mod node;
-pub mod offsets;
-pub mod partition;
-pub mod placement;
-pub mod produce;
-pub mod progress;
-pub mod runtime;
-pub mod serve;
-pub mod signals;
-mod similar;
-pub mod token;
-pub mod topic;
-pub mod user;
+mod completions;
+mod dev;
+mod inspect;
+mod leading;
+mod meant;
+mod serve;
 mod variables;
-pub mod verify;
-pub mod waiting;
-pub mod wrong_port;
+mod verify;
 
-pub use args::{ClientArgs, Output};
+#[cfg(test)]
+mod tests;
 
-use crate::serve_args::ServeArgs;
-use crate::serve_args::file::Places;
-use crate::show::problem;
-use crate::{exit, out};
+use crate::startup::serve_args::ServeArgs;
+use crate::startup::serve_args::file::Places;
 use clap::{CommandFactory, FromArgMatches, Parser, Subcommand};
+use dlog_tools::cli::{
+    args, audit, bench, cert, cluster, console, consume, group, login, node, offsets, partition, placement, produce,
+    token, topic, user,
+};
+use dlog_tools::format::show::problem;
+use dlog_tools::format::{exit, out};
 use std::ffi::OsString;
 use std::process::ExitCode;
 
@@ -135,7 +112,7 @@ impl Cli {
 /// Runs the verb and gives its exit code.
 pub fn run(cli: Cli) -> ExitCode {
     // Nodes need them, and so do clients of many nodes.
-    crate::metrics::process::raise_fd_limit();
+    dlog_node::metrics::process::raise_fd_limit();
     let result = match cli.verb {
         Verb::Dev(args) => dev::run(args),
         Verb::Serve(args) => serve::run(args),
@@ -162,6 +139,3 @@ pub fn run(cli: Cli) -> ExitCode {
     };
     result.unwrap_or_else(|error| problem::tell(&serve::with_exit_code(error))).into()
 }
-
-#[cfg(test)]
-mod tests;

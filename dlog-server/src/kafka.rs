@@ -37,8 +37,8 @@ mod questions;
 mod repeats;
 pub mod request;
 mod sasl;
-pub mod seen;
 mod shape;
+pub mod stats;
 mod topic_ids;
 
 #[cfg(test)]
@@ -46,14 +46,12 @@ mod tests;
 
 pub use connection::{Connection, begins_request};
 
-use crate::context::NodeContext;
-use crate::gate::{Caller, Direction, Need, Operation};
-use crate::replicas::ReplicaHandle;
-use crate::service::cluster::metadata::Metadata;
-use crate::service::lookup;
 use budget::Budget;
 use dlog_core::error::ErrorDetail;
 use dlog_core::{PartitionIndex, Term};
+use dlog_node::api::cluster::metadata::Metadata;
+use dlog_node::api::{NodeContext, ReplicaHandle, lookup};
+use dlog_node::auth::{Caller, Direction, Need, Operation};
 use dlog_protocol::TopicRef;
 use errors::Refused;
 use kafka_protocol::ResponseError;
@@ -140,6 +138,6 @@ impl Broker {
 
     /// Counts an error that a client gets. The code 0 is no error.
     fn count_error(&self, key: ApiKey, error: i16) {
-        seen::count_error(&self.context().metrics().kafka, key, error);
+        stats::count_error(&self.context().metrics().kafka, key, error);
     }
 }

@@ -1,10 +1,10 @@
 //! `dlog completions`: what a shell needs to complete verbs and flags.
 
 use super::Cli;
-use crate::exit::Exit;
-use crate::out;
 use clap::CommandFactory;
 use clap_complete::Shell;
+use dlog_tools::format::exit::Exit;
+use dlog_tools::format::out;
 
 /// Flags of `dlog completions`.
 #[derive(clap::Args, Debug)]

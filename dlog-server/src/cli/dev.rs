@@ -1,17 +1,17 @@
 //! `dlog dev`: a whole cluster in one process on loopback, for trying things out.
 
-use super::cert::folder::{CA_KEY, FIRST_ADMIN, Folder};
-use super::signals::StopSignals;
-use crate::certificates::Certificates;
-use crate::config::http::HttpConfig;
-use crate::config::{ClientListener, NodeConfig};
-use crate::exit::{Exit, ExitError};
-use crate::metrics::process;
-use crate::out::note;
-use crate::server::{Server, Settings};
+use crate::startup::server::{Server, Settings};
 use anyhow::Context;
 use dlog_core::limits::PARTITIONS_PER_TOPIC_MAX;
 use dlog_core::text;
+use dlog_node::base::certificates::Certificates;
+use dlog_node::base::config::{ClientListener, NodeConfig};
+use dlog_node::metrics::process;
+use dlog_tools::cli::cert::folder::{CA_KEY, FIRST_ADMIN, Folder};
+use dlog_tools::cli::signals::StopSignals;
+use dlog_tools::format::exit::{Exit, ExitError};
+use dlog_tools::format::out::note;
+use dlog_tools::http::settings::HttpConfig;
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
@@ -65,7 +65,7 @@ impl DevArgs {
             insecure: false,
             single: true,
             disk_reserve: None,
-            disk_stall: crate::config::DISK_STALL,
+            disk_stall: dlog_node::base::config::DISK_STALL,
             file_handles: process::max_fds().unwrap_or(u64::MAX) / u64::from(self.nodes),
         };
         (1..=self.nodes).map(node).collect()
@@ -78,7 +78,7 @@ impl DevArgs {
 /// What keeps a node from starting.
 pub fn run(args: DevArgs) -> anyhow::Result<Exit> {
     // All nodes are here: that one hears another a moment late while they start is no news.
-    super::runtime::init_tracing("warn,dlog_server::peer=error");
+    dlog_tools::cli::runtime::init_tracing("warn,dlog_node::peer=error,dlog_node::api::peers=error");
     let last_port = u32::from(args.port_base) + 10 * u32::from(args.nodes - 1) + 3;
     if last_port > u32::from(u16::MAX) {
         return Err(ExitError::usage("--port-base is too high for so many nodes: ports end at 65535"));
@@ -127,7 +127,7 @@ async fn run_cluster(args: &DevArgs, data_dir: &Path) -> anyhow::Result<Exit> {
         exit = signals.stop() => return Ok(exit),
     };
     print_welcome(args, data_dir, login.as_deref());
-    crate::node::notify::ready();
+    crate::startup::notify::ready();
     // Stopping is what Ctrl-C is for here: it went well.
     signals.stop().await;
     let mut stopping = tokio::task::JoinSet::new();

@@ -3,15 +3,15 @@
 
 mod place;
 
-use super::consume::sink::Sink;
-use super::{Output, runtime};
-use crate::exit::Exit;
-use crate::out;
 use anyhow::{Context, bail};
 use dlog_core::frame::FrameHeader;
 use dlog_core::write::{ReplicaWrite, WriteOp};
 use dlog_storage::inspect::{self, Damage, FrameAt, LogPlace, LogReport};
 use dlog_storage::{OsDisk, identity};
+use dlog_tools::cli::consume::sink::Sink;
+use dlog_tools::cli::{Output, runtime};
+use dlog_tools::format::exit::Exit;
+use dlog_tools::format::out;
 use serde_json::{Value, json};
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};

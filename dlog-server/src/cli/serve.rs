@@ -1,13 +1,13 @@
 //! `dlog serve`: one node, until a signal ends it.
 
-use super::runtime::init_tracing;
-use super::signals::StopSignals;
-use crate::exit::{Exit, ExitError};
-use crate::serve_args::ServeArgs;
-use crate::server::Server;
-use crate::service::errors::StartError;
+use crate::startup::serve_args::ServeArgs;
+use crate::startup::server::Server;
 use anyhow::Context;
+use dlog_node::base::errors::StartError;
 use dlog_storage::StorageError;
+use dlog_tools::cli::runtime::init_tracing;
+use dlog_tools::cli::signals::StopSignals;
+use dlog_tools::format::exit::{Exit, ExitError};
 
 /// Runs a node to its end.
 ///
@@ -40,7 +40,7 @@ fn serve(args: ServeArgs) -> anyhow::Result<Exit> {
                 ready = server.node().ready(), if !is_ready => {
                     is_ready = true;
                     if ready {
-                        crate::node::notify::ready();
+                        crate::startup::notify::ready();
                     }
                 }
                 why = server.node().refused() => return end_refused(server, &why).await,

@@ -1,9 +1,9 @@
 //! What the command line takes and refuses, without running it.
 
 use super::Cli;
-use crate::show::problem;
 use clap::{CommandFactory, Parser};
 use dlog_core::error::ErrorCode;
+use dlog_tools::format::show::problem;
 
 fn parses(line: &str) -> bool {
     Cli::try_parse_from(line.split_whitespace()).is_ok()

@@ -1,14 +1,14 @@
 //! `dlog verify`: checks every checksum of a stopped node's data directory. Never writes.
 
 use super::inspect::{place_text, require_folder};
-use super::progress::Progress;
-use super::{Output, runtime};
-use crate::exit::Exit;
-use crate::out;
 use anyhow::Context;
 use dlog_storage::inspect::Damage;
 use dlog_storage::verify::{VerifyReport, data_directory};
 use dlog_storage::{DirectoryLock, OsDisk};
+use dlog_tools::cli::progress::Progress;
+use dlog_tools::cli::{Output, runtime};
+use dlog_tools::format::exit::Exit;
+use dlog_tools::format::out;
 use serde_json::{Value, json};
 use std::path::{Path, PathBuf};
 

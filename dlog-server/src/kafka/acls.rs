@@ -3,8 +3,8 @@
 
 use super::Broker;
 use super::errors::Refused;
-use crate::gate::Need;
-use crate::service::security::change::change;
+use dlog_node::api::security::change::change;
+use dlog_node::auth::Need;
 use dlog_protocol::v1::{self, ChangeAccessRequest};
 use dlog_replication::access::{Grant, Operation, Resource};
 use kafka_protocol::ResponseError;

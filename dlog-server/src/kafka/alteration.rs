@@ -1,10 +1,10 @@
 //! A change of one topic's settings, for AlterConfigs and IncrementalAlterConfigs.
 
-use super::errors::Refused;
-use super::{Broker, configs, errors};
-use crate::gate::{Need, Operation};
-use crate::service::admin;
+use super::errors::{self, Refused};
+use super::{Broker, configs};
 use dlog_core::error::{ErrorCode, ErrorDetail};
+use dlog_node::api::admin;
+use dlog_node::auth::{Need, Operation};
 use dlog_protocol::TopicRef;
 use dlog_protocol::v1::AlterTopicRequest;
 use dlog_replication::catalogue::TopicInfo;

@@ -1,6 +1,6 @@
 //! [`Budget`]: the memory of the request that a connection is handling.
 
-use crate::memory::{NoMemory, Reservation};
+use dlog_memory::{NoMemory, Reservation};
 use std::sync::Arc;
 use tokio::sync::Mutex;
 

@@ -1,6 +1,6 @@
 //! Translates topic settings between Kafka's names and values and dlog's.
 
-use crate::context::NodeContext;
+use dlog_node::api::NodeContext;
 use dlog_replication::TopicSettings;
 use dlog_replication::catalogue::{REPLICAS_DEFAULT, TopicInfo};
 
@@ -194,7 +194,7 @@ fn value(settings: &TopicSettings, ours: &str) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::testing::catalogue;
+    use dlog_node::testing::catalogue;
 
     #[test]
     fn what_kafka_calls_it_dlog_has() {

@@ -4,15 +4,14 @@
 use super::budget::Budget;
 use super::request::{Answer, Fault, Parsed, Request, answer_in_first_version};
 use super::sasl::Login;
-use super::seen;
-use super::{Broker, api_versions, dispatch, framing, order};
-use crate::gate::Direction;
-use crate::memory::{Arriving, Pool, RESERVATION_BYTES_MAX, Reservation, heavy};
-use crate::metrics::kafka::{Connected, Program};
-use crate::service::listener::incoming::ConnectionInfo;
-use crate::service::listener::limiter::ConnectionSlot;
+use super::{Broker, api_versions, dispatch, framing, order, stats};
+use crate::net::incoming::ConnectionInfo;
+use crate::net::limiter::ConnectionSlot;
 use bytes::Bytes;
 use dlog_core::limits;
+use dlog_memory::{Arriving, Pool, RESERVATION_BYTES_MAX, Reservation, heavy};
+use dlog_node::auth::Direction;
+use dlog_node::metrics::kafka::{Connected, Program};
 use dlog_protocol::wire::Wire;
 use kafka_protocol::messages::{ApiKey, ApiVersionsRequest};
 use std::convert::Infallible;
@@ -228,7 +227,7 @@ impl Connection {
             return Ok(Some((self.api_versions(request, broker.as_ref())?, memory)));
         }
         let mut broker = broker.ok_or(Fault::Later("the node doesn't run yet"))?;
-        seen::count_request(&broker.context().metrics().kafka, request.key());
+        stats::count_request(&broker.context().metrics().kafka, request.key());
         let gate = broker.context().gate();
         broker.caller = match request.key() {
             ApiKey::SaslHandshake => return Ok(Some((self.login.handshake(&self.info, &mut request)?, memory))),
@@ -250,7 +249,7 @@ impl Connection {
         if let Some(broker) = broker {
             let program = Program { name: self.session.client.clone(), address: self.info.address() };
             let stats = &broker.context().metrics().kafka;
-            seen::count_request(stats, ApiKey::ApiVersions);
+            stats::count_request(stats, ApiKey::ApiVersions);
             self.session.connected = Some(stats.connect(program));
         }
         request.answer(&api_versions::all())

@@ -1,10 +1,10 @@
 //! CreatePartitions: adds partitions to existing topics.
 
-use super::errors::Refused;
-use super::{Broker, errors};
-use crate::service::admin::add_partitions;
+use super::Broker;
+use super::errors::{self, Refused};
 use dlog_core::TopicName;
 use dlog_core::error::{ErrorCode, ErrorDetail};
+use dlog_node::api::admin::add_partitions;
 use dlog_protocol::TopicRef;
 use dlog_protocol::v1::AddPartitionsRequest;
 use kafka_protocol::ResponseError;

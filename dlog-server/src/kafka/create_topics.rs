@@ -1,10 +1,10 @@
 //! CreateTopics.
 
-use super::errors::Refused;
-use super::{Broker, configs, errors, topic_ids};
-use crate::service::admin::create;
+use super::errors::{self, Refused};
+use super::{Broker, configs, topic_ids};
 use dlog_core::error::{ErrorCode, ErrorDetail};
 use dlog_core::{TopicId, limits};
+use dlog_node::api::admin::create;
 use dlog_protocol::v1::CreateTopicRequest;
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::create_topics_request::CreatableTopic;

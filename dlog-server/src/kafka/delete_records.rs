@@ -1,9 +1,9 @@
 //! DeleteRecords: deletes the oldest records of partitions. Each partition's leader does it.
 
 use super::Broker;
-use crate::gate::Operation;
-use crate::service::admin::trim::{self, Trimming};
 use dlog_core::Offset;
+use dlog_node::api::admin::trim::{self, Trimming};
+use dlog_node::auth::Operation;
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::delete_records_request::DeleteRecordsPartition;
 use kafka_protocol::messages::delete_records_response::{DeleteRecordsPartitionResult, DeleteRecordsTopicResult};

@@ -1,8 +1,8 @@
 //! DeleteTopics.
 
-use super::errors::Refused;
-use super::{Broker, errors, topic_ids};
-use crate::service::admin::delete;
+use super::errors::{self, Refused};
+use super::{Broker, topic_ids};
+use dlog_node::api::admin::delete;
 use dlog_protocol::TopicRef;
 use dlog_protocol::v1::DeleteTopicRequest;
 use kafka_protocol::ResponseError;

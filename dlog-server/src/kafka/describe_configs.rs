@@ -3,7 +3,7 @@
 
 use super::configs::{self, Config, Source};
 use super::{Broker, errors, metadata};
-use crate::gate::{Need, Operation};
+use dlog_node::auth::{Need, Operation};
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::describe_configs_request::DescribeConfigsResource;
 use kafka_protocol::messages::describe_configs_response::{

@@ -1,9 +1,9 @@
 //! DescribeLogDirs: tells how many bytes this node stores of each partition.
 
 use super::Broker;
-use crate::gate::Need;
-use crate::metrics::process;
 use dlog_core::PartitionIndex;
+use dlog_node::auth::Need;
+use dlog_node::metrics::process;
 use kafka_protocol::messages::describe_log_dirs_request::DescribableLogDirTopic;
 use kafka_protocol::messages::describe_log_dirs_response::{
     DescribeLogDirsPartition, DescribeLogDirsResult, DescribeLogDirsTopic,

@@ -2,7 +2,7 @@
 //! next page by the place where the last one ended.
 
 use super::{Broker, metadata};
-use crate::gate::{Need, Operation};
+use dlog_node::auth::{Need, Operation};
 use dlog_replication::Catalogue;
 use dlog_replication::catalogue::TopicInfo;
 use kafka_protocol::ResponseError;
@@ -113,7 +113,7 @@ fn name(name: &str) -> TopicName {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::testing::catalogue;
+    use dlog_node::testing::catalogue;
 
     #[test]
     fn answers_go_on_where_the_last_one_ended() {

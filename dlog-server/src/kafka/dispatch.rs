@@ -5,8 +5,8 @@ use super::groups::membership::Client;
 use super::repeats::Distinct;
 use super::request::{Answer, Fault, Request};
 use super::{Broker, fetch, groups, produce, questions};
-use crate::memory::{self, ELEMENT_BYTES, NoMemory, RESERVATION_BYTES_MAX, Reservation};
 use dlog_core::limits::BATCH_BYTES_MAX;
+use dlog_memory::{ELEMENT_BYTES, NoMemory, RESERVATION_BYTES_MAX, Reservation, heavy};
 use kafka_protocol::messages::{ApiKey, FetchRequest};
 use std::net::IpAddr;
 
@@ -20,7 +20,7 @@ pub fn is_heavy(broker: &Broker, request: &Request) -> bool {
         key => key == ApiKey::DescribeLogDirs,
     };
     let partitions = if may_describe_all { broker.context().catalogue().partitions().len() } else { 0 };
-    request.bytes() > BATCH_BYTES_MAX || memory::heavy::is_heavy(request.decoded_bytes() + partitions * ELEMENT_BYTES)
+    request.bytes() > BATCH_BYTES_MAX || heavy::is_heavy(request.decoded_bytes() + partitions * ELEMENT_BYTES)
 }
 
 /// Whether a request changes nothing, so that it can be handled twice or not at all.

@@ -1,9 +1,9 @@
 //! Reads requests from a socket and writes answers to it, within the memory and the deadlines of
-//! [`crate::memory`].
+//! [`dlog_memory`].
 
 use super::request::{Answer, Fault};
-use crate::memory::{Arriving, Reservation};
 use bytes::{Buf, Bytes};
+use dlog_memory::{Arriving, Reservation};
 use dlog_protocol::wire::Wire;
 use std::io::{self, IoSlice};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};

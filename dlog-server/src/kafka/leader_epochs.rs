@@ -2,8 +2,8 @@
 //! after a change of leader.
 
 use super::{Broker, errors};
-use crate::gate::Operation;
 use dlog_core::{Offset, Term};
+use dlog_node::auth::Operation;
 use kafka_protocol::messages::offset_for_leader_epoch_request::OffsetForLeaderPartition;
 use kafka_protocol::messages::offset_for_leader_epoch_response::{EpochEndOffset, OffsetForLeaderTopicResult};
 use kafka_protocol::messages::{ApiKey, OffsetForLeaderEpochRequest, OffsetForLeaderEpochResponse, TopicName};

@@ -2,11 +2,10 @@
 //! answers, after a majority has confirmed it.
 
 use super::{Broker, errors};
-use crate::gate::Operation;
-use crate::replicas::ReplicaHandle;
-use crate::replicas::reads::{EndAsked, TimeQuery};
 use dlog_core::error::ErrorDetail;
 use dlog_core::{Offset, Term, TimestampMs};
+use dlog_node::api::{EndAsked, ReplicaHandle, TimeQuery};
+use dlog_node::auth::Operation;
 use kafka_protocol::messages::list_offsets_request::ListOffsetsPartition;
 use kafka_protocol::messages::list_offsets_response::{ListOffsetsPartitionResponse, ListOffsetsTopicResponse};
 use kafka_protocol::messages::{ApiKey, ListOffsetsRequest, ListOffsetsResponse, TopicName};

@@ -2,11 +2,11 @@
 //! this answer.
 
 use super::{Broker, errors, topic_ids};
-use crate::context::NodeContext;
-use crate::gate::{Need, Operation};
-use crate::service::cluster::metadata::Leaders;
 use dlog_core::error::ErrorCode;
 use dlog_core::{LogId, NodeId, TopicName};
+use dlog_node::api::NodeContext;
+use dlog_node::api::cluster::metadata::Leaders;
+use dlog_node::auth::{Need, Operation};
 use dlog_protocol::TopicRef;
 use dlog_replication::Catalogue;
 use dlog_replication::catalogue::TopicInfo;

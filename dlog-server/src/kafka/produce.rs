@@ -5,14 +5,14 @@ use super::connection::Session;
 use super::metadata::{broker_id, endpoint};
 use super::request::Fault;
 use super::{Broker, errors, topic_ids};
-use crate::gate::Direction;
-use crate::service::admission::{self, NotAdmitted, Origin};
-use crate::service::append::{Acked, Checked, Submission, Submitted, check, hand_over};
-use crate::service::produce::successor;
 use dlog_core::batch::{self, BatchError, BatchHeader, BatchLimits, ProducerSequence};
 use dlog_core::error::{ErrorCode, ErrorDetail, Outcome};
 use dlog_core::limits::RECORD_VALUE_BYTES_MAX;
 use dlog_core::{LogId, NodeId, PartitionIndex, RecordError, Term};
+use dlog_node::api::admission::{self, NotAdmitted, Origin};
+use dlog_node::api::append::{Acked, Checked, Submission, Submitted, check, hand_over};
+use dlog_node::api::successor;
+use dlog_node::auth::Direction;
 use dlog_protocol::{Acks, TopicRef};
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::produce_response::{

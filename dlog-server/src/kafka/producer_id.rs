@@ -1,7 +1,7 @@
 //! InitProducerId: gives an idempotent producer its id.
 
 use super::{Broker, errors};
-use crate::service::admin::allocate_producer_ids;
+use dlog_node::api::admin::allocate_producer_ids;
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::{ApiKey, InitProducerIdRequest, InitProducerIdResponse, ProducerId};
 

@@ -3,8 +3,8 @@
 
 use super::apis::{self, Api};
 use super::shape;
-use crate::memory::{ELEMENT_BYTES, NoMemory, REQUEST_BYTES, RESERVATION_BYTES_MAX, TooSlow, heavy};
 use bytes::{BufMut, Bytes, BytesMut};
+use dlog_memory::{ELEMENT_BYTES, NoMemory, REQUEST_BYTES, RESERVATION_BYTES_MAX, TooSlow, heavy};
 use kafka_protocol::messages::{ApiKey, ResponseHeader};
 use kafka_protocol::protocol::{Decodable, Encodable, StrBytes};
 use std::collections::VecDeque;

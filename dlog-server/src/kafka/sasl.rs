@@ -2,11 +2,11 @@
 //! name and a token as the password.
 
 use super::request::{Answer, Fault, Request};
-use crate::gate::{Caller, Gate};
-use crate::service::listener::incoming::ConnectionInfo;
+use crate::net::incoming::ConnectionInfo;
 use bytes::BytesMut;
 use dlog_core::error::{ErrorCode, ErrorDetail};
 use dlog_core::limits::LOGIN_REFUSAL_DELAY;
+use dlog_node::auth::{Caller, Gate};
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::{
     SaslAuthenticateRequest, SaslAuthenticateResponse, SaslHandshakeRequest, SaslHandshakeResponse,

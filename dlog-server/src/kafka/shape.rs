@@ -5,8 +5,8 @@
 //! could make it allocate gigabytes and end the process. This check compares every list's length
 //! with the remaining bytes first.
 
-use crate::memory::{ELEMENT_BYTES, RESERVATION_BYTES_MAX};
 use dlog_core::limits;
+use dlog_memory::{ELEMENT_BYTES, RESERVATION_BYTES_MAX};
 
 /// The most list elements and tagged fields in one request.
 pub const ELEMENTS_MAX: usize = 250_000;

@@ -3,9 +3,9 @@
 
 use super::apis::APIS;
 use super::shape::{self, ELEMENTS_MAX};
-use crate::service::testing::TestNode;
-use crate::testing::batch_of;
+use crate::testing::TestNode;
 use bytes::{BufMut, Bytes, BytesMut};
+use dlog_node::testing::batch_of;
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::alter_configs_request::{AlterConfigsResource, AlterableConfig};
 use kafka_protocol::messages::create_topics_request::{
@@ -51,7 +51,7 @@ fn topic_a() -> TopicName {
 
 /// The UUID of topic `a` in the test's cluster.
 fn id_of_a() -> Uuid {
-    super::topic_ids::uuid_of(crate::testing::CLUSTER, dlog_core::TopicId(2))
+    super::topic_ids::uuid_of(dlog_node::testing::CLUSTER, dlog_core::TopicId(2))
 }
 
 /// A topic has a name or an id, depending on the version.

@@ -1,9 +1,9 @@
 //! The UUIDs by which Kafka names topics. They consist of the first eight bytes of the cluster's id
 //! and the topic's id, so no two topics ever share one.
 
-use crate::base64;
 use dlog_core::TopicId;
 use dlog_storage::ClusterId;
+use dlog_tools::format::base64;
 use uuid::Uuid;
 
 pub fn uuid_of(cluster: ClusterId, topic: TopicId) -> Uuid {

@@ -43,7 +43,7 @@ const AFTER_REMOVAL: Duration = Duration::from_secs(4);
 pub fn measure(place: &Place, found: &mut Measures) -> Result<()> {
     std::thread::sleep(AFTER_REMOVAL);
     let started = Instant::now();
-    let env = vec![("RUST_LOG".to_owned(), "info,dlog_server::shard::stalls=debug".to_owned())];
+    let env = vec![("RUST_LOG".to_owned(), "info,dlog_node::shard::stalls=debug".to_owned())];
     let options = |name| NodeOptions { env: env.clone(), ..NodeOptions::new(&place.path("nodes"), name) };
     let mut cluster = Cluster::form(NODES.map(options).into());
     let servers = cluster.servers();

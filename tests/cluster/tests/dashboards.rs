@@ -178,9 +178,9 @@ fn every_reason_of_health_is_explained() {
     let parts = parts.filter(|name| name != "tests.rs").map(|name| format!("dlog-replication/src/health/{name}"));
     let others = [
         "dlog-replication/src/health.rs",
-        "dlog-server/src/service/reach.rs",
-        "dlog-server/src/service/troubles.rs",
-        "dlog-server/src/shard/disk_health.rs",
+        "dlog-node/src/cluster/reach.rs",
+        "dlog-node/src/cluster/troubles.rs",
+        "dlog-node/src/shard/disk_health.rs",
     ];
     for text in parts.chain(others.map(str::to_string)).map(|path| read(&path)) {
         let code = text.split("#[cfg(test)]").next().unwrap_or_default().to_string();

@@ -1,10 +1,10 @@
 //! FindCoordinator: tells which node coordinates a consumer group.
 
-use crate::groups::{finding, partition_of};
 use crate::kafka::Broker;
 use crate::kafka::metadata::{broker_id, endpoint};
 use dlog_core::NodeId;
 use dlog_core::error::ErrorCode;
+use dlog_node::api::groups::{finding, partition_of};
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::find_coordinator_response::Coordinator;
 use kafka_protocol::messages::{ApiKey, BrokerId, FindCoordinatorRequest, FindCoordinatorResponse};

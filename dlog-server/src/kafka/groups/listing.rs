@@ -1,13 +1,10 @@
 //! ListGroups, DescribeGroups and DeleteGroups.
 
 use super::ask;
-use crate::context::NodeContext;
-use crate::groups::finding::own_groups;
 use crate::kafka::Broker;
-use dlog_core::ReplicaId;
-use dlog_core::limits::{COORDINATOR_TOPIC, COORDINATORS};
 use dlog_groups::request::{Described, DescribedMember, Listed};
 use dlog_groups::{Answer, Request};
+use dlog_node::api::groups::finding::own_groups;
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::delete_groups_response::DeletableGroupResult;
 use kafka_protocol::messages::describe_groups_response::{DescribedGroup, DescribedGroupMember};
@@ -17,9 +14,6 @@ use kafka_protocol::messages::{
     ListGroupsRequest, ListGroupsResponse,
 };
 use kafka_protocol::protocol::StrBytes;
-use std::sync::Arc;
-use std::time::Duration;
-use tokio::time::Instant;
 
 /// From this version on, an unknown group is an error. Older versions get a group in the state
 /// `Dead`.

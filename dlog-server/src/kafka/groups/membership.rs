@@ -50,7 +50,7 @@ pub async fn join(broker: &Broker, client: Client<'_>, request: JoinGroupRequest
         kind: request.protocol_type.to_string(),
         protocols: request.protocols.into_iter().map(|known| (known.name.to_string(), known.metadata)).collect(),
         names_id_first: version >= NAMES_ID_SINCE,
-        fresh_id: format!("{}-{}", client.name, Uuid::from_u128(crate::random::random().u128(..))),
+        fresh_id: format!("{}-{}", client.name, Uuid::from_u128(dlog_node::base::random::random().u128(..))),
     };
     let member = request.member_id;
     let context = broker.context();

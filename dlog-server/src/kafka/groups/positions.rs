@@ -2,12 +2,12 @@
 //! dlog stores their ids. So a topic that is created again under an old name has no positions.
 
 use super::ask;
-use crate::gate::{Need, Operation};
-use crate::groups::finding::catalogue_for;
 use crate::kafka::Broker;
 use dlog_core::{PartitionIndex, TopicId};
 use dlog_groups::request::{Commit, Membership, Partition, Position};
 use dlog_groups::{Answer, Request};
+use dlog_node::api::groups::finding::catalogue_for;
+use dlog_node::auth::{Need, Operation};
 use dlog_replication::Catalogue;
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::offset_commit_request::OffsetCommitRequestPartition;

@@ -3,9 +3,9 @@
 use super::*;
 use crate::kafka::repeats::Distinct;
 use crate::kafka::request::{Answer, Parsed, Request};
-use crate::memory::ELEMENT_BYTES;
-use crate::testing::{large_batch, until};
 use dlog_core::limits::{KAFKA_REQUEST_BYTES_MAX, KIB, MIB};
+use dlog_memory::ELEMENT_BYTES;
+use dlog_node::testing::{large_batch, until};
 use kafka_protocol::messages::OffsetFetchRequest;
 use kafka_protocol::messages::offset_fetch_request::{OffsetFetchRequestGroup, OffsetFetchRequestTopics};
 
@@ -98,7 +98,7 @@ async fn while_memory_is_short_small_batches_are_fetched_and_large_ones_wait() {
     }
     let bytes = |answer: FetchResponse| answer.responses[0].partitions[0].records.as_ref().map(Bytes::len);
     let answers = &node.context.memory().answers;
-    let held = crate::testing::PlayedNode::fill(answers);
+    let held = dlog_node::testing::PlayedNode::fill(answers);
     let waiting = tokio::spawn(async move { client.ask(ApiKey::Fetch, 12, &fetch(12, 0)).await });
     until(|| answers.waiting() == 1).await;
     assert_eq!(bytes(Client::of(&node).await.ask(ApiKey::Fetch, 12, &fetch(12, 1)).await), Some(small.len()));

@@ -2,10 +2,10 @@
 //! `--nocapture` it prints what each request was told.
 
 use super::{APIS, Client, fetch, text, topic_a, versions};
-use crate::gate::Operation::{Alter, AlterConfigs, Create, Delete, Describe, DescribeConfigs, Read, Write};
-use crate::gate::testing::{ADMIN, ClosedNode, Right, VIEWER, group, near_misses, topic};
+use crate::testing::closed::{ADMIN, ClosedNode, Right, VIEWER, group, near_misses, topic};
 use bytes::{Bytes, BytesMut};
 use dlog_client::Token;
+use dlog_node::auth::Operation::{Alter, AlterConfigs, Create, Delete, Describe, DescribeConfigs, Read, Write};
 use kafka_protocol::messages::*;
 use kafka_protocol::protocol::Encodable;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};

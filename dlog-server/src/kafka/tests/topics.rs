@@ -1,7 +1,7 @@
 //! Tests the requests that change topics' partitions.
 
 use super::{Client, batch_of, produce, text, topic_a, versions};
-use crate::service::testing::TestNode;
+use crate::testing::TestNode;
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::create_partitions_request::{CreatePartitionsAssignment, CreatePartitionsTopic};
 use kafka_protocol::messages::delete_records_request::{DeleteRecordsPartition, DeleteRecordsTopic};

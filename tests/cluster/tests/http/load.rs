@@ -47,7 +47,7 @@ fn a_thousand_tabs_cost_one_look_and_followers_are_bounded() {
     let turn = Turn::alone("http-tabs");
     let maximum = getrlimit(Resource::Nofile).maximum;
     setrlimit(Resource::Nofile, Rlimit { current: maximum, maximum }).expect("the hard limit is allowed");
-    let env = vec![("RUST_LOG".to_owned(), "info,dlog_server::service::look=debug".to_owned())];
+    let env = vec![("RUST_LOG".to_owned(), "info,dlog_node::cluster::snapshots=debug".to_owned())];
     let options = |name| NodeOptions { env: env.clone(), ..NodeOptions::new(turn.dir(), name) };
     let cluster = Cluster::form(["n1", "n2", "n3"].map(options).into());
     let node = &cluster.nodes[0];

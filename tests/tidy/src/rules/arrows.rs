@@ -20,6 +20,9 @@ const SHARD: &str = "dlog-shard";
 const GROUPS: &str = "dlog-groups";
 const PROTOCOL: &str = "dlog-protocol";
 const CLIENT: &str = "dlog-client";
+const MEMORY: &str = "dlog-memory";
+const NODE: &str = "dlog-node";
+const TOOLS: &str = "dlog-tools";
 const SERVER: &str = "dlog-server";
 
 /// The house plan. A new crate gets its line here, and its room in ARCHITECTURE.md.
@@ -32,9 +35,16 @@ const PLACES: &[Place] = &[
     Place { name: GROUPS, uses: &[CORE], runtime: false },
     Place { name: PROTOCOL, uses: &[CORE], runtime: true },
     Place { name: CLIENT, uses: &[CORE, PROTOCOL], runtime: true },
+    Place { name: MEMORY, uses: &[CORE], runtime: true },
+    Place {
+        name: NODE,
+        uses: &[CORE, STORAGE, REPLICATION, CONSENSUS, SHARD, GROUPS, PROTOCOL, MEMORY],
+        runtime: true,
+    },
+    Place { name: TOOLS, uses: &[CORE, PROTOCOL, CLIENT, MEMORY], runtime: true },
     Place {
         name: SERVER,
-        uses: &[CORE, STORAGE, REPLICATION, CONSENSUS, SHARD, GROUPS, PROTOCOL, CLIENT],
+        uses: &[CORE, STORAGE, REPLICATION, CONSENSUS, GROUPS, PROTOCOL, CLIENT, MEMORY, NODE, TOOLS],
         runtime: true,
     },
     Place { name: "dlog-sim", uses: &[CORE, STORAGE, REPLICATION, CONSENSUS, SHARD, GROUPS, CLIENT], runtime: false },
@@ -60,7 +70,8 @@ const KEPT_APART: &[(&str, &[&str], &str)] = &[
     ("raft-proto", &[CONSENSUS], "raft's types do not leave dlog-consensus"),
     ("rocksdb", &[STORAGE], "RocksDB stands behind dlog-storage's StateStore"),
     ("bincode", &[STORAGE], "bincode writes only files that a node can rebuild"),
-    ("anyhow", &[SERVER, "dlog-cluster-tests"], "a library names its errors (thiserror)"),
+    ("clap", &[TOOLS, SERVER], "a node has no command line"),
+    ("anyhow", &[NODE, TOOLS, SERVER, "dlog-cluster-tests"], "a library names its errors (thiserror)"),
 ];
 
 /// Checks every manifest.

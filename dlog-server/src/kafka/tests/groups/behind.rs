@@ -2,13 +2,13 @@
 
 use super::*;
 use crate::kafka::tests::Client;
-use crate::service::testing::TestNode;
+use crate::testing::TestNode;
 use dlog_protocol::v1::{self, groups_client::GroupsClient};
 use dlog_replication::command::{CommandBody, CreateTopic, DeleteTopic};
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::{OffsetCommitResponse, OffsetDeleteResponse, OffsetFetchResponse};
 
-type Coordinating = crate::groups::testing::Coordinating<TestNode>;
+type Coordinating = dlog_node::testing::groups::Coordinating<TestNode>;
 
 /// A topic that the next coordinator doesn't know.
 const NEW: &str = "b";
@@ -161,7 +161,7 @@ async fn a_reader_with_an_invalid_topic_name_is_refused() {
 #[tokio::test]
 async fn a_node_that_knows_no_coordinators_yet_denies_no_group() {
     let world = behind(NEW).await;
-    world.node.catalogue.send_replace(crate::testing::catalogue().into());
+    world.node.catalogue.send_replace(dlog_node::testing::catalogue().into());
     let request = v1::DescribeGroupRequest { group: "g".into() };
     let described = GroupsClient::new(world.node.channel().await).describe_group(request).await;
     assert_eq!(described.expect("the group exists").into_inner().positions.len(), 1);

@@ -1,0 +1,20 @@
+//! What a protocol may ask of a node. Functions check the [`Caller`](crate::auth::Caller), pass the
+//! request to a shard, a log or the metadata group, and return errors as `ErrorDetail`.
+
+pub mod admin;
+pub mod admission;
+pub mod append;
+pub mod cluster;
+pub mod groups;
+pub mod lookup;
+pub mod metrics_page;
+pub mod offsets;
+pub mod peers;
+pub mod reading;
+pub mod security;
+pub mod successor;
+
+pub use crate::cluster::readiness::Readiness;
+pub use crate::shard::replicas::reads::{EndAsked, TimeQuery};
+pub use crate::shard::replicas::{ReplicaHandle, ReplicaProgress};
+pub use crate::state::context::NodeContext;

@@ -1,0 +1,35 @@
+//! Finishes an upgrade: raises the catalogue's level to that of the new version. Older versions
+//! can't run in the cluster after that.
+
+use super::{execute, rejection, unexpected};
+use crate::auth::Caller;
+use crate::cluster::upgrade::{finished_level, levels};
+use crate::state::context::NodeContext;
+use dlog_core::error::ErrorDetail;
+use dlog_protocol::v1::{FinishUpgradeRequest, FinishUpgradeResponse};
+use dlog_replication::{CommandBody, CommandOutcome, RaiseLevel};
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+/// Finishes the upgrade. With `dry_run`, only returns the new level.
+///
+/// # Errors
+/// `unsafe_refused`, with the name of the node that prevents it; those of group 0.
+pub async fn finish(
+    context: &Arc<NodeContext>,
+    caller: &Caller,
+    request: FinishUpgradeRequest,
+) -> Result<FinishUpgradeResponse, ErrorDetail> {
+    let levels = levels(context).await;
+    let catalogue = context.catalogue();
+    let (before, level) = (catalogue.level(), finished_level(&catalogue, &levels)?);
+    if level > before && !request.dry_run {
+        match execute(context, caller, None, CommandBody::RaiseLevel(RaiseLevel { level })).await? {
+            CommandOutcome::LevelRaised { .. } => {}
+            CommandOutcome::Rejected(why) => return Err(rejection(&why)),
+            other => return Err(unexpected(&other)),
+        }
+    }
+    let versions: BTreeSet<String> = catalogue.nodes().map(|info| info.version.clone()).collect();
+    Ok(FinishUpgradeResponse { before, level, versions: Vec::from_iter(versions) })
+}

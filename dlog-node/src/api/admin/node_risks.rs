@@ -1,0 +1,96 @@
+//! Refuses a change of a node's state that would stop writes, lose the last replicas or remove a
+//! node that is alive. The decision is based on the reports of all nodes.
+
+use crate::state::view::ClusterView;
+use dlog_core::error::{ErrorCode, ErrorDetail, Stage};
+use dlog_core::text;
+use dlog_core::{LogId, ReplicaId};
+use dlog_replication::Catalogue;
+use dlog_replication::catalogue::{NodeInfo, PartitionInfo};
+use dlog_replication::planner::{Forecast, Move};
+use dlog_replication::quorum::{Quorum, Subject, may_lose};
+
+/// The most partitions that a message names. For further ones it has only their number.
+const NAMED_MAX: usize = 5;
+
+fn refuse(text: String) -> ErrorDetail {
+    ErrorDetail::rejected(ErrorCode::UnsafeRefused, Stage::Service, text)
+}
+
+fn listed(mut names: Vec<String>) -> String {
+    let more = names.len().saturating_sub(NAMED_MAX);
+    names.truncate(NAMED_MAX);
+    let names = names.join(", ");
+    if more == 0 { names } else { format!("{names} and {more} more") }
+}
+
+fn place(catalogue: &Catalogue, partition: &PartitionInfo) -> String {
+    let topic = catalogue.topic(partition.topic).map_or_else(|| "?".to_owned(), |topic| topic.name.to_string());
+    format!("{topic}/{}", partition.index)
+}
+
+/// Checks before a drain that every partition with replicas on other nodes keeps its quorum without
+/// this node.
+pub(super) fn check_stop(catalogue: &Catalogue, view: &ClusterView, node: &NodeInfo) -> Result<(), ErrorDetail> {
+    let subject = |name: String, log: LogId| {
+        let leader = view.leader(log)?;
+        let replicas = |ids: &[u64]| ids.iter().copied().map(ReplicaId).collect::<Vec<_>>();
+        let quorum = Quorum::of(replicas(&leader.voters));
+        let in_sync = replicas(&leader.in_sync).into_iter().collect();
+        (quorum.voters.len() > 1).then_some(Subject { name, quorum, in_sync })
+    };
+    let partitions = catalogue.partitions().filter_map(|info| subject(place(catalogue, info), info.log));
+    let metadata = subject("the cluster's metadata".to_owned(), LogId::GROUP_ZERO);
+    let subjects: Vec<Subject> = metadata.into_iter().chain(partitions).collect();
+    let stopped = may_lose(&[node.node], &subjects).remove(0).stopped;
+    match stopped.is_empty() {
+        true => Ok(()),
+        false => Err(refuse(format!(
+            "node {} can't be spared now: without it {} would take no writes, since other nodes are missing; start them first",
+            node.name,
+            listed(stopped)
+        ))),
+    }
+}
+
+/// Checks that other nodes can take all replicas of a node now.
+pub(super) fn check_places(catalogue: &Catalogue, forecast: &Forecast, node: &NodeInfo) -> Result<(), ErrorDetail> {
+    let stays = forecast.moves.iter().filter(|planned| planned.from == node.node && planned.to.is_none());
+    let name = |planned: &Move| Some(place(catalogue, catalogue.partition(planned.topic, planned.partition)?));
+    let stuck: Vec<String> = stays.filter_map(name).collect();
+    match stuck.is_empty() {
+        true => Ok(()),
+        false => Err(refuse(format!(
+            "no node that answers can take what node {} holds of {}, or nobody leads it; start the nodes that are down, or a new one",
+            node.name,
+            listed(stuck)
+        ))),
+    }
+}
+
+/// Checks that a node is dead, and that no partition needs it to return.
+pub(super) fn check_dead(catalogue: &Catalogue, view: &ClusterView, node: &NodeInfo) -> Result<(), ErrorDetail> {
+    let name = &node.name;
+    let is_heard = |partition: &PartitionInfo| {
+        let leader = view.leader(partition.log);
+        leader.is_some_and(|leader| leader.in_sync.iter().any(|replica| ReplicaId(*replica).node() == node.node))
+    };
+    let mut held = catalogue.replicas_on(node.node).map(|(_, partition)| partition);
+    if view.node(node.node).is_some() || held.any(is_heard) {
+        return Err(refuse(format!(
+            "node {name} is alive; `{}` moves everything off it and then lets it go",
+            text::command("dlog node decommission", &[name], "")
+        )));
+    }
+    let held = catalogue.replicas_on(node.node).map(|(_, partition)| partition);
+    let without: Vec<String> =
+        held.filter(|info| view.leader(info.log).is_none()).map(|info| place(catalogue, info)).collect();
+    match without.is_empty() {
+        true => Ok(()),
+        false => Err(refuse(format!(
+            "nobody leads {} without node {name}: records may be lost for good if it is forgotten. Start it or the other nodes that \
+             are down again; or delete the topic, if its records may go",
+            listed(without)
+        ))),
+    }
+}

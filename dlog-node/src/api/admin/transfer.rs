@@ -1,0 +1,161 @@
+//! Transfers the leadership of a partition to the node that an operator chooses.
+//!
+//! The catalogue stores the choice as the partition's preferred replica. So the choice remains
+//! after a failure of the present leader, and any node can handle the request. The present leader's
+//! node transfers the leadership as soon as it has applied the command (see
+//! [`crate::cluster::leadership`]).
+
+use super::{dry_run, execute, invalid_argument, rejection, request_id, unexpected};
+use crate::api::lookup;
+use crate::auth::Caller;
+use crate::cluster::report;
+use crate::state::context::NodeContext;
+use crate::state::view::ClusterView;
+use dlog_core::error::{ErrorCode, ErrorDetail, Stage};
+use dlog_core::{PartitionIndex, ReplicaId};
+use dlog_protocol::TopicRef;
+use dlog_protocol::v1::{NodeReportRequest, TransferLeadershipRequest, TransferLeadershipResponse};
+use dlog_replication::catalogue::PartitionInfo;
+use dlog_replication::command::PreferLeader;
+use dlog_replication::{Catalogue, CommandBody, CommandOutcome};
+use std::sync::Arc;
+
+/// Transfers the leadership. With `dry_run`, only returns the planned transfer.
+///
+/// # Errors
+/// The topic, the partition or the node doesn't exist; the node has no replica or isn't in sync;
+/// the partition has no leader; those of group 0.
+pub async fn transfer(
+    context: &Arc<NodeContext>,
+    caller: &Caller,
+    request: TransferLeadershipRequest,
+) -> Result<TransferLeadershipResponse, ErrorDetail> {
+    let id = request_id(request.request_id.as_deref())?;
+    let catalogue = context.catalogue();
+    let topic = lookup::topic(&catalogue, &TopicRef::try_from(request.topic)?)?;
+    let info = lookup::partition(&catalogue, topic, PartitionIndex(request.partition))?;
+    let place = format!("{}/{}", topic.name, info.index);
+    let target = target(&catalogue, info, &place, &request.to)?;
+    let asked = NodeReportRequest { logs: vec![info.log.0], ..NodeReportRequest::default() };
+    let view = ClusterView::new(report::gather(context, &asked).await, &catalogue);
+    let from = check_in_sync(&catalogue, info, &view, &place, target)?;
+    let prefer = PreferLeader { topic: topic.topic.0, partition: info.index.0, node: target.node().0 };
+    let body = CommandBody::PreferLeader(prefer);
+    let outcome = match request.dry_run {
+        true => dry_run(&catalogue, body).0,
+        false => execute(context, caller, id, body).await?,
+    };
+    match outcome {
+        CommandOutcome::LeaderPreferred { .. } => {
+            Ok(TransferLeadershipResponse { from: catalogue.node_name(from.node()), to: request.to })
+        }
+        CommandOutcome::Rejected(why) => Err(rejection(&why)),
+        other => Err(unexpected(&other)),
+    }
+}
+
+/// The partition's replica on the node of this name.
+fn target(catalogue: &Catalogue, info: &PartitionInfo, place: &str, name: &str) -> Result<ReplicaId, ErrorDetail> {
+    let node = lookup::node(catalogue, name)?;
+    let target = info.replica_on(node.node).ok_or_else(|| {
+        let mut holders: Vec<String> =
+            info.intended.iter().map(|replica| catalogue.node_name(replica.node())).collect();
+        holders.sort_unstable();
+        let holders = holders.join(", ");
+        invalid_argument(format!("node {name} holds no replica of {place}; its replicas are on {holders}"))
+    })?;
+    match node.may_lead() {
+        true => Ok(target),
+        false => {
+            let text = format!("node {name} is to lead nothing: it is {}", node.state);
+            Err(ErrorDetail::rejected(ErrorCode::UnsafeRefused, Stage::Service, text))
+        }
+    }
+}
+
+/// Checks that the target is in sync, and returns the present leader.
+fn check_in_sync(
+    catalogue: &Catalogue,
+    info: &PartitionInfo,
+    view: &ClusterView,
+    place: &str,
+    target: ReplicaId,
+) -> Result<ReplicaId, ErrorDetail> {
+    let Some(leader) = view.leader(info.log) else {
+        let text = format!("nobody leads {place} just now, so there is nobody to hand over");
+        return Err(ErrorDetail::rejected(ErrorCode::NoLeader, Stage::Service, text).with_retry_after_ms(200));
+    };
+    if !leader.in_sync.contains(&target.0) {
+        let in_sync: Vec<String> =
+            leader.in_sync.iter().map(|replica| catalogue.node_name(ReplicaId(*replica).node())).collect();
+        let text = format!(
+            "the replica of {place} on node {} is not in sync: leadership there would stop writes until it has caught up; \
+             in sync are {}",
+            catalogue.node_name(target.node()),
+            in_sync.join(", ")
+        );
+        return Err(ErrorDetail::rejected(ErrorCode::UnsafeRefused, Stage::Service, text));
+    }
+    let troubles = view.node(target.node()).map_or(&[][..], |report| report.troubles.as_slice());
+    if let Some(trouble) =
+        troubles.iter().find(|trouble| crate::shard::disk_health::TROUBLES.contains(&trouble.code.as_str()))
+    {
+        let node = catalogue.node_name(target.node());
+        let text = format!("node {node} would not lead {place}: {}; {}", trouble.detail, trouble.next);
+        return Err(ErrorDetail::rejected(ErrorCode::UnsafeRefused, Stage::Service, text));
+    }
+    Ok(ReplicaId(leader.replica))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::testing::catalogue;
+    use dlog_core::NodeId;
+    use dlog_protocol::v1::{NodeReportResponse, ReplicaReport};
+    use std::collections::BTreeMap;
+
+    fn partition(catalogue: &Catalogue) -> PartitionInfo {
+        let topic = catalogue.topic_by_name("a").expect("made").topic;
+        catalogue.partition(topic, PartitionIndex(0)).expect("made").clone()
+    }
+
+    #[test]
+    fn the_target_must_hold_a_replica() {
+        let catalogue = catalogue();
+        let mut info = partition(&catalogue);
+        assert_eq!(target(&catalogue, &info, "a/0", "n2").expect("a replica").node(), NodeId(2));
+        let error = target(&catalogue, &info, "a/0", "n9").expect_err("no such node");
+        assert_eq!(error.code, ErrorCode::UnknownNode);
+        assert!(error.message.contains("n1, n2, n3"), "{error}");
+        info.intended.retain(|replica| replica.node() != NodeId(2));
+        let error = target(&catalogue, &info, "a/0", "n2").expect_err("no replica");
+        assert_eq!(error.code, ErrorCode::InvalidArgument);
+        assert!(error.message.contains("n1, n3"), "{error}");
+    }
+
+    #[test]
+    fn the_target_must_be_in_sync() {
+        let catalogue = catalogue();
+        let info = partition(&catalogue);
+        let on = |node| info.replica_on(NodeId(node)).expect("a replica");
+        let view = |in_sync: &[ReplicaId]| {
+            let report = ReplicaReport {
+                log: info.log.0,
+                replica: on(1).0,
+                term: 3,
+                leader: Some(on(1).0),
+                in_sync: in_sync.iter().map(|replica| replica.0).collect(),
+                ..ReplicaReport::default()
+            };
+            let report = NodeReportResponse { replicas: vec![report], ..NodeReportResponse::default() };
+            ClusterView::new(BTreeMap::from([(NodeId(1), Some(report))]), &catalogue)
+        };
+        let check = |view: ClusterView| check_in_sync(&catalogue, &info, &view, "a/0", on(2));
+        assert_eq!(check(view(&[on(1), on(2)])), Ok(on(1)));
+        let error = check(view(&[on(1), on(3)])).expect_err("not in sync");
+        assert_eq!(error.code, ErrorCode::UnsafeRefused);
+        assert!(error.message.contains("n1, n3"), "{error}");
+        assert_eq!(check(ClusterView::default()).expect_err("nobody leads").code, ErrorCode::NoLeader);
+    }
+}

@@ -1,0 +1,99 @@
+//! Deletes the oldest records of a partition. Its leader moves the log start, as it does for
+//! retention.
+
+use crate::api::lookup;
+use crate::auth::{Caller, Operation};
+use crate::base::errors::shutting_down;
+use crate::cluster::audit;
+use crate::shard::inbox::{ReplyResult, ShardMessage};
+use crate::shard::replicas::ReplicaHandle;
+use crate::state::context::NodeContext;
+use dlog_consensus::Reply;
+use dlog_core::error::{ErrorCode, ErrorDetail, Outcome, Stage};
+use dlog_core::{Offset, PartitionIndex};
+use dlog_protocol::TopicRef;
+use dlog_protocol::v1::{TrimPartitionRequest, TrimPartitionResponse};
+use std::time::Duration;
+use tokio::sync::oneshot;
+use tokio::time::Instant;
+
+/// Longest wait for a majority: several elections.
+const TIMEOUT: Duration = Duration::from_secs(5);
+
+/// Trims the partition that a request names.
+///
+/// # Errors
+/// If the partition is unknown or isn't led here; those of [`begin`] and [`Trimming::log_start`].
+pub async fn trim_partition(
+    context: &NodeContext,
+    caller: &Caller,
+    request: TrimPartitionRequest,
+) -> Result<TrimPartitionResponse, ErrorDetail> {
+    let (replica, _) = {
+        let catalogue = context.catalogue();
+        let topic = lookup::topic_for(caller, Operation::Delete, &catalogue, &TopicRef::try_from(request.topic)?)?;
+        let partition = lookup::partition(&catalogue, topic, PartitionIndex(request.partition))?;
+        context.leading_replica(partition.log)?
+    };
+    let log_start = begin(context, caller, &replica, request.to.map(Offset))?.log_start().await?;
+    Ok(TrimPartitionResponse { log_start: log_start.0 })
+}
+
+/// A pending trim of a log.
+pub struct Trimming {
+    answer: oneshot::Receiver<ReplyResult>,
+    deadline: Instant,
+    line: audit::Line,
+}
+
+/// Asks a leader to delete the records below `to`, without waiting for the result. Without `to`, it
+/// deletes all committed records.
+///
+/// # Errors
+/// `shutting_down`.
+pub fn begin(
+    context: &NodeContext,
+    caller: &Caller,
+    replica: &ReplicaHandle,
+    to: Option<Offset>,
+) -> Result<Trimming, ErrorDetail> {
+    let to = to.unwrap_or_else(|| replica.progress().high_watermark);
+    let line =
+        audit::Line::begin(caller, format!("trim {} to offset {to}", context.replicas.names.of_log(replica.log)));
+    let (reply, answer) = oneshot::channel();
+    match replica.inbox.send(ShardMessage::MoveLogStart { replica: replica.replica, to, reply }) {
+        true => Ok(Trimming { answer, deadline: Instant::now() + TIMEOUT, line }),
+        false => Err(shutting_down()),
+    }
+}
+
+impl Trimming {
+    /// Waits until a majority has the new log start, and returns it.
+    ///
+    /// # Errors
+    /// `not_leader`; `offset_out_of_range` above the high watermark; `timeout` and `shutting_down`
+    /// with outcome unknown.
+    pub async fn log_start(mut self) -> Result<Offset, ErrorDetail> {
+        match tokio::time::timeout_at(self.deadline, self.answer).await {
+            Ok(Ok(Ok(Reply::LogStart { log_start }))) => {
+                self.line.answered(true);
+                Ok(log_start)
+            }
+            Ok(Ok(Ok(other))) => {
+                let text =
+                    format!("the shard answered a move of the log start with {other:?}; this is a fault in dlog");
+                Err(ErrorDetail::rejected(ErrorCode::Internal, Stage::Replication, text))
+            }
+            Ok(Ok(Err(error))) => {
+                self.line.failed(&error);
+                Err(error)
+            }
+            Ok(Err(_)) => Err(ErrorDetail { outcome: Outcome::Unknown, ..shutting_down() }),
+            Err(_) => {
+                let text =
+                    "no majority took the new log start in time; `dlog cluster health` says which replicas are missing";
+                Err(ErrorDetail::unknown(ErrorCode::Timeout, Stage::Replication, text))
+            }
+        }
+    }
+}

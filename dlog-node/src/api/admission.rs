@@ -1,0 +1,202 @@
+//! Checks a producer's batch before it is passed to a shard: first its header, which is cheap, and
+//! then its records.
+
+mod lanes;
+
+use crate::base::config::NodeConfig;
+use bytes::Bytes;
+use dlog_core::batch::{self, BatchError, BatchHeader, BatchLimits, TimestampType};
+use dlog_core::error::{ErrorCode, ErrorDetail, Stage};
+use dlog_replication::catalogue::TopicInfo;
+use lanes::LANES;
+use tokio::time::Instant;
+
+/// Who has made a batch.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Origin {
+    Producer,
+    /// A cluster has acknowledged the batch before, perhaps without checking its records. A restore
+    /// must bring it back as it is, or all later offsets would change.
+    Backup,
+}
+
+/// Why the records of a batch weren't admitted.
+#[derive(Debug)]
+pub enum NotAdmitted {
+    /// The records are malformed or above a limit.
+    Invalid(BatchError),
+    /// They weren't checked; the batch may be sent again.
+    Unchecked(ErrorDetail),
+}
+
+impl From<NotAdmitted> for ErrorDetail {
+    fn from(error: NotAdmitted) -> ErrorDetail {
+        match error {
+            NotAdmitted::Invalid(error) => error.to_detail(Stage::Admission),
+            NotAdmitted::Unchecked(error) => error,
+        }
+    }
+}
+
+/// Checks that a batch is complete, undamaged and within the topic's size limit, and that clients
+/// may produce it. `may_restore` tells whether the caller may restore a backup into the topic.
+///
+/// # Errors
+/// `batch_too_large`, `invalid_batch` or `unsupported`, always rejected.
+pub fn check_batch(bytes: &[u8], topic: &TopicInfo, may_restore: impl FnOnce() -> bool) -> Result<Origin, ErrorDetail> {
+    let max = usize::try_from(topic.settings.max_batch_bytes()).unwrap_or(usize::MAX);
+    let mut header = batch::validate(bytes, BatchLimits::of_topic(max)).map_err(|e| e.to_detail(Stage::Admission))?;
+    let is_restored = header.producer().is_some_and(|producer| producer.is_restore()) && may_restore();
+    if is_restored {
+        // It may keep the append time of its first leader.
+        header.attributes.timestamp_type = TimestampType::Create;
+    }
+    header.check_producible().map_err(|e| e.to_detail(Stage::Admission))?;
+    Ok(if is_restored { Origin::Backup } else { Origin::Producer })
+}
+
+/// Checks every record of a batch that passed [`check_batch`], so that every reader can decode it.
+/// Returns the batch, with the greatest time stamp of its records in its header. A retry is
+/// recognised by its sequence number, so that repair doesn't affect it.
+///
+/// To keep a producer's batches in order, the caller awaits this before it takes the next one.
+///
+/// # Errors
+/// [`NotAdmitted`]; the batch waits for a thread no longer than until `deadline`.
+pub async fn check_records(batch: Bytes, origin: Origin, deadline: Instant) -> Result<Bytes, NotAdmitted> {
+    let header = BatchHeader::decode(&batch).map_err(NotAdmitted::Invalid)?;
+    match LANES.check(header, &batch, deadline).await {
+        Ok(greatest) if greatest == header.max_timestamp => Ok(batch),
+        Ok(greatest) => Ok(batch::stamp_max_timestamp(&batch, greatest)),
+        Err(NotAdmitted::Invalid(_)) if origin == Origin::Backup => Ok(batch),
+        Err(error) => Err(error),
+    }
+}
+
+/// A single node that others can reach accepts records only with `--single`. It may have been
+/// started without its `--initial-cluster` by mistake, and would then keep only one copy. `nodes`
+/// is the number of nodes in the catalogue, since a member of a larger cluster may be restarted
+/// without its `--initial-cluster`.
+///
+/// # Errors
+/// `single_not_allowed`.
+pub fn single_node_rule(config: &NodeConfig, nodes: usize) -> Result<(), ErrorDetail> {
+    if config.single || !config.beyond_loopback() || nodes > 1 {
+        return Ok(());
+    }
+    Err(ErrorDetail::rejected(
+        ErrorCode::SingleNotAllowed,
+        Stage::Admission,
+        "this node is a cluster of one: each record would have one copy; form a cluster with --initial-cluster, or start it \
+         with --single if one copy is enough",
+    ))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::base::config::ClientListener;
+    use crate::testing::catalogue;
+    use dlog_core::{BatchBuilder, Codec, ProducerId, Record, TimestampMs};
+    use std::time::Duration;
+
+    fn batch(value_bytes: usize) -> Bytes {
+        let mut builder = BatchBuilder::new(Codec::None);
+        builder.push(&Record::new(TimestampMs(1), vec![7; value_bytes])).expect("fits");
+        builder.build().expect("one record")
+    }
+
+    #[test]
+    fn batches_are_checked() {
+        let catalogue = catalogue();
+        let topic = catalogue.topic_by_name("a").expect("made");
+        let good = batch(100);
+        assert_eq!(check_batch(&good, topic, || true), Ok(Origin::Producer));
+        let code = |bytes: &[u8]| check_batch(bytes, topic, || true).expect_err("refused").code;
+        assert_eq!(code(&[]), ErrorCode::InvalidBatch, "empty");
+        assert_eq!(code(&good[..good.len() - 1]), ErrorCode::InvalidBatch, "cut");
+        assert_eq!(code(&batch(1 << 20)), ErrorCode::BatchTooLarge, "the default max.batch.bytes is 1 MiB");
+        let mut damaged = good.to_vec();
+        *damaged.last_mut().expect("not empty") ^= 1;
+        assert_eq!(code(&damaged), ErrorCode::InvalidBatch, "checksum");
+    }
+
+    #[test]
+    fn batches_that_are_not_for_clients_are_refused() {
+        let catalogue = catalogue();
+        let topic = catalogue.topic_by_name("a").expect("made");
+        for bit in [0x08u8, 0x10, 0x20] {
+            let mut bytes = batch(10).to_vec();
+            bytes[22] |= bit;
+            let crc = crc_of(&bytes);
+            bytes[17..21].copy_from_slice(&crc.to_be_bytes());
+            let error = check_batch(&bytes, topic, || true).expect_err("an append time, transactional or control");
+            assert!(matches!(error.code, ErrorCode::Unsupported | ErrorCode::InvalidBatch), "{error}");
+        }
+    }
+
+    async fn admitted(batch: &Bytes, origin: Origin) -> Result<Bytes, ErrorDetail> {
+        Ok(check_records(batch.clone(), origin, Instant::now() + Duration::from_secs(60)).await?)
+    }
+
+    #[tokio::test]
+    async fn what_no_reader_could_decode_is_admitted_only_from_a_backup() {
+        for (at, byte, reason) in [(22, Codec::Zstd.number(), "zstd"), (61, 1, "record 0")] {
+            let mut bytes = batch(10).to_vec();
+            bytes[at] = byte;
+            let bytes = batch::stamp_max_timestamp(&bytes, TimestampMs(1));
+            let error = admitted(&bytes, Origin::Producer).await.expect_err("malformed");
+            assert!(error.code == ErrorCode::InvalidBatch && error.message.contains(reason), "{error}");
+            assert_eq!(admitted(&bytes, Origin::Backup).await, Ok(bytes));
+        }
+    }
+
+    #[test]
+    fn a_restore_needs_its_producer_id_and_its_permission() {
+        let catalogue = catalogue();
+        let topic = catalogue.topic_by_name("a").expect("made");
+        for (id, may_restore, origin) in
+            [(i64::MAX, true, Origin::Backup), (i64::MAX, false, Origin::Producer), (7, true, Origin::Producer)]
+        {
+            let producer = batch::ProducerSequence { id: ProducerId(id), epoch: 0, base_sequence: 0 };
+            assert_eq!(check_batch(&batch::stamp_producer(&batch(1), producer), topic, || may_restore), Ok(origin));
+        }
+    }
+
+    #[tokio::test]
+    async fn the_greatest_timestamp_is_repaired() {
+        for codec in Codec::ALL {
+            let mut builder = BatchBuilder::new(codec);
+            for time in [50, 70, 60] {
+                builder.push(&Record::new(TimestampMs(time), vec![7; 100])).expect("fits");
+            }
+            let right = builder.build().expect("records");
+            for sent in [-1, 60, 70, i64::MAX] {
+                let batch = batch::stamp_max_timestamp(&right, TimestampMs(sent));
+                assert_eq!(admitted(&batch, Origin::Producer).await.as_ref(), Ok(&right), "{codec} {sent}");
+            }
+        }
+    }
+
+    /// CRC32C of a batch's covered part, bit by bit: the crate's own is not a dependency here.
+    fn crc_of(batch: &[u8]) -> u32 {
+        !batch[21..].iter().fold(!0u32, |crc, byte| {
+            (0..8).fold(crc ^ u32::from(*byte), |c, _| if c & 1 == 1 { (c >> 1) ^ 0x82f6_3b78 } else { c >> 1 })
+        })
+    }
+
+    #[test]
+    fn one_copy_must_be_asked_for_beyond_loopback() {
+        let config = |listen: &str, single| {
+            let listen = listen.parse::<std::net::SocketAddr>().expect("an address").into();
+            let clients = vec![ClientListener { listen, advertise: "n1:7411".into() }];
+            NodeConfig { clients, single, ..crate::testing::config("d".as_ref()) }
+        };
+        let open = "0.0.0.0:7411";
+        let error = single_node_rule(&config(open, false), 1).expect_err("refused");
+        assert_eq!(error.code, ErrorCode::SingleNotAllowed);
+        assert!(single_node_rule(&config(open, true), 1).is_ok());
+        assert!(single_node_rule(&config("127.0.0.1:7411", false), 1).is_ok());
+        assert!(single_node_rule(&config(open, false), 3).is_ok());
+    }
+}

@@ -1,0 +1,249 @@
+//! Appends a producer's batch, for every protocol: [`check`] finds its log, [`hand_over`] passes it
+//! to the shard, and [`Submitted::acked`] waits for the result. [`submit`] does the first two.
+
+use super::admission::{self, Origin};
+use super::lookup;
+use crate::auth::{Caller, Direction, Need, Operation};
+use crate::base::clock::wall_clock;
+use crate::base::errors::{invalid_argument, shutting_down};
+use crate::metrics::Metrics;
+use crate::shard::inbox::{ReplyResult, ShardMessage};
+use crate::shard::replicas::ReplicaHandle;
+use crate::state::context::NodeContext;
+use bytes::Bytes;
+use dlog_consensus::{Appended, Proposal, Reply};
+use dlog_core::batch::TimestampType;
+use dlog_core::error::{ErrorCode, ErrorDetail, Stage};
+use dlog_core::{LogId, Offset, PartitionIndex, RequestId, TimestampMs};
+use dlog_protocol::{Acks, TopicRef};
+use std::sync::Arc;
+use tokio::sync::{OwnedSemaphorePermit, Semaphore, oneshot};
+use tokio::time::Instant;
+
+/// The least number of bytes in flight that a request counts as. It is the cost of a request
+/// without its batch.
+const REQUEST_BYTES_MIN: usize = 512;
+
+/// The limit on the bytes that one connection has in flight. Clones share it.
+#[derive(Clone)]
+pub struct InFlight(Arc<Semaphore>);
+
+impl Default for InFlight {
+    fn default() -> InFlight {
+        InFlight(Arc::new(Semaphore::new(dlog_core::limits::CONNECTION_IN_FLIGHT_BYTES_MAX)))
+    }
+}
+
+/// A batch to append, with the options of its request.
+#[derive(Clone)]
+pub struct Submission {
+    pub topic: TopicRef,
+    pub partition: PartitionIndex,
+    /// The batch as received.
+    pub batch: Bytes,
+    /// How durable the batch must be before the answer.
+    pub acks: Acks,
+    /// The time until which the producer waits for the answer.
+    pub deadline: Instant,
+}
+
+/// A batch that was passed to a shard.
+pub struct Submitted {
+    handle: Arc<ReplicaHandle>,
+    reply: oneshot::Receiver<ReplyResult>,
+    append_time: Option<TimestampMs>,
+    deadline: Instant,
+    arrived: Instant,
+    acks: Acks,
+    bytes: usize,
+    metrics: Arc<Metrics>,
+    /// Released once the answer is known.
+    _in_flight: Option<OwnedSemaphorePermit>,
+}
+
+/// The target of a batch that passed all checks.
+#[derive(Clone, Copy, Debug)]
+pub struct Checked {
+    pub log: LogId,
+    /// Whether a producer that the log doesn't know may begin with any sequence number. [`check`]
+    /// sets it to `false`, because dlog's own clients need the error.
+    pub any_first_sequence: bool,
+    origin: Origin,
+    append_time: Option<TimestampMs>,
+}
+
+/// The result of an acked batch.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Acked {
+    /// Offset of its first record.
+    pub base_offset: Offset,
+    /// Offset of its last record.
+    pub last_offset: Offset,
+    /// Whether the log already had the batch.
+    pub duplicate: bool,
+    /// The present high watermark of this replica.
+    pub high_watermark: Offset,
+    /// The append time that the leader stamped.
+    pub append_time: Option<TimestampMs>,
+}
+
+/// The refusal of a batch. `log` is the log in whose order the answer must be sent; `None` if the
+/// partition doesn't exist.
+pub struct Refused {
+    pub log: Option<LogId>,
+    /// The reason.
+    pub error: ErrorDetail,
+}
+
+impl From<ErrorDetail> for Refused {
+    fn from(error: ErrorDetail) -> Refused {
+        Refused { log: None, error }
+    }
+}
+
+/// Checks a batch and passes it to its shard.
+///
+/// # Errors
+/// The reason for the refusal, with outcome rejected.
+pub async fn submit(
+    context: &NodeContext,
+    connection: &InFlight,
+    caller: &Caller,
+    mut submission: Submission,
+) -> Result<Submitted, Refused> {
+    let checked = check(context, caller, &submission)?;
+    let refused = |error| Refused { log: Some(checked.log), error };
+    let bytes = submission.batch.len().max(REQUEST_BYTES_MIN);
+    let in_flight = take_room(connection, bytes, submission.deadline).await.map_err(refused)?;
+    let admitted = admission::check_records(submission.batch, checked.origin, submission.deadline).await;
+    submission.batch = admitted.map_err(|error| refused(error.into()))?;
+    hand_over(context, submission, checked, Some(in_flight)).map_err(refused)
+}
+
+/// Checks the caller's right and the batch's header, and finds its log. The batch then counts
+/// against the caller's quota. [`admission::check_records`] must follow.
+///
+/// # Errors
+/// The reason for the refusal, with outcome rejected.
+pub fn check(context: &NodeContext, caller: &Caller, submission: &Submission) -> Result<Checked, Refused> {
+    let catalogue = context.catalogue();
+    let topic = lookup::topic_for(caller, Operation::Write, &catalogue, &submission.topic)?;
+    let log = lookup::partition(&catalogue, topic, submission.partition)?.log;
+    let refused = |error| Refused { log: Some(log), error };
+    if context.is_stopping() {
+        return Err(refused(going_down(context, log)));
+    }
+    admission::single_node_rule(&context.config, catalogue.nodes().len()).map_err(refused)?;
+    // This comes before the batch is hashed, so that a request to the wrong node costs little.
+    context.leading_replica(log).map_err(refused)?;
+    let may_restore =
+        || context.gate.is_open() || caller.has(Need::topic(Operation::AlterConfigs, topic.name.as_str()));
+    let origin = admission::check_batch(&submission.batch, topic, may_restore).map_err(refused)?;
+    caller.charge(Direction::Produce, submission.batch.len());
+    let append_time = (topic.settings.timestamp_type() == TimestampType::Append).then(wall_clock);
+    Ok(Checked { log, any_first_sequence: false, origin, append_time })
+}
+
+/// Passes a checked batch to its shard. `in_flight` is released when the answer is known. If it is
+/// `None`, the caller counts the bytes itself.
+///
+/// # Errors
+/// The reason for the refusal, with outcome rejected.
+pub fn hand_over(
+    context: &NodeContext,
+    submission: Submission,
+    Checked { log, any_first_sequence, append_time, .. }: Checked,
+    in_flight: Option<OwnedSemaphorePermit>,
+) -> Result<Submitted, ErrorDetail> {
+    let arrived = Instant::now();
+    let acks = submission.acks;
+    // Look up the leader again, since the batch may have waited for room after the check.
+    let (handle, _) = context.leading_replica(log)?;
+    let permit = handle.inbox.admit(submission.batch.len().max(REQUEST_BYTES_MIN))?;
+    let (reply, answer) = oneshot::channel();
+    let sent = submission.batch.len();
+    // The replicator numbers the request.
+    let proposal = Proposal { request: RequestId(0), batch: submission.batch, append_time, any_first_sequence, acks };
+    if !handle.inbox.send(ShardMessage::Propose { replica: handle.replica, proposal, permit, reply }) {
+        return Err(shutting_down());
+    }
+    Ok(Submitted {
+        handle,
+        reply: answer,
+        append_time,
+        deadline: submission.deadline,
+        arrived,
+        acks: submission.acks,
+        bytes: sent,
+        metrics: Arc::clone(&context.metrics),
+        _in_flight: in_flight,
+    })
+}
+
+/// The error of a node that hands its leaderships over. It is the same as for any change of leader,
+/// so that clients search for the new one instead of waiting for this node.
+fn going_down(context: &NodeContext, log: LogId) -> ErrorDetail {
+    let leader = context.replica(log).ok().and_then(|handle| handle.progress().other_leader(context.node_id()));
+    let text = "this node is going down and hands its leaderships over; ask for the partition's leader again";
+    ErrorDetail::rejected(ErrorCode::NotLeader, Stage::Service, text).with_leader(leader, None).with_retry_after_ms(50)
+}
+
+/// Waits until the connection may have more bytes in flight. Its stream isn't read meanwhile.
+async fn take_room(
+    connection: &InFlight,
+    bytes: usize,
+    deadline: Instant,
+) -> Result<OwnedSemaphorePermit, ErrorDetail> {
+    let permits = u32::try_from(bytes).map_err(|_| invalid_argument("the batch is too large to be counted"))?;
+    let wait = Arc::clone(&connection.0).acquire_many_owned(permits);
+    let own = tokio::time::timeout_at(deadline, wait).await.map_err(|_| {
+        let text = "the connection had too much in flight until the deadline; read the answers, or send less at once";
+        ErrorDetail::rejected(ErrorCode::Timeout, Stage::Admission, text)
+    })?;
+    own.map_err(|_| shutting_down())
+}
+
+impl Submitted {
+    /// The log that the batch goes to.
+    pub fn log(&self) -> LogId {
+        self.handle.log
+    }
+
+    /// Waits for the ack that was requested.
+    ///
+    /// # Errors
+    /// The shard's error; `timeout` with outcome unknown when the deadline passes first.
+    pub async fn acked(self) -> Result<Acked, ErrorDetail> {
+        let reply = match tokio::time::timeout_at(self.deadline, self.reply).await {
+            Ok(Ok(reply)) => reply?,
+            Ok(Err(_)) => {
+                let text = "the node stopped before it could say whether the batch was appended";
+                return Err(ErrorDetail::unknown(ErrorCode::ShuttingDown, Stage::Replication, text));
+            }
+            Err(_) => {
+                let text = "no quorum confirmed the batch in time; it may still be appended. \
+                            `dlog cluster health` says whether replicas are missing";
+                return Err(ErrorDetail::unknown(ErrorCode::Timeout, Stage::Replication, text));
+            }
+        };
+        match reply {
+            Reply::Appended(Appended { base_offset, last_offset, duplicate }) => {
+                let records = last_offset.0.saturating_sub(base_offset.0) + 1;
+                self.metrics.acked(self.acks, self.arrived.elapsed(), records, self.bytes as u64, duplicate);
+                Ok(Acked {
+                    base_offset,
+                    last_offset,
+                    duplicate,
+                    high_watermark: self.handle.progress().high_watermark,
+                    // A duplicate keeps the time of its first append, which isn't known here.
+                    append_time: self.append_time.filter(|_| !duplicate),
+                })
+            }
+            other => {
+                let text =
+                    format!("the shard answered a batch with {other:?}; this is a fault in dlog, please report it");
+                Err(ErrorDetail::unknown(ErrorCode::Internal, Stage::Replication, text))
+            }
+        }
+    }
+}

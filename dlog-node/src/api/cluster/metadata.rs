@@ -1,0 +1,210 @@
+//! Returns the catalogue's nodes and topics, and the newest known leader of each partition. For
+//! partitions with a replica on this node, the replica knows the leader. For others, the node uses
+//! the reports of all nodes, at most [`REPORTS_AGE_MAX`] old.
+
+use super::status::node_message;
+use crate::api::{admin, lookup};
+use crate::auth::{Caller, Need, Operation};
+use crate::cluster::report;
+use crate::state::context::NodeContext;
+use crate::state::view::ClusterView;
+use dlog_core::error::{ErrorCode, ErrorDetail};
+use dlog_core::{LogId, NodeId, ReplicaId, Term};
+use dlog_protocol::TopicRef;
+use dlog_protocol::v1::{
+    MetadataRequest, MetadataResponse, NodeReportRequest, PartitionMetadata, TopicMetadata, TopicSelector,
+};
+use dlog_replication::Catalogue;
+use dlog_replication::catalogue::{PartitionInfo, TopicInfo};
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::sync::Mutex;
+use tokio::time::Instant;
+
+/// The greatest age of the nodes' reports from which leaders are taken. After an election, many
+/// clients ask for a leader repeatedly, and share the same reports.
+const REPORTS_AGE_MAX: Duration = Duration::from_millis(200);
+/// The longest wait for group 0 if the request needs fresh metadata.
+const FRESH_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// The answers to metadata requests.
+pub struct Metadata {
+    context: Arc<NodeContext>,
+    /// The last round of reports and when it was begun. The lock is held during a round, and later
+    /// callers share its result.
+    reports: Mutex<Option<(Instant, Arc<ClusterView>)>>,
+    /// When the last finished wait for group 0 began. The lock is held during a wait.
+    barrier: Mutex<Option<Instant>>,
+}
+
+impl Metadata {
+    /// Metadata without any reports yet.
+    pub fn new(context: Arc<NodeContext>) -> Metadata {
+        Metadata { context, reports: Mutex::default(), barrier: Mutex::default() }
+    }
+
+    /// Answers one request.
+    ///
+    /// # Errors
+    /// An invalid topic; with `fresh`, the errors of group 0; with `create_missing`, the rejection
+    /// of a topic.
+    pub async fn answer(&self, caller: &Caller, request: MetadataRequest) -> Result<MetadataResponse, ErrorDetail> {
+        let wanted: Vec<TopicRef> =
+            request.topics.into_iter().map(|selector| TopicRef::try_from(Some(selector))).collect::<Result<_, _>>()?;
+        for topic in &wanted {
+            if let TopicRef::Name(name) = topic {
+                caller.may(Need::topic(Operation::Describe, name.as_str()))?;
+            }
+        }
+        if request.fresh {
+            self.catch_up(Instant::now()).await?;
+        }
+        if request.create_missing && self.context.config.auto_create_topics.is_some() {
+            self.create_missing(caller, &wanted).await?;
+        }
+        let catalogue = self.context.catalogue();
+        let mut found: Vec<&TopicInfo> = Vec::new();
+        let mut unknown_topics: Vec<TopicSelector> = Vec::new();
+        for topic in &wanted {
+            match lookup::topic(&catalogue, topic) {
+                Ok(info) if caller.sees_topic(info.name.as_str()) => found.push(info),
+                _ => unknown_topics.push(topic.into()),
+            }
+        }
+        if request.all_topics && wanted.is_empty() {
+            found = catalogue.topics().filter(|info| caller.sees_topic(info.name.as_str())).collect();
+        }
+        let mut seen = BTreeSet::new();
+        found.retain(|info| seen.insert(info.topic));
+        let leaders = self.leaders(&catalogue, &found).await;
+        Ok(MetadataResponse {
+            cluster_id: self.context.identity.cluster.0.to_vec().into(),
+            cluster_name: self.context.config.cluster_name.clone(),
+            answered_by: self.context.node_id().0,
+            nodes: catalogue.nodes().map(|info| node_message(info, self.context.listener)).collect(),
+            topics: found.iter().map(|info| topic_message(&catalogue, info, &leaders)).collect(),
+            unknown_topics,
+        })
+    }
+
+    /// Finds the leaders of some topics' partitions. Other nodes are asked only if this one has no
+    /// replica of some partition.
+    pub async fn leaders(&self, catalogue: &Catalogue, topics: &[&TopicInfo]) -> Leaders<'_> {
+        let mut partitions = topics.iter().flat_map(|info| catalogue.partitions_of(info.topic));
+        let view = match partitions.all(|partition| self.own_hint(partition.log).is_some()) {
+            true => Arc::default(),
+            false => self.reports().await,
+        };
+        Leaders { metadata: self, view }
+    }
+
+    /// The leader and its term, as this node's own replica of a log knows it.
+    pub fn own_hint(&self, log: LogId) -> Option<(NodeId, Term)> {
+        let progress = self.context.replicas.get(log)?.progress();
+        Some((progress.leader.map(ReplicaId::node)?, progress.term))
+    }
+
+    /// The reports of all nodes, at most [`REPORTS_AGE_MAX`] old.
+    async fn reports(&self) -> Arc<ClusterView> {
+        let mut held = self.reports.lock().await;
+        if let Some((at, view)) = &*held
+            && at.elapsed() <= REPORTS_AGE_MAX
+        {
+            return Arc::clone(view);
+        }
+        let reports = report::gather(&self.context, &NodeReportRequest::default()).await;
+        let view = Arc::new(ClusterView::new(reports, &self.context.catalogue()));
+        // The age counts from the end of the round, since a round with a node that doesn't answer
+        // takes longer than [`REPORTS_AGE_MAX`].
+        *held = Some((Instant::now(), Arc::clone(&view)));
+        view
+    }
+
+    /// Waits until this node's catalogue has every command that was acked before `asked`. Callers
+    /// that wait at the same time share one command.
+    ///
+    /// # Errors
+    /// Those of group 0.
+    pub async fn catch_up(&self, asked: Instant) -> Result<(), ErrorDetail> {
+        let mut last = self.barrier.lock().await;
+        if last.is_some_and(|begun| begun >= asked) {
+            return Ok(());
+        }
+        let begun = Instant::now();
+        admin::barrier(&self.context, FRESH_TIMEOUT).await?;
+        *last = Some(begun);
+        Ok(())
+    }
+
+    /// Creates the topics that don't exist.
+    ///
+    /// # Errors
+    /// The first rejection.
+    pub async fn create_missing(&self, caller: &Caller, wanted: &[TopicRef]) -> Result<(), ErrorDetail> {
+        for topic in wanted {
+            let missing =
+                lookup::topic(&self.context.catalogue(), topic).is_err_and(|e| e.code == ErrorCode::UnknownTopic);
+            match topic {
+                TopicRef::Name(name) if missing => admin::create_missing(&self.context, caller, name).await?,
+                _ => {}
+            }
+        }
+        Ok(())
+    }
+}
+
+/// The leaders of partitions, from one round of reports.
+pub struct Leaders<'a> {
+    metadata: &'a Metadata,
+    view: Arc<ClusterView>,
+}
+
+impl Leaders<'_> {
+    /// The newest known leader of a log, and its term.
+    pub fn of(&self, log: LogId) -> Option<(NodeId, Term)> {
+        newest(self.metadata.own_hint(log), self.view.leader_hint(log))
+    }
+}
+
+fn topic_message(catalogue: &Catalogue, info: &TopicInfo, leaders: &Leaders<'_>) -> TopicMetadata {
+    let partition = |partition: &PartitionInfo| {
+        let leader = leaders.of(partition.log);
+        PartitionMetadata {
+            partition: partition.index.0,
+            leader: leader.map(|(node, _)| node.0),
+            term: leader.map_or(0, |(_, term)| term.0),
+            replicas: partition.intended.iter().map(|replica| replica.node().0).collect(),
+        }
+    };
+    TopicMetadata {
+        name: info.name.to_string(),
+        id: info.topic.0,
+        partitions: catalogue.partitions_of(info.topic).map(partition).collect(),
+        max_batch_bytes: u32::try_from(info.settings.max_batch_bytes()).unwrap_or(u32::MAX),
+    }
+}
+
+/// Chooses the answer with the higher term.
+fn newest(own: Option<(NodeId, Term)>, reported: Option<(NodeId, Term)>) -> Option<(NodeId, Term)> {
+    match (own, reported) {
+        (Some(own), Some(reported)) => Some(if reported.1 > own.1 { reported } else { own }),
+        (own, reported) => own.or(reported),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_higher_term_is_the_newer_answer() {
+        let at = |node, term| Some((NodeId(node), Term(term)));
+        assert_eq!(newest(None, None), None);
+        assert_eq!(newest(at(1, 3), None), at(1, 3));
+        assert_eq!(newest(None, at(2, 3)), at(2, 3));
+        assert_eq!(newest(at(1, 3), at(2, 4)), at(2, 4));
+        assert_eq!(newest(at(1, 4), at(2, 3)), at(1, 4));
+        assert_eq!(newest(at(1, 4), at(2, 4)), at(1, 4), "what a replica here knows is not older");
+    }
+}

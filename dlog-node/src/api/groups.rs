@@ -1,0 +1,256 @@
+//! Consumer groups for dlog's own clients. A node that doesn't coordinate a group forwards the
+//! request to the node that does, which handles it with the same functions.
+
+mod assignment;
+pub mod finding;
+mod positions;
+mod reader;
+mod show;
+
+pub use crate::state::groups::partition_of;
+use dlog_core::error::{ErrorCode, ErrorDetail, Stage};
+use dlog_core::limits::COORDINATOR_TOPIC;
+use dlog_groups::{Answer, GroupError};
+use dlog_protocol::status::from_status;
+use dlog_protocol::v1;
+use dlog_protocol::v1::groups_client::GroupsClient;
+use std::sync::Arc;
+use tokio::sync::mpsc;
+use tokio_stream::wrappers::ReceiverStream;
+use tokio_stream::{Stream, StreamExt};
+use tokio_util::sync::CancellationToken;
+use tonic::transport::Channel;
+use tonic::{Response, Status};
+
+use super::cluster::metadata::Metadata;
+use crate::auth::{Caller, Need, Operation};
+use crate::base::errors::shutting_down;
+use crate::state::context::NodeContext;
+
+/// The calls about consumer groups. Clones share the node.
+#[derive(Clone)]
+pub struct GroupApi {
+    context: Arc<NodeContext>,
+    metadata: Arc<Metadata>,
+    /// Cancelled when the listener closes, so that long streams end.
+    closing: CancellationToken,
+    /// Whether requests for groups that another node coordinates are forwarded to it.
+    passes_on: bool,
+}
+
+impl GroupApi {
+    /// For clients, with all groups of the cluster.
+    pub fn for_clients(context: Arc<NodeContext>, metadata: Arc<Metadata>, closing: CancellationToken) -> GroupApi {
+        GroupApi { context, metadata, closing, passes_on: true }
+    }
+
+    /// For other nodes, with only the groups that this node coordinates.
+    pub(crate) fn for_peers(context: Arc<NodeContext>) -> GroupApi {
+        let metadata = Arc::new(Metadata::new(Arc::clone(&context)));
+        GroupApi { context, metadata, closing: CancellationToken::new(), passes_on: false }
+    }
+
+    pub fn context(&self) -> &Arc<NodeContext> {
+        &self.context
+    }
+
+    /// A client of the node that coordinates a group; `None` if that is this node.
+    async fn coordinator(&self, group: &str) -> Result<Option<GroupsClient<Channel>>, ErrorDetail> {
+        if !self.passes_on {
+            return Ok(None);
+        }
+        let node = finding::node_of(&self.context, &self.metadata, partition_of(group).0).await?;
+        if node == self.context.node_id() { Ok(None) } else { self.context.peers.groups(node).map(Some) }
+    }
+
+    /// Sends a request to a group's coordinator on this node.
+    async fn ask(&self, group: &str, request: dlog_groups::Request) -> Result<Answer, ErrorDetail> {
+        self.context.ask_group(group, request).await?.map_err(|error| refusal(&error))
+    }
+
+    /// Whether no consumer group was ever used. A list of groups is then empty, and needn't create
+    /// the coordinators.
+    async fn is_unused(&self) -> Result<bool, ErrorDetail> {
+        let has_none = || self.context.catalogue().topic_by_name(COORDINATOR_TOPIC).is_none();
+        if has_none() {
+            // This node may be behind, and a backup would then lack all positions.
+            self.metadata.catch_up(tokio::time::Instant::now()).await?;
+        }
+        Ok(has_none())
+    }
+
+    /// Checks a right on a group, and the right to read each of these topics.
+    fn check<'a>(
+        &self,
+        caller: &Caller,
+        operation: Operation,
+        group: &str,
+        topics: impl IntoIterator<Item = &'a String>,
+    ) -> Result<(), ErrorDetail> {
+        let of_topics = topics.into_iter().map(|topic| Need::topic(Operation::Read, topic));
+        let mut needs = [Need::group(operation, group)].into_iter().chain(of_topics);
+        needs.try_for_each(|need| caller.may(need))
+    }
+}
+
+/// Converts a coordinator's error to the error for a client.
+fn refusal(error: &GroupError) -> ErrorDetail {
+    let code = match error {
+        GroupError::UnknownGroup => ErrorCode::UnknownGroup,
+        GroupError::InvalidName | GroupError::Metadata | GroupError::Session | GroupError::Full => {
+            ErrorCode::InvalidArgument
+        }
+        GroupError::UnknownMember
+        | GroupError::IdRequired(_)
+        | GroupError::Fenced
+        | GroupError::OldGeneration
+        | GroupError::Rebalancing
+        | GroupError::Protocol
+        | GroupError::HasMembers
+        | GroupError::Subscribed
+        | GroupError::InUse(_) => ErrorCode::GroupInUse,
+    };
+    ErrorDetail::rejected(code, Stage::Service, error.to_string())
+}
+
+/// The error for an answer that doesn't match the request.
+fn unexpected() -> ErrorDetail {
+    ErrorDetail::unknown(
+        ErrorCode::Internal,
+        Stage::Service,
+        "the coordinator answered something else; a fault in dlog",
+    )
+}
+
+/// The error for an unknown group.
+fn unknown_group(group: &str) -> ErrorDetail {
+    ErrorDetail::rejected(ErrorCode::UnknownGroup, Stage::Service, format!("there is no group {group}"))
+}
+
+/// Converts another node's answer.
+fn forwarded<T>(answer: Result<Response<T>, Status>) -> Result<T, ErrorDetail> {
+    answer.map(Response::into_inner).map_err(|status| from_status(&status))
+}
+
+/// The answers to a reader that has joined a group.
+pub type Joined = ReceiverStream<Result<v1::JoinGroupResponse, ErrorDetail>>;
+
+impl GroupApi {
+    /// Makes the caller the only member of a group, until `rest` ends or the result is dropped.
+    ///
+    /// # Errors
+    /// `permission_denied`, `group_in_use`, and those of the coordinator.
+    pub async fn join(
+        &self,
+        caller: Caller,
+        mut first: v1::JoinGroupRequest,
+        rest: impl Stream<Item = v1::JoinGroupRequest> + Send + Unpin + 'static,
+    ) -> Result<Joined, ErrorDetail> {
+        let group = first.group.clone();
+        self.check(&caller, Operation::Read, &group, first.topics.iter().chain(first.topic_ids.keys()))?;
+        if self.passes_on {
+            first.host = caller.address().map(|address| address.to_string()).unwrap_or_default();
+        }
+        let Some(mut coordinator) = self.coordinator(&group).await? else {
+            return Ok(self.pass_back(caller, group, reader::join(self, first, rest).await?));
+        };
+        let requests = self.context.peers.request(tokio_stream::once(first).chain(rest));
+        let answers = forwarded(coordinator.join_group(requests).await)?;
+        Ok(self.pass_back(caller, group, answers.map(|answer| answer.map_err(|status| from_status(&status)))))
+    }
+
+    /// Commits offsets.
+    ///
+    /// # Errors
+    /// `permission_denied`, `unknown_topic`, and those of the coordinator.
+    pub async fn commit(
+        &self,
+        caller: &Caller,
+        request: v1::CommitPositionsRequest,
+    ) -> Result<v1::CommitPositionsResponse, ErrorDetail> {
+        let topics = request.positions.iter().map(|position| &position.topic).chain(request.topic_ids.keys());
+        self.check(caller, Operation::Read, &request.group, topics)?;
+        match self.coordinator(&request.group).await? {
+            Some(mut node) => forwarded(node.commit_positions(self.context.peers.request(request)).await),
+            None => positions::commit(self, request).await,
+        }
+    }
+
+    /// Lists the groups that the caller may see.
+    ///
+    /// # Errors
+    /// `no_leader` if a coordinator has no leader.
+    pub async fn list(&self, caller: &Caller) -> Result<v1::ListGroupsResponse, ErrorDetail> {
+        let mut listed = if self.passes_on { show::list_all(self).await? } else { show::list_here(self).await };
+        listed.groups.retain(|summary| caller.sees_group(&summary.group));
+        Ok(listed)
+    }
+
+    /// Describes a group, without the topics that the caller may not see.
+    ///
+    /// # Errors
+    /// `permission_denied`, `unknown_group`, and those of the coordinator.
+    pub async fn describe(
+        &self,
+        caller: &Caller,
+        request: v1::DescribeGroupRequest,
+    ) -> Result<v1::DescribeGroupResponse, ErrorDetail> {
+        self.check(caller, Operation::Describe, &request.group, [])?;
+        if self.is_unused().await? {
+            return Err(unknown_group(&request.group));
+        }
+        let mut described = match self.coordinator(&request.group).await? {
+            Some(mut node) => forwarded(node.describe_group(self.context.peers.request(request)).await)?,
+            None => show::describe(self, request).await?,
+        };
+        let is_seen = |lag: &v1::GroupLag| lag.position.as_ref().is_some_and(|at| caller.sees_topic(&at.topic));
+        described.positions.retain(is_seen);
+        described.unstarted.retain(is_seen);
+        Ok(described)
+    }
+
+    /// Deletes a group, or its committed offsets in some topics.
+    ///
+    /// # Errors
+    /// `permission_denied`, `unknown_group`, and those of the coordinator.
+    pub async fn delete(
+        &self,
+        caller: &Caller,
+        request: v1::DeleteGroupRequest,
+    ) -> Result<v1::DeleteGroupResponse, ErrorDetail> {
+        self.check(caller, Operation::Delete, &request.group, &request.topics)?;
+        if self.is_unused().await? {
+            return Err(unknown_group(&request.group));
+        }
+        match self.coordinator(&request.group).await? {
+            Some(mut node) => forwarded(node.delete_group(self.context.peers.request(request)).await),
+            None => positions::delete(self, request).await,
+        }
+    }
+
+    /// Passes the coordinator's answers to a reader. If the reader disconnects or loses its
+    /// permission, the coordinator sees the stream end.
+    fn pass_back(
+        &self,
+        caller: Caller,
+        group: String,
+        mut answers: impl Stream<Item = Result<v1::JoinGroupResponse, ErrorDetail>> + Send + Unpin + 'static,
+    ) -> Joined {
+        let ((reader, receiver), closing) = (mpsc::channel(1), self.closing.clone());
+        tokio::spawn(async move {
+            let passing = async {
+                while let Some(answer) = answers.next().await {
+                    let _ = reader.send(answer).await;
+                }
+            };
+            let error = tokio::select! {
+                () = reader.closed() => return,
+                () = passing => return,
+                () = closing.cancelled() => shutting_down(),
+                error = caller.loses(Some(Need::group(Operation::Read, &group))) => error,
+            };
+            let _ = reader.send(Err(error)).await;
+        });
+        ReceiverStream::new(receiver)
+    }
+}

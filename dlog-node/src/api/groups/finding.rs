@@ -1,0 +1,113 @@
+//! Finds the coordinators of groups, and the catalogue that a coordinator on this node uses.
+
+use crate::api::admin;
+use crate::api::cluster::metadata::Metadata;
+use crate::auth::Caller;
+use crate::cluster::snapshots;
+use crate::state::context::NodeContext;
+use crate::state::groups::{Groups, log_of};
+use dlog_core::error::{ErrorCode, ErrorDetail, Stage};
+use dlog_core::limits::{COORDINATOR_TOPIC, COORDINATORS};
+use dlog_core::{NodeId, ReplicaId};
+use dlog_groups::coordinator_of;
+use dlog_groups::request::Listed;
+use dlog_replication::Catalogue;
+use dlog_replication::command::{CommandBody, CreateCoordinators};
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::time::Instant;
+
+/// How long to wait for a coordinator to get a leader. A client that is told to retry would pause
+/// for longer.
+const WAIT: Duration = Duration::from_secs(2);
+const LOOK_EVERY: Duration = Duration::from_millis(10);
+/// How long a list waits for coordinators without a leader. It is enough for an election.
+const LEADERS_WAIT: Duration = Duration::from_secs(2);
+const LIST_AGAIN_AFTER: Duration = Duration::from_millis(100);
+
+/// Returns the node of the coordinator with this number. Creates all coordinators if there are
+/// none.
+///
+/// # Errors
+/// `no_leader` if no leader is found in time, and the errors of [`prepare`].
+pub async fn node_of(context: &Arc<NodeContext>, metadata: &Metadata, coordinator: u32) -> Result<NodeId, ErrorDetail> {
+    prepare(context).await?;
+    let (log, deadline) = (log_of(coordinator), Instant::now() + WAIT);
+    loop {
+        let catalogue = context.catalogue();
+        let topic: Vec<_> = catalogue.topic_by_name(COORDINATOR_TOPIC).into_iter().collect();
+        if let Some((node, _)) = metadata.leaders(&catalogue, &topic).await.of(log) {
+            return Ok(node);
+        }
+        if Instant::now() >= deadline {
+            let text = "nobody coordinates the group just now; `dlog cluster health` says which nodes are missing";
+            return Err(ErrorDetail::rejected(ErrorCode::NoLeader, Stage::Service, text));
+        }
+        tokio::time::sleep(LOOK_EVERY).await;
+    }
+}
+
+/// The catalogue by which a group's coordinator translates between names and ids of topics.
+///
+/// A new coordinator may know less than the one before, above all just after its start. It would
+/// miss the positions of new topics, or take a deleted topic for its successor. So it catches up
+/// once in each term, and again if `is_enough` misses something.
+///
+/// # Errors
+/// As [`NodeContext::ask_group`], and `no_leader` if group 0 doesn't answer.
+pub async fn catalogue_for(
+    context: &NodeContext,
+    metadata: &Metadata,
+    group: &str,
+    is_enough: impl FnOnce(&Catalogue) -> bool,
+) -> Result<Arc<Catalogue>, ErrorDetail> {
+    let log = log_of(coordinator_of(group));
+    let caught_up = || context.groups.caught_up.lock().expect("no holder panics");
+    let mut is_enough = is_enough(&context.catalogue());
+    // The term can change during the wait.
+    loop {
+        let term = context.leading_replica(log)?.1.term;
+        if is_enough && caught_up().get(&log) == Some(&term) {
+            return Ok(context.catalogue());
+        }
+        let done = metadata.catch_up(Instant::now()).await;
+        done.map_err(|error| ErrorDetail::rejected(ErrorCode::NoLeader, Stage::Service, error.message))?;
+        caught_up().insert(log, term);
+        is_enough = true;
+    }
+}
+
+/// Creates the topic `__coordinator` if it doesn't exist. The first client that needs a coordinator
+/// causes this.
+///
+/// # Errors
+/// `unsupported` while some node's version doesn't know that topic, and the errors of group 0.
+async fn prepare(context: &Arc<NodeContext>) -> Result<(), ErrorDetail> {
+    if context.catalogue().topic_by_name(COORDINATOR_TOPIC).is_none() {
+        let body = CommandBody::CreateCoordinators(CreateCoordinators {});
+        admin::execute(context, &Caller::node(&context.gate), None, body).await?;
+    }
+    Ok(())
+}
+
+/// The groups that this node coordinates, and whether all other groups have a coordinator on
+/// another node. A client joins the lists of all nodes, and can't see for itself what none has.
+pub async fn own_groups(context: &Arc<NodeContext>) -> (Vec<Listed>, bool) {
+    let Some(topic) = context.catalogue().topic_by_name(COORDINATOR_TOPIC).map(|info| info.topic) else {
+        return (Vec::new(), true);
+    };
+    let deadline = Instant::now() + LEADERS_WAIT;
+    loop {
+        // Only a leader's own report counts: followers name a dead leader for a while.
+        let view = snapshots::at_topic(context, topic).await.view;
+        let is_elsewhere = |number| {
+            view.leader(log_of(number)).is_some_and(|leader| ReplicaId(leader.replica).node() != context.node_id())
+        };
+        let lists = Groups::list_here(context).await;
+        let is_complete = (0..COORDINATORS).all(|number| lists.contains_key(&number) || is_elsewhere(number));
+        if is_complete || Instant::now() >= deadline {
+            return (lists.into_values().flatten().collect(), is_complete);
+        }
+        tokio::time::sleep(LIST_AGAIN_AFTER).await;
+    }
+}

@@ -1,0 +1,143 @@
+//! Commits and deletes positions. Clients send topic names, but groups store topic ids. So if a
+//! topic is deleted and created again, it begins without positions.
+
+use super::{GroupApi, refusal, unexpected};
+use crate::api::groups::finding::catalogue_for;
+use crate::api::lookup;
+use crate::base::errors;
+use dlog_core::error::{ErrorCode, ErrorDetail, Stage};
+use dlog_core::{PartitionIndex, TopicName};
+use dlog_groups::coordinator::outside;
+use dlog_groups::request::{Commit, METADATA_BYTES_MAX, Membership, Partition, Position};
+use dlog_groups::{Answer, GroupError, Request};
+use dlog_protocol::TopicRef;
+use dlog_protocol::v1::{self, GroupPosition};
+use dlog_replication::Catalogue;
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+/// The ids that a client expects topics to have, by name.
+pub(super) type TopicIds = BTreeMap<String, u64>;
+
+pub(super) fn topic_name(topic: &str) -> Result<TopicName, ErrorDetail> {
+    topic.parse().map_err(|error| errors::invalid_argument(format!("{topic:?}: {error}")))
+}
+
+/// The partition of a topic by name.
+fn partition_of(catalogue: &Catalogue, topic: &str, index: u32) -> Result<Partition, ErrorDetail> {
+    let info = lookup::topic(catalogue, &TopicRef::Name(topic_name(topic)?))?;
+    lookup::partition(catalogue, info, PartitionIndex(index)).map(|found| (found.topic, found.index))
+}
+
+/// Checks that the names still mean the topics that the client has read.
+fn check_ids(catalogue: &Catalogue, ids: &TopicIds) -> Result<(), ErrorDetail> {
+    let is_gone = |(name, id): &(&String, &u64)| catalogue.topic_by_name(name).is_none_or(|info| info.topic.0 != **id);
+    let Some((name, _)) = ids.iter().find(is_gone) else { return Ok(()) };
+    let text = format!("topic {} was deleted since it was opened, and its positions with it", topic_name(name)?);
+    Err(ErrorDetail::rejected(ErrorCode::UnknownTopic, Stage::Service, text))
+}
+
+/// Makes sure that the coordinator knows the topics by the same ids as the client.
+pub(super) async fn confirm_ids(service: &GroupApi, group: &str, ids: &TopicIds) -> Result<(), ErrorDetail> {
+    let agrees = |catalogue: &Catalogue| check_ids(catalogue, ids).is_ok();
+    let catalogue = catalogue_for(&service.context, &service.metadata, group, agrees).await?;
+    check_ids(&catalogue, ids)
+}
+
+/// Converts a position to the coordinator's form.
+fn position(said: &GroupPosition) -> Result<Position, ErrorDetail> {
+    let offset = i64::try_from(said.offset).map_err(|_| errors::invalid_argument("an offset is above the greatest"))?;
+    // The coordinator would refuse only this position, and store the others.
+    if said.metadata.len() > METADATA_BYTES_MAX {
+        return Err(refusal(&GroupError::Metadata));
+    }
+    Ok(Position { offset, epoch: -1, metadata: said.metadata.clone(), at_ms: 0 })
+}
+
+/// Converts positions to the form for clients, by topic and partition. Positions without an offset
+/// and those of deleted topics are left out.
+fn named(catalogue: &Catalogue, known: Vec<(Partition, Position)>) -> Vec<(GroupPosition, Partition, i64)> {
+    let mut named: Vec<_> = known
+        .into_iter()
+        .filter_map(|(partition, position)| {
+            let said = GroupPosition {
+                topic: catalogue.topic(partition.0)?.name.to_string(),
+                partition: partition.1.0,
+                offset: position.next_offset()?.0,
+                metadata: position.metadata,
+            };
+            Some((said, partition, position.at_ms))
+        })
+        .collect();
+    named.sort_by(|(a, ..), (b, ..)| (&a.topic, a.partition).cmp(&(&b.topic, b.partition)));
+    named
+}
+
+/// Commits positions.
+pub(super) async fn commit(
+    service: &GroupApi,
+    request: v1::CommitPositionsRequest,
+) -> Result<v1::CommitPositionsResponse, ErrorDetail> {
+    let resolve = |catalogue: &Catalogue| -> Result<Vec<(Partition, Position)>, ErrorDetail> {
+        check_ids(catalogue, &request.topic_ids)?;
+        let one = |said: &GroupPosition| Ok((partition_of(catalogue, &said.topic, said.partition)?, position(said)?));
+        request.positions.iter().map(one).collect()
+    };
+    // A topic may have just been created through another node.
+    let is_unknown = |error: ErrorDetail| matches!(error.code, ErrorCode::UnknownTopic | ErrorCode::UnknownPartition);
+    let knows_all = |catalogue: &Catalogue| !resolve(catalogue).is_err_and(is_unknown);
+    let catalogue = catalogue_for(&service.context, &service.metadata, &request.group, knows_all).await?;
+    let positions = resolve(&catalogue)?;
+    let from = match request.membership {
+        Some(v1::GroupMembership { member, generation }) => {
+            Membership { group: request.group.clone(), generation, member, instance: None }
+        }
+        None => outside(&request.group),
+    };
+    let Answer::Committed(results) = service.ask(&request.group, Request::Commit(Commit { from, positions })).await?
+    else {
+        return Err(unexpected());
+    };
+    match results.iter().find_map(|result| result.as_ref().err()) {
+        Some(error) => Err(refusal(error)),
+        None => Ok(v1::CommitPositionsResponse {}),
+    }
+}
+
+/// All that a group has committed, and the catalogue that has the topics' names.
+async fn stored(service: &GroupApi, group: &str) -> Result<(Arc<Catalogue>, Vec<(Partition, Position)>), ErrorDetail> {
+    let catalogue = catalogue_for(&service.context, &service.metadata, group, |_| true).await?;
+    let request = Request::Positions { group: group.to_owned(), partitions: None };
+    match service.ask(group, request).await? {
+        Answer::Positions(known) => Ok((catalogue, known)),
+        _ => Err(unexpected()),
+    }
+}
+
+/// All positions of a group, each with its partition and the time of its commit.
+pub(super) async fn of_group(
+    service: &GroupApi,
+    group: &str,
+) -> Result<Vec<(GroupPosition, Partition, i64)>, ErrorDetail> {
+    stored(service, group).await.map(|(catalogue, known)| named(&catalogue, known))
+}
+
+/// Deletes a group, or its positions in some topics.
+pub(super) async fn delete(
+    service: &GroupApi,
+    request: v1::DeleteGroupRequest,
+) -> Result<v1::DeleteGroupResponse, ErrorDetail> {
+    let v1::DeleteGroupRequest { group, topics } = request;
+    let (catalogue, known) = stored(service, &group).await?;
+    let is_chosen = |(topic, _): &Partition| {
+        catalogue.topic(*topic).is_some_and(|info| topics.is_empty() || topics.contains(&info.name.to_string()))
+    };
+    let partitions: Vec<Partition> = known.into_iter().map(|(partition, _)| partition).filter(is_chosen).collect();
+    let positions = partitions.len() as u32;
+    let wish = match topics.is_empty() {
+        true => Request::Delete { group: group.clone() },
+        false => Request::DeletePositions { group: group.clone(), partitions, topics },
+    };
+    service.ask(&group, wish).await?;
+    Ok(v1::DeleteGroupResponse { positions })
+}

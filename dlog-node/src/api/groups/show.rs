@@ -1,0 +1,165 @@
+//! Lists and describes groups.
+
+use super::{GroupApi, assignment, positions, unexpected};
+use crate::cluster::report::REPORT_TIMEOUT;
+use crate::cluster::{lag, unread};
+use crate::state::groups::Groups;
+use dlog_core::error::{ErrorCode, ErrorDetail, Stage};
+use dlog_core::limits::COORDINATORS;
+use dlog_core::{Offset, TopicId};
+use dlog_groups::request::{DescribedMember, Listed, Partition, PhaseName};
+use dlog_groups::{Answer, Request};
+use dlog_protocol::v1::{self, GroupLag, GroupMember, GroupPosition, GroupState, GroupSummary};
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::task::JoinSet;
+use tokio::time::Instant;
+
+/// The longest wait until all coordinators have answered. It is enough for several elections.
+const LIST_WITHIN: Duration = Duration::from_secs(5);
+const ASK_EVERY: Duration = Duration::from_millis(50);
+
+fn state(phase: PhaseName) -> GroupState {
+    match phase {
+        PhaseName::Empty => GroupState::Empty,
+        PhaseName::Preparing => GroupState::Preparing,
+        PhaseName::Completing => GroupState::Completing,
+        PhaseName::Stable => GroupState::Stable,
+    }
+}
+
+/// The groups whose coordinators are on this node.
+pub(super) async fn list_here(service: &GroupApi) -> v1::ListGroupsResponse {
+    let lists = Groups::list_here(&service.context).await;
+    let coordinators = lists.keys().copied().collect();
+    let groups: Vec<Listed> = lists.into_values().flatten().collect();
+    if groups.is_empty() {
+        return v1::ListGroupsResponse { groups: Vec::new(), coordinators };
+    }
+    let mut lags: BTreeMap<String, Option<u64>> = BTreeMap::new();
+    for lag in lag::measure(&service.context).await.iter() {
+        let sum = lags.entry(lag.group.clone()).or_insert(Some(0));
+        *sum = if lag.is_partial { None } else { sum.map(|sum| sum + lag.records) };
+    }
+    let summary = |group: Listed| GroupSummary {
+        lag_records: lags.get(&group.group).copied().unwrap_or(Some(0)),
+        kind: group.kind,
+        state: state(group.phase).into(),
+        members: group.members as u32,
+        group: group.group,
+    };
+    v1::ListGroupsResponse { groups: groups.into_iter().map(summary).collect(), coordinators }
+}
+
+/// The groups of the whole cluster.
+///
+/// # Errors
+/// `no_leader` if a coordinator has no leader.
+pub(super) async fn list_all(service: &GroupApi) -> Result<v1::ListGroupsResponse, ErrorDetail> {
+    let deadline = Instant::now() + LIST_WITHIN;
+    while !service.is_unused().await? {
+        let (own, context) = (service.context.node_id(), &service.context);
+        let mut asked = JoinSet::new();
+        for node in context.catalogue().nodes().map(|info| info.node).filter(|node| *node != own) {
+            let context = Arc::clone(context);
+            asked.spawn(async move {
+                let request = context.peers.request(v1::ListGroupsRequest {});
+                let mut node = context.peers.groups(node).ok()?;
+                Some(tokio::time::timeout(REPORT_TIMEOUT, node.list_groups(request)).await.ok()?.ok()?.into_inner())
+            });
+        }
+        let mut answers = vec![list_here(service).await];
+        while let Some(answer) = asked.join_next().await {
+            answers.extend(answer.ok().flatten());
+        }
+        let coordinators: BTreeSet<u32> = answers.iter().flat_map(|answer| &answer.coordinators).copied().collect();
+        if coordinators.len() == COORDINATORS as usize {
+            // If a coordinator moves to another node meanwhile, its groups are reported twice.
+            let all = answers.into_iter().flat_map(|answer| answer.groups);
+            let groups: BTreeMap<String, GroupSummary> = all.map(|group| (group.group.clone(), group)).collect();
+            let coordinators = coordinators.into_iter().collect();
+            return Ok(v1::ListGroupsResponse { groups: groups.into_values().collect(), coordinators });
+        }
+        if Instant::now() >= deadline {
+            let missing = COORDINATORS as usize - coordinators.len();
+            let text = format!("{missing} of the {COORDINATORS} coordinators of groups have no leader just now");
+            return Err(ErrorDetail::rejected(ErrorCode::NoLeader, Stage::Service, text));
+        }
+        tokio::time::sleep(ASK_EVERY).await;
+    }
+    Ok(v1::ListGroupsResponse { groups: Vec::new(), coordinators: (0..COORDINATORS).collect() })
+}
+
+fn member(member: DescribedMember) -> GroupMember {
+    GroupMember {
+        member: member.member,
+        instance: member.instance.unwrap_or_default(),
+        client: member.client,
+        // Kafka's clients expect a slash before the address.
+        host: member.host.trim_start_matches('/').to_owned(),
+        assignments: assignment::assigned(member.assignment),
+    }
+}
+
+/// The full description of one group.
+///
+/// # Errors
+/// `unknown_group`, and those of the coordinator.
+pub(super) async fn describe(
+    service: &GroupApi,
+    request: v1::DescribeGroupRequest,
+) -> Result<v1::DescribeGroupResponse, ErrorDetail> {
+    let group = request.group;
+    let Answer::Described(described) = service.ask(&group, Request::Describe { group: group.clone() }).await? else {
+        return Err(unexpected());
+    };
+    let known = positions::of_group(service, &group).await?;
+    let (positions, unstarted) = lags(service, known).await;
+    let lag = |of: &GroupLag| {
+        let offset = of.position.as_ref()?.offset.max(of.log_start?);
+        Some(of.high_watermark?.saturating_sub(offset))
+    };
+    let summary = GroupSummary {
+        group,
+        kind: described.kind,
+        state: state(described.phase).into(),
+        members: described.members.len() as u32,
+        lag_records: positions.iter().chain(&unstarted).map(lag).sum(),
+    };
+    let members = described.members.into_iter().map(member).collect();
+    Ok(v1::DescribeGroupResponse { summary: Some(summary), members, positions, unstarted })
+}
+
+/// The lag in each partition of a group's topics: those with a position, and those without.
+async fn lags(service: &GroupApi, known: Vec<(GroupPosition, Partition, i64)>) -> (Vec<GroupLag>, Vec<GroupLag>) {
+    let catalogue = service.context.catalogue();
+    let started: BTreeSet<Partition> = known.iter().map(|(_, partition, _)| *partition).collect();
+    let topics: BTreeMap<&String, TopicId> = known.iter().map(|(said, (topic, _), _)| (&said.topic, *topic)).collect();
+    let mut unstarted = Vec::new();
+    for (name, topic) in topics {
+        for info in catalogue.partitions_of(topic).filter(|info| !started.contains(&(topic, info.index))) {
+            let said = GroupPosition { topic: name.clone(), partition: info.index.0, ..GroupPosition::default() };
+            unstarted.push((said, (topic, info.index), 0));
+        }
+    }
+    let place = |(said, (topic, index), _): &(GroupPosition, Partition, i64)| {
+        Some((catalogue.partition(*topic, *index)?.log, Offset(said.offset)))
+    };
+    let found = unread::find(&service.context, known.iter().chain(&unstarted).filter_map(place).collect()).await;
+    let lag = |known: (GroupPosition, Partition, i64)| {
+        let unread = place(&known).and_then(|place| found.get(&place));
+        GroupLag {
+            position: Some(known.0),
+            committed_ms: known.2,
+            log_start: unread.map(|unread| unread.log_start),
+            high_watermark: unread.map(|unread| unread.high_watermark),
+            unread_since_ms: unread.and_then(|unread| unread.since_ms),
+        }
+    };
+    let at_log_start = |mut lag: GroupLag| {
+        lag.position.get_or_insert_default().offset = lag.log_start.unwrap_or(0);
+        lag
+    };
+    (known.into_iter().map(lag).collect(), unstarted.into_iter().map(lag).map(at_log_start).collect())
+}

@@ -1,0 +1,314 @@
+//! The page `/metrics`: the node's counters, and its present state.
+
+use crate::auth::Gate;
+use crate::base::clock::agreement::Verdict;
+use crate::base::clock::{Clock, wall_clock};
+use crate::base::version;
+use crate::cluster::readiness::{Readiness, Running};
+use crate::metrics::connections::{ConnectionStats, Turned};
+use crate::metrics::families::{self, Family, GROUP_LAGS_MAX, PARTITIONS_MAX};
+use crate::metrics::render::{Format, Labels, Sample, Value, render};
+use crate::metrics::{ACKS, Metrics, process};
+use crate::shard::outbox::{Outboxes, Priority};
+use crate::shard::replicas::ReplicaHandle;
+use crate::state::context::NodeContext;
+use dlog_consensus::{Role, Standing, Status};
+use dlog_core::{LogId, Offset, ReplicaId, limits};
+use dlog_replication::Catalogue;
+use std::collections::BTreeMap;
+use std::path::PathBuf;
+use std::sync::Arc;
+
+/// The topic in the labels of the metadata group.
+const GROUP_ZERO_TOPIC: &str = "__catalogue";
+
+/// The page of one node, ready to be made. While the node starts there is only what its process and
+/// its ports know.
+pub struct Page {
+    /// The node, once it runs, and whether it takes writes.
+    pub readiness: Arc<Readiness>,
+    /// Started with the node.
+    pub clock: Clock,
+    /// What it counts.
+    pub metrics: Arc<Metrics>,
+    /// Its data directory.
+    pub data_dir: PathBuf,
+    /// Whether clients on other machines can reach it.
+    pub beyond_loopback: bool,
+    /// Has the certificates, and counts logins.
+    pub gate: Arc<Gate>,
+}
+
+/// The samples so far.
+#[derive(Default)]
+struct Samples(Vec<Sample>);
+
+impl Samples {
+    fn add(&mut self, family: Family, labels: Labels, value: Value) {
+        self.0.push(Sample { family, labels, value });
+    }
+
+    fn whole(&mut self, family: Family, value: u64) {
+        self.add(family, Vec::new(), Value::Whole(value));
+    }
+
+    fn labelled(&mut self, family: Family, label: &'static str, text: impl Into<String>, value: u64) {
+        self.add(family, vec![(label, text.into())], Value::Whole(value));
+    }
+}
+
+impl Page {
+    /// The text.
+    pub fn text(&self, format: Format) -> String {
+        let mut samples = Samples::default();
+        self.process(&mut samples);
+        connections(&mut samples, &self.metrics);
+        logins(&mut samples, &self.gate);
+        traffic(&mut samples, &self.metrics);
+        if let Some(Running { context, outboxes, .. }) = self.readiness.running() {
+            let agrees = context.clock_agreement.verdict() == Verdict::Agrees;
+            samples.whole(families::CLOCK_AGREES, agrees.into());
+            queues(&mut samples, context, outboxes);
+            disks(&mut samples, context);
+            replicas(&mut samples, context);
+            groups(&mut samples, context);
+        }
+        render(samples.0, format)
+    }
+
+    fn process(&self, samples: &mut Samples) {
+        samples.labelled(families::BUILD_INFO, "version", version::VERSION, 1);
+        let uptime = self.clock.now().0 as f64 / 1e9;
+        samples.add(families::UPTIME, Vec::new(), Value::Real(uptime));
+        samples.whole(families::READY, self.readiness.check().is_ok().into());
+        samples.whole(families::INSECURE, (self.beyond_loopback && self.gate.is_open()).into());
+        for (family, value) in [
+            (families::RESIDENT, process::resident_bytes()),
+            (families::OPEN_FDS, process::open_fds()),
+            (families::MAX_FDS, process::max_fds()),
+        ] {
+            if let Some(value) = value {
+                samples.whole(family, value);
+            }
+        }
+        if let Some(seconds) = process::cpu_seconds() {
+            samples.add(families::CPU, Vec::new(), Value::Real(seconds));
+        }
+        if let Some((free, size)) = process::disk(&self.data_dir) {
+            samples.whole(families::DISK_FREE, free);
+            samples.whole(families::DISK_SIZE, size);
+        }
+    }
+}
+
+fn queues(samples: &mut Samples, context: &NodeContext, outboxes: &Outboxes) {
+    if let Some(consumers) = context.metrics.consumers.get() {
+        samples.whole(families::CONSUME_STREAMS, (limits::CONSUME_STREAMS_MAX - consumers.available_permits()) as u64);
+    }
+    samples.whole(families::IN_FLIGHT, context.shards.iter().map(|shard| shard.inbox.admitted_bytes() as u64).sum());
+    for (name, pool) in context.memory.pools() {
+        samples.labelled(families::CLIENT_MEMORY, "pool", name.to_owned(), pool.used() as u64);
+        samples.labelled(families::CLIENT_MEMORY_WAITERS, "pool", name.to_owned(), pool.waiting() as u64);
+    }
+    for (number, shard) in context.shards.iter().enumerate() {
+        let number = number.to_string();
+        samples.labelled(families::ADMITTED, "shard", number.clone(), shard.inbox.admitted_bytes() as u64);
+        samples.labelled(families::RECEIVED, "shard", number, shard.inbox.received().bytes() as u64);
+    }
+    let catalogue = context.catalogue();
+    for (node, priority, bytes) in outboxes.queued() {
+        let name = catalogue.node_name(node);
+        let stream = match priority {
+            Priority::Consensus => "consensus",
+            Priority::Bulk => "bulk",
+        };
+        let labels = vec![("peer", name), ("stream", stream.to_string())];
+        samples.add(families::PEER_QUEUE, labels, Value::Whole(bytes as u64));
+    }
+}
+
+fn groups(samples: &mut Samples, context: &NodeContext) {
+    let (lags, now_ms) = (context.groups.lags(), wall_clock().0);
+    let mut largest: Vec<_> = lags.iter().collect();
+    largest.sort_by_key(|lag| std::cmp::Reverse((lag.lost, lag.records)));
+    for lag in largest.into_iter().take(GROUP_LAGS_MAX) {
+        let labels = || vec![("group", lag.group.clone()), ("topic", lag.topic.clone())];
+        let seconds = lag.since_ms.map_or(0.0, |since| (now_ms - since).max(0) as f64 / 1000.0);
+        samples.add(families::GROUP_LAG_RECORDS, labels(), Value::Whole(lag.records));
+        samples.add(families::GROUP_LAG_SECONDS, labels(), Value::Real(seconds));
+        samples.add(families::GROUP_LOST, labels(), Value::Whole(lag.lost));
+    }
+}
+
+fn disks(samples: &mut Samples, context: &NodeContext) {
+    for (number, shard) in context.shards.iter().enumerate() {
+        let (number, sizes) = (number.to_string(), shard.sync_times.sizes());
+        samples.labelled(families::JOURNAL_BYTES, "shard", number.clone(), sizes.journal_bytes);
+        samples.labelled(families::JOURNAL_FILES, "shard", number.clone(), sizes.journal_files as u64);
+        samples.labelled(families::DATA_BYTES, "shard", number.clone(), sizes.segments.data_bytes);
+        let state = shard.disk_health.state();
+        samples.labelled(families::DISK_FULL, "shard", number.clone(), state.space.level as u64);
+        samples.labelled(families::DISK_STUCK, "shard", number.clone(), state.stuck.into());
+        samples.labelled(families::DISK_RESERVE, "shard", number, state.space.reserve_bytes);
+    }
+}
+
+fn replicas(samples: &mut Samples, context: &NodeContext) {
+    let mut statuses: BTreeMap<ReplicaId, Status> = BTreeMap::new();
+    for shard in &context.shards {
+        statuses.extend(shard.status.lock().expect("no holder panics").clone());
+    }
+    let catalogue = context.catalogue();
+    let all = context.replicas.all();
+    let (mut led, mut leaderless, mut under_replicated) = (0, 0, 0);
+    for (place, handle) in all.iter().enumerate() {
+        let progress = handle.progress();
+        led += u64::from(progress.role == Role::Leader);
+        leaderless += u64::from(progress.leader.is_none());
+        // Another term's view of its followers is of the past.
+        let status = statuses
+            .get(&handle.replica)
+            .filter(|s| s.progress.role == Role::Leader && s.progress.term == progress.term);
+        let members = status.map(members);
+        under_replicated += u64::from(members.is_some_and(|(voters, in_sync)| in_sync < voters));
+        if place < PARTITIONS_MAX {
+            partition(samples, &catalogue, handle, status);
+        }
+    }
+    samples.whole(families::REPLICAS, all.len() as u64);
+    samples.whole(families::LED, led);
+    samples.whole(families::LEADERLESS, leaderless);
+    samples.whole(families::UNDER_REPLICATED, under_replicated);
+    samples.whole(families::UNLISTED, all.len().saturating_sub(PARTITIONS_MAX) as u64);
+}
+
+/// Voters (those on their way out apart), and how many of them are in sync, as their leader sees
+/// it.
+fn members(status: &Status) -> (u64, u64) {
+    let voters = status.peers.iter().filter(|peer| peer.standing == Standing::Voter);
+    (voters.clone().count() as u64, voters.filter(|peer| peer.in_sync).count() as u64)
+}
+
+/// The series of one replica; with its status if it leads.
+fn partition(samples: &mut Samples, catalogue: &Catalogue, handle: &ReplicaHandle, leads: Option<&Status>) {
+    let labels = labels_of(catalogue, handle.log);
+    let (progress, reader) = (handle.progress(), handle.reader());
+    let log_start = reader.map_or(Offset::ZERO, |reader| reader.log_start());
+    let whole = [
+        (families::LEADER, u64::from(progress.role == Role::Leader)),
+        (families::TERM, progress.term.0),
+        (families::HIGH_WATERMARK, progress.high_watermark.0),
+        (families::LOG_START, log_start.0),
+        (families::LOG_END, progress.log_end.0),
+        (families::LAG, progress.high_watermark.0.saturating_sub(progress.read_bound.0)),
+        (families::SIZE, reader.map_or(0, |reader| reader.bytes())),
+        (families::READ_RECORDS, handle.reads.records.get()),
+        (families::READ_BYTES, handle.reads.bytes.get()),
+    ];
+    for (family, value) in whole {
+        samples.add(family, labels.clone(), Value::Whole(value));
+    }
+    let Some(status) = leads else { return };
+    let (voters, in_sync) = members(status);
+    samples.add(families::MEMBERS, labels.clone(), Value::Whole(voters));
+    samples.add(families::IN_SYNC, labels.clone(), Value::Whole(in_sync));
+    for peer in status.peers.iter().filter(|peer| peer.replica != handle.replica) {
+        let node = peer.replica.node();
+        let name = catalogue.node_name(node);
+        let mut labels = labels.clone();
+        labels.push(("node", name));
+        let behind = status.last.0.saturating_sub(peer.matched.0);
+        samples.add(families::FOLLOWER_LAG, labels, Value::Whole(behind));
+    }
+}
+
+/// Topic and partition of a log; the log's own number where the catalogue here doesn't know it (any
+/// more).
+fn labels_of(catalogue: &Catalogue, log: LogId) -> Labels {
+    if log == LogId::GROUP_ZERO {
+        return vec![("topic", GROUP_ZERO_TOPIC.to_string()), ("partition", "0".to_string())];
+    }
+    let known = catalogue.partition_of_log(log);
+    let named = known.and_then(|p| Some((catalogue.topic(p.topic)?.name.to_string(), p.index.0.to_string())));
+    let (topic, partition) = named.unwrap_or_else(|| (format!("__log_{log}"), "0".to_string()));
+    vec![("topic", topic), ("partition", partition)]
+}
+
+fn connections(samples: &mut Samples, metrics: &Metrics) {
+    let connections: [(&str, &ConnectionStats); 3] = [
+        ("client", &metrics.connections.client),
+        ("peer", &metrics.connections.peer),
+        ("ops", &metrics.connections.ops),
+    ];
+    for (listener, limiter) in connections {
+        samples.labelled(families::CONNECTIONS, "listener", listener, limiter.open() as u64);
+        samples.labelled(families::ACCEPTED, "listener", listener, limiter.accepted());
+        samples.labelled(families::PLAIN, "listener", listener, limiter.plain() as u64);
+        for (result, succeeded) in [("ok", true), ("failed", false)] {
+            let labels = vec![("listener", listener.to_string()), ("result", result.to_string())];
+            samples.add(families::HANDSHAKES, labels, Value::Whole(limiter.handshakes(succeeded)));
+        }
+        for why in Turned::ALL {
+            let labels = vec![("listener", listener.to_string()), ("reason", why.name().to_string())];
+            samples.add(families::TURNED, labels, Value::Whole(limiter.turned(why)));
+        }
+    }
+}
+
+fn traffic(samples: &mut Samples, metrics: &Metrics) {
+    let (produced, consumed) = (&metrics.produced, &metrics.consumed);
+    for (family, count) in [
+        (families::PRODUCE_BATCHES, &produced.batches),
+        (families::PRODUCE_RECORDS, &produced.records),
+        (families::PRODUCE_BYTES, &produced.bytes),
+        (families::PRODUCE_DUPLICATES, &metrics.duplicates),
+        (families::CONSUME_BATCHES, &consumed.batches),
+        (families::CONSUME_RECORDS, &consumed.records),
+        (families::CONSUME_BYTES, &consumed.bytes),
+        (families::ELECTIONS_STARTED, &metrics.elections_started),
+        (families::FAULTS_FOUND, &metrics.faults_found),
+        (families::FAULTS_MENDED, &metrics.faults_repaired),
+        (families::SCRUB_BYTES, &metrics.scrub_bytes),
+        (families::SCRUB_PASSES, &metrics.scrub_passes),
+        (families::COMPARED_RANGES, &metrics.compared_ranges),
+        (families::ELECTIONS_WON, &metrics.elections_won),
+        (families::LEADER_CHANGES, &metrics.leader_changes),
+    ] {
+        samples.whole(family, count.get());
+    }
+    for (acks, name) in ACKS {
+        samples.add(families::ACK, vec![("acks", name.to_string())], Value::Histogram(metrics.ack(acks).read()));
+    }
+    for (family, histogram) in [
+        (families::APPEND, &metrics.append),
+        (families::SYNC, &metrics.journal_sync),
+        (families::GROUP_BYTES, &metrics.group_bytes),
+        (families::GROUP_WRITES, &metrics.group_writes),
+    ] {
+        samples.add(family, Vec::new(), Value::Histogram(histogram.read()));
+    }
+    for (stall, count) in metrics.stalls() {
+        let labels = vec![("cause", stall.cause.into()), ("beside", stall.beside.into())];
+        samples.add(families::STALLS, labels, Value::Whole(count));
+    }
+    for (code, count) in metrics.errors() {
+        samples.labelled(families::ERRORS, "code", code.name(), count);
+    }
+    for (kind, count) in metrics.kafka.requests() {
+        samples.labelled(families::KAFKA_REQUESTS, "api", kind, count);
+    }
+    for (kind, error, count) in metrics.kafka.errors() {
+        samples.add(families::KAFKA_ERRORS, vec![("api", kind), ("error", error)], Value::Whole(count));
+    }
+}
+
+fn logins(samples: &mut Samples, gate: &Gate) {
+    if let Some(certificates) = gate.certificates() {
+        samples.whole(families::CERTIFICATE_EXPIRES, certificates.until.as_second().unsigned_abs());
+    }
+    samples.labelled(families::LOGINS, "result", "ok", gate.logins_accepted.get());
+    samples.labelled(families::LOGINS, "result", "refused", gate.logins_refused.get());
+    for (operation, count) in &gate.denied {
+        samples.labelled(families::DENIED, "operation", operation.name(), count.get());
+    }
+}

@@ -1,0 +1,136 @@
+//! Returns the first and last offsets of partitions. Without `local`, only a leader answers, after
+//! a majority has confirmed its leadership. So the answer includes all records acked before the
+//! request. With `local` and `linearizable`, any replica gives the same guarantee: it asks the
+//! leader, and waits until it can return all these records.
+
+use super::lookup;
+use crate::auth::{Caller, Operation};
+use crate::shard::replicas::ReplicaHandle;
+use crate::shard::replicas::reads::{EndAsked, TimeQuery};
+use crate::state::context::NodeContext;
+use dlog_core::error::ErrorDetail;
+use dlog_core::{LogId, Offset, PartitionIndex};
+use dlog_protocol::ListOffsetsInput;
+use dlog_protocol::v1::{ListOffsetsRequest, ListOffsetsResponse, PartitionOffsets};
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::time::Instant;
+
+/// Longest wait for a majority to confirm a leader: several elections.
+const READ_INDEX_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// A running request to one partition.
+struct Asked {
+    handle: Arc<ReplicaHandle>,
+    /// The pending read index; `None` if the replica's own high watermark is enough.
+    answer: Option<EndAsked>,
+    /// Whether all records below the answer must be readable on this replica.
+    readable: bool,
+}
+
+/// Returns the offsets of each partition, or its error.
+///
+/// # Errors
+/// If the topic isn't known.
+pub async fn list(
+    context: &Arc<NodeContext>,
+    caller: &Caller,
+    request: ListOffsetsRequest,
+) -> Result<ListOffsetsResponse, ErrorDetail> {
+    let request = ListOffsetsInput::try_from(request)?;
+    let deadline = Instant::now() + READ_INDEX_TIMEOUT;
+    let wanted = wanted(context, caller, &request)?;
+    // Send all requests before waiting for an answer, so that their read indexes run in parallel.
+    let asked: Vec<(PartitionIndex, Result<Asked, ErrorDetail>)> = wanted
+        .into_iter()
+        .map(|(partition, log)| (partition, log.and_then(|log| ask(context, log, &request))))
+        .collect();
+    let mut partitions = Vec::with_capacity(asked.len());
+    for (partition, asked) in asked {
+        let result = match asked {
+            Ok(asked) => asked.offsets(&request, deadline).await,
+            Err(error) => Err(error),
+        };
+        partitions.push(match result {
+            Ok(offsets) => PartitionOffsets { partition: partition.0, ..offsets },
+            Err(error) => PartitionOffsets {
+                partition: partition.0,
+                error: Some(context.error_message(error)),
+                ..PartitionOffsets::default()
+            },
+        });
+    }
+    Ok(ListOffsetsResponse { partitions })
+}
+
+/// The requested partitions in order, each with its log or an error.
+#[expect(clippy::type_complexity, reason = "a list that only its caller takes apart")]
+fn wanted(
+    context: &NodeContext,
+    caller: &Caller,
+    request: &ListOffsetsInput,
+) -> Result<Vec<(PartitionIndex, Result<LogId, ErrorDetail>)>, ErrorDetail> {
+    let catalogue = context.catalogue();
+    let topic = lookup::topic_for(caller, Operation::Describe, &catalogue, &request.topic)?;
+    if request.partitions.is_empty() {
+        let all = catalogue.partitions_of(topic.topic);
+        let here = all.filter(|p| !request.local || context.replicas.get(p.log).is_some());
+        return Ok(here.map(|p| (p.index, Ok(p.log))).collect());
+    }
+    let log = |number| lookup::partition(&catalogue, topic, number).map(|p| p.log);
+    Ok(request.partitions.iter().map(|number| (*number, log(*number))).collect())
+}
+
+fn ask(context: &NodeContext, log: LogId, request: &ListOffsetsInput) -> Result<Asked, ErrorDetail> {
+    if request.local {
+        let handle = context.replica(log)?;
+        let answer = request.linearizable.then(|| handle.ask_for_end()).transpose()?;
+        return Ok(Asked { handle, answer, readable: request.linearizable });
+    }
+    let (handle, _) = context.leading_replica(log)?;
+    let answer = Some(handle.ask_for_end()?);
+    Ok(Asked { handle, answer, readable: false })
+}
+
+impl Asked {
+    async fn offsets(self, request: &ListOffsetsInput, deadline: Instant) -> Result<PartitionOffsets, ErrorDetail> {
+        let high_watermark = match self.answer {
+            Some(answer) => answer.answer(deadline).await?,
+            None => self.handle.progress().high_watermark,
+        };
+        if self.readable {
+            self.handle.readable(high_watermark, deadline).await?;
+        }
+        let log_start = self.handle.log_start();
+        let at_offset = match request.at {
+            Some(at) => self.handle.find_time(TimeQuery::AtOrAfter(at), high_watermark, deadline).await?,
+            None => None,
+        };
+        Ok(PartitionOffsets {
+            log_start: log_start.0,
+            high_watermark: high_watermark.0,
+            at_offset: at_offset.map(|offset| offset.0),
+            last_records_offset: request.last_records.map(|n| last_records(n, log_start, high_watermark).0),
+            ..PartitionOffsets::default()
+        })
+    }
+}
+
+/// The offset at which the last `count` records below `end` begin. Offsets have no gaps, so they
+/// can be counted.
+fn last_records(count: u64, log_start: Offset, end: Offset) -> Offset {
+    Offset(end.0.saturating_sub(count)).max(log_start)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_last_records_begin_at_the_log_start_at_least() {
+        assert_eq!(last_records(3, Offset(0), Offset(10)), Offset(7));
+        assert_eq!(last_records(30, Offset(0), Offset(10)), Offset(0));
+        assert_eq!(last_records(30, Offset(4), Offset(10)), Offset(4));
+        assert_eq!(last_records(0, Offset(4), Offset(10)), Offset(10));
+    }
+}

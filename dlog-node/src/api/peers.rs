@@ -1,0 +1,167 @@
+//! Answers the calls of other nodes: forwarded catalogue commands, reports, bootstrap and joining.
+
+pub mod incoming;
+
+pub use incoming::PeerConnection;
+
+use crate::api::groups::GroupApi;
+use crate::auth::{Gate, Transport};
+use crate::base::errors::shutting_down;
+use crate::cluster::bootstrap::BootstrapState;
+use crate::cluster::{admission, compare, report, unread};
+use crate::peer::hello::HelloCheck;
+use crate::state::context::NodeContext;
+use dlog_core::error::{ErrorCode, ErrorDetail, Stage};
+use dlog_core::{LogId, NodeId};
+use dlog_protocol::v1;
+use dlog_protocol::wire::Wire;
+use std::sync::{Arc, OnceLock};
+use std::time::Duration;
+
+/// Longest wait for a forwarded command, whatever the caller says.
+const FORWARD_TIMEOUT_MAX: Duration = Duration::from_secs(60);
+
+/// Called with every node that was let in, and where it says that it answers.
+pub type Greeter = Box<dyn Fn(NodeId, &str) + Send + Sync>;
+
+/// The state that the peer service needs once the cluster is formed.
+pub(crate) struct Formed {
+    /// The node.
+    pub context: Arc<NodeContext>,
+    /// Decides which peers are admitted.
+    pub hello: Arc<HelloCheck>,
+    /// Is informed of admitted peers.
+    pub greet: Greeter,
+    /// The consumer groups that this node coordinates.
+    pub groups: GroupApi,
+}
+
+impl Formed {
+    /// The state of a node that belongs to a cluster.
+    pub fn new(context: Arc<NodeContext>, hello: Arc<HelloCheck>, greet: Greeter) -> Formed {
+        let groups = GroupApi::for_peers(Arc::clone(&context));
+        Formed { context, hello, greet, groups }
+    }
+
+    /// The error until the cluster is formed.
+    pub fn not_yet() -> ErrorDetail {
+        let text = "the node is still starting: it waits for others, or recovers what its disk holds";
+        ErrorDetail::rejected(ErrorCode::Unavailable, Stage::Connection, text)
+    }
+}
+
+/// The calls of other nodes. Before the cluster is formed, only those of the bootstrap succeed.
+#[derive(Clone)]
+pub struct PeerApi {
+    bootstrap: Arc<BootstrapState>,
+    formed: Arc<OnceLock<Formed>>,
+    gate: Arc<Gate>,
+}
+
+impl PeerApi {
+    /// Answers bootstrap calls, and everything once `formed` is set.
+    pub(crate) fn new(bootstrap: Arc<BootstrapState>, formed: Arc<OnceLock<Formed>>, gate: Arc<Gate>) -> PeerApi {
+        PeerApi { bootstrap, formed, gate }
+    }
+
+    /// The groups that this node coordinates, for other nodes.
+    ///
+    /// # Errors
+    /// `unavailable` until the cluster is formed.
+    pub fn groups(&self) -> Result<GroupApi, ErrorDetail> {
+        self.formed().map(|formed| formed.groups.clone())
+    }
+
+    pub fn gate(&self) -> &Arc<Gate> {
+        &self.gate
+    }
+
+    /// The node, if it runs and belongs to the caller's cluster.
+    fn context(&self, cluster: &[u8]) -> Result<&Arc<NodeContext>, ErrorDetail> {
+        let context = &self.formed()?.context;
+        if cluster == context.identity.cluster.0 {
+            return Ok(context);
+        }
+        let text = "the call comes from a node of another cluster";
+        Err(ErrorDetail::rejected(ErrorCode::WrongCluster, Stage::Connection, text))
+    }
+
+    fn formed(&self) -> Result<&Formed, ErrorDetail> {
+        self.formed.get().ok_or_else(Formed::not_yet)
+    }
+
+    /// Checks the sender of a command. A node that this one doesn't know yet asks again.
+    fn check_sender(&self, formed: &Formed, transport: &Transport, from: NodeId) -> Result<(), ErrorDetail> {
+        if self.gate.is_open() {
+            return Ok(());
+        }
+        let catalogue = formed.context.catalogue();
+        let founder = || (1..).zip(&formed.context.identity.bootstrap).find(|(number, _)| *number == from.0);
+        let name = catalogue.node(from).map(|info| &info.name).or_else(|| Some(&founder()?.1.name));
+        let unknown = || {
+            ErrorDetail::rejected(ErrorCode::Unavailable, Stage::Service, format!("node {from} is unknown or removed"))
+        };
+        self.gate.admit_node(transport, Some(name.filter(|_| !catalogue.was_removed(from)).ok_or_else(unknown)?))
+    }
+}
+
+/// The calls. Each but the first two fails with `unavailable` until the cluster is formed, and with
+/// `wrong_cluster` for a node of another cluster.
+impl PeerApi {
+    /// Receives a stream of Raft messages until either side ends it. `admitted` is called once the
+    /// peer's certificate is accepted.
+    pub async fn receive(self, stream: Wire, connection: PeerConnection, admitted: impl FnOnce()) {
+        incoming::serve(&self.formed, stream, connection, admitted).await;
+    }
+
+    pub fn bootstrap(&self, request: &v1::BootstrapRequest) -> v1::BootstrapResponse {
+        self.bootstrap.answer(request)
+    }
+
+    /// Adds a new node to the cluster.
+    pub async fn join(&self, transport: &Transport, request: v1::JoinRequest) -> Result<v1::JoinResponse, ErrorDetail> {
+        let context = &self.formed()?.context;
+        self.gate.admit_node(transport, Some(&request.name))?;
+        admission::admit(context, request).await.map_err(|error| context.complete_error(error))
+    }
+
+    /// Proposes another node's command to the metadata group.
+    pub async fn forward(
+        &self,
+        transport: &Transport,
+        request: v1::ForwardRequest,
+    ) -> Result<v1::ForwardResponse, ErrorDetail> {
+        self.check_sender(self.formed()?, transport, NodeId(request.from_node))?;
+        let context = self.context(&request.cluster_id)?;
+        let timeout = Duration::from_millis(u64::from(request.timeout_ms)).min(FORWARD_TIMEOUT_MAX);
+        let (index, outcome) = tokio::time::timeout(timeout, context.group_zero.execute_here(request.command))
+            .await
+            .map_err(|_| {
+                let text = "the metadata group did not commit the command in time";
+                ErrorDetail::unknown(ErrorCode::Timeout, Stage::Replication, text)
+            })?
+            .map_err(|error| context.complete_error(error))?;
+        Ok(v1::ForwardResponse { index: index.0, outcome: outcome.encode().into() })
+    }
+
+    /// Checksums of a log, for the leader that compares its replicas.
+    pub async fn digests(&self, request: v1::DigestsRequest) -> Result<v1::DigestsResponse, ErrorDetail> {
+        let Some(handle) = self.context(&request.cluster_id)?.replicas.get(LogId(request.log)) else {
+            return Ok(v1::DigestsResponse::default());
+        };
+        tokio::task::spawn_blocking(move || compare::answer(&handle, &request)).await.map_err(|_| shutting_down())
+    }
+
+    /// The records after some offsets, for the lag of consumer groups.
+    pub async fn unread(&self, request: v1::UnreadRequest) -> Result<v1::UnreadResponse, ErrorDetail> {
+        Ok(v1::UnreadResponse { places: unread::here(self.context(&request.cluster_id)?, request.places).await })
+    }
+
+    pub fn access_report(&self, request: &v1::AccessReportRequest) -> Result<v1::AccessReportResponse, ErrorDetail> {
+        Ok(self.gate.report(self.context(&request.cluster_id)?.node_id().0, request.with_callers))
+    }
+
+    pub async fn node_report(&self, request: &v1::NodeReportRequest) -> Result<v1::NodeReportResponse, ErrorDetail> {
+        Ok(report::local_report(self.context(&request.cluster_id)?, request).await)
+    }
+}

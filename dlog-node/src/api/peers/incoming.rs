@@ -1,0 +1,217 @@
+//! One incoming stream of Raft messages: its hello is judged, then each message goes to its shard.
+
+use super::Formed;
+use crate::auth::Transport;
+use crate::peer::hello::{Admitted, Refused};
+use crate::peer::{arrivals, removed};
+use crate::shard::heartbeats::{self, Heartbeat};
+use crate::shard::inbox::{FromPeers, Inbox};
+use crate::shard::{convert, shard_of};
+use crate::state::context::NodeContext;
+use dlog_consensus::PeerMessage;
+use dlog_core::error::{ErrorCode, ErrorDetail, Stage};
+use dlog_core::{LogId, NodeId};
+use dlog_protocol::peer_stream::{self, BEAT_INTERVAL, Halves};
+use dlog_protocol::status::to_message;
+use dlog_protocol::v1::{self, PeerBundle, PeerNotice};
+use dlog_protocol::wire::Wire;
+use std::net::IpAddr;
+use std::sync::OnceLock;
+use std::time::Duration;
+use tokio::sync::mpsc;
+use tokio::time::timeout;
+
+/// Notices that may wait for a peer that doesn't read them; more are dropped.
+const NOTICES_QUEUED: usize = 16;
+/// The first bundle must come within this.
+const FIRST_BUNDLE_TIMEOUT: Duration = Duration::from_secs(3);
+
+/// What the listener knows of the other end of a stream.
+pub struct PeerConnection {
+    pub transport: Transport,
+    pub address: Option<IpAddr>,
+}
+
+/// Serves a connection that has sent the preface, until either side ends it.
+pub(crate) async fn serve(formed: &OnceLock<Formed>, stream: Wire, connection: PeerConnection, settle: impl FnOnce()) {
+    let (mut bundles, mut notices) = peer_stream::halves(stream);
+    // A stranger is refused before any of its bytes are kept.
+    let (first, admitted) = match certified(formed, &connection, None) {
+        Err(refused) => (PeerBundle::default(), Err(refused)),
+        Ok(_) => {
+            settle();
+            let Ok(Ok(Some(first))) = timeout(FIRST_BUNDLE_TIMEOUT, bundles.next::<PeerBundle>()).await else { return };
+            let admitted = admitted(formed, &connection, &first);
+            (first, admitted)
+        }
+    };
+    match admitted {
+        Ok((formed, peer)) => tokio::select! {
+            biased;
+            _ = formed.context.gate.node_refused(&connection.transport) => {}
+            () = carry(formed, peer, first, (bundles, notices)) => {}
+        },
+        Err(refused) => {
+            log_refused(formed.get(), &connection, &first, &refused);
+            let Refused { error, start } = refused;
+            // It learns which start is meant, if one is, and that it is no error of the connection.
+            let notice = PeerNotice { error: Some(to_message(&error)), refused: start, ..PeerNotice::default() };
+            if notices.send(&notice).await.is_ok() {
+                notices.finish(bundles).await;
+            }
+        }
+    }
+}
+
+/// A refused node tries again and again. In normal operation only a node that joins, or one that
+/// was removed, is refused.
+fn log_refused(formed: Option<&Formed>, connection: &PeerConnection, first: &PeerBundle, refused: &Refused) {
+    let node = first.hello.as_ref().map(|hello| hello.name.as_str());
+    let error = &refused.error.message;
+    let Some(formed) = formed else { return tracing::debug!(node, error, "a node was refused") };
+    let Some(times) = formed.context.grouped_log.warns(error) else { return };
+    if refused.start.as_ref().is_some_and(|start| start.removed) {
+        tracing::info!(node, error, times, "a removed node was refused");
+    } else {
+        tracing::warn!(
+            node,
+            address = connection.address.map(tracing::field::display),
+            error,
+            times,
+            "a node was refused"
+        );
+    }
+}
+
+/// Checks that this node runs, and that the connection may be a node's, and that of `name`.
+fn certified<'a>(
+    formed: &'a OnceLock<Formed>,
+    connection: &PeerConnection,
+    name: Option<&str>,
+) -> Result<&'a Formed, Refused> {
+    let refused = |error| Refused { error: Box::new(error), start: None };
+    let formed = formed.get().ok_or_else(|| refused(Formed::not_yet()))?;
+    formed.context.gate.admit_node(&connection.transport, name).map_err(refused)?;
+    Ok(formed)
+}
+
+fn admitted<'a>(
+    formed: &'a OnceLock<Formed>,
+    connection: &PeerConnection,
+    first: &PeerBundle,
+) -> Result<(&'a Formed, Admitted), Refused> {
+    let formed = certified(formed, connection, first.hello.as_ref().map(|hello| hello.name.as_str()))?;
+    if let Some(hello) = &first.hello
+        && let Some(known) = formed.context.catalogue().node(NodeId(hello.node_id))
+    {
+        // The certificate must fit the id too, since messages are believed by it.
+        let error = formed.context.gate.admit_node(&connection.transport, Some(&known.name));
+        error.map_err(|error| Refused { error: Box::new(error), start: None })?;
+    }
+    let peer = formed.hello.check(first.hello.as_ref())?;
+    Ok((formed, removed::refuse(&formed.context.catalogue(), peer)?))
+}
+
+async fn carry(formed: &Formed, peer: Admitted, first: PeerBundle, (mut bundles, mut notices): Halves) {
+    let _present = formed.context.presence.enter(peer.node);
+    formed.hello.told(peer, &first.synced);
+    let hello = first.hello.unwrap_or_default();
+    (formed.greet)(peer.node, &hello.peer_address);
+    let welcome = PeerNotice { hello: Some(formed.hello.own(hello.priority())), ..PeerNotice::default() };
+    if notices.send(&welcome).await.is_err() {
+        return;
+    }
+    let inboxes: Vec<Inbox> = formed.context.shards.iter().map(|s| s.inbox.clone()).collect();
+    let (refusals, mut refused) = mpsc::channel(NOTICES_QUEUED);
+    let hear = async {
+        while let Ok(Some(bundle)) = bundles.next::<PeerBundle>().await {
+            // Record how far the peer has synced before acting on messages that depend on it.
+            formed.hello.told(peer, &bundle.synced);
+            if !deliver(&formed.context, peer.node, bundle, &inboxes, &refusals).await {
+                break;
+            }
+        }
+    };
+    let speak = async {
+        loop {
+            let notice = timeout(BEAT_INTERVAL, refused.recv()).await.ok().flatten().unwrap_or_default();
+            if notices.send(&notice).await.is_err() {
+                break;
+            }
+        }
+    };
+    tokio::select! {
+        () = hear => {}
+        () = speak => {}
+        // The peer connects again, and then gets the reason.
+        () = removed::seen(formed.context.catalogue.clone(), peer.node) => {}
+    }
+}
+
+/// Hands a bundle's messages to their shards. `false` once this node goes down.
+async fn deliver(
+    context: &NodeContext,
+    peer: NodeId,
+    bundle: PeerBundle,
+    inboxes: &[Inbox],
+    refusals: &mpsc::Sender<PeerNotice>,
+) -> bool {
+    let own = context.node_id();
+    let refuse = |log, text| refuse(context, peer, log, text, refusals);
+    let mut by_shard: Vec<FromPeers> = inboxes.iter().map(|_| FromPeers::default()).collect();
+    match heartbeats::unpack(peer, own, &bundle) {
+        Ok(heartbeats) => {
+            for heartbeat in heartbeats {
+                let messages = &mut by_shard[shard_of(heartbeat.to(), inboxes.len())];
+                messages.bytes += Heartbeat::WEIGHT;
+                messages.heartbeats.push(heartbeat);
+            }
+        }
+        Err(text) => refuse(None, text),
+    }
+    for arrival in arrivals::unpack(own, &bundle) {
+        by_shard[shard_of(arrival.0, inboxes.len())].arrivals.push(arrival);
+    }
+    for message in bundle.messages {
+        let log = LogId(message.log);
+        match admit(own, peer, message) {
+            Ok(message) => {
+                let messages = &mut by_shard[shard_of(message.to, inboxes.len())];
+                messages.bytes += convert::weight(&message);
+                messages.messages.push(message);
+            }
+            Err(text) => refuse(Some(log), text),
+        }
+    }
+    for (inbox, messages) in inboxes.iter().zip(by_shard) {
+        if messages.bytes > 0 && !inbox.send_peers(messages).await {
+            return false;
+        }
+    }
+    true
+}
+
+/// Tells a peer why something of it was dropped.
+fn refuse(context: &NodeContext, peer: NodeId, log: Option<LogId>, text: String, refusals: &mpsc::Sender<PeerNotice>) {
+    if let Some(times) = context.grouped_log.warns(&text) {
+        let names = &context.replicas.names;
+        let (node, partition) = (names.of_node(peer), log.map(|log| names.of_log(log)));
+        tracing::warn!(node, partition, error = text, times, "a node's message was refused");
+    }
+    let error = ErrorDetail::rejected(ErrorCode::InvalidArgument, Stage::Connection, text);
+    let notice = PeerNotice { error: Some(to_message(&error)), log: log.map(|log| log.0), ..PeerNotice::default() };
+    // A peer that doesn't read its notices doesn't get them.
+    let _ = refusals.try_send(notice);
+}
+
+/// A stream carries messages of its own node's replicas to ours, and nothing else.
+fn admit(own: NodeId, peer: NodeId, message: v1::RaftMessage) -> Result<PeerMessage, String> {
+    let message = convert::from_wire(message)?;
+    if message.from.node() != peer {
+        return Err(format!("replica {} isn't node {peer}'s", message.from));
+    }
+    if message.to.node() != own {
+        return Err(format!("replica {} isn't this node's", message.to));
+    }
+    Ok(message)
+}

@@ -1,0 +1,87 @@
+//! Reads batches from a log for an answer, within the memory for answers.
+
+use crate::shard::replicas::ReplicaHandle;
+use crate::shard::replicas::reads::LogRead;
+use bytes::Bytes;
+use dlog_core::Offset;
+use dlog_core::error::ErrorDetail;
+use dlog_memory::{Memory, Reservation};
+use dlog_storage::BatchRead;
+use std::ops::Range;
+
+/// The batches that are being collected for one answer.
+pub struct Reading<'a> {
+    memory: &'a Memory,
+    reservation: Reservation,
+    /// The bytes of the batches so far.
+    bytes: usize,
+    /// Whether the last read came from memory. The next one then runs on the caller's thread. If it
+    /// needs the disk after all, the following ones run on a thread that may block.
+    pub is_cached: bool,
+}
+
+/// The result of one read.
+#[derive(Debug)]
+pub enum Read {
+    /// There are none if the records are committed, but not written to their segment yet.
+    Batches(BatchRead),
+    /// The next batch has so many bytes, and there is no memory for it now.
+    Lacks(usize),
+    /// The log begins at this later offset.
+    BeforeStart(Offset),
+}
+
+impl<'a> Reading<'a> {
+    pub fn new(memory: &'a Memory, is_cached: bool) -> Reading<'a> {
+        Reading { memory, reservation: memory.answers.reservation(), bytes: 0, is_cached }
+    }
+
+    /// The bytes of the batches so far.
+    pub fn bytes(&self) -> usize {
+        self.bytes
+    }
+
+    /// Reads at least one batch, and at most about `bytes_max` bytes; fewer if memory is short.
+    ///
+    /// # Errors
+    /// If the log can't be read.
+    pub async fn read(
+        &mut self,
+        replica: &ReplicaHandle,
+        range: Range<Offset>,
+        bytes_max: usize,
+    ) -> Result<Read, ErrorDetail> {
+        let _permit = if self.is_cached { None } else { Some(self.memory.reads.acquire().await) };
+        self.reservation.grow_if_spare(self.bytes + bytes_max);
+        let bytes_max = bytes_max.min(self.reservation.bytes() - self.bytes);
+        let read = replica.read_batches(range, bytes_max, self.is_cached).await;
+        let bytes = match &read {
+            Ok(LogRead::Batches(read)) => read.batches.iter().map(Bytes::len).sum(),
+            _ => 0,
+        };
+        if self.reservation.try_resize(self.bytes + bytes).is_err() {
+            self.reservation.shrink_to(self.bytes);
+            return Ok(Read::Lacks(bytes));
+        }
+        self.bytes += bytes;
+        Ok(match read? {
+            LogRead::Batches(read) => {
+                self.is_cached = read.from_cache;
+                Read::Batches(read)
+            }
+            LogRead::BeforeStart(log_start) => Read::BeforeStart(log_start),
+        })
+    }
+
+    /// Waits for the memory that a read lacked, so that it can be repeated. Returns whether the
+    /// memory came before the deadline.
+    pub async fn wait_for(&mut self, bytes: usize) -> bool {
+        self.reservation.resize(self.bytes + bytes).await.is_ok()
+    }
+
+    /// The reservation for the batches that were read.
+    pub fn finish(mut self) -> Reservation {
+        self.reservation.shrink_to(self.bytes);
+        self.reservation
+    }
+}

@@ -1,0 +1,175 @@
+//! [`Gate`]: decides who gets in, and what they may do. The node that is asked judges, by its own
+//! catalogue and certificates.
+//!
+//! A listener learns a connection's [`Transport`]. For a client, [`Gate::log_in`] makes a
+//! [`Caller`] of it, which services ask before each deed. For another node, [`Gate::admit_node`]
+//! checks its certificate. No decision is kept, so a revocation holds from the next request on, and
+//! streams wait for it with [`Gate::until`].
+
+mod caller;
+mod need;
+mod quotas;
+mod refusals;
+mod transport;
+mod updates;
+
+pub use caller::Caller;
+pub use dlog_replication::access::Operation;
+pub use need::Need;
+pub use quotas::Direction;
+pub use transport::Transport;
+
+use crate::base::certificates::Certificates;
+use crate::metrics::Count;
+use dlog_core::error::{ErrorCode, ErrorDetail, Stage};
+use dlog_protocol::tls::TlsClient;
+use dlog_protocol::v1::{AccessReportResponse, TokenUse};
+use dlog_replication::access::Access;
+use quotas::Quotas;
+use refusals::Refusals;
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex, MutexGuard};
+use std::time::Duration;
+use tokio::sync::watch;
+use tokio_util::sync::CancellationToken;
+
+/// Whether callers need a login.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Mode {
+    Open,
+    Closed,
+    /// The node has certificates, and hasn't learned yet whether its cluster is closed. It lets in
+    /// whom a closed one would, and tells others to try again.
+    Unknown,
+}
+
+/// All that a decision depends on, apart from the clock.
+#[derive(Clone, Debug)]
+struct Rules {
+    mode: Mode,
+    access: Arc<Access>,
+    /// Whether the node has applied the registration of this start, and so every revocation from
+    /// before it.
+    is_current: bool,
+    certificates: Option<Arc<Certificates>>,
+    /// Counts the changes of the CAs that the node trusts.
+    ca_changes: u64,
+    /// Cancelled when the cluster is closed.
+    while_open: CancellationToken,
+}
+
+/// The gate of one node. It exists before the node's ports do.
+#[derive(Debug)]
+pub struct Gate {
+    rules: watch::Sender<Rules>,
+    quotas: Mutex<Quotas>,
+    refusals: Mutex<Refusals>,
+    /// The last login with each token that exists, by id.
+    token_uses: Mutex<BTreeMap<String, TokenUse>>,
+    /// Why the folder's present certificates aren't used.
+    certificate_problem: Mutex<Option<String>>,
+    /// Calls of gRPC and connections of Kafka whose login was accepted.
+    pub logins_accepted: Count,
+    /// The same that were refused.
+    pub logins_refused: Count,
+    /// Requests that lacked a right.
+    pub denied: BTreeMap<Operation, Count>,
+}
+
+impl Gate {
+    /// The gate of a node that hasn't read its catalogue yet.
+    pub fn new(certificates: Option<Certificates>) -> Arc<Gate> {
+        let rules = Rules {
+            mode: if certificates.is_some() { Mode::Unknown } else { Mode::Open },
+            access: Arc::default(),
+            is_current: false,
+            certificates: certificates.map(Arc::new),
+            ca_changes: 0,
+            while_open: CancellationToken::new(),
+        };
+        Arc::new(Gate {
+            rules: watch::Sender::new(rules),
+            quotas: Mutex::default(),
+            refusals: Mutex::default(),
+            token_uses: Mutex::default(),
+            certificate_problem: Mutex::default(),
+            logins_accepted: Count::default(),
+            logins_refused: Count::default(),
+            denied: Operation::all().map(|operation| (operation, Count::default())).collect(),
+        })
+    }
+
+    /// Whether callers get in without a login.
+    pub fn is_open(&self) -> bool {
+        self.rules.borrow().mode == Mode::Open
+    }
+
+    /// The certificates that new handshakes use.
+    pub fn certificates(&self) -> Option<Arc<Certificates>> {
+        self.rules.borrow().certificates.clone()
+    }
+
+    /// Why the node keeps its old certificates, if its folder has others.
+    pub fn certificate_problem(&self) -> Option<String> {
+        lock(&self.certificate_problem).clone()
+    }
+
+    /// How this node connects to others now. In an open cluster they may have no certificates yet.
+    pub fn tls_to_peers(&self) -> Option<TlsClient> {
+        let rules = self.rules.borrow();
+        let tls = rules.certificates.as_ref()?.connect.clone().refusing(rules.access.revoked().clone());
+        Some(if rules.mode == Mode::Open { tls.or_plain() } else { tls })
+    }
+
+    /// A token that is cancelled when the cluster is closed; `None` if it is closed already, or
+    /// can't be.
+    pub fn while_open(&self) -> Option<CancellationToken> {
+        let rules = self.rules.borrow();
+        (rules.mode != Mode::Closed && rules.certificates.is_some()).then(|| rules.while_open.child_token())
+    }
+
+    /// Runs `check` now and after each change of the rules, until it fails. If it returns a time,
+    /// it also runs after that time.
+    pub async fn until(&self, check: impl Fn() -> Result<Option<Duration>, ErrorDetail>) -> ErrorDetail {
+        let mut changes = self.rules.subscribe();
+        loop {
+            match check() {
+                Ok(Some(within)) => drop(tokio::time::timeout(within, changes.changed()).await),
+                Ok(None) => drop(changes.changed().await),
+                Err(error) => return error,
+            }
+        }
+    }
+
+    /// Resolves at the first change of the rules after this call.
+    pub fn changed(&self) -> impl Future<Output = ()> + use<> {
+        let mut changes = self.rules.subscribe();
+        async move { drop(changes.changed().await) }
+    }
+
+    /// What this node enforces, and with `with_callers` whom it has seen.
+    pub fn report(&self, node_id: u32, with_callers: bool) -> AccessReportResponse {
+        let Rules { access, certificates, .. } = self.rules.borrow().clone();
+        let fingerprint = certificates.map(|own| own.chain.fingerprint().0.to_vec()).unwrap_or_default().into();
+        let mut report = AccessReportResponse { node_id, version: access.version(), fingerprint, ..Default::default() };
+        if with_callers {
+            report.token_uses = lock(&self.token_uses).clone();
+            report.refusals = lock(&self.refusals).list(&access);
+        }
+        report
+    }
+}
+
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().expect("no holder panics")
+}
+
+fn unauthenticated(text: impl Into<String>) -> ErrorDetail {
+    ErrorDetail::rejected(ErrorCode::Unauthenticated, Stage::Service, text)
+}
+
+/// The error of a node that may not know the newest users and revocations. Clients try again.
+fn not_yet() -> ErrorDetail {
+    let text = "this node has just started, and lets only admins in until a majority of the nodes has answered it";
+    ErrorDetail::rejected(ErrorCode::Unavailable, Stage::Service, text)
+}

@@ -1,0 +1,280 @@
+//! [`Caller`]: who makes a request. Services ask it for each right, and it answers by the gate's
+//! present rules.
+
+use super::refusals::{Kind, Reason};
+use super::transport::Shown;
+use super::{Direction, Gate, Mode, Need, Operation, Rules, Transport, lock, not_yet, unauthenticated};
+use crate::base::clock::wall_clock;
+use dlog_core::error::{ErrorCode, ErrorDetail, Stage};
+use dlog_core::limits::GRANT_NAME_BYTES_MAX;
+use dlog_protocol::tls::Fingerprint;
+use dlog_protocol::token::{NotAToken, Token};
+use dlog_protocol::v1::TokenUse;
+use dlog_replication::access::TokenInfo;
+use std::net::IpAddr;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+/// The longest wait before a stream looks at the wall clock again, which may be set meanwhile.
+const CLOCK_INTERVAL_MS: i64 = 60_000;
+
+/// What a caller has proved.
+#[derive(Clone, Debug)]
+enum Login {
+    None,
+    Admin(Arc<Shown>),
+    /// The token as it was at the login.
+    User(Arc<TokenInfo>),
+    /// Another node, which has judged the request that it passes on.
+    Node,
+}
+
+/// The caller of one call of gRPC, or of one connection of Kafka. Cheap to clone.
+#[derive(Clone, Debug)]
+pub struct Caller {
+    gate: Arc<Gate>,
+    login: Login,
+    is_plain: bool,
+    address: Option<IpAddr>,
+}
+
+impl Gate {
+    /// Finds out who calls. A token wins over a certificate, so that a gateway with an admin's
+    /// login lends it to nobody.
+    ///
+    /// # Errors
+    /// `unauthenticated` for a wrong login, and on a closed cluster for none; `unavailable` while
+    /// this node may not know the newest revocations.
+    pub fn log_in(
+        self: &Arc<Gate>,
+        transport: &Transport,
+        address: Option<IpAddr>,
+        token: Option<Result<Token, NotAToken>>,
+    ) -> Result<Caller, ErrorDetail> {
+        let mut caller = Caller { is_plain: transport.is_plain(), address, ..Caller::stranger(self) };
+        caller.login = match (token, transport) {
+            // A proxy before an open cluster may add a header `authorization` of its own.
+            (Some(Err(NotAToken::Other)), _) if self.certificates().is_none() => Login::None,
+            (Some(Err(why)), _) => return Err(caller.refuse_login(why.to_string())),
+            (Some(Ok(token)), _) => Login::User(caller.find(&token)?),
+            (None, Transport::Certified(shown)) if shown.admin.is_some() => Login::Admin(Arc::clone(shown)),
+            (None, _) => Login::None,
+        };
+        caller.check_login()?;
+        self.logins_accepted.add(u64::from(!caller.is_stranger()));
+        Ok(caller)
+    }
+}
+
+fn invalid_token(id: &str) -> String {
+    format!("token {id} isn't valid (any more): ask for a new one")
+}
+
+impl Caller {
+    /// A caller without a login. On a closed cluster it may do nothing.
+    pub fn stranger(gate: &Arc<Gate>) -> Caller {
+        Caller { gate: Arc::clone(gate), login: Login::None, is_plain: true, address: None }
+    }
+
+    /// A node that [`Gate::admit_node`] has let in. It may do everything.
+    pub fn node(gate: &Arc<Gate>) -> Caller {
+        Caller { login: Login::Node, ..Caller::stranger(gate) }
+    }
+
+    /// The name of the user or admin; empty without a login.
+    pub fn name(&self) -> &str {
+        match &self.login {
+            Login::Admin(shown) => shown.admin.as_deref().unwrap_or_default(),
+            Login::User(token) => &token.user,
+            Login::None | Login::Node => "",
+        }
+    }
+
+    /// What revokes its login: a token's id, or a certificate's fingerprint.
+    pub fn login_id(&self) -> String {
+        match &self.login {
+            Login::User(token) => token.id.clone(),
+            _ => self.fingerprint().map(|fingerprint| fingerprint.to_string()).unwrap_or_default(),
+        }
+    }
+
+    /// The fingerprint of its certificate, if it has logged in with one.
+    pub fn fingerprint(&self) -> Option<Fingerprint> {
+        if let Login::Admin(shown) = &self.login { Some(shown.chain.fingerprint()) } else { None }
+    }
+
+    pub fn address(&self) -> Option<IpAddr> {
+        self.address
+    }
+
+    /// Whether it has no login.
+    pub fn is_stranger(&self) -> bool {
+        matches!(self.login, Login::None)
+    }
+
+    /// Checks a right, and notes a refusal.
+    ///
+    /// # Errors
+    /// `permission_denied`; those of [`Gate::log_in`] if the login has ended.
+    pub fn may(&self, need: Need<'_>) -> Result<(), ErrorDetail> {
+        let rules = self.gate.rules.borrow();
+        self.login_end(&rules)?;
+        if self.is_granted(&rules, need) {
+            return Ok(());
+        }
+        let is_enforced = rules.mode != Mode::Open || need == Need::ADMIN;
+        if self.is_stranger() {
+            let text = "this is for admins, on open clusters too: use --login with an admin's login, as `dlog cert new` writes it";
+            return if is_enforced { Err(self.refuse_login(text.to_owned())) } else { Ok(()) };
+        }
+        let need = Need { name: &need.name[..need.name.floor_char_boundary(GRANT_NAME_BYTES_MAX)], ..need };
+        self.note(Reason::Right(need.operation, need.resource, need.name.to_owned()), is_enforced);
+        if !is_enforced {
+            return Ok(());
+        }
+        self.gate.denied[&need.operation].add(1);
+        Err(ErrorDetail::rejected(ErrorCode::PermissionDenied, Stage::Service, need.refusal(self.name())))
+    }
+
+    /// Whether its login has a right, be the cluster open or closed. Nothing is noted.
+    pub fn has(&self, need: Need<'_>) -> bool {
+        self.is_granted(&self.gate.rules.borrow(), need)
+    }
+
+    /// Whether a list for this caller has this topic.
+    pub fn sees_topic(&self, name: &str) -> bool {
+        self.gate.is_open() || self.has(Need::topic(Operation::Describe, name))
+    }
+
+    /// Whether a list for this caller has this group.
+    pub fn sees_group(&self, name: &str) -> bool {
+        self.gate.is_open() || self.has(Need::group(Operation::Describe, name))
+    }
+
+    /// Waits until the login ends, or loses a right. A stream ends with the error.
+    pub async fn loses(&self, need: Option<Need<'_>>) -> ErrorDetail {
+        let check = || {
+            need.map_or(Ok(()), |need| self.may(need))?;
+            let left_ms = self.login_end(&self.gate.rules.borrow())?.map(|end| end.saturating_sub(wall_clock().0));
+            Ok(left_ms.map(|left| Duration::from_millis(left.clamp(1, CLOCK_INTERVAL_MS).unsigned_abs())))
+        };
+        self.gate.until(check).await
+    }
+
+    /// Counts bytes against the user's quota. Returns how long the user must wait.
+    pub fn charge(&self, direction: Direction, bytes: usize) -> Duration {
+        let Some(rate) = self.quota(direction) else { return Duration::ZERO };
+        lock(&self.gate.quotas).charge((self.name().to_owned(), direction), rate, bytes, Instant::now())
+    }
+
+    /// Counts bytes as [`Caller::charge`] does, and waits. A change of the quota ends the wait.
+    pub async fn throttle(&self, direction: Direction, bytes: usize) {
+        let wait = self.charge(direction, bytes);
+        if !wait.is_zero() {
+            let rate = self.quota(direction);
+            let mut rules = self.gate.rules.subscribe();
+            let changed = async { drop(rules.wait_for(|rules| self.rate(rules, direction) != rate).await) };
+            let _ = tokio::time::timeout(wait, changed).await;
+        }
+    }
+
+    /// The user's quota in bytes a second.
+    pub fn quota(&self, direction: Direction) -> Option<u64> {
+        self.rate(&self.gate.rules.borrow(), direction)
+    }
+
+    fn rate(&self, rules: &Rules, direction: Direction) -> Option<u64> {
+        let Login::User(token) = &self.login else { return None };
+        let quota = rules.access.quota(&token.user);
+        Some(if direction == Direction::Produce { quota.produce } else { quota.consume }).filter(|rate| *rate > 0)
+    }
+
+    /// Checks that the login still holds.
+    ///
+    /// # Errors
+    /// Those of [`Gate::log_in`].
+    pub fn check_login(&self) -> Result<(), ErrorDetail> {
+        self.login_end(&self.gate.rules.borrow()).map(drop)
+    }
+
+    /// Notes a refused login, and makes its error.
+    pub fn refuse_login(&self, text: String) -> ErrorDetail {
+        self.gate.logins_refused.add(1);
+        self.note(Reason::Login(text.clone()), true);
+        unauthenticated(text)
+    }
+
+    /// Only the log says why a token is refused.
+    fn refuse_token(&self, id: &str, why: &str) -> ErrorDetail {
+        ErrorDetail { message: invalid_token(id), ..self.refuse_login(format!("token {id} {why}")) }
+    }
+
+    fn find(&self, token: &Token) -> Result<Arc<TokenInfo>, ErrorDetail> {
+        let (id, rules) = (token.id(), self.gate.rules.borrow());
+        if self.is_plain {
+            return Err(self.refuse_login(format!(
+                "token {id} was sent without TLS, so others may have read it: dlog token revoke {id}"
+            )));
+        }
+        match rules.access.token(id) {
+            known if !rules.is_current && (known.is_none() || rules.mode != Mode::Open) => Err(not_yet()),
+            None => Err(self.refuse_token(id, "is unknown or revoked")),
+            Some(known) if !token.has_hash(&known.hash) => Err(self.refuse_token(id, "has a wrong secret")),
+            Some(known) => {
+                let address = self.address.map(|address| address.to_string()).unwrap_or_default();
+                lock(&self.gate.token_uses).insert(id.to_owned(), TokenUse { at_ms: wall_clock().0, address });
+                Ok(Arc::new(known.clone()))
+            }
+        }
+    }
+
+    /// Checks the login. Returns when it ends by itself, in milliseconds since the epoch.
+    fn login_end(&self, rules: &Rules) -> Result<Option<i64>, ErrorDetail> {
+        match &self.login {
+            Login::Node => Ok(None),
+            Login::None => self.check_stranger(rules).map(|()| None),
+            Login::Admin(shown) => match shown.check(rules) {
+                Ok(()) => Ok(Some(shown.until_ms)),
+                Err(error) => Err(self.refuse_login(error.message)),
+            },
+            Login::User(token) => match rules.access.token(&token.id).filter(|now| now.hash == token.hash) {
+                None => Err(self.refuse_token(&token.id, "is revoked")),
+                Some(now) if now.expires_ms.is_some_and(|end| end <= wall_clock().0) => {
+                    Err(self.refuse_token(&token.id, "has expired"))
+                }
+                Some(now) => Ok(now.expires_ms),
+            },
+        }
+    }
+
+    fn check_stranger(&self, rules: &Rules) -> Result<(), ErrorDetail> {
+        let how = if self.is_plain { "no login, and no TLS" } else { "no login" };
+        match rules.mode {
+            // A node without certificates can't be closed, so no dry run asks for its callers.
+            Mode::Open if rules.certificates.is_none() => {}
+            Mode::Open => self.note(Reason::Login(how.to_owned()), false),
+            Mode::Unknown => return Err(not_yet()),
+            Mode::Closed => {
+                let tls = if self.is_plain { " (this port wants TLS and a login: use --login)" } else { "" };
+                let message = format!(
+                    "this cluster wants a login: set DLOG_LOGIN to a login file{tls}. An admin makes one: dlog user create NAME"
+                );
+                return Err(ErrorDetail { message, ..self.refuse_login(how.to_owned()) });
+            }
+        }
+        Ok(())
+    }
+
+    fn is_granted(&self, rules: &Rules, need: Need<'_>) -> bool {
+        match &self.login {
+            Login::None => false,
+            Login::Admin(_) | Login::Node => true,
+            Login::User(token) => rules.access.allows(&token.user, need.operation, need.resource, need.name),
+        }
+    }
+
+    fn note(&self, reason: Reason, is_real: bool) {
+        let kind = Kind { user: self.name().to_owned(), address: self.address, reason };
+        lock(&self.gate.refusals).note(kind, is_real, wall_clock().0);
+    }
+}

@@ -1,0 +1,120 @@
+//! [`Transport`]: what a connection proves by itself; and the check of other nodes, which need no
+//! more than that.
+
+use super::{Gate, Mode, Rules, not_yet, unauthenticated};
+use crate::base::clock::wall_clock;
+use dlog_core::error::ErrorDetail;
+use dlog_protocol::tls::certificates::{Fields, name_of};
+use dlog_protocol::tls::{ADMIN_NAME, Chain, NODE_NAME};
+use dlog_protocol::wire::Wire;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+
+/// How the other side of a connection has come.
+#[derive(Clone, Debug, Default)]
+pub enum Transport {
+    #[default]
+    Plain,
+    /// Over TLS, without a certificate.
+    Encrypted,
+    /// Over TLS, with a certificate of the cluster's CA.
+    Certified(Arc<Shown>),
+}
+
+/// The certificate of the other side.
+#[derive(Debug)]
+pub struct Shown {
+    pub(super) chain: Chain,
+    /// The admin's name, if it is an admin's.
+    pub(super) admin: Option<String>,
+    is_node: bool,
+    /// Its end, in milliseconds since the epoch.
+    pub(super) until_ms: i64,
+    /// [`Rules::ca_changes`] when it was last verified. The handshake counts for 0.
+    verified_at: AtomicU64,
+}
+
+impl Transport {
+    /// The transport of a connection after its handshake.
+    pub fn of(wire: &Wire) -> Transport {
+        let Some((Ok(fields), chain)) = wire.chain().map(|chain| (Fields::of(&chain), chain)) else {
+            return if matches!(wire, Wire::Plain(_)) { Transport::Plain } else { Transport::Encrypted };
+        };
+        let is_node = chain.is_for(NODE_NAME) && !chain.covers_all_below(NODE_NAME);
+        let name = fields.names.iter().find_map(|name| name.strip_suffix(ADMIN_NAME)?.strip_suffix('.'));
+        let admin = (chain.is_for(ADMIN_NAME) && !chain.covers(NODE_NAME)).then(|| name.unwrap_or("admin").to_owned());
+        let until_ms = fields.until.as_millisecond();
+        Transport::Certified(Arc::new(Shown { chain, admin, is_node, until_ms, verified_at: AtomicU64::new(0) }))
+    }
+
+    /// Whether others can read what is sent.
+    pub fn is_plain(&self) -> bool {
+        matches!(self, Transport::Plain)
+    }
+}
+
+impl Shown {
+    /// Checks what may have changed since the handshake.
+    pub(super) fn check(&self, rules: &Rules) -> Result<(), ErrorDetail> {
+        let refused = |why| Err(unauthenticated(format!("the certificate {} {why}", self.chain.fingerprint())));
+        if self.chain.is_among(rules.access.revoked()) {
+            return refused("is revoked");
+        }
+        if wall_clock().0 >= self.until_ms {
+            return refused("has expired");
+        }
+        if self.verified_at.load(Ordering::Relaxed) != rules.ca_changes {
+            if rules.certificates.as_ref().is_none_or(|own| own.peers.verify(&self.chain).is_err()) {
+                return refused("is from a CA that the cluster doesn't trust any more");
+            }
+            self.verified_at.store(rules.ca_changes, Ordering::Relaxed);
+        }
+        Ok(())
+    }
+}
+
+impl Gate {
+    /// Checks that the other side may act as a node, and as the node `name` if it says a name.
+    ///
+    /// # Errors
+    /// `unauthenticated`; `unavailable` while this node doesn't know whether it needs a
+    /// certificate.
+    pub fn admit_node(&self, transport: &Transport, name: Option<&str>) -> Result<(), ErrorDetail> {
+        let rules = self.rules.borrow();
+        let Transport::Certified(shown) = transport else {
+            return match rules.mode {
+                Mode::Open => Ok(()),
+                Mode::Closed => Err(unauthenticated(
+                    "this is the port for nodes (--peer-listen) of a closed cluster: a node needs --certs, and clients connect to --listen",
+                )),
+                Mode::Unknown => Err(ErrorDetail {
+                    message: "that node starts with --certs, and takes no node without them yet".to_owned(),
+                    ..not_yet()
+                }),
+            };
+        };
+        shown.check(&rules)?;
+        match name {
+            _ if !shown.is_node => Err(unauthenticated(
+                "this is the port for nodes (--peer-listen), and the certificate isn't that of one node; clients connect to --listen",
+            )),
+            Some(name) if !shown.chain.is_for(&name_of(name)) => Err(unauthenticated(format!(
+                "a node says it is {}, its certificate says otherwise",
+                name.escape_debug()
+            ))),
+            _ => Ok(()),
+        }
+    }
+
+    /// Whether a client gets in without a token: as an admin, or because the cluster is open.
+    pub fn needs_no_token(&self, transport: &Transport) -> bool {
+        let rules = self.rules.borrow();
+        rules.mode == Mode::Open
+            || matches!(transport, Transport::Certified(shown) if shown.admin.is_some() && shown.check(&rules).is_ok())
+    }
+
+    /// Waits until a node that was admitted would be refused.
+    pub async fn node_refused(&self, transport: &Transport) -> ErrorDetail {
+        self.until(|| self.admit_node(transport, None).map(|()| None)).await
+    }
+}

@@ -1,0 +1,45 @@
+//! Changes a gate's rules when the catalogue or the node's certificates change.
+
+use super::{Gate, Mode, lock};
+use crate::base::certificates::Certificates;
+use dlog_replication::Catalogue;
+use dlog_storage::Identity;
+use std::sync::Arc;
+
+impl Gate {
+    /// Takes users, grants and revocations from the catalogue of the node with this identity.
+    pub(crate) fn take_catalogue(&self, catalogue: &Catalogue, identity: &Identity) {
+        let own = catalogue.node(identity.node).filter(|info| info.is_registered());
+        let (access, is_current) = (catalogue.access(), own.is_some_and(|info| info.boot >= identity.boot.number));
+        let has_changed = self.rules.send_if_modified(|rules| {
+            let mode = match () {
+                () if access.is_closed() => Mode::Closed,
+                // A new node applies old commands first, from a time when the cluster was open.
+                () if own.is_none() && rules.certificates.is_some() => Mode::Unknown,
+                () => Mode::Open,
+            };
+            if mode == Mode::Closed {
+                std::mem::take(&mut rules.while_open).cancel();
+            }
+            let before = (rules.mode, rules.is_current, rules.access.version());
+            (rules.mode, rules.is_current, rules.access) = (mode, is_current, Arc::clone(access));
+            before != (mode, is_current, access.version())
+        });
+        if has_changed {
+            lock(&self.token_uses).retain(|id, _| access.token(id).is_some());
+            lock(&self.quotas).forget_idle();
+        }
+    }
+
+    /// Stores why the certificates in the folder can't be used. Returns the problem before it.
+    pub(crate) fn note_certificate_problem(&self, problem: Option<String>) -> Option<String> {
+        std::mem::replace(&mut lock(&self.certificate_problem), problem)
+    }
+
+    pub(crate) fn take_certificates(&self, renewed: Certificates) {
+        self.rules.send_modify(|rules| {
+            rules.ca_changes += u64::from(rules.certificates.as_ref().is_some_and(|old| old.ca != renewed.ca));
+            rules.certificates = Some(Arc::new(renewed));
+        });
+    }
+}

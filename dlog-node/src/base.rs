@@ -1,0 +1,14 @@
+//! What every part of a node needs: settings, clocks, errors, files and names for the log.
+
+pub mod certificates;
+pub mod clock;
+pub mod config;
+pub mod errors;
+pub mod fatal;
+pub mod grouped_log;
+pub mod handles;
+pub mod listen_on;
+pub mod names;
+pub mod random;
+pub mod trash;
+pub mod version;

@@ -1,0 +1,124 @@
+//! A node's certificates: the folder of `--certs`.
+
+use anyhow::{Context, bail, ensure};
+use dlog_protocol::tls::certificates;
+use dlog_protocol::tls::certificates::{CA, CERTIFICATE, Fields, KEY, name_of};
+use dlog_protocol::tls::{self, Callers, Chain, NODE_NAME, TlsClient, TlsServer};
+use jiff::Timestamp;
+use sha2::{Digest, Sha256};
+use std::os::unix::fs::MetadataExt;
+use std::path::{Path, PathBuf};
+
+/// A certificate of a CA that browsers know, for other names of the node. It may be missing.
+const WEB_CERTIFICATE: &str = "web.crt";
+/// Its key.
+const WEB_KEY: &str = "web.key";
+
+/// A node's certificate, and the CA that it trusts.
+#[derive(Clone, Debug)]
+pub struct Certificates {
+    /// For clients.
+    pub clients: TlsServer,
+    /// For other nodes.
+    pub peers: TlsServer,
+    /// How it connects to them.
+    pub connect: TlsClient,
+    /// The CA's certificates in PEM form.
+    pub ca: String,
+    /// What the node shows.
+    pub chain: Chain,
+    /// When the node's certificate ends, or its CA if that is sooner.
+    pub until: Timestamp,
+    /// The folder.
+    pub dir: PathBuf,
+    /// The hash of the files, by which a change is noticed.
+    digest: [u8; 32],
+}
+
+impl Certificates {
+    /// Reads the folder of the node with this name.
+    ///
+    /// # Errors
+    /// What is missing, unreadable, past its date or another node's; a key that every user can
+    /// read.
+    pub fn read(dir: &Path, node: &str) -> anyhow::Result<Certificates> {
+        Files::read(dir)?.check(dir, node)
+    }
+
+    /// Reads the folder again; `None` if it hasn't changed.
+    ///
+    /// # Errors
+    /// As [`Certificates::read`].
+    pub fn renewed(&self, node: &str) -> anyhow::Result<Option<Certificates>> {
+        let files = Files::read(&self.dir)?;
+        (files.digest() != self.digest).then(|| files.check(&self.dir, node)).transpose()
+    }
+}
+
+/// The content of a folder.
+struct Files {
+    ca: Vec<u8>,
+    certificate: Vec<u8>,
+    key: Vec<u8>,
+    web: Option<[Vec<u8>; 2]>,
+}
+
+impl Files {
+    fn read(dir: &Path) -> anyhow::Result<Files> {
+        let unreadable = |name: &str| format!("--certs: can't read {}", dir.join(name).display());
+        let read = |name: &str| std::fs::read(dir.join(name)).with_context(|| unreadable(name));
+        let read_key = |name: &str| {
+            let mode = std::fs::metadata(dir.join(name)).with_context(|| unreadable(name))?.mode();
+            ensure!(
+                mode & 0o007 == 0,
+                "--certs: every user of this machine can read {0}: chmod 640 {0} (in Kubernetes, defaultMode: 0440)",
+                dir.join(name).display()
+            );
+            read(name)
+        };
+        let has_web = [WEB_CERTIFICATE, WEB_KEY].iter().any(|name| dir.join(name).exists());
+        let web = if has_web { Some([read(WEB_CERTIFICATE)?, read_key(WEB_KEY)?]) } else { None };
+        Ok(Files { ca: read(CA)?, certificate: read(CERTIFICATE)?, key: read_key(KEY)?, web })
+    }
+
+    fn digest(&self) -> [u8; 32] {
+        let all = [&self.ca, &self.certificate, &self.key].into_iter().chain(self.web.iter().flatten());
+        all.fold(Sha256::new(), Digest::chain_update).finalize().into()
+    }
+
+    fn check(&self, dir: &Path, node: &str) -> anyhow::Result<Certificates> {
+        self.fit_together(dir, node).with_context(|| format!("--certs: {} can't be used", dir.display()))
+    }
+
+    fn fit_together(&self, dir: &Path, node: &str) -> anyhow::Result<Certificates> {
+        let Files { ca, certificate, key, web } = self;
+        let chain = Chain::from_pem(certificate)?;
+        let (Fields { from, until, names }, now) = (Fields::of(&chain)?, Timestamp::now());
+        ensure!(
+            (from..until).contains(&now),
+            "the certificate is valid from {from} to {until}, here it is {now:.0}: compare date -u"
+        );
+        tls::check(ca, certificate, NODE_NAME)?;
+        if !chain.is_for(&name_of(node)) {
+            let other = names.iter().find_map(|name| name.strip_suffix(&name_of(""))).unwrap_or("no node");
+            bail!("it is for {other}, and this node is {node} (--name)");
+        }
+        let peers = TlsServer::new(ca, certificate, key, Callers::Nodes)?;
+        peers.verify(&chain).context("a node shows its certificate as a client too")?;
+        let text = String::from_utf8_lossy(ca).into_owned();
+        let mut clients = TlsServer::new(ca, certificate, key, Callers::Clients)?;
+        if let Some([certificate, key]) = web {
+            clients = clients.with_web(chain.clone(), certificate, key).context("web.crt and web.key")?;
+        }
+        Ok(Certificates {
+            clients,
+            peers,
+            connect: TlsClient::new(ca, Some((certificate, key)))?,
+            until: until.min(certificates::last_end(&text)?),
+            ca: text,
+            chain,
+            dir: dir.to_owned(),
+            digest: self.digest(),
+        })
+    }
+}

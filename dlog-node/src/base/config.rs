@@ -1,0 +1,151 @@
+//! The settings of a node.
+
+use crate::base::certificates::Certificates;
+use crate::base::handles::Handles;
+use crate::base::listen_on::ListenOn;
+use anyhow::{bail, ensure};
+use dlog_core::limits;
+use dlog_core::text::check_name;
+use dlog_protocol::tls::TlsClient;
+use dlog_storage::StallBounds;
+use std::collections::BTreeMap;
+use std::path::PathBuf;
+use std::time::Duration;
+
+/// A node's settings, complete and checked.
+#[derive(Debug, Clone)]
+pub struct NodeConfig {
+    /// Unique in the cluster.
+    pub name: String,
+    /// The root of all files of this node.
+    pub data_dir: PathBuf,
+    /// Clients' listeners, at least one.
+    pub clients: Vec<ClientListener>,
+    /// Peers' listener.
+    pub peer_listen: ListenOn,
+    /// The address for peers.
+    pub peer_advertise: String,
+    /// HTTP for operators; `None` in tests that don't want one.
+    pub ops_listen: Option<ListenOn>,
+    /// Name to peer address; empty: a cluster of one, unless it joins one.
+    pub initial_cluster: BTreeMap<String, String>,
+    /// Peer addresses of nodes whose cluster it joins.
+    pub join: Vec<String>,
+    /// May be empty.
+    pub rack: String,
+    /// May be empty.
+    pub cluster_name: String,
+    /// Only for a new data directory.
+    pub shards: u16,
+    /// Topics come into being on first use, with so many partitions (`dlog dev` alone).
+    pub auto_create_topics: Option<u32>,
+    /// What encrypts connections; `None`: all are plain.
+    pub certificates: Option<Certificates>,
+    /// Listening beyond loopback was asked for.
+    pub insecure: bool,
+    /// A cluster of one takes writes beyond loopback.
+    pub single: bool,
+    /// Bytes that stay free on the disk; `None`: a part of it.
+    pub disk_reserve: Option<u64>,
+    /// How long the disk may take for one operation.
+    pub disk_stall: StallBounds,
+    /// File handles that this node may have: those of the process, or its part of them.
+    pub file_handles: u64,
+}
+
+/// One listener for clients.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ClientListener {
+    /// Where it listens.
+    pub listen: ListenOn,
+    /// The address at which its clients can reach the node.
+    pub advertise: String,
+}
+
+/// Bounds of `--shards`: more than this many journals on one disk only compete for its syncs.
+pub const SHARDS_MAX: u16 = 64;
+/// How long the disk may take where nobody says otherwise: longer than a cloud's disk pauses for,
+/// shorter than people wait.
+pub const DISK_STALL: StallBounds =
+    StallBounds { stuck_after: Duration::from_secs(10), hopeless_after: Duration::from_secs(60) };
+/// The shortest of these bounds: some ticks of the thread that looks.
+const DISK_STALL_MIN: Duration = Duration::from_millis(500);
+
+impl NodeConfig {
+    /// Who gets how many of its file handles.
+    ///
+    /// # Errors
+    /// If they are too few to run a node.
+    pub fn handles(&self) -> anyhow::Result<Handles> {
+        Handles::of(self.file_handles, self.shards)
+    }
+
+    /// Refuses what can't work, by name.
+    ///
+    /// # Errors
+    /// The setting, its value and the allowed range.
+    pub fn validate(&self) -> anyhow::Result<()> {
+        check_name("--name", &self.name).map_err(anyhow::Error::msg)?;
+        for (flag, value) in [("--rack", &self.rack), ("--cluster-name", &self.cluster_name)] {
+            if !value.is_empty() {
+                check_name(flag, value).map_err(anyhow::Error::msg)?;
+            }
+        }
+        ensure!(
+            (1..=SHARDS_MAX).contains(&self.shards),
+            "--shards is {}; it must lie between 1 and {SHARDS_MAX}",
+            self.shards
+        );
+        let StallBounds { stuck_after, hopeless_after } = self.disk_stall;
+        ensure!(
+            stuck_after >= DISK_STALL_MIN && stuck_after <= hopeless_after,
+            "--disk-stuck-after is {stuck_after:?} and --disk-exit-after {hopeless_after:?}; \
+             the first must be at least {DISK_STALL_MIN:?}, and at most the second"
+        );
+        let clients = self.clients.iter().map(|client| &client.listen);
+        let listeners: Vec<&ListenOn> = clients.chain([&self.peer_listen]).chain(&self.ops_listen).collect();
+        for (i, a) in listeners.iter().enumerate() {
+            let others = || listeners[i + 1..].iter().flat_map(|b| b.addresses());
+            if let Some(shared) = a.addresses().iter().find(|a| a.port() != 0 && others().any(|b| *a == b)) {
+                bail!("two listeners share the address {shared}: give each its own port");
+            }
+        }
+        if !self.insecure
+            && self.certificates.is_none()
+            && let Some(open) = listeners.iter().find_map(|listener| listener.beyond_loopback())
+        {
+            bail!(
+                "{open} can be reached from other machines, and whoever reaches it may do everything: \
+                 listen on 127.0.0.1, give --certs (`dlog cert new`), or say --insecure if the network itself is trusted"
+            );
+        }
+        if !self.initial_cluster.is_empty() {
+            ensure!(
+                self.join.is_empty(),
+                "--initial-cluster forms a new cluster and --join joins one that exists: give only one of them"
+            );
+            ensure!(
+                self.initial_cluster.contains_key(&self.name),
+                "--initial-cluster doesn't list this node ({}): the list names every first node, this one included",
+                self.name
+            );
+            ensure!(
+                self.initial_cluster.len() <= limits::INITIAL_CLUSTER_NODES_MAX,
+                "--initial-cluster lists {} nodes; at most {} can form a cluster at once",
+                self.initial_cluster.len(),
+                limits::INITIAL_CLUSTER_NODES_MAX
+            );
+        }
+        Ok(())
+    }
+
+    /// How connections to other nodes are encrypted; `None`: they are plain.
+    pub fn tls_to_peers(&self) -> Option<TlsClient> {
+        self.certificates.as_ref().map(|certificates| certificates.connect.clone())
+    }
+
+    /// Whether any client listener can be reached from another machine.
+    pub fn beyond_loopback(&self) -> bool {
+        self.clients.iter().any(|client| client.listen.beyond_loopback().is_some())
+    }
+}

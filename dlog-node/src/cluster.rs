@@ -1,0 +1,35 @@
+//! The tasks that keep a node in its cluster and the cluster in order, and the reports of all nodes
+//! that they work from.
+
+pub mod admission;
+pub mod audit;
+pub mod auth_rules;
+pub mod bootstrap;
+pub mod clocks;
+pub mod compare;
+pub mod confirmations;
+pub mod joining;
+pub mod lag;
+pub mod leaders;
+pub mod leadership;
+pub mod planner;
+pub mod reach;
+pub mod readiness;
+pub mod reconciler;
+pub mod registration;
+pub mod report;
+pub mod sampling;
+pub mod snapshots;
+pub mod troubles;
+pub mod unread;
+pub mod upgrade;
+pub mod voters;
+
+use crate::state::context::NodeContext;
+use dlog_consensus::Role;
+use dlog_core::LogId;
+
+/// Does this node lead group 0?
+fn leads_here(context: &NodeContext) -> bool {
+    context.replicas.get(LogId::GROUP_ZERO).is_some_and(|handle| handle.progress().role == Role::Leader)
+}

@@ -1,0 +1,82 @@
+//! Letting new nodes in (`--join`): the node that is asked first tries the newcomer's address, then
+//! has the catalogue take it.
+
+use super::registration::command;
+use crate::auth::Caller;
+use crate::cluster::{audit, bootstrap};
+use crate::peer::pool::{chain, endpoint};
+use crate::state::context::NodeContext;
+use crate::state::group_zero::check_level;
+use dlog_core::error::{ErrorCode, ErrorDetail, Stage};
+use dlog_protocol::tls;
+use dlog_protocol::v1::peer_client::PeerClient;
+use dlog_protocol::v1::{BootstrapRequest, JoinRequest, JoinResponse};
+use dlog_replication::{AdmitNode, Command, CommandBody, CommandOutcome};
+use std::time::Duration;
+
+/// The newcomer waits for its answer and has nothing else to do.
+const TRY_ADDRESS_TIMEOUT: Duration = Duration::from_secs(2);
+/// How long the catalogue may take: an election, and some.
+const COMMAND_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// Admits a node. One that is a member already gets its id again.
+///
+/// # Errors
+/// Retryable: it can't be reached, an upgrade is under way, or the catalogue takes no command just
+/// now. For good: the catalogue's refusal.
+pub async fn admit(context: &NodeContext, request: JoinRequest) -> Result<JoinResponse, ErrorDetail> {
+    let catalogue = context.catalogue();
+    if request.level < catalogue.level() {
+        let text = format!(
+            "the cluster's nodes understand level {} of the catalogue, this one's version only level {}: start it with their version",
+            catalogue.level(),
+            request.level
+        );
+        return Err(ErrorDetail::rejected(ErrorCode::Unsupported, Stage::Bootstrap, text));
+    }
+    try_address(context, &request).await?;
+    let JoinRequest { name, directory_id, peer_address, .. } = request;
+    let pending = name.clone();
+    let admit = CommandBody::AdmitNode(AdmitNode { name, directory: directory_id.into(), peer_address });
+    // It asks again, until the upgrade is finished.
+    check_level(&catalogue, &admit).map_err(|error| unavailable(error.message))?;
+    let audit = audit::entry(context, &Caller::node(&context.gate), &audit::describe(&catalogue, &admit));
+    let outcome = context.group_zero.execute(&Command { audit, ..command(admit) }, COMMAND_TIMEOUT).await?;
+    match outcome {
+        CommandOutcome::NodeRegistered { node } => {
+            tracing::info!(node = pending, "a node is let into the cluster");
+            Ok(JoinResponse { founders: Some(bootstrap::to_wire(&context.identity)), node_id: node.0 })
+        }
+        CommandOutcome::Rejected(why) => Err(ErrorDetail::rejected(why.code.error_code(), Stage::Apply, why.message)),
+        other => {
+            let text = format!("the metadata group answered a node that wants to join with {other:?}");
+            Err(ErrorDetail::unknown(ErrorCode::Internal, Stage::Apply, text))
+        }
+    }
+}
+
+fn unavailable(text: String) -> ErrorDetail {
+    ErrorDetail::rejected(ErrorCode::Unavailable, Stage::Bootstrap, text)
+}
+
+/// A node that can't be reached from here must not become a member.
+async fn try_address(context: &NodeContext, request: &JoinRequest) -> Result<(), ErrorDetail> {
+    let (address, asked) = (&request.peer_address, &context.config.name);
+    let call = async {
+        let tls = context.gate.tls_to_peers();
+        let channel = tls::connect(&endpoint(address)?, tls.as_ref()).await.map_err(|error| chain(&error))?;
+        let answer = PeerClient::new(channel).bootstrap(BootstrapRequest::default()).await;
+        answer.map(tonic::Response::into_inner).map_err(|status| status.message().to_string())
+    };
+    let tried = tokio::time::timeout(TRY_ADDRESS_TIMEOUT, call).await.unwrap_or_else(|_| Err("no answer".to_string()));
+    match tried {
+        Ok(answer) if answer.directory_id == request.directory_id => Ok(()),
+        Ok(answer) => Err(unavailable(format!(
+            "at {address}, {asked} finds node {} instead of this one: give --peer-advertise an address of its own",
+            answer.name
+        ))),
+        Err(why) => Err(unavailable(format!(
+            "{asked} can't reach this node at {address}: {why}; is --peer-advertise right, and the port open?"
+        ))),
+    }
+}

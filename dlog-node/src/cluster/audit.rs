@@ -1,0 +1,127 @@
+//! Says who changes what: in the command, for `dlog audit`, and in this node's log.
+
+use crate::auth::Caller;
+use crate::base::clock::wall_clock;
+use crate::state::context::NodeContext;
+use dlog_core::error::{ErrorDetail, Outcome};
+use dlog_core::limits::AUDIT_TEXT_BYTES_MAX;
+use dlog_core::{NodeId, TopicId};
+use dlog_protocol::tls::Fingerprint;
+use dlog_replication::access::ChangeAccess;
+use dlog_replication::catalogue::AuditEntry;
+use dlog_replication::level::LEVEL_OF_ACCESS;
+use dlog_replication::{Catalogue, CommandBody, NodeState, TopicSettings};
+
+/// The entry that a command carries; `None` while older nodes wouldn't keep it.
+pub fn entry(context: &NodeContext, caller: &Caller, what: &str) -> Option<AuditEntry> {
+    let (kept, rest) = what.split_at(what.floor_char_boundary(AUDIT_TEXT_BYTES_MAX));
+    (context.catalogue().level() >= LEVEL_OF_ACCESS).then(|| AuditEntry {
+        user: caller.name().to_owned(),
+        login: caller.login_id(),
+        at_ms: wall_clock().0,
+        node: context.config.name.clone(),
+        what: format!("{kept}{}", if rest.is_empty() { "" } else { " …" }),
+    })
+}
+
+/// The line in the log for one change. It is written when this is dropped, so a caller can't avoid
+/// it by hanging up.
+pub struct Line {
+    caller: Caller,
+    what: String,
+    /// `None` while that isn't known.
+    is_applied: Option<bool>,
+}
+
+impl Line {
+    pub fn begin(caller: &Caller, what: String) -> Line {
+        Line { caller: caller.clone(), what, is_applied: None }
+    }
+
+    pub fn answered(&mut self, is_applied: bool) {
+        self.is_applied = Some(is_applied);
+    }
+
+    pub fn failed(&mut self, error: &ErrorDetail) {
+        self.is_applied = (error.outcome == Outcome::Rejected).then_some(false);
+    }
+}
+
+impl Drop for Line {
+    fn drop(&mut self) {
+        let Line { caller, what, is_applied } = &*self;
+        let (user, login) = (!caller.is_stranger()).then(|| (caller.name(), caller.login_id())).unzip();
+        let address = caller.address().map(tracing::field::display);
+        match is_applied {
+            Some(true) => tracing::info!(what, user, login, address, "a change was made"),
+            None => tracing::info!(what, user, login, address, "a change may have been made"),
+            Some(false) => {}
+        }
+    }
+}
+
+/// A client's command in words.
+pub fn describe(catalogue: &Catalogue, body: &CommandBody) -> String {
+    let topic = |id| catalogue.topic(TopicId(id)).map_or_else(|| id.to_string(), |info| info.name.to_string());
+    let node = |id: &u32| catalogue.node_name(NodeId(*id));
+    match body {
+        CommandBody::CreateTopic(create) => {
+            format!("create topic {}{}", create.name, settings(create.settings.as_ref()))
+        }
+        CommandBody::DeleteTopic(delete) => format!("delete topic {}", delete.name),
+        CommandBody::AlterTopic(alter) => {
+            let defaults: String = alter.defaults.iter().map(|key| format!(" {key}=(default)")).collect();
+            format!("alter topic {}{}{defaults}", alter.name, settings(alter.settings.as_ref()))
+        }
+        CommandBody::AddPartitions(add) => format!("alter topic {} to {} partitions", add.name, add.partitions),
+        CommandBody::PreferLeader(prefer) => {
+            format!("let {} lead {}/{}", node(&prefer.node), topic(prefer.topic), prefer.partition)
+        }
+        CommandBody::SetReplicas(set) => {
+            let nodes = Vec::from_iter(set.nodes.iter().map(node)).join(",");
+            format!("move {}/{} to {nodes}", topic(set.topic), set.partition)
+        }
+        CommandBody::SetNodeState(set) => {
+            format!(
+                "set node {} to {}",
+                node(&set.node),
+                NodeState::from_number(set.state).map_or("?", NodeState::name)
+            )
+        }
+        CommandBody::AdmitNode(admit) => format!("admit node {} at {}", admit.name, admit.peer_address),
+        CommandBody::CreateCoordinators(_) => "create the coordinators of consumer groups".to_owned(),
+        CommandBody::RaiseLevel(raise) => format!("finish the upgrade to level {}", raise.level),
+        CommandBody::ChangeAccess(change) => access(change),
+        other => format!("{other:?}"),
+    }
+}
+
+fn settings(settings: Option<&TopicSettings>) -> String {
+    let set = settings.into_iter().flat_map(|all| all.effective().into_iter().filter(|(key, _)| all.is_set(key)));
+    set.map(|(key, value)| format!(" {key}={value}")).collect()
+}
+
+fn access(change: &ChangeAccess) -> String {
+    let mut parts: Vec<String> = Vec::new();
+    parts.extend(change.closed.map(|closed| if closed { "close the cluster" } else { "open the cluster" }.to_owned()));
+    parts.extend(change.delete_users.iter().map(|name| format!("delete user {name}")));
+    parts.extend(change.create_users.iter().map(|name| format!("create user {name}")));
+    for set in &change.set_quotas {
+        for (direction, rate) in [("produce", set.produce), ("consume", set.consume)] {
+            parts.extend(rate.map(|rate| match rate {
+                0 => format!("remove the {direction} quota of {}", set.user),
+                _ => format!("let {} {direction} {rate} bytes a second", set.user),
+            }));
+        }
+    }
+    parts.extend(change.revoke_grants.iter().map(|grant| format!("revoke {grant} from {}", grant.user)));
+    parts.extend(change.create_grants.iter().map(|grant| format!("grant {grant} to {}", grant.user)));
+    parts.extend(change.end_tokens.iter().map(|end| match end.at_ms {
+        Some(at_ms) => format!("revoke token {} as of {}", end.id, crate::base::clock::show_time(at_ms)),
+        None => format!("revoke token {}", end.id),
+    }));
+    parts.extend(change.create_tokens.iter().map(|token| format!("create token {} for {}", token.id, token.user)));
+    let fingerprints = change.revoke_certificates.iter().filter_map(|bytes| bytes[..].try_into().ok().map(Fingerprint));
+    parts.extend(fingerprints.map(|fingerprint| format!("revoke certificate {fingerprint}")));
+    parts.join("; ")
+}

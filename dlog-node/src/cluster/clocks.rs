@@ -1,0 +1,95 @@
+//! Compares this node's wall clock with those of the other nodes.
+
+use crate::base::clock::agreement::Verdict;
+use crate::base::clock::wall_clock;
+use crate::cluster::report::gather;
+use crate::state::context::NodeContext;
+use dlog_core::TimestampMs;
+use dlog_protocol::v1::NodeReportRequest;
+use std::sync::Arc;
+use std::time::Duration;
+
+/// The greatest difference between clocks that count as the same, in milliseconds. Time
+/// synchronization keeps clocks within some milliseconds, and records are usually kept for much
+/// longer than a minute.
+const SAME_MS: u64 = 60_000;
+/// Time between two comparisons while the clocks agree. No clock drifts noticeably in that time.
+const COMPARE_EVERY: Duration = Duration::from_secs(30);
+/// Time between two comparisons while the clocks don't agree. Other nodes may still be starting, or
+/// an operator may be correcting a clock. A comparison costs only one small call to each node.
+const COMPARE_AGAIN: Duration = Duration::from_secs(1);
+
+/// Compares this node's wall clock with the others' until the node stops.
+pub async fn compare(context: Arc<NodeContext>) {
+    let request = NodeReportRequest { totals_only: true, ..NodeReportRequest::default() };
+    while !context.is_stopping() {
+        let asked = wall_clock();
+        let reports = gather(&context, &request).await;
+        let answered = wall_clock();
+        let (own, catalogue) = (context.node_id(), context.catalogue());
+        let counts = |node| node != own && catalogue.node(node).is_some_and(|info| !info.is_awaited);
+        let others: Vec<Option<TimestampMs>> = reports
+            .into_iter()
+            .filter(|(node, _)| counts(*node))
+            .map(|(_, report)| report.and_then(|report| report.wall_clock_ms).map(TimestampMs))
+            .collect();
+        let verdict = judge((asked, answered), &others);
+        let before = context.clock_agreement.note(verdict);
+        if let (Verdict::Differs(by_ms), Verdict::Unknown | Verdict::Agrees) = (verdict, before) {
+            tracing::warn!(
+                by_ms,
+                "the wall clocks of this node and of others differ: nothing is dropped by age here until they agree; \
+                 check the clocks"
+            );
+        }
+        if let (Verdict::Agrees, Verdict::Differs(_)) = (verdict, before) {
+            tracing::info!("the wall clocks of this node and of others agree again");
+        }
+        tokio::time::sleep(if verdict == Verdict::Agrees { COMPARE_EVERY } else { COMPARE_AGAIN }).await;
+    }
+}
+
+/// Judges this node's clock, which showed `asked` before the requests to the other nodes and
+/// `answered` after them. `others` has the clock of each other node in between, or `None` if a node
+/// didn't answer.
+fn judge((asked, answered): (TimestampMs, TimestampMs), others: &[Option<TimestampMs>]) -> Verdict {
+    let away = |other: &TimestampMs| match *other {
+        early if early < asked => early.0.abs_diff(asked.0),
+        late if late > answered => late.0.abs_diff(answered.0),
+        _ => 0,
+    };
+    let distances: Vec<u64> = others.iter().flatten().map(away).collect();
+    let same = 1 + distances.iter().filter(|ms| **ms <= SAME_MS).count();
+    let greatest = distances.into_iter().max().unwrap_or(0);
+    match 2 * same > others.len() + 1 {
+        true => Verdict::Agrees,
+        false if greatest > SAME_MS => Verdict::Differs(greatest),
+        false => Verdict::Unknown,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const NOW: i64 = 1_800_000_000_000;
+    const YEARS: i64 = 10 * 365 * 86_400_000;
+
+    fn judged(others: &[Option<i64>]) -> Verdict {
+        let others: Vec<_> = others.iter().map(|away| away.map(|ms| TimestampMs(NOW + ms))).collect();
+        judge((TimestampMs(NOW), TimestampMs(NOW + 500)), &others)
+    }
+
+    #[test]
+    fn a_majority_must_have_the_same_time() {
+        assert_eq!(judged(&[]), Verdict::Agrees, "a cluster of one has nobody to ask");
+        assert_eq!(judged(&[Some(0), Some(200)]), Verdict::Agrees);
+        assert_eq!(judged(&[Some(-60_000), None]), Verdict::Agrees, "two of three");
+        assert_eq!(judged(&[Some(60_500), Some(YEARS)]), Verdict::Agrees, "another one's clock is wrong");
+        assert_eq!(judged(&[Some(-YEARS), Some(-YEARS)]), Verdict::Differs(YEARS.unsigned_abs()), "it is ours");
+        assert_eq!(judged(&[Some(60_501), None]), Verdict::Differs(60_001), "one of the two is wrong");
+        assert_eq!(judged(&[None, None]), Verdict::Unknown);
+        assert_eq!(judged(&[Some(0), None, None, None]), Verdict::Unknown, "two of five");
+        assert_eq!(judged(&[Some(0), None, None, Some(0)]), Verdict::Agrees);
+    }
+}

@@ -1,0 +1,141 @@
+//! The lag of consumer groups: how many records they have yet to read. Once a group has committed
+//! an offset in a topic, all partitions of that topic count.
+
+use super::unread::{self, Place};
+use crate::state::context::NodeContext;
+use crate::state::groups::{TopicLag, log_of};
+use dlog_core::limits::COORDINATORS;
+use dlog_core::{Offset, PartitionIndex, TopicId};
+use dlog_groups::positions;
+use dlog_groups::request::{Partition, Position};
+use dlog_protocol::v1::UnreadRecords;
+use dlog_replication::Catalogue;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::Duration;
+
+/// How often the lag is measured for `/metrics` and the cluster's health.
+const MEASURE_EVERY: Duration = Duration::from_secs(10);
+
+impl TopicLag {
+    /// Adds a partition that the group has read up to `offset`, or hasn't begun.
+    fn add(&mut self, offset: Option<Offset>, found: Option<&UnreadRecords>) {
+        let Some(found) = found else {
+            self.is_partial = true;
+            return;
+        };
+        let offset = offset.map_or(found.log_start, |offset| offset.0);
+        self.records += found.high_watermark.saturating_sub(offset.max(found.log_start));
+        self.lost += found.log_start.saturating_sub(offset);
+        self.since_ms = match (self.since_ms, found.since_ms) {
+            (Some(known), Some(new)) => Some(known.min(new)),
+            (known, new) => known.or(new),
+        };
+    }
+}
+
+/// The committed offsets of each group in each topic.
+type Committed = BTreeMap<(String, TopicId), BTreeMap<PartitionIndex, Offset>>;
+
+/// Measures the lag of all groups that this node coordinates, by group and topic.
+/// [`Groups::lags`](crate::state::groups::Groups::lags) returns the result until the next measurement.
+pub async fn measure(context: &Arc<NodeContext>) -> Arc<Vec<TopicLag>> {
+    let led = (0..COORDINATORS).filter_map(|number| context.leading_replica(log_of(number)).ok());
+    let states: Vec<_> = led.map(|(handle, _)| context.groups.states.of(handle.replica)).collect();
+    let read = move || committed(states.iter().flat_map(|state| positions::of_all_groups(&**state)));
+    let known = tokio::task::spawn_blocking(read).await.unwrap_or_default();
+    let catalogue = context.catalogue();
+    let found = unread::find(context, places(&catalogue, &known)).await;
+    // This takes a step for each group and each partition of its topics.
+    let lags = tokio::task::spawn_blocking(move || sum(&catalogue, known, &found));
+    let lags = Arc::new(lags.await.unwrap_or_default());
+    *context.groups.lags.lock().expect("no holder panics") = Arc::clone(&lags);
+    lags
+}
+
+fn committed(positions: impl Iterator<Item = (String, Partition, Position)>) -> Committed {
+    let mut committed = Committed::new();
+    for (group, (topic, index), position) in positions {
+        if let Some(offset) = position.next_offset() {
+            committed.entry((group, topic)).or_default().insert(index, offset);
+        }
+    }
+    committed
+}
+
+/// The places whose unread records [`sum`] needs. A partition that a group hasn't begun is unread
+/// from offset 0.
+fn places(catalogue: &Catalogue, committed: &Committed) -> BTreeSet<Place> {
+    let (mut places, mut with_unstarted) = (BTreeSet::new(), BTreeSet::new());
+    for ((_, topic), offsets) in committed {
+        let place =
+            |(index, offset): (&PartitionIndex, &Offset)| Some((catalogue.partition(*topic, *index)?.log, *offset));
+        places.extend(offsets.iter().filter_map(place));
+        if catalogue.partitions_of(*topic).any(|info| !offsets.contains_key(&info.index)) {
+            with_unstarted.insert(*topic);
+        }
+    }
+    let partitions = with_unstarted.into_iter().flat_map(|topic| catalogue.partitions_of(topic));
+    places.extend(partitions.map(|info| (info.log, Offset::ZERO)));
+    places
+}
+
+/// Deleted topics are skipped. Their positions expire soon.
+fn sum(catalogue: &Catalogue, committed: Committed, found: &BTreeMap<Place, UnreadRecords>) -> Vec<TopicLag> {
+    let mut lags = Vec::new();
+    for ((group, topic), offsets) in committed {
+        let Some(info) = catalogue.topic(topic) else { continue };
+        let mut lag = TopicLag { group, topic: info.name.to_string(), ..TopicLag::default() };
+        for partition in catalogue.partitions_of(topic) {
+            let offset = offsets.get(&partition.index).copied();
+            lag.add(offset, found.get(&(partition.log, offset.unwrap_or(Offset::ZERO))));
+        }
+        lags.push(lag);
+    }
+    lags
+}
+
+/// Measures the lag regularly, for as long as the node runs.
+pub async fn keep_measuring(context: Arc<NodeContext>) {
+    loop {
+        tokio::time::sleep(MEASURE_EVERY).await;
+        measure(&context).await;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn what_was_deleted_unread_is_lost_and_no_lag() {
+        let found = |log_start, high_watermark, since_ms| UnreadRecords {
+            place: None,
+            log_start,
+            high_watermark,
+            since_ms: Some(since_ms),
+        };
+        let mut lag = TopicLag::default();
+        lag.add(Some(Offset(5)), Some(&found(0, 9, 70)));
+        lag.add(Some(Offset(5)), Some(&found(8, 10, 60)));
+        assert_eq!((lag.records, lag.lost, lag.since_ms, lag.is_partial), (6, 3, Some(60), false));
+        lag.add(Some(Offset(12)), Some(&found(0, 10, 80)));
+        lag.add(Some(Offset(0)), None);
+        assert_eq!((lag.records, lag.lost, lag.is_partial), (6, 3, true), "a place beyond the end is no lag");
+    }
+
+    #[test]
+    fn partitions_without_an_offset_count_from_their_log_start() {
+        let catalogue = crate::testing::catalogue();
+        let topic = catalogue.topic_by_name("a").expect("two partitions").topic;
+        let at = |group: &str, index, offset| {
+            (group.to_owned(), (topic, PartitionIndex(index)), Position { offset, ..Position::default() })
+        };
+        let known = committed([at("early", 0, 8), at("half", 0, 8), at("half", 1, -1), at("reset", 0, -1)].into_iter());
+        let unread = UnreadRecords { place: None, log_start: 3, high_watermark: 10, since_ms: None };
+        let found = places(&catalogue, &known).into_iter().map(|place| (place, unread)).collect();
+        let lag =
+            |group: &str| TopicLag { group: group.into(), topic: "a".into(), records: 2 + 7, ..TopicLag::default() };
+        assert_eq!(sum(&catalogue, known, &found), [lag("early"), lag("half")]);
+    }
+}

@@ -1,0 +1,147 @@
+//! Moves replicas and leaderships according to the nodes' states and their load. If this node leads
+//! group 0, it asks all others for their state and carries out the planner's next steps.
+
+use super::leads_here;
+use super::registration::command;
+use crate::cluster::report;
+use crate::state::context::NodeContext;
+use crate::state::group_zero::check_level;
+use crate::state::view::ClusterView;
+use dlog_core::{NodeId, PartitionIndex, TopicId};
+use dlog_protocol::v1::NodeReportRequest;
+use dlog_replication::planner::{self, Seen};
+use dlog_replication::{Catalogue, CommandBody, CommandOutcome};
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+use tokio::time::MissedTickBehavior;
+
+/// How often the node checks even if the catalogue hasn't changed, since nodes come and go without
+/// a change there.
+const CHECK_INTERVAL: Duration = Duration::from_secs(5);
+/// Pause after a change. Changes often come together, and each check asks every node.
+const SETTLE: Duration = Duration::from_millis(200);
+/// A node that has been silent for this time no longer gets the replicas that are moving to it. A
+/// restart takes less.
+const AWAY_AFTER: Duration = Duration::from_secs(60);
+/// How long a step is tried. The next check tries again.
+const TIMEOUT: Duration = Duration::from_secs(5);
+const _: () = assert!(CHECK_INTERVAL.as_secs() * 5 < AWAY_AFTER.as_secs());
+
+/// Runs until the node stops.
+pub async fn keep_placed(context: Arc<NodeContext>) {
+    let mut changes = context.catalogue.clone();
+    let mut looks = tokio::time::interval(CHECK_INTERVAL);
+    looks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    let mut silences = Silences::default();
+    while !context.is_stopping() {
+        tokio::select! {
+            _ = looks.tick() => {}
+            changed = changes.changed() => {
+                if changed.is_err() {
+                    return;
+                }
+                tokio::time::sleep(SETTLE).await;
+            }
+        }
+        let catalogue = Arc::clone(&changes.borrow_and_update());
+        if !leads_here(&context) {
+            silences = Silences::default();
+            continue;
+        }
+        if is_settled(&catalogue) {
+            continue;
+        }
+        let reports = report::gather(&context, &NodeReportRequest::default()).await;
+        let view = ClusterView::new(reports, &catalogue);
+        let away = silences.look(&catalogue, &view.alive(), Instant::now());
+        let steps = planner::next_steps(&catalogue, &view.seen(away));
+        // During an upgrade the placement rests.
+        for step in steps.into_iter().filter(|step| check_level(&catalogue, step).is_ok()) {
+            take(&context, step).await;
+        }
+    }
+}
+
+/// Would nothing be done even if all nodes and partitions were well? Then nobody need be asked.
+fn is_settled(catalogue: &Catalogue) -> bool {
+    let is_idle = catalogue.partitions().all(|partition| partition.is_confirmed());
+    is_idle && planner::next_steps(catalogue, &Seen::well(catalogue)).is_empty()
+}
+
+async fn take(context: &NodeContext, step: CommandBody) {
+    tracing::debug!(?step, "the placement changes");
+    let names = &context.replicas.names;
+    match &step {
+        CommandBody::Rearrange(step) => {
+            let (topic, index) = (TopicId(step.topic), PartitionIndex(step.partition));
+            if let Some(partition) = context.catalogue().partition(topic, index) {
+                context
+                    .grouped_log
+                    .note("partitions get replicas on other nodes, or another leader", names.of_log(partition.log));
+            }
+        }
+        CommandBody::SetNodeState(step) => {
+            tracing::info!(node = names.of_node(NodeId(step.node)), "a node has handed everything over: it is let go");
+        }
+        _ => {}
+    }
+    match context.group_zero.execute(&command(step), TIMEOUT).await {
+        Ok(CommandOutcome::Rejected(rejection)) => tracing::debug!(%rejection, "the placement stays as it is"),
+        Ok(_) => {}
+        Err(error) => tracing::debug!(%error, "a change of the placement did not get through; it is tried again"),
+    }
+}
+
+/// Since when each node doesn't answer, as one leadership has seen it.
+#[derive(Default)]
+struct Silences(BTreeMap<NodeId, Instant>);
+
+impl Silences {
+    /// The nodes that are away.
+    fn look(&mut self, catalogue: &Catalogue, alive: &BTreeSet<NodeId>, now: Instant) -> BTreeSet<NodeId> {
+        self.0.retain(|node, _| !alive.contains(node));
+        let silent = catalogue.nodes().map(|info| info.node).filter(|node| !alive.contains(node));
+        let since = |node: &NodeId, silences: &mut BTreeMap<NodeId, Instant>| *silences.entry(*node).or_insert(now);
+        silent.filter(|node| now.duration_since(since(node, &mut self.0)) >= AWAY_AFTER).collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::testing::{apply, catalogue};
+    use dlog_replication::{NodeState, SetNodeState};
+
+    #[test]
+    fn a_node_is_away_when_it_was_silent_for_long() {
+        let (catalogue, began) = (catalogue(), Instant::now());
+        let mut silences = Silences::default();
+        let alive = |nodes: &[u32]| nodes.iter().copied().map(NodeId).collect::<BTreeSet<_>>();
+        assert!(silences.look(&catalogue, &alive(&[1, 2]), began).is_empty());
+        assert!(silences.look(&catalogue, &alive(&[1, 2, 3]), began + AWAY_AFTER / 2).is_empty());
+        assert!(silences.look(&catalogue, &alive(&[1, 2]), began + AWAY_AFTER).is_empty(), "it begins anew");
+        assert_eq!(silences.look(&catalogue, &alive(&[1, 2]), began + AWAY_AFTER * 2), alive(&[3]));
+    }
+
+    #[test]
+    fn nobody_is_asked_while_all_is_in_its_place() {
+        let mut catalogue = catalogue();
+        assert!(is_settled(&catalogue));
+        let state = NodeState::Removed.number();
+        apply(&mut catalogue, CommandBody::SetNodeState(SetNodeState { node: 3, state, from: None, lost: true }));
+        assert!(is_settled(&catalogue), "nobody could take what it held");
+        let register = dlog_replication::RegisterNode {
+            node: 4,
+            name: "n4".into(),
+            client_address: "n4:1".into(),
+            peer_address: "n4:2".into(),
+            version: "0".into(),
+            shards: 1,
+            boot: 1,
+            ..Default::default()
+        };
+        apply(&mut catalogue, CommandBody::RegisterNode(register));
+        assert!(!is_settled(&catalogue));
+    }
+}

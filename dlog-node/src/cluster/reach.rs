@@ -1,0 +1,63 @@
+//! Checks whether clients can reach the nodes at their advertised addresses. The node that computes
+//! the cluster's health connects to each.
+
+use crate::state::context::NodeContext;
+use dlog_core::NodeId;
+use dlog_replication::health::Reason;
+use std::collections::BTreeMap;
+use std::time::Duration;
+use tokio::net::TcpStream;
+use tokio::task::JoinSet;
+
+/// The longest wait for a connection. It is shorter than the wait for the nodes' reports, which are
+/// requested at the same time.
+const CONNECT_TIMEOUT: Duration = Duration::from_millis(700);
+
+/// A warning for each node whose address for clients accepts no connection from here. This includes
+/// nodes that are down.
+pub async fn unreachable(context: &NodeContext) -> BTreeMap<NodeId, Reason> {
+    let mut tries = JoinSet::new();
+    for info in context.catalogue().nodes().filter(|info| info.is_registered()) {
+        let (node, name, address) = (info.node, info.name.clone(), info.client_address.clone());
+        tries.spawn(async move { (node, name, connect(&address).await.err(), address) });
+    }
+    let mut found = BTreeMap::new();
+    while let Some(tried) = tries.join_next().await {
+        if let Ok((node, name, Some(why), address)) = tried {
+            found.insert(node, warning(&context.config.name, &name, &address, &why));
+        }
+    }
+    found
+}
+
+async fn connect(address: &str) -> Result<(), String> {
+    match tokio::time::timeout(CONNECT_TIMEOUT, TcpStream::connect(address)).await {
+        Ok(Ok(_)) => Ok(()),
+        Ok(Err(error)) => Err(error.to_string()),
+        Err(_) => Err("no answer".to_string()),
+    }
+}
+
+/// This is only a warning: clients on other machines may reach the node.
+fn warning(asked: &str, name: &str, address: &str, why: &str) -> Reason {
+    let detail = format!("clients are told to reach it at {address}, where {asked} can't: {why}");
+    let next = format!("if clients can't either, restart {name} with --advertise HOST:PORT as they reach it");
+    Reason::new("address_unreachable", name, detail, next)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn an_address_is_tried() {
+        let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.expect("a port");
+        let address = listener.local_addr().expect("bound").to_string();
+        assert_eq!(connect(&address).await, Ok(()));
+        drop(listener);
+        let why = connect(&address).await.expect_err("nobody listens");
+        let told = warning("n1", "n2", &address, &why);
+        assert!(told.detail.contains(&address) && told.detail.contains(&why) && told.next.contains("--advertise"));
+        connect("no address").await.expect_err("nonsense");
+    }
+}

@@ -1,0 +1,90 @@
+//! [`Readiness`]: whether a node accepts writes, and if not, what it waits for. There is one answer
+//! for `/readyz`, for gRPC health and for the metrics, from the moment that its ports are bound
+//! until they are closed.
+
+use crate::base::fatal::note;
+use crate::shard::outbox::Outboxes;
+use crate::state::context::NodeContext;
+use dlog_core::LogId;
+use std::sync::{Arc, Mutex, OnceLock};
+use std::time::{Duration, Instant};
+use tokio::sync::watch;
+
+/// How often a node that starts says on standard error what it waits for.
+const REPORT_INTERVAL: Duration = Duration::from_secs(5);
+
+/// A node whose shards run.
+pub(crate) struct Running {
+    /// What its services share.
+    pub context: Arc<NodeContext>,
+    /// What waits for its peers.
+    pub outboxes: Arc<Outboxes>,
+    /// True once the node is part of its cluster.
+    pub registered: watch::Receiver<bool>,
+}
+
+/// The readiness of a node, for its ports.
+pub struct Readiness {
+    /// What a starting node waits for, and when that was last reported.
+    waits: Mutex<(String, Instant)>,
+    running: OnceLock<Running>,
+}
+
+impl Default for Readiness {
+    fn default() -> Readiness {
+        Readiness { waits: Mutex::new(("the node is starting".to_string(), Instant::now())), running: OnceLock::new() }
+    }
+}
+
+impl Readiness {
+    /// The node waits for this: "waiting for n2 to form the cluster". It is also said on standard
+    /// error now and then.
+    pub(crate) fn waits(&self, what: String) {
+        let mut waits = self.waits.lock().expect("no holder panics");
+        if waits.1.elapsed() >= REPORT_INTERVAL {
+            waits.1 = Instant::now();
+            note(&what);
+        }
+        waits.0 = what;
+    }
+
+    /// From now on the running node gives the answer.
+    pub(crate) fn set_running(&self, running: Running) {
+        let _ = self.running.set(running);
+    }
+
+    /// The node, once its shards run.
+    pub fn context(&self) -> Option<&Arc<NodeContext>> {
+        self.running().map(|running| &running.context)
+    }
+
+    pub(crate) fn running(&self) -> Option<&Running> {
+        self.running.get()
+    }
+
+    /// Whether the node takes writes.
+    ///
+    /// # Errors
+    /// Why it doesn't.
+    pub fn check(&self) -> Result<(), String> {
+        let Some(Running { context, registered, .. }) = self.running() else {
+            return Err(self.waits.lock().expect("no holder panics").0.clone());
+        };
+        if context.is_stopping() {
+            return Err("the node is going down".into());
+        }
+        if !*registered.borrow() {
+            return Err("the node isn't registered yet: is a majority of the metadata group's nodes up?".into());
+        }
+        if let Some(trouble) = context.shards.iter().find_map(|shard| shard.disk_health.trouble()) {
+            return Err(trouble.detail);
+        }
+        let leader = context.replicas.get(LogId::GROUP_ZERO).and_then(|replica| replica.progress().leader);
+        if leader.is_none() {
+            return Err(
+                "the metadata group has no leader that this node knows of: is a majority of its nodes up?".into()
+            );
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,107 @@
+//! Creates and deletes this node's replicas as the catalogue intends, after each change of the
+//! catalogue.
+
+use crate::base::grouped_log::GroupedLog;
+use crate::base::names::name_of_log;
+use crate::peer::address_book::AddressBook;
+use crate::shard::inbox::{NewReplica, ShardMessage};
+use crate::shard::outbox::Outboxes;
+use crate::shard::{ShardHandle, shard_of};
+use dlog_consensus::Membership;
+use dlog_core::{NodeId, ReplicaId};
+use dlog_replication::reconcile::LocalAction;
+use dlog_replication::{Catalogue, LocalReplicas};
+use std::sync::Arc;
+use tokio::sync::watch;
+
+/// The local side of the catalogue.
+pub struct Reconciler {
+    pub shards: Vec<ShardHandle>,
+    /// The replicas that are here, and those that must never start again.
+    pub local: LocalReplicas,
+    /// Where peers are: kept as the catalogue says.
+    pub book: Arc<AddressBook>,
+    /// Called with every node of the catalogue, to open streams to it.
+    pub meet: Box<dyn Fn(NodeId) + Send>,
+    /// The queues to other nodes: closed where one was removed.
+    pub outboxes: Arc<Outboxes>,
+    /// Which partitions come and go.
+    pub grouped_log: Arc<GroupedLog>,
+}
+
+impl Reconciler {
+    /// Runs until the catalogue's publisher is gone.
+    pub async fn run(mut self, mut catalogue: watch::Receiver<Arc<Catalogue>>) {
+        let mut before = Arc::clone(&catalogue.borrow());
+        loop {
+            let now = Arc::clone(&catalogue.borrow_and_update());
+            for node in now.nodes() {
+                self.book.set(node.node, &node.peer_address);
+                (self.meet)(node.node);
+            }
+            for node in now.removed_nodes() {
+                self.book.forget(node.node);
+                self.outboxes.forget(node.node);
+            }
+            for action in self.local.follow(&now) {
+                self.note(&action, &before, &now);
+                self.carry_out(action);
+            }
+            before = now;
+            if catalogue.changed().await.is_err() {
+                return;
+            }
+        }
+    }
+
+    fn shard(&self, replica: ReplicaId) -> &ShardHandle {
+        &self.shards[shard_of(replica, self.shards.len())]
+    }
+
+    /// Only the earlier catalogue knows the name of a deleted topic.
+    fn note(&self, action: &LocalAction, before: &Catalogue, now: &Catalogue) {
+        match action {
+            LocalAction::Start(start) => {
+                self.grouped_log.note("this node gets replicas of partitions", name_of_log(now, start.log));
+            }
+            LocalAction::Delete { log, .. } => {
+                self.grouped_log.note("this node deletes its replicas of partitions", name_of_log(before, *log));
+            }
+            LocalAction::Configure { .. } | LocalAction::Intend { .. } => {}
+        }
+    }
+
+    fn carry_out(&self, action: LocalAction) {
+        match action {
+            LocalAction::Start(start) => {
+                let message = ShardMessage::Start(NewReplica {
+                    replica: start.replica,
+                    log: start.log,
+                    membership: Membership::of_creation(start.voters, start.created).encode(),
+                    intent: start.intent,
+                    first_term: start.first_term,
+                    preferred: start.preferred,
+                    segment_bytes: start.settings.segment_bytes(),
+                    batch_bytes_max: start.settings.max_batch_bytes() as usize,
+                    retention_bytes: start.settings.retention_bytes(),
+                    retention_ms: start.settings.retention_ms(),
+                });
+                self.shard(start.replica).inbox.send(message);
+            }
+            LocalAction::Configure { replica, settings } => {
+                self.shard(replica).inbox.send(ShardMessage::Settings {
+                    replica,
+                    segment_bytes: settings.segment_bytes(),
+                    retention_bytes: settings.retention_bytes(),
+                    retention_ms: settings.retention_ms(),
+                });
+            }
+            LocalAction::Intend { replica, intent } => {
+                self.shard(replica).inbox.send(ShardMessage::Intend { replica, intent });
+            }
+            LocalAction::Delete { replica, ended, .. } => {
+                self.shard(replica).inbox.send(ShardMessage::Delete { replica, ended });
+            }
+        }
+    }
+}

@@ -1,0 +1,139 @@
+//! Makes this node's report, and gathers the reports of all other nodes.
+
+use crate::base::clock::wall_clock;
+use crate::cluster::troubles::troubles;
+use crate::shard::replicas::ReplicaProgress;
+use crate::state::context::NodeContext;
+use dlog_consensus::{Role, Standing, Status};
+use dlog_core::{LogId, NodeId};
+use dlog_protocol::v1::{NodeReportRequest, NodeReportResponse, ReplicaReport, ReplicaRole};
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::task::JoinSet;
+
+/// A node that doesn't answer within this counts as down: about the longest election timeout.
+pub const REPORT_TIMEOUT: Duration = Duration::from_millis(1000);
+
+/// This node's own report. The caller must check the cluster id of `request`.
+pub async fn local_report(context: &NodeContext, request: &NodeReportRequest) -> NodeReportResponse {
+    for shard in &context.shards {
+        shard.look().await;
+    }
+    let wanted: BTreeSet<LogId> = request.logs.iter().map(|log| LogId(*log)).collect();
+    let mut report = NodeReportResponse {
+        node_id: context.node_id().0,
+        boot_number: context.identity.boot.number,
+        applied_index: context.catalogue().applied().0,
+        uptime_ms: context.clock.now().0 / 1_000_000,
+        troubles: troubles(context),
+        wall_clock_ms: Some(wall_clock().0),
+        level: dlog_replication::LEVEL,
+        ..NodeReportResponse::default()
+    };
+    for shard in &context.shards {
+        let statuses = shard.status.lock().expect("no holder panics").clone();
+        for status in statuses.values() {
+            // A replica without a handle has been removed since.
+            let Some(handle) = context.replicas.get(status.log).filter(|h| h.replica == status.replica) else {
+                continue;
+            };
+            let progress = handle.progress();
+            let bytes = handle.stored_bytes();
+            report.bytes += bytes;
+            if status.log != LogId::GROUP_ZERO {
+                report.replica_count += 1;
+                report.leader_count += u32::from(progress.role == Role::Leader);
+            }
+            if !request.totals_only && (wanted.is_empty() || wanted.contains(&status.log)) {
+                report.replicas.push(replica_report(status, &progress, handle.log_start().0, bytes));
+            }
+        }
+    }
+    report.replicas.sort_by_key(|replica| (replica.log, replica.replica));
+    report
+}
+
+/// The report about one replica. Its members are from the last update of the status. Its offsets
+/// are current, so that they include all acked records.
+fn replica_report(status: &Status, progress: &ReplicaProgress, log_start: u64, bytes: u64) -> ReplicaReport {
+    let membership = &status.membership;
+    let role = match progress.role {
+        Role::Leader => ReplicaRole::Leader,
+        Role::Candidate => ReplicaRole::Candidate,
+        Role::Follower if membership.learners.contains(&status.replica) => ReplicaRole::Learner,
+        Role::Follower => ReplicaRole::Follower,
+    };
+    // If the status is from another term, its data about followers is out of date.
+    let in_sync = match progress.role {
+        Role::Leader if status.term == progress.term => {
+            let voters = status.peers.iter().filter(|p| p.standing == Standing::Voter);
+            voters.filter(|p| p.in_sync).map(|p| p.replica.0).collect()
+        }
+        _ => Vec::new(),
+    };
+    ReplicaReport {
+        log: status.log.0,
+        replica: status.replica.0,
+        role: role.into(),
+        term: progress.term.0,
+        leader: progress.leader.map(|replica| replica.0),
+        log_start,
+        high_watermark: progress.high_watermark.0,
+        log_end: progress.log_end.0,
+        commit: progress.commit.0,
+        bytes,
+        in_sync,
+        voters: membership.voters.iter().map(|replica| replica.0).collect(),
+        learners: membership.learners.iter().map(|replica| replica.0).collect(),
+        membership_index: 0,
+        changing: !membership.voters_outgoing.is_empty(),
+        waits_for: status.change.iter().flat_map(|change| &change.waits_for).map(|replica| replica.0).collect(),
+    }
+}
+
+/// Requests the reports of all nodes of the catalogue in parallel. A node that doesn't answer in
+/// time has `None`. This node's own report is always included.
+pub async fn gather(
+    context: &Arc<NodeContext>,
+    request: &NodeReportRequest,
+) -> BTreeMap<NodeId, Option<NodeReportResponse>> {
+    let nodes: Vec<NodeId> = context.catalogue().nodes().map(|info| info.node).collect();
+    gather_of(context, nodes, request).await
+}
+
+/// As [`gather`], but only for these nodes and this one.
+pub async fn gather_of(
+    context: &Arc<NodeContext>,
+    nodes: impl IntoIterator<Item = NodeId>,
+    request: &NodeReportRequest,
+) -> BTreeMap<NodeId, Option<NodeReportResponse>> {
+    let own = context.node_id();
+    let mut tasks = JoinSet::new();
+    let mut reports = BTreeMap::new();
+    for node in nodes.into_iter().filter(|node| *node != own) {
+        reports.insert(node, None);
+        let (context, request) = (Arc::clone(context), request.clone());
+        tasks.spawn(async move { (node, context.peers.report(node, request, REPORT_TIMEOUT).await) });
+    }
+    reports.insert(own, Some(local_report(context, request).await));
+    while let Some(joined) = tasks.join_next().await {
+        match joined {
+            Ok((node, Ok(report))) if report.node_id == node.0 => {
+                reports.insert(node, Some(report));
+            }
+            Ok((node, Ok(report))) => {
+                let name = |node| context.replicas.names.of_node(node);
+                let (node, answered) = (name(node), name(NodeId(report.node_id)));
+                if let Some(times) = context.grouped_log.warns(&format!("{answered} answers for {node}")) {
+                    tracing::warn!(node, answered, times, "another node answers at a node's address");
+                }
+            }
+            Ok((node, Err(error))) => {
+                tracing::debug!(node = context.replicas.names.of_node(node), error = error.message, "no report")
+            }
+            Err(error) => tracing::warn!(%error, "a report was given up"),
+        }
+    }
+    reports
+}

@@ -1,0 +1,102 @@
+//! Takes a [`Look`] at the cluster. Callers that allow an age share one, so a thousand viewers cost
+//! one round of reports. While nobody asks, none is taken.
+
+use super::report;
+use crate::state::context::NodeContext;
+use crate::state::snapshot::Look;
+use dlog_core::error::{ErrorCode, ErrorDetail, Stage};
+use dlog_core::{LogIndex, TopicId};
+use dlog_protocol::v1::NodeReportRequest;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::time::Instant;
+
+/// A look whose reports are at most `max_age_ms` old. Its catalogue is never older than the call,
+/// so a change shows at once.
+pub async fn take(context: &Arc<NodeContext>, max_age_ms: u32) -> Arc<Look> {
+    if max_age_ms == 0 {
+        return Arc::new(gather(context, Vec::new()).await);
+    }
+    let (asked_at, applied) = (Instant::now(), context.catalogue().applied());
+    let mut shared = context.looks.0.lock().await;
+    if let Some((at, look)) = &*shared
+        && asked_at.saturating_duration_since(*at) <= Duration::from_millis(max_age_ms.into())
+        && look.catalogue.applied() >= applied
+    {
+        return Arc::clone(look);
+    }
+    let look = Arc::new(gather(context, Vec::new()).await);
+    tracing::debug!(took = ?asked_at.elapsed(), "gathered a shared look");
+    *shared = Some((Instant::now(), Arc::clone(&look)));
+    look
+}
+
+/// As [`take`], for a list of topics or partitions: the look has every change of the catalogue that
+/// a node has reported.
+///
+/// # Errors
+/// `not_yet_available` if this node doesn't catch up in time. The client then asks another one.
+pub async fn for_list(context: &Arc<NodeContext>, max_age_ms: u32) -> Result<Arc<Look>, ErrorDetail> {
+    let look = take(context, max_age_ms).await;
+    if look.catalogue.applied() >= look.reported {
+        return Ok(look);
+    }
+    catch_up(context, look.reported).await?;
+    Ok(take(context, max_age_ms).await)
+}
+
+async fn catch_up(context: &NodeContext, index: LogIndex) -> Result<(), ErrorDetail> {
+    let mut catalogue = context.catalogue.clone();
+    let caught_up = catalogue.wait_for(|catalogue| catalogue.applied() >= index);
+    if matches!(tokio::time::timeout(report::REPORT_TIMEOUT, caught_up).await, Ok(Ok(_))) {
+        return Ok(());
+    }
+    let text = "this node lacks the newest changes of the cluster, so its list may be incomplete; ask another node";
+    Err(ErrorDetail::rejected(ErrorCode::NotYetAvailable, Stage::Service, text))
+}
+
+/// A new look that has only the reports about one topic.
+pub async fn at_topic(context: &Arc<NodeContext>, topic: TopicId) -> Look {
+    let logs = context.catalogue().partitions_of(topic).map(|partition| partition.log.0).collect();
+    gather(context, logs).await
+}
+
+async fn gather(context: &Arc<NodeContext>, logs: Vec<u64>) -> Look {
+    let reports = report::gather(context, &NodeReportRequest { logs, ..NodeReportRequest::default() }).await;
+    Look::new(context.catalogue(), reports)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::testing::{PlayedNode, apply};
+    use dlog_replication::command::{CommandBody, CreateTopic};
+
+    #[tokio::test]
+    async fn callers_that_allow_an_age_share_one_round() {
+        let dir = tempfile::tempdir().expect("a folder");
+        let node = PlayedNode::start(dir.path());
+        let (first, second) = tokio::join!(take(&node.context, u32::MAX), take(&node.context, u32::MAX));
+        assert!(Arc::ptr_eq(&first, &second));
+        assert!(!Arc::ptr_eq(&first, &take(&node.context, 0).await));
+    }
+
+    #[tokio::test]
+    async fn a_node_that_is_behind_another_gives_no_list() {
+        let dir = tempfile::tempdir().expect("a folder");
+        let node = PlayedNode::start(dir.path());
+        let mut look = gather(&node.context, Vec::new()).await;
+        look.reported = look.catalogue.applied().next();
+        *node.context.looks.0.lock().await = Some((Instant::now(), Arc::new(look)));
+        let refused = for_list(&node.context, u32::MAX).await.err().expect("it is behind");
+        assert_eq!(refused.code, ErrorCode::NotYetAvailable);
+
+        let create = CreateTopic { name: "new".into(), partitions: 1, ..CreateTopic::default() };
+        let learn = async {
+            tokio::task::yield_now().await;
+            node.catalogue.send_modify(|known| apply(Arc::make_mut(known), CommandBody::CreateTopic(create)));
+        };
+        let (look, ()) = tokio::join!(for_list(&node.context, u32::MAX), learn);
+        assert!(look.expect("it has caught up").topics().contains_key("new"));
+    }
+}

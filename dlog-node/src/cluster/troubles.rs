@@ -1,0 +1,245 @@
+//! This node's own problems and warnings, with the same fields as the reasons in the cluster's
+//! health.
+
+use crate::base::clock::agreement::Verdict;
+use crate::base::clock::show_time;
+use crate::base::names::name_of_log;
+use crate::metrics::process;
+use crate::shard::replicas::{Difference, ReplicaHandle};
+use crate::state::context::NodeContext;
+use crate::state::groups::TopicLag;
+use crate::state::view::INSECURE;
+use dlog_consensus::{Role, Status};
+use dlog_core::text;
+use dlog_core::{LogId, Space};
+use dlog_protocol::tls::certificates::WARN_AHEAD;
+use dlog_protocol::v1::NodeTrouble;
+use dlog_replication::health::REASONS_PER_CODE_MAX;
+use jiff::{SignedDuration, Timestamp};
+use std::sync::Arc;
+use std::time::Duration;
+
+/// How long before the end of a node's certificate the cluster is unhealthy.
+const UNHEALTHY_AHEAD: SignedDuration = SignedDuration::from_hours(3 * 24);
+/// A disk is nearly full while less than this many reserves are free. So an operator has time to
+/// act before records are refused.
+const RESERVES_NEARLY_FULL: u64 = 3;
+/// A disk whose usual sync takes this long is slow. A good one takes some milliseconds at most, and
+/// every ack waits for the syncs of a majority.
+const SLOW_SYNC: Duration = Duration::from_millis(200);
+
+/// All problems of this node.
+pub fn troubles(context: &NodeContext) -> Vec<NodeTrouble> {
+    let of_disk = disk(context).or_else(|| nearly_full(context));
+    let all = insecure(context).into_iter().chain(clock(context)).chain(of_disk).chain(slow_disk(context));
+    let all = all.chain(certificate_ends(context)).chain(bad_certificate(context)).chain(tokens_end(context));
+    all.chain(damaged(context)).chain(different(context)).chain(lost(context)).collect()
+}
+
+fn certificate_ends(context: &NodeContext) -> Option<NodeTrouble> {
+    let (name, until) = (&context.config.name, context.gate.certificates()?.until);
+    let left = Timestamp::now().duration_until(until);
+    (left < WARN_AHEAD).then(|| NodeTrouble {
+        code: "certificate_expires".into(),
+        subject: name.clone(),
+        detail: format!("its certificate or its CA ends at {until}; then nobody can connect to it"),
+        next: format!(
+            "copy a new one into its folder ({}); if the CA ends, make a new CA",
+            text::command("dlog cert node DIR", &[name], "")
+        ),
+        warning: left >= UNHEALTHY_AHEAD,
+    })
+}
+
+fn bad_certificate(context: &NodeContext) -> Option<NodeTrouble> {
+    Some(NodeTrouble {
+        code: "certificate_bad".into(),
+        subject: context.config.name.clone(),
+        detail: format!(
+            "it keeps its old certificates, and couldn't start again: {}",
+            context.gate.certificate_problem()?
+        ),
+        next: "copy ca.crt, tls.crt and tls.key into its folder again; it needs no restart".into(),
+        warning: false,
+    })
+}
+
+/// Tokens that end soon. Only the leader of group 0 reports them, so each is listed once.
+fn tokens_end(context: &NodeContext) -> Vec<NodeTrouble> {
+    if context.replicas.get(LogId::GROUP_ZERO).is_none_or(|replica| replica.progress().role != Role::Leader) {
+        return Vec::new();
+    }
+    let (catalogue, now) = (context.catalogue(), Timestamp::now());
+    let soon = now.as_millisecond()..(now + WARN_AHEAD).as_millisecond();
+    let troubles = catalogue.access().tokens().filter_map(|token| {
+        let end = token.expires_ms.filter(|end| soon.contains(end) && !token.is_revoked)?;
+        Some(NodeTrouble {
+            code: "token_expires".into(),
+            subject: format!("token {}", token.id),
+            detail: format!("this token of {} ends at {}", token.user, show_time(end)),
+            next: format!(
+                "{}, hand the new login out, then dlog token revoke {}",
+                text::command("dlog token create", &[&token.user], ""),
+                token.id
+            ),
+            warning: true,
+        })
+    });
+    troubles.take(REASONS_PER_CODE_MAX).collect()
+}
+
+/// Warnings for consumer groups that lost unread records to retention, according to the last
+/// measurement of the coordinators on this node.
+fn lost(context: &NodeContext) -> Vec<NodeTrouble> {
+    let lags = context.groups.lags();
+    let lost = lags.iter().filter(|lag| lag.lost > 0);
+    let trouble = |TopicLag { group, topic, lost, .. }: &TopicLag| NodeTrouble {
+        code: "group_lost_records".into(),
+        subject: format!("group {}", text::escape(group)),
+        detail: format!("retention took {lost} records of topic {topic} before the group read them"),
+        next: format!(
+            "start its readers, or more of them, or keep records for longer; without readers \
+             `{}` goes on with what is left",
+            text::command(
+                "dlog group seek",
+                &[group],
+                &format!("{} --to earliest", text::flag("--topic", topic.as_str()))
+            )
+        ),
+        warning: true,
+    };
+    lost.map(trouble).collect()
+}
+
+fn insecure(context: &NodeContext) -> Option<NodeTrouble> {
+    (context.config.beyond_loopback() && context.gate.is_open()).then(|| NodeTrouble {
+        code: INSECURE.into(),
+        subject: context.config.name.clone(),
+        detail: "the node listens beyond loopback, and whoever reaches it may do everything (--insecure)".into(),
+        next: "keep its ports inside a network that you trust, or close the cluster (dlog cluster close --help)".into(),
+        warning: true,
+    })
+}
+
+fn clock(context: &NodeContext) -> Option<NodeTrouble> {
+    let Verdict::Differs(by_ms) = context.clock_agreement.verdict() else { return None };
+    Some(NodeTrouble {
+        code: "clocks_differ".into(),
+        subject: context.config.name.clone(),
+        detail: format!(
+            "its wall clock and those of other nodes differ by up to {} s; nothing that it leads is dropped by age",
+            by_ms / 1000
+        ),
+        next: "compare `date -u` on all nodes and set the clock that is wrong".into(),
+        warning: false,
+    })
+}
+
+/// The worst disk problem of all shards, which use the same disk.
+fn disk(context: &NodeContext) -> Option<NodeTrouble> {
+    let troubles =
+        context.shards.iter().filter_map(|shard| Some((shard.disk_health.state(), shard.disk_health.trouble()?)));
+    let (_, worst) = troubles.max_by_key(|(state, _)| (state.stuck, state.space.level))?;
+    Some(NodeTrouble {
+        code: worst.code.into(),
+        subject: context.config.name.clone(),
+        detail: worst.detail,
+        next: worst.next.into(),
+        warning: false,
+    })
+}
+
+/// The warning for a disk that is nearly full. Call it only if the disk has no other problem.
+fn nearly_full(context: &NodeContext) -> Option<NodeTrouble> {
+    let reserve_bytes = context.shards.first()?.disk_health.state().space.reserve_bytes;
+    let (free_bytes, _) = process::disk(&context.config.data_dir)?;
+    let space = Space { free_bytes, reserve_bytes, ..Space::default() };
+    is_nearly_full(space).then(|| NodeTrouble {
+        code: "disk_nearly_full".into(),
+        subject: context.config.name.clone(),
+        detail: format!("its disk is nearly full: {space}; then it takes no more records"),
+        next: "free some space on that disk, shorten retention or delete topics before it is full".into(),
+        warning: true,
+    })
+}
+
+fn is_nearly_full(space: Space) -> bool {
+    space.free_bytes < space.reserve_bytes.saturating_mul(RESERVES_NEARLY_FULL)
+}
+
+fn slow_disk(context: &NodeContext) -> Option<NodeTrouble> {
+    let usual = context.shards.iter().filter_map(|shard| shard.sync_times.usual_of_late()).max()?;
+    (usual >= SLOW_SYNC).then(|| NodeTrouble {
+        code: "disk_slow".into(),
+        subject: context.config.name.clone(),
+        detail: format!("a sync of its journal usually takes {} ms of late; acks may wait for it", usual.as_millis()),
+        next: "look at what else uses that disk; dlog bench disk --dir DIR says what it can do".into(),
+        warning: true,
+    })
+}
+
+/// Problems of replicas that have lost frames on their disk, or that can't start.
+fn damaged(context: &NodeContext) -> Vec<NodeTrouble> {
+    let statuses = context.shards.iter().map(|shard| shard.status.lock().expect("no holder panics").clone());
+    let catalogue = context.catalogue();
+    let trouble = |status: &Status| {
+        let first = status.faults.iter().find(|fault| fault.lost).or(status.faults.first());
+        let (detail, next) = match (&status.stuck, first) {
+            (Some(reason), _) => (
+                format!("its replica {} can't start: {reason}", status.replica),
+                "move the replica to another node and back",
+            ),
+            (None, Some(fault)) if fault.lost => (
+                format!(
+                    "the entries {} to {} are damaged here, and no other replica has them",
+                    fault.first, fault.last
+                ),
+                "start the nodes that are down; what none of them has is lost, and readers are told corrupt_data there",
+            ),
+            (None, Some(fault)) => (
+                format!(
+                    "the entries {} to {} are damaged here; they are asked of the other replicas",
+                    fault.first, fault.last
+                ),
+                "wait; if it stays, start the nodes that are down, and check the disk",
+            ),
+            (None, None) => return None,
+        };
+        let subject = format!("{} on {}", name_of_log(&catalogue, status.log), context.config.name);
+        Some(NodeTrouble { code: "replica_damaged".into(), subject, detail, next: next.into(), warning: false })
+    };
+    statuses.flat_map(|statuses| statuses.values().filter_map(trouble).collect::<Vec<_>>()).collect()
+}
+
+/// Problems of logs that are led here if another replica has different entries.
+fn different(context: &NodeContext) -> Vec<NodeTrouble> {
+    let catalogue = context.catalogue();
+    let trouble = |handle: Arc<ReplicaHandle>| {
+        let Difference { node, same, differs } = handle.difference()?;
+        let other = catalogue.node_name(node);
+        Some(NodeTrouble {
+            code: "replicas_differ".into(),
+            subject: name_of_log(&catalogue, handle.log),
+            detail: format!(
+                "{} and {other} have other entries between {same} and {differs}, though each is sound in itself",
+                context.config.name
+            ),
+            next: "compare `dlog inspect log` on all replicas, then move the one that stands alone to another node"
+                .into(),
+            warning: false,
+        })
+    };
+    context.replicas.all().into_iter().filter_map(trouble).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_disk_is_nearly_full_by_its_reserve() {
+        let of = |free_bytes, reserve_bytes| Space { free_bytes, reserve_bytes, ..Space::default() };
+        assert!(is_nearly_full(of(299, 100)) && !is_nearly_full(of(300, 100)));
+        assert!(!is_nearly_full(of(0, 0)), "nothing is kept in reserve: it may be used up");
+    }
+}

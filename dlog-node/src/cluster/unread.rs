@@ -1,0 +1,64 @@
+//! Finds how many records follow given offsets. Only the leaders of the logs know that.
+
+use crate::cluster::report::REPORT_TIMEOUT;
+use crate::shard::replicas::ReplicaHandle;
+use crate::state::context::NodeContext;
+use dlog_core::{LogId, NodeId, Offset};
+use dlog_protocol::v1::{LogPlace, UnreadRecords};
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use tokio::task::JoinSet;
+
+/// A log, and the next offset to read.
+pub type Place = (LogId, Offset);
+
+/// Reports the unread records after each place whose log this node leads.
+pub async fn here(context: &NodeContext, places: Vec<LogPlace>) -> Vec<UnreadRecords> {
+    let led = |place: LogPlace| Some((context.leading_replica(LogId(place.log)).ok()?.0, place));
+    let led: Vec<_> = places.into_iter().filter_map(led).collect();
+    let look = move || led.into_iter().map(|(handle, place)| behind(&handle, place)).collect();
+    // Reading the time stamps from disk would block the runtime.
+    tokio::task::spawn_blocking(look).await.unwrap_or_default()
+}
+
+fn behind(handle: &ReplicaHandle, place: LogPlace) -> UnreadRecords {
+    let (log_start, high_watermark) = (handle.log_start(), handle.progress().high_watermark);
+    let next = Offset(place.offset).max(log_start);
+    let first = handle.blocking_first_timestamp(next..high_watermark);
+    UnreadRecords {
+        place: Some(place),
+        log_start: log_start.0,
+        high_watermark: high_watermark.0,
+        since_ms: first.map(|at| at.0),
+    }
+}
+
+/// Like [`here`], for the whole cluster. Asks every node that has a replica, and leaves out places
+/// whose leader doesn't answer.
+pub async fn find(context: &Arc<NodeContext>, places: BTreeSet<Place>) -> BTreeMap<Place, UnreadRecords> {
+    let catalogue = context.catalogue();
+    let mut by_node: BTreeMap<NodeId, Vec<LogPlace>> = BTreeMap::new();
+    for (log, offset) in places {
+        let holders = catalogue.partition_of_log(log).map(|partition| partition.holders.as_slice()).unwrap_or_default();
+        for replica in holders {
+            by_node.entry(replica.node()).or_default().push(LogPlace { log: log.0, offset: offset.0 });
+        }
+    }
+    let own = by_node.remove(&context.node_id()).unwrap_or_default();
+    let mut asked = JoinSet::new();
+    for (node, places) in by_node {
+        let context = Arc::clone(context);
+        asked.spawn(async move { context.peers.unread(node, places, REPORT_TIMEOUT).await });
+    }
+    let mut found = here(context, own).await;
+    while let Some(answer) = asked.join_next().await {
+        if let Ok(Ok(answer)) = answer {
+            found.extend(answer.places);
+        }
+    }
+    let by_place = |unread: UnreadRecords| {
+        let place = unread.place?;
+        Some(((LogId(place.log), Offset(place.offset)), unread))
+    };
+    found.into_iter().filter_map(by_place).collect()
+}

@@ -1,0 +1,132 @@
+//! Upgrades: the cluster keeps to what the version before understands until an operator finishes
+//! the upgrade. Then older versions are refused.
+
+use crate::base::version;
+use crate::cluster::report;
+use crate::peer::hello::HelloCheck;
+use crate::state::context::NodeContext;
+use dlog_core::NodeId;
+use dlog_core::error::{ErrorCode, ErrorDetail, Stage};
+use dlog_core::text;
+use dlog_protocol::v1::{NodeReportRequest, NodeReportResponse};
+use dlog_replication::{Catalogue, LEVEL_BEFORE};
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+/// How long to wait for the founders' levels. All founders answered a moment ago, and start at the
+/// same time as this node.
+const FOUNDERS_ANSWER_WITHIN: Duration = Duration::from_secs(30);
+/// Pause before they are asked again.
+const ASK_AGAIN: Duration = Duration::from_millis(50);
+
+/// What every node said that it understands of the catalogue; `None` from those that didn't answer.
+pub type Levels = BTreeMap<NodeId, Option<u32>>;
+
+/// Runs until the node stops: holds itself and its peers to the cluster's level.
+pub async fn keep_level(context: Arc<NodeContext>, hello: Arc<HelloCheck>) {
+    let mut changes = context.catalogue.clone();
+    loop {
+        let level = changes.borrow_and_update().level();
+        if let Some(why) = version::too_old(level) {
+            hello.end(why);
+            return;
+        }
+        hello.require(level);
+        if changes.changed().await.is_err() {
+            return;
+        }
+    }
+}
+
+/// What all nodes of the cluster say that they understand.
+pub async fn levels(context: &Arc<NodeContext>) -> Levels {
+    levels_of(&report::gather(context, &question()).await)
+}
+
+/// The level at which a new cluster begins: what its oldest founder understands. One that doesn't
+/// answer may be of the version before.
+pub async fn founding_level(context: &Arc<NodeContext>, founders: impl Iterator<Item = NodeId>) -> u32 {
+    let founders: Vec<NodeId> = founders.collect();
+    let asked = Instant::now();
+    loop {
+        let levels = levels_of(&report::gather_of(context, founders.iter().copied(), &question()).await);
+        if let Some(all) = levels.into_values().collect::<Option<Vec<u32>>>() {
+            return all.into_iter().min().unwrap_or(LEVEL_BEFORE);
+        }
+        let is_founded = context.catalogue().cluster().is_some();
+        if is_founded || context.is_stopping() || asked.elapsed() > FOUNDERS_ANSWER_WITHIN {
+            return LEVEL_BEFORE;
+        }
+        tokio::time::sleep(ASK_AGAIN).await;
+    }
+}
+
+fn question() -> NodeReportRequest {
+    NodeReportRequest { totals_only: true, ..NodeReportRequest::default() }
+}
+
+fn levels_of(reports: &BTreeMap<NodeId, Option<NodeReportResponse>>) -> Levels {
+    reports.iter().map(|(node, report)| (*node, report.as_ref().map(|report| report.level))).collect()
+}
+
+/// The level that the cluster comes to when its upgrade is finished; the one that it has, if there
+/// is nothing to finish.
+///
+/// # Errors
+/// `unsafe_refused`: a node is older than others, or doesn't answer and may be.
+pub fn finished_level(catalogue: &Catalogue, levels: &Levels) -> Result<u32, ErrorDetail> {
+    let newest = levels.values().flatten().copied().max().unwrap_or_default();
+    if newest <= catalogue.level() {
+        return Ok(catalogue.level());
+    }
+    let refused = |text| Err(ErrorDetail::rejected(ErrorCode::UnsafeRefused, Stage::Service, text));
+    let behind = catalogue.nodes().find_map(|info| match levels.get(&info.node).copied().flatten() {
+        Some(level) if level == newest => None,
+        said => Some((info, said)),
+    });
+    match behind {
+        None => Ok(newest),
+        Some((info, Some(_))) => refused(format!(
+            "node {} runs dlog {}, which is older than what others run, and would be refused: restart it with their version first",
+            info.name, info.version
+        )),
+        Some((info, None)) => refused(format!(
+            "node {0} doesn't answer, and may run the older version: start it with the new one first; if it is lost for good, \
+             `{1}`",
+            info.name,
+            text::command("dlog node remove", &[&info.name], "--force")
+        )),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::state::group_zero::check_level;
+    use crate::testing::catalogue;
+    use dlog_replication::{AdmitNode, AllocateProducerIds, CommandBody};
+
+    #[test]
+    fn an_upgrade_is_finished_once_every_node_says_that_it_has_it() {
+        let catalogue = catalogue();
+        let finish = |levels: [Option<u32>; 3]| {
+            finished_level(&catalogue, &(1..).map(NodeId).zip(levels).collect()).map_err(|error| error.message)
+        };
+        let reached = catalogue.level();
+        let [now, more, most] = [0, 1, 2].map(|by| Some(reached + by));
+        assert_eq!(finish([most; 3]), Ok(reached + 2));
+        assert_eq!(finish([now, None, now]), Ok(reached), "nobody knows more");
+        assert!(finish([most, more, most]).expect_err("one is older").contains("node n2 runs dlog"));
+        assert!(finish([most, most, None]).expect_err("one is silent").contains("node n3 doesn't answer"));
+    }
+
+    #[test]
+    fn what_an_older_node_does_not_know_is_not_said() {
+        let old = Catalogue::new();
+        let admit = CommandBody::AdmitNode(AdmitNode::default());
+        assert_eq!(check_level(&old, &admit).expect_err("older nodes").code, ErrorCode::Unsupported);
+        assert_eq!(check_level(&old, &CommandBody::AllocateProducerIds(AllocateProducerIds { count: 1 })), Ok(()));
+        assert_eq!(check_level(&catalogue(), &admit), Ok(()));
+    }
+}

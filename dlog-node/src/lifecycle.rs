@@ -1,0 +1,346 @@
+//! A node from start to stop: lock, identity, cluster, shards, peers and tasks, in that order, and
+//! back. Its caller runs the listeners.
+
+mod engine;
+mod exposure;
+mod formation;
+
+use crate::api::metrics_page::Page;
+use crate::api::peers::{Formed, Greeter, PeerApi};
+use crate::auth::Gate;
+use crate::base::clock::Clock;
+use crate::base::config::NodeConfig;
+use crate::cluster::leaders;
+use crate::cluster::readiness::{Readiness, Running};
+use crate::cluster::reconciler::Reconciler;
+use crate::cluster::{
+    auth_rules, clocks, compare, confirmations, lag, leadership, planner, registration, sampling, upgrade, voters,
+};
+use crate::metrics::Metrics;
+use crate::peer::address_book::AddressBook;
+use crate::peer::arrivals::Arrivals;
+use crate::peer::hello::HelloCheck;
+use crate::peer::outgoing::Outgoing;
+use crate::peer::pool::PeerPool;
+use crate::shard::inbox::{Inbox, ShardMessage};
+use crate::shard::outbox::{Outboxes, Priority};
+use crate::state::context::NodeContext;
+use crate::state::group_zero::GroupZero;
+use crate::state::groups::Groups;
+use anyhow::Context;
+use dlog_core::{NodeId, limits};
+use dlog_memory::Memory;
+use dlog_replication::PeerTable;
+use dlog_storage::{DirectoryLock, Identity, OsDisk, boots};
+use engine::{Engine, EngineThreads};
+use formation::Formation;
+use std::os::unix::fs::DirBuilderExt;
+use std::sync::atomic::Ordering;
+use std::sync::{Arc, OnceLock};
+use std::time::Duration;
+use tokio::sync::watch;
+use tokio::task::JoinHandle;
+
+/// Longest time that a stop waits for leadership to be taken over: some milliseconds are usual, and
+/// nobody takes it while the other nodes stop too.
+const HAND_OVER_TIMEOUT: Duration = Duration::from_secs(2);
+/// Longest time that a stop waits for requests in flight.
+const DRAIN_TIMEOUT: Duration = Duration::from_secs(5);
+/// How often a stop checks whether it can go on.
+const STOP_CHECK_INTERVAL: Duration = Duration::from_millis(20);
+
+/// File handles with which a node has room for all clients that it may take, and some thousand
+/// files.
+const HANDLES_WANTED: u64 = limits::CONNECTIONS_MAX as u64 + 4096;
+
+/// A running node.
+pub struct Node {
+    context: Arc<NodeContext>,
+    registered: watch::Receiver<bool>,
+    tasks: Vec<JoinHandle<()>>,
+    threads: EngineThreads,
+    outboxes: Arc<Outboxes>,
+    hello: Arc<HelloCheck>,
+    _lock: DirectoryLock,
+}
+
+/// A node that has locked its directory and doesn't run yet. Listeners can already say what it
+/// waits for.
+pub struct Starting {
+    /// The caller enters the real addresses once its listeners are bound.
+    pub config: NodeConfig,
+    pub metrics: Arc<Metrics>,
+    pub readiness: Arc<Readiness>,
+    pub gate: Arc<Gate>,
+    clock: Clock,
+    lock: DirectoryLock,
+}
+
+impl Starting {
+    /// Checks the settings, and locks the data directory.
+    ///
+    /// # Errors
+    /// Why the node can't start, and what to do.
+    pub fn new(config: NodeConfig, metrics: Metrics) -> anyhow::Result<Starting> {
+        config.validate()?;
+        let (lock, gate) = (prepare(&config)?, Gate::new(config.certificates.clone()));
+        Ok(Starting {
+            config,
+            metrics: Arc::new(metrics),
+            readiness: Arc::default(),
+            gate,
+            clock: Clock::start(),
+            lock,
+        })
+    }
+
+    /// The source of `/metrics`.
+    pub fn metrics_page(&self) -> Page {
+        Page {
+            readiness: Arc::clone(&self.readiness),
+            clock: self.clock,
+            metrics: Arc::clone(&self.metrics),
+            data_dir: self.config.data_dir.clone(),
+            gate: Arc::clone(&self.gate),
+            beyond_loopback: self.config.beyond_loopback(),
+        }
+    }
+
+    /// Returns once the node runs. It may accept writes only later, see [`Node::ready`].
+    /// `serve_peers` must start to answer other nodes, since a new cluster is formed with them.
+    ///
+    /// # Errors
+    /// Why the node can't start, and what to do. Some reasons are a
+    /// [`StartError`](crate::base::errors::StartError).
+    pub async fn run(self, serve_peers: impl FnOnce(PeerApi)) -> anyhow::Result<Node> {
+        let Starting { config, metrics, readiness, gate, clock, lock } = self;
+        let disk = OsDisk::bounded(&config.data_dir, config.handles()?.files)?;
+        let (formation, formed) = (Formation::begin(&config, &disk)?, Arc::new(OnceLock::new()));
+        serve_peers(PeerApi::new(formation.bootstrap(), Arc::clone(&formed), Arc::clone(&gate)));
+        let identity = formation.finish(&config, &disk, &readiness).await?;
+        let book = Arc::new(address_book(&config, &identity));
+        readiness.waits("the node recovers what its disk holds".to_string());
+        let engine = {
+            let (config, identity, disk) = (config.clone(), identity.clone(), disk.clone());
+            let metrics = Arc::clone(&metrics);
+            tokio::task::spawn_blocking(move || engine::start(&config, &identity, &disk, clock, &metrics)).await??
+        };
+        tracing::info!(replicas = engine.replicas.all().len(), "the data directory is recovered");
+        let Engine { clock_agreement, replicas, outboxes, catalogue, applied, coordinators, confirmed, local, threads } =
+            engine;
+        let peers = Arc::new(PeerPool::new(identity.cluster, identity.node, Arc::clone(&book), Arc::clone(&gate)));
+        exposure::begin(&config, &gate, &catalogue.borrow(), &identity);
+        let known = catalogue.clone();
+        let context = Arc::new(NodeContext {
+            group_zero: GroupZero::new(identity.node, Arc::clone(&replicas), Arc::clone(&peers), known, applied),
+            memory: Arc::new(Memory::new(config.shards.into())),
+            config,
+            clock,
+            clock_agreement,
+            shards: threads.handles(),
+            replicas,
+            catalogue: catalogue.clone(),
+            peers,
+            presence: Arc::default(),
+            gate,
+            producer_ids: Arc::default(),
+            groups: Arc::new(Groups::new(coordinators)),
+            metrics,
+            looks: Arc::default(),
+            grouped_log: Arc::default(),
+            stopping: Arc::default(),
+            identity: identity.clone(),
+            listener: 0,
+        });
+        let (peers, own_address) = (PeerTable::new(boots::load(&disk, "")?), context.config.peer_advertise.clone());
+        let hello =
+            Arc::new(HelloCheck::new(identity.clone(), own_address, peers, disk, threads.handles(), threads.synced()));
+        let meet = Arc::new(meet_peers(&context, &book, &hello, &outboxes));
+        let _ = formed.set(Formed::new(Arc::clone(&context), Arc::clone(&hello), greeter(&book, &meet)));
+        book.nodes().into_iter().for_each(|node| meet(node));
+        let meet = Box::new(move |node| meet(node));
+        let (shards, grouped_log) = (context.shards.clone(), Arc::clone(&context.grouped_log));
+        let reconciler = Reconciler { shards, local, book, meet, outboxes: Arc::clone(&outboxes), grouped_log };
+        let (registered_sender, registered) = watch::channel(false);
+        let mut tasks = vec![
+            tokio::spawn(reconciler.run(catalogue)),
+            tokio::spawn(confirmations::propose(Arc::clone(&context), confirmed)),
+            tokio::spawn(Arc::clone(&hello).keep_told()),
+            tokio::spawn(register(Arc::clone(&context), registered_sender)),
+            tokio::spawn(upgrade::keep_level(Arc::clone(&context), Arc::clone(&hello))),
+        ];
+        tasks.extend(keepers(&context));
+        let running =
+            Running { context: Arc::clone(&context), outboxes: Arc::clone(&outboxes), registered: registered.clone() };
+        readiness.set_running(running);
+        Ok(Node { context, registered, tasks, threads, outboxes, hello, _lock: lock })
+    }
+}
+
+impl Node {
+    /// The state that the services share.
+    pub fn context(&self) -> &Arc<NodeContext> {
+        &self.context
+    }
+
+    /// Waits until writes can be taken: group 0 has a leader and has this node registered. `false`
+    /// if that never happens.
+    pub async fn ready(&self) -> bool {
+        self.registered.clone().wait_for(|registered| *registered).await.is_ok()
+    }
+
+    /// Waits until a peer refuses this start for good, if one ever does, with its words: the
+    /// directory has forgotten what the node had said, and the node must not go on.
+    pub async fn refused(&self) -> String {
+        self.hello.refused().await
+    }
+
+    /// Stops in order: no new work, requests in flight finished, `close_listeners` awaited, files
+    /// closed. Call [`Node::hand_over`] before, unless all other nodes stop too.
+    ///
+    /// # Errors
+    /// A thread that ended badly; the data is safe either way.
+    pub async fn stop(self, close_listeners: impl Future<Output = ()>) -> anyhow::Result<()> {
+        self.context.stopping.store(true, Ordering::Release);
+        let drained = tokio::time::Instant::now() + DRAIN_TIMEOUT;
+        while self.context.shards.iter().any(|s| s.inbox.admitted_bytes() > 0) && tokio::time::Instant::now() < drained
+        {
+            tokio::time::sleep(STOP_CHECK_INTERVAL).await;
+        }
+        for task in &self.tasks {
+            task.abort();
+        }
+        close_listeners.await;
+        self.outboxes.close();
+        let (threads, hello) = (self.threads, self.hello);
+        tokio::task::spawn_blocking(move || {
+            hello.save_told();
+            threads.stop()
+        })
+        .await??;
+        self.context.grouped_log.flush();
+        tracing::info!("stopped");
+        Ok(())
+    }
+
+    /// Refuses new work, and transfers every leadership that another node can take in time.
+    pub async fn hand_over(&self) {
+        self.context.stopping.store(true, Ordering::Release);
+        tracing::info!("stopping");
+        let deadline = tokio::time::Instant::now() + HAND_OVER_TIMEOUT;
+        loop {
+            let mut led = 0;
+            for shard in &self.context.shards {
+                let (reply, answer) = tokio::sync::oneshot::channel();
+                if shard.inbox.send(ShardMessage::HandOver { reply }) {
+                    led += answer.await.unwrap_or(0);
+                }
+            }
+            if led == 0 || tokio::time::Instant::now() >= deadline {
+                return;
+            }
+            tokio::time::sleep(STOP_CHECK_INTERVAL).await;
+        }
+    }
+}
+
+/// The node's background tasks: they look after leaders, voters, replicas, the clock and the log.
+fn keepers(context: &Arc<NodeContext>) -> [JoinHandle<()>; 11] {
+    [
+        tokio::spawn(auth_rules::follow_catalogue(Arc::clone(context))),
+        tokio::spawn(auth_rules::follow_folder(Arc::clone(context))),
+        tokio::spawn(Arc::clone(&context.grouped_log).run()),
+        tokio::spawn(leaders::tell(Arc::clone(context))),
+        tokio::spawn(compare::keep_comparing(Arc::clone(context))),
+        tokio::spawn(leadership::balance(Arc::clone(context))),
+        tokio::spawn(voters::keep_healthy(Arc::clone(context))),
+        tokio::spawn(planner::keep_placed(Arc::clone(context))),
+        tokio::spawn(clocks::compare(Arc::clone(context))),
+        tokio::spawn(lag::keep_measuring(Arc::clone(context))),
+        tokio::spawn(sampling::keep(Arc::clone(context))),
+    ]
+}
+
+/// Readies what a node needs before anything of it runs: its directory, and the lock on it.
+fn prepare(config: &NodeConfig) -> anyhow::Result<DirectoryLock> {
+    let (max, handles) = (config.file_handles, config.handles()?);
+    if max < HANDLES_WANTED {
+        let (connections, files) = (handles.clients, handles.files);
+        let advice = "few file handles, so few connections and open files: raise the hard limit (ulimit -Hn)";
+        tracing::warn!(max, wanted = HANDLES_WANTED, connections, files, "{advice}");
+    }
+    // Records are nobody else's business; a directory that is there already keeps the mode that it
+    // was given.
+    std::fs::DirBuilder::new()
+        .recursive(true)
+        .mode(0o700)
+        .create(&config.data_dir)
+        .with_context(|| format!("can't make the data directory {}", config.data_dir.display()))?;
+    let lock = DirectoryLock::acquire(&config.data_dir)?;
+    if config.insecure && config.certificates.is_none() {
+        tracing::warn!("--insecure: there are no logins; anyone who reaches the ports can read and write");
+    }
+    Ok(lock)
+}
+
+/// A function that opens the two streams to a peer, once.
+fn meet_peers(
+    context: &Arc<NodeContext>,
+    book: &Arc<AddressBook>,
+    hello: &Arc<HelloCheck>,
+    outboxes: &Arc<Outboxes>,
+) -> impl Fn(NodeId) + Send + Sync + 'static {
+    let inboxes: Vec<Inbox> = context.shards.iter().map(|shard| shard.inbox.clone()).collect();
+    let (own, book, hello, outboxes) = (context.node_id(), Arc::clone(book), Arc::clone(hello), Arc::clone(outboxes));
+    let (names, grouped_log) = (context.replicas.names.clone(), Arc::clone(&context.grouped_log));
+    let (gate, presence) = (Arc::clone(&context.gate), Arc::clone(&context.presence));
+    let arrivals = Arrivals { replicas: Arc::clone(&context.replicas), clock: Arc::clone(&context.clock_agreement) };
+    let runtime = tokio::runtime::Handle::current();
+    move |node| {
+        if node == own {
+            return;
+        }
+        for priority in Priority::ALL {
+            if let Some(queue) = outboxes.open(node, priority) {
+                let stream = Outgoing {
+                    gate: Arc::clone(&gate),
+                    node,
+                    priority,
+                    book: Arc::clone(&book),
+                    hello: Arc::clone(&hello),
+                    presence: Arc::clone(&presence),
+                    inboxes: inboxes.clone(),
+                    arrivals: arrivals.clone(),
+                    names: names.clone(),
+                    grouped_log: Arc::clone(&grouped_log),
+                };
+                runtime.spawn(stream.run(queue));
+            }
+        }
+    }
+}
+
+/// The peers' addresses that are known before the catalogue is read.
+fn address_book(config: &NodeConfig, identity: &Identity) -> AddressBook {
+    let book = AddressBook::default();
+    for (node, address) in formation::known_addresses(config, identity) {
+        book.set(node, &address);
+    }
+    book
+}
+
+/// Takes a peer's word of where it answers if nothing else is known, and meets it there.
+fn greeter(book: &Arc<AddressBook>, meet: &Arc<impl Fn(NodeId) + Send + Sync + 'static>) -> Greeter {
+    let (book, meet) = (Arc::clone(book), Arc::clone(meet));
+    Box::new(move |node, address| {
+        if book.learn(node, address) {
+            meet(node);
+        }
+    })
+}
+
+async fn register(context: Arc<NodeContext>, registered: watch::Sender<bool>) {
+    if let Err(rejection) = registration::register(&context, &registered).await {
+        crate::base::fatal::fatal(&format!("the cluster refuses this node: {rejection}"));
+    }
+}

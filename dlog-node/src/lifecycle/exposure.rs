@@ -1,0 +1,24 @@
+//! Gives the gate its first rules, and tells the operator at the start who will get in.
+
+use crate::auth::Gate;
+use crate::base::config::NodeConfig;
+use dlog_core::text;
+use dlog_replication::Catalogue;
+use dlog_storage::Identity;
+
+pub fn begin(config: &NodeConfig, gate: &Gate, catalogue: &Catalogue, identity: &Identity) {
+    gate.take_catalogue(catalogue, identity);
+    let Some(certificates) = &config.certificates else { return };
+    if config.insecure {
+        tracing::info!("--insecure changes nothing beside --certs");
+    }
+    if gate.is_open() {
+        tracing::warn!("the cluster is open: whoever reaches it may do everything, until `dlog cluster close`");
+    }
+    let hosts =
+        config.clients.iter().filter_map(|client| Some(client.advertise.rsplit_once(':')?.0.trim_matches(['[', ']'])));
+    for host in hosts.filter(|host| !certificates.chain.covers(host)) {
+        let renew = text::command("dlog cert node certs", &[&config.name], &text::flag("--host", host));
+        tracing::warn!("clients are told {host}, which tls.crt doesn't have: Kafka clients will refuse it. {renew}");
+    }
+}

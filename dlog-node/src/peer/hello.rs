@@ -1,0 +1,288 @@
+//! Checks the node at the other end of a peer stream. Nodes aren't authenticated, so the network
+//! must be trusted. But a node is refused if it belongs to another cluster or directory, if it is
+//! an earlier boot of the same node, or if it has less than it had reported.
+
+use crate::base::version;
+use crate::shard::ShardHandle;
+use crate::shard::synced::SyncedGroups;
+use dlog_core::error::{ErrorCode, ErrorDetail, Stage};
+use dlog_core::{Boot, ClusterId, DirectoryId, EarlierBoots, GroupNumber, Identity, NodeId, ShardId, limits};
+use dlog_protocol::v1;
+use dlog_replication::{PeerIdentity, PeerRefused, PeerTable};
+use dlog_shard::CommitterMessage;
+use dlog_storage::{OsDisk, StorageError, boots};
+use std::collections::BTreeMap;
+use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+use tokio::sync::watch;
+
+/// How often the peers' reports are saved, if they changed. If this process dies, it forgets the
+/// reports since then, and doesn't notice a copy of a peer's directory that is older by no more
+/// than this. What a peer's start has recovered is saved with its first hello.
+const SAVE_INTERVAL: Duration = Duration::from_secs(5);
+
+/// Checks hellos, and remembers the peers' boots and reports.
+///
+/// Invariant: the lock on `peers` is never held during I/O, since every bundle of every stream may
+/// need it. The lock on `saving` is held while the table is saved, so that no older table
+/// overwrites a newer one.
+pub struct HelloCheck {
+    identity: Identity,
+    peer_address: String,
+    synced: Arc<SyncedGroups>,
+    peers: Mutex<PeerTable>,
+    /// Whether there are reports that aren't saved.
+    unsaved: AtomicBool,
+    saving: Mutex<()>,
+    disk: OsDisk,
+    /// Their threads keep the disk's ballast.
+    shards: Vec<ShardHandle>,
+    refused: watch::Sender<Option<String>>,
+    /// What every peer must understand of the catalogue.
+    level: AtomicU32,
+}
+
+/// A peer that was admitted.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Admitted {
+    pub node: NodeId,
+    /// Its start.
+    pub boot: Boot,
+}
+
+/// Why a hello is refused.
+#[derive(Debug)]
+pub struct Refused {
+    /// The error for the peer.
+    pub error: Box<ErrorDetail>,
+    /// The start of the other node that is refused for good.
+    pub start: Option<v1::RefusedStart>,
+}
+
+impl HelloCheck {
+    /// The check for this node, with the starts known from before. `disk` is the data directory,
+    /// and `shards` are all shards on it.
+    pub fn new(
+        identity: Identity,
+        peer_address: String,
+        peers: PeerTable,
+        disk: OsDisk,
+        shards: Vec<ShardHandle>,
+        synced: Arc<SyncedGroups>,
+    ) -> HelloCheck {
+        let (peers, saving) = (Mutex::new(peers), Mutex::default());
+        let (unsaved, refused) = (AtomicBool::new(false), watch::Sender::new(None));
+        let level = AtomicU32::new(0);
+        HelloCheck { identity, peer_address, synced, peers, unsaved, saving, disk, shards, refused, level }
+    }
+
+    /// This node's own hello.
+    pub fn own(&self, priority: v1::StreamPriority) -> v1::Hello {
+        v1::Hello {
+            cluster_id: self.identity.cluster.0.to_vec().into(),
+            node_id: self.identity.node.0,
+            name: self.identity.name.clone(),
+            boot_number: self.identity.boot.number,
+            boot_value: self.identity.boot.random,
+            version: version::VERSION.to_string(),
+            priority: priority.into(),
+            directory_id: self.identity.directory.0.to_vec().into(),
+            peer_address: self.peer_address.clone(),
+            earlier_boots: self.identity.earlier.values().to_vec(),
+            recovered: self.synced.recovered(),
+            level: dlog_replication::LEVEL,
+            takes_heartbeats: true,
+        }
+    }
+
+    /// How far this node's own shards are synced.
+    pub fn synced(&self) -> &SyncedGroups {
+        &self.synced
+    }
+
+    /// Checks the other side's hello and, for a boot not seen before, makes the memory of it
+    /// durable before anything the peer says is believed.
+    ///
+    /// # Errors
+    /// What doesn't match, and which command helps.
+    pub fn check(&self, hello: Option<&v1::Hello>) -> Result<Admitted, Refused> {
+        let refuse = |text: String, start| {
+            let error = ErrorDetail::rejected(ErrorCode::WrongCluster, Stage::Connection, text);
+            Refused { error: Box::new(error), start }
+        };
+        let Some(hello) = hello else {
+            return Err(refuse("the stream doesn't begin with a hello".to_string(), None));
+        };
+        let peer = peer_of(hello).map_err(|text| refuse(text, None))?;
+        let level = self.level.load(Ordering::Relaxed);
+        if hello.level < level {
+            let text = format!(
+                "node {} runs dlog {}, which is too old: the cluster's nodes understand level {level} of the catalogue, it only level {}",
+                hello.name, hello.version, hello.level
+            );
+            return Err(refuse(text, None));
+        }
+        let verdict = self
+            .admit(&peer)
+            .map_err(|error| refuse(format!("the start of node {} can't be noted: {error}", peer.node), None))?;
+        verdict.map_err(|refused| {
+            let start = v1::RefusedStart {
+                node_id: hello.node_id,
+                boot_number: hello.boot_number,
+                boot_value: hello.boot_value,
+                removed: false,
+            };
+            refuse(refused.to_string(), refused.is_of_start().then_some(start))
+        })?;
+        Ok(Admitted { node: peer.node, boot: peer.boot })
+    }
+
+    /// Does what [`PeerTable::admit`] does, without holding the table's lock while it is saved.
+    fn admit(&self, peer: &PeerIdentity) -> Result<Result<(), PeerRefused>, StorageError> {
+        let peers = || self.peers.lock().expect("no holder panics");
+        if matches!(peers().check(&self.identity, peer), Ok(false)) {
+            return Ok(Ok(()));
+        }
+        let saving = self.saving.lock().expect("no holder panics");
+        // The node's other stream may have been faster.
+        let table = peers();
+        let verdict = table.check(&self.identity, peer);
+        let mut next = table.clone();
+        drop(table);
+        if !next.remember(peer, &verdict) {
+            return Ok(verdict.map(drop));
+        }
+        self.save(&next)?;
+        // A report of the peer's earlier boot may have arrived meanwhile. The file then has too
+        // high a number until the next save.
+        let mut table = peers();
+        self.unsaved.store(true, Ordering::Release);
+        let verdict = table.check(&self.identity, peer);
+        table.remember(peer, &verdict);
+        drop(saving);
+        Ok(verdict.map(drop))
+    }
+
+    /// Takes note of what an admitted peer says to be synced there. Numbers of shards that no node
+    /// has are nothing.
+    pub fn told(&self, peer: Admitted, synced: &[v1::SyncedGroup]) {
+        if synced.is_empty() {
+            return;
+        }
+        let mut peers = self.peers.lock().expect("no holder panics");
+        let mut changed = false;
+        for (shard, group) in groups_of(synced) {
+            changed |= peers.synced(peer.node, peer.boot, shard, group);
+        }
+        if changed {
+            self.unsaved.store(true, Ordering::Release);
+        }
+    }
+
+    /// Saves the peers' reports, if they changed. Blocks.
+    pub fn save_told(&self) {
+        if !self.unsaved.swap(false, Ordering::AcqRel) {
+            return;
+        }
+        let _saving = self.saving.lock().expect("no holder panics");
+        let table = self.peers.lock().expect("no holder panics").clone();
+        if let Err(error) = self.save(&table) {
+            self.unsaved.store(true, Ordering::Release);
+            // A full disk is reported elsewhere.
+            if !matches!(error, StorageError::Full { .. }) {
+                tracing::warn!(%error, "what the peers told can't be saved; it is tried again");
+            }
+        }
+    }
+
+    /// After a failed sync the process must end.
+    fn save(&self, table: &PeerTable) -> Result<(), StorageError> {
+        match boots::save(&self.disk, "", table.peers()) {
+            Err(StorageError::SyncFailed { path, source }) => {
+                crate::base::fatal::fatal(&format!("sync of {path}: {source}"))
+            }
+            Err(error @ StorageError::Full { .. }) => {
+                // The ballast is given back; the peer comes again, and so does the next time to
+                // save.
+                for shard in &self.shards {
+                    let _ = shard.disk.send(CommitterMessage::NoRoom(error.clone()));
+                }
+                Err(error)
+            }
+            saved => saved,
+        }
+    }
+
+    /// Saves the peers' reports from time to time, for ever.
+    pub async fn keep_told(self: Arc<Self>) {
+        loop {
+            tokio::time::sleep(SAVE_INTERVAL).await;
+            let check = Arc::clone(&self);
+            let _ = tokio::task::spawn_blocking(move || check.save_told()).await;
+        }
+    }
+
+    /// Refuses peers with a lower catalogue level from now on: their catalogue would differ from
+    /// the others'.
+    pub fn require(&self, level: u32) {
+        self.level.store(level, Ordering::Relaxed);
+    }
+
+    /// This process must end, for this reason.
+    pub fn end(&self, why: String) {
+        self.refused.send_replace(Some(why));
+    }
+
+    /// A peer refuses a start for good. If it is the present one, this node must end: it may have
+    /// lost something that was acked.
+    pub fn note_refused(&self, peer: &str, start: &v1::RefusedStart, text: &str) {
+        let Identity { node, boot, .. } = &self.identity;
+        if (start.node_id, start.boot_number, start.boot_value) != (node.0, boot.number, boot.random) {
+            tracing::warn!(node = peer, ?start, "a peer refuses a start that isn't this one");
+            return;
+        }
+        let told = match start.removed {
+            true => format!("{text}. This process ends; nobody needs its data directory any more"),
+            false => format!(
+                "{peer} refuses this start of the data directory: {text}. This process ends so that nothing acked is lost; \
+                 don't start this directory again. If the directory is still there as the node left it, put that back; else \
+                 replace the node as a new one"
+            ),
+        };
+        self.refused.send_replace(Some(told));
+    }
+
+    /// Resolves once a peer has refused this start for good, with its words.
+    pub async fn refused(&self) -> String {
+        let mut seen = self.refused.subscribe();
+        let refused = seen.wait_for(Option::is_some).await;
+        refused.ok().and_then(|text| text.clone()).unwrap_or_default()
+    }
+}
+
+/// Reads a hello, if its ids have the right lengths.
+fn peer_of(hello: &v1::Hello) -> Result<PeerIdentity, String> {
+    let id = |bytes: &[u8], what: &str| -> Result<[u8; 16], String> {
+        bytes.try_into().map_err(|_| format!("node {} says a {what} id that doesn't have 16 bytes", hello.name))
+    };
+    Ok(PeerIdentity {
+        cluster: ClusterId(id(&hello.cluster_id, "cluster")?),
+        node: NodeId(hello.node_id),
+        name: hello.name.clone(),
+        directory: DirectoryId(id(&hello.directory_id, "directory")?),
+        boot: Boot { number: hello.boot_number, random: hello.boot_value },
+        earlier: EarlierBoots::new(hello.earlier_boots.clone()),
+        recovered: groups_of(&hello.recovered).collect::<BTreeMap<_, _>>(),
+    })
+}
+
+/// The groups of shards that a node may have.
+fn groups_of(synced: &[v1::SyncedGroup]) -> impl Iterator<Item = (ShardId, GroupNumber)> {
+    let shard = |number: u32| u16::try_from(number).ok().filter(|number| *number < limits::SHARDS_MAX);
+    synced.iter().filter_map(move |messages| Some((ShardId(shard(messages.shard)?), GroupNumber(messages.group))))
+}
+
+#[cfg(test)]
+#[path = "hello_tests.rs"]
+mod tests;

@@ -1,0 +1,208 @@
+//! Unary calls to other nodes' peer listeners, over connections that are kept.
+
+use super::address_book::AddressBook;
+use crate::auth::Gate;
+use bytes::Bytes;
+use dlog_core::error::{ErrorCode, ErrorDetail, Stage};
+use dlog_core::{LogIndex, NodeId, limits};
+use dlog_protocol::services;
+use dlog_protocol::status::from_status;
+use dlog_protocol::tls::{self, TlsClient};
+use dlog_protocol::v1::groups_client::GroupsClient;
+use dlog_protocol::v1::peer_client::PeerClient;
+use dlog_protocol::v1::{
+    AccessReportRequest, AccessReportResponse, DigestsRequest, DigestsResponse, ForwardRequest, LogPlace,
+    NodeReportRequest, NodeReportResponse, UnreadRequest, UnreadResponse,
+};
+use dlog_replication::CommandOutcome;
+use dlog_storage::ClusterId;
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+use tonic::transport::{Channel, Endpoint};
+
+/// A peer must accept a connection within this: half the shortest election timeout.
+pub const CONNECT_TIMEOUT: Duration = Duration::from_millis(500);
+
+/// Connections to all peers.
+pub struct PeerPool {
+    cluster: ClusterId,
+    node: NodeId,
+    book: Arc<AddressBook>,
+    gate: Arc<Gate>,
+    /// The connections by address, each with the TLS settings that it was made with.
+    channels: Mutex<BTreeMap<String, (Option<TlsClient>, Channel)>>,
+}
+
+/// How every connection between nodes is set up.
+///
+/// # Errors
+/// If `address` is no `HOST:PORT`.
+pub fn endpoint(address: &str) -> Result<Endpoint, String> {
+    let endpoint =
+        Endpoint::from_shared(format!("http://{address}")).map_err(|e| format!("{address}: {}", chain(&e)))?;
+    Ok(endpoint
+        .connect_timeout(CONNECT_TIMEOUT)
+        .tcp_nodelay(true)
+        .max_frame_size(limits::GRPC_FRAME_BYTES)
+        .initial_stream_window_size(limits::GRPC_STREAM_WINDOW_BYTES)
+        .initial_connection_window_size(limits::GRPC_CONNECTION_WINDOW_BYTES)
+        .http2_keep_alive_interval(Duration::from_secs(5))
+        .keep_alive_timeout(Duration::from_secs(5))
+        .keep_alive_while_idle(true))
+}
+
+impl PeerPool {
+    /// A pool without connections.
+    pub fn new(cluster: ClusterId, node: NodeId, book: Arc<AddressBook>, gate: Arc<Gate>) -> PeerPool {
+        PeerPool { cluster, node, book, gate, channels: Mutex::default() }
+    }
+
+    fn client(&self, node: NodeId) -> Result<PeerClient<Channel>, ErrorDetail> {
+        self.channel(node).map(services::peer_client)
+    }
+
+    /// The coordinators of consumer groups at `node`.
+    ///
+    /// # Errors
+    /// `unavailable` if nobody knows where it answers.
+    pub fn groups(&self, node: NodeId) -> Result<GroupsClient<Channel>, ErrorDetail> {
+        self.channel(node).map(services::groups_client)
+    }
+
+    /// A call that only nodes of this cluster answer.
+    pub fn request<T>(&self, message: T) -> tonic::Request<T> {
+        let mut request = tonic::Request::new(message);
+        dlog_protocol::ClusterId(self.cluster.0).attach(request.metadata_mut());
+        request
+    }
+
+    fn channel(&self, node: NodeId) -> Result<Channel, ErrorDetail> {
+        let unavailable = |text: String| ErrorDetail::rejected(ErrorCode::Unavailable, Stage::Connection, text);
+        let address = self.book.get(node).ok_or_else(|| unavailable(format!("node {node} has no known address")))?;
+        let tls = self.gate.tls_to_peers();
+        let mut channels = self.channels.lock().expect("no holder panics");
+        let channel = match channels.get(&address) {
+            // A new certificate or a revocation needs a new handshake.
+            Some((made_with, channel)) if *made_with == tls => channel.clone(),
+            _ => {
+                let channel = tls::connect_lazy(&endpoint(&address).map_err(unavailable)?, tls.as_ref());
+                channels.insert(address, (tls, channel.clone()));
+                channel
+            }
+        };
+        Ok(channel)
+    }
+
+    /// Passes an encoded catalogue command to `leader`; returns where it was applied and its
+    /// outcome.
+    ///
+    /// # Errors
+    /// The leader's own answer; outcome unknown if none came.
+    pub async fn forward(
+        &self,
+        leader: NodeId,
+        command: Bytes,
+        timeout: Duration,
+    ) -> Result<(LogIndex, CommandOutcome), ErrorDetail> {
+        let mut client = self.client(leader)?;
+        let mut request = tonic::Request::new(ForwardRequest {
+            cluster_id: self.cluster.0.to_vec().into(),
+            from_node: self.node.0,
+            command,
+            timeout_ms: u32::try_from(timeout.as_millis()).unwrap_or(u32::MAX),
+        });
+        request.set_timeout(timeout);
+        let answer = client.forward(request).await.map_err(|status| from_status(&status))?.into_inner();
+        let outcome = CommandOutcome::decode(&answer.outcome).ok_or_else(|| {
+            let text = "the metadata leader's answer can't be read: do all nodes run the same version?";
+            ErrorDetail::unknown(ErrorCode::Internal, Stage::Connection, text)
+        })?;
+        Ok((LogIndex(answer.index), outcome))
+    }
+
+    /// Asks `node` for digests of a log.
+    ///
+    /// # Errors
+    /// As [`PeerPool::report`]; a node of an older version doesn't know the question.
+    pub async fn digests(
+        &self,
+        node: NodeId,
+        mut request: DigestsRequest,
+        timeout: Duration,
+    ) -> Result<DigestsResponse, ErrorDetail> {
+        request.cluster_id = self.cluster.0.to_vec().into();
+        let mut client = self.client(node)?;
+        answered(node, timeout, client.digests(tonic::Request::new(request))).await
+    }
+
+    /// Asks `node` what there is to read behind some places.
+    ///
+    /// # Errors
+    /// As [`PeerPool::report`].
+    pub async fn unread(
+        &self,
+        node: NodeId,
+        places: Vec<LogPlace>,
+        timeout: Duration,
+    ) -> Result<UnreadResponse, ErrorDetail> {
+        let request = UnreadRequest { cluster_id: self.cluster.0.to_vec().into(), places };
+        let mut client = self.client(node)?;
+        answered(node, timeout, client.unread(tonic::Request::new(request))).await
+    }
+
+    /// Asks `node` for a report about logins.
+    ///
+    /// # Errors
+    /// As [`PeerPool::digests`].
+    pub async fn access_report(
+        &self,
+        node: NodeId,
+        with_callers: bool,
+        timeout: Duration,
+    ) -> Result<AccessReportResponse, ErrorDetail> {
+        let request = AccessReportRequest { cluster_id: self.cluster.0.to_vec().into(), with_callers };
+        answered(node, timeout, self.client(node)?.access_report(request)).await
+    }
+
+    /// Asks `node` for a report about its replicas.
+    ///
+    /// # Errors
+    /// If it can't be reached or doesn't answer within `timeout`.
+    pub async fn report(
+        &self,
+        node: NodeId,
+        mut request: NodeReportRequest,
+        timeout: Duration,
+    ) -> Result<NodeReportResponse, ErrorDetail> {
+        request.cluster_id = self.cluster.0.to_vec().into();
+        let mut client = self.client(node)?;
+        answered(node, timeout, client.node_report(tonic::Request::new(request))).await
+    }
+}
+
+async fn answered<T>(
+    node: NodeId,
+    timeout: Duration,
+    call: impl Future<Output = Result<tonic::Response<T>, tonic::Status>>,
+) -> Result<T, ErrorDetail> {
+    match tokio::time::timeout(timeout, call).await {
+        Ok(Ok(answer)) => Ok(answer.into_inner()),
+        Ok(Err(status)) => Err(from_status(&status)),
+        Err(_) => {
+            let text = format!("node {node} did not answer within {timeout:?}");
+            Err(ErrorDetail::rejected(ErrorCode::Timeout, Stage::Connection, text))
+        }
+    }
+}
+
+/// An error with its causes, on one line.
+pub fn chain(error: &dyn std::error::Error) -> String {
+    let mut text = error.to_string();
+    let mut source = error.source();
+    while let Some(cause) = source {
+        text = format!("{text}: {cause}");
+        source = cause.source();
+    }
+    text
+}

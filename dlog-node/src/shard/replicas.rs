@@ -1,0 +1,164 @@
+//! The replicas of this node. Services use a replica's handle to send it messages, to read its log
+//! and to watch its progress.
+
+pub mod reads;
+
+use crate::base::names::Names;
+use crate::metrics::Traffic;
+use crate::shard::inbox::{Inbox, ShardMessage};
+use crate::shard::repair::RepairMessage;
+pub use dlog_consensus::ReplicaProgress;
+use dlog_core::{LogId, LogIndex, NodeId, Offset, ReplicaId};
+use dlog_storage::{LogReader, OsDisk, StorageError, WrittenOut};
+use std::collections::BTreeMap;
+use std::collections::btree_map::Entry;
+use std::sync::{Arc, Mutex, OnceLock, RwLock};
+use tokio::sync::watch;
+
+/// Entries that two replicas have differently.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Difference {
+    /// The other replica's node.
+    pub node: NodeId,
+    /// Up to here both have the same.
+    pub same: LogIndex,
+    /// Up to here they don't.
+    pub differs: LogIndex,
+}
+
+/// One replica on this node.
+pub struct ReplicaHandle {
+    pub log: LogId,
+    pub replica: ReplicaId,
+    /// Its shard's replicator.
+    pub(crate) inbox: Inbox,
+    /// Records read from this replica.
+    pub reads: Traffic,
+    reader: OnceLock<LogReader<OsDisk>>,
+    difference: Mutex<Option<Difference>>,
+    progress: watch::Receiver<ReplicaProgress>,
+}
+
+impl ReplicaHandle {
+    /// A new handle. `reader` is there if the replica has segments from an earlier start; otherwise
+    /// it is added later.
+    pub(crate) fn new(
+        log: LogId,
+        replica: ReplicaId,
+        inbox: Inbox,
+        progress: watch::Receiver<ReplicaProgress>,
+        reader: Option<LogReader<OsDisk>>,
+    ) -> ReplicaHandle {
+        let cell = OnceLock::new();
+        if let Some(reader) = reader {
+            // The cell is new, so this can't fail.
+            let _ = cell.set(reader);
+        }
+        let difference = Mutex::default();
+        ReplicaHandle { log, replica, inbox, reads: Traffic::default(), reader: cell, difference, progress }
+    }
+
+    /// The result of the last comparison with the other replicas. Only a leader compares.
+    pub(crate) fn difference(&self) -> Option<Difference> {
+        *self.difference.lock().expect("no holder panics")
+    }
+
+    /// Stores the result of a comparison.
+    pub(crate) fn note_difference(&self, found: Option<Difference>) {
+        *self.difference.lock().expect("no holder panics") = found;
+    }
+
+    /// The present progress.
+    pub fn progress(&self) -> ReplicaProgress {
+        *self.progress.borrow()
+    }
+
+    /// A receiver for every change of the progress.
+    pub fn watch(&self) -> watch::Receiver<ReplicaProgress> {
+        self.progress.clone()
+    }
+
+    /// Tells the shard that a reader waits for new records, until the result is dropped.
+    pub fn await_news(&self) -> impl Send + Sync + use<> {
+        self.inbox.await_news()
+    }
+
+    /// The first readable offset. Records below it may still be on the disk, but are never
+    /// returned.
+    pub fn log_start(&self) -> Offset {
+        self.reader().map_or(Offset::ZERO, LogReader::log_start)
+    }
+
+    /// Reports a failed read. If the reason is damage, its repair begins.
+    pub(crate) fn report(&self, error: &StorageError) {
+        if let Some(segment) = error.segment() {
+            let replica = self.replica;
+            self.inbox.send(ShardMessage::Repair(RepairMessage::Met { replica, segment }));
+        }
+    }
+
+    /// The reader of its segments; `None` until the first frames are in a segment.
+    pub(crate) fn reader(&self) -> Option<&LogReader<OsDisk>> {
+        self.reader.get()
+    }
+}
+
+/// All replicas of this node by log: a node holds at most one replica of a log at a time.
+///
+/// Invariant: `unread` has exactly the replicas without a reader.
+#[derive(Default)]
+pub struct Replicas {
+    /// The names of partitions and nodes, for log messages.
+    pub names: Names,
+    by_log: RwLock<BTreeMap<LogId, Arc<ReplicaHandle>>>,
+    /// Replicas without a reader. The flusher checks only these.
+    unread: Mutex<BTreeMap<ReplicaId, Arc<ReplicaHandle>>>,
+}
+
+impl Replicas {
+    /// An empty registry.
+    pub fn new(names: Names) -> Replicas {
+        Replicas { names, ..Replicas::default() }
+    }
+
+    /// The replica of a log, if this node has one.
+    pub fn get(&self, log: LogId) -> Option<Arc<ReplicaHandle>> {
+        self.by_log.read().expect("no holder panics").get(&log).cloned()
+    }
+
+    /// All of them, by log.
+    pub fn all(&self) -> Vec<Arc<ReplicaHandle>> {
+        self.by_log.read().expect("no holder panics").values().cloned().collect()
+    }
+
+    /// Adds a replica.
+    pub fn insert(&self, handle: Arc<ReplicaHandle>) {
+        if handle.reader().is_none() {
+            self.unread.lock().expect("no holder panics").insert(handle.replica, Arc::clone(&handle));
+        }
+        self.by_log.write().expect("no holder panics").insert(handle.log, handle);
+    }
+
+    /// Removes a deleted replica, unless its log already has another one here.
+    pub fn remove(&self, replica: ReplicaId) {
+        self.unread.lock().expect("no holder panics").remove(&replica);
+        self.by_log.write().expect("no holder panics").retain(|_, handle| handle.replica != replica);
+    }
+
+    /// A reader of a log.
+    pub fn reader(&self, log: LogId) -> Option<LogReader<OsDisk>> {
+        self.get(log)?.reader().cloned()
+    }
+
+    /// Adds readers to replicas whose first write has just reached its segment.
+    pub fn add_readers(&self, written: &[WrittenOut], open: impl Fn(ReplicaId) -> Option<LogReader<OsDisk>>) {
+        let mut unread = self.unread.lock().expect("no holder panics");
+        for replica in written.iter().map(|written| written.replica) {
+            if let Entry::Occupied(entry) = unread.entry(replica)
+                && let Some(reader) = open(replica)
+            {
+                let _ = entry.remove().reader.set(reader);
+            }
+        }
+    }
+}

@@ -1,0 +1,191 @@
+//! Everything that clients read from a replica. All protocols read records through these methods,
+//! which run what may need the disk on another thread, and report the damage that they meet.
+
+use super::ReplicaHandle;
+use crate::base::errors::{from_storage, shutting_down};
+use crate::shard::inbox::{ReplyResult, ShardMessage};
+use bytes::Bytes;
+use dlog_consensus::Reply;
+use dlog_core::error::{ErrorCode, ErrorDetail, Stage};
+use dlog_core::{BatchHeader, Offset, Term, TimestampMs, batch};
+use dlog_storage::{BatchRead, LogReader, OsDisk, StorageError};
+use std::ops::Range;
+use tokio::sync::oneshot;
+use tokio::time::Instant;
+
+/// The result of a read of batches.
+pub(crate) enum LogRead {
+    /// There are none if the records are committed, but not written to their segment yet.
+    Batches(BatchRead),
+    /// The log begins at this later offset.
+    BeforeStart(Offset),
+}
+
+/// Which record to find by its timestamp.
+#[derive(Clone, Copy, Debug)]
+pub enum TimeQuery {
+    /// The first one with this timestamp or a later one.
+    AtOrAfter(TimestampMs),
+    /// The one with the greatest timestamp.
+    Greatest,
+}
+
+/// A pending request for the end of a log.
+pub struct EndAsked(oneshot::Receiver<ReplyResult>);
+
+impl EndAsked {
+    /// Waits for the answer. It is the same as that of [`ReplicaHandle::read_index`].
+    ///
+    /// # Errors
+    /// As [`ReplicaHandle::read_index`].
+    pub async fn answer(self, deadline: Instant) -> Result<Offset, ErrorDetail> {
+        match tokio::time::timeout_at(deadline, self.0).await {
+            Ok(Ok(Ok(Reply::ReadIndex { high_watermark, .. }))) => Ok(high_watermark),
+            Ok(Ok(Ok(other))) => {
+                let text = format!("the shard answered a read index with {other:?}; this is a fault in dlog");
+                Err(ErrorDetail::rejected(ErrorCode::Internal, Stage::Replication, text))
+            }
+            Ok(Ok(Err(error))) => Err(error),
+            Ok(Err(_)) => Err(shutting_down()),
+            Err(_) => {
+                let text =
+                    "no majority confirmed the leader in time; `dlog cluster health` says which replicas are missing";
+                Err(ErrorDetail::rejected(ErrorCode::Timeout, Stage::Replication, text))
+            }
+        }
+    }
+}
+
+impl ReplicaHandle {
+    /// Requests the end of the log, without waiting for the answer.
+    ///
+    /// # Errors
+    /// `shutting_down`.
+    pub fn ask_for_end(&self) -> Result<EndAsked, ErrorDetail> {
+        let (reply, answer) = oneshot::channel();
+        match self.inbox.send(ShardMessage::ReadIndex { replica: self.replica, reply }) {
+            true => Ok(EndAsked(answer)),
+            false => Err(shutting_down()),
+        }
+    }
+
+    /// The end of the log, confirmed by a majority. All records acked before the call are below it.
+    /// A follower asks the leader, so the result may be greater than the end of the readable
+    /// records on this replica.
+    ///
+    /// # Errors
+    /// `not_leader` and other answers of the replica; `timeout` at the deadline.
+    pub async fn read_index(&self, deadline: Instant) -> Result<Offset, ErrorDetail> {
+        self.ask_for_end()?.answer(deadline).await
+    }
+
+    /// Waits until all records below `end` are readable on this replica.
+    ///
+    /// # Errors
+    /// `not_yet_available` at the deadline, or if the replica is deleted.
+    pub async fn readable(&self, end: Offset, deadline: Instant) -> Result<(), ErrorDetail> {
+        let _awaiting = self.await_news();
+        let mut watch = self.watch();
+        let readable = watch.wait_for(|progress| progress.read_bound >= end);
+        if matches!(tokio::time::timeout_at(deadline, readable).await, Ok(Ok(_))) {
+            return Ok(());
+        }
+        let has = self.progress().read_bound;
+        let text = format!(
+            "the partition ends at {end}, and this replica has {has} so far; ask again in a moment, or the partition's leader"
+        );
+        Err(ErrorDetail::rejected(ErrorCode::NotYetAvailable, Stage::Storage, text))
+    }
+
+    /// Reads at least one batch of a range, and at most about `bytes_max` bytes. With `is_cached`
+    /// the batches are expected in memory, and are read on the caller's thread.
+    pub(crate) async fn read_batches(
+        &self,
+        Range { start, end }: Range<Offset>,
+        bytes_max: usize,
+        is_cached: bool,
+    ) -> Result<LogRead, ErrorDetail> {
+        let none = move || LogRead::Batches(BatchRead { batches: Vec::new(), next: start, from_cache: is_cached });
+        let read = move |reader: &LogReader<OsDisk>| match reader.read_batches(start, end, bytes_max) {
+            Ok(read) => Ok(LogRead::Batches(read)),
+            Err(StorageError::OutOfRange { log_start, .. }) if start >= log_start => Ok(none()),
+            Err(StorageError::OutOfRange { log_start, .. }) => Ok(LogRead::BeforeStart(log_start)),
+            Err(error) => Err(error),
+        };
+        Ok(self.read(is_cached, read).await?.unwrap_or_else(none))
+    }
+
+    /// Finds a record below `end` by its timestamp, once all of them are readable here.
+    ///
+    /// # Errors
+    /// Those of [`ReplicaHandle::readable`], and if the log can't be read.
+    pub async fn find_time(
+        &self,
+        query: TimeQuery,
+        end: Offset,
+        deadline: Instant,
+    ) -> Result<Option<Offset>, ErrorDetail> {
+        self.readable(end, deadline).await?;
+        let find = move |reader: &LogReader<OsDisk>| match query {
+            TimeQuery::AtOrAfter(time) => reader.offset_for_time(time, end),
+            TimeQuery::Greatest => reader.offset_of_greatest_time(end),
+        };
+        Ok(self.read(false, find).await?.flatten())
+    }
+
+    /// The timestamp of a readable record below `end`; [`TimestampMs::NONE`] if it is gone.
+    ///
+    /// # Errors
+    /// If the log can't be read.
+    pub async fn timestamp_of(&self, offset: Offset, end: Offset) -> Result<TimestampMs, ErrorDetail> {
+        let LogRead::Batches(read) = self.read_batches(offset..end, 1, false).await? else {
+            return Ok(TimestampMs::NONE);
+        };
+        let find =
+            |first: &Bytes| batch::timestamps(&BatchHeader::decode(first).ok()?, first).find(|(at, _)| *at == offset);
+        Ok(read.batches.first().and_then(find).map_or(TimestampMs::NONE, |(_, time)| time))
+    }
+
+    /// The greatest timestamp of the first batch in a range. It blocks, so that the lag in thousands
+    /// of partitions can be measured with one change of thread.
+    pub(crate) fn blocking_first_timestamp(&self, Range { start, end }: Range<Offset>) -> Option<TimestampMs> {
+        let read = self.reader().filter(|_| start < end)?.read_batches(start, end, 1).ok()?;
+        let first = read.batches.first()?;
+        Some(batch::greatest_timestamp(&BatchHeader::decode(first).ok()?, first)).filter(|at| *at != TimestampMs::NONE)
+    }
+
+    /// The term in which a readable record was appended.
+    pub fn term_of(&self, offset: Offset) -> Option<Term> {
+        self.reader()?.term_of(offset)
+    }
+
+    /// The greatest term of the log up to `term`, and the first offset of the next one if that has
+    /// begun.
+    pub fn term_end(&self, term: Term) -> Option<(Term, Option<Offset>)> {
+        self.reader()?.term_end(term)
+    }
+
+    /// The bytes of the log's segments.
+    pub fn stored_bytes(&self) -> u64 {
+        self.reader().map_or(0, LogReader::bytes)
+    }
+
+    /// Runs a read. Returns `None` if the log has no segment yet.
+    async fn read<T: Send + 'static>(
+        &self,
+        is_cached: bool,
+        read: impl FnOnce(&LogReader<OsDisk>) -> Result<T, StorageError> + Send + 'static,
+    ) -> Result<Option<T>, ErrorDetail> {
+        let Some(reader) = self.reader() else { return Ok(None) };
+        let result = if is_cached {
+            read(reader)
+        } else {
+            let reader = reader.clone();
+            tokio::task::spawn_blocking(move || read(&reader)).await.map_err(|_| shutting_down())?
+        };
+        result.map(Some).map_err(|error| {
+            self.report(&error);
+            from_storage(&error)
+        })
+    }
+}

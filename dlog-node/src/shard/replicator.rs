@@ -1,0 +1,319 @@
+//! The server's side of a shard's [`Replicator`]. It passes inputs and ticks to the replicator, and
+//! carries out its outputs. It has no thread of its own: [`shared`] says which task and which
+//! thread run its turns. It never waits for the disk, for a peer or for a client.
+
+mod outputs;
+mod repairs;
+pub mod shared;
+
+use super::disk_health::DiskWatch;
+use super::inbox::{AdmissionPermit, FromPeers, Inbox, NewReplica, ReplyResult, ShardMessage};
+use super::read_thread::ReadRequest;
+use super::retention::Retention;
+use crate::base::clock::Clock;
+use crate::base::clock::agreement::ClockAgreement;
+use crate::metrics::Metrics;
+use crate::shard::apply::ApplySenders;
+use crate::shard::confirmation::Confirmation;
+use crate::shard::outbox::Outboxes;
+use crate::shard::replicas::{ReplicaHandle, ReplicaProgress, Replicas};
+use dlog_consensus::{FetchError, Host, Input, PeerMessage, ReplicaOptions, Role, Status};
+use dlog_core::write::{Create, LogPoint};
+use dlog_core::{LogId, LogIndex, MonotonicTime, ReplicaId, RequestId};
+use dlog_shard::{CommitterMessage, MESSAGES_PER_TURN, Next, Replicator, SegmentCommand};
+use dlog_storage::retention::RetentionLimits;
+use outputs::Port;
+use repairs::Repairs;
+use std::collections::BTreeMap;
+use std::sync::mpsc;
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+use tokio::sync::mpsc::UnboundedReceiver;
+use tokio::sync::{oneshot, watch};
+
+/// The length of a tick, which is the unit of all election and heartbeat timers in
+/// `dlog-consensus`.
+pub const TICK: Duration = Duration::from_millis(50);
+/// Bytes of proposals that are appended in one step. This is much less than the limit of a journal
+/// group.
+const PROPOSED_BYTES_PER_STEP: usize = 4 << 20;
+
+/// Ticks between two updates of all replicas' status. With thousands of replicas an update costs
+/// more than the tick itself. [`ShardMessage::Look`] requests one at once.
+const LOOK_TICKS: u32 = 20;
+
+/// The status of every replica of a shard, at most a second old: for metrics and other frequent
+/// readers.
+pub type ShardStatus = Arc<Mutex<BTreeMap<ReplicaId, Status>>>;
+
+/// The receivers of a replicator's outputs.
+pub struct ReplicatorChannels {
+    /// The committer.
+    pub disk: mpsc::Sender<CommitterMessage>,
+    /// The read thread.
+    pub reads: mpsc::Sender<ReadRequest>,
+    /// The apply threads of the logs with a state machine.
+    pub apply: ApplySenders,
+    /// Confirmations of memberships by leaders on this shard, for the catalogue.
+    pub confirmations: tokio::sync::mpsc::Sender<Confirmation>,
+    /// The queues to other nodes.
+    pub outboxes: Arc<Outboxes>,
+    /// The node's counters.
+    pub metrics: Arc<Metrics>,
+    /// Says whether retention by age may use the wall clock.
+    pub clock_agreement: Arc<ClockAgreement>,
+}
+
+/// A caller that waits for a reply.
+struct Caller {
+    reply: oneshot::Sender<ReplyResult>,
+    /// Released when the reply is sent.
+    _permit: Option<AdmissionPermit>,
+}
+
+/// A replicator with its queue, its clock and the server's further state for it.
+pub struct ReplicatorShell {
+    replicator: Replicator<Caller>,
+    clock: Clock,
+    queue: UnboundedReceiver<ShardMessage>,
+    port: Port,
+    status: ShardStatus,
+    retention: Retention,
+    repairs: Repairs,
+    disk: DiskWatch,
+    /// Ticks until the next update of all replicas' status.
+    look_in: u32,
+    next_tick: MonotonicTime,
+    /// Whether [`ShardMessage::Stop`] was received.
+    stopping: bool,
+}
+
+impl ReplicatorShell {
+    /// A replicator for the restored replicas in `host`.
+    pub fn new(
+        host: Host,
+        clock: Clock,
+        inbox: Inbox,
+        queue: UnboundedReceiver<ShardMessage>,
+        channels: ReplicatorChannels,
+        replicas: Arc<Replicas>,
+        (status, disk): (ShardStatus, DiskWatch),
+    ) -> ReplicatorShell {
+        ReplicatorShell {
+            replicator: Replicator::new(host, PROPOSED_BYTES_PER_STEP),
+            clock,
+            queue,
+            port: Port::new(channels, inbox, replicas),
+            status,
+            retention: Retention::default(),
+            repairs: Repairs::default(),
+            disk,
+            look_in: 0,
+            next_tick: clock.now().plus(TICK),
+            stopping: false,
+        }
+    }
+
+    /// Registers a restored or new replica with the node's [`Replicas`].
+    pub fn adopt(
+        &mut self,
+        log: LogId,
+        replica: ReplicaId,
+        progress: ReplicaProgress,
+        reader: Option<dlog_storage::LogReader<dlog_storage::OsDisk>>,
+    ) {
+        let (sender, receiver) = watch::channel(progress);
+        self.port.progress.insert(replica, sender);
+        self.port.logs.insert(replica, log);
+        let handle = ReplicaHandle::new(log, replica, self.port.inbox.clone(), receiver, reader);
+        self.port.replicas.insert(Arc::new(handle));
+    }
+
+    /// Runs one turn: handles queued messages, and a tick if one is due.
+    pub fn turn(&mut self) -> Next {
+        if self.replicator.is_stopped() {
+            return Next::Never;
+        }
+        for _ in 0..MESSAGES_PER_TURN {
+            let Ok(message) = self.queue.try_recv() else { break };
+            self.take(message);
+        }
+        let now = self.clock.now();
+        if now >= self.next_tick {
+            self.tick(now);
+        }
+        let notice = self.replicator.end_turn(now, &mut |output| self.port.carry_out(output));
+        if self.stopping {
+            self.replicator.stop(now, &mut |output| self.port.carry_out(output));
+        }
+        self.port.send_messages();
+        if self.stopping {
+            return Next::Never;
+        }
+        if !self.queue.is_empty() {
+            return Next::Now;
+        }
+        let due = notice.map_or(self.next_tick, |notice| notice.min(self.next_tick));
+        Next::After(due.since(self.clock.now()))
+    }
+
+    /// How long until the next tick.
+    pub fn until_tick(&self) -> Duration {
+        self.next_tick.since(self.clock.now())
+    }
+
+    fn tick(&mut self, now: MonotonicTime) {
+        // After a pause of the process there is one tick, not one for each missed tick. Otherwise
+        // an election timer would expire for a time in which the replica couldn't receive
+        // heartbeats.
+        self.next_tick = now.plus(TICK);
+        if let Some(disk) = self.disk.look(now) {
+            self.replicator.set_disk(now, disk);
+        }
+        self.replicator.tick(now);
+        self.retain(now);
+        if self.look_in == 0 {
+            self.publish_status();
+        }
+        self.look_in -= 1;
+    }
+
+    fn take(&mut self, message: ShardMessage) {
+        let now = self.clock.now();
+        match message {
+            ShardMessage::Propose { replica, proposal, permit, reply } => {
+                self.replicator.propose(now, replica, proposal, Caller { reply, _permit: Some(permit) });
+            }
+            ShardMessage::Command { replica, command, term, reply } => {
+                self.ask(replica, reply, |request| Input::ProposeCommand { request, command, term });
+            }
+            ShardMessage::ReadIndex { replica, reply } => {
+                self.ask(replica, reply, |request| Input::ReadIndex { request });
+            }
+            ShardMessage::MoveLogStart { replica, to, reply } => {
+                self.ask(replica, reply, |request| Input::MoveLogStart { request, to });
+            }
+            ShardMessage::Peers(messages) => self.hear(messages),
+            ShardMessage::Space(space) => self.replicator.set_disk(now, self.disk.room(space)),
+            ShardMessage::Committed { group, writes, truncated } => {
+                self.replicator.committed(now, group, writes, truncated);
+            }
+            ShardMessage::Written { as_of, written } => self.replicator.written(now, as_of, written),
+            ShardMessage::LocalStarts(starts) => {
+                for (replica, start) in starts {
+                    self.step(replica, Input::LocalStart { start });
+                }
+            }
+            ShardMessage::EntriesRead { replica, fetch, frames } => {
+                let result = frames.map_err(|reason| FetchError { reason });
+                self.step(replica, Input::EntriesRead { fetch, result });
+            }
+            ShardMessage::Applied { replica, index } => self.step(replica, Input::Applied { index }),
+            ShardMessage::StateTaken { replica, index, state } => {
+                self.step(replica, Input::StateTaken { index, state })
+            }
+            ShardMessage::StateInstalled { replica, index, result } => {
+                self.step(replica, Input::StateInstalled { index, result });
+            }
+            ShardMessage::Unreachable { node } => self.replicator.unreachable(now, node),
+            ShardMessage::Ended { node } => self.replicator.ended(now, node),
+            ShardMessage::Start(start) => self.start(start),
+            // The size of batches is checked at admission, so the replica doesn't need the new
+            // limit.
+            ShardMessage::Settings { replica, segment_bytes, retention_bytes, retention_ms } => {
+                self.port.command(SegmentCommand::SegmentBytes(replica, segment_bytes));
+                self.retention.set(replica, RetentionLimits { bytes: retention_bytes, ms: retention_ms });
+            }
+            ShardMessage::Intend { replica, intent } => self.replicator.intend(now, replica, intent),
+            ShardMessage::Repair(message) => self.take_repair(message),
+            ShardMessage::Delete { replica, ended } => self.delete(replica, ended),
+            ShardMessage::Transfer { replica, to } => self.step(replica, Input::TransferLeadership { to: Some(to) }),
+            ShardMessage::Look { done } => self.look(done),
+            ShardMessage::TakeProducers => {
+                self.replicator.take_producers(now, &mut |output| self.port.carry_out(output));
+            }
+            ShardMessage::HandOver { reply } => {
+                let _ = reply.send(self.replicator.hand_over(now));
+            }
+            ShardMessage::Stop => self.stopping = true,
+        }
+    }
+
+    fn hear(&mut self, messages: FromPeers) {
+        self.replicator.add_received(messages.bytes);
+        if !messages.arrivals.is_empty() {
+            self.port.command(SegmentCommand::Arrivals(messages.arrivals));
+        }
+        let now = self.clock.now();
+        for message in messages.heartbeats.into_iter().map(PeerMessage::from).chain(messages.messages) {
+            self.replicator.receive(now, message);
+        }
+    }
+
+    fn step(&mut self, replica: ReplicaId, input: Input) {
+        self.replicator.step(self.clock.now(), replica, input);
+    }
+
+    fn ask(&mut self, replica: ReplicaId, reply: oneshot::Sender<ReplyResult>, input: impl FnOnce(RequestId) -> Input) {
+        self.replicator.ask(self.clock.now(), replica, Caller { reply, _permit: None }, input);
+    }
+
+    fn start(&mut self, start: NewReplica) {
+        if self.replicator.host().contains(start.replica) {
+            return;
+        }
+        self.port.command(SegmentCommand::SegmentBytes(start.replica, start.segment_bytes));
+        let now = self.clock.now();
+        let (batch_bytes_max, first_term) = (start.batch_bytes_max, start.first_term);
+        let options = ReplicaOptions { batch_bytes_max, first_term, ..ReplicaOptions::of_node() };
+        let create = Create { intent: start.intent, membership: start.membership, start: LogPoint::default() };
+        match self.replicator.start(now, options, (start.replica, start.log), create, start.preferred) {
+            Ok(()) => {
+                self.adopt(start.log, start.replica, ReplicaProgress::default(), None);
+                let limits = RetentionLimits { bytes: start.retention_bytes, ms: start.retention_ms };
+                self.retention.set(start.replica, limits);
+            }
+            Err(error) => {
+                let partition = self.port.replicas.names.of_log(start.log);
+                tracing::error!(partition, %error, "a replica can't be started")
+            }
+        }
+    }
+
+    fn delete(&mut self, replica: ReplicaId, ended: LogIndex) {
+        if self.replicator.delete(self.clock.now(), replica, ended) {
+            self.retention.remove(replica);
+            self.port.remove(replica);
+        }
+    }
+
+    /// Moves the log start of each log that is led here and exceeds its retention limits.
+    fn retain(&mut self, now: MonotonicTime) {
+        for replica in self.retention.due(now, || self.port.channels.clock_agreement.wall_clock()) {
+            let Some(progress) = self.port.progress.get(&replica).map(|progress| *progress.borrow()) else { continue };
+            let reader = self.port.logs.get(&replica).and_then(|log| self.port.replicas.reader(*log));
+            let Some(reader) = reader.filter(|_| progress.role == Role::Leader) else { continue };
+            let bounds = (progress.log_start, progress.high_watermark);
+            let plan = self.retention.plan(replica, now, bounds, &reader.segments());
+            if plan.end_segment {
+                self.port.command(SegmentCommand::EndSegment(replica));
+            }
+            if let Some(to) = plan.log_start {
+                tracing::debug!(partition = self.port.name(replica), from = %progress.log_start, %to, "retention moves the log start");
+                let (reply, answer) = oneshot::channel();
+                self.retention.asked(replica, answer);
+                self.ask(replica, reply, |request| Input::MoveLogStart { request, to });
+            }
+        }
+    }
+
+    fn look(&mut self, done: oneshot::Sender<()>) {
+        self.publish_status();
+        let _ = done.send(());
+    }
+
+    fn publish_status(&mut self) {
+        self.look_in = LOOK_TICKS;
+        self.replicator.host_mut().collect_statuses(&mut self.status.lock().expect("no holder panics"));
+    }
+}

@@ -1,0 +1,165 @@
+//! Carries out the outputs of a shard's replicas: writes to the disk, messages to peers, and
+//! replies to callers.
+
+use super::{Caller, ReplicatorChannels};
+use crate::shard::apply::ApplyMessage;
+use crate::shard::confirmation::Confirmation;
+use crate::shard::inbox::Inbox;
+use crate::shard::outbox::TurnMessages;
+use crate::shard::read_thread::{FetchRequest, ReadRequest};
+use crate::shard::replicas::{ReplicaProgress, Replicas};
+use dlog_consensus::{Output, Refusal, Role};
+use dlog_core::{LogId, ReplicaId, limits};
+use dlog_shard::{CommitterMessage, ReplicatorOutput, SegmentCommand};
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use tokio::sync::watch;
+
+/// Passes a replicator's outputs to their receivers.
+pub(super) struct Port {
+    pub channels: ReplicatorChannels,
+    pub inbox: Inbox,
+    pub replicas: Arc<Replicas>,
+    pub progress: BTreeMap<ReplicaId, watch::Sender<ReplicaProgress>>,
+    pub logs: BTreeMap<ReplicaId, LogId>,
+    /// The messages of this turn. All messages to one node are sent together.
+    messages: TurnMessages,
+}
+
+impl Port {
+    pub fn new(channels: ReplicatorChannels, inbox: Inbox, replicas: Arc<Replicas>) -> Port {
+        Port {
+            channels,
+            inbox,
+            replicas,
+            progress: BTreeMap::new(),
+            logs: BTreeMap::new(),
+            messages: TurnMessages::default(),
+        }
+    }
+
+    /// Sends a command to the shard's flusher.
+    pub fn command(&self, command: SegmentCommand) {
+        let _ = self.channels.disk.send(CommitterMessage::Segments(command));
+    }
+
+    /// Sends the messages of this turn to other nodes.
+    pub fn send_messages(&mut self) {
+        self.channels.outboxes.send(std::mem::take(&mut self.messages), &self.inbox);
+    }
+
+    /// Removes a deleted replica.
+    pub fn remove(&mut self, replica: ReplicaId) {
+        self.logs.remove(&replica);
+        self.progress.remove(&replica);
+        self.replicas.remove(replica);
+    }
+
+    pub fn carry_out(&mut self, output: ReplicatorOutput<Caller>) {
+        match output {
+            ReplicatorOutput::Disk(message) => {
+                if matches!(message, CommitterMessage::Writes { .. }) {
+                    // Send the messages before waking the committer, so that they needn't wait for
+                    // that.
+                    self.send_messages();
+                }
+                let _ = self.channels.disk.send(message);
+            }
+            ReplicatorOutput::Reply { caller, result, .. } => {
+                // Sending fails only if the caller no longer waits.
+                let _ = caller.reply.send(result);
+            }
+            ReplicatorOutput::Load { restored, seed } => {
+                let _ = self.channels.reads.send(ReadRequest::Load { restored, seed });
+            }
+            ReplicatorOutput::Received(bytes) => self.inbox.received().release(bytes),
+            ReplicatorOutput::StateEnded { replica, log } => {
+                self.channels.apply.send(log, ApplyMessage::Forget { replica });
+            }
+            ReplicatorOutput::FromReplica(replica, output) => self.tell(replica, output),
+        }
+    }
+
+    fn tell(&mut self, replica: ReplicaId, output: Output) {
+        match output {
+            Output::Send { message } => self.messages.push(message),
+            Output::ReadEntries { fetch, from, to, max_bytes, .. } => {
+                if let Some(&log) = self.logs.get(&replica) {
+                    let max_bytes =
+                        usize::try_from(max_bytes).unwrap_or(usize::MAX).min(limits::CATCH_UP_READ_BYTES_MAX);
+                    let request = FetchRequest { replica, log, fetch, from, to, max_bytes };
+                    let _ = self.channels.reads.send(ReadRequest::Fetch(request));
+                }
+            }
+            Output::Progress(now) => self.publish(replica, now),
+            Output::Role(now) => {
+                tracing::debug!(partition = self.name(replica), term = %now.term, role = ?now.role, leader = ?now.leader, "role");
+                self.count_role(replica, now);
+                self.publish(replica, now);
+            }
+            Output::Apply { frames } => {
+                self.apply(replica, ApplyMessage::Frames { replica, frames });
+            }
+            Output::Confirmed { intent, membership_index, membership } => {
+                if let Some(&log) = self.logs.get(&replica) {
+                    // If the channel is full, the replica confirms again later.
+                    let messages = Confirmation { log, intent, membership_index, membership };
+                    let _ = self.channels.confirmations.try_send(messages);
+                }
+            }
+            Output::TakeState => {
+                self.apply(replica, ApplyMessage::TakeState { replica });
+            }
+            Output::InstallState { index, state, origin } => {
+                self.apply(replica, ApplyMessage::Install { replica, index, state, origin });
+            }
+            Output::Write { .. } | Output::Reply { .. } | Output::Repair { .. } | Output::Intact => {
+                unreachable!("the replicator sees to it")
+            }
+            // These refusals are normal. The raft crate repeats its request to campaign, though the
+            // first has begun a write. A replica that has just left a log may answer an earlier
+            // request. And a leader gets this disk's state only with the answer to its next
+            // heartbeat.
+            Output::Refused { from, refusal } if is_usual(&refusal) => {
+                let (partition, peer) = (self.name(replica), self.replicas.names.of_node(from.node()));
+                tracing::debug!(partition, peer, %refusal, "a peer's message came too early, or too late");
+            }
+            Output::Refused { from, refusal } => {
+                let (partition, peer) = (self.name(replica), self.replicas.names.of_node(from.node()));
+                tracing::warn!(partition, peer, %refusal, "a peer's message was refused");
+            }
+            Output::Fatal { reason } => crate::base::fatal::fatal(&format!("{}: {reason}", self.name(replica))),
+        }
+    }
+
+    /// Sends a message to the state machine of a replica's log.
+    fn apply(&self, replica: ReplicaId, message: ApplyMessage) {
+        if let Some(log) = self.logs.get(&replica) {
+            self.channels.apply.send(*log, message);
+        }
+    }
+
+    /// The name of a replica's partition, for log messages.
+    pub fn name(&self, replica: ReplicaId) -> String {
+        self.logs.get(&replica).map_or_else(|| format!("replica {replica}"), |log| self.replicas.names.of_log(*log))
+    }
+
+    fn count_role(&self, replica: ReplicaId, now: ReplicaProgress) {
+        let Some(before) = self.progress.get(&replica).map(|sender| *sender.borrow()) else { return };
+        let metrics = &self.channels.metrics;
+        metrics.elections_started.add(u64::from(now.role == Role::Candidate && before.role != Role::Candidate));
+        metrics.elections_won.add(u64::from(now.role == Role::Leader && before.role != Role::Leader));
+        metrics.leader_changes.add(u64::from(now.leader.is_some() && now.leader != before.leader));
+    }
+
+    pub fn publish(&self, replica: ReplicaId, now: ReplicaProgress) {
+        if let Some(sender) = self.progress.get(&replica) {
+            sender.send_if_modified(|known| std::mem::replace(known, now) != now);
+        }
+    }
+}
+
+/// Whether a refusal is expected in normal operation.
+fn is_usual(refusal: &Refusal) -> bool {
+    matches!(refusal, Refusal::NotDurable | Refusal::NotAMember(_) | Refusal::DiskFull | Refusal::DiskStuck)
+}

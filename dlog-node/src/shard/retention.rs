@@ -1,0 +1,126 @@
+//! Retention on a shard. Every few seconds it checks all logs that are led here and have limits, a
+//! few logs in each tick, and computes their new log starts. Followers get a new log start as an
+//! entry of the log.
+//!
+//! All its inputs are in memory, so it never waits for the disk. [`dlog_storage::retention`]
+//! decides what is deleted, and whether the wall clock can be trusted.
+
+use super::inbox::ReplyResult;
+use crate::base::random::random;
+use dlog_core::{MonotonicTime, Offset, ReplicaId, TimestampMs};
+use dlog_storage::retention::{
+    ClockGuard, ClockVerdict, LogFacts, RetentionLimits, RetentionPlan, SETTLE_MS, SegmentFacts, plan,
+};
+use std::collections::{BTreeMap, VecDeque};
+use std::time::Duration;
+use tokio::sync::oneshot;
+
+/// Time between two passes. A random fifth is added, so that shards and nodes don't work in step.
+const PASS_EVERY: Duration = Duration::from_secs(5);
+/// Logs checked in one tick; each takes some microseconds.
+const LOGS_PER_TICK: usize = 64;
+
+/// The state of a log between two passes.
+#[derive(Default)]
+struct Watched {
+    limits: RetentionLimits,
+    /// The active segment, and since when it has been the active one here.
+    active: Option<(u64, MonotonicTime)>,
+    /// The pending answer to the last request to move the log start.
+    asked: Option<oneshot::Receiver<ReplyResult>>,
+}
+
+/// The limits of a shard's logs, and the state of the present pass over them.
+#[derive(Default)]
+pub struct Retention {
+    logs: BTreeMap<ReplicaId, Watched>,
+    guard: ClockGuard,
+    next_pass: MonotonicTime,
+    /// Logs still to be checked in this pass.
+    queue: VecDeque<ReplicaId>,
+    /// The wall clock at the start of this pass; `None` if it can't be trusted.
+    wall: Option<TimestampMs>,
+}
+
+impl Retention {
+    /// Sets a replica's limits. Without any it is no longer checked.
+    pub fn set(&mut self, replica: ReplicaId, limits: RetentionLimits) {
+        if limits == RetentionLimits::default() {
+            self.logs.remove(&replica);
+        } else {
+            self.logs.entry(replica).or_default().limits = limits;
+        }
+    }
+
+    /// Removes a deleted replica.
+    pub fn remove(&mut self, replica: ReplicaId) {
+        self.logs.remove(&replica);
+    }
+
+    /// The replicas to check in this tick. `wall` is called once in each pass. If it returns
+    /// `None`, no record is deleted by age in this pass.
+    pub fn due(&mut self, now: MonotonicTime, wall: impl FnOnce() -> Option<TimestampMs>) -> Vec<ReplicaId> {
+        if self.queue.is_empty() {
+            if now < self.next_pass {
+                return Vec::new();
+            }
+            self.begin_pass(now, wall());
+        }
+        let count = LOGS_PER_TICK.min(self.queue.len());
+        self.queue.drain(..count).collect()
+    }
+
+    fn begin_pass(&mut self, now: MonotonicTime, wall: Option<TimestampMs>) {
+        self.next_pass = now.plus(PASS_EVERY + PASS_EVERY.mul_f64(random().f64() / 5.0));
+        let verdict = wall.map(|wall| self.guard.look(wall, milliseconds(now)));
+        if let Some(ClockVerdict::Jumped(by_ms)) = verdict {
+            tracing::warn!(
+                by_ms,
+                settle_s = SETTLE_MS / 1000,
+                "the wall clock jumped: nothing is dropped by age until it has been steady again; check the clock"
+            );
+        }
+        self.wall = wall.filter(|_| verdict == Some(ClockVerdict::Steady));
+        self.queue = self.logs.keys().copied().collect();
+    }
+
+    /// The plan for a log that is led here. The plan is empty while an earlier move of the log
+    /// start is pending.
+    pub fn plan(
+        &mut self,
+        replica: ReplicaId,
+        now: MonotonicTime,
+        (log_start, high_watermark): (Offset, Offset),
+        segments: &[SegmentFacts],
+    ) -> RetentionPlan {
+        let Some(watched) = self.logs.get_mut(&replica) else { return RetentionPlan::default() };
+        if let Some(asked) = &mut watched.asked
+            && matches!(asked.try_recv(), Err(oneshot::error::TryRecvError::Empty))
+        {
+            return RetentionPlan::default();
+        }
+        watched.asked = None;
+        let generation = segments.last().filter(|segment| !segment.ended).map(|segment| segment.generation);
+        watched.active = generation.map(|generation| match watched.active {
+            Some((known, since)) if known == generation => (known, since),
+            _ => (generation, now),
+        });
+        let active_ms = watched.active.map_or(0, |(_, since)| milliseconds(now) - milliseconds(since));
+        plan(&LogFacts { log_start, high_watermark, segments, active_ms }, watched.limits, self.wall)
+    }
+
+    /// Stores the pending answer to a request to move the log start.
+    pub fn asked(&mut self, replica: ReplicaId, answer: oneshot::Receiver<ReplyResult>) {
+        if let Some(watched) = self.logs.get_mut(&replica) {
+            watched.asked = Some(answer);
+        }
+    }
+}
+
+fn milliseconds(at: MonotonicTime) -> u64 {
+    at.0 / 1_000_000
+}
+
+#[cfg(test)]
+#[path = "retention_tests.rs"]
+mod tests;

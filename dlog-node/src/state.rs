@@ -1,0 +1,10 @@
+//! The state that the tasks and the API of a node share ([`context`]), with the state machines of
+//! the catalogue and of consumer groups.
+
+pub mod context;
+pub mod group_zero;
+pub mod groups;
+pub mod machine;
+pub mod producer_ids;
+pub mod snapshot;
+pub mod view;

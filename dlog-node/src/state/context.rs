@@ -1,0 +1,207 @@
+//! The state that the services of a running node share.
+
+use crate::auth::Gate;
+use crate::base::clock::Clock;
+use crate::base::clock::agreement::ClockAgreement;
+use crate::base::config::NodeConfig;
+use crate::base::errors::not_leader;
+use crate::base::grouped_log::GroupedLog;
+use crate::metrics::Metrics;
+use crate::peer::pool::PeerPool;
+use crate::peer::presence::Presence;
+use crate::shard::ShardHandle;
+use crate::shard::replicas::{ReplicaHandle, ReplicaProgress, Replicas};
+use crate::state::group_zero::GroupZero;
+use crate::state::groups::Groups;
+use crate::state::producer_ids::ProducerIds;
+use crate::state::snapshot::Looks;
+use dlog_consensus::Role;
+use dlog_core::error::{ErrorCode, ErrorDetail, Stage};
+use dlog_core::{LogId, NodeId};
+use dlog_memory::Memory;
+use dlog_protocol::{status, v1};
+use dlog_replication::Catalogue;
+use dlog_storage::{ClusterId, Identity};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use tokio::sync::watch;
+
+/// The shared state of one node. Services share it as `Arc<NodeContext>`. A process may run several
+/// nodes, and so have several contexts. Clones share all mutable state.
+#[derive(Clone)]
+pub struct NodeContext {
+    /// The settings, fixed at start.
+    pub(crate) config: NodeConfig,
+    /// This node's identity; fixed once the cluster is formed.
+    pub(crate) identity: Identity,
+    /// The process's monotonic clock.
+    pub(crate) clock: Clock,
+    /// Says whether retention by age may use the wall clock.
+    pub(crate) clock_agreement: Arc<ClockAgreement>,
+    /// The handles of the shards, by number.
+    pub(crate) shards: Vec<ShardHandle>,
+    /// This node's replicas.
+    pub(crate) replicas: Arc<Replicas>,
+    /// The catalogue as last applied here. Other nodes may be ahead.
+    pub(crate) catalogue: watch::Receiver<Arc<Catalogue>>,
+    /// Applies commands to the catalogue, from any node.
+    pub(crate) group_zero: GroupZero,
+    /// Decides who gets in, and what they may do.
+    pub(crate) gate: Arc<Gate>,
+    /// The coordinators of consumer groups on this node.
+    pub(crate) groups: Arc<Groups>,
+    /// The producer ids that the node has allocated and not yet assigned.
+    pub(crate) producer_ids: Arc<ProducerIds>,
+    /// Unary calls to other nodes.
+    pub(crate) peers: Arc<PeerPool>,
+    /// The peers that have a stream open to this node.
+    pub(crate) presence: Arc<Presence>,
+    /// The memory that clients may use.
+    pub(crate) memory: Arc<Memory>,
+    /// The node's counters.
+    pub(crate) metrics: Arc<Metrics>,
+    /// The reports of all nodes that callers share.
+    pub(crate) looks: Arc<Looks>,
+    /// Groups log lines that concern many partitions.
+    pub(crate) grouped_log: Arc<GroupedLog>,
+    /// Set when the node begins to stop. It then accepts no new requests.
+    pub(crate) stopping: Arc<AtomicBool>,
+    /// The number of the client's listener, from 0. The client gets the addresses that belong to
+    /// it.
+    pub(crate) listener: usize,
+}
+
+impl NodeContext {
+    /// The same context for clients of another listener.
+    pub fn at_listener(&self, listener: usize) -> NodeContext {
+        NodeContext { listener, ..self.clone() }
+    }
+
+    /// This node's id.
+    pub fn node_id(&self) -> NodeId {
+        self.identity.node
+    }
+
+    pub fn cluster_id(&self) -> ClusterId {
+        self.identity.cluster
+    }
+
+    pub fn config(&self) -> &NodeConfig {
+        &self.config
+    }
+
+    /// The number of the listener whose clients use this context, from 0.
+    pub fn listener(&self) -> usize {
+        self.listener
+    }
+
+    pub fn clock(&self) -> Clock {
+        self.clock
+    }
+
+    pub fn gate(&self) -> &Arc<Gate> {
+        &self.gate
+    }
+
+    pub fn memory(&self) -> &Arc<Memory> {
+        &self.memory
+    }
+
+    pub fn metrics(&self) -> &Metrics {
+        &self.metrics
+    }
+
+    /// Whether a warning with this text is due in the log, and how often it has occurred since the
+    /// last one.
+    pub fn warns(&self, text: &str) -> Option<u64> {
+        self.grouped_log.warns(text)
+    }
+
+    /// The name of a partition in log messages.
+    pub fn name_of_log(&self, log: LogId) -> String {
+        self.replicas.names.of_log(log)
+    }
+
+    /// Whether another node has a stream of messages open to this one.
+    pub fn hears_from(&self, node: NodeId) -> bool {
+        self.presence.has(node)
+    }
+
+    /// The catalogue as of now.
+    pub fn catalogue(&self) -> Arc<Catalogue> {
+        Arc::clone(&self.catalogue.borrow())
+    }
+
+    /// Whether the node is shutting down.
+    pub fn is_stopping(&self) -> bool {
+        self.stopping.load(Ordering::Acquire)
+    }
+
+    /// The replica of `log` on this node.
+    ///
+    /// # Errors
+    /// `not_leader` if this node has no replica of `log`.
+    pub fn replica(&self, log: LogId) -> Result<Arc<ReplicaHandle>, ErrorDetail> {
+        self.replicas.get(log).ok_or_else(|| {
+            ErrorDetail::rejected(
+                ErrorCode::NotLeader,
+                Stage::Service,
+                "this node has no replica of the partition; ask for its leader again",
+            )
+            .with_node(&self.config.name)
+        })
+    }
+
+    /// The replica of `log` on this node, if there is one.
+    pub fn find_replica(&self, log: LogId) -> Option<Arc<ReplicaHandle>> {
+        self.replicas.get(log)
+    }
+
+    /// All replicas on this node.
+    pub fn all_replicas(&self) -> Vec<Arc<ReplicaHandle>> {
+        self.replicas.all()
+    }
+
+    /// The replica of `log` on this node, if it leads.
+    ///
+    /// # Errors
+    /// `not_leader` or `no_leader`, both retryable.
+    pub fn leading_replica(&self, log: LogId) -> Result<(Arc<ReplicaHandle>, ReplicaProgress), ErrorDetail> {
+        let handle = self.replica(log)?;
+        let progress = handle.progress();
+        match progress.role {
+            Role::Leader => Ok((handle, progress)),
+            _ => Err(not_leader(self.node_id(), &progress)),
+        }
+    }
+
+    /// Counts an error that a client gets, and completes it.
+    pub fn error_for_client(&self, error: ErrorDetail) -> ErrorDetail {
+        self.metrics.error(error.code);
+        self.complete_error(error)
+    }
+
+    /// As [`NodeContext::error_for_client`], for the error of one part of an answer.
+    pub fn error_message(&self, error: ErrorDetail) -> v1::ErrorDetail {
+        status::to_message(&self.error_for_client(error))
+    }
+
+    /// Adds this node's name and the leader's address to an error before it is sent to a client.
+    pub(crate) fn complete_error(&self, mut error: ErrorDetail) -> ErrorDetail {
+        if error.node.is_none() {
+            error.node = Some(self.config.name.clone());
+        }
+        // An error from another node has the address for that node's first listener, so replace it.
+        if let Some(address) = error.leader.and_then(|leader| self.client_address(leader)) {
+            error.leader_address = Some(address);
+        }
+        error
+    }
+
+    /// The address of a node for clients of this listener; `None` until the node has registered.
+    pub fn client_address(&self, node: NodeId) -> Option<String> {
+        let catalogue = self.catalogue();
+        let address = catalogue.node(node)?.client_address_at(self.listener);
+        (!address.is_empty()).then(|| address.to_string())
+    }
+}

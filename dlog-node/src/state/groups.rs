@@ -1,0 +1,135 @@
+//! The coordinators of consumer groups on this node.
+
+pub mod coordinator;
+pub mod states;
+
+use crate::state::context::NodeContext;
+use coordinator::{Asked, Task, Waiting};
+use dlog_core::error::{ErrorCode, ErrorDetail, Stage};
+use dlog_core::limits::COORDINATORS;
+use dlog_core::{LogId, PartitionIndex, ReplicaId, Term};
+use dlog_groups::request::Listed;
+use dlog_groups::{Answer, GroupError, Request, coordinator_of};
+use states::States;
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex};
+use tokio::sync::{mpsc, oneshot};
+use tokio::task::JoinSet;
+
+/// The coordinators on this node. Each runs while the node leads its log.
+///
+/// Invariant: there is at most one task for a replica.
+pub struct Groups {
+    pub(crate) states: States,
+    queues: Mutex<BTreeMap<ReplicaId, mpsc::UnboundedSender<Asked>>>,
+    /// For each log, the term in which this node led it and caught up with group 0.
+    pub(crate) caught_up: Mutex<BTreeMap<LogId, Term>>,
+    pub(crate) lags: Mutex<Arc<Vec<TopicLag>>>,
+}
+
+/// The lag of a group in a topic.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct TopicLag {
+    pub group: String,
+    pub topic: String,
+    /// Records that the group has yet to read, in all partitions together.
+    pub records: u64,
+    /// The time stamp of the oldest unread batch, in milliseconds since the Unix epoch.
+    pub since_ms: Option<i64>,
+    /// Records that were deleted before the group read them.
+    pub lost: u64,
+    /// Whether some partitions are missing in the numbers, because their leaders didn't answer.
+    pub is_partial: bool,
+}
+
+/// The log of the coordinator with this number.
+pub fn log_of(coordinator: u32) -> LogId {
+    LogId(LogId::FIRST_STATE.0 + u64::from(coordinator % COORDINATORS))
+}
+
+impl Groups {
+    /// Creates the coordinators over the stored states of this node's replicas.
+    pub fn new(states: States) -> Groups {
+        Groups { states, queues: Mutex::default(), caught_up: Mutex::default(), lags: Mutex::default() }
+    }
+
+    /// The lag of the groups that this node coordinates, as last measured.
+    pub fn lags(&self) -> Arc<Vec<TopicLag>> {
+        Arc::clone(&self.lags.lock().expect("no holder panics"))
+    }
+
+    /// Like [`NodeContext::ask_group`], for a coordinator by its number.
+    ///
+    /// # Errors
+    /// As [`NodeContext::ask_group`].
+    pub async fn ask_number(
+        &self,
+        context: &NodeContext,
+        coordinator: u32,
+        request: Request,
+    ) -> Result<Result<Answer, GroupError>, ErrorDetail> {
+        let queue = self.queue(context, log_of(coordinator))?;
+        let (reply, answer) = oneshot::channel();
+        let _ = queue.send((request, Waiting(reply)));
+        answer.await.map_err(|_| {
+            let text = "the group's coordinator has moved; ask for it again";
+            ErrorDetail::unknown(ErrorCode::NotLeader, Stage::Replication, text)
+        })
+    }
+
+    /// The groups of the coordinators on this node, by the coordinator's number. Coordinators that
+    /// this node doesn't lead are missing.
+    pub async fn list_here(context: &Arc<NodeContext>) -> BTreeMap<u32, Vec<Listed>> {
+        let mut asked = JoinSet::new();
+        for number in 0..COORDINATORS {
+            let context = Arc::clone(context);
+            asked.spawn(async move { (number, context.groups.ask_number(&context, number, Request::List).await) });
+        }
+        let mut lists = BTreeMap::new();
+        while let Some(answer) = asked.join_next().await {
+            if let Ok((number, Ok(Ok(Answer::Groups(groups))))) = answer {
+                lists.insert(number, groups);
+            }
+        }
+        lists
+    }
+
+    /// The queue of the coordinator of a log that this node leads. The first request starts its
+    /// task.
+    fn queue(&self, context: &NodeContext, log: LogId) -> Result<mpsc::UnboundedSender<Asked>, ErrorDetail> {
+        let (handle, _) = context.leading_replica(log)?;
+        let mut queues = self.queues.lock().expect("no holder panics");
+        queues.retain(|_, queue| !queue.is_closed());
+        if let Some(queue) = queues.get(&handle.replica) {
+            return Ok(queue.clone());
+        }
+        let (sender, queue) = mpsc::unbounded_channel();
+        queues.insert(handle.replica, sender.clone());
+        let task = Task {
+            state: self.states.of(handle.replica),
+            handle,
+            catalogue: context.catalogue.clone(),
+            clock: context.clock,
+            clock_agreement: Arc::clone(&context.clock_agreement),
+        };
+        tokio::spawn(task.run(queue));
+        Ok(sender)
+    }
+}
+
+/// The partition of the topic `__coordinator` that stores a group.
+pub fn partition_of(group: &str) -> PartitionIndex {
+    PartitionIndex(coordinator_of(group))
+}
+
+impl NodeContext {
+    /// Sends a request to a group's coordinator, if that is on this node.
+    ///
+    /// # Errors
+    /// `not_leader` with a hint if another node coordinates the group, `no_leader` while no node
+    /// does. The request can be repeated in both cases. The inner result is the coordinator's
+    /// answer.
+    pub async fn ask_group(&self, group: &str, request: Request) -> Result<Result<Answer, GroupError>, ErrorDetail> {
+        self.groups.ask_number(self, coordinator_of(group), request).await
+    }
+}

@@ -1,0 +1,199 @@
+//! [`Services`]: runs the gRPC calls that were let in, within the memory that clients may use.
+
+use super::fields::{decoded_bytes, fields};
+use super::messages::{Messages, decode, prefix};
+use super::methods::service_of;
+use super::responses::{self, Unary};
+use crate::grpc::admin::AdminService;
+use crate::grpc::cluster::ClusterService;
+use crate::grpc::groups::GroupsService;
+use crate::grpc::log::LogService;
+use crate::grpc::security::SecurityService;
+use crate::grpc::status::to_status;
+use crate::grpc::{consume, produce};
+use crate::net::incoming::ConnectionInfo;
+use bytes::Bytes;
+use dlog_core::error::{ErrorDetail, Outcome};
+use dlog_core::limits::{GRPC_MESSAGE_BYTES_MAX, MIB};
+use dlog_memory::{ELEMENT_BYTES, RESERVATION_BYTES_MAX, Reservation, heavy};
+use dlog_node::api::cluster::metadata::Metadata;
+use dlog_node::api::groups::GroupApi;
+use dlog_node::api::{NodeContext, offsets};
+use dlog_node::auth::Caller;
+use dlog_node::base::errors::{invalid_argument, no_memory};
+use dlog_protocol::services;
+use dlog_protocol::v1::admin_server::AdminServer;
+use dlog_protocol::v1::cluster_server::ClusterServer;
+use dlog_protocol::v1::groups_server::GroupsServer;
+use dlog_protocol::v1::security_server::SecurityServer;
+use http_body_util::StreamBody;
+use hyper::body::Frame;
+use std::sync::Arc;
+use tokio::sync::mpsc;
+use tokio_stream::StreamExt;
+use tokio_stream::wrappers::ReceiverStream;
+use tonic::Status;
+use tonic::body::Body;
+use tonic::codegen::Service;
+use tonic::codegen::http::request::Parts;
+use tonic::codegen::http::{Request, Response};
+use tonic::server::NamedService;
+
+/// The largest request to join a group. A group stores no more of all its members.
+const JOIN_BYTES_MAX: usize = MIB;
+/// Metadata requests with more names than this may describe most of the cluster.
+const FEW_TOPICS: usize = 16;
+
+/// The services of a running node for clients of one listener.
+pub(crate) struct Services {
+    log: LogService,
+    admin: AdminServer<AdminService>,
+    cluster: ClusterServer<ClusterService>,
+    groups: GroupsServer<GroupsService>,
+    security: SecurityServer<SecurityService>,
+}
+
+/// The method in a path `/package.Service/Method`.
+fn method_of(head: &Parts) -> &str {
+    head.uri.path().rsplit('/').next().unwrap_or_default()
+}
+
+/// Whether a call changes nothing, so that it can be run twice.
+fn only_reads(head: &Parts) -> bool {
+    let method = method_of(head);
+    service_of(head.uri.path()) == <ClusterServer<ClusterService> as NamedService>::NAME
+        || ["List", "Describe", "Audit", "WhoAmI"].iter().any(|beginning| method.starts_with(beginning))
+}
+
+impl Services {
+    pub(crate) fn new(log: LogService, metadata: Arc<Metadata>) -> Services {
+        let context = || Arc::clone(&log.context);
+        let groups = GroupsService(GroupApi::for_clients(context(), Arc::clone(&metadata), log.closing.clone()));
+        Services {
+            admin: services::admin_server(AdminService::new(context())),
+            cluster: services::cluster_server(ClusterService::new(context(), metadata)),
+            groups: services::groups_server(groups),
+            security: services::security_server(SecurityService::new(context())),
+            log,
+        }
+    }
+
+    pub(crate) fn context(&self) -> &Arc<NodeContext> {
+        &self.log.context
+    }
+
+    /// Answers a call of a known method.
+    pub(crate) async fn answer(
+        self: Arc<Self>,
+        caller: Caller,
+        request: Request<Body>,
+    ) -> Result<Response<Body>, Status> {
+        let (head, body) = request.into_parts();
+        let (method, mut messages) = (method_of(&head), Messages::new(Arc::clone(self.context()), body));
+        if method == "Produce" {
+            let answers = produce::start(self.log.clone(), ConnectionInfo::of(&head.extensions), caller, messages);
+            return Ok(responses::of_channel(answers));
+        }
+        let bytes_max = if method == "JoinGroup" { JOIN_BYTES_MAX } else { GRPC_MESSAGE_BYTES_MAX };
+        let (message, mut memory) = messages.first(bytes_max).await?;
+        // The HTTP/2 library keeps what isn't read, so later messages are skipped or not accepted.
+        let rest = (method == "JoinGroup").then_some(messages).map(|messages| {
+            let (open, ended) = mpsc::channel(1);
+            tokio::spawn(async move {
+                tokio::select! {
+                    () = open.closed() => {}
+                    () = messages.skip_to_end() => {}
+                }
+            });
+            ReceiverStream::new(ended)
+        });
+        let decoded = decoded_bytes(method, &message).await;
+        // Decoding copies the texts in a message.
+        let bytes = decoded + 2 * message.len();
+        if bytes > RESERVATION_BYTES_MAX {
+            return Err(self.status(invalid_argument("the request has too many list elements; send several")));
+        }
+        memory.resize(bytes).await.map_err(|_| self.status(no_memory()))?;
+        if let Some(rest) = rest {
+            // The end of the request stream tells the service that the reader leaves.
+            let frames = frames(message).chain(rest);
+            let Ok(response) = self.groups.clone().call(Request::from_parts(head, StreamBody::new(frames))).await;
+            return Ok(responses::counted(self.context(), response));
+        }
+        if method == "Consume" {
+            return consume::start(&self.log, caller, decode(message)?);
+        }
+        let is_heavy = heavy::is_heavy(decoded + self.described_partitions(method, &message) * ELEMENT_BYTES);
+        heavy::run_if(is_heavy, async move { self.unary(&caller, &head, message, memory).await }).await
+    }
+
+    /// The number of partitions that a small request may ask about.
+    fn described_partitions(&self, method: &str, message: &[u8]) -> usize {
+        let may_describe_all = match method {
+            "Metadata" => !(1..=FEW_TOPICS).contains(&fields(message).filter(|field| field.number == 1).count()),
+            method => ["ListPartitions", "ListTopics", "Placement"].contains(&method),
+        };
+        if may_describe_all { self.context().catalogue().partitions().len() } else { 0 }
+    }
+
+    /// Runs a unary call, and reserves memory for its answer. `request` counts the decoded request.
+    async fn unary(
+        &self,
+        caller: &Caller,
+        head: &Parts,
+        message: Bytes,
+        request: Reservation,
+    ) -> Result<Response<Body>, Status> {
+        let mut memory = self.context().memory().answers.reservation();
+        let outcome = if only_reads(head) { Outcome::Rejected } else { Outcome::Unknown };
+        let refused = |_| self.status(ErrorDetail { outcome, ..no_memory() });
+        loop {
+            let answer = self.run(caller, head, message.clone()).await?;
+            let bytes = if answer.is_small() { 0 } else { answer.bytes() };
+            // An answer may wait for memory only while other reservations cover it.
+            if bytes <= memory.bytes() + request.bytes() {
+                memory.resize(bytes).await.map_err(refused)?;
+            } else if let Err(error) = memory.try_resize(bytes) {
+                if !only_reads(head) {
+                    return Err(refused(error));
+                }
+                drop(answer);
+                memory.resize(bytes).await.map_err(refused)?;
+                continue;
+            }
+            return Ok(answer.send(self.context(), memory));
+        }
+    }
+
+    async fn run(&self, caller: &Caller, head: &Parts, message: Bytes) -> Result<Unary, Status> {
+        let request = |message| Request::from_parts(head.clone(), StreamBody::new(frames(message)));
+        let Ok(response) = match (service_of(head.uri.path()), method_of(head)) {
+            (<AdminServer<AdminService> as NamedService>::NAME, _) => self.admin.clone().call(request(message)),
+            (<GroupsServer<GroupsService> as NamedService>::NAME, _) => self.groups.clone().call(request(message)),
+            (<SecurityServer<SecurityService> as NamedService>::NAME, _) => {
+                self.security.clone().call(request(message))
+            }
+            (_, "ProduceOnce") => {
+                let connection = ConnectionInfo::of(&head.extensions);
+                return Ok(Unary::of(&produce::once(&self.log, &connection, caller, decode(message)?).await?));
+            }
+            (_, "ListOffsets") => {
+                let listed = offsets::list(self.context(), caller, decode(message)?).await;
+                return Ok(Unary::of(&listed.map_err(|error| self.status(error))?));
+            }
+            _ => self.cluster.clone().call(request(message)),
+        }
+        .await;
+        Unary::collect(response).await
+    }
+
+    fn status(&self, error: ErrorDetail) -> Status {
+        to_status(self.context(), error)
+    }
+}
+
+/// A whole message as the body of a request to tonic.
+fn frames(message: Bytes) -> impl tokio_stream::Stream<Item = Result<Frame<Bytes>, Status>> {
+    let pieces = [Bytes::copy_from_slice(&prefix(message.len())), message];
+    tokio_stream::iter(pieces.map(|piece| Ok(Frame::data(piece))))
+}

@@ -1,0 +1,311 @@
+//! The consume streams. They return whole batches that are committed and readable on this node's
+//! replica.
+//!
+//! Each stream is a task that reads a chunk, sends it, and reads the next. At the end of the log it
+//! waits for the replica's progress. It does so only if it has read everything up to the last bound
+//! that it saw, so it misses no record. The task ends when the client disconnects, loses its right
+//! or leaves a chunk unread for too long, the node stops, or the replica is deleted.
+
+mod encoding;
+mod start;
+
+use super::log::LogService;
+use super::responses::{STREAM_PATIENCE, Sender};
+use crate::grpc::status::to_status;
+use bytes::Bytes;
+use dlog_core::error::{ErrorCode, ErrorDetail, Stage};
+use dlog_core::{BatchHeader, Offset, TopicName, limits};
+use dlog_memory::Reservation;
+use dlog_node::api::reading::{Read, Reading};
+use dlog_node::api::{NodeContext, ReplicaHandle, ReplicaProgress, lookup};
+use dlog_node::auth::{Caller, Direction, Need, Operation};
+use dlog_node::base::errors::{no_memory, shutting_down};
+use dlog_protocol::ConsumeInput;
+use dlog_protocol::v1::{ConsumeRequest, ConsumeResponse};
+use dlog_storage::BatchRead;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::sync::watch;
+use tokio::time::Instant;
+use tonic::Status;
+use tonic::body::Body;
+use tonic::codegen::http::Response;
+
+/// Pause before another read if the bound says that there are more records, but the list of
+/// segments doesn't have them yet. The writer updates the two one after the other.
+const BETWEEN: Duration = Duration::from_millis(2);
+
+/// How long a stream with an end waits for records that were just committed and aren't readable
+/// yet. If the replica lacks records for another reason, the stream ends at its last readable one.
+const JUST_COMMITTED: Duration = Duration::from_millis(20);
+
+/// The longest silence of a stream that waits for its quota.
+const THROTTLED_SILENCE: Duration = Duration::from_millis(500);
+
+/// The request of one stream, and the replica that it reads.
+struct Consumer {
+    context: Arc<NodeContext>,
+    handle: Arc<ReplicaHandle>,
+    input: ConsumeInput,
+    caller: Caller,
+    topic: TopicName,
+}
+
+/// Batches that were read, and their reservation.
+type Chunk = (BatchRead, Reservation);
+
+/// Why a stream ends early.
+enum Ended {
+    Failed(ErrorDetail),
+    /// The client is gone or doesn't read.
+    Unsent(Status),
+}
+
+impl From<ErrorDetail> for Ended {
+    fn from(error: ErrorDetail) -> Ended {
+        Ended::Failed(error)
+    }
+}
+
+/// The next action of a stream.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Step {
+    /// Read up to the bound.
+    Read,
+    /// All readable records were sent: wait for progress.
+    Wait,
+    /// All requested records were sent.
+    End,
+}
+
+/// Opens a stream.
+///
+/// # Errors
+/// A status with details, if this node doesn't have the topic, the partition or the replica, or if
+/// too many streams are open.
+pub fn start(service: &LogService, caller: Caller, request: ConsumeRequest) -> Result<Response<Body>, Status> {
+    let context = &service.context;
+    let consumer = open(context, caller, request).map_err(|error| to_status(context, error))?;
+    let permit = Arc::clone(&service.consumers).try_acquire_owned().map_err(|_| {
+        let text =
+            format!("{} consume streams are open on this node; try another replica", limits::CONSUME_STREAMS_MAX);
+        to_status(context, ErrorDetail::rejected(ErrorCode::Overloaded, Stage::Service, text))
+    })?;
+    let (answers, response) = Sender::new(context, STREAM_PATIENCE, permit);
+    let closing = service.closing.clone();
+    tokio::spawn(async move {
+        let need = Need::topic(Operation::Read, consumer.topic.as_str());
+        let result = tokio::select! {
+            biased;
+            () = answers.closed() => Ok(()),
+            () = closing.cancelled() => Err(shutting_down().into()),
+            error = consumer.caller.loses(Some(need)) => Err(error.into()),
+            result = consumer.serve(&answers) => result,
+        };
+        answers.end(result.map_err(|ended| consumer.status(ended)));
+    });
+    Ok(response)
+}
+
+fn open(context: &Arc<NodeContext>, caller: Caller, request: ConsumeRequest) -> Result<Consumer, ErrorDetail> {
+    let input = ConsumeInput::try_from(request)?;
+    if context.is_stopping() {
+        return Err(shutting_down());
+    }
+    let catalogue = context.catalogue();
+    let topic = lookup::topic_for(&caller, Operation::Read, &catalogue, &input.topic)?;
+    let partition = lookup::partition(&catalogue, topic, input.partition)?;
+    let handle = context.replica(partition.log)?;
+    Ok(Consumer { context: Arc::clone(context), handle, input, caller, topic: topic.name.clone() })
+}
+
+fn next_step(next: Offset, until: Option<Offset>, read_bound: Offset) -> Step {
+    match until {
+        Some(end) if next >= end => Step::End,
+        _ if next < read_bound => Step::Read,
+        _ => Step::Wait,
+    }
+}
+
+impl Consumer {
+    /// The status with which the stream ends.
+    fn status(&self, ended: Ended) -> Status {
+        let error = match ended {
+            Ended::Failed(error) => error,
+            Ended::Unsent(status) => return status,
+        };
+        if error.code == ErrorCode::CorruptData
+            && let Some(times) = self.context.warns(&error.message)
+        {
+            let partition = self.context.name_of_log(self.handle.log);
+            tracing::error!(partition, error = error.message, times, "damaged data was not served");
+        }
+        to_status(&self.context, error)
+    }
+
+    /// Sends all requested records.
+    async fn serve(&self, answers: &Sender) -> Result<(), Ended> {
+        let _awaiting = self.handle.await_news();
+        let mut watch = self.handle.watch();
+        let confirmed = self.confirmed_end().await?;
+        self.check_start(&mut watch, confirmed).await?;
+        let until = match (self.input.until, self.input.follow) {
+            (None, false) => {
+                let all = watch.wait_for(|progress| progress.read_bound >= progress.high_watermark);
+                let _ = tokio::time::timeout(JUST_COMMITTED, all).await;
+                Some(watch.borrow().read_bound)
+            }
+            (until, _) => until,
+        };
+        let mut next = self.input.from;
+        let mut silent_until = Instant::now() + self.input.max_wait;
+        let mut inline = false;
+        loop {
+            let progress = *watch.borrow_and_update();
+            if watch.has_changed().is_err() {
+                return Err(self.gone().into());
+            }
+            match next_step(next, until, progress.read_bound) {
+                Step::End => return Ok(()),
+                Step::Read => {
+                    let chunk = self.read(next, progress.read_bound, until, inline).await?;
+                    let (read, mut memory) = self.throttle(chunk, next, answers).await?;
+                    if read.batches.is_empty() {
+                        tokio::time::sleep(BETWEEN).await;
+                        continue;
+                    }
+                    self.count(&read.batches, read.next.0.saturating_sub(next.0));
+                    (next, inline) = (read.next, read.from_cache);
+                    let pieces = encoding::pieces(self.answer(read.batches, next, &progress));
+                    answers.send(pieces, &mut memory).await.map_err(Ended::Unsent)?;
+                    silent_until = Instant::now() + self.input.max_wait;
+                }
+                Step::Wait => match tokio::time::timeout_at(silent_until, watch.changed()).await {
+                    Ok(Ok(())) => {}
+                    Ok(Err(_)) => return Err(self.gone().into()),
+                    Err(_) if self.input.follow => {
+                        self.send_marks(next, &progress, answers).await?;
+                        silent_until = Instant::now() + self.input.max_wait;
+                    }
+                    Err(_) => return Err(self.not_yet(next, progress.read_bound).into()),
+                },
+            }
+        }
+    }
+
+    /// Sends an answer without batches, which tells the client that the stream lives.
+    async fn send_marks(&self, next: Offset, progress: &ReplicaProgress, answers: &Sender) -> Result<(), Ended> {
+        let pieces = encoding::pieces(self.answer(Vec::new(), next, progress));
+        answers.send(pieces, &mut self.context.memory().answers.reservation()).await.map_err(Ended::Unsent)
+    }
+
+    /// Waits until the caller's quota allows a chunk that begins at `from`. If that takes long, the
+    /// chunk is dropped and read again, so that it takes no memory meanwhile.
+    async fn throttle(&self, chunk: Chunk, from: Offset, answers: &Sender) -> Result<Chunk, Ended> {
+        let (bytes, end) = (chunk.0.batches.iter().map(Bytes::len).sum(), chunk.0.next);
+        let mut allowed = std::pin::pin!(self.caller.throttle(Direction::Consume, bytes));
+        if tokio::time::timeout(THROTTLED_SILENCE, &mut allowed).await.is_ok() {
+            return Ok(chunk);
+        }
+        drop(chunk);
+        loop {
+            self.send_marks(from, &self.handle.progress(), answers).await?;
+            if tokio::time::timeout(THROTTLED_SILENCE, &mut allowed).await.is_ok() {
+                return Ok(self.read(from, end, None, false).await?);
+            }
+        }
+    }
+
+    /// Counts batches before they are sent. `records` counts from the first requested one on.
+    fn count(&self, batches: &[Bytes], records: u64) {
+        let bytes = batches.iter().map(Bytes::len).sum::<usize>() as u64;
+        for traffic in [&self.context.metrics().consumed, &self.handle.reads] {
+            traffic.add(batches.len() as u64, records, bytes);
+        }
+    }
+
+    fn answer(&self, batches: Vec<Bytes>, next: Offset, progress: &ReplicaProgress) -> ConsumeResponse {
+        ConsumeResponse {
+            batches,
+            next_offset: next.0,
+            high_watermark: progress.high_watermark.0,
+            log_start: self.handle.log_start().0,
+        }
+    }
+
+    /// The next chunk below `bound`, without the batches from `until` on. It has no batches if they
+    /// aren't readable yet. `inline` says that the last chunk came from memory.
+    async fn read(
+        &self,
+        from: Offset,
+        bound: Offset,
+        until: Option<Offset>,
+        inline: bool,
+    ) -> Result<Chunk, ErrorDetail> {
+        let mut reading = Reading::new(self.context.memory(), inline);
+        loop {
+            match reading.read(&self.handle, from..bound, self.input.max_bytes).await? {
+                Read::Batches(read) => {
+                    let from_cache = read.from_cache;
+                    let (batches, next) = trim(read, until);
+                    return Ok((BatchRead { batches, next, from_cache }, reading.finish()));
+                }
+                Read::Lacks(bytes) if reading.wait_for(bytes).await => {}
+                Read::Lacks(_) => return Err(no_memory()),
+                Read::BeforeStart(log_start) => return Err(self.out_of_range(from, log_start, bound)),
+            }
+        }
+    }
+
+    fn out_of_range(&self, from: Offset, log_start: Offset, end: Offset) -> ErrorDetail {
+        let text = format!(
+            "offset {from} is out of range: the partition begins at {log_start} and ends before {end}; \
+             start at one of these two"
+        );
+        ErrorDetail::rejected(ErrorCode::OffsetOutOfRange, Stage::Service, text)
+    }
+
+    fn not_yet(&self, next: Offset, read_bound: Offset) -> ErrorDetail {
+        let text = format!(
+            "offset {next} is not readable at this replica yet (it has {read_bound}); ask again, or the partition's leader"
+        );
+        let leader = self.handle.progress().leader.map(dlog_core::ReplicaId::node);
+        ErrorDetail::rejected(ErrorCode::NotYetAvailable, Stage::Service, text)
+            .with_leader(leader.filter(|node| *node != self.context.node_id()), None)
+    }
+
+    /// The error for a replica that was removed while the stream read it.
+    fn gone(&self) -> ErrorDetail {
+        if self.context.is_stopping() {
+            return shutting_down();
+        }
+        if self.context.catalogue().was_deleted(self.handle.log) {
+            return ErrorDetail::rejected(ErrorCode::UnknownTopic, Stage::Service, "the topic was deleted");
+        }
+        let text = "the replica has left this node; go on at another one";
+        ErrorDetail::rejected(ErrorCode::NotLeader, Stage::Service, text)
+    }
+}
+
+/// Drops the batches that begin at or after `until`. Returns the others and the offset after them.
+fn trim(read: BatchRead, until: Option<Offset>) -> (Vec<Bytes>, Offset) {
+    let BatchRead { mut batches, next, .. } = read;
+    let Some(until) = until.filter(|until| next > *until) else { return (batches, next) };
+    let mut next = next;
+    // The first batch always stays, since it has the requested offset, which is below `until`.
+    while let [_, .., last] = &batches[..] {
+        let base = BatchHeader::decode(last).map_or(Offset::ZERO, |header| header.base_offset);
+        if base < until {
+            break;
+        }
+        next = base;
+        batches.pop();
+    }
+    (batches, next)
+}
+
+/// A receiver of one replica's progress.
+type Progress = watch::Receiver<ReplicaProgress>;
+
+#[cfg(test)]
+mod tests;

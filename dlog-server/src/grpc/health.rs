@@ -1,0 +1,82 @@
+//! gRPC's standard health service (`grpc.health.v1`). It returns `SERVING` for the node and for
+//! each service exactly when `/readyz` returns 200.
+
+use super::methods::SERVICES;
+use dlog_node::api::Readiness;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::sync::mpsc;
+use tokio_stream::wrappers::ReceiverStream;
+use tokio_util::sync::CancellationToken;
+use tonic::{Request, Response, Status};
+use tonic_health::pb::health_check_response::ServingStatus;
+use tonic_health::pb::health_server::Health;
+use tonic_health::pb::{HealthCheckRequest, HealthCheckResponse};
+
+/// How often the state is checked for watchers.
+const CHECK_INTERVAL: Duration = Duration::from_millis(250);
+
+/// The service.
+pub struct HealthService {
+    readiness: Arc<Readiness>,
+    /// Cancelled when the listener closes.
+    closing: CancellationToken,
+}
+
+impl HealthService {
+    /// The health service of one node. When `closing` is cancelled, watchers get the state "not
+    /// serving".
+    pub fn new(readiness: Arc<Readiness>, closing: CancellationToken) -> HealthService {
+        HealthService { readiness, closing }
+    }
+}
+
+/// The empty name means the node.
+fn is_known(service: &str) -> bool {
+    service.is_empty() || SERVICES.contains(&service)
+}
+
+fn status(readiness: &Readiness) -> ServingStatus {
+    if readiness.check().is_ok() { ServingStatus::Serving } else { ServingStatus::NotServing }
+}
+
+#[tonic::async_trait]
+impl Health for HealthService {
+    async fn check(&self, request: Request<HealthCheckRequest>) -> Result<Response<HealthCheckResponse>, Status> {
+        if !is_known(&request.get_ref().service) {
+            return Err(Status::not_found("no such service here"));
+        }
+        Ok(Response::new(HealthCheckResponse { status: status(&self.readiness).into() }))
+    }
+
+    type WatchStream = ReceiverStream<Result<HealthCheckResponse, Status>>;
+
+    async fn watch(&self, request: Request<HealthCheckRequest>) -> Result<Response<Self::WatchStream>, Status> {
+        let known = is_known(&request.get_ref().service);
+        let (readiness, closing) = (Arc::clone(&self.readiness), self.closing.clone());
+        let (sender, receiver) = mpsc::channel(1);
+        tokio::spawn(async move {
+            let mut told = None;
+            loop {
+                let status = match known {
+                    true if closing.is_cancelled() => ServingStatus::NotServing,
+                    true => status(&readiness),
+                    false => ServingStatus::ServiceUnknown,
+                };
+                let changed = told.replace(status) != Some(status);
+                if changed && sender.send(Ok(HealthCheckResponse { status: status.into() })).await.is_err() {
+                    return;
+                }
+                if closing.is_cancelled() {
+                    return;
+                }
+                tokio::select! {
+                    () = tokio::time::sleep(CHECK_INTERVAL) => {}
+                    () = closing.cancelled() => {}
+                    () = sender.closed() => return,
+                }
+            }
+        });
+        Ok(Response::new(ReceiverStream::new(receiver)))
+    }
+}

@@ -1,0 +1,79 @@
+//! What each method of gRPC needs before its request is read. A method that isn't listed is not
+//! served, so a new one can't be forgotten.
+
+use dlog_node::auth::Need;
+use dlog_protocol::v1;
+
+/// What the caller of a method needs.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Entry {
+    /// A login. The service asks for the rights on the topics and groups that the request names.
+    Login,
+    /// A login with this role.
+    Role(Need<'static>),
+    /// An admin's login, which the call may revoke. So it isn't dropped when the login ends.
+    ChangesLogins,
+}
+
+/// What the method at this path needs; `None` if there is no such method. Health needs nothing, and
+/// isn't listed.
+pub(crate) fn entry(path: &str) -> Option<Entry> {
+    Some(match path.strip_prefix('/')?.split_once('/')? {
+        ("dlog.v1.Log", "Produce" | "ProduceOnce" | "Consume" | "ListOffsets") => Entry::Login,
+        ("dlog.v1.Admin", "CreateTopic" | "DeleteTopic" | "AlterTopic") => Entry::Login,
+        ("dlog.v1.Admin", "AddPartitions" | "TrimPartition" | "AllocateProducerId") => Entry::Login,
+        ("dlog.v1.Admin", "ListTopics" | "DescribeTopic" | "ListPartitions") => Entry::Login,
+        ("dlog.v1.Admin", "TransferLeadership" | "MovePartition") => Entry::Role(Need::OPERATOR),
+        ("dlog.v1.Admin", "ChangeNode" | "FinishUpgrade") => Entry::Role(Need::OPERATOR),
+        ("dlog.v1.Cluster", "Metadata") => Entry::Login,
+        ("dlog.v1.Cluster", "Health" | "Status" | "ListNodes") => Entry::Role(Need::VIEWER),
+        ("dlog.v1.Cluster", "Placement" | "NodeStats") => Entry::Role(Need::VIEWER),
+        ("dlog.v1.Groups", "JoinGroup" | "CommitPositions") => Entry::Login,
+        ("dlog.v1.Groups", "ListGroups" | "DescribeGroup" | "DeleteGroup") => Entry::Login,
+        ("dlog.v1.Security", "WhoAmI") => Entry::Login,
+        ("dlog.v1.Security", "DescribeAccess" | "Audit") => Entry::Role(Need::ADMIN),
+        ("dlog.v1.Security", "ChangeAccess") => Entry::ChangesLogins,
+        ("grpc.reflection.v1.ServerReflection", "ServerReflectionInfo") => Entry::Login,
+        ("grpc.reflection.v1alpha.ServerReflection", "ServerReflectionInfo") => Entry::Login,
+        _ => return None,
+    })
+}
+
+impl Entry {
+    /// The right that is needed beyond a login.
+    pub(crate) fn need(self) -> Option<Need<'static>> {
+        match self {
+            Entry::Login => None,
+            Entry::Role(need) => Some(need),
+            Entry::ChangesLogins => Some(Need::ADMIN),
+        }
+    }
+}
+
+/// The service in a path `/package.Service/Method`.
+pub fn service_of(path: &str) -> &str {
+    path.strip_prefix('/').and_then(|rest| rest.split_once('/')).map_or("", |(service, _)| service)
+}
+
+/// The names under which the services report their health.
+pub const SERVICES: [&str; 5] = [
+    v1::log_server::SERVICE_NAME,
+    v1::admin_server::SERVICE_NAME,
+    v1::cluster_server::SERVICE_NAME,
+    v1::groups_server::SERVICE_NAME,
+    v1::security_server::SERVICE_NAME,
+];
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn paths_name_a_service() {
+        assert_eq!(service_of("/dlog.v1.Log/Produce"), "dlog.v1.Log");
+        assert_eq!(SERVICES, ["dlog.v1.Log", "dlog.v1.Admin", "dlog.v1.Cluster", "dlog.v1.Groups", "dlog.v1.Security"]);
+        for odd in ["", "/", "dlog.v1.Log/Produce", "/dlog.v1.Log", "//"] {
+            assert!(!SERVICES.contains(&service_of(odd)), "{odd:?}");
+        }
+    }
+}

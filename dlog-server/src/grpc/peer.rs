@@ -1,0 +1,61 @@
+//! The service `dlog.v1.Peer`, which other nodes call.
+
+use crate::net::incoming::ConnectionInfo;
+use dlog_core::error::ErrorDetail;
+use dlog_node::api::peers::PeerApi;
+use dlog_node::auth::Transport;
+use dlog_protocol::status::to_status;
+use dlog_protocol::v1;
+use dlog_protocol::v1::peer_server::Peer;
+use tonic::{Request, Response, Status};
+
+#[derive(Clone)]
+pub struct PeerService(pub PeerApi);
+
+fn transport<T>(request: &Request<T>) -> Transport {
+    ConnectionInfo::of(request.extensions()).transport
+}
+
+fn respond<T>(result: Result<T, ErrorDetail>) -> Result<Response<T>, Status> {
+    result.map(Response::new).map_err(|error| to_status(&error))
+}
+
+#[tonic::async_trait]
+impl Peer for PeerService {
+    async fn bootstrap(
+        &self,
+        request: Request<v1::BootstrapRequest>,
+    ) -> Result<Response<v1::BootstrapResponse>, Status> {
+        respond(Ok(self.0.bootstrap(request.get_ref())))
+    }
+
+    async fn join(&self, request: Request<v1::JoinRequest>) -> Result<Response<v1::JoinResponse>, Status> {
+        respond(self.0.join(&transport(&request), request.into_inner()).await)
+    }
+
+    async fn forward(&self, request: Request<v1::ForwardRequest>) -> Result<Response<v1::ForwardResponse>, Status> {
+        respond(self.0.forward(&transport(&request), request.into_inner()).await)
+    }
+
+    async fn digests(&self, request: Request<v1::DigestsRequest>) -> Result<Response<v1::DigestsResponse>, Status> {
+        respond(self.0.digests(request.into_inner()).await)
+    }
+
+    async fn unread(&self, request: Request<v1::UnreadRequest>) -> Result<Response<v1::UnreadResponse>, Status> {
+        respond(self.0.unread(request.into_inner()).await)
+    }
+
+    async fn access_report(
+        &self,
+        request: Request<v1::AccessReportRequest>,
+    ) -> Result<Response<v1::AccessReportResponse>, Status> {
+        respond(self.0.access_report(request.get_ref()))
+    }
+
+    async fn node_report(
+        &self,
+        request: Request<v1::NodeReportRequest>,
+    ) -> Result<Response<v1::NodeReportResponse>, Status> {
+        respond(self.0.node_report(request.get_ref()).await)
+    }
+}

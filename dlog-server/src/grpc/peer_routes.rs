@@ -1,0 +1,73 @@
+//! Routes the requests of other nodes to their services, once the gate has admitted them.
+
+use super::methods::service_of;
+use crate::grpc::groups::GroupsService;
+use crate::grpc::peer::PeerService;
+use crate::grpc::status::refuse;
+use crate::net::incoming::ConnectionInfo;
+use dlog_core::error::{ErrorDetail, Outcome};
+use dlog_node::api::peers::PeerApi;
+use dlog_node::auth::Caller;
+use dlog_protocol::services;
+use dlog_protocol::v1::groups_server::GroupsServer;
+use dlog_protocol::v1::peer_server::PeerServer;
+use std::convert::Infallible;
+use std::sync::Arc;
+use std::task::{Context, Poll};
+use tonic::body::Body;
+use tonic::codegen::http::{Request, Response};
+use tonic::codegen::{BoxFuture, Service};
+use tonic::server::NamedService;
+
+/// The services of the listener for other nodes.
+#[derive(Clone)]
+pub(crate) struct PeerRoutes {
+    api: PeerApi,
+    peer: PeerServer<PeerService>,
+}
+
+impl PeerRoutes {
+    pub(crate) fn new(api: PeerApi) -> PeerRoutes {
+        PeerRoutes { peer: services::peer_server(PeerService(api.clone())), api }
+    }
+
+    fn route(&mut self, request: Request<Body>) -> BoxFuture<Response<Body>, Infallible> {
+        if service_of(request.uri().path()) != <GroupsServer<GroupsService> as NamedService>::NAME {
+            return self.peer.call(request);
+        }
+        match self.api.groups() {
+            Ok(groups) => services::groups_server(GroupsService(groups)).call(request),
+            Err(error) => refuse(&error),
+        }
+    }
+}
+
+impl Service<Request<Body>> for PeerRoutes {
+    type Response = Response<Body>;
+    type Error = Infallible;
+    type Future = BoxFuture<Response<Body>, Infallible>;
+
+    fn poll_ready(&mut self, _: &mut Context<'_>) -> Poll<Result<(), Infallible>> {
+        // Every generated service is always ready.
+        Poll::Ready(Ok(()))
+    }
+
+    fn call(&mut self, mut request: Request<Body>) -> Self::Future {
+        let (connection, gate) = (ConnectionInfo::of(request.extensions()), Arc::clone(self.api.gate()));
+        if let Err(error) = gate.admit_node(&connection.transport, None) {
+            return refuse(&error);
+        }
+        connection.settle();
+        request.extensions_mut().insert(Caller::node(&gate));
+        let answer = self.route(request);
+        Box::pin(async move {
+            tokio::select! {
+                biased;
+                error = gate.node_refused(&connection.transport) => {
+                    refuse(&ErrorDetail { outcome: Outcome::Unknown, ..error }).await
+                }
+                answer = answer => answer,
+            }
+        })
+    }
+}

@@ -1,0 +1,150 @@
+//! Accepts batches from producers. The requests of a stream are handled in order, and each is
+//! admitted or refused at once. Answers are sent in the order of their partition
+//! ([`answer_order`]), when the shard has replied.
+//!
+//! Each request has three limits: the connection's bytes in flight (above the limit, the stream
+//! isn't read), the node's memory for requests and the shard's bytes in flight (above them, the
+//! producer gets `overloaded`), and its own deadline. The stream isn't read either while its user is
+//! over its quota, or while the client doesn't read the answers.
+
+pub mod answer_order;
+mod once;
+mod receiving;
+
+use dlog_node::api::successor;
+pub use once::once;
+
+use super::log::LogService;
+use super::messages::Messages;
+use crate::grpc::status::to_status;
+use crate::net::incoming::ConnectionInfo;
+use answer_order::AnswerOrder;
+use dlog_core::error::ErrorDetail;
+use dlog_core::{LogId, PartitionIndex};
+use dlog_node::api::append::{Acked, Refused, Submission, submit};
+use dlog_node::api::{NodeContext, lookup};
+use dlog_node::auth::{Caller, Direction};
+use dlog_node::base::errors::{no_memory, shutting_down};
+use dlog_protocol::v1::{ProduceResponse, TopicSelector};
+use dlog_protocol::{ProduceInput, TopicRef};
+use receiving::Next;
+use std::sync::Arc;
+use tokio::sync::mpsc;
+use tokio::time::Instant;
+use tonic::Status;
+
+/// Answers of one stream that wait for the client to read them; about 100 bytes each.
+const ANSWERS_QUEUED: usize = 256;
+
+/// Starts a produce stream and returns its answers.
+pub fn start(
+    service: LogService,
+    connection: ConnectionInfo,
+    caller: Caller,
+    requests: Messages,
+) -> mpsc::Receiver<Result<ProduceResponse, Status>> {
+    let (answers, receiver) = mpsc::channel(ANSWERS_QUEUED);
+    tokio::spawn(run(service, connection, caller, requests, answers));
+    receiver
+}
+
+/// Reads requests until the client ends the stream, then waits for the requests in flight.
+async fn run(
+    service: LogService,
+    connection: ConnectionInfo,
+    caller: Caller,
+    mut requests: Messages,
+    answers: mpsc::Sender<Result<ProduceResponse, Status>>,
+) {
+    let mut answer_order = AnswerOrder::new(answers.clone());
+    let mut logged_out = std::pin::pin!(caller.loses(None));
+    let end = loop {
+        let reading = async {
+            caller.throttle(Direction::Produce, 0).await;
+            receiving::next(&service.context, &mut requests, &answers).await
+        };
+        let next = tokio::select! {
+            biased;
+            () = answers.closed() => return,
+            () = service.closing.cancelled() => break Some(to_status(&service.context, shutting_down())),
+            error = &mut logged_out => break Some(to_status(&service.context, error)),
+            next = reading => next,
+        };
+        match next {
+            Ok(Some(request)) => take(&service, &connection, &caller, &mut answer_order, &answers, request).await,
+            Ok(None) => break None,
+            Err(status) => break Some(status),
+        }
+    };
+    // The HTTP/2 library keeps what arrives for a stream that exists and isn't read.
+    drop(requests);
+    answer_order.finish().await;
+    if let Some(status) = end {
+        // Sending fails only if the client has disconnected.
+        let _ = answers.send(Err(status)).await;
+    }
+}
+
+/// Admits or refuses one request. The answer is sent in the order of its partition.
+async fn take(
+    service: &LogService,
+    connection: &ConnectionInfo,
+    caller: &Caller,
+    answer_order: &mut AnswerOrder,
+    answers: &mpsc::Sender<Result<ProduceResponse, Status>>,
+    Next { request, is_refused }: Next,
+) {
+    let id = request.request_id;
+    let named = (request.topic.clone(), request.partition);
+    let submitted = match if is_refused { Err(no_memory()) } else { ProduceInput::try_from(request) } {
+        Ok(ProduceInput { topic, partition, batch, acks, timeout, .. }) => {
+            let submission = Submission { topic, partition, batch, acks, deadline: Instant::now() + timeout };
+            submit(&service.context, &connection.in_flight, caller, submission).await
+        }
+        Err(error) => Err(Refused { log: log_of(&service.context, named), error }),
+    };
+    match submitted {
+        Ok(submitted) => {
+            let context = Arc::clone(&service.context);
+            let log = submitted.log();
+            let answer = async move {
+                match submitted.acked().await {
+                    Ok(acked) => acked_response(id, &acked),
+                    Err(error) => refusal(&context, id, successor::named(&context, log, error).await),
+                }
+            };
+            answer_order.push(log, Box::pin(answer));
+        }
+        // The refusal waits in its partition's queue, so that it doesn't delay other partitions of
+        // the stream.
+        Err(Refused { log: Some(log), error }) if answer_order.is_busy(log) || successor::is_leaderless(&error) => {
+            let context = Arc::clone(&service.context);
+            let answer = async move { refusal(&context, id, successor::named(&context, log, error).await) };
+            answer_order.push(log, Box::pin(answer));
+        }
+        Err(Refused { error, .. }) => drop(answers.send(Ok(refusal(&service.context, id, error))).await),
+    }
+}
+
+/// The log of a malformed request, if it named one. Its refusal is sent in that log's order.
+fn log_of(context: &NodeContext, (topic, partition): (Option<TopicSelector>, u32)) -> Option<LogId> {
+    let catalogue = context.catalogue();
+    let topic = lookup::topic(&catalogue, &TopicRef::try_from(topic).ok()?).ok()?;
+    Some(lookup::partition(&catalogue, topic, PartitionIndex(partition)).ok()?.log)
+}
+
+fn refusal(context: &NodeContext, request_id: u64, error: ErrorDetail) -> ProduceResponse {
+    ProduceResponse { request_id, error: Some(context.error_message(error)), ..Default::default() }
+}
+
+fn acked_response(request_id: u64, acked: &Acked) -> ProduceResponse {
+    ProduceResponse {
+        request_id,
+        base_offset: acked.base_offset.0,
+        last_offset: acked.last_offset.0,
+        high_watermark: Some(acked.high_watermark.0),
+        duplicate: acked.duplicate,
+        error: None,
+        append_time_ms: acked.append_time.map(|t| t.0),
+    }
+}

@@ -1,0 +1,178 @@
+//! The unary produce call, with one batch, or with records that the server encodes.
+
+use crate::grpc::log::LogService;
+use crate::grpc::status::to_status;
+use crate::net::incoming::ConnectionInfo;
+use bytes::Bytes;
+use dlog_client::partitioner::partition_for_key;
+use dlog_consensus::Role;
+use dlog_core::error::{ErrorCode, ErrorDetail, Stage};
+use dlog_core::{BatchBuilder, Codec, PartitionIndex, Record};
+use dlog_node::api::append::{Refused, Submission, submit};
+use dlog_node::api::{NodeContext, lookup, successor};
+use dlog_node::auth::{Caller, Direction, Operation};
+use dlog_node::base::clock::wall_clock;
+use dlog_node::base::errors::invalid_argument;
+use dlog_protocol::{OnceBody, ProduceOnceInput, TopicRef, v1};
+use dlog_replication::Catalogue;
+use dlog_replication::catalogue::TopicInfo;
+use std::time::Duration;
+use tokio::time::Instant;
+use tonic::Status;
+
+/// Longest wait of a unary produce, whatever the caller's own deadline.
+const ONCE_TIMEOUT: Duration = Duration::from_secs(30);
+
+/// Appends one batch, and answers once it is as durable as `acks` requires.
+///
+/// # Errors
+/// A status with details.
+pub async fn once(
+    service: &LogService,
+    connection: &ConnectionInfo,
+    caller: &Caller,
+    request: v1::ProduceOnceRequest,
+) -> Result<v1::ProduceOnceResponse, Status> {
+    produce(service, connection, caller, request).await.map_err(|error| to_status(&service.context, error))
+}
+
+async fn produce(
+    service: &LogService,
+    connection: &ConnectionInfo,
+    caller: &Caller,
+    request: v1::ProduceOnceRequest,
+) -> Result<v1::ProduceOnceResponse, ErrorDetail> {
+    let deadline = Instant::now() + ONCE_TIMEOUT;
+    let ProduceOnceInput { topic, partition, body, acks } = ProduceOnceInput::from_request(request, wall_clock())?;
+    lookup::check_right(caller, Operation::Write, &service.context.catalogue(), &topic)?;
+    check_quota(caller)?;
+    let (partition, batch) = match body {
+        OnceBody::Batch(batch) => {
+            let partition = partition.ok_or_else(|| invalid_argument("a batch needs its partition given"))?;
+            (partition, batch)
+        }
+        OnceBody::Records(records, codec) => {
+            let partition = match partition {
+                Some(partition) => partition,
+                None => choose(&service.context, &topic, &records)?,
+            };
+            (partition, encode(&records, codec)?)
+        }
+    };
+    let submission = Submission { topic, partition, batch, acks, deadline };
+    let submitted = match submit(&service.context, &connection.in_flight, caller, submission).await {
+        Ok(submitted) => submitted,
+        Err(Refused { log: Some(log), error }) => return Err(successor::named(&service.context, log, error).await),
+        Err(Refused { log: None, error }) => return Err(error),
+    };
+    let log = submitted.log();
+    let acked = match submitted.acked().await {
+        Ok(acked) => acked,
+        Err(error) => return Err(successor::named(&service.context, log, error).await),
+    };
+    Ok(v1::ProduceOnceResponse {
+        partition: partition.0,
+        base_offset: acked.base_offset.0,
+        last_offset: acked.last_offset.0,
+        duplicate: acked.duplicate,
+    })
+}
+
+/// A user that is over its quota is refused, since waiting calls would hold their batches.
+fn check_quota(caller: &Caller) -> Result<(), ErrorDetail> {
+    match u32::try_from(caller.charge(Direction::Produce, 0).as_millis()).unwrap_or(u32::MAX) {
+        0 => Ok(()),
+        wait_ms => {
+            let text = format!("{} has used up its quota; send again in {wait_ms} ms", caller.name());
+            Err(ErrorDetail::rejected(ErrorCode::Overloaded, Stage::Admission, text).with_retry_after_ms(wait_ms))
+        }
+    }
+}
+
+/// Chooses the partition for records without one.
+fn choose(context: &NodeContext, topic: &TopicRef, records: &[Record]) -> Result<PartitionIndex, ErrorDetail> {
+    let catalogue = context.catalogue();
+    let topic = lookup::topic(&catalogue, topic)?;
+    let chosen = match partition_of_keys(records, topic.partitions)? {
+        Some(partition) => partition,
+        None => any_partition(context, &catalogue, topic),
+    };
+    Ok(PartitionIndex(chosen))
+}
+
+/// The partition to which all keys belong; `None` if no record has a key.
+fn partition_of_keys(records: &[Record], partitions: u32) -> Result<Option<u32>, ErrorDetail> {
+    let mut found = None;
+    for (number, record) in records.iter().enumerate() {
+        let Some(key) = &record.key else { continue };
+        let partition = partition_for_key(key, partitions);
+        match found {
+            None => found = Some(partition),
+            Some(first) if first != partition => {
+                return Err(invalid_argument(format!(
+                    "the key of record {number} belongs to partition {partition}, an earlier one's to partition {first}; \
+                     send them in a request each, or name the partition"
+                )));
+            }
+            Some(_) => {}
+        }
+    }
+    Ok(found)
+}
+
+/// A partition that this node leads, chosen by the present time. If there is none, partition 0,
+/// whose refusal names its leader.
+fn any_partition(context: &NodeContext, catalogue: &Catalogue, topic: &TopicInfo) -> u32 {
+    let leads = |log| context.find_replica(log).is_some_and(|replica| replica.progress().role == Role::Leader);
+    let led: Vec<u32> = catalogue.partitions_of(topic.topic).filter(|p| leads(p.log)).map(|p| p.index.0).collect();
+    // The microseconds of the clock distribute the requests well enough.
+    let turn = (context.clock().now().0 / 1000) as usize;
+    led.get(turn.checked_rem(led.len()).unwrap_or(0)).copied().unwrap_or(0)
+}
+
+/// Encodes the records into one batch.
+fn encode(records: &[Record], codec: Codec) -> Result<Bytes, ErrorDetail> {
+    let mut builder = BatchBuilder::new(codec);
+    for record in records {
+        builder.push(record).map_err(|e| e.to_detail(Stage::Admission))?;
+    }
+    builder.build().map_err(|e| e.to_detail(Stage::Admission))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use dlog_core::TimestampMs;
+    use dlog_core::batch::decode_records;
+
+    fn keyed(key: Option<&'static str>) -> Record {
+        let record = Record::new(TimestampMs(5), &b"value"[..]);
+        match key {
+            Some(key) => record.with_key(key.as_bytes()),
+            None => record,
+        }
+    }
+
+    #[test]
+    fn keys_choose_one_partition() {
+        assert_eq!(partition_of_keys(&[keyed(None), keyed(None)], 8), Ok(None));
+        let alone = partition_of_keys(&[keyed(Some("a"))], 8).expect("one key");
+        assert_eq!(alone, Some(partition_for_key(b"a", 8)));
+        assert_eq!(partition_of_keys(&[keyed(Some("a")), keyed(None), keyed(Some("a"))], 8), Ok(alone));
+        let names: &[&'static str] = &["a", "b", "c", "d", "e", "f", "g", "h"];
+        let all: Vec<Record> = names.iter().map(|n| keyed(Some(n))).collect();
+        assert_eq!(partition_of_keys(&all, 8).expect_err("spread").code, ErrorCode::InvalidArgument);
+        assert_eq!(partition_of_keys(&all, 1), Ok(Some(0)));
+    }
+
+    #[test]
+    fn records_become_one_batch() {
+        let sent = [keyed(Some("k")).with_header("h", Some(Bytes::from_static(b"v"))), keyed(None)];
+        for codec in Codec::ALL {
+            let bytes = encode(&sent, codec).expect("valid");
+            let records: Vec<Record> =
+                decode_records(&bytes).expect("a batch").map(|r| r.expect("a record").record).collect();
+            assert_eq!(records, sent, "{codec}");
+        }
+    }
+}

@@ -1,0 +1,7 @@
+//! Accepts connections within limits, for every protocol.
+
+mod handshake;
+pub mod incoming;
+pub mod limiter;
+mod pacing;
+pub mod settling;

@@ -1,0 +1,9 @@
+//! Starts a node with its listeners, and routes each connection to its protocol.
+
+mod authenticator;
+pub mod listeners;
+pub mod notify;
+pub mod ops;
+mod routes;
+pub mod serve_args;
+pub mod server;

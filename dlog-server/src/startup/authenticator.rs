@@ -1,0 +1,86 @@
+//! Connects the HTTP gateway to a node: its settings, and its authentication.
+
+use crate::net::incoming::ConnectionInfo;
+use dlog_core::error::{ErrorCode, ErrorDetail, Stage};
+use dlog_node::api::NodeContext;
+use dlog_node::auth::Gate;
+use dlog_protocol::ClusterId;
+use dlog_protocol::token::{NotAToken, Token};
+use dlog_tools::http::authenticator::{Authenticator, Identity};
+use dlog_tools::http::settings::HttpConfig;
+use dlog_tools::http::{Gateway, Host};
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
+use std::sync::Arc;
+use tokio_util::sync::CancellationToken;
+
+/// The gateway of a running node. Its streams end once `closing` is cancelled.
+pub fn gateway(context: &Arc<NodeContext>, http: &HttpConfig, closing: CancellationToken) -> Gateway {
+    let node = Arc::clone(context);
+    let host = Host {
+        address: own_address(context),
+        advertised: context.config().clients.iter().map(|listener| listener.advertise.clone()).collect(),
+        cluster: ClusterId(context.cluster_id().0),
+        cluster_name: context.config().cluster_name.clone(),
+        level: Box::new(move || node.catalogue().level()),
+        memory: Arc::clone(context.memory()),
+        closing,
+    };
+    Gateway::of_node(host, http)
+}
+
+/// The address of a node's first listener, as reached from its own machine.
+fn own_address(context: &NodeContext) -> String {
+    let listen = &context.config().clients[0].listen;
+    let Some(mut address) = listen.addresses().first().copied() else { return listen.advertised() };
+    match address.ip() {
+        IpAddr::V4(ip) if ip.is_unspecified() => address.set_ip(Ipv4Addr::LOCALHOST.into()),
+        IpAddr::V6(ip) if ip.is_unspecified() => address.set_ip(Ipv6Addr::LOCALHOST.into()),
+        _ => {}
+    }
+    address.to_string()
+}
+
+/// Authenticates the HTTP requests of a connection as the node does those of other protocols.
+pub struct NodeAuthenticator {
+    pub gate: Arc<Gate>,
+    pub connection: ConnectionInfo,
+}
+
+fn unauthenticated(text: &str) -> ErrorDetail {
+    ErrorDetail::rejected(ErrorCode::Unauthenticated, Stage::Service, text)
+}
+
+impl Authenticator for NodeAuthenticator {
+    fn authenticate(&self, token: Option<Result<Token, NotAToken>>) -> Result<Identity, ErrorDetail> {
+        let admitted = self.gate.log_in(&self.connection.transport, self.connection.address(), token.clone());
+        match (admitted, token) {
+            (Ok(_), Some(Ok(token))) => match self.gate.certificates() {
+                Some(certificates) => Ok(Identity::User { token, ca: certificates.ca.clone() }),
+                None => Err(unauthenticated("this node has no certificates")),
+            },
+            (Ok(_), _) if self.gate.is_open() => Ok(Identity::Gateway),
+            (Ok(_), _) => {
+                Err(unauthenticated("over HTTP a certificate is no login: send a token, or use `dlog console`"))
+            }
+            (Err(error), None) if error.code == ErrorCode::Unauthenticated => {
+                Err(unauthenticated(match self.connection.transport.is_plain() {
+                    true => "this cluster wants TLS and a login: use `https://` at this port, or `dlog console`",
+                    false => "this cluster wants a login: send the header Authorization: Bearer TOKEN",
+                }))
+            }
+            (Err(error), _) => Err(error),
+        }
+    }
+
+    fn is_open(&self) -> bool {
+        self.gate.is_open()
+    }
+
+    fn refusal(&self) -> Option<&str> {
+        self.connection.refused.as_deref()
+    }
+
+    fn admitted(&self) {
+        self.connection.settle();
+    }
+}

@@ -1,0 +1,237 @@
+//! The listeners for clients and for other nodes. Both use the same accept loop ([`incoming`]) and
+//! [`limiter`].
+
+use crate::grpc::health::HealthService;
+use crate::grpc::methods;
+use crate::grpc::peer_routes::PeerRoutes;
+use crate::kafka;
+use crate::net::incoming;
+use crate::net::incoming::Connection;
+use crate::net::limiter::{Bounds, ConnectionLimiter};
+use crate::startup::routes;
+use crate::startup::routes::{Own, Routes};
+use dlog_core::limits;
+use dlog_node::api::Readiness;
+use dlog_node::api::peers::{PeerApi, PeerConnection};
+use dlog_node::auth::Gate;
+use dlog_node::base::config::NodeConfig;
+use dlog_node::metrics::connections::ConnectionStats;
+use dlog_protocol::tls::Callers;
+use dlog_protocol::{FILE_DESCRIPTOR_SET, peer_stream};
+use dlog_tools::http;
+use dlog_tools::http::settings::HttpConfig;
+use std::future::Future;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::net::TcpListener;
+use tokio::sync::mpsc;
+use tokio_stream::StreamExt;
+use tokio_util::sync::CancellationToken;
+use tonic::transport::Server;
+use tonic_health::pb::health_server::HealthServer;
+
+/// How long a connection may be silent before it gets a ping. It is closed if it doesn't answer
+/// within [`PING_TIMEOUT`].
+const PING_INTERVAL: Duration = Duration::from_secs(20);
+/// See [`PING_INTERVAL`].
+const PING_TIMEOUT: Duration = Duration::from_secs(10);
+/// Bytes of a request's headers. dlog's own clients need a tenth of this.
+const HEADER_BYTES_MAX: u32 = 16 * 1024;
+/// Bytes of a request for health or reflection, which only names a service or a file. tonic
+/// allocates the announced length at once.
+const NAME_BYTES_MAX: usize = 4 * 1024;
+/// Streams that a client opened and reset before the server handled them. If there are more, the
+/// connection is closed, as a protection against rapid reset attacks.
+const PENDING_RESETS_MAX: usize = 20;
+/// Streams that the server reset because of the client's errors. If there are more, the connection
+/// is closed.
+const LOCAL_ERROR_RESETS_MAX: usize = 1024;
+/// Open calls on one connection between nodes.
+const PEER_STREAMS_MAX: u32 = 256;
+/// Connections from other nodes with the same address. All nodes of `dlog dev` have the same one.
+const PEER_CONNECTIONS_PER_ADDRESS_MAX: usize = 512;
+/// How long requests in flight may take when the listener closes. Then their connections are
+/// closed.
+const DRAIN_TIMEOUT: Duration = Duration::from_secs(4);
+/// The same for connections of other nodes. It is short because their streams never end by
+/// themselves, and lost messages are sent again.
+const PEER_DRAIN_TIMEOUT: Duration = Duration::from_millis(200);
+
+/// A server with the limits that all listeners of a node have.
+fn server(streams_max: u32) -> Server {
+    Server::builder()
+        .max_frame_size(limits::GRPC_FRAME_BYTES)
+        .initial_stream_window_size(limits::GRPC_STREAM_WINDOW_BYTES)
+        .initial_connection_window_size(limits::GRPC_CONNECTION_WINDOW_BYTES)
+        .max_concurrent_streams(streams_max)
+        .concurrency_limit_per_connection(streams_max as usize)
+        .http2_keepalive_interval(Some(PING_INTERVAL))
+        .http2_keepalive_timeout(Some(PING_TIMEOUT))
+        .http2_max_header_list_size(HEADER_BYTES_MAX)
+        .http2_max_pending_accept_reset_streams(Some(PENDING_RESETS_MAX))
+        .http2_max_local_error_reset_streams(Some(LOCAL_ERROR_RESETS_MAX))
+}
+
+/// Serves clients until `shutdown`, on the bound sockets of each listener, in the listeners' order.
+/// Then long streams end with a retryable error, and unary calls in flight finish. Calls that take
+/// longer than [`DRAIN_TIMEOUT`] are cancelled. Until the node runs, only health and reflection are
+/// available; all other calls get an error that says so.
+///
+/// # Errors
+/// If the protocol's own description can't be read, or the server fails.
+pub async fn serve(
+    listeners: Vec<Vec<TcpListener>>,
+    readiness: Arc<Readiness>,
+    http: HttpConfig,
+    limiter: Arc<ConnectionLimiter>,
+    gate: Arc<Gate>,
+    shutdown: impl Future<Output = ()> + Send + 'static,
+) -> anyhow::Result<()> {
+    let closing = CancellationToken::new();
+    // Older tools use the earlier name of the reflection service. Reflection lists only the
+    // services of this listener.
+    let described = || {
+        let builder = tonic_reflection::server::Builder::configure()
+            .register_encoded_file_descriptor_set(FILE_DESCRIPTOR_SET)
+            .register_encoded_file_descriptor_set(tonic_health::pb::FILE_DESCRIPTOR_SET);
+        let names = methods::SERVICES.into_iter().chain([routes::HEALTH]);
+        names.fold(builder, tonic_reflection::server::Builder::with_service_name)
+    };
+    let own = Arc::new(Own::new(Arc::clone(&readiness), Arc::clone(&gate), http, closing.clone()));
+    let routes = Routes {
+        health: HealthServer::new(HealthService::new(readiness, closing.clone()))
+            .max_decoding_message_size(NAME_BYTES_MAX),
+        own: Arc::clone(&own),
+        reflection: described().build_v1()?.max_decoding_message_size(NAME_BYTES_MAX),
+        reflection_v1alpha: described().build_v1alpha()?.max_decoding_message_size(NAME_BYTES_MAX),
+    };
+    // Each connection that tonic doesn't serve has a clone, so that the channel closes when the
+    // last one ends.
+    let (alive, mut all_ended) = mpsc::channel::<()>(1);
+    let incoming = incoming::accept(listeners, limiter, Some((gate, Callers::Clients))).filter_map({
+        let closing = closing.clone();
+        move |accepted| match accepted {
+            Ok(connection) if is_short_start(connection.first_bytes()) => {
+                let (own, closing, alive) = (Arc::clone(&own), closing.clone(), alive.clone());
+                tokio::spawn(async move {
+                    serve_without_tonic(connection, &own, closing).await;
+                    drop(alive);
+                });
+                None
+            }
+            http2 => Some(http2),
+        }
+    });
+    let signal = {
+        let closing = closing.clone();
+        async move {
+            shutdown.await;
+            closing.cancel();
+        }
+    };
+    let serving = server(limits::STREAMS_PER_CONNECTION_MAX).serve_with_incoming_shutdown(routes, incoming, signal);
+    let all_served = async {
+        let served = serving.await;
+        all_ended.recv().await;
+        served
+    };
+    until_drained(all_served, closing, DRAIN_TIMEOUT).await
+}
+
+/// Whether a connection's first four bytes are those of Kafka's protocol or of HTTP/1.
+fn is_short_start(first: &[u8]) -> bool {
+    http::begins_request(first) || first.try_into().is_ok_and(kafka::begins_request)
+}
+
+/// Serves a connection for which [`is_short_start`] holds.
+async fn serve_without_tonic(connection: Connection, own: &Own, closing: CancellationToken) {
+    match connection.first_bytes().try_into() {
+        Ok(length) if !http::begins_request(connection.first_bytes()) => {
+            let (stream, info, slot) = connection.into_bare();
+            let listener = info.listener;
+            kafka::Connection::new(stream, info, slot).serve(length, || own.broker(listener), closing).await;
+        }
+        _ => http::serve(own.authenticator(connection.info().clone()), connection, || own.gateway(), closing).await,
+    }
+}
+
+/// The limiter for clients of a node with these settings.
+///
+/// # Errors
+/// If the limit on file handles is too low for a node.
+pub fn limiter_for_clients(config: &NodeConfig, stats: Arc<ConnectionStats>) -> anyhow::Result<Arc<ConnectionLimiter>> {
+    let dlog_node::base::handles::Handles { clients: connections, kafka, .. } = config.handles()?;
+    let few_handles = (connections < limits::CONNECTIONS_MAX).then_some(config.file_handles);
+    Ok(ConnectionLimiter::new(
+        Bounds {
+            connections,
+            kafka,
+            few_handles,
+            tells_why: true,
+            is_short_start: Some(is_short_start),
+            ..Bounds::of_clients()
+        },
+        stats,
+    ))
+}
+
+/// The limiter for up to `connections` connections of other nodes.
+pub fn limiter_for_peers(connections: usize, stats: Arc<ConnectionStats>) -> Arc<ConnectionLimiter> {
+    let per_address = PEER_CONNECTIONS_PER_ADDRESS_MAX;
+    ConnectionLimiter::new(Bounds { connections, per_address, ..Bounds::of_clients() }, stats)
+}
+
+/// Serves other nodes on bound sockets until `shutdown`: their calls by gRPC, and their streams of
+/// Raft messages.
+///
+/// # Errors
+/// If the server fails.
+pub async fn serve_peers(
+    listeners: Vec<TcpListener>,
+    api: PeerApi,
+    limiter: Arc<ConnectionLimiter>,
+    shutdown: impl Future<Output = ()> + Send + 'static,
+) -> anyhow::Result<()> {
+    let closing = CancellationToken::new();
+    // The streams end with the listener.
+    let served = CancellationToken::new();
+    let _end = served.clone().drop_guard();
+    let tls = Some((Arc::clone(api.gate()), Callers::Nodes));
+    let service = PeerRoutes::new(api.clone());
+    let incoming = incoming::accept([listeners], limiter, tls).filter_map(move |accepted| match accepted {
+        Ok(connection) if connection.first_bytes() == peer_stream::PREFACE => {
+            let (stream, info, slot) = connection.into_bare();
+            let peer = PeerConnection { transport: info.transport.clone(), address: info.address() };
+            let serving = api.clone().receive(stream, peer, move || info.settle());
+            tokio::spawn(served.clone().run_until_cancelled_owned(async move {
+                slot.leave().run_until_cancelled(serving).await;
+            }));
+            None
+        }
+        http => Some(http),
+    });
+    let signal = {
+        let closing = closing.clone();
+        async move {
+            shutdown.await;
+            closing.cancel();
+        }
+    };
+    let serving = server(PEER_STREAMS_MAX).serve_with_incoming_shutdown(service, incoming, signal);
+    until_drained(serving, closing, PEER_DRAIN_TIMEOUT).await
+}
+
+async fn until_drained(
+    serving: impl Future<Output = Result<(), tonic::transport::Error>>,
+    closing: CancellationToken,
+    at_most: Duration,
+) -> anyhow::Result<()> {
+    let too_long = async {
+        closing.cancelled().await;
+        tokio::time::sleep(at_most).await;
+    };
+    tokio::select! {
+        served = serving => Ok(served?),
+        () = too_long => Ok(()),
+    }
+}

@@ -1,0 +1,213 @@
+//! Routes the requests of clients to their services. First checks the caller's login, that the
+//! node runs, and that the request has this cluster's id or none.
+
+use super::authenticator::{self, NodeAuthenticator};
+use crate::grpc::calls::Services;
+use crate::grpc::health::HealthService;
+use crate::grpc::log::LogService;
+use crate::grpc::methods::{self, Entry, service_of};
+use crate::grpc::responses;
+use crate::grpc::status::{Answer, refuse};
+use crate::kafka::Broker;
+use crate::net::incoming::ConnectionInfo;
+use dlog_core::error::{ErrorCode, ErrorDetail, Outcome, Stage};
+use dlog_node::api::Readiness;
+use dlog_node::api::cluster::metadata::Metadata;
+use dlog_node::auth::{Caller, Gate};
+use dlog_protocol::ClusterId;
+use dlog_protocol::cluster_id::CLUSTER_ID_HEADER;
+use dlog_protocol::token::Token;
+use dlog_tools::http::authenticator::Authenticator;
+use dlog_tools::http::settings::HttpConfig;
+use dlog_tools::http::{self, Gateway};
+use std::convert::Infallible;
+use std::sync::{Arc, OnceLock};
+use std::task::{Context, Poll};
+use tokio_util::sync::CancellationToken;
+use tonic::Status;
+use tonic::body::Body;
+use tonic::codegen::http::{Request, Response, header};
+use tonic::codegen::{BoxFuture, Service};
+use tonic::metadata::MetadataMap;
+use tonic::server::NamedService;
+use tonic_health::pb::health_server::HealthServer;
+
+/// The services of the listener for clients. `R` is the reflection service, `A` the same under its
+/// earlier name.
+#[derive(Clone)]
+pub(super) struct Routes<R, A> {
+    pub(super) own: Arc<Own>,
+    pub(super) health: HealthServer<HealthService>,
+    pub(super) reflection: R,
+    pub(super) reflection_v1alpha: A,
+}
+
+/// What a running node has for the clients of one listener.
+struct Listener {
+    broker: Broker,
+    services: Arc<Services>,
+}
+
+/// dlog's own services, which are available once the node runs.
+pub(super) struct Own {
+    readiness: Arc<Readiness>,
+    gate: Arc<Gate>,
+    http: HttpConfig,
+    closing: CancellationToken,
+    /// By the number of the listener.
+    listeners: OnceLock<Vec<Listener>>,
+    gateway: OnceLock<Arc<Gateway>>,
+}
+
+impl Own {
+    /// The services of a node that may not run yet. Long streams end once `closing` is cancelled.
+    pub(super) fn new(readiness: Arc<Readiness>, gate: Arc<Gate>, http: HttpConfig, closing: CancellationToken) -> Own {
+        Own { readiness, gate, http, closing, listeners: OnceLock::new(), gateway: OnceLock::new() }
+    }
+
+    /// The services of a listener, once the node runs.
+    fn running(&self, listener: usize) -> Option<&Listener> {
+        let context = self.readiness.context()?;
+        let all = self.listeners.get_or_init(|| {
+            let node = LogService::new(Arc::clone(context), self.closing.clone());
+            let of_listener = |listener| {
+                let context = Arc::new(context.at_listener(listener));
+                let log = LogService { context: Arc::clone(&context), ..node.clone() };
+                let metadata = Arc::new(Metadata::new(Arc::clone(&context)));
+                let broker = Broker::new(context, Arc::clone(&metadata), self.closing.clone());
+                Listener { broker, services: Arc::new(Services::new(log, metadata)) }
+            };
+            (0..context.config().clients.len()).map(of_listener).collect()
+        });
+        all.get(listener)
+    }
+
+    /// The handler for Kafka clients of a listener; `None` until the node runs.
+    pub(super) fn broker(&self, listener: usize) -> Option<Broker> {
+        self.running(listener).map(|listener| listener.broker.clone())
+    }
+
+    /// The handler for HTTP requests; `None` until the node runs.
+    pub(super) fn gateway(&self) -> Option<Arc<Gateway>> {
+        let context = self.readiness.context()?;
+        let new = || Arc::new(authenticator::gateway(context, &self.http, self.closing.clone()));
+        Some(Arc::clone(self.gateway.get_or_init(new)))
+    }
+
+    /// Authenticates the HTTP requests of a connection.
+    pub(super) fn authenticator(&self, connection: ConnectionInfo) -> Arc<dyn Authenticator> {
+        Arc::new(NodeAuthenticator { gate: Arc::clone(&self.gate), connection })
+    }
+
+    /// The services for a call, if the node runs and the cluster id is right.
+    fn services(&self, request: &Request<Body>) -> Result<&Arc<Services>, ErrorDetail> {
+        let listener = request.extensions().get::<ConnectionInfo>().map_or(0, |connection| connection.listener);
+        let Some(Listener { services, .. }) = self.running(listener) else {
+            let why = self.readiness.check().err().unwrap_or_default();
+            let text = format!("this node can't answer yet: {why}");
+            return Err(ErrorDetail::rejected(ErrorCode::Unavailable, Stage::Service, text));
+        };
+        let headers = request.headers();
+        if headers.contains_key(CLUSTER_ID_HEADER) {
+            ClusterId(services.context().cluster_id().0).check(&MetadataMap::from_headers(headers.clone()))?;
+        }
+        Ok(services)
+    }
+}
+
+/// The name of the health service.
+pub(super) const HEALTH: &str = <HealthServer<HealthService> as NamedService>::NAME;
+
+/// Whether a request is for the services. All others over HTTP/2 are for the gateway.
+fn is_grpc(request: &Request<Body>) -> bool {
+    request.headers().get(header::CONTENT_TYPE).is_some_and(|kind| kind.as_bytes().starts_with(b"application/grpc"))
+}
+
+/// Checks a call by its headers. Returns the caller, and what the method needs if there is one.
+fn admit(
+    gate: &Arc<Gate>,
+    connection: &ConnectionInfo,
+    request: &Request<Body>,
+) -> Result<(Caller, Option<Entry>), ErrorDetail> {
+    let token = request.headers().get(header::AUTHORIZATION).map(|value| Token::from_header(value.as_bytes()));
+    let caller = gate.log_in(&connection.transport, connection.address(), token)?;
+    connection.settle();
+    let entry = methods::entry(request.uri().path());
+    entry.and_then(Entry::need).map_or(Ok(()), |need| caller.may(need))?;
+    Ok((caller, entry))
+}
+
+/// Drops a call when its caller loses the login or the role. Else a caller could send the headers
+/// now, and the request after a revocation.
+fn while_allowed(caller: Caller, entry: Entry, answer: Answer) -> Answer {
+    Box::pin(async move {
+        tokio::select! {
+            biased;
+            error = caller.loses(entry.need()), if entry != Entry::ChangesLogins => {
+                refuse(&ErrorDetail { outcome: Outcome::Unknown, ..error }).await
+            }
+            answer = answer => answer,
+        }
+    })
+}
+
+impl<R, A> Service<Request<Body>> for Routes<R, A>
+where
+    R: Service<Request<Body>, Response = Response<Body>, Error = Infallible> + NamedService,
+    R::Future: Send + 'static,
+    A: Service<Request<Body>, Response = Response<Body>, Error = Infallible> + NamedService,
+    A::Future: Send + 'static,
+{
+    type Response = Response<Body>;
+    type Error = Infallible;
+    type Future = BoxFuture<Response<Body>, Infallible>;
+
+    fn poll_ready(&mut self, _: &mut Context<'_>) -> Poll<Result<(), Infallible>> {
+        // Every generated service is always ready.
+        Poll::Ready(Ok(()))
+    }
+
+    fn call(&mut self, mut request: Request<Body>) -> Self::Future {
+        let connection = ConnectionInfo::of(request.extensions());
+        if !is_grpc(&request) {
+            let answer = http::answer(self.own.gateway(), self.own.authenticator(connection), request);
+            return Box::pin(async move { Ok(answer.await) });
+        }
+        if let Some(why) = connection.refused.as_deref() {
+            return refuse(&ErrorDetail::rejected(ErrorCode::Unavailable, Stage::Connection, why));
+        }
+        if service_of(request.uri().path()) == HEALTH {
+            // Probes need no login, but without one they keep no place on a closed cluster.
+            if self.own.gate.is_open() {
+                connection.settle();
+            }
+            return self.health.call(request);
+        }
+        let (caller, entry) = match admit(&self.own.gate, &connection, &request) {
+            Ok((caller, Some(entry))) => (caller, entry),
+            Ok((_, None)) => {
+                let text =
+                    "no such service or method here; clients use dlog.v1.Log, Admin, Cluster, Groups and Security";
+                return Box::pin(std::future::ready(Ok(Status::unimplemented(text).into_http())));
+            }
+            Err(error) => return refuse(&error),
+        };
+        request.extensions_mut().insert(caller.clone());
+        let services = self.own.services(&request).cloned();
+        let reflected: Answer = match service_of(request.uri().path()) {
+            service if service == R::NAME => Box::pin(self.reflection.call(request)),
+            service if service == A::NAME => Box::pin(self.reflection_v1alpha.call(request)),
+            _ => {
+                let answer = match services {
+                    Ok(services) => services.answer(caller.clone(), request),
+                    Err(error) => return refuse(&error),
+                };
+                let answer = async move { Ok(answer.await.unwrap_or_else(Status::into_http)) };
+                return while_allowed(caller, entry, Box::pin(answer));
+            }
+        };
+        // Reflection is also available before the node runs and has memory to count in.
+        let Ok(services) = services else { return reflected };
+        Box::pin(async move { reflected.await.map(|response| responses::counted(services.context(), response)) })
+    }
+}

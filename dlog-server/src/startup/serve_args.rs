@@ -1,0 +1,298 @@
+//! The settings of `dlog serve`. Flags, environment and file become one [`Settings`], which is
+//! checked once and never read again.
+//!
+//! Precedence: flag, then environment (`DLOG_…`), then the file's key (the flag's name with `_` for
+//! `-`), then the default. An unknown key in the file and an invalid value anywhere are refused
+//! with the name and what is allowed.
+
+mod client_listeners;
+pub mod file;
+
+use crate::startup::server::Settings;
+use anyhow::{Context, bail, ensure};
+use dlog_node::base::certificates::Certificates;
+use dlog_node::base::config::{DISK_STALL, NodeConfig, SHARDS_MAX};
+use dlog_node::base::listen_on::ListenOn;
+use dlog_node::metrics::process;
+use dlog_storage::StallBounds;
+use dlog_tools::format::addresses::{check_host_port, parse_initial_cluster};
+use dlog_tools::format::units;
+use dlog_tools::http::settings::{HttpConfig, HttpMode, Origins};
+use file::Places;
+use std::collections::BTreeMap;
+use std::path::PathBuf;
+
+/// `dlog serve`: flags and their environment variables.
+#[derive(clap::Args, Debug, Default, Clone)]
+pub struct ServeArgs {
+    /// This node's name, unique in the cluster
+    #[arg(long, env = "DLOG_NAME")]
+    pub name: Option<String>,
+    /// Where this node keeps its data; made if it is missing
+    #[arg(long, env = "DLOG_DATA_DIR", value_name = "DIR")]
+    pub data_dir: Option<PathBuf>,
+    /// Where clients connect; may be given again, for another network [default: 127.0.0.1:7411]
+    #[arg(long, env = "DLOG_LISTEN", value_name = "HOST:PORT")]
+    pub listen: Option<Vec<String>>,
+    /// The address that clients are told, one for each --listen [default: the listen address]
+    #[arg(long, env = "DLOG_ADVERTISE", value_name = "HOST:PORT")]
+    pub advertise: Option<Vec<String>>,
+    /// Where other nodes connect (gRPC) [default: 127.0.0.1:7412]
+    #[arg(long, env = "DLOG_PEER_LISTEN", value_name = "HOST:PORT")]
+    pub peer_listen: Option<String>,
+    /// The address that other nodes are told [default: the peer listen address]
+    #[arg(long, env = "DLOG_PEER_ADVERTISE", value_name = "HOST:PORT")]
+    pub peer_advertise: Option<String>,
+    /// Where HTTP answers /livez, /readyz and /metrics [default: 127.0.0.1:7413]
+    #[arg(long, env = "DLOG_OPS_LISTEN", value_name = "HOST:PORT")]
+    pub ops_listen: Option<String>,
+    /// Form a new cluster of these nodes: name=HOST:PEERPORT,… (the same list on each)
+    #[arg(long, env = "DLOG_INITIAL_CLUSTER", value_name = "LIST")]
+    pub initial_cluster: Option<String>,
+    /// Join the cluster of these nodes: HOST:PEERPORT,… (may stay once it has)
+    #[arg(long, env = "DLOG_JOIN", value_name = "LIST")]
+    pub join: Option<String>,
+    /// The rack this node stands in: replicas are spread over racks
+    #[arg(long, env = "DLOG_RACK", value_name = "NAME")]
+    pub rack: Option<String>,
+    /// A name for the cluster, shown by `cluster status`
+    #[arg(long, env = "DLOG_CLUSTER_NAME", value_name = "NAME")]
+    pub cluster_name: Option<String>,
+    /// Shards of a new data directory [default: one for every four cores, at least one]
+    #[arg(long, env = "DLOG_SHARDS", value_name = "N", value_parser = parse_shards)]
+    pub shards: Option<u16>,
+    /// A TOML file with these settings
+    #[arg(long, env = "DLOG_CONFIG", value_name = "FILE")]
+    pub config: Option<PathBuf>,
+    /// A folder with ca.crt, tls.crt and tls.key, as `dlog cert new` makes them: connections are
+    /// encrypted, and a cluster that is founded so lets nobody in without a login
+    #[arg(long, env = "DLOG_CERTS", value_name = "DIR")]
+    pub certs: Option<PathBuf>,
+    /// Listen beyond loopback although anybody who reaches the node may do everything
+    #[arg(long, env = "DLOG_INSECURE", num_args = 0..=1, default_missing_value = "true", value_name = "BOOL")]
+    #[arg(value_parser = units::switch)]
+    pub insecure: Option<bool>,
+    /// What clients' ports answer over HTTP: the API and the console, the API alone, or nothing
+    /// [default: on]
+    #[arg(long, env = "DLOG_HTTP", num_args = 0..=1, default_missing_value = "on", value_name = "on|api|off")]
+    pub http: Option<HttpMode>,
+    /// Web sites whose pages may call the HTTP API, and the addresses of reverse proxies:
+    /// SCHEME://HOST or SCHEME://HOST:PORT, separated by commas
+    #[arg(long, env = "DLOG_HTTP_ORIGINS", value_name = "LIST")]
+    pub http_origins: Option<Origins>,
+    /// A cluster of one beyond loopback takes writes only with this
+    #[arg(long, env = "DLOG_SINGLE", num_args = 0..=1, default_missing_value = "true", value_name = "BOOL")]
+    #[arg(value_parser = units::switch)]
+    pub single: Option<bool>,
+    /// Bytes that stay free on the disk: below, no records are taken [default: a twentieth of the
+    /// disk, 64MiB to 1GiB]
+    #[arg(long, env = "DLOG_DISK_RESERVE", value_name = "SIZE")]
+    pub disk_reserve: Option<String>,
+    /// A write that the disk doesn't answer for so long: leadership is handed over [default: 10s]
+    #[arg(long, env = "DLOG_DISK_STUCK_AFTER", value_name = "DURATION")]
+    pub disk_stuck_after: Option<String>,
+    /// And for so long: the process ends, with 1 [default: 60s]
+    #[arg(long, env = "DLOG_DISK_EXIT_AFTER", value_name = "DURATION")]
+    pub disk_exit_after: Option<String>,
+    /// Where these settings came from.
+    #[arg(skip)]
+    pub places: Places,
+}
+
+impl ServeArgs {
+    /// Fills in defaults and checks. What a config file says is there already, see
+    /// [`ServeArgs::with_file`].
+    ///
+    /// # Errors
+    /// Names the setting, its value and what is allowed.
+    pub fn into_config(self) -> anyhow::Result<Settings> {
+        let name = self.name.context("--name is missing: each node of a cluster has a name of its own")?;
+        let data_dir = self.data_dir.context("--data-dir is missing: where shall this node keep its data?")?;
+        let listen_on =
+            |flag, given: Option<String>, default: &str| ListenOn::resolve(flag, given.as_deref().unwrap_or(default));
+        let clients = client_listeners::pair(self.listen.as_deref(), self.advertise.as_deref())?;
+        let peer_listen = listen_on("--peer-listen", self.peer_listen, "127.0.0.1:7412")?;
+        let ops_listen = listen_on("--ops-listen", self.ops_listen, "127.0.0.1:7413")?;
+        let peer_advertise = advertised("--peer-advertise", self.peer_advertise.as_deref(), &peer_listen)?;
+        let initial_cluster = match self.initial_cluster {
+            Some(list) => parse_initial_cluster(&list)?,
+            None => BTreeMap::new(),
+        };
+        let join = self.join.map(|list| parse_join(&list)).transpose()?.unwrap_or_default();
+        let certificates = self.certs.map(|dir| Certificates::read(&dir, &name)).transpose()?;
+        let config = NodeConfig {
+            certificates,
+            name,
+            data_dir,
+            clients,
+            peer_listen,
+            peer_advertise,
+            ops_listen: Some(ops_listen),
+            initial_cluster,
+            join,
+            rack: self.rack.unwrap_or_default(),
+            cluster_name: self.cluster_name.unwrap_or_default(),
+            shards: self.shards.unwrap_or_else(default_shards),
+            auto_create_topics: None,
+            insecure: self.insecure.unwrap_or(false),
+            single: self.single.unwrap_or(false),
+            disk_reserve: parsed("--disk-reserve", self.disk_reserve, units::size)?,
+            disk_stall: StallBounds {
+                stuck_after: parsed("--disk-stuck-after", self.disk_stuck_after, units::duration)?
+                    .unwrap_or(DISK_STALL.stuck_after),
+                hopeless_after: parsed("--disk-exit-after", self.disk_exit_after, units::duration)?
+                    .unwrap_or(DISK_STALL.hopeless_after),
+            },
+            file_handles: process::max_fds().unwrap_or(u64::MAX),
+        };
+        config.validate()?;
+        let http = HttpConfig { mode: self.http.unwrap_or_default(), origins: self.http_origins.unwrap_or_default() };
+        Ok(Settings { node: config, http })
+    }
+}
+
+/// A number of shards, or what is allowed.
+fn parse_shards(text: &str) -> Result<u16, String> {
+    let number = text.parse().ok().filter(|number| (1..=SHARDS_MAX).contains(number));
+    number.ok_or_else(|| format!("it must be a number from 1 to {SHARDS_MAX}"))
+}
+
+/// A value with a unit, or what is allowed.
+fn parsed<T>(flag: &str, text: Option<String>, parse: fn(&str) -> Result<T, String>) -> anyhow::Result<Option<T>> {
+    let value = text.map(|text| parse(&text).map_err(|allowed| anyhow::anyhow!("{flag}: {allowed}")));
+    value.transpose()
+}
+
+fn default_shards() -> u16 {
+    let cores = std::thread::available_parallelism().map_or(1, |n| n.get());
+    u16::try_from(cores / 4).unwrap_or(SHARDS_MAX).clamp(1, SHARDS_MAX)
+}
+
+fn advertised(flag: &str, given: Option<&str>, listen: &ListenOn) -> anyhow::Result<String> {
+    match given {
+        Some(text) => {
+            check_host_port(flag, text)?;
+            Ok(text.to_string())
+        }
+        None if listen.addresses().iter().any(|address| address.ip().is_unspecified()) => {
+            bail!(
+                "listening on {listen} needs {flag} HOST:PORT, one for each listener: others can't connect to a wildcard address"
+            )
+        }
+        None => Ok(listen.advertised()),
+    }
+}
+
+/// Parses `HOST:PEERPORT,…`.
+fn parse_join(list: &str) -> anyhow::Result<Vec<String>> {
+    let parts = list.split(',').map(str::trim).filter(|part| !part.is_empty());
+    let addresses: Vec<String> = parts.map(str::to_string).collect();
+    for address in &addresses {
+        check_host_port("an address in --join", address)?;
+    }
+    ensure!(!addresses.is_empty(), "--join is empty; it must be HOST:PEERPORT,… of nodes of the cluster");
+    Ok(addresses)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn args() -> ServeArgs {
+        ServeArgs { name: Some("n1".into()), data_dir: Some("d".into()), shards: Some(1), ..ServeArgs::default() }
+    }
+
+    fn one(address: &str) -> Option<Vec<String>> {
+        Some(vec![address.into()])
+    }
+
+    #[test]
+    fn defaults_are_loopback() {
+        let config = args().into_config().expect("valid").node;
+        let [clients] = &config.clients[..] else { panic!("one listener") };
+        assert_eq!(
+            (clients.listen.to_string().as_str(), clients.advertise.as_str()),
+            ("127.0.0.1:7411", "127.0.0.1:7411")
+        );
+        assert_eq!(config.peer_advertise, "127.0.0.1:7412");
+        assert!(config.initial_cluster.is_empty() && config.join.is_empty(), "a cluster of one");
+    }
+
+    #[test]
+    fn beyond_loopback_needs_insecure() {
+        let open = || ServeArgs { listen: one("0.0.0.0:7411"), advertise: one("db1:7411"), ..args() };
+        let error = open().into_config().expect_err("refused").to_string();
+        assert!(error.contains("--insecure"), "{error}");
+        assert!(ServeArgs { insecure: Some(true), ..open() }.into_config().is_ok());
+    }
+
+    #[test]
+    fn a_wildcard_needs_an_advertised_address() {
+        let wild = ServeArgs { listen: one("0.0.0.0:7411"), insecure: Some(true), ..args() };
+        assert!(wild.into_config().expect_err("refused").to_string().contains("--advertise"));
+    }
+
+    #[test]
+    fn the_list_names_this_node() {
+        let other = ServeArgs { initial_cluster: Some("x=h:1".into()), ..args() };
+        assert!(other.into_config().expect_err("refused").to_string().contains("doesn't list this node"));
+    }
+
+    #[test]
+    fn a_node_takes_only_its_own_certificate() {
+        let dir = tempfile::tempdir().expect("a folder");
+        let nodes = parse_initial_cluster("n1=127.0.0.1:7412,n_2=db.example:7422").expect("valid");
+        dlog_tools::cli::cert::folder::Folder::create(dir.path(), &nodes, &[]).expect("a CA");
+        let with = |node| ServeArgs { certs: Some(dir.path().join(node)), ..args() }.into_config();
+        assert!(with("n1").expect("its own").node.certificates.is_some());
+        let error = format!("{:#}", with("n_2").expect_err("another node's"));
+        assert!(error.contains("is for n_2, and this node is n1"), "{error}");
+    }
+
+    #[test]
+    fn a_node_joins_a_cluster_or_forms_one() {
+        let join = |list: &str| ServeArgs { join: Some(list.into()), ..args() };
+        assert_eq!(join("a:1, b:2").into_config().expect("valid").node.join, ["a:1", "b:2"]);
+        for (args, says) in [
+            (join("a"), "--join"),
+            (join(","), "--join is empty"),
+            (ServeArgs { initial_cluster: Some("n1=h:1".into()), ..join("a:1") }, "only one of them"),
+        ] {
+            let error = args.into_config().expect_err(says).to_string();
+            assert!(error.contains(says), "{error}");
+        }
+    }
+
+    #[test]
+    fn nonsense_is_refused_by_name() {
+        for (bad, flag) in [
+            (ServeArgs { name: Some("a b".into()), ..args() }, "--name"),
+            (ServeArgs { shards: Some(0), ..args() }, "--shards"),
+            (ServeArgs { listen: one("nonsense"), ..args() }, "--listen"),
+            (ServeArgs { peer_listen: Some("127.0.0.1:7411".into()), ..args() }, "two listeners"),
+            (ServeArgs { rack: Some("r/1".into()), ..args() }, "--rack"),
+            (ServeArgs { disk_reserve: Some("much".into()), ..args() }, "--disk-reserve"),
+            (ServeArgs { disk_stuck_after: Some("1ms".into()), ..args() }, "--disk-stuck-after"),
+            (ServeArgs { disk_exit_after: Some("5s".into()), ..args() }, "--disk-exit-after"),
+        ] {
+            let error = format!("{:#}", bad.into_config().expect_err(flag));
+            assert!(error.contains(flag), "{error}");
+        }
+    }
+
+    #[test]
+    fn every_flag_has_its_variable_and_its_key() {
+        use clap::Args as _;
+        let command = ServeArgs::augment_args(clap::Command::new("serve"));
+        for argument in command.get_arguments() {
+            let flag = argument.get_long().expect("every setting has a long flag");
+            let key = flag.replace('-', "_");
+            let variable = argument.get_env().expect("every flag has a variable").to_string_lossy().into_owned();
+            assert_eq!(variable, format!("DLOG_{}", key.to_uppercase()));
+            assert!(
+                !variable.starts_with("DLOG_PORT") && !variable.starts_with("DLOG_SERVICE"),
+                "those are Kubernetes'"
+            );
+        }
+    }
+}

@@ -1,0 +1,194 @@
+//! The config file: keys are the flags of `dlog serve` with `_` for `-`, and their values are read
+//! as those of the flags. And where each setting came from, so that an error names the place that
+//! has to be changed.
+
+use super::ServeArgs;
+use anyhow::{Context, anyhow, bail};
+use clap::{Args, Command, FromArgMatches};
+use dlog_tools::format::exit::{Exit, ExitError};
+use dlog_tools::format::spelling;
+use std::collections::BTreeMap;
+use std::error::Error;
+use std::path::Path;
+
+/// What errors call each setting that was given: its flag, its variable, or its key and the file.
+/// By the key.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Places(pub BTreeMap<String, String>);
+
+impl Places {
+    /// Tells an error with these names in place of the flags, and keeps its exit code.
+    pub fn name(&self, error: anyhow::Error) -> anyhow::Error {
+        let told = format!("{error:#}");
+        let flag = |key: &str| format!("--{}", key.replace('_', "-"));
+        let message = self.0.iter().fold(told.clone(), |told, (key, place)| told.replace(&flag(key), place));
+        match message == told {
+            true => error,
+            false => ExitError { exit: Exit::of_error(&error), message }.into(),
+        }
+    }
+}
+
+impl ServeArgs {
+    /// Adds what the file sets and neither flags nor variables do.
+    ///
+    /// # Errors
+    /// The file can't be read, or has a key or a value that is none.
+    pub fn with_file(self) -> anyhow::Result<(ServeArgs, Places)> {
+        let mut places = self.places.clone();
+        let Some(path) = &self.config else { return Ok((self, places)) };
+        let shown = path.display();
+        let text = std::fs::read(path).with_context(|| format!("can't read the config file {shown}"))?;
+        let values = values(text).with_context(|| format!("the config file {shown} is wrong"))?;
+        for key in values.keys() {
+            places.0.entry(key.clone()).or_insert_with(|| format!("{key} in {shown}"));
+        }
+        let file = parse(&values).with_context(|| format!("the config file {shown} is wrong"))?;
+        let merged = ServeArgs {
+            name: self.name.or(file.name),
+            data_dir: self.data_dir.or(file.data_dir),
+            listen: self.listen.or(file.listen),
+            advertise: self.advertise.or(file.advertise),
+            peer_listen: self.peer_listen.or(file.peer_listen),
+            peer_advertise: self.peer_advertise.or(file.peer_advertise),
+            ops_listen: self.ops_listen.or(file.ops_listen),
+            initial_cluster: self.initial_cluster.or(file.initial_cluster),
+            join: self.join.or(file.join),
+            rack: self.rack.or(file.rack),
+            cluster_name: self.cluster_name.or(file.cluster_name),
+            shards: self.shards.or(file.shards),
+            config: None,
+            // A folder that is copied with its file goes on working.
+            certs: self.certs.or(file.certs.map(|dir| path.parent().unwrap_or(Path::new(".")).join(dir))),
+            insecure: self.insecure.or(file.insecure),
+            http: self.http.or(file.http),
+            http_origins: self.http_origins.or(file.http_origins),
+            single: self.single.or(file.single),
+            disk_reserve: self.disk_reserve.or(file.disk_reserve),
+            disk_stuck_after: self.disk_stuck_after.or(file.disk_stuck_after),
+            disk_exit_after: self.disk_exit_after.or(file.disk_exit_after),
+            places: Places::default(),
+        };
+        Ok((merged, places))
+    }
+}
+
+/// The flags that may stand in a file, without their variables.
+fn settings() -> Command {
+    let all = ServeArgs::augment_args(Command::new("file")).no_binary_name(true);
+    all.mut_args(|arg| arg.env(None::<&'static str>))
+}
+
+/// The file's values as text, by key. An empty one counts as unset, as an empty variable does.
+fn values(text: Vec<u8>) -> anyhow::Result<BTreeMap<String, String>> {
+    let text = String::from_utf8(text).map_err(|_| anyhow!("it isn't UTF-8 text; save it with that encoding"))?;
+    let table = toml::from_str::<toml::Table>(&text).map_err(|error| {
+        // It looks like a plain one, and TOML has it in quotes only.
+        let odd = text.lines().position(|line| line.contains('\u{a0}'));
+        match odd {
+            Some(line) => anyhow!("{error}line {} has a no-break space; type a plain one", line + 1),
+            None => error.into(),
+        }
+    })?;
+    let known: Vec<String> = settings().get_arguments().map(|arg| arg.get_id().to_string()).collect();
+    let mut values = BTreeMap::new();
+    for (key, value) in table {
+        if !known.contains(&key) || key == "config" {
+            let known = known.iter().filter(|key| *key != "config");
+            match spelling::closest(&key, known.clone()) {
+                Some(other) => bail!("there is no setting {key}; did you mean {other}?"),
+                None => bail!("there is no setting {key}; known are {}", known.cloned().collect::<Vec<_>>().join(", ")),
+            }
+        }
+        let value = plain(value).with_context(|| format!("{key} is a table; write its value as text"))?;
+        if !value.is_empty() {
+            values.insert(key, value);
+        }
+    }
+    Ok(values)
+}
+
+/// A value as it would stand behind a flag; of a list with commas between.
+fn plain(value: toml::Value) -> Option<String> {
+    Some(match value {
+        toml::Value::String(text) => text.trim().to_owned(),
+        toml::Value::Array(list) => list.into_iter().map(plain).collect::<Option<Vec<_>>>()?.join(","),
+        toml::Value::Table(_) => return None,
+        toml::Value::Integer(number) => number.to_string(),
+        toml::Value::Float(number) => number.to_string(),
+        toml::Value::Boolean(switch) => switch.to_string(),
+        toml::Value::Datetime(time) => time.to_string(),
+    })
+}
+
+fn parse(values: &BTreeMap<String, String>) -> anyhow::Result<ServeArgs> {
+    let mut file = ServeArgs::default();
+    for (key, value) in values {
+        let flag = format!("--{}={value}", key.replace('_', "-"));
+        let parsed = settings().try_get_matches_from([flag]).and_then(|matches| file.update_from_arg_matches(&matches));
+        parsed.map_err(|error| match error.source() {
+            Some(allowed) => anyhow!("{key} is {value:?}; {allowed}"),
+            None => anyhow!("{key} is {value:?}: {error}"),
+        })?;
+    }
+    Ok(file)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn read(text: &str) -> anyhow::Result<(ServeArgs, Places)> {
+        let dir = tempfile::tempdir().expect("a folder");
+        let path = dir.path().join("dlog.toml");
+        std::fs::write(&path, text).expect("a file");
+        let typed = ServeArgs { rack: Some("typed".into()), config: Some(path), ..ServeArgs::default() };
+        ServeArgs { places: Places([("rack".to_owned(), "--rack".to_owned())].into()), ..typed }.with_file()
+    }
+
+    #[test]
+    fn values_are_read_as_those_of_flags() {
+        let text = "name = 'n1'\nrack = 'r1'\nshards = '2'\ninsecure = 'Yes'\nsingle = 0\ndisk_reserve = 1024\n\
+                    disk_exit_after = 90\njoin = ['a:1', 'b:2']\nlisten = ['a:1', 'b:1']\ncluster_name = ''\n";
+        let (args, places) = read(text).expect("good");
+        assert_eq!(
+            (args.name.as_deref(), args.shards, args.insecure, args.single),
+            (Some("n1"), Some(2), Some(true), Some(false))
+        );
+        assert_eq!((args.disk_reserve.as_deref(), args.disk_exit_after.as_deref()), (Some("1024"), Some("90")));
+        assert_eq!((args.join.as_deref(), args.cluster_name), (Some("a:1,b:2"), None));
+        assert_eq!(args.listen, Some(vec!["a:1,b:1".to_owned()]));
+        assert_eq!(args.rack.as_deref(), Some("typed"), "a flag goes before the file");
+        let error = anyhow!("--rack and --name").context("bad");
+        let told = places.name(error).to_string();
+        assert!(told.starts_with("bad: --rack and name in /") && told.ends_with("dlog.toml"), "{told}");
+    }
+
+    #[test]
+    fn what_is_wrong_is_named() {
+        for (text, says) in [
+            ("listne = 'a:1'", "there is no setting listne; did you mean listen?"),
+            ("nonsense = 1", "there is no setting nonsense; known are name, data_dir"),
+            ("config = 'x'", "there is no setting config"),
+            ("shards = 99", "shards is \"99\"; it must be a number from 1 to 64"),
+            ("insecure = 'perhaps'", "insecure is \"perhaps\"; it must be true or false"),
+            ("[join]\na = 1", "join is a table"),
+            ("name = 'n1'\nname = 'n2'", "line 2"),
+            ("shards = 2\nname\u{a0}= 'n1'", "line 2 has a no-break space"),
+        ] {
+            let error = format!("{:#}", read(text).expect_err(text));
+            assert!(error.contains(says) && error.contains("dlog.toml"), "{error}");
+        }
+    }
+
+    #[test]
+    fn a_named_error_keeps_its_exit_code() {
+        let places = Places([("data_dir".to_owned(), "DLOG_DATA_DIR".to_owned())].into());
+        let named = places
+            .name(ExitError { exit: Exit::NeedsOperator, message: "--data-dir is another cluster's".into() }.into());
+        assert_eq!(
+            (named.to_string().as_str(), Exit::of_error(&named)),
+            ("DLOG_DATA_DIR is another cluster's", Exit::NeedsOperator)
+        );
+    }
+}

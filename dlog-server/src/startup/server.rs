@@ -1,0 +1,128 @@
+//! [`Server`]: a node with its listeners.
+
+use crate::kafka;
+use crate::startup::{listeners, ops};
+use dlog_node::base::config::{ClientListener, NodeConfig};
+use dlog_node::base::listen_on::ListenOn;
+use dlog_node::lifecycle::{Node, Starting};
+use dlog_node::metrics::Metrics;
+use dlog_tools::http::settings::{HttpConfig, HttpMode};
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::net::TcpListener;
+use tokio::sync::watch;
+use tokio::task::JoinHandle;
+
+/// The longest time that a stop waits for one listener.
+const CLOSE_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// The settings of a server, complete and checked.
+#[derive(Debug)]
+pub struct Settings {
+    pub node: NodeConfig,
+    pub http: HttpConfig,
+}
+
+type Listener = JoinHandle<anyhow::Result<()>>;
+
+/// A running node and its listeners. They also end if this is dropped.
+pub struct Server {
+    node: Node,
+    shutdown: watch::Sender<bool>,
+    listeners: Vec<Listener>,
+}
+
+impl Server {
+    /// Returns once the node runs. Its ports answer from the first moment, and say what the node
+    /// waits for.
+    ///
+    /// # Errors
+    /// Why it can't start, and what to do.
+    pub async fn start(Settings { node, http }: Settings) -> anyhow::Result<Server> {
+        let mut starting = Starting::new(node, Metrics::new(kafka::stats::new()))?;
+        let (shutdown, closing) = watch::channel(false);
+        let (mut listeners, peers) = open_ports(&mut starting, http, &closing).await?;
+        let stats = Arc::clone(&starting.metrics.connections.peer);
+        let limiter = listeners::limiter_for_peers(starting.config.handles()?.peers, stats);
+        let serve_peers =
+            |api| listeners.push(tokio::spawn(listeners::serve_peers(peers, api, limiter, until(closing))));
+        let node = starting.run(serve_peers).await?;
+        Ok(Server { node, shutdown, listeners })
+    }
+
+    pub fn node(&self) -> &Node {
+        &self.node
+    }
+
+    /// Hands the node's leaderships over, and stops it.
+    ///
+    /// # Errors
+    /// As [`Node::stop`].
+    pub async fn stop(self) -> anyhow::Result<()> {
+        self.node.hand_over().await;
+        self.stop_with_cluster().await
+    }
+
+    /// Stops without a handover, because every other node stops too.
+    ///
+    /// # Errors
+    /// As [`Node::stop`].
+    pub async fn stop_with_cluster(self) -> anyhow::Result<()> {
+        let Server { node, shutdown, listeners } = self;
+        let close_listeners = async {
+            let _ = shutdown.send(true);
+            for listener in listeners {
+                match tokio::time::timeout(CLOSE_TIMEOUT, listener).await {
+                    Ok(Ok(Ok(()))) | Err(_) => {}
+                    Ok(Ok(Err(error))) => tracing::warn!(%error, "a listener ended badly"),
+                    Ok(Err(error)) => tracing::warn!(%error, "a listener ended badly"),
+                }
+            }
+        };
+        node.stop(close_listeners).await
+    }
+}
+
+/// Binds all ports, and starts to answer clients and operators. Returns their listeners, and the
+/// sockets for other nodes. Afterwards the advertised addresses have the real ports.
+async fn open_ports(
+    starting: &mut Starting,
+    http: HttpConfig,
+    shutdown: &watch::Receiver<bool>,
+) -> anyhow::Result<(Vec<Listener>, Vec<TcpListener>)> {
+    let config = &mut starting.config;
+    let mut clients = Vec::with_capacity(config.clients.len());
+    for ClientListener { listen, advertise } in &mut config.clients {
+        clients.push(bind("--listen", listen, advertise).await?);
+    }
+    let peers = bind("--peer-listen", &mut config.peer_listen, &mut config.peer_advertise).await?;
+    let ops = match &mut config.ops_listen {
+        Some(listen) => Some(listen.bind("--ops-listen").await?),
+        None => None,
+    };
+    let Starting { config, metrics, readiness, gate, .. } = &*starting;
+    let scheme = if config.certificates.is_some() { "https" } else { "http" };
+    let console = (http.mode == HttpMode::On).then(|| format!("{scheme}://{}/", config.clients[0].advertise));
+    let limiter = listeners::limiter_for_clients(config, Arc::clone(&metrics.connections.client))?;
+    let (readiness, gate, closing) = (Arc::clone(readiness), Arc::clone(gate), || until(shutdown.clone()));
+    let mut listeners = vec![tokio::spawn(listeners::serve(clients, readiness, http, limiter, gate, closing()))];
+    if let Some(ops) = ops {
+        let connections = config.handles()?.operators;
+        listeners.push(tokio::spawn(ops::serve(ops, starting.metrics_page(), console, connections, closing())));
+    }
+    Ok((listeners, peers))
+}
+
+async fn bind(flag: &str, listen: &mut ListenOn, advertise: &mut String) -> anyhow::Result<Vec<TcpListener>> {
+    let by_default = *advertise == listen.advertised();
+    let listeners = listen.bind(flag).await?;
+    if by_default {
+        *advertise = listen.advertised();
+    }
+    Ok(listeners)
+}
+
+/// Resolves once the node shuts down.
+async fn until(mut shutdown: watch::Receiver<bool>) {
+    let _ = shutdown.wait_for(|down| *down).await;
+}

@@ -1,0 +1,33 @@
+//! The commands that need no node in their process: one file for each. [`args`] has the flags that
+//! many of them share.
+
+pub mod access;
+pub mod args;
+pub mod audit;
+mod backup;
+pub mod bench;
+pub mod cert;
+pub mod cluster;
+pub mod confirm;
+pub mod console;
+pub mod consume;
+pub mod each;
+pub mod group;
+pub mod login;
+pub mod new_file;
+pub mod node;
+pub mod offsets;
+pub mod partition;
+pub mod placement;
+pub mod produce;
+pub mod progress;
+pub mod runtime;
+pub mod signals;
+mod similar;
+pub mod token;
+pub mod topic;
+pub mod user;
+pub mod waiting;
+pub mod wrong_port;
+
+pub use args::{ClientArgs, Output};

@@ -1,0 +1,59 @@
+//! What the verbs share that read and change users, tokens, grants and revocations.
+
+use super::ClientArgs;
+use crate::format::exit::{Exit, ExitError};
+use crate::format::out;
+use anyhow::Context;
+use dlog_client::v1::{ChangeAccessRequest, DescribeAccessResponse};
+
+/// The command that shows whether a change was made.
+pub const LOOK: &str = "`dlog audit`";
+
+/// Flags of every change.
+#[derive(clap::Args, Debug)]
+pub struct ChangeArgs {
+    /// Say what would be done, and change nothing
+    #[arg(long)]
+    pub(super) dry_run: bool,
+    #[command(flatten)]
+    pub(super) client: ClientArgs,
+}
+
+impl ChangeArgs {
+    /// Makes a change, or prints its plan.
+    ///
+    /// # Errors
+    /// The cluster's; exit 3 with the nodes that haven't confirmed a revocation.
+    pub async fn apply(&self, change: ChangeAccessRequest) -> anyhow::Result<Exit> {
+        let change = ChangeAccessRequest { dry_run: self.dry_run, ..change };
+        let done = self.client.connect().await?.security().change(change).await?;
+        if self.dry_run {
+            out::line(&format!("would {}", done.what))?;
+            out::note("nothing was changed");
+            return Ok(Exit::Done);
+        }
+        out::note(format!("done: {}", done.what));
+        if done.nodes_behind.is_empty() {
+            return Ok(Exit::Done);
+        }
+        let message = format!(
+            "these nodes haven't confirmed it, and may go on as before until they hear the others: {}\n\
+             next: `dlog cluster health` says what is wrong with them; to be sure, stop them",
+            done.nodes_behind.join(", ")
+        );
+        Err(ExitError { exit: Exit::OutcomeUnknown, message }.into())
+    }
+}
+
+/// Reads all users, tokens and grants.
+///
+/// # Errors
+/// The cluster's.
+pub async fn describe(args: &ClientArgs) -> anyhow::Result<DescribeAccessResponse> {
+    args.connect().await?.security().describe().await.context("can't list the users")
+}
+
+/// A cell of a table that may be empty.
+pub fn cell(text: &str) -> String {
+    if text.is_empty() { "-" } else { text }.to_owned()
+}

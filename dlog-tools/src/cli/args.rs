@@ -1,0 +1,186 @@
+//! Flags that many verbs share.
+
+use super::{login, wrong_port};
+use crate::format::{out, units};
+use anyhow::Context;
+use dlog_client::{Client, ClientOptions, Login};
+use dlog_core::error::{ErrorCode, ErrorDetail, Stage};
+use std::path::PathBuf;
+use std::sync::Once;
+use std::time::Duration;
+
+/// `--server` where none is given.
+const SERVER_DEFAULT: &str = "127.0.0.1:7411";
+/// `--timeout` where none is given.
+pub const TIMEOUT_DEFAULT: Duration = Duration::from_secs(10);
+/// `--wait` without `--timeout` gives up after this.
+pub const WAIT_DEFAULT: Duration = Duration::from_secs(600);
+/// Time after which a user who waits learns what the command waits for.
+const REPORT_AFTER: Duration = Duration::from_secs(1);
+/// The longest `--timeout`: what a server keeps a request for.
+const TIMEOUT_MAX: Duration = Duration::from_secs(600);
+
+/// How to reach the cluster, and for how long to try.
+#[derive(clap::Args, Debug, Clone)]
+pub struct ClientArgs {
+    /// Nodes to ask first, separated by commas; any one will do, the others are found [default:
+    /// those of the login, else 127.0.0.1:7411]
+    #[arg(short, long, env = "DLOG_SERVER", value_name = "HOST:PORT")]
+    #[arg(value_delimiter = ',', value_parser = server)]
+    pub(super) server: Option<Vec<String>>,
+    /// A login file, as `dlog user create` and `dlog cert new` write them
+    #[arg(long, env = "DLOG_LOGIN", value_name = "FILE")]
+    pub(super) login: Option<PathBuf>,
+    /// Bound of one request, retries included [default: 10s]
+    #[arg(long, value_name = "DURATION", value_parser = timeout)]
+    pub timeout: Option<Duration>,
+}
+
+impl ClientArgs {
+    /// The nodes to ask first, where the login doesn't say.
+    pub fn servers(&self) -> Vec<String> {
+        self.server.clone().unwrap_or_else(|| vec![SERVER_DEFAULT.to_owned()])
+    }
+
+    /// Reads the login file, if one is given.
+    ///
+    /// # Errors
+    /// As [`login::read`].
+    pub fn login(&self) -> anyhow::Result<Option<Login>> {
+        self.login.as_deref().map(login::read).transpose()
+    }
+
+    /// The bound of one request.
+    pub fn timeout(&self) -> Duration {
+        self.timeout.unwrap_or(TIMEOUT_DEFAULT)
+    }
+
+    /// Finds the cluster.
+    ///
+    /// # Errors
+    /// That no node answered within the timeout: then nothing was done.
+    pub async fn connect(&self) -> anyhow::Result<Client> {
+        self.connect_within(self.timeout()).await
+    }
+
+    /// As [`ClientArgs::connect`], with another bound for this and every later request.
+    ///
+    /// # Errors
+    /// That no node answered in time.
+    pub async fn connect_within(&self, timeout: Duration) -> anyhow::Result<Client> {
+        let login = self.login()?;
+        let of_login = login.as_ref().filter(|login| self.server.is_none() && !login.servers().is_empty());
+        let asked = of_login.map_or_else(|| self.servers(), |login| login.servers().to_vec());
+        let options = ClientOptions::new(asked.iter().cloned()).with_timeout(timeout);
+        let servers = asked.join(", ");
+        let mut connecting = std::pin::pin!(async {
+            match login {
+                Some(login) => Client::connect_with(options, login).await,
+                None => Client::connect(options).await,
+            }
+        });
+        let connected = match tokio::time::timeout(REPORT_AFTER, &mut connecting).await {
+            Ok(connected) => connected,
+            Err(_) => {
+                // Printed only once, since a command that waits for a cluster connects again and
+                // again.
+                static TOLD: Once = Once::new();
+                TOLD.call_once(|| out::note(format!("no answer from {servers} yet; still trying")));
+                connecting.await
+            }
+        };
+        let Err(error) = connected else { return Ok(connected?) };
+        if error.code() == ErrorCode::Unauthenticated {
+            return Err(error.into());
+        }
+        match wrong_port::explain(&asked, &error).await {
+            Some(told) => Err(ErrorDetail::rejected(ErrorCode::Unavailable, Stage::Connection, told).into()),
+            None => Err(error).with_context(|| format!("no cluster at {servers}")),
+        }
+    }
+}
+
+/// How to print what was read.
+#[derive(clap::Args, Debug, Clone, Copy, Default)]
+pub struct Output {
+    /// How to print the result
+    #[arg(short, long, value_enum, default_value_t, value_name = "table|json", hide_possible_values = true)]
+    output: OutputKind,
+}
+
+#[derive(clap::ValueEnum, Debug, Clone, Copy, Default, PartialEq, Eq)]
+enum OutputKind {
+    /// For people.
+    #[default]
+    Table,
+    /// One document for programs.
+    Json,
+}
+
+impl Output {
+    /// Whether programs read it.
+    pub fn is_json(self) -> bool {
+        self.output == OutputKind::Json
+    }
+}
+
+/// Flags of a verb that shows something of the whole cluster.
+#[derive(clap::Args, Debug)]
+pub struct ShowArgs {
+    #[command(flatten)]
+    pub(super) client: ClientArgs,
+    #[command(flatten)]
+    pub(super) output: Output,
+}
+
+/// The answer to "are you sure?" given in advance.
+#[derive(clap::Args, Debug, Clone, Copy)]
+pub struct Confirm {
+    /// Don't ask, do it
+    #[arg(short, long)]
+    pub yes: bool,
+}
+
+fn timeout(text: &str) -> Result<Duration, String> {
+    let timeout = units::duration(text)?;
+    if timeout < Duration::from_millis(1) || timeout > TIMEOUT_MAX {
+        return Err(format!("{text} is out of range: 1ms to 10m are allowed"));
+    }
+    Ok(timeout)
+}
+
+/// `host:port`, `1.2.3.4:port` or `[::1]:port`.
+fn server(text: &str) -> Result<String, String> {
+    let bad = || format!("{text:?} is no address: write HOST:PORT, like 127.0.0.1:7411");
+    let (host, port) = text.trim().rsplit_once(':').ok_or_else(bad)?;
+    let bare_v6 = host.contains(':') && !(host.starts_with('[') && host.ends_with(']'));
+    if host.is_empty() || bare_v6 || host.contains(|c: char| c.is_whitespace() || c == '/' || c == '@') {
+        return Err(bad());
+    }
+    match port.parse::<u16>() {
+        Ok(port) if port > 0 => Ok(text.trim().to_string()),
+        _ => Err(bad()),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn servers() {
+        for good in ["127.0.0.1:7411", "localhost:1", "[::1]:7411", " a.b:65535 "] {
+            assert_eq!(server(good).as_deref(), Ok(good.trim()));
+        }
+        for bad in ["", "host", ":1", "h:", "h:0", "h:70000", "::1", "h:x", "http://h:1", "a b:1"] {
+            assert!(server(bad).is_err(), "{bad}");
+        }
+    }
+
+    #[test]
+    fn timeouts() {
+        assert_eq!(timeout("1ms"), Ok(Duration::from_millis(1)));
+        assert_eq!((timeout("10m"), timeout("5")), (Ok(TIMEOUT_MAX), Ok(Duration::from_secs(5))));
+        assert!(timeout("0").is_err() && timeout("11m").is_err());
+    }
+}

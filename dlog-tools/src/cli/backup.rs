@@ -1,0 +1,11 @@
+//! `dlog cluster backup` ([`create`]) and `dlog cluster restore` ([`restore`]), and the files of a
+//! backup ([`archive`]).
+
+mod archive;
+mod choice;
+pub mod create;
+mod meter;
+mod replicas;
+pub mod restore;
+mod side_by_side;
+mod topics;

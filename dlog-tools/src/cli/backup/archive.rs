@@ -1,0 +1,340 @@
+//! The directory of a backup: its files, and the order in which they become durable.
+//!
+//! ```text
+//! cluster.json                 which cluster it is of, and what belongs to the backup
+//! groups.json                  how far consumer groups had come
+//! users.json                   users, their grants and quotas
+//! topics/NAME/topic.json       settings, and how much of each file below counts
+//! topics/NAME/PARTITION.batches   Kafka's record batches, byte for byte as the cluster has them
+//! ```
+//!
+//! A file of batches is synced before `topic.json` says how long it is. Bytes behind that length
+//! come from a backup that was cut off. The next one keeps their intact batches.
+
+pub mod batches;
+mod contents;
+pub mod groups;
+pub mod users;
+
+use crate::format::out;
+use anyhow::{Context, bail};
+use batches::{Batches, Extent};
+use contents::Contents;
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
+use std::fs::{self, DirBuilder, File, OpenOptions, Permissions, TryLockError};
+use std::io::{ErrorKind, Write};
+use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt, PermissionsExt};
+use std::path::{Path, PathBuf};
+
+/// The version of the directory's layout.
+const VERSION: u32 = 1;
+/// Names that a directory may have and still count as empty: those of file systems and file
+/// managers, and that of a first backup that was interrupted at once.
+const IGNORED: [&str; 5] = ["lost+found", ".DS_Store", "Thumbs.db", "desktop.ini", "cluster.json.new"];
+
+/// `cluster.json`.
+#[derive(Serialize, Deserialize, Debug)]
+struct ClusterFile {
+    version: u32,
+    cluster_id: String,
+    contents: Option<Contents>,
+}
+
+impl ClusterFile {
+    fn new(cluster_id: &str, contents: Option<Contents>) -> ClusterFile {
+        ClusterFile { version: VERSION, cluster_id: cluster_id.to_owned(), contents }
+    }
+}
+
+/// A JSON file of a backup that is damaged or missing.
+#[derive(Debug, thiserror::Error)]
+#[error("{path} is damaged ({why})")]
+pub struct BadFile {
+    /// The file.
+    pub path: String,
+    /// What is wrong.
+    pub why: String,
+}
+
+impl BadFile {
+    /// The error for this file.
+    pub fn new(path: &Path, why: impl Into<String>) -> BadFile {
+        BadFile { path: path.display().to_string(), why: why.into() }
+    }
+}
+
+/// `topic.json`.
+#[derive(Serialize, Deserialize, Clone, Debug, Default, PartialEq, Eq)]
+pub struct TopicFile {
+    /// The topic's name.
+    pub name: String,
+    /// Its id in the cluster: another topic of the same name has another one.
+    pub id: u64,
+    /// How many replicas each partition is to have.
+    pub replicas: u32,
+    /// Every setting, defaults too.
+    pub config: BTreeMap<String, String>,
+    /// When its newest backup ended; `None` before the first has.
+    pub backed_up_at: Option<String>,
+    /// How much of each partition's file counts, in order.
+    pub partitions: Vec<Extent>,
+    /// Each partition's log start at the newest backup; empty if version 0.2 made that.
+    #[serde(default)]
+    pub log_starts: Vec<u64>,
+}
+
+impl TopicFile {
+    /// Records of all partitions.
+    pub fn records(&self) -> u64 {
+        self.partitions.iter().map(|partition| partition.records).sum()
+    }
+
+    /// Bytes of all partitions.
+    pub fn bytes(&self) -> u64 {
+        self.partitions.iter().map(|partition| partition.bytes).sum()
+    }
+
+    fn is_in_order(&self) -> bool {
+        !self.partitions.is_empty() && (0..).zip(&self.partitions).all(|(number, has)| has.partition == number)
+    }
+}
+
+/// A backup's directory, locked against others.
+#[derive(Debug)]
+pub struct Archive {
+    dir: PathBuf,
+    /// The id of the cluster that it is a backup of.
+    pub cluster_id: String,
+    /// `None` if only version 0.2 has written to it.
+    contents: Option<Contents>,
+    _lock: File,
+}
+
+impl Archive {
+    /// The directory for a backup of this cluster; made, for its user alone, if it is missing.
+    ///
+    /// # Errors
+    /// If it holds something else, or another cluster's backup, or another command works on it.
+    pub fn for_backup(dir: &Path, cluster_id: &str) -> anyhow::Result<Archive> {
+        let cannot = || format!("can't make {}", dir.display());
+        DirBuilder::new().recursive(true).mode(0o700).create(dir).with_context(cannot)?;
+        let lock = lock(dir, File::try_lock)?;
+        let path = dir.join("cluster.json");
+        let contents = match read_json::<ClusterFile>(&path)? {
+            Some(known) => {
+                check_version(&path, known.version)?;
+                if known.cluster_id != cluster_id {
+                    let (dir, other) = (dir.display(), known.cluster_id);
+                    bail!("{dir} has a backup of cluster {other}, and this is {cluster_id}; give another directory");
+                }
+                known.contents
+            }
+            None => {
+                let names = names(dir)?;
+                let foreign = names.iter().find(|name| !IGNORED.contains(&name.as_str()) && !name.starts_with("._"));
+                if let Some(foreign) = foreign {
+                    bail!("{} has no backup and isn't empty: it has {foreign}; give another directory", dir.display());
+                }
+                write_json(&path, &ClusterFile::new(cluster_id, None))?;
+                None
+            }
+        };
+        private_dir(&dir.join("topics"))?;
+        Ok(Archive { dir: dir.to_owned(), cluster_id: cluster_id.to_owned(), contents, _lock: lock })
+    }
+
+    /// The directory of a backup that is there. Nothing is written to it.
+    ///
+    /// # Errors
+    /// If it is none, or a backup works on it.
+    pub fn for_restore(dir: &Path) -> anyhow::Result<Archive> {
+        let path = dir.join("cluster.json");
+        let no_backup =
+            || format!("{} has no backup (no cluster.json); `dlog cluster backup DIR` makes one", dir.display());
+        let lock = dir.exists().then(|| lock(dir, File::try_lock_shared)).with_context(no_backup)??;
+        let ClusterFile { version, cluster_id, contents } = read_json(&path)?.with_context(no_backup)?;
+        check_version(&path, version)?;
+        Ok(Archive { dir: dir.to_owned(), cluster_id, contents, _lock: lock })
+    }
+
+    /// The saved description of a topic, if there is one.
+    ///
+    /// # Errors
+    /// If it can't be read, or isn't consistent.
+    pub fn topic(&self, name: &str) -> anyhow::Result<Option<TopicFile>> {
+        let path = self.topic_path(name);
+        let topic: Option<TopicFile> = read_json(&path)?;
+        if topic.as_ref().is_some_and(|topic| topic.name != name || !topic.is_in_order()) {
+            bail!(BadFile::new(&path, format!("its name isn't {name}, or its partitions aren't 0, 1, 2, …")));
+        }
+        Ok(topic)
+    }
+
+    /// Saves a topic's description and syncs it. The topic's files must be synced before.
+    ///
+    /// # Errors
+    /// If it can't be written.
+    pub fn write_topic(&self, topic: &TopicFile) -> anyhow::Result<()> {
+        private_dir(&self.topic_dir(&topic.name))?;
+        write_json(&self.topic_path(&topic.name), topic)
+    }
+
+    /// How many saved records of a partition come before an offset of the cluster that they came
+    /// from. A restore gives the record at that offset this number as its offset.
+    ///
+    /// # Errors
+    /// As [`Batches::records_before`].
+    pub fn records_before(&self, topic: &str, has: Extent, offset: u64) -> anyhow::Result<u64> {
+        if has.missed() == 0 || offset <= has.first_offset {
+            return Ok(offset.saturating_sub(has.first_offset).min(has.records));
+        }
+        let path = self.partition_path(topic, has.partition);
+        Batches::open(&path, Extent::empty(has.partition), has.bytes)?.records_before(offset)
+    }
+
+    /// A topic's `topic.json`.
+    pub fn topic_path(&self, topic: &str) -> PathBuf {
+        self.topic_dir(topic).join("topic.json")
+    }
+
+    /// The file of a partition.
+    pub fn partition_path(&self, topic: &str, partition: u32) -> PathBuf {
+        self.topic_dir(topic).join(format!("{partition}.batches"))
+    }
+
+    /// A topic's folder.
+    pub fn topic_dir(&self, name: &str) -> PathBuf {
+        self.dir.join("topics").join(name)
+    }
+}
+
+/// The names in a folder, sorted; none if it is missing.
+fn names(dir: &Path) -> anyhow::Result<Vec<String>> {
+    let cannot = || format!("can't read {}", dir.display());
+    let entries = match fs::read_dir(dir) {
+        Err(error) if error.kind() == ErrorKind::NotFound => return Ok(Vec::new()),
+        entries => entries.with_context(cannot)?,
+    };
+    let mut names = Vec::new();
+    for entry in entries {
+        names.push(entry.with_context(cannot)?.file_name().to_string_lossy().into_owned());
+    }
+    names.sort();
+    Ok(names)
+}
+
+/// Holds the directory as long as the file lives. Where the file system knows no locks, it goes on
+/// without.
+fn lock(dir: &Path, take: impl Fn(&File) -> Result<(), TryLockError>) -> anyhow::Result<File> {
+    let file = File::open(dir).with_context(|| format!("can't open {}", dir.display()))?;
+    match take(&file) {
+        Err(TryLockError::WouldBlock) => {
+            bail!("another backup or restore works on {}; wait for its end", dir.display())
+        }
+        Err(TryLockError::Error(error)) => out::note(format!("can't lock {}: {error}", dir.display())),
+        Ok(()) => {}
+    }
+    Ok(file)
+}
+
+fn check_version(path: &Path, version: u32) -> anyhow::Result<()> {
+    if version != VERSION {
+        bail!("{} says version {version}, and this dlog knows version {VERSION}; use a newer dlog", path.display());
+    }
+    Ok(())
+}
+
+/// Reads a JSON file; `None` if there is none.
+fn read_json<T: DeserializeOwned>(path: &Path) -> anyhow::Result<Option<T>> {
+    match fs::read(path) {
+        Ok(bytes) => {
+            serde_json::from_slice(&bytes).map(Some).map_err(|error| BadFile::new(path, error.to_string()).into())
+        }
+        Err(error) if error.kind() == ErrorKind::NotFound => Ok(None),
+        Err(error) => Err(error).with_context(|| format!("can't read {}", path.display())),
+    }
+}
+
+/// Writes a file anew: after a crash it is the old one or the new one.
+fn write_json(path: &Path, value: &impl Serialize) -> anyhow::Result<()> {
+    let new = path.with_extension("json.new");
+    let write = || -> anyhow::Result<()> {
+        let mut file = private_file(&new, OpenOptions::new().create(true).truncate(true))?;
+        file.write_all(&serde_json::to_vec_pretty(value)?)?;
+        file.write_all(b"\n")?;
+        file.sync_all()?;
+        fs::rename(&new, path)?;
+        sync_dir(path.parent().unwrap_or(Path::new(".")))
+    };
+    write().with_context(|| format!("can't write {}", path.display()))
+}
+
+/// Opens a file for writing, and lets only its owner read it.
+fn private_file(path: &Path, options: &mut OpenOptions) -> std::io::Result<File> {
+    let file = options.write(true).mode(0o600).open(path)?;
+    // For a file that was there already. Some file systems have no modes, and refuse this.
+    let _ = file.set_permissions(Permissions::from_mode(0o600));
+    Ok(file)
+}
+
+/// Makes a folder if it is missing, and lets only its owner enter it.
+fn private_dir(dir: &Path) -> anyhow::Result<()> {
+    if dir.is_dir() {
+        let _ = fs::set_permissions(dir, Permissions::from_mode(0o700));
+        return Ok(());
+    }
+    DirBuilder::new().mode(0o700).create(dir).with_context(|| format!("can't make {}", dir.display()))?;
+    sync_dir(dir.parent().unwrap_or(Path::new(".")))
+}
+
+/// Makes names in a folder durable.
+fn sync_dir(dir: &Path) -> anyhow::Result<()> {
+    File::open(dir).and_then(|dir| dir.sync_all()).with_context(|| format!("can't sync {}", dir.display()))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_directory_belongs_to_one_cluster_and_one_command_at_a_time() {
+        let dir = tempfile::tempdir().expect("a folder");
+        let said = |result: anyhow::Result<Archive>| format!("{:#}", result.expect_err("refused"));
+        assert!(said(Archive::for_restore(dir.path())).contains("has no backup"));
+        let first = Archive::for_backup(dir.path(), "a").expect("an empty folder");
+        assert!(said(Archive::for_restore(dir.path())).contains("another backup or restore works on"));
+        drop(first);
+        assert!(said(Archive::for_backup(dir.path(), "b")).contains("a backup of cluster a"));
+        let readers = [Archive::for_restore(dir.path()), Archive::for_restore(dir.path())];
+        assert!(readers.iter().all(Result::is_ok), "several may read");
+        assert!(said(Archive::for_backup(dir.path(), "a")).contains("another backup or restore works on"));
+        let other = tempfile::tempdir().expect("a folder");
+        fs::write(other.path().join("identity"), "").expect("our own file");
+        assert!(said(Archive::for_backup(other.path(), "a")).contains("isn't empty: it has identity"));
+    }
+
+    #[test]
+    fn what_is_said_of_a_topic_comes_back() {
+        let dir = tempfile::tempdir().expect("a folder");
+        let archive = Archive::for_backup(dir.path(), "a").expect("an empty folder");
+        assert_eq!(archive.topic("t").expect("readable"), None);
+        let config = [("retention.ms".to_owned(), "5".to_owned())].into();
+        let partitions = vec![Extent { partition: 0, bytes: 9, records: 2, first_offset: 3, next_offset: 5 }];
+        let topic = TopicFile {
+            name: "t".into(),
+            id: 7,
+            replicas: 3,
+            config,
+            backed_up_at: None,
+            partitions,
+            log_starts: vec![4],
+        };
+        archive.write_topic(&topic).expect("written");
+        assert_eq!(archive.topic("t").expect("readable"), Some(topic));
+        assert_eq!(archive.topic_names().expect("readable"), ["t"]);
+        fs::write(dir.path().join("topics/t/topic.json"), "{").expect("our own file");
+        assert!(format!("{:#}", archive.topic("t").expect_err("damaged")).contains("topic.json is damaged"));
+    }
+}

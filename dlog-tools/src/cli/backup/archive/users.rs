@@ -1,0 +1,143 @@
+//! `users.json`: users with their grants and quotas. It has no token and no hash of one.
+
+use super::{Archive, BadFile, read_json, write_json};
+use crate::cli::backup::choice;
+use crate::cli::user::show::User;
+use crate::format::out;
+use anyhow::Context;
+use dlog_client::v1::{self, ChangeAccessRequest, DescribeAccessResponse, Quota};
+use dlog_client::{Client, ErrorCode};
+use dlog_core::grant::{EVERY_USER, Grant, Operation, Resource};
+use serde::{Deserialize, Serialize};
+
+/// The file's name.
+pub(super) const FILE: &str = "users.json";
+/// Users that one command restores, so that it stays far below a command's size.
+const USERS_AT_ONCE: usize = 200;
+
+/// A user with its grants and quotas.
+#[derive(Serialize, Deserialize)]
+pub struct UserFile {
+    name: String,
+    grants: Vec<GrantFile>,
+    produce_quota: Option<u64>,
+    consume_quota: Option<u64>,
+}
+
+#[derive(Serialize, Deserialize)]
+struct GrantFile {
+    operation: String,
+    resource: String,
+    pattern: String,
+}
+
+impl UserFile {
+    fn of(user: User) -> UserFile {
+        let grant = |grant: &Grant| GrantFile {
+            operation: grant.operation().name().to_owned(),
+            resource: grant.resource().name().to_owned(),
+            pattern: grant.pattern(),
+        };
+        UserFile {
+            grants: user.grants.iter().map(grant).collect(),
+            name: user.name,
+            produce_quota: user.produce,
+            consume_quota: user.consume,
+        }
+    }
+
+    /// The cluster refuses a grant with words that this version doesn't know.
+    fn add_to(&self, change: &mut ChangeAccessRequest) {
+        change.create_users.extend((self.name != EVERY_USER).then(|| self.name.clone()));
+        change.set_quotas.push(Quota {
+            user: self.name.clone(),
+            produce: self.produce_quota,
+            consume: self.consume_quota,
+        });
+        for grant in &self.grants {
+            let operation = Operation::all().find(|known| known.name() == grant.operation).unwrap_or_default();
+            let resource = Resource::ALL.into_iter().find(|known| known.name() == grant.resource).unwrap_or_default();
+            change.create_grants.push(v1::Grant::from(Grant::new(&self.name, operation, resource, &grant.pattern)));
+        }
+    }
+}
+
+/// What a caller can see of a cluster's users.
+enum Seen {
+    All(DescribeAccessResponse),
+    /// It has a login, but not an admin's.
+    NoAdmin,
+    NoLogin,
+}
+
+async fn look(client: &Client) -> anyhow::Result<Seen> {
+    match client.security().who_am_i().await {
+        // A version that had no users.
+        Err(error) if error.code() == ErrorCode::Unsupported => Ok(Seen::NoLogin),
+        Ok(own) if own.user.is_empty() => Ok(Seen::NoLogin),
+        Ok(own) if own.role != "admin" => Ok(Seen::NoAdmin),
+        _ => Ok(Seen::All(client.security().describe().await.context("can't list the users")?)),
+    }
+}
+
+impl Archive {
+    /// Saves the cluster's users, if the caller is an admin.
+    ///
+    /// # Errors
+    /// The cluster's and the disk's.
+    pub async fn back_up_users(&self, client: &Client) -> anyhow::Result<()> {
+        match look(client).await? {
+            Seen::All(all) => {
+                write_json(&self.dir.join(FILE), &Vec::from_iter(User::all(&all).into_iter().map(UserFile::of)))?
+            }
+            Seen::NoAdmin => out::note("left out, since this login is no admin's: users and their grants"),
+            Seen::NoLogin => {}
+        }
+        Ok(())
+    }
+
+    /// The saved users; none if no admin has made a backup.
+    ///
+    /// # Errors
+    /// [`BadFile`]; that it can't be read.
+    pub fn users(&self) -> anyhow::Result<Vec<UserFile>> {
+        let path = self.dir.join(FILE);
+        match read_json(&path)? {
+            None if self.contents.as_ref().is_some_and(|contents| contents.users) => {
+                Err(BadFile::new(&path, "the file is missing").into())
+            }
+            users => Ok(users.unwrap_or_default()),
+        }
+    }
+}
+
+/// Creates the users that the cluster lacks. The others stay as they are, so no right comes
+/// back that was taken from them. What holds for every user is restored only where there is
+/// none.
+///
+/// # Errors
+/// The cluster's.
+pub async fn restore(client: &Client, mut users: Vec<UserFile>, dry_run: bool) -> anyhow::Result<()> {
+    if users.is_empty() {
+        return Ok(());
+    }
+    let names = |users: &[UserFile]| Vec::from_iter(users.iter().map(|user| user.name.clone()));
+    let Seen::All(there) = look(client).await? else {
+        choice::print_left_out(&names(&users), "since only an admin's login restores users");
+        return Ok(());
+    };
+    let exists = |user: &mut UserFile| {
+        there.users.binary_search(&user.name).is_ok() || (user.name == EVERY_USER && !there.users.is_empty())
+    };
+    choice::print_left_out(&names(&Vec::from_iter(users.extract_if(.., exists))), "since the cluster has these users");
+    for some in users.chunks(USERS_AT_ONCE) {
+        let mut change = ChangeAccessRequest { dry_run, ..ChangeAccessRequest::default() };
+        some.iter().for_each(|user| user.add_to(&mut change));
+        client.security().change(change).await.context("can't restore the users")?;
+    }
+    if !users.is_empty() {
+        let (verb, list) = (if dry_run { "would be" } else { "are" }, choice::list(&names(&users)));
+        out::note(format!("users that {verb} restored: {list}; each needs a new login: dlog token create USER"));
+    }
+    Ok(())
+}

@@ -1,0 +1,208 @@
+//! `dlog cluster restore`: topics of a backup into a cluster that doesn't have them, or has a part
+//! of them from an earlier try.
+
+mod filling;
+mod packing;
+mod plan;
+mod positions;
+mod report;
+mod survey;
+
+use super::archive::batches::{Damage, Extent};
+use super::archive::{Archive, TopicFile, users};
+use super::meter::Meter;
+use super::replicas::Replicas;
+use super::{side_by_side, topics};
+use crate::cli::{ClientArgs, Output, runtime};
+use crate::format::exit::{Exit, ExitError};
+use crate::format::out;
+use anyhow::{Context, bail, ensure};
+use dlog_client::{Client, ErrorCode};
+use dlog_core::{TopicId, TopicName};
+use filling::Filling;
+use plan::{Planner, TopicPlan, meanwhile};
+use std::path::PathBuf;
+use std::sync::Arc;
+use survey::Survey;
+
+/// Flags of `dlog cluster restore`.
+#[derive(clap::Args, Debug)]
+pub struct RestoreArgs {
+    /// A directory that `dlog cluster backup` made
+    dir: PathBuf,
+    /// Only this topic; may be repeated [default: all]
+    #[arg(long, value_name = "NAME")]
+    topic: Vec<TopicName>,
+    /// Read and check every file, print what would be done, and change nothing
+    #[arg(long)]
+    dry_run: bool,
+    #[command(flatten)]
+    client: ClientArgs,
+    #[command(flatten)]
+    output: Output,
+}
+
+/// A restore at work.
+struct Restore {
+    args: RestoreArgs,
+    client: Client,
+    archive: Archive,
+}
+
+/// Restores.
+///
+/// # Errors
+/// What the cluster or the disk says; damage of the backup; that a topic there has other content.
+pub async fn restore(args: RestoreArgs) -> anyhow::Result<Exit> {
+    let archive = Archive::for_restore(&args.dir)?;
+    let client = args.client.connect().await?;
+    let dry_run = args.dry_run;
+    let restore = Restore { args, client, archive };
+    tokio::select! {
+        result = restore.run() => result,
+        () = runtime::interrupted() => {
+            out::note(if dry_run { "interrupted" } else { "interrupted; the same command goes on from here" });
+            Ok(Exit::Interrupted)
+        }
+    }
+}
+
+impl Restore {
+    async fn run(self) -> anyhow::Result<Exit> {
+        let mut survey = Survey::of(&self.archive, &self.args.topic)?;
+        let plans = self.plans(std::mem::take(&mut survey.topics)).await?;
+        report::warn(&plans);
+        if self.args.dry_run {
+            let topics = Vec::from_iter(plans.iter().map(|plan| &plan.topic));
+            survey.damaged = tokio::task::block_in_place(|| survey::check_records(&self.archive, &topics))?;
+        } else {
+            let complete = self.carry_out(&plans, &mut survey.damaged).await?;
+            let moved = positions::restore(&self.client, &self.archive, &survey.groups, &complete).await?;
+            if moved > 0 {
+                out::note(format!("consumer groups that go on where they were: {moved}"));
+            }
+        }
+        users::restore(&self.client, std::mem::take(&mut survey.users), self.args.dry_run).await?;
+        report::print(&self.args, &plans, &survey)?;
+        survey.damaged.iter().for_each(|damage| out::note(format!("error: {damage}")));
+        survey.bad_files.iter().for_each(|file| out::note(format!("error: {file}")));
+        match survey.problems() {
+            0 => Ok(Exit::Done),
+            files if self.args.dry_run => bail!("damaged files in the backup: {files}"),
+            files => bail!(
+                "damaged files in the backup: {files}; what is whole before the damage is restored, and so are all other files. \
+                 Put whole copies in their place, and the same command goes on"
+            ),
+        }
+    }
+
+    /// What is to be done; refused as a whole if one topic can't be restored.
+    async fn plans(&self, saved: Vec<TopicFile>) -> anyhow::Result<Vec<TopicPlan>> {
+        let there = topics::current(&self.client).await?;
+        let nodes = usable_nodes(&self.client).await.context("can't list the nodes")?;
+        let timeout = self.args.client.timeout();
+        let planner = Planner { client: &self.client, archive: &self.archive, timeout, nodes };
+        let (mut plans, mut refused) = (Vec::new(), Vec::new());
+        for topic in saved {
+            let id = there.get(&topic.name).map(|shape| shape.id);
+            match planner.plan(topic, id).await? {
+                Ok(plan) => plans.push(plan),
+                Err(why) => refused.push(why),
+            }
+        }
+        if refused.is_empty() {
+            return Ok(plans);
+        }
+        // No advice to delete the topic: it may have the only copy of its records.
+        let message = format!(
+            "nothing was restored: {}\nnext: restore into another cluster, or name the other topics with --topic",
+            refused.join("; ")
+        );
+        Err(ExitError { exit: Exit::Unsafe, message }.into())
+    }
+
+    /// Restores the records. Returns the topics that have all of theirs now.
+    async fn carry_out<'a>(
+        &self,
+        plans: &'a [TopicPlan],
+        damaged: &mut Vec<Damage>,
+    ) -> anyhow::Result<Vec<&'a TopicPlan>> {
+        let share = |plan: &TopicPlan| {
+            let parts = plan.topic.partitions.iter().zip(&plan.missing);
+            let bytes =
+                |(has, missing): (&Extent, &u64)| has.bytes as f64 * *missing as f64 / has.records.max(1) as f64;
+            parts.map(bytes).sum::<f64>() as u64
+        };
+        let meter = Arc::new(Meter::new(plans.iter().map(share).sum()));
+        let mut complete = Vec::new();
+        for plan in plans {
+            let cannot = || format!("can't restore topic {}", plan.topic.name);
+            let id = self.prepare(plan).await.with_context(cannot)?;
+            let found =
+                if plan.is_done() { Vec::new() } else { self.fill(plan, id, &meter).await.with_context(cannot)? };
+            if found.is_empty() {
+                complete.push((plan, id));
+            }
+            damaged.extend(found);
+        }
+        meter.finish();
+        // Committed offsets are set by topic name.
+        self.check_ids(&complete).await?;
+        Ok(complete.into_iter().map(|(plan, _)| plan).collect())
+    }
+
+    /// Fails unless each topic's name still stands for this id.
+    async fn check_ids(&self, planned: &[(&TopicPlan, TopicId)]) -> anyhow::Result<()> {
+        let now = topics::current(&self.client).await?;
+        for (TopicPlan { topic: TopicFile { name, .. }, .. }, id) in planned {
+            ensure!(now.get(name).is_some_and(|now| now.id == *id), "topic {name} was deleted while the restore ran");
+        }
+        Ok(())
+    }
+
+    /// Creates the topic, or gives it the partitions and settings that the restore needs.
+    async fn prepare(&self, plan: &TopicPlan) -> anyhow::Result<TopicId> {
+        let (admin, topic) = (self.client.admin(), &plan.topic);
+        let Some(id) = plan.there else { return Ok(TopicId(admin.create_topic(plan.new_topic()).await?.topic_id)) };
+        if !plan.is_done() {
+            self.check_ids(&[(plan, id)]).await?;
+            admin.alter_topic(&topic.name, meanwhile(&topic.config), false).await?;
+        }
+        if plan.new_partitions > 0 {
+            admin.add_partitions(&topic.name, topic.partitions.len() as u32, false).await?;
+        }
+        Ok(id)
+    }
+
+    async fn fill(&self, plan: &TopicPlan, id: TopicId, meter: &Arc<Meter>) -> anyhow::Result<Vec<Damage>> {
+        let (admin, topic) = (self.client.admin(), &plan.topic);
+        let config = meanwhile(&topic.config);
+        let lacking = topic.partitions.iter().zip(&plan.missing).filter(|(_, missing)| **missing > 0);
+        let jobs = lacking.map(|(has, _)| {
+            let (client, timeout) = (self.client.clone(), self.args.client.timeout());
+            let replicas = Replicas { client, topic: topic.name.clone(), id, partition: has.partition, timeout };
+            let path = self.archive.partition_path(&topic.name, has.partition);
+            Filling { replicas, config: config.clone(), path, has: *has, meter: Arc::clone(meter) }.run()
+        });
+        let filled = side_by_side::run(jobs.collect::<Vec<_>>()).await?;
+        let damaged: Vec<Damage> = filled.into_iter().flatten().collect();
+        if damaged.is_empty() {
+            // Only now, because the restored records are old, and retention could delete them
+            // before.
+            admin.alter_topic(&topic.name, topic.config.clone(), false).await?;
+        }
+        Ok(damaged)
+    }
+}
+
+/// How many nodes can hold replicas.
+async fn usable_nodes(client: &Client) -> Result<u32, dlog_client::Error> {
+    let count = match client.admin().nodes().await {
+        // A login without a role may create its topics, but doesn't see the nodes' states.
+        Err(error) if error.code() == ErrorCode::PermissionDenied => {
+            client.admin().metadata(&[], false).await?.nodes.len()
+        }
+        nodes => nodes?.iter().filter(|node| node.state != "decommissioning").count(),
+    };
+    Ok(count as u32)
+}

@@ -1,0 +1,297 @@
+//! Plans what a restore does to each topic, before anything is written.
+
+use super::filling;
+use crate::cli::backup::archive::batches::{Batches, Damage, Extent};
+use crate::cli::backup::archive::{Archive, TopicFile};
+use crate::cli::backup::replicas::Replicas;
+use crate::format::out;
+use anyhow::Context;
+use bytes::Bytes;
+use dlog_client::v1::PartitionOffsets;
+use dlog_client::{Client, NewTopic, OffsetsQuery};
+use dlog_core::batch::{BATCH_HEADER_BYTES, BatchHeader, decode_records};
+use dlog_core::limits::BATCH_BYTES_MAX;
+use dlog_core::{Offset, Record, TopicId};
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+/// `retention.ms` of a topic that is being restored: a hundred years, which nobody else sets. It
+/// shows that the topic's own settings are still missing.
+const UNFINISHED_MS: &str = "3153600000000";
+
+/// A topic's settings while it is restored: nothing goes, every time stays as it was, every batch
+/// is taken.
+pub fn meanwhile(config: &BTreeMap<String, String>) -> BTreeMap<String, String> {
+    let mut config = config.clone();
+    let max_batch_bytes = BATCH_BYTES_MAX.to_string();
+    for (key, value) in [
+        ("retention.ms", UNFINISHED_MS),
+        ("retention.bytes", "unlimited"),
+        ("timestamp.type", "create"),
+        ("max.batch.bytes", &max_batch_bytes),
+    ] {
+        config.insert(key.to_owned(), value.to_owned());
+    }
+    config
+}
+
+/// One topic.
+#[derive(Debug)]
+pub struct TopicPlan {
+    /// What the backup has.
+    pub topic: TopicFile,
+    /// The topic's id in the cluster; `None`: it is to be made.
+    pub there: Option<TopicId>,
+    /// Records that the cluster lacks, for each partition.
+    pub missing: Vec<u64>,
+    /// Its settings are those of a topic that is being restored.
+    pub unfinished: bool,
+    /// How many replicas each partition gets.
+    pub replicas: u32,
+    /// Partitions that are added to a topic that exists.
+    pub new_partitions: u32,
+    /// How many of the missing records were below the log start at the newest backup, if it says.
+    pub deleted_records: Option<u64>,
+    /// Whether the cluster's topic is the very one that was backed up, with its own offsets.
+    pub is_original: bool,
+}
+
+impl TopicPlan {
+    /// Records that the cluster lacks.
+    pub fn missing_records(&self) -> u64 {
+        self.missing.iter().sum()
+    }
+
+    /// Whether nothing is to be done.
+    pub fn is_done(&self) -> bool {
+        self.there.is_some() && !self.unfinished && self.missing_records() == 0 && self.new_partitions == 0
+    }
+
+    /// The action, in a word or two.
+    pub fn action(&self) -> &'static str {
+        match self.there {
+            None => "create",
+            Some(_) if self.is_done() => "none",
+            Some(_) => "go on",
+        }
+    }
+}
+
+/// Looks at the cluster.
+pub struct Planner<'a> {
+    /// The cluster.
+    pub client: &'a Client,
+    /// The backup.
+    pub archive: &'a Archive,
+    /// Bound of one request.
+    pub timeout: Duration,
+    /// Nodes that can hold replicas.
+    pub nodes: u32,
+}
+
+impl Planner<'_> {
+    /// The plan for one topic; the inner error says why it can't be restored there.
+    ///
+    /// # Errors
+    /// What the cluster says, and what can't be read.
+    pub async fn plan(&self, topic: TopicFile, there: Option<TopicId>) -> anyhow::Result<Result<TopicPlan, String>> {
+        let (admin, name) = (self.client.admin(), topic.name.clone());
+        let mut plan = TopicPlan {
+            there,
+            missing: topic.partitions.iter().map(|partition| partition.records).collect(),
+            unfinished: there.is_none(),
+            replicas: topic.replicas.min(self.nodes),
+            new_partitions: 0,
+            deleted_records: Some(0),
+            is_original: false,
+            topic,
+        };
+        if let Some(id) = there {
+            let marks = admin.offsets(&name, &[], OffsetsQuery::default()).await?;
+            if self.is_original(&plan.topic, id, &marks) {
+                explain_original(&plan.topic, &marks);
+                plan.missing.fill(0);
+                return Ok(Ok(TopicPlan { is_original: true, ..plan }));
+            }
+            for (missing, marks) in plan.missing.iter_mut().zip(&marks) {
+                *missing = missing.saturating_sub(marks.high_watermark);
+            }
+            plan.new_partitions = plan.missing.len().saturating_sub(marks.len()) as u32;
+            if let Some(why) = self.conflict(&plan, id, &marks).await? {
+                return Ok(Err(format!("topic {name} has other content there: {why}")));
+            }
+            let config = admin.describe_topic(&name).await?.config;
+            plan.unfinished = config.get("retention.ms").is_some_and(|value| value == UNFINISHED_MS);
+        } else {
+            let checked = admin.create_topic(NewTopic { dry_run: true, ..plan.new_topic() }).await;
+            checked.with_context(|| format!("can't create topic {name}"))?;
+        }
+        if plan.new_partitions > 0 {
+            let checked = admin.add_partitions(&name, plan.missing.len() as u32, true).await;
+            checked.with_context(|| format!("can't add partitions to topic {name}"))?;
+        }
+        if plan.missing_records() > 0 {
+            plan.deleted_records = tokio::task::block_in_place(|| self.deleted_records(&plan))?;
+        }
+        Ok(Ok(plan))
+    }
+
+    fn is_original(&self, topic: &TopicFile, id: TopicId, marks: &[PartitionOffsets]) -> bool {
+        let is_same_cluster = self.client.cluster_id().is_some_and(|id| id.to_string() == self.archive.cluster_id);
+        let reaches = |has: &Extent| {
+            marks.get(has.partition as usize).is_some_and(|marks| marks.high_watermark >= has.next_offset)
+        };
+        is_same_cluster && id.0 == topic.id && topic.partitions.iter().all(reaches)
+    }
+
+    fn deleted_records(&self, plan: &TopicPlan) -> anyhow::Result<Option<u64>> {
+        let TopicFile { name, partitions, log_starts, .. } = &plan.topic;
+        if log_starts.len() != partitions.len() {
+            return Ok(None);
+        }
+        let mut deleted = 0;
+        for ((has, log_start), missing) in partitions.iter().zip(log_starts).zip(&plan.missing) {
+            let before = match self.archive.records_before(name, *has, *log_start) {
+                Ok(before) => before,
+                // Nothing after the damage is restored. It is reported when the file is read.
+                Err(error) => error.downcast::<Damage>()?.whole.records,
+            };
+            deleted += before.saturating_sub(has.records - missing);
+        }
+        Ok(Some(deleted))
+    }
+
+    /// Why the cluster's topic can't be one that a restore of this backup made.
+    async fn conflict(
+        &self,
+        plan: &TopicPlan,
+        id: TopicId,
+        marks: &[PartitionOffsets],
+    ) -> anyhow::Result<Option<String>> {
+        let TopicFile { name, partitions, .. } = &plan.topic;
+        let would_write = plan.missing_records() > 0 || plan.new_partitions > 0;
+        if would_write && marks.len() > partitions.len() {
+            return Ok(Some(format!("it has {} partitions, and {} in the backup", marks.len(), partitions.len())));
+        }
+        let mut has_match = false;
+        for (has, marks) in partitions.iter().zip(marks) {
+            if let Some(why) = self.differs(name, id, *has, marks).await? {
+                return Ok(Some(format!("partition {} {why}", has.partition)));
+            }
+            has_match |= marks.log_start < has.records.min(marks.high_watermark);
+        }
+        if has_match && !would_write {
+            return Ok(None);
+        }
+        for marks in marks {
+            let saved = partitions.get(marks.partition as usize).map_or(0, |has| has.records);
+            let (partition, extra) = (marks.partition, saved.max(marks.log_start));
+            if extra >= marks.high_watermark {
+                continue;
+            }
+            // Records of other producers: the topic may be unrelated, and new partitions would move
+            // those producers' keys.
+            if would_write && (!has_match || plan.new_partitions > 0) {
+                return Ok(Some(format!("partition {partition} has records that the backup lacks")));
+            }
+            if filling::after(&self.batch_at(name, id, partition, extra).await?.0).is_some() {
+                return Ok(Some(format!(
+                    "partition {partition} was restored from an earlier topic of this name, or from another backup"
+                )));
+            }
+        }
+        Ok(None)
+    }
+
+    /// The cluster's batch that holds an offset.
+    async fn batch_at(
+        &self,
+        name: &str,
+        id: TopicId,
+        partition: u32,
+        offset: u64,
+    ) -> anyhow::Result<(BatchHeader, Bytes)> {
+        let replicas =
+            Replicas { client: self.client.clone(), topic: name.to_owned(), id, partition, timeout: self.timeout };
+        let batches = replicas.read(offset, offset + 1).next().await?.unwrap_or_default();
+        batches.into_iter().next().context("the node gave nothing")
+    }
+
+    /// Why a partition can't be one that a restore of this backup made. Its first and its last
+    /// record are compared.
+    async fn differs(
+        &self,
+        name: &str,
+        id: TopicId,
+        has: Extent,
+        marks: &PartitionOffsets,
+    ) -> anyhow::Result<Option<String>> {
+        let common = has.records.min(marks.high_watermark);
+        let lacks = marks.high_watermark < has.records;
+        if common == 0 {
+            return Ok(None);
+        }
+        if marks.log_start >= common {
+            let gone = "has none of the backup's records left, so nobody can tell what they were";
+            return Ok(lacks.then(|| gone.to_owned()));
+        }
+        let path = self.archive.partition_path(name, has.partition);
+        let mut last = None;
+        for number in [marks.log_start, common - 1] {
+            let (header, bytes) = self.batch_at(name, id, has.partition, number).await?;
+            let skipped = number.saturating_sub(header.base_offset.0);
+            let mut ours = Batches::open(&path, Extent::empty(has.partition), has.bytes)?;
+            ours.skip_to(number)?;
+            let before = ours.passed().records;
+            let (_, in_backup) = ours.next()?.with_context(|| format!("{} ends too early", path.display()))?;
+            // A restore sends a batch with malformed records unchanged.
+            let is_same_batch =
+                skipped == number - before && bytes[BATCH_HEADER_BYTES..] == in_backup[BATCH_HEADER_BYTES..];
+            let is_same = match record(&in_backup, number - before) {
+                Ok(ours) => record(&bytes, skipped).is_ok_and(|theirs| theirs == ours),
+                Err(_) => is_same_batch,
+            };
+            if !is_same {
+                return Ok(Some(format!("has another record at offset {number}")));
+            }
+            last = Some(header);
+        }
+        let by_others = lacks && last.as_ref().and_then(filling::after).is_none();
+        Ok(by_others.then(|| "was written to by others before it had all of the backup".to_owned()))
+    }
+}
+
+impl TopicPlan {
+    /// The topic as it is made.
+    pub fn new_topic(&self) -> NewTopic {
+        NewTopic {
+            name: self.topic.name.clone(),
+            partitions: self.topic.partitions.len() as u32,
+            replicas: self.replicas,
+            config: meanwhile(&self.topic.config),
+            ..NewTopic::default()
+        }
+    }
+}
+
+/// Says how a topic differs from its own backup.
+fn explain_original(topic: &TopicFile, marks: &[PartitionOffsets]) {
+    let (name, saved) = (&topic.name, topic.partitions.len());
+    if marks.len() > saved {
+        out::note(format!("topic {name} has {} partitions, and {saved} in the backup; back up again", marks.len()));
+    }
+    if topic.partitions.iter().zip(marks).any(|(has, marks)| has.records > 0 && has.first_offset < marks.log_start) {
+        out::note(format!(
+            "topic {name} is the one that was backed up; to get its trimmed or expired records, restore into another cluster"
+        ));
+    }
+}
+
+/// A record of a batch, by its number in it.
+fn record(batch: &Bytes, number: u64) -> anyhow::Result<Record> {
+    let mut records = decode_records(batch).context("a batch can't be read")?;
+    let base: Offset = records.header().base_offset;
+    records.skip_to(base.plus(number)).context("a batch can't be read")?;
+    let found = records.next().context("a batch has too few records")?;
+    Ok(found.context("a batch can't be read")?.record)
+}

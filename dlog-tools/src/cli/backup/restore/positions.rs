@@ -1,0 +1,62 @@
+//! Positions of consumer groups, moved to the offsets that records have after a restore.
+
+use super::plan::TopicPlan;
+use crate::cli::backup::archive::Archive;
+use crate::cli::backup::archive::groups::{GroupFile, PositionFile};
+use crate::format::out;
+use anyhow::Context;
+use dlog_client::v1::GroupPosition;
+use dlog_client::{Client, ErrorCode};
+use dlog_core::text::escape;
+use std::collections::BTreeMap;
+
+/// Sets the positions of all groups in these topics; returns how many groups have moved. None moves
+/// back: a group may have read on since an earlier restore.
+///
+/// # Errors
+/// What the cluster says, and what can't be read.
+pub async fn restore(
+    client: &Client,
+    archive: &Archive,
+    groups: &[GroupFile],
+    plans: &[&TopicPlan],
+) -> anyhow::Result<usize> {
+    let mut moved = 0;
+    for group in groups {
+        let name = escape(&group.group);
+        let mut positions = Vec::new();
+        for at in &group.positions {
+            if let Some(plan) = plans.iter().find(|plan| at.is_in(&plan.topic)) {
+                positions.extend(tokio::task::block_in_place(|| restored(archive, plan, at))?);
+            }
+        }
+        if positions.is_empty() {
+            continue;
+        }
+        let known = match client.admin().describe_group(&group.group).await {
+            Err(error) if error.code() == ErrorCode::UnknownGroup => Default::default(),
+            known => known.with_context(|| format!("can't tell how far group {name} has come"))?,
+        };
+        let known = known.positions.into_iter().filter_map(|lag| lag.position);
+        let known: BTreeMap<(String, u32), u64> = known.map(|at| ((at.topic, at.partition), at.offset)).collect();
+        positions.retain(|at| known.get(&(at.topic.clone(), at.partition)).is_none_or(|known| *known < at.offset));
+        if positions.is_empty() {
+            continue;
+        }
+        match client.admin().set_positions(&group.group, positions).await {
+            Ok(()) => moved += 1,
+            Err(error) if error.code() == ErrorCode::GroupInUse => {
+                out::note(format!("group {name} is left where it is, since somebody reads as it"));
+            }
+            Err(error) => return Err(error).with_context(|| format!("can't move group {name}")),
+        }
+    }
+    Ok(moved)
+}
+
+/// The position after a restore; `None` if the backup lacks its partition.
+fn restored(archive: &Archive, plan: &TopicPlan, at: &PositionFile) -> anyhow::Result<Option<GroupPosition>> {
+    let Some(has) = plan.topic.partitions.get(at.partition as usize) else { return Ok(None) };
+    let offset = if plan.is_original { at.offset } else { archive.records_before(&at.topic, *has, at.offset)? };
+    Ok(Some(GroupPosition { topic: at.topic.clone(), partition: at.partition, offset, metadata: at.metadata.clone() }))
+}

@@ -1,0 +1,84 @@
+//! Prints what a restore has done, or would do.
+
+use super::RestoreArgs;
+use super::plan::TopicPlan;
+use super::survey::Survey;
+use crate::cli::backup::archive::batches::Extent;
+use crate::cli::backup::choice;
+use crate::format::show::table;
+use crate::format::{out, units};
+use serde_json::{Value, json};
+
+/// Says how the restored topics will differ from those in the cluster that was backed up.
+pub fn warn(plans: &[TopicPlan]) {
+    let names = |is_meant: fn(&TopicPlan) -> bool| {
+        Vec::from_iter(plans.iter().filter(|plan| is_meant(plan)).map(|plan| plan.topic.name.clone()))
+    };
+    let fewer = names(|plan| plan.there.is_none() && plan.replicas < plan.topic.replicas);
+    if !fewer.is_empty() {
+        out::note(format!("fewer replicas than before, as many as there are nodes: {}", choice::list(&fewer)));
+    }
+    for plan in plans {
+        if let Some(count @ 1..) = plan.deleted_records {
+            out::note(format!(
+                "topic {}: {count} records that were trimmed or had expired come back, since an earlier backup saved them",
+                plan.topic.name
+            ));
+        }
+    }
+    let unknown = names(|plan| plan.deleted_records.is_none());
+    if !unknown.is_empty() {
+        out::note(format!(
+            "trimmed or expired records may come back, since the backup doesn't say where these topics began: {}",
+            choice::list(&unknown)
+        ));
+    }
+}
+
+/// Prints the result.
+///
+/// # Errors
+/// If standard output can't be written.
+pub fn print(args: &RestoreArgs, plans: &[TopicPlan], survey: &Survey) -> anyhow::Result<()> {
+    if args.output.is_json() {
+        let batches = survey.damaged.iter().map(|damage| damage_json(&damage.path, damage.whole, &damage.why));
+        let files = survey.bad_files.iter().map(|file| damage_json(&file.path, Extent::default(), &file.why));
+        return out::json(&json!({
+            "topics": Value::from_iter(plans.iter().map(topic_json)), "left_out": survey.left_out,
+            "damaged": Value::from_iter(batches.chain(files)), "dry_run": args.dry_run,
+        }));
+    }
+    if args.dry_run {
+        let row = |plan: &TopicPlan| {
+            let (records, missing) = (plan.topic.records().to_string(), plan.missing_records().to_string());
+            let action = match plan.new_partitions {
+                0 => plan.action().to_owned(),
+                count => format!("{}, add {count} partitions", plan.action()),
+            };
+            vec![plan.topic.name.clone(), records, units::show_bytes(plan.topic.bytes()), missing, action]
+        };
+        table::print(&["TOPIC", "RECORDS", "BYTES", "MISSING", "ACTION"], &Vec::from_iter(plans.iter().map(row)))?;
+        out::note("nothing was changed");
+    } else if survey.problems() == 0 {
+        let missing: u64 = plans.iter().map(TopicPlan::missing_records).sum();
+        let there = plans.iter().filter(|plan| plan.is_done()).count();
+        let restored = choice::topics(plans.len() - there);
+        let there = if there > 0 { format!("; there already: {}", choice::topics(there)) } else { String::new() };
+        out::note(format!("restored {missing} records of {restored}{there}"));
+    }
+    Ok(())
+}
+
+fn topic_json(plan: &TopicPlan) -> Value {
+    json!({
+        "name": plan.topic.name, "partitions": plan.topic.partitions.len(), "replicas": plan.replicas,
+        "records": plan.topic.records(), "missing": plan.missing_records(), "action": plan.action(),
+        "new_partitions": plan.new_partitions, "deleted_records": plan.deleted_records,
+    })
+}
+
+fn damage_json(path: &str, whole: Extent, why: &str) -> Value {
+    json!({
+        "file": path, "byte": whole.bytes, "records": whole.records, "next_offset": whole.next_offset, "why": why,
+    })
+}

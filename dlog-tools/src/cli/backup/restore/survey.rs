@@ -1,0 +1,117 @@
+//! Reads a backup for a restore, and collects what is damaged or missing in it.
+
+use super::packing::Packing;
+use crate::cli::backup::archive::batches::{Batches, Damage, Extent};
+use crate::cli::backup::archive::groups::GroupFile;
+use crate::cli::backup::archive::users::UserFile;
+use crate::cli::backup::archive::{Archive, BadFile, TopicFile};
+use crate::cli::backup::choice;
+use crate::cli::backup::meter::Meter;
+use dlog_core::TopicName;
+use std::path::Path;
+
+/// What a backup has for a restore, except the records.
+#[derive(Default)]
+pub struct Survey {
+    /// The chosen topics that have a description.
+    pub topics: Vec<TopicFile>,
+    /// The names of all other topics.
+    pub left_out: Vec<String>,
+    /// The committed offsets of all groups.
+    pub groups: Vec<GroupFile>,
+    /// The users, unless topics were named.
+    pub users: Vec<UserFile>,
+    /// JSON files that are damaged or missing.
+    pub bad_files: Vec<BadFile>,
+    /// Files of batches that are damaged or missing.
+    pub damaged: Vec<Damage>,
+}
+
+impl Survey {
+    /// Reads the JSON files for these topics; for all if none is named.
+    ///
+    /// # Errors
+    /// If a named topic isn't in the backup, or a file can't be read.
+    pub fn of(archive: &Archive, named: &[TopicName]) -> anyhow::Result<Survey> {
+        let (chosen, left_out) = choice::choose(archive.topic_names()?, named, "the backup")?;
+        choice::print_left_out(&left_out, "since --topic names others");
+        let (mut survey, mut deleted) = (Survey { left_out, ..Survey::default() }, Vec::new());
+        for name in chosen {
+            match survey.intact(archive.finished_topic(&name))? {
+                Some(Some(topic)) => survey.topics.push(topic),
+                Some(None) => deleted.push(name),
+                None => survey.left_out.push(name),
+            }
+        }
+        choice::print_left_out(&deleted, "since they were deleted before their first backup was finished");
+        survey.left_out.extend(deleted);
+        survey.groups = survey.intact(archive.groups())?.unwrap_or_default();
+        if named.is_empty() {
+            survey.users = survey.intact(archive.users())?.unwrap_or_default();
+        }
+        survey.find_missing_partitions(archive);
+        Ok(survey)
+    }
+
+    /// The content of a file; `None` if it is damaged, which is noted.
+    fn intact<T>(&mut self, read: anyhow::Result<T>) -> anyhow::Result<Option<T>> {
+        match read {
+            Ok(content) => Ok(Some(content)),
+            Err(error) => {
+                self.bad_files.push(error.downcast()?);
+                Ok(None)
+            }
+        }
+    }
+
+    /// Version 0.2 left added partitions out of a backup. A committed offset can give that away.
+    fn find_missing_partitions(&mut self, archive: &Archive) {
+        let positions = self.groups.iter().flat_map(|group| &group.positions);
+        for topic in &self.topics {
+            let beyond =
+                positions.clone().find(|at| at.is_in(topic) && at.partition as usize >= topic.partitions.len());
+            if let Some(at) = beyond {
+                let why = format!("it lacks partition {}, which a group has read; back up again", at.partition);
+                self.bad_files.push(BadFile::new(&archive.topic_path(&topic.name), why));
+            }
+        }
+    }
+
+    /// How many files are damaged or missing.
+    pub fn problems(&self) -> usize {
+        self.bad_files.len() + self.damaged.len()
+    }
+}
+
+/// Reads every file of batches as a restore would.
+///
+/// # Errors
+/// If one can't be read.
+pub fn check_records(archive: &Archive, topics: &[&TopicFile]) -> anyhow::Result<Vec<Damage>> {
+    let meter = Meter::new(topics.iter().map(|topic| topic.bytes()).sum());
+    let mut damaged = Vec::new();
+    for topic in topics {
+        for has in topic.partitions.iter().filter(|has| has.bytes > 0 || has.records > 0) {
+            if let Err(error) = check_file(&archive.partition_path(&topic.name, has.partition), *has, &meter) {
+                damaged.push(error.downcast()?);
+            }
+        }
+    }
+    meter.finish();
+    Ok(damaged)
+}
+
+fn check_file(path: &Path, has: Extent, meter: &Meter) -> anyhow::Result<()> {
+    let mut packing = Packing::open(path, has, 0)?;
+    while let Some(packed) = packing.next()? {
+        meter.add(packed.bytes.len() as u64);
+    }
+    let mut headers = Batches::open(path, Extent::empty(has.partition), has.bytes)?;
+    headers.skip_to(u64::MAX)?;
+    let whole = headers.passed();
+    if (whole.records, whole.next_offset) != (has.records, has.next_offset) {
+        let why = format!("topic.json says records {}, next_offset {}", has.records, has.next_offset);
+        return Err(Damage { path: path.display().to_string(), whole, why }.into());
+    }
+    Ok(())
+}

@@ -1,0 +1,233 @@
+//! `dlog cert`: creates, shows and revokes the certificates of a cluster.
+
+pub mod folder;
+mod make;
+mod read;
+
+use super::access::{ChangeArgs, LOOK};
+use super::{Output, runtime};
+use crate::format::addresses::parse_initial_cluster;
+use crate::format::exit::{Exit, ExitError};
+use crate::format::out;
+use anyhow::{Context, bail, ensure};
+use dlog_client::v1::ChangeAccessRequest;
+use dlog_core::text;
+use dlog_protocol::tls::certificates::{CERTIFICATE, Fields};
+use dlog_protocol::tls::{Chain, Fingerprint};
+use folder::{CA_KEY, FIRST_ADMIN, Folder};
+use std::path::{Path, PathBuf};
+
+/// Verbs of `dlog cert`.
+#[derive(clap::Subcommand, Debug)]
+pub enum CertVerb {
+    /// Create a CA, a folder with certificates and settings for each node, and an admin's login
+    New(NewArgs),
+    /// Create the folder for one more node, or a new certificate for one that has a folder
+    Node(NodeArgs),
+    /// Create or renew the login of an admin, who may do everything for a year
+    Admin(AdminArgs),
+    /// Show the names in a certificate and its dates, from a file or a running node
+    Show(ShowArgs),
+    /// Shut a node or an admin out; ends with 3 if a node doesn't confirm
+    Revoke(RevokeArgs),
+}
+
+/// Flags of `dlog cert new`.
+#[derive(clap::Args, Debug)]
+pub struct NewArgs {
+    /// The folder; it is created if it doesn't exist
+    dir: PathBuf,
+    /// The nodes: name=HOST:PEERPORT,… as for `dlog serve`
+    #[arg(long, value_name = "LIST")]
+    initial_cluster: String,
+    /// Another name or address at which clients other than dlog's reach a node; may be repeated
+    #[arg(long, value_name = "NAME=HOST", value_parser = host)]
+    host: Vec<(String, String)>,
+}
+
+/// Flags of `dlog cert node`.
+#[derive(clap::Args, Debug)]
+pub struct NodeArgs {
+    /// The folder that `dlog cert new` has created
+    dir: PathBuf,
+    /// A new node as NAME=HOST:PEERPORT, or the NAME of a known one
+    node: String,
+    /// Another name or address at which clients other than dlog's reach the node; may be repeated
+    #[arg(long, value_name = "HOST")]
+    host: Vec<String>,
+}
+
+/// Flags of `dlog cert show`.
+#[derive(clap::Args, Debug)]
+pub struct ShowArgs {
+    /// A file with certificates in PEM form, an admin's login, or a node's HOST:PORT
+    of: String,
+    #[command(flatten)]
+    output: Output,
+}
+
+/// Flags of `dlog cert admin`.
+#[derive(clap::Args, Debug)]
+pub struct AdminArgs {
+    /// The folder that `dlog cert new` has created; the login is written to DIR/NAME.login
+    dir: PathBuf,
+    /// The admin's name, as `dlog audit` will show it
+    name: String,
+}
+
+/// Flags of `dlog cert revoke`.
+#[derive(clap::Args, Debug)]
+pub struct RevokeArgs {
+    /// A node's tls.crt, an admin's login, or a fingerprint as `dlog cert show` prints it
+    #[arg(value_name = "FILE|FINGERPRINT")]
+    certificate: String,
+    #[command(flatten)]
+    change: ChangeArgs,
+}
+
+fn host(text: &str) -> Result<(String, String), String> {
+    match text.split_once('=') {
+        Some((name, host)) if !name.is_empty() && !host.is_empty() => Ok((name.to_owned(), host.to_owned())),
+        _ => Err(format!("{text:?} isn't a node's host: write NAME=HOST, like n1=db1.example.com")),
+    }
+}
+
+/// Runs the verb.
+///
+/// # Errors
+/// If a file can't be created or read, or the node can't be reached.
+pub fn run(verb: CertVerb) -> anyhow::Result<Exit> {
+    match verb {
+        CertVerb::New(args) => new(&args),
+        CertVerb::Node(args) => node(&args),
+        CertVerb::Admin(args) => admin(&args),
+        CertVerb::Show(args) => runtime::run_until_interrupted(read::show(&args.of, args.output)),
+        CertVerb::Revoke(args) => {
+            let revoke_certificates = vec![fingerprint(&args.certificate)?.0.to_vec().into()];
+            runtime::run_change(
+                LOOK,
+                args.change.apply(ChangeAccessRequest { revoke_certificates, ..Default::default() }),
+            )
+        }
+    }
+}
+
+fn new(args: &NewArgs) -> anyhow::Result<Exit> {
+    let (dir, nodes) = (&args.dir, parse_initial_cluster(&args.initial_cluster)?);
+    if let Some((name, _)) = args.host.iter().find(|(name, _)| !nodes.contains_key(name)) {
+        bail!("--host names {name}, which --initial-cluster doesn't have");
+    }
+    Folder::create(dir, &nodes, &args.host)?;
+    let (shown, first) = (dir.display(), nodes.keys().next().context("there is a node")?);
+    let (count, nodes) = (nodes.len(), if nodes.len() == 1 { "node" } else { "nodes" });
+    let (serve, login) = (serve_command(&dir.join(first)), format!("{shown}/{FIRST_ADMIN}.login"));
+    let login = text::quote(&login);
+    out::note(format!(
+        "created a CA and certificates for {count} {nodes} in {shown}\n\
+         next: copy each node's folder to its machine, and start it: {serve}\n\
+         next: export DLOG_LOGIN={login}, and let programs in: dlog user create NAME\n\
+         keep {shown}/{CA_KEY} away from the nodes: whoever has it may do everything"
+    ));
+    Ok(Exit::Done)
+}
+
+fn node(args: &NodeArgs) -> anyhow::Result<Exit> {
+    let folder = Folder::open(&args.dir)?;
+    if !args.node.contains('=') {
+        let dir = args.dir.join(&args.node);
+        let old = read::of_file(&dir.join(CERTIFICATE)).ok();
+        folder.renew_node(&args.node, old.as_ref(), &args.host)?;
+        out::note(format!(
+            "created a new certificate in {}\nnext: copy tls.crt and tls.key to the node; it needs no restart",
+            dir.display()
+        ));
+        note_replaced(old);
+        return Ok(Exit::Done);
+    }
+    for (name, address) in &parse_initial_cluster(&args.node)? {
+        folder.add_node(name, address, &args.host)?;
+        let dir = args.dir.join(name);
+        out::note(format!(
+            "created certificates for {name} in {}\nnext: copy the folder to its machine, and start it: {}",
+            dir.display(),
+            serve_command(&dir)
+        ));
+    }
+    Ok(Exit::Done)
+}
+
+fn admin(args: &AdminArgs) -> anyhow::Result<Exit> {
+    let folder = Folder::open(&args.dir)?;
+    let path = folder.login_path(&args.name);
+    let old = path.exists().then(|| read::of_file(&path)).transpose()?;
+    folder.write_admin(&args.name)?;
+    out::note(format!("wrote {}\nnext: export DLOG_LOGIN={}", path.display(), text::quote(&path.to_string_lossy())));
+    note_replaced(old);
+    Ok(Exit::Done)
+}
+
+/// The command that starts the node with this folder.
+fn serve_command(dir: &Path) -> String {
+    format!("dlog serve {}", text::flag("--config", &dir.join("dlog.toml").to_string_lossy()))
+}
+
+fn note_replaced(old: Option<Chain>) {
+    if let Some(old) = old {
+        out::note(format!("copies of the old one are valid until: dlog cert revoke {}", old.fingerprint()));
+    }
+}
+
+fn fingerprint(given: &str) -> anyhow::Result<Fingerprint> {
+    if !Path::new(given).exists() {
+        return given
+            .parse()
+            .map_err(|_| ExitError::usage(format!("{given} is neither a file nor a fingerprint of 64 hex digits")));
+    }
+    let chain = read::of_file(Path::new(given))?;
+    ensure!(
+        !Fields::of(&chain)?.names.is_empty(),
+        "{given} is a CA: make a new one, and take the old one out of every ca.crt"
+    );
+    Ok(chain.fingerprint())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use dlog_protocol::tls::certificates::{CA, KEY, name_of};
+    use dlog_protocol::tls::{self, NODE_NAME};
+
+    #[test]
+    fn what_is_made_fits_together_and_nothing_else() {
+        let dir = tempfile::tempdir().expect("a folder");
+        let certs = dir.path().join("certs");
+        let list = "n1=127.0.0.1:7412,n_2=db.example:7422".to_owned();
+        let hosts = vec![("n1".to_owned(), "db1.example.com".to_owned())];
+        new(&NewArgs { dir: certs.clone(), initial_cluster: list.clone(), host: hosts }).expect("made");
+        node(&NodeArgs { dir: certs.clone(), node: "n4=[::1]:7442".to_owned(), host: Vec::new() }).expect("one more");
+        for name in ["n1", "n_2", "n4"] {
+            let file = |file| std::fs::read(certs.join(name).join(file)).expect("written");
+            tls::check(&file(CA), &file(CERTIFICATE), NODE_NAME).expect(name);
+            tls::TlsServer::new(&file(CA), &file(CERTIFICATE), &file(KEY), tls::Callers::Nodes).expect(name);
+            assert!(read::of_file(&certs.join(name).join(CERTIFICATE)).expect("written").is_for(&name_of(name)));
+        }
+        let again = new(&NewArgs { dir: certs.clone(), initial_cluster: list, host: Vec::new() });
+        assert!(format!("{:#}", again.expect_err("there is one")).contains("has a CA already"));
+        let settings = std::fs::read_to_string(certs.join("n4/dlog.toml")).expect("written");
+        assert!(settings.contains("join = \"127.0.0.1:7412,db.example:7422\"") && settings.contains("\"[::1]:7441\""));
+        let login = dlog_client::Login::read(certs.join("admin.login")).expect("a login");
+        assert_eq!(login.servers(), ["127.0.0.1:7411", "db.example:7421"]);
+        let of_n1 = || read::of_file(&certs.join("n1").join(CERTIFICATE)).expect("written");
+        let old = of_n1();
+        node(&NodeArgs { dir: certs.clone(), node: "n1".to_owned(), host: vec!["10.0.0.1".to_owned()] })
+            .expect("renewed");
+        assert_ne!(of_n1().fingerprint(), old.fingerprint());
+        for name in ["n1.node.dlog.internal", "db1.example.com", "127.0.0.1", "10.0.0.1"] {
+            assert!(of_n1().is_for(name), "{name}");
+        }
+        std::fs::remove_file(certs.join("admin.login")).expect("lost");
+        admin(&AdminArgs { dir: certs.clone(), name: "me".to_owned() }).expect("the CA's key is enough");
+        assert_eq!(dlog_client::Login::read(certs.join("me.login")).expect("a login").servers().len(), 3);
+        assert!(admin(&AdminArgs { dir: certs, name: "../me".to_owned() }).is_err());
+    }
+}

@@ -1,0 +1,72 @@
+//! `dlog cluster close` and `open`: whether callers need a login.
+
+use crate::cli::access::{self, ChangeArgs, cell};
+use crate::cli::args::Confirm;
+use crate::cli::confirm;
+use crate::cli::user::show::{User, users_text};
+use crate::format::exit::{Exit, ExitError};
+use crate::format::show::table;
+use crate::format::{out, units};
+use dlog_client::v1::{ChangeAccessRequest, DescribeAccessResponse, Refusal};
+
+/// Flags of `dlog cluster close` and `open`.
+#[derive(clap::Args, Debug)]
+pub struct CloseArgs {
+    #[command(flatten)]
+    confirm: Confirm,
+    #[command(flatten)]
+    change: ChangeArgs,
+}
+
+/// Lists who will get in and who won't, asks, and closes. The list matters: while the cluster was
+/// open, a stranger could pose as a node and make himself a user.
+///
+/// # Errors
+/// `unsafe_refused` while a node would stay open; the cluster's.
+pub async fn close(args: CloseArgs) -> anyhow::Result<Exit> {
+    let all = access::describe(&args.change.client).await?;
+    out::print(&plan(all))?;
+    let change = ChangeAccessRequest { closed: Some(true), ..ChangeAccessRequest::default() };
+    if !args.confirm.yes && !args.change.dry_run {
+        let security = args.change.client.connect().await?.security();
+        security.change(ChangeAccessRequest { dry_run: true, ..change.clone() }).await?;
+        if !confirm::has_terminal() {
+            return Err(ExitError::usage("close asks whether you know all these users; without a terminal say --yes"));
+        }
+        confirm::agreed("Do you know all these users, and shall everybody else be refused?").await?;
+    }
+    args.change.apply(change).await
+}
+
+/// Opens the cluster. Only a person is asked, since this is the way back from an outage.
+///
+/// # Errors
+/// The cluster's.
+pub async fn open(args: CloseArgs) -> anyhow::Result<Exit> {
+    if !args.confirm.yes && !args.change.dry_run && confirm::has_terminal() {
+        confirm::agreed("Shall whoever reaches the cluster be able to do everything?").await?;
+    }
+    args.change.apply(ChangeAccessRequest { closed: Some(false), ..ChangeAccessRequest::default() }).await
+}
+
+fn plan(mut all: DescribeAccessResponse) -> String {
+    let admitted = format!("Admins with a certificate get in, and these users:\n{}", users_text(&User::all(&all)));
+    if all.refusals.is_empty() {
+        return format!("{admitted}\nSince their starts the nodes have seen nobody who would be refused.\n");
+    }
+    all.refusals.sort_by_key(|refusal| std::cmp::Reverse(refusal.last_ms));
+    let row = |refusal: Refusal| {
+        vec![
+            units::show_time(refusal.last_ms),
+            cell(&refusal.address),
+            cell(&refusal.user),
+            refusal.node,
+            refusal.reason,
+        ]
+    };
+    let refused = table::render(
+        &["LAST SEEN", "FROM", "USER", "NODE", "WHY"],
+        &Vec::from_iter(all.refusals.into_iter().map(row)),
+    );
+    format!("{admitted}\nThese callers would be refused:\n{refused}")
+}

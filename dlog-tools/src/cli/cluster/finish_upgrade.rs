@@ -1,0 +1,75 @@
+//! `dlog cluster finish-upgrade`: the new version stays, and older ones are refused from then on.
+
+use crate::cli::{ClientArgs, Output};
+use crate::format::exit::Exit;
+use crate::format::out;
+use anyhow::Context;
+use dlog_client::v1::FinishUpgradeResponse;
+use serde_json::json;
+
+/// Flags of `dlog cluster finish-upgrade`.
+#[derive(clap::Args, Debug)]
+pub struct FinishUpgradeArgs {
+    /// Say what would be done, and change nothing
+    #[arg(long)]
+    dry_run: bool,
+    #[command(flatten)]
+    client: ClientArgs,
+    #[command(flatten)]
+    output: Output,
+}
+
+/// Finishes the upgrade.
+///
+/// # Errors
+/// `unsafe_refused` while a node is older or doesn't answer; the cluster's.
+pub async fn finish_upgrade(args: FinishUpgradeArgs) -> anyhow::Result<Exit> {
+    let client = args.client.connect().await?;
+    let answer = client.admin().finish_upgrade(args.dry_run).await.context("can't finish the upgrade")?;
+    if args.output.is_json() {
+        out::json(&json!({
+            "level_before": answer.before,
+            "level": answer.level,
+            "versions": answer.versions,
+            "changed": answer.level > answer.before && !args.dry_run,
+        }))?;
+        return Ok(Exit::Done);
+    }
+    match args.dry_run {
+        true => {
+            out::line(&told(&answer, true))?;
+            out::note("nothing was changed");
+        }
+        false => out::note(told(&answer, false)),
+    }
+    Ok(Exit::Done)
+}
+
+fn told(answer: &FinishUpgradeResponse, dry_run: bool) -> String {
+    let FinishUpgradeResponse { before, level, versions } = answer;
+    let versions = versions.join(" and ");
+    match (level > before, dry_run) {
+        (false, _) => {
+            format!("there is no upgrade to finish: the nodes run dlog {versions}, and the cluster is at level {level}")
+        }
+        (true, true) => format!(
+            "every node runs dlog {versions}: the cluster would go from level {before} to {level}, and older versions couldn't come back"
+        ),
+        (true, false) => format!(
+            "the upgrade is finished: every node runs dlog {versions}, the cluster is at level {level}, and older versions can't come back"
+        ),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn it_says_what_changed_or_that_nothing_did() {
+        let answer = |before, level| FinishUpgradeResponse { before, level, versions: vec!["0.2.0".into()] };
+        assert!(told(&answer(2, 3), true).contains("would go from level 2 to 3"));
+        assert!(told(&answer(2, 3), false).contains("is finished"));
+        assert!(told(&answer(3, 3), false).contains("no upgrade to finish"));
+    }
+}

@@ -1,0 +1,53 @@
+//! "Are you sure?", for what can't be taken back.
+
+use crate::format::exit::ExitError;
+use anyhow::{Context, bail};
+use std::io::{BufRead, IsTerminal};
+
+/// Whether somebody can see a question and answer it.
+pub fn has_terminal() -> bool {
+    std::io::stdin().is_terminal() && std::io::stderr().is_terminal()
+}
+
+/// Refuses to ask where nobody could answer: a program that forgot to say yes must not delete, nor
+/// wait for an answer that never comes. `line` is the command that says yes.
+///
+/// # Errors
+/// A wrong usage, without a terminal.
+pub fn check_terminal(verb: &str, line: &str) -> anyhow::Result<()> {
+    if has_terminal() {
+        return Ok(());
+    }
+    Err(ExitError::usage(format!("{verb} asks before it deletes; without a terminal say --yes: {line}")))
+}
+
+/// Waits for the name to be typed.
+///
+/// # Errors
+/// If something else was: then `what` is left as it is.
+pub async fn typed(name: &str, what: &str) -> anyhow::Result<()> {
+    if answer().await? != name {
+        bail!("{what} was not deleted: the answer was not its name");
+    }
+    Ok(())
+}
+
+/// Asks a question, and waits for a yes.
+///
+/// # Errors
+/// If the answer is another one.
+pub async fn agreed(question: &str) -> anyhow::Result<()> {
+    crate::format::out::note(format!("{question} [y/N]"));
+    if !matches!(answer().await?.to_lowercase().as_str(), "y" | "yes") {
+        bail!("nothing was changed: the answer was not yes");
+    }
+    Ok(())
+}
+
+async fn answer() -> anyhow::Result<String> {
+    let answer = tokio::task::spawn_blocking(|| {
+        let mut line = String::new();
+        std::io::stdin().lock().read_line(&mut line).map(|_| line)
+    });
+    Ok(answer.await.context("can't read the answer")??.trim().to_owned())
+}

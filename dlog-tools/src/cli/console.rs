@@ -1,0 +1,85 @@
+//! `dlog console`: the web console on the user's own machine. It reaches the cluster as any client
+//! does, so an admin's certificate works as a login, and no browser must know the cluster's CA.
+
+use super::signals::StopSignals;
+use super::{ClientArgs, runtime};
+use crate::format::exit::Exit;
+use crate::format::out;
+use crate::http::authenticator::{Authenticator, Identity};
+use crate::http::{self, Gateway};
+use anyhow::Context;
+use dlog_client::Token;
+use dlog_core::error::{ErrorCode, ErrorDetail, Stage};
+use dlog_protocol::token::NotAToken;
+use std::net::Ipv4Addr;
+use std::sync::Arc;
+use tokio::net::TcpListener;
+use tokio::task::JoinSet;
+use tokio_util::sync::CancellationToken;
+
+/// The most connections at once. Further ones wait.
+const CONNECTIONS_MAX: usize = 512;
+
+/// Flags of `dlog console`.
+#[derive(clap::Args, Debug)]
+pub struct ConsoleArgs {
+    /// The port on 127.0.0.1; 0 takes a free one
+    #[arg(long, default_value_t = 7400)]
+    port: u16,
+    #[command(flatten)]
+    client: ClientArgs,
+}
+
+/// Lets in whoever knows the secret with this hash.
+struct Secret([u8; 32]);
+
+impl Authenticator for Secret {
+    fn authenticate(&self, token: Option<Result<Token, NotAToken>>) -> Result<Identity, ErrorDetail> {
+        if matches!(token, Some(Ok(token)) if token.has_hash(&self.0)) {
+            return Ok(Identity::Gateway);
+        }
+        let text = "open the link that `dlog console` has printed";
+        Err(ErrorDetail::rejected(ErrorCode::Unauthenticated, Stage::Service, text))
+    }
+}
+
+/// Prints the console's link, and serves it until a signal comes.
+///
+/// # Errors
+/// If the port is taken, or the cluster doesn't answer or refuses the login.
+pub fn run(args: ConsoleArgs) -> anyhow::Result<Exit> {
+    runtime::run(async {
+        let mut signals = StopSignals::listen()?;
+        tokio::select! {
+            failed = serve(args) => failed,
+            _ = signals.stop() => Ok(Exit::Done),
+        }
+    })
+}
+
+async fn serve(args: ConsoleArgs) -> anyhow::Result<Exit> {
+    let taken = || format!("can't listen on 127.0.0.1:{}; `dlog console --port 0` takes a free port", args.port);
+    let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, args.port)).await.with_context(taken)?;
+    // Other users of this machine reach the port too, and must not get this login's rights.
+    let (address, secret) = (listener.local_addr()?, Token::draw());
+    let gateway = Arc::new(Gateway::of_client(args.client.connect().await?, address.port()).await?);
+    let authenticator: Arc<dyn Authenticator> = Arc::new(Secret(secret.hash()));
+    // A browser sends nothing that stands behind the `#`, so no log has it.
+    out::line(&format!("http://{address}/#secret={}", secret.reveal()))?;
+    out::note("Open this link. Whoever has it on this machine acts as you, until Ctrl-C ends this command.");
+    let mut connections = JoinSet::new();
+    loop {
+        if connections.len() == CONNECTIONS_MAX {
+            connections.join_next().await;
+        }
+        let (stream, _) = listener.accept().await.context("can't accept a connection")?;
+        let _ = stream.set_nodelay(true);
+        let gateway = Some(Arc::clone(&gateway));
+        connections.spawn(http::serve(
+            Arc::clone(&authenticator),
+            stream,
+            move || gateway.clone(),
+            CancellationToken::new(),
+        ));
+    }
+}

@@ -1,0 +1,73 @@
+//! Runs a verb for several names. A failure for one of them is reported, and the others are still
+//! done.
+
+use super::Output;
+use crate::format::exit::Exit;
+use crate::format::out;
+use crate::format::show::problem;
+use serde_json::Value;
+
+/// Runs a verb for each name. Ends with 3 if one outcome is unknown, else as the first that failed.
+///
+/// # Errors
+/// If nobody reads standard output any more.
+pub async fn each<'a, N>(
+    names: &'a [N],
+    mut run: impl AsyncFnMut(&'a N) -> anyhow::Result<()>,
+) -> anyhow::Result<Exit> {
+    let mut end = Exit::Done;
+    for name in names {
+        let Err(error) = run(name).await else { continue };
+        if error.chain().any(|cause| cause.is::<out::Closed>()) {
+            return Err(error);
+        }
+        let exit = problem::tell(&error);
+        if end == Exit::Done || exit == Exit::OutcomeUnknown {
+            end = exit;
+        }
+    }
+    Ok(end)
+}
+
+/// Prints what was found for `names` names: as JSON a document for one name, and a list of them for
+/// several.
+///
+/// # Errors
+/// If standard output can't be written.
+pub fn print<T>(
+    output: Output,
+    names: usize,
+    found: &[T],
+    json: impl Fn(&T) -> Value,
+    text: impl Fn(&T) -> String,
+) -> anyhow::Result<()> {
+    match found {
+        [one] if output.is_json() && names == 1 => out::json(&json(one)),
+        [] if names == 1 => Ok(()),
+        all if output.is_json() => out::json(&all.iter().map(json).collect::<Value>()),
+        all => out::print(&all.iter().map(text).collect::<Vec<_>>().join("\n")),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use dlog_core::error::{ErrorCode, ErrorDetail, Stage};
+
+    #[tokio::test]
+    async fn one_that_fails_keeps_no_other_back() {
+        let mut done = Vec::new();
+        let exit = each(&["a", "missing", "late", "b"], async |name: &&str| match *name {
+            "missing" => anyhow::bail!("not there"),
+            "late" => Err(ErrorDetail::unknown(ErrorCode::Timeout, Stage::Replication, "late").into()),
+            name => {
+                done.push(name);
+                Ok(())
+            }
+        });
+        assert_eq!(exit.await.expect("told"), Exit::OutcomeUnknown);
+        assert_eq!(done, ["a", "b"]);
+        let closed = each(&["a"], async |_| Err(out::Closed.into()));
+        assert!(closed.await.is_err());
+    }
+}

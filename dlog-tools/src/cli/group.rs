@@ -1,0 +1,128 @@
+//! `dlog group`: shows and changes consumer groups, including those of Kafka clients.
+
+mod seek;
+
+use super::args::{Confirm, ShowArgs};
+use super::each::{self, each};
+use super::{ClientArgs, Output, confirm, runtime};
+use crate::format::exit::Exit;
+use crate::format::out;
+use crate::format::show::{self, table};
+use anyhow::Context;
+use dlog_client::Client;
+use dlog_core::TopicName;
+use dlog_core::text::{self, escape};
+
+/// Verbs of `dlog group`.
+#[derive(clap::Subcommand, Debug)]
+pub enum GroupVerb {
+    /// Show all groups
+    #[command(visible_alias = "ls")]
+    List(ShowArgs),
+    /// Show the position and the lag of groups in each partition
+    Describe(DescribeArgs),
+    /// Move a group's positions; only possible while it has no members
+    Seek(seek::SeekArgs),
+    /// Delete groups and their positions; the records stay
+    #[command(visible_alias = "rm")]
+    Delete(DeleteArgs),
+}
+
+/// Flags of `dlog group describe`.
+#[derive(clap::Args, Debug)]
+pub struct DescribeArgs {
+    /// The groups' names
+    #[arg(value_name = "GROUP", required = true)]
+    groups: Vec<String>,
+    /// Also show the members and their partitions
+    #[arg(long)]
+    members: bool,
+    #[command(flatten)]
+    client: ClientArgs,
+    #[command(flatten)]
+    output: Output,
+}
+
+/// Flags of `dlog group delete`.
+#[derive(clap::Args, Debug)]
+pub struct DeleteArgs {
+    /// The groups' names
+    #[arg(value_name = "GROUP", required = true)]
+    groups: Vec<String>,
+    /// Delete only the positions in this topic; may be repeated
+    #[arg(long, value_name = "TOPIC")]
+    topic: Vec<TopicName>,
+    #[command(flatten)]
+    confirm: Confirm,
+    #[command(flatten)]
+    client: ClientArgs,
+}
+
+/// Runs the verb.
+///
+/// # Errors
+/// If the cluster can't be reached, or refuses the request.
+pub fn run(verb: GroupVerb) -> anyhow::Result<Exit> {
+    match verb {
+        GroupVerb::List(args) => runtime::run_until_interrupted(list(args)),
+        GroupVerb::Describe(args) => runtime::run_until_interrupted(describe(args)),
+        GroupVerb::Seek(args) => runtime::run_change("`dlog group describe GROUP`", seek::seek(args)),
+        GroupVerb::Delete(args) => delete(args),
+    }
+}
+
+async fn list(args: ShowArgs) -> anyhow::Result<Exit> {
+    let client = args.client.connect().await?;
+    let groups = client.admin().list_groups().await.context("can't list the groups")?;
+    if args.output.is_json() {
+        out::json(&show::group::list_json(&groups))?;
+    } else {
+        table::print(&show::group::LIST_HEADINGS, &show::group::list_rows(&groups))?;
+    }
+    Ok(Exit::Done)
+}
+
+async fn describe(args: DescribeArgs) -> anyhow::Result<Exit> {
+    let client = args.client.connect().await?;
+    let mut found = Vec::new();
+    let exit = each(&args.groups, async |group| {
+        let described = client.admin().describe_group(group).await;
+        found.push(described.with_context(|| format!("can't describe group {}", escape(group)))?);
+        Ok(())
+    });
+    let exit = exit.await?;
+    let now_ms = crate::format::units::now_ms();
+    let json = |group: &_| show::group::describe_json(group, now_ms);
+    let text = |group: &_| show::group::describe_text(group, args.members, now_ms);
+    each::print(args.output, args.groups.len(), &found, json, text)?;
+    Ok(exit)
+}
+
+fn delete(args: DeleteArgs) -> anyhow::Result<Exit> {
+    let topics: Vec<String> = args.topic.iter().map(|topic| topic.as_str().to_owned()).collect();
+    if !args.confirm.yes {
+        let named: String = topics.iter().map(|topic| text::flag("--topic", topic) + " ").collect();
+        let line = text::command("dlog group delete", &args.groups, &format!("{named}--yes"));
+        confirm::check_terminal("group delete", &line)?;
+    }
+    runtime::run_change("`dlog group list`", async {
+        let client = args.client.connect().await?;
+        each(&args.groups, async |group| delete_one(&client, group, &topics, args.confirm).await).await
+    })
+}
+
+async fn delete_one(client: &Client, group: &str, topics: &[String], confirm: Confirm) -> anyhow::Result<()> {
+    let of = if topics.is_empty() { String::new() } else { format!(" of {}", topics.join(", ")) };
+    let shown = escape(group);
+    if !confirm.yes {
+        out::note(format!("All positions{of} in group {shown} will be deleted. Type the group's name to go on:"));
+        confirm::typed(group, &format!("group {shown}")).await?;
+    }
+    let deleted = client.admin().delete_group(group, topics.to_vec()).await;
+    let positions = deleted.with_context(|| format!("can't delete group {shown}"))?;
+    out::note(match topics {
+        [] => format!("deleted group {shown} with {positions} positions"),
+        _ => format!("deleted {positions} positions{of} in group {shown}"),
+    });
+    Ok(())
+}

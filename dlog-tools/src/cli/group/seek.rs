@@ -1,0 +1,131 @@
+//! `dlog group seek`: moves the positions of a group.
+
+use crate::cli::{ClientArgs, similar};
+use crate::format::exit::Exit;
+use crate::format::records::range::From;
+use crate::format::{out, units};
+use anyhow::{Context, bail};
+use dlog_client::v1::{GroupPosition, PartitionOffsets};
+use dlog_client::{ErrorCode, OffsetsQuery, TimestampMs};
+use dlog_core::TopicName;
+use dlog_core::text::escape;
+use std::collections::BTreeMap;
+
+/// Flags of `dlog group seek`.
+#[derive(clap::Args, Debug)]
+pub struct SeekArgs {
+    /// The group; it is created if it doesn't exist
+    #[arg(value_name = "GROUP")]
+    group: String,
+    /// The topic, or one partition of it
+    #[arg(long, value_name = "TOPIC[:PARTITION]", value_parser = topic)]
+    topic: (TopicName, Option<u32>),
+    /// earliest, latest, an offset, -N (the last N of each partition), or @TIME: the first record
+    /// whose time stamp is at or after it, written as for `consume --from`
+    #[arg(long, value_name = "PLACE", value_parser = place, allow_hyphen_values = true)]
+    to: From,
+    /// Print what would change, and change nothing
+    #[arg(long)]
+    dry_run: bool,
+    #[command(flatten)]
+    client: ClientArgs,
+}
+
+fn topic(text: &str) -> Result<(TopicName, Option<u32>), String> {
+    let (name, partition) = match text.split_once(':') {
+        Some((name, partition)) => {
+            let number = partition.parse().map_err(|_| format!("{partition:?} isn't a partition number"))?;
+            (name, Some(number))
+        }
+        None => (text, None),
+    };
+    Ok((name.parse().map_err(|error| format!("{error}"))?, partition))
+}
+
+fn place(text: &str) -> Result<From, String> {
+    From::parse(text, units::now_ms())
+}
+
+/// The group's new offset in a partition, limited to the existing records.
+fn offset(to: From, marks: &PartitionOffsets) -> u64 {
+    match to {
+        From::Earliest => marks.log_start,
+        From::Latest => marks.high_watermark,
+        From::Offset(offset) => offset.clamp(marks.log_start, marks.high_watermark),
+        From::Last(_) => marks.last_records_offset.unwrap_or(marks.log_start),
+        From::At(_) => marks.at_offset.unwrap_or(marks.high_watermark),
+    }
+}
+
+/// Moves the group's positions.
+///
+/// # Errors
+/// If the group has members, the cluster can't be reached, or it refuses the request.
+pub async fn seek(args: SeekArgs) -> anyhow::Result<Exit> {
+    let (group, (topic, partition)) = (escape(&args.group), &args.topic);
+    let client = args.client.connect().await?;
+    let admin = client.admin();
+    let query = match args.to {
+        From::At(ms) => OffsetsQuery { at: Some(TimestampMs(ms)), last_records: None },
+        From::Last(count) => OffsetsQuery { at: None, last_records: Some(count) },
+        From::Earliest | From::Latest | From::Offset(_) => OffsetsQuery::default(),
+    };
+    let partitions: Vec<u32> = partition.iter().copied().collect();
+    let marks = admin.offsets(topic.as_str(), &partitions, query).await;
+    let marks = similar::explain(&admin, topic.as_str(), marks).await;
+    let marks = marks.with_context(|| format!("can't tell where topic {topic} begins and ends"))?;
+    let cannot = || format!("can't move group {group}");
+    let before = match admin.describe_group(&args.group).await {
+        Err(error) if error.code() == ErrorCode::UnknownGroup => Default::default(),
+        described => described.with_context(cannot)?,
+    };
+    if let Some(member) = before.members.first() {
+        bail!(
+            "can't move group {group}: {} at {} reads as it; stop it first",
+            escape(&member.client),
+            escape(&member.host)
+        );
+    }
+    let known = before.positions.into_iter().filter_map(|lag| lag.position).filter(|at| at.topic == topic.as_str());
+    let known: BTreeMap<u32, u64> = known.map(|at| (at.partition, at.offset)).collect();
+    let mut positions = Vec::new();
+    for marks in &marks {
+        let (partition, offset) = (marks.partition, offset(args.to, marks));
+        let was = known.get(&partition).map_or_else(|| "no position".to_owned(), u64::to_string);
+        out::line(&format!("{topic}/{partition}  {was} → {offset}"))?;
+        positions.push(GroupPosition { topic: topic.to_string(), partition, offset, metadata: String::new() });
+    }
+    if args.dry_run {
+        out::note(format!("nothing was changed; without --dry-run group {group} would move there"));
+        return Ok(Exit::Done);
+    }
+    admin.set_positions(&args.group, positions).await.with_context(cannot)?;
+    out::note(format!("moved group {group}"));
+    Ok(Exit::Done)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_topic_may_name_one_partition() {
+        let name = |name: &str| name.parse::<TopicName>().expect("valid");
+        assert_eq!(topic("a.b"), Ok((name("a.b"), None)));
+        assert_eq!(topic("a:3"), Ok((name("a"), Some(3))));
+        assert!(topic("a:").is_err() && topic("a:x").is_err() && topic(":1").is_err());
+    }
+
+    #[test]
+    fn a_group_never_goes_where_nothing_is() {
+        let marks = PartitionOffsets {
+            log_start: 5,
+            high_watermark: 9,
+            last_records_offset: Some(7),
+            ..PartitionOffsets::default()
+        };
+        let all = [From::Earliest, From::Latest, From::Offset(2), From::Offset(8), From::Offset(99), From::Last(2)];
+        assert_eq!(all.map(|to| offset(to, &marks)), [5, 9, 5, 8, 9, 7]);
+        assert_eq!(offset(From::At(1), &marks), 9, "nothing is so late yet");
+    }
+}

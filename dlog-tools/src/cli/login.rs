@@ -1,0 +1,142 @@
+//! `dlog login`, and how verbs read and write login files.
+
+use super::{ClientArgs, Output};
+use crate::format::exit::{Exit, ExitError};
+use crate::format::out;
+use anyhow::{Context, ensure};
+use dlog_client::{Login, Token};
+use dlog_protocol::tls::Chain;
+use dlog_protocol::tls::certificates::{Fields, WARN_AHEAD};
+use jiff::Timestamp;
+use serde_json::json;
+use std::path::Path;
+use std::sync::Once;
+
+/// Verbs of `dlog login`.
+#[derive(clap::Subcommand, Debug)]
+pub enum LoginVerb {
+    /// Show whose login it is; with --for, print it with its secret as another client's settings
+    Show(ShowArgs),
+}
+
+/// Flags of `dlog login show`.
+#[derive(clap::Args, Debug)]
+pub struct ShowArgs {
+    /// The kind of client
+    #[arg(long = "for", value_enum, value_name = "CLIENT")]
+    library: Option<Library>,
+    #[command(flatten)]
+    client: ClientArgs,
+    #[command(flatten)]
+    output: Output,
+}
+
+#[derive(clap::ValueEnum, Clone, Copy, Debug)]
+enum Library {
+    /// Kafka's clients and tools in Java
+    Java,
+    /// kcat, confluent-kafka, and all else that uses librdkafka
+    Librdkafka,
+    /// Any client of gRPC
+    Grpc,
+}
+
+/// Reads a login file. It warns if an admin's certificate ends soon.
+///
+/// # Errors
+/// If it is no login, or its certificate isn't valid now.
+pub fn read(path: &Path) -> anyhow::Result<Login> {
+    static WARNED: Once = Once::new();
+    let login = Login::read(path)?;
+    if let Some(chain) = chain(&login)? {
+        let (Fields { from, until, .. }, now, path) = (Fields::of(&chain)?, Timestamp::now(), path.display());
+        let renew = format!(
+            "`{}` makes a new one",
+            dlog_core::text::command("dlog cert admin DIR", &[login.user().unwrap_or("NAME")], "")
+        );
+        ensure!(
+            (from..until).contains(&now),
+            "{path} is valid from {from} to {until}, here it is {now:.0}: compare date -u; {renew}"
+        );
+        if now.duration_until(until) < WARN_AHEAD {
+            WARNED.call_once(|| out::note(format!("warning: {path} ends at {until}; {renew}")));
+        }
+    }
+    Ok(login)
+}
+
+/// The certificate of an admin's login.
+pub(super) fn chain(login: &Login) -> anyhow::Result<Option<Chain>> {
+    Ok(login.certificate().map(|pem| Chain::from_pem(pem.as_bytes())).transpose()?)
+}
+
+/// The text of a login file. `proof` has the keys for a token or a certificate. PEM stays as it is,
+/// so that OpenSSL can read the CA from this file.
+pub(super) fn text(servers: &[String], ca: &str, user: &str, proof: &[(&str, &str)]) -> String {
+    let entry = |(key, value): &(&str, &str)| match value.contains('\n') {
+        true => format!("{key} = '''\n{}\n'''\n", value.trim()),
+        false => format!("{key} = {}\n", json!(value)),
+    };
+    let entries: String = [("user", user)].iter().chain(proof).chain(&[("ca", ca)]).map(entry).collect();
+    format!("servers = {}\n{entries}", json!(servers))
+}
+
+/// Runs the verb. It asks no cluster.
+///
+/// # Errors
+/// If there is no login, or `--for` gets an admin's.
+pub fn run(LoginVerb::Show(args): LoginVerb) -> anyhow::Result<Exit> {
+    let path = args
+        .client
+        .login
+        .as_deref()
+        .ok_or_else(|| ExitError::usage("name the login with --login FILE or DLOG_LOGIN"))?;
+    let login = read(path)?;
+    let servers = args.client.server.as_deref().unwrap_or(login.servers()).join(",");
+    let settings = match args.library {
+        Some(library) => settings(library, &login, servers, &std::path::absolute(path)?)?,
+        None => {
+            let token = login.token().map(|token| ("token_id", token.id().to_owned()));
+            let certificate = chain(&login)?.map(|chain| ("fingerprint", chain.fingerprint().to_string()));
+            let known = [("user", login.user().unwrap_or_default().to_owned()), ("servers", servers)];
+            known.into_iter().chain(token).chain(certificate).collect()
+        }
+    };
+    if args.output.is_json() {
+        out::json(&serde_json::Value::from_iter(settings))?;
+    } else {
+        settings.iter().try_for_each(|(key, value)| out::raw(&format!("{key}={}\n", value.replace('\n', "\\n"))))?;
+    }
+    Ok(Exit::Done)
+}
+
+fn settings(
+    library: Library,
+    login: &Login,
+    servers: String,
+    path: &Path,
+) -> anyhow::Result<Vec<(&'static str, String)>> {
+    let (user, token) = login.user().zip(login.token().map(Token::reveal)).context(
+        "this login has no token, and other clients need one: dlog user create NAME, with --role admin if it may do everything",
+    )?;
+    let path = path.display().to_string();
+    let own = match library {
+        Library::Grpc => {
+            return Ok(vec![("targets", servers), ("ca_file", path), ("authorization", format!("Bearer {token}"))]);
+        }
+        Library::Librdkafka => {
+            [("sasl.username", user.to_owned()), ("sasl.password", token.to_owned()), ("ssl.ca.location", path)]
+        }
+        Library::Java => {
+            let module = "org.apache.kafka.common.security.plain.PlainLoginModule";
+            [
+                ("sasl.jaas.config", format!("{module} required username=\"{user}\" password=\"{token}\";")),
+                ("ssl.truststore.type", "PEM".to_owned()),
+                ("ssl.truststore.certificates", login.ca().trim().to_owned()),
+            ]
+        }
+    };
+    let shared =
+        [("bootstrap.servers", servers), ("security.protocol", "SASL_SSL".into()), ("sasl.mechanism", "PLAIN".into())];
+    Ok([shared, own].concat())
+}

@@ -1,0 +1,64 @@
+//! `dlog node`: the nodes of the cluster.
+
+mod change;
+pub mod describe;
+mod watch;
+
+use super::args::ShowArgs;
+use super::runtime;
+use crate::format::exit::Exit;
+use crate::format::{out, show};
+use anyhow::Context;
+use dlog_client::v1::NodeChange;
+
+/// Verbs of `dlog node`.
+#[derive(clap::Subcommand, Debug)]
+pub enum NodeVerb {
+    /// Show all nodes
+    #[command(visible_alias = "ls")]
+    List(ShowArgs),
+    /// Show nodes with their addresses, disks and partitions
+    Describe(describe::DescribeArgs),
+    /// Move leadership off a node, before maintenance
+    Drain(change::LongArgs),
+    /// Let a drained node lead again what it led before
+    Undrain(change::LongArgs),
+    /// Move everything off a node, then let it go
+    Decommission(change::LongArgs),
+    /// Keep a node that is being decommissioned
+    Recommission(change::ChangeArgs),
+    /// Forget a dead node for good; what it held is rebuilt on others
+    #[command(visible_alias = "rm")]
+    Remove(change::RemoveArgs),
+}
+
+/// Runs the verb.
+///
+/// # Errors
+/// The cluster's.
+pub fn run(verb: NodeVerb) -> anyhow::Result<Exit> {
+    match verb {
+        NodeVerb::List(args) => runtime::run_until_interrupted(list(args)),
+        NodeVerb::Describe(args) => runtime::run_until_interrupted(describe::describe(args)),
+        NodeVerb::Drain(args) => change(args, NodeChange::Drain),
+        NodeVerb::Undrain(args) => change(args, NodeChange::Undrain),
+        NodeVerb::Decommission(args) => change(args, NodeChange::Decommission),
+        NodeVerb::Recommission(args) => change(args.into(), NodeChange::Recommission),
+        NodeVerb::Remove(args) => change(args.long(), NodeChange::Remove),
+    }
+}
+
+fn change(args: change::LongArgs, change: NodeChange) -> anyhow::Result<Exit> {
+    runtime::run_change("`dlog node list`", change::change(args, change))
+}
+
+async fn list(args: ShowArgs) -> anyhow::Result<Exit> {
+    let client = args.client.connect().await?;
+    let nodes = client.admin().nodes().await.context("can't list the nodes")?;
+    if args.output.is_json() {
+        out::json(&show::cluster::nodes_json(&nodes))?;
+    } else {
+        out::print(&show::cluster::nodes_text(&nodes))?;
+    }
+    Ok(Exit::Done)
+}

@@ -1,0 +1,34 @@
+//! `dlog node describe`.
+
+use crate::cli::each::{self, each};
+use crate::cli::{ClientArgs, Output};
+use crate::format::exit::Exit;
+use crate::format::show::node::{Described, describe_one};
+
+/// Flags of `dlog node describe`.
+#[derive(clap::Args, Debug)]
+pub struct DescribeArgs {
+    /// The nodes
+    #[arg(value_name = "NAME", required = true)]
+    names: Vec<String>,
+    #[command(flatten)]
+    client: ClientArgs,
+    #[command(flatten)]
+    output: Output,
+}
+
+/// Describes the nodes.
+///
+/// # Errors
+/// `unknown_node`; the cluster's.
+pub async fn describe(args: DescribeArgs) -> anyhow::Result<Exit> {
+    let client = args.client.connect().await?;
+    let mut found = Vec::new();
+    let exit = each(&args.names, async |name| {
+        found.push(describe_one(&client, name).await?);
+        Ok(())
+    });
+    let exit = exit.await?;
+    each::print(args.output, args.names.len(), &found, Described::to_json, Described::text)?;
+    Ok(exit)
+}

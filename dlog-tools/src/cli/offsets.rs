@@ -1,0 +1,93 @@
+//! `dlog offsets`: where each partition of a topic begins and ends.
+
+use super::each::each;
+use super::{ClientArgs, Output, runtime, similar};
+use crate::format::exit::Exit;
+use crate::format::show::table;
+use crate::format::show::topic::offsets_json;
+use crate::format::{out, units};
+use anyhow::Context;
+use dlog_client::OffsetsQuery;
+use dlog_client::v1::PartitionOffsets;
+use dlog_core::{TimestampMs, TopicName};
+use serde_json::Value;
+
+/// Flags of `dlog offsets`.
+#[derive(clap::Args, Debug)]
+pub struct OffsetsArgs {
+    /// The topics
+    #[arg(value_name = "TOPIC", required = true)]
+    topics: Vec<TopicName>,
+    /// Also the first record whose time stamp is at or after this time: RFC 3339, a date (UTC),
+    /// milliseconds since 1970, or an age like -1h30m
+    #[arg(long, value_name = "TIME", value_parser = at, allow_hyphen_values = true)]
+    at: Option<i64>,
+    #[command(flatten)]
+    client: ClientArgs,
+    #[command(flatten)]
+    output: Output,
+}
+
+fn at(text: &str) -> Result<i64, String> {
+    units::moment_ms(text, units::now_ms())
+}
+
+/// Asks the leader of each partition.
+///
+/// # Errors
+/// The cluster's; also if one partition has no leader within the timeout.
+pub fn run(args: OffsetsArgs) -> anyhow::Result<Exit> {
+    runtime::run_until_interrupted(async move {
+        let client = args.client.connect().await?;
+        let mut found = Vec::new();
+        let exit = each(&args.topics, async |topic| {
+            let topic = topic.as_str();
+            let query = OffsetsQuery { at: args.at.map(TimestampMs), ..OffsetsQuery::default() };
+            let offsets = client.admin().offsets(topic, &[], query).await;
+            let offsets = similar::explain(&client.admin(), topic, offsets).await;
+            let offsets = offsets.with_context(|| format!("can't tell the offsets of topic {topic}"))?;
+            found.extend(offsets.into_iter().map(|offsets| (topic, offsets)));
+            Ok(())
+        });
+        let exit = exit.await?;
+        let several = args.topics.len() > 1;
+        match args.output.is_json() {
+            _ if found.is_empty() && !several => {}
+            true => out::json(
+                &found.iter().map(|(topic, offsets)| offsets_json(topic, offsets, several)).collect::<Value>(),
+            )?,
+            false => print_table(&found, several, args.at.is_some())?,
+        }
+        Ok(exit)
+    })
+}
+
+fn print_table(found: &[(&str, PartitionOffsets)], several: bool, at: bool) -> anyhow::Result<()> {
+    let shown = usize::from(!several)..if at { 5 } else { 4 };
+    let row = |(topic, o): &(&str, PartitionOffsets)| {
+        let at = o.at_offset.map_or_else(|| "-".into(), |offset| offset.to_string());
+        let row =
+            [(*topic).to_owned(), o.partition.to_string(), o.log_start.to_string(), o.high_watermark.to_string(), at];
+        row[shown.clone()].to_vec()
+    };
+    let rows: Vec<Vec<String>> = found.iter().map(row).collect();
+    table::print(&["TOPIC", "PARTITION", "LOG_START", "HIGH_WATERMARK", "AT"][shown.clone()], &rows)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use serde_json::json;
+
+    #[test]
+    fn the_keys_are_the_contract() {
+        let mut offsets = PartitionOffsets { partition: 1, log_start: 2, high_watermark: 9, ..Default::default() };
+        assert_eq!(
+            offsets_json("t", &offsets, false).to_string(),
+            "{\"partition\":1,\"log_start\":2,\"high_watermark\":9,\"at\":null}"
+        );
+        offsets.at_offset = Some(4);
+        let entry = offsets_json("t", &offsets, true);
+        assert_eq!((&entry["at"], &entry["topic"]), (&json!(4), &json!("t")));
+    }
+}

@@ -1,0 +1,368 @@
+//! `dlog produce`: one record a line, many in flight, and a report at any end.
+
+pub mod again;
+pub mod files;
+pub mod input;
+pub mod limit;
+pub mod line;
+pub mod pick;
+pub mod pipeline;
+pub mod reader;
+pub mod stamp;
+
+use super::progress::{Counted, Progress};
+use super::{ClientArgs, Output, runtime};
+use crate::format::exit::{Exit, ExitError};
+use crate::format::records::ranges::Ranges;
+use crate::format::show::problem;
+use crate::format::{out, units};
+use again::Call;
+use anyhow::Context;
+use bytes::Bytes;
+use dlog_client::{Acks, Codec, Header, ProducerOptions};
+use dlog_core::TopicName;
+use dlog_core::codec::UnknownCodec;
+use dlog_core::limits::{BATCH_BYTES_MAX, BATCH_BYTES_MIN};
+use files::{Files, Starts, is_stdin};
+use input::InputError;
+use limit::Limit;
+use line::{KeySource, LineFormat};
+use pick::Pointer;
+use pipeline::{Ended, Pipeline, Reading, Target};
+use reader::Plan;
+use stamp::{Stamp, Unit};
+use std::path::PathBuf;
+use std::time::{Duration, Instant};
+
+/// Flags of `dlog produce`.
+#[derive(clap::Args, Debug)]
+#[command(group(clap::ArgGroup::new("keys").args(["key", "key_separator", "key_json"])))]
+pub struct ProduceArgs {
+    /// The topic
+    topic: TopicName,
+    /// Where the lines are; - or nothing: standard input. Of several files the lines are numbered
+    /// through. An empty line is an empty value
+    #[arg(value_name = "FILE", default_value = "-", hide_default_value = true)]
+    files: Vec<PathBuf>,
+    /// lines: each line is a value. json: each is a whole record as `dlog consume -f json` or
+    /// `kcat -J` prints it; key, value, headers and time come back as they were
+    #[arg(long, value_enum, default_value_t, value_name = "lines|json", hide_possible_values = true)]
+    format: InputFormat,
+    /// With --format json: each record goes to the partition that it came from
+    #[arg(long, conflicts_with = "partition")]
+    keep_partitions: bool,
+    /// A carriage return at the end of a line belongs to the value
+    #[arg(long)]
+    keep_cr: bool,
+    /// Take the input as it is, also if it begins with a byte-order mark, as UTF-16 or as packed
+    /// data
+    #[arg(long)]
+    any_bytes: bool,
+    /// Send only these lines, like 1000-1999,2500 or 7- for all from line 7 on; @FILE takes them
+    /// from a file
+    #[arg(long, value_name = "LINES", value_parser = Ranges::parse)]
+    lines: Option<Ranges>,
+    /// Send everything to this partition [default: by the key; without a key any]
+    #[arg(short, long, value_name = "N")]
+    partition: Option<u32>,
+    /// Which keys meet in a partition: as Java's Kafka clients and dlog have it, or as librdkafka
+    /// has it by default
+    #[arg(long, value_enum, default_value_t, value_name = "murmur2|crc32", hide_possible_values = true)]
+    partitioner: Partitioner,
+    /// The same key for every record
+    #[arg(short, long, value_name = "KEY")]
+    key: Option<String>,
+    /// The key is the text before this (\t: a tab); a line without it is an error
+    #[arg(long, value_name = "SEP", value_parser = separator, allow_hyphen_values = true)]
+    key_separator: Option<String>,
+    /// The key is what this JSON pointer finds in the line: text, a number or a boolean; null or
+    /// nothing is no key
+    #[arg(long, value_name = "/POINTER", value_parser = Pointer::new)]
+    key_json: Option<Pointer>,
+    /// The time stamp is what this JSON pointer finds in the line: RFC 3339, or a number [default:
+    /// now]
+    #[arg(long, value_name = "/POINTER", value_parser = Pointer::new)]
+    timestamp_json: Option<Pointer>,
+    /// What numbers there count since 1970 [default: ms, and what is no time between 1990 and 2100
+    /// is an error]
+    #[arg(long, value_enum, value_name = "s|ms|us|ns", hide_possible_values = true, requires = "timestamp_json")]
+    timestamp_unit: Option<Unit>,
+    /// A header for every record; may be repeated
+    #[arg(short = 'H', long = "header", value_name = "NAME=VALUE", value_parser = header)]
+    headers: Vec<Header>,
+    /// quorum: synced on a majority. leader: synced on the leader alone, may be lost with it. all:
+    /// on every replica in sync
+    #[arg(long, value_name = "quorum|leader|all", default_value_t = Acks::Quorum)]
+    acks: Acks,
+    /// none, gzip, snappy, lz4 or zstd
+    #[arg(long, value_name = "CODEC", default_value = "none", value_parser = codec)]
+    compression: Codec,
+    /// How long a record may wait for others to share its batch; 0ms: sent at once when nothing is
+    /// in flight for the partition
+    #[arg(long, value_name = "DURATION", default_value = "0ms", value_parser = units::duration)]
+    linger: Duration,
+    /// A batch is sent when it has so many bytes
+    #[arg(long, value_name = "SIZE", default_value = "256KiB", value_parser = batch_bytes)]
+    batch_bytes: usize,
+    /// Print `partition offset line-number` as each ack arrives
+    #[arg(short, long)]
+    verbose: bool,
+    #[command(flatten)]
+    client: ClientArgs,
+    #[command(flatten)]
+    output: Output,
+}
+
+/// `--format`.
+#[derive(clap::ValueEnum, Clone, Copy, Debug, Default, PartialEq, Eq)]
+enum InputFormat {
+    /// A value a line.
+    #[default]
+    Lines,
+    /// A record a line.
+    Json,
+}
+
+/// `--partitioner`.
+#[derive(clap::ValueEnum, Clone, Copy, Debug, Default, PartialEq, Eq)]
+enum Partitioner {
+    /// The client library's.
+    #[default]
+    Murmur2,
+    /// librdkafka's.
+    Crc32,
+}
+
+fn separator(text: &str) -> Result<String, String> {
+    if text.is_empty() {
+        return Err("the separator is empty; give at least one character".into());
+    }
+    let unescape = |part: &str| part.replace(r"\t", "\t").replace(r"\n", "\n");
+    Ok(text.split(r"\\").map(unescape).collect::<Vec<_>>().join(r"\"))
+}
+
+fn header(text: &str) -> Result<Header, String> {
+    match text.split_once('=') {
+        Some((key, value)) if !key.is_empty() => {
+            Ok(Header { key: key.to_string(), value: Some(Bytes::copy_from_slice(value.as_bytes())) })
+        }
+        _ => Err(format!("{text:?} is no header: write NAME=VALUE")),
+    }
+}
+
+fn codec(name: &str) -> Result<Codec, String> {
+    name.parse().map_err(|error: UnknownCodec| error.to_string())
+}
+
+/// A size that a batch may have.
+pub(super) fn batch_bytes(text: &str) -> Result<usize, String> {
+    let bytes = usize::try_from(units::size(text)?).unwrap_or(usize::MAX);
+    if (BATCH_BYTES_MIN..=BATCH_BYTES_MAX).contains(&bytes) {
+        return Ok(bytes);
+    }
+    let [min, max] = [BATCH_BYTES_MIN, BATCH_BYTES_MAX].map(|bytes| units::show_bytes(bytes as u64));
+    Err(format!("{text} is out of range: {min} to {max} are allowed"))
+}
+
+impl ProduceArgs {
+    /// Refuses flags that contradict each other.
+    fn check(&self) -> anyhow::Result<()> {
+        let refuse = |why| Err(ExitError::usage(why));
+        if self.linger > self.client.timeout() {
+            return refuse("--linger is longer than --timeout: no record would be sent in time");
+        }
+        let has_key = self.key.is_some() || self.key_separator.is_some() || self.key_json.is_some();
+        match self.format {
+            InputFormat::Json if has_key || self.timestamp_json.is_some() => {
+                refuse("--format json takes keys and times from the records; give it without the options for them")
+            }
+            InputFormat::Lines if self.keep_partitions => {
+                refuse("--keep-partitions needs --format json: lines don't say their partition")
+            }
+            _ => Ok(()),
+        }
+    }
+
+    fn line_format(&self) -> LineFormat {
+        let fixed = self.key.as_ref().map(|key| KeySource::Fixed(Bytes::copy_from_slice(key.as_bytes())));
+        let separator = || self.key_separator.clone().map(KeySource::Separator);
+        let json = || self.key_json.clone().map(KeySource::Json);
+        LineFormat {
+            key: fixed.or_else(separator).or_else(json).unwrap_or_default(),
+            is_record: self.format == InputFormat::Json,
+            keeps_partition: self.keep_partitions,
+            stamp: self.timestamp_json.clone().map(|pointer| Stamp { pointer, unit: self.timestamp_unit }),
+            headers: self.headers.clone(),
+        }
+    }
+
+    fn options(&self) -> ProducerOptions {
+        ProducerOptions {
+            acks: self.acks,
+            codec: self.compression,
+            linger: self.linger,
+            batch_bytes: self.batch_bytes,
+            timeout: self.client.timeout(),
+            create_missing: true,
+            ..ProducerOptions::default()
+        }
+    }
+
+    fn reads_stdin(&self) -> bool {
+        self.files.iter().any(|file| is_stdin(file))
+    }
+
+    /// This call for standard input in the place of files.
+    fn piped(&self) -> String {
+        again::piped(again::typed(), &self.files)
+    }
+
+    /// The lines to send.
+    fn asked(&self) -> Ranges {
+        self.lines.clone().unwrap_or_else(|| Ranges::all_from(1))
+    }
+
+    fn plan(&self, starts: Starts) -> Plan {
+        let reading = input::Reading { any_bytes: self.any_bytes, keep_cr: self.keep_cr };
+        Plan { format: self.line_format(), reading, asked: self.asked(), files: self.files.len(), starts }
+    }
+
+    /// Names the file of the error if there are several, and the command that makes lines of one
+    /// that has none.
+    fn explain(&self, ended: &mut Ended, starts: &Starts) {
+        let Some((line, mut error)) = ended.error.take() else { return };
+        if let Some((file, line)) = starts.place(line) {
+            let path = &self.files[file];
+            if let Some(InputError::Encoded { what }) = error.downcast_ref() {
+                let (_, decode) = what.facts();
+                let decode = match is_stdin(path) {
+                    true => format!("… | {decode}"),
+                    false => format!("{decode} {}", again::shell_line(&[path.display().to_string()])),
+                };
+                error = ExitError::usage(format!(
+                    "{error}: `{decode} | {}` sends these; --any-bytes takes it as it is",
+                    self.piped()
+                ));
+            }
+            if self.files.len() > 1 {
+                error = error.context(format!("{}:{line}", path.display()));
+            }
+        }
+        ended.error = Some((line, error));
+    }
+
+    /// An end before anything was read.
+    fn nothing_sent(&self, error: Option<anyhow::Error>) -> anyhow::Result<Exit> {
+        let mut ended = Ended { interrupted: error.is_none(), ..Ended::default() };
+        ended.tally.unsent(&self.asked(), 1, None);
+        let exit = error.as_ref().map_or(Exit::Interrupted, Exit::of_error);
+        ended.error = error.map(|error| (0, error));
+        end(self, &ended, Duration::ZERO, exit)
+    }
+}
+
+/// Sends every line.
+///
+/// # Errors
+/// A command line that can't work. All other errors are printed here, with the report.
+pub fn run(args: ProduceArgs) -> anyhow::Result<Exit> {
+    args.check()?;
+    let (input, size) = match Files::open(&args.files, &args.piped()) {
+        Ok(opened) => opened,
+        Err(error) => return args.nothing_sent(Some(error)),
+    };
+    runtime::run(async move {
+        let topic = args.topic.as_str().to_string();
+        let limit = async {
+            let client = args.client.connect().await?;
+            let limit = Limit::find(&client, &topic, args.compression).await;
+            let by_crc32 = match args.partitioner {
+                Partitioner::Murmur2 => None,
+                Partitioner::Crc32 => Some(client.admin().partition_count(&topic).await?),
+            };
+            anyhow::Ok((client, limit, by_crc32))
+        };
+        let found = tokio::select! {
+            found = limit => found,
+            () = runtime::interrupted() => return args.nothing_sent(None),
+        };
+        let (client, limit, by_crc32) = match found {
+            Ok(found) => found,
+            Err(error) => return args.nothing_sent(Some(error)),
+        };
+        let producer = client.fail_stop_producer(args.options()).context("can't produce")?;
+        let to = Target { producer, topic, partition: args.partition, by_crc32, limit };
+        let (input, read) = Counted::new(input);
+        // A bar would break into what -v prints.
+        let progress = size.filter(|_| !args.verbose).map_or_else(Progress::none, Progress::new);
+        let began = Instant::now();
+        let starts = Starts::default();
+        let pipeline = Pipeline::start(to, args.plan(starts.clone()), input);
+        let mut ended = pipeline.run(args.verbose, Reading { progress, read }).await;
+        args.explain(&mut ended, &starts);
+        if ended.is_unread() {
+            return Ok(Exit::Done);
+        }
+        end(&args, &ended, began.elapsed(), ended.exit())
+    })
+}
+
+/// Prints the error, if there is one, and the report. There is always a report, so programs can
+/// rely on it.
+fn end(args: &ProduceArgs, ended: &Ended, took: Duration, mut exit: Exit) -> anyhow::Result<Exit> {
+    if let Some((_, error)) = &ended.error {
+        out::note(problem::text(error));
+    }
+    let report = ended.tally.report(took);
+    if args.output.is_json() {
+        match out::json(&report) {
+            Err(error) if !error.is::<out::Closed>() => {
+                out::note(format!("error: {error:#}; so here is what became of the records:"));
+                exit = if exit == Exit::Done { Exit::Failed } else { exit };
+            }
+            told => return told.map(|()| exit),
+        }
+    }
+    let typed = again::typed();
+    let servers = args.client.servers().join(",");
+    let call = Call {
+        topic: args.topic.as_str(),
+        // Values from the environment are there the next time, too.
+        servers: typed.iter().any(|arg| arg.contains(&servers)).then_some(servers),
+        args: typed,
+        piped: args.reads_stdin(),
+        bad_line: ended.bad_line,
+    };
+    out::note(format!("{}{}", report.text(), call.advice(&ended.tally)));
+    Ok(exit)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn every_codec_is_taken_by_its_name() {
+        for known in Codec::ALL {
+            assert_eq!(codec(known.name()), Ok(known));
+        }
+        assert!(codec("lzma").expect_err("refused").contains("use none, gzip, snappy, lz4 or zstd"));
+    }
+
+    #[test]
+    fn headers_and_sizes() {
+        assert_eq!(header("a=b=c").expect("good").value.as_deref(), Some(&b"b=c"[..]));
+        assert_eq!(header("a=").expect("good").value.as_deref(), Some(&b""[..]));
+        assert!(header("a").is_err() && header("=b").is_err());
+        assert_eq!(batch_bytes("256KiB"), Ok(256 << 10));
+        assert!(batch_bytes("1GiB").is_err() && batch_bytes("1").is_err());
+    }
+
+    #[test]
+    fn separators() {
+        assert_eq!(separator(r"\t").as_deref(), Ok("\t"));
+        assert_eq!(separator(r"::\").as_deref(), Ok(r"::\"));
+        assert_eq!(separator(r"\\t").as_deref(), Ok(r"\t"));
+        assert!(separator("").is_err());
+    }
+}

@@ -1,0 +1,378 @@
+//! Lines of a file or of standard input, in chunks: what one read gave, up to its last newline.
+//! Memory is bounded by the longest line allowed and by how many chunks the caller keeps.
+
+use crate::format::out;
+use bytes::{Bytes, BytesMut};
+use dlog_core::limits::RECORD_VALUE_BYTES_MAX;
+use std::io::{self, Read};
+
+/// Bytes asked for in one read. Large enough that a fast producer is not slowed by system calls,
+/// small enough that a few chunks in flight cost little.
+const READ_BYTES: usize = 128 << 10;
+/// Bytes of a line: what a record of its own batch may hold. Whatever the topic allows is checked
+/// when it is sent.
+pub const LINE_BYTES_MAX: usize = RECORD_VALUE_BYTES_MAX;
+
+/// Some lines in order, without their newlines.
+#[derive(Debug, PartialEq, Eq)]
+pub struct Chunk {
+    /// The number of the first line, from 1.
+    pub first_line: u64,
+    /// The lines. They share one buffer.
+    pub lines: Vec<Bytes>,
+}
+
+/// How text that people save becomes lines.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Reading {
+    /// Nothing is taken off and nothing refused: each byte but a newline belongs to a line.
+    pub any_bytes: bool,
+    /// A carriage return before a newline belongs to the line.
+    pub keep_cr: bool,
+}
+
+/// Kinds of input that aren't text with lines.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Encoded {
+    /// UTF-16, with its byte-order mark.
+    Utf16,
+    /// Gzip.
+    Gzip,
+    /// Zstandard.
+    Zstd,
+    /// Xz.
+    Xz,
+    /// Bzip2.
+    Bzip2,
+    /// An LZ4 frame.
+    Lz4,
+    /// A zip archive.
+    Zip,
+}
+
+impl Encoded {
+    /// Its name, and the command that gives the text in a file that is named behind it.
+    pub const fn facts(self) -> (&'static str, &'static str) {
+        match self {
+            Encoded::Utf16 => ("UTF-16 text", "iconv -f UTF-16 -t UTF-8"),
+            Encoded::Gzip => ("gzip data", "gzip -dc"),
+            Encoded::Zstd => ("zstd data", "zstd -dc"),
+            Encoded::Xz => ("xz data", "xz -dc"),
+            Encoded::Bzip2 => ("bzip2 data", "bzip2 -dc"),
+            Encoded::Lz4 => ("lz4 data", "lz4 -dc"),
+            Encoded::Zip => ("a zip archive", "unzip -p"),
+        }
+    }
+}
+
+/// How inputs begin that aren't just lines; none: UTF-8 with a byte-order mark, which is no data.
+const BEGINNINGS: [(&[u8], Option<Encoded>); 9] = [
+    (b"\xef\xbb\xbf", None),
+    (b"\xff\xfe", Some(Encoded::Utf16)),
+    (b"\xfe\xff", Some(Encoded::Utf16)),
+    (b"\x1f\x8b", Some(Encoded::Gzip)),
+    (b"\x28\xb5\x2f\xfd", Some(Encoded::Zstd)),
+    (b"\xfd7zXZ\0", Some(Encoded::Xz)),
+    (b"BZh91AY&SY", Some(Encoded::Bzip2)),
+    (b"\x04\x22\x4d\x18", Some(Encoded::Lz4)),
+    (b"PK\x03\x04", Some(Encoded::Zip)),
+];
+
+/// Why no further line can be had.
+#[derive(Debug, thiserror::Error)]
+pub enum InputError {
+    /// The line doesn't fit into any batch.
+    #[error(
+        "line {line} is longer than {LINE_BYTES_MAX} bytes, the most that a batch can hold; the lines before it were sent"
+    )]
+    TooLong {
+        /// Its number, from 1.
+        line: u64,
+    },
+    /// The input isn't text.
+    #[error("the input is {}, not lines of text", what.facts().0)]
+    Encoded {
+        /// The kind of its first bytes.
+        what: Encoded,
+    },
+    /// The input can't be read.
+    #[error("line {line} can't be read: {source}")]
+    Io {
+        /// The line that was being read, from 1.
+        line: u64,
+        /// The operating system's answer.
+        source: io::Error,
+    },
+}
+
+/// Cuts what a reader gives into lines. A newline ends a line, with a carriage return before it or
+/// without; neither is part of it. The last line needs none.
+///
+/// Invariant: `buffer` holds no newline before `searched`.
+pub struct Lines<R> {
+    input: R,
+    reading: Reading,
+    /// Whether the first bytes were checked.
+    begun: bool,
+    buffer: BytesMut,
+    searched: usize,
+    next_line: u64,
+    /// Nothing more can be read.
+    ended: bool,
+    /// The line `next_line` was too long and is gone: nothing more is given.
+    too_long: bool,
+    /// Newlines that went with it.
+    skipped: u64,
+}
+
+impl<R: Read> Lines<R> {
+    /// The lines of `input`, the first of which has the number `next_line`.
+    pub fn new(input: R, reading: Reading, next_line: u64) -> Lines<R> {
+        let begun = reading.any_bytes;
+        Lines {
+            input,
+            reading,
+            begun,
+            buffer: BytesMut::new(),
+            searched: 0,
+            next_line,
+            ended: false,
+            too_long: false,
+            skipped: 0,
+        }
+    }
+
+    /// The next lines, at least one; `None` at the end. Returns as soon as there is a whole line,
+    /// so that lines typed by hand are sent at once.
+    ///
+    /// # Errors
+    /// [`InputError`]; the lines before the one named were all given.
+    pub fn next_chunk(&mut self) -> Result<Option<Chunk>, InputError> {
+        while !self.begin()? {
+            self.read()?;
+        }
+        loop {
+            if !self.too_long
+                && let Some(chunk) = self.take_lines()
+            {
+                return Ok(Some(chunk));
+            }
+            if self.too_long || self.buffer.len() > LINE_BYTES_MAX {
+                return Err(InputError::TooLong { line: self.next_line });
+            }
+            if self.ended {
+                return Ok(self.take_rest());
+            }
+            self.read()?;
+        }
+    }
+
+    /// The number of the next line, or of the one that an error named.
+    pub fn next_line(&self) -> u64 {
+        self.next_line
+    }
+
+    /// The number of the last line. Reads the input to its end, keeping nothing.
+    ///
+    /// # Errors
+    /// It can't be read, or isn't text.
+    pub fn last_line(mut self) -> Result<u64, InputError> {
+        while !self.begin()? {
+            self.read()?;
+        }
+        let (mut newlines, mut open) = (self.skipped, false);
+        loop {
+            newlines += self.buffer.iter().filter(|byte| **byte == b'\n').count() as u64;
+            open = self.buffer.last().map_or(open, |last| *last != b'\n');
+            if self.ended {
+                return Ok(self.next_line - 1 + newlines + u64::from(open));
+            }
+            self.buffer.clear();
+            self.read()?;
+        }
+    }
+
+    fn read(&mut self) -> Result<(), InputError> {
+        let filled = self.buffer.len();
+        self.buffer.resize(filled + READ_BYTES, 0);
+        let result = loop {
+            match self.input.read(&mut self.buffer[filled..]) {
+                Err(error) if error.kind() == io::ErrorKind::Interrupted => {}
+                result => break result,
+            }
+        };
+        let read = *result.as_ref().unwrap_or(&0);
+        self.buffer.truncate(filled + read);
+        match result {
+            Ok(0) => self.ended = true,
+            Ok(_) => {}
+            Err(source) => return Err(InputError::Io { line: self.next_line, source }),
+        }
+        Ok(())
+    }
+
+    /// Looks at how the input begins; `false` if more of it is needed.
+    fn begin(&mut self) -> Result<bool, InputError> {
+        if self.begun {
+            return Ok(true);
+        }
+        match BEGINNINGS.into_iter().find(|(bytes, _)| self.buffer.starts_with(bytes)) {
+            Some((_, Some(what))) => return Err(InputError::Encoded { what }),
+            Some((mark, None)) => drop(self.buffer.split_to(mark.len())),
+            None if !self.ended && BEGINNINGS.iter().any(|(bytes, _)| bytes.starts_with(&self.buffer)) => {
+                return Ok(false);
+            }
+            None => {}
+        }
+        self.begun = true;
+        Ok(true)
+    }
+
+    /// All whole lines in the buffer, up to one that is too long.
+    fn take_lines(&mut self) -> Option<Chunk> {
+        let last = self.buffer[self.searched..].iter().rposition(|byte| *byte == b'\n');
+        let Some(last) = last.map(|at| self.searched + at) else {
+            self.searched = self.buffer.len();
+            return None;
+        };
+        let block = self.buffer.split_to(last + 1).freeze();
+        self.searched = 0;
+        let mut lines = Vec::with_capacity(block.len() / 64 + 1);
+        let mut start = 0;
+        for at in block.iter().enumerate().filter_map(|(at, byte)| (*byte == b'\n').then_some(at)) {
+            if at - start > LINE_BYTES_MAX {
+                self.too_long = true;
+                self.skipped = block[start..].iter().filter(|byte| **byte == b'\n').count() as u64;
+                break;
+            }
+            let cr = !self.reading.any_bytes && !self.reading.keep_cr && block[start..at].last() == Some(&b'\r');
+            lines.push(block.slice(start..at - usize::from(cr)));
+            start = at + 1;
+        }
+        let chunk = Chunk { first_line: self.next_line, lines };
+        self.next_line += chunk.lines.len() as u64;
+        (!chunk.lines.is_empty()).then_some(chunk)
+    }
+
+    fn take_rest(&mut self) -> Option<Chunk> {
+        let rest = self.buffer.split().freeze();
+        self.searched = 0;
+        if !self.reading.any_bytes && !self.reading.keep_cr && rest.trim_ascii_end().contains(&b'\r') {
+            let line = self.next_line;
+            out::note(format!("line {line} has carriage returns inside; if they end lines, use `tr '\\r' '\\n'`"));
+        }
+        let chunk = (!rest.is_empty()).then(|| Chunk { first_line: self.next_line, lines: vec![rest] });
+        self.next_line += u64::from(chunk.is_some());
+        chunk
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use proptest::prelude::*;
+
+    /// A reader that returns at most this many bytes at a time.
+    struct Drip<'a>(&'a [u8], usize);
+
+    impl Read for Drip<'_> {
+        fn read(&mut self, out: &mut [u8]) -> io::Result<usize> {
+            let n = self.0.len().min(self.1).min(out.len());
+            out[..n].copy_from_slice(&self.0[..n]);
+            self.0 = &self.0[n..];
+            Ok(n)
+        }
+    }
+
+    const AS_IT_IS: Reading = Reading { any_bytes: true, keep_cr: false };
+
+    fn all(text: &[u8], step: usize) -> Vec<Vec<u8>> {
+        all_as(text, step, AS_IT_IS)
+    }
+
+    fn all_as(text: &[u8], step: usize, reading: Reading) -> Vec<Vec<u8>> {
+        let mut lines = Lines::new(Drip(text, step), reading, 1);
+        let mut found: Vec<Vec<u8>> = Vec::new();
+        while let Some(chunk) = lines.next_chunk().expect("good input") {
+            assert_eq!(chunk.first_line, found.len() as u64 + 1);
+            assert!(!chunk.lines.is_empty());
+            found.extend(chunk.lines.iter().map(|line| line.to_vec()));
+        }
+        found
+    }
+
+    #[test]
+    fn what_a_line_is() {
+        assert!(all(b"", 9).is_empty());
+        assert_eq!(all(b"\n", 9), [b""]);
+        assert_eq!(all(b"a\r\n\nb", 9), [&b"a\r"[..], b"", b"b"]);
+        assert_eq!(all(b"a\nb\n", 1), [b"a", b"b"]);
+    }
+
+    #[test]
+    fn a_file_as_people_save_it() {
+        let text = b"\xef\xbb\xbfa\r\n\r\nb\rc\n\xef\xbb\xbf\r";
+        for step in [1, 99] {
+            let clean = all_as(text, step, Reading::default());
+            assert_eq!(clean, [&b"a"[..], b"", b"b\rc", b"\xef\xbb\xbf\r"]);
+            let kept = all_as(text, step, Reading { keep_cr: true, ..Reading::default() });
+            assert_eq!(kept[..2], [&b"a\r"[..], b"\r"]);
+            assert_eq!(all(text, step)[0], b"\xef\xbb\xbfa\r");
+            assert_eq!(all_as(b"PK", step, Reading::default()), [b"PK"], "only the beginning of a beginning");
+        }
+        for (bytes, expected) in [
+            (&b"\xff\xfe{\0"[..], Encoded::Utf16),
+            (b"\x1f\x8b\x08", Encoded::Gzip),
+            (b"\x28\xb5\x2f\xfd", Encoded::Zstd),
+            (b"\xfd7zXZ\0", Encoded::Xz),
+            (b"BZh91AY&SY", Encoded::Bzip2),
+            (b"\x04\x22\x4d\x18", Encoded::Lz4),
+            (b"PK\x03\x04", Encoded::Zip),
+        ] {
+            let error = Lines::new(Drip(bytes, 1), Reading::default(), 1).next_chunk().expect_err("no text");
+            assert!(matches!(error, InputError::Encoded { what } if what == expected), "{error}");
+            assert_eq!(all(bytes, 1).len(), 1);
+        }
+    }
+
+    #[test]
+    fn a_line_too_long_is_named_after_those_before_it() {
+        for end in ["", "\nlast\n"] {
+            let mut text = b"one\ntwo\n".to_vec();
+            text.resize(text.len() + LINE_BYTES_MAX + 1, b'x');
+            text.extend_from_slice(end.as_bytes());
+            let mut lines = Lines::new(&text[..], AS_IT_IS, 1);
+            let mut before = 0;
+            let error = loop {
+                match lines.next_chunk() {
+                    Ok(Some(chunk)) => before += chunk.lines.len(),
+                    Ok(None) => unreachable!("the input has a bad line"),
+                    Err(error) => break error,
+                }
+            };
+            assert_eq!(before, 2);
+            assert!(matches!(error, InputError::TooLong { line: 3 }), "{error}");
+            assert_eq!(lines.last_line().expect("memory"), if end.is_empty() { 3 } else { 4 });
+        }
+        let mut longest = vec![b'x'; LINE_BYTES_MAX];
+        longest.push(b'\n');
+        assert_eq!(all(&longest, 1 << 20)[0].len(), LINE_BYTES_MAX);
+    }
+
+    proptest! {
+        #[test]
+        fn lines_do_not_depend_on_reads(text in "[ab\r\n]{0,60}", step in 1usize..20, given in 0..9) {
+            let mut expected: Vec<&str> = text.split('\n').collect();
+            if expected.last() == Some(&"") {
+                expected.pop();
+            }
+            let found = all(text.as_bytes(), step);
+            let mut lines = Lines::new(Drip(text.as_bytes(), step), AS_IT_IS, 1);
+            for _ in 0..given {
+                lines.next_chunk().expect("good input");
+            }
+            prop_assert_eq!(lines.last_line().expect("memory"), expected.len() as u64);
+            prop_assert_eq!(found, expected.iter().map(|line| line.as_bytes().to_vec()).collect::<Vec<_>>());
+        }
+    }
+}

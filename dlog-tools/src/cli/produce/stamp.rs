@@ -1,0 +1,141 @@
+//! A record's time as a line of JSON says it: RFC 3339, or a number in some unit since 1970.
+
+use super::pick::{Pointer, unquote};
+use crate::format::units;
+use jiff::Timestamp;
+
+/// 1990 and 2100 in seconds. A number between them counts as a time even without a unit.
+const PLAUSIBLE: std::ops::Range<f64> = 631_152_000.0..4_102_444_800.0;
+
+/// What a number counts.
+#[derive(clap::ValueEnum, Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Unit {
+    /// Seconds.
+    S,
+    /// Milliseconds.
+    Ms,
+    /// Microseconds.
+    Us,
+    /// Nanoseconds.
+    Ns,
+}
+
+impl Unit {
+    /// The name in `--timestamp-unit`, in words, and how many are a second.
+    const fn facts(self) -> (&'static str, &'static str, i64) {
+        match self {
+            Unit::S => ("s", "seconds", 1),
+            Unit::Ms => ("ms", "milliseconds", 1_000),
+            Unit::Us => ("us", "microseconds", 1_000_000),
+            Unit::Ns => ("ns", "nanoseconds", 1_000_000_000),
+        }
+    }
+
+    fn ms(self, number: &str) -> Option<i64> {
+        let (_, _, a_second) = self.facts();
+        match number.parse::<i64>() {
+            Ok(whole) => i64::try_from(i128::from(whole) * 1000 / i128::from(a_second)).ok(),
+            Err(_) => {
+                // Exact to the millisecond for some hundred thousand years.
+                let ms = number.parse::<f64>().ok()? * 1000.0 / a_second as f64;
+                (ms.abs() < 9e15).then(|| (ms + 1e-3).floor() as i64)
+            }
+        }
+        .filter(|ms| *ms >= 0)
+    }
+}
+
+/// Where the time stands in a line.
+#[derive(Clone, Debug)]
+pub struct Stamp {
+    /// The place.
+    pub pointer: Pointer,
+    /// The unit of numbers; none: milliseconds, and only what is plausible.
+    pub unit: Option<Unit>,
+}
+
+impl Stamp {
+    /// Milliseconds since the epoch, of the JSON that was found there.
+    ///
+    /// # Errors
+    /// What is wrong with it.
+    pub fn ms(&self, found: Option<&str>) -> Result<i64, String> {
+        let pointer = &self.pointer;
+        let json = found.ok_or_else(|| format!("{pointer} is absent; each line needs a time there"))?;
+        match json.as_bytes()[0] {
+            b'"' => {
+                let text = unquote(json)?;
+                if text.parse::<f64>().is_ok() {
+                    return self.number(&text);
+                }
+                units::timestamp_ms(&text).map_err(|error| format!("{pointer}: {error}"))
+            }
+            b'-' | b'0'..=b'9' => self.number(json),
+            _ => Err(format!("{pointer} is {json}; a time is RFC 3339 text or a number since 1970")),
+        }
+    }
+
+    fn number(&self, number: &str) -> Result<i64, String> {
+        let pointer = &self.pointer;
+        let bad = || format!("{pointer} is {number}, which is no time since 1970");
+        if let Some(unit) = self.unit {
+            return unit.ms(number).ok_or_else(bad);
+        }
+        let value: f64 = number.parse().map_err(|_| bad())?;
+        let plausible = |unit: &Unit| PLAUSIBLE.contains(&(value / unit.facts().2 as f64));
+        let looks_like = [Unit::Ms, Unit::S, Unit::Us, Unit::Ns].into_iter().find(plausible);
+        let not_ms = format!("{pointer} is {number}, which is no time in milliseconds between 1990 and 2100");
+        match looks_like {
+            Some(Unit::Ms) => Unit::Ms.ms(number).ok_or_else(bad),
+            Some(unit) => {
+                let (name, words, _) = unit.facts();
+                let time = unit.ms(number).and_then(|ms| Timestamp::from_millisecond(ms).ok()).ok_or_else(bad)?;
+                Err(format!("{not_ms}; it looks like {words} ({time}): say so with --timestamp-unit {name}"))
+            }
+            None => Err(format!("{not_ms}; if that is right, --timestamp-unit says what it counts")),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn ms(unit: Option<Unit>, json: &str) -> Result<i64, String> {
+        let stamp = Stamp { pointer: Pointer::new("/t").expect("a pointer"), unit };
+        stamp.ms(Some(json))
+    }
+
+    #[test]
+    fn a_number_without_a_unit_is_a_plausible_time_in_milliseconds() {
+        assert_eq!(ms(None, "1709618828123"), Ok(1_709_618_828_123));
+        assert_eq!(ms(None, r#""1709618828123""#), Ok(1_709_618_828_123));
+        for (number, words, flag) in [
+            ("1709618828", "looks like seconds (2024-03-05T06:07:08Z)", "--timestamp-unit s"),
+            ("1709618828.5", "looks like seconds", "--timestamp-unit s"),
+            ("1709618828123456", "microseconds", "--timestamp-unit us"),
+            ("1709618828123456789", "nanoseconds", "--timestamp-unit ns"),
+            ("77", "no time in milliseconds between 1990 and 2100", "--timestamp-unit"),
+        ] {
+            let error = ms(None, number).expect_err(number);
+            assert!(error.contains(words) && error.contains(flag) && error.contains(number), "{error}");
+        }
+    }
+
+    #[test]
+    fn a_number_with_its_unit() {
+        for (unit, number, expected) in [
+            (Unit::S, "1709618828", 1_709_618_828_000),
+            (Unit::S, "1709618828.123", 1_709_618_828_123),
+            (Unit::Ms, "77", 77),
+            (Unit::Us, "1709618828123456", 1_709_618_828_123),
+            (Unit::Ns, "1709618828123456789", 1_709_618_828_123),
+        ] {
+            assert_eq!(ms(Some(unit), number), Ok(expected), "{number}");
+        }
+        for bad in ["-1", "9e99", "9223372036854775807", "null", "true", r#""noon""#] {
+            assert!(ms(Some(Unit::S), bad).is_err(), "{bad}");
+        }
+        assert_eq!(ms(Some(Unit::S), r#""1970-01-01T00:00:01Z""#), Ok(1000), "text has no unit");
+    }
+}

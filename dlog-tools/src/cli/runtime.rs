@@ -1,0 +1,107 @@
+//! The runtime that a client verb runs on.
+
+use crate::format::exit::Exit;
+use crate::format::out;
+use crate::format::show::log::EscapedFields;
+use anyhow::Context;
+use std::future::Future;
+use std::hash::{BuildHasher, RandomState};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+
+/// Runs a verb that handles Ctrl-C itself. Its traces are shown only if `RUST_LOG` asks for them.
+///
+/// # Errors
+/// The verb's.
+pub fn run(verb: impl Future<Output = anyhow::Result<Exit>>) -> anyhow::Result<Exit> {
+    init_tracing("off");
+    let runtime =
+        tokio::runtime::Builder::new_multi_thread().enable_all().build().context("can't start the runtime")?;
+    let result = runtime.block_on(verb);
+    // A thread that waits for input must not keep the process.
+    runtime.shutdown_background();
+    result
+}
+
+/// Runs a verb that Ctrl-C just ends.
+///
+/// # Errors
+/// The verb's.
+pub fn run_until_interrupted(verb: impl Future<Output = anyhow::Result<Exit>>) -> anyhow::Result<Exit> {
+    run(async {
+        tokio::select! {
+            result = verb => result,
+            () = interrupted() => Ok(Exit::Interrupted),
+        }
+    })
+}
+
+/// Does what [`run_until_interrupted`] does, for a verb that changes something. At Ctrl-C it says
+/// that the outcome is unknown, and which command shows it.
+///
+/// # Errors
+/// The verb's.
+pub fn run_change(look: &str, verb: impl Future<Output = anyhow::Result<Exit>>) -> anyhow::Result<Exit> {
+    run(async {
+        tokio::select! {
+            result = verb => result,
+            () = interrupted() => {
+                out::note(format!("interrupted; the change may have been made all the same: {look} tells"));
+                Ok(Exit::Interrupted)
+            }
+        }
+    })
+}
+
+/// Runs a verb that asks no cluster. At Ctrl-C it sets `stop`. If the verb `tidies`, it checks
+/// `stop`, and this waits until it has tidied up. Any other verb is abandoned.
+///
+/// # Errors
+/// The verb's.
+pub fn run_here(
+    tidies: bool,
+    verb: impl FnOnce(&AtomicBool) -> anyhow::Result<Exit> + Send + 'static,
+) -> anyhow::Result<Exit> {
+    run(async move {
+        let stop = Arc::new(AtomicBool::new(false));
+        let seen = Arc::clone(&stop);
+        let mut work = tokio::task::spawn_blocking(move || verb(&seen));
+        tokio::select! {
+            done = &mut work => done.context("the work was cut short")?,
+            () = interrupted() => {
+                stop.store(true, Ordering::Relaxed);
+                if tidies {
+                    work.await.context("the work was cut short")??;
+                }
+                Ok(Exit::Interrupted)
+            }
+        }
+    })
+}
+
+/// Returns at Ctrl-C, from any thread; never if the signal can't be had.
+pub async fn interrupted() {
+    if tokio::signal::ctrl_c().await.is_err() {
+        std::future::pending::<()>().await;
+    }
+}
+
+/// Traces go to standard error; `RUST_LOG` chooses what.
+pub fn init_tracing(default: &str) {
+    use std::io::IsTerminal;
+    use tracing_subscriber::EnvFilter;
+    let wanted = std::env::var("RUST_LOG").ok().filter(|filter| !filter.is_empty());
+    let filter = wanted.and_then(|filter| EnvFilter::try_new(filter).ok()).unwrap_or_else(|| EnvFilter::new(default));
+    let colour = std::io::stderr().is_terminal() && std::env::var_os("NO_COLOR").is_none_or(|set| set.is_empty());
+    let lines = tracing_subscriber::fmt().with_env_filter(filter).with_writer(std::io::stderr).with_ansi(colour);
+    // If standard error is closed (a closed terminal, `2>&1 | head`), log lines are lost. Reporting
+    // that there would panic. The call fails if another cluster in this process has set the
+    // subscriber already.
+    let _ = lines.fmt_fields(EscapedFields).log_internal_errors(false).try_init();
+}
+
+/// A generator with a seed that no other process and no other call gets.
+pub fn random() -> fastrand::Rng {
+    // The standard library seeds its hashers from the operating system's generator.
+    fastrand::Rng::with_seed(RandomState::new().hash_one(()))
+}

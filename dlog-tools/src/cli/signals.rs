@@ -1,0 +1,92 @@
+//! [`StopSignals`]: the signals that end `dlog serve` and `dlog dev`, and those that don't.
+//!
+//! - SIGTERM and Ctrl-C stop in order; a second Ctrl-C ends at once.
+//! - SIGHUP means that the terminal is gone. A node that was started from one stops in order, as at
+//!   SIGTERM. A node without a terminal goes on (a program that rotates logs may send the signal),
+//!   and so does one that was started with `nohup`.
+//! - SIGUSR1 and SIGUSR2 change nothing: other servers open their logs again, and there is none
+//!   here.
+
+use crate::format::exit::Exit;
+use crate::format::out;
+use anyhow::Context;
+use std::fs::File;
+use std::future::Future;
+use std::io::IsTerminal;
+use tokio::signal::unix::{Signal, SignalKind, signal};
+
+/// Signals that were listened to since it was made.
+pub struct StopSignals {
+    terminate: Signal,
+    interrupt: Signal,
+    /// `None`: it ends nothing.
+    hangup: Option<Signal>,
+}
+
+impl StopSignals {
+    /// Listens from now on, whatever the signals did before.
+    ///
+    /// # Errors
+    /// The system's.
+    pub fn listen() -> anyhow::Result<StopSignals> {
+        // Once a signal has a listener, it never ends the process by itself again.
+        let listen = |kind: SignalKind| signal(kind).with_context(|| format!("can't listen for signal {kind:?}"));
+        for changes_nothing in [SignalKind::user_defined1(), SignalKind::user_defined2()] {
+            drop(listen(changes_nothing)?);
+        }
+        let hangup = match ignores_hangup() {
+            true => None,
+            false => Some(listen(SignalKind::hangup())?).filter(|_| has_terminal()),
+        };
+        Ok(StopSignals {
+            terminate: listen(SignalKind::terminate())?,
+            interrupt: listen(SignalKind::interrupt())?,
+            hangup,
+        })
+    }
+
+    /// Waits for a signal that asks to stop: [`Exit::Interrupted`] for Ctrl-C, else [`Exit::Done`].
+    pub async fn stop(&mut self) -> Exit {
+        let hung_up = async {
+            match &mut self.hangup {
+                Some(hangup) => hangup.recv().await,
+                None => std::future::pending().await,
+            }
+        };
+        tokio::select! {
+            _ = self.terminate.recv() => Exit::Done,
+            _ = hung_up => Exit::Done,
+            _ = self.interrupt.recv() => Exit::Interrupted,
+        }
+    }
+
+    /// Finishes a stop in order, unless Ctrl-C says that it takes too long.
+    ///
+    /// # Errors
+    /// Those of `stopping`.
+    pub async fn finish(mut self, stopping: impl Future<Output = anyhow::Result<()>>) -> anyhow::Result<Exit> {
+        tokio::select! {
+            stopped = stopping => stopped.map(|()| Exit::Done),
+            _ = self.interrupt.recv() => {
+                out::note("ended before it had stopped in order; what is acked is safe");
+                Ok(Exit::Interrupted)
+            }
+        }
+    }
+}
+
+/// Whether the end of a terminal means this process: it reads or writes one, or was started from
+/// one.
+fn has_terminal() -> bool {
+    let uses_one = std::io::stdin().is_terminal() || std::io::stdout().is_terminal() || std::io::stderr().is_terminal();
+    uses_one || File::open("/dev/tty").is_ok()
+}
+
+/// Whether the process was started with SIGHUP ignored, as by `nohup`. This must be asked before
+/// anything listens to the signal.
+fn ignores_hangup() -> bool {
+    let status = std::fs::read_to_string("/proc/self/status").unwrap_or_default();
+    let ignored = status.lines().find_map(|line| line.strip_prefix("SigIgn:"));
+    // One bit for each signal; SIGHUP is the first.
+    ignored.and_then(|set| u64::from_str_radix(set.trim(), 16).ok()).is_some_and(|set| set & 1 == 1)
+}

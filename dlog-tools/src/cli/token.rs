@@ -1,0 +1,163 @@
+//! `dlog token`: the logins of users.
+
+use super::access::{self, ChangeArgs, LOOK, cell};
+use super::args::ShowArgs;
+use super::new_file::NewFile;
+use super::{login, runtime};
+use crate::format::exit::Exit;
+use crate::format::show::table;
+use crate::format::{out, units};
+use anyhow::{Context, ensure};
+use dlog_client::Token;
+use dlog_client::v1::{ChangeAccessRequest, NewToken, TokenDescription, TokenRevocation};
+use dlog_core::text::quote;
+use serde_json::{Value, json};
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+/// Verbs of `dlog token`.
+#[derive(clap::Subcommand, Debug)]
+pub enum TokenVerb {
+    /// Make another login for a user
+    Create(CreateArgs),
+    /// Show the tokens, and when and from where each was last used
+    #[command(visible_alias = "ls")]
+    List(ListArgs),
+    /// End tokens and their streams on every node; ends with 3 if a node doesn't confirm
+    Revoke(RevokeArgs),
+}
+
+/// Flags of `dlog token create`.
+#[derive(clap::Args, Debug)]
+pub struct CreateArgs {
+    /// The user
+    pub(super) user: String,
+    /// End the token after this time, such as 90d [default: never]
+    #[arg(long, value_name = "DURATION", value_parser = units::duration)]
+    expires: Option<Duration>,
+    /// What the token is for, as `dlog token list` will show it
+    #[arg(long, value_name = "TEXT")]
+    note: Option<String>,
+    /// Where to write the login; - is standard output [default: USER.login, or USER-ID.login if
+    /// that exists]
+    #[arg(long, value_name = "FILE|-")]
+    save: Option<PathBuf>,
+    #[command(flatten)]
+    change: ChangeArgs,
+}
+
+/// Flags of `dlog token list`.
+#[derive(clap::Args, Debug)]
+pub struct ListArgs {
+    /// Only this user's
+    user: Option<String>,
+    #[command(flatten)]
+    show: ShowArgs,
+}
+
+/// Flags of `dlog token revoke`.
+#[derive(clap::Args, Debug)]
+pub struct RevokeArgs {
+    /// The tokens' ids, as `dlog token list` shows them
+    #[arg(value_name = "ID", required = true)]
+    ids: Vec<String>,
+    /// Let them work for this long, such as 24h, while programs get their new logins
+    #[arg(long, value_name = "DURATION", value_parser = units::duration)]
+    after: Option<Duration>,
+    #[command(flatten)]
+    change: ChangeArgs,
+}
+
+/// Runs the verb.
+///
+/// # Errors
+/// The cluster's, and a login that can't be written.
+pub fn run(verb: TokenVerb) -> anyhow::Result<Exit> {
+    match verb {
+        TokenVerb::Create(args) => runtime::run_change(LOOK, create(&args, ChangeAccessRequest::default())),
+        TokenVerb::List(args) => runtime::run_until_interrupted(list(args)),
+        TokenVerb::Revoke(args) => {
+            // Of a whole token that was pasted, only the id is sent.
+            let id = |text: &str| text.trim_start_matches("dlog_").split('_').next().unwrap_or_default().to_owned();
+            let after_ms = args.after.map_or(0, millis);
+            let revoke_tokens = args.ids.iter().map(|text| TokenRevocation { id: id(text), after_ms }).collect();
+            runtime::run_change(LOOK, args.change.apply(ChangeAccessRequest { revoke_tokens, ..Default::default() }))
+        }
+    }
+}
+
+fn millis(duration: Duration) -> u64 {
+    u64::try_from(duration.as_millis()).unwrap_or(u64::MAX)
+}
+
+/// Adds a new token to a change, makes the change, and saves the login.
+pub(super) async fn create(args: &CreateArgs, mut change: ChangeAccessRequest) -> anyhow::Result<Exit> {
+    let (user, token, client) = (&args.user, Token::draw(), &args.change.client);
+    let own = client
+        .login()?
+        .context("only admins make logins: use --login with an admin's login, as `dlog cert new` writes it")?;
+    change.create_tokens.push(NewToken {
+        id: token.id().to_owned(),
+        user: user.clone(),
+        hash: token.hash().to_vec().into(),
+        life_ms: args.expires.map(millis),
+        note: args.note.clone().unwrap_or_default(),
+    });
+    let servers =
+        if client.server.is_some() || own.servers().is_empty() { client.servers() } else { own.servers().to_vec() };
+    let text = login::text(&servers, own.ca(), user, &[("token", token.reveal())]);
+    let usual = Some(PathBuf::from(format!("{user}.login"))).filter(|path| !path.exists());
+    let path = args.save.clone().or(usual).unwrap_or_else(|| format!("{user}-{}.login", token.id()).into());
+    ensure!(!path.exists(), "{} exists, and may be the only copy of a login: name another file", path.display());
+    // The file comes first, so that the cluster never has a token that nobody got.
+    let file = (path != Path::new("-")).then(|| NewFile::write(&path, &text, true)).transpose()?;
+    let applied = args.change.apply(change).await;
+    let may_exist = applied.as_ref().err().is_none_or(|error| Exit::of_error(error) == Exit::OutcomeUnknown);
+    match file {
+        _ if args.change.dry_run || !may_exist => {}
+        None => out::raw(&text)?,
+        Some(file) => {
+            file.keep()?;
+            let path = path.to_string_lossy();
+            out::note(format!("wrote {path}; a program needs nothing else: DLOG_LOGIN={}", quote(&path)));
+        }
+    }
+    applied
+}
+
+async fn list(args: ListArgs) -> anyhow::Result<Exit> {
+    let mut all = access::describe(&args.show.client).await?;
+    if let Some(user) = &args.user {
+        super::user::check_known(&all, user)?;
+        all.tokens.retain(|token| token.user == *user);
+    }
+    all.tokens.sort_by(|a, b| (&a.user, a.made_ms).cmp(&(&b.user, b.made_ms)));
+    if args.show.output.is_json() {
+        out::json(&json!({"tokens": Value::from_iter(all.tokens.iter().map(token_json))}))?;
+    } else {
+        out::print(&tokens_text(&all.tokens))?;
+    }
+    Ok(Exit::Done)
+}
+
+pub(super) fn token_json(token: &TokenDescription) -> Value {
+    let (last_used, address) = token.last_use.as_ref().map(|used| (used.at_ms, &used.address)).unzip();
+    json!({
+        "id": token.id, "user": token.user, "made": token.made_ms, "expires": token.expires_ms, "note": token.note,
+        "last_used": last_used, "last_address": address,
+    })
+}
+
+pub(super) fn tokens_text<'a>(tokens: impl IntoIterator<Item = &'a TokenDescription>) -> String {
+    let row = |token: &TokenDescription| {
+        let used =
+            token.last_use.as_ref().map(|used| format!("{} from {}", units::show_time(used.at_ms), used.address));
+        let (made, expires) =
+            (units::show_time(token.made_ms), token.expires_ms.map_or("never".to_owned(), units::show_time));
+        vec![token.id.clone(), token.user.clone(), made, expires, cell(&used.unwrap_or_default()), token.note.clone()]
+    };
+    table::render(
+        &["ID", "USER", "MADE", "EXPIRES", "LAST LOGIN", "NOTE"],
+        &Vec::from_iter(tokens.into_iter().map(row)),
+    )
+}

@@ -1,0 +1,243 @@
+//! `dlog topic`: creates, shows, alters and deletes topics.
+
+mod alter;
+mod trim;
+
+use super::args::{Confirm, ShowArgs};
+use super::each::{self, each};
+use super::{ClientArgs, Output, confirm, runtime, similar};
+use crate::format::exit::{Exit, ExitError};
+use crate::format::show::{self, table};
+use crate::format::{out, units};
+use anyhow::Context;
+use dlog_client::{Client, NewTopic};
+use dlog_core::TopicName;
+use dlog_core::limits::{PARTITIONS_PER_TOPIC_MAX, REPLICAS_PER_PARTITION_MAX};
+use std::collections::BTreeMap;
+
+/// Verbs of `dlog topic`.
+#[derive(clap::Subcommand, Debug)]
+pub enum TopicVerb {
+    /// Create topics
+    Create(CreateArgs),
+    /// Show all topics
+    #[command(visible_alias = "ls")]
+    List(ShowArgs),
+    /// Show topics with their settings and partitions
+    Describe(DescribeArgs),
+    /// Change settings of topics, or give them more partitions
+    Alter(alter::AlterArgs),
+    /// Delete the oldest records of a topic for good
+    Trim(trim::TrimArgs),
+    /// Delete topics and all their records for good
+    #[command(visible_alias = "rm")]
+    Delete(DeleteArgs),
+}
+
+/// Flags of `dlog topic create`.
+#[derive(clap::Args, Debug)]
+pub struct CreateArgs {
+    /// The topics' names, each of 1 to 249 characters of A-Z a-z 0-9 . _ -
+    #[arg(value_name = "NAME", required = true)]
+    names: Vec<TopicName>,
+    /// How many partitions
+    #[arg(long, value_name = "N", default_value_t = 1)]
+    #[arg(value_parser = clap::value_parser!(u32).range(1..=i64::from(PARTITIONS_PER_TOPIC_MAX)))]
+    partitions: u32,
+    /// How many replicas of each partition [default: 3, or as many as there are nodes]
+    #[arg(long, value_name = "N")]
+    #[arg(value_parser = clap::value_parser!(u32).range(1..=i64::from(REPLICAS_PER_PARTITION_MAX)))]
+    replicas: Option<u32>,
+    /// A setting, may be repeated: retention.bytes, retention.ms (counted from when a record came),
+    /// segment.bytes, max.batch.bytes, timestamp.type, cleanup.policy, delete.retention.ms or
+    /// min.compaction.lag.ms
+    #[arg(long, value_name = "KEY=VALUE", value_parser = setting)]
+    config: Vec<(String, String)>,
+    /// If the topic exists, don't change it and report success
+    #[arg(long)]
+    if_not_exists: bool,
+    /// Show where the replicas would be, and change nothing
+    #[arg(long)]
+    dry_run: bool,
+    #[command(flatten)]
+    client: ClientArgs,
+}
+
+/// Flags of `dlog topic describe`.
+#[derive(clap::Args, Debug)]
+pub struct DescribeArgs {
+    /// The topics' names
+    #[arg(value_name = "NAME", required = true)]
+    names: Vec<TopicName>,
+    #[command(flatten)]
+    client: ClientArgs,
+    #[command(flatten)]
+    output: Output,
+}
+
+/// Flags of `dlog topic delete`.
+#[derive(clap::Args, Debug)]
+pub struct DeleteArgs {
+    /// The topics' names
+    #[arg(value_name = "NAME", required = true)]
+    names: Vec<TopicName>,
+    #[command(flatten)]
+    confirm: Confirm,
+    /// Show what would be deleted, and change nothing
+    #[arg(long)]
+    dry_run: bool,
+    #[command(flatten)]
+    client: ClientArgs,
+}
+
+/// Runs the verb.
+///
+/// # Errors
+/// If the cluster can't be reached, or refuses the request.
+pub fn run(verb: TopicVerb) -> anyhow::Result<Exit> {
+    match verb {
+        TopicVerb::Create(args) => runtime::run_change("`dlog topic list`", create(args)),
+        TopicVerb::List(args) => runtime::run_until_interrupted(list(args)),
+        TopicVerb::Describe(args) => runtime::run_until_interrupted(describe(args)),
+        TopicVerb::Alter(args) => runtime::run_change("`dlog topic describe NAME`", alter::alter(args)),
+        TopicVerb::Trim(args) => trim::trim(args),
+        TopicVerb::Delete(args) => delete(args),
+    }
+}
+
+fn setting(text: &str) -> Result<(String, String), String> {
+    match text.split_once('=') {
+        Some((key, value)) if !key.is_empty() => Ok((key.to_string(), value.to_string())),
+        _ => Err(format!("{text:?} is no setting: write KEY=VALUE, like retention.ms=7d")),
+    }
+}
+
+/// The settings of a request, by name.
+fn settings(pairs: &[(String, String)]) -> anyhow::Result<BTreeMap<String, String>> {
+    let mut config = BTreeMap::new();
+    for (key, value) in pairs {
+        if config.insert(key.clone(), units::setting(key, value)).is_some() {
+            return Err(ExitError::usage(format!("--config {key} is given twice")));
+        }
+    }
+    Ok(config)
+}
+
+async fn create(args: CreateArgs) -> anyhow::Result<Exit> {
+    let config = settings(&args.config)?;
+    let client = args.client.connect().await?;
+    each(&args.names, async |name| {
+        let topic = NewTopic {
+            name: name.as_str().to_owned(),
+            partitions: args.partitions,
+            replicas: args.replicas.unwrap_or(0),
+            config: config.clone(),
+            if_not_exists: args.if_not_exists,
+            dry_run: args.dry_run,
+        };
+        create_one(&client, topic).await
+    })
+    .await
+}
+
+async fn create_one(client: &Client, topic: NewTopic) -> anyhow::Result<()> {
+    let (name, dry_run) = (topic.name.clone(), topic.dry_run);
+    let answer = client.admin().create_topic(topic).await.with_context(|| format!("can't create topic {name}"))?;
+    if dry_run {
+        out::print(&show::topic::placement_text(&answer.placements))?;
+        out::note(format!("nothing was changed; without --dry-run topic {name} would be created like this"));
+        return Ok(());
+    }
+    let replicas = answer.placements.first().map_or(0, |placement| placement.nodes.len());
+    out::note(match answer.created {
+        true => format!(
+            "created topic {name} (id {}), {} partitions, {replicas} replicas",
+            answer.topic_id,
+            answer.placements.len()
+        ),
+        false => format!("topic {name} exists (id {}); it was left as it is", answer.topic_id),
+    });
+    Ok(())
+}
+
+async fn list(args: ShowArgs) -> anyhow::Result<Exit> {
+    let client = args.client.connect().await?;
+    let topics = client.admin().list_topics().await.context("can't list the topics")?;
+    if args.output.is_json() {
+        out::json(&show::topic::list_json(&topics))?;
+    } else {
+        table::print(&show::topic::LIST_HEADINGS, &show::topic::list_rows(&topics))?;
+    }
+    Ok(Exit::Done)
+}
+
+async fn describe(args: DescribeArgs) -> anyhow::Result<Exit> {
+    let client = args.client.connect().await?;
+    let mut found = Vec::new();
+    let exit = each(&args.names, async |name| {
+        let name = name.as_str();
+        let topic = client.admin().describe_topic(name).await;
+        let topic = similar::explain(&client.admin(), name, topic).await;
+        found.push(topic.with_context(|| format!("can't describe topic {name}"))?);
+        Ok(())
+    });
+    let exit = exit.await?;
+    each::print(args.output, args.names.len(), &found, show::topic::describe_json, show::topic::describe_text)?;
+    Ok(exit)
+}
+
+fn delete(args: DeleteArgs) -> anyhow::Result<Exit> {
+    if args.confirm.yes || args.dry_run {
+        return runtime::run_change("`dlog topic list`", async {
+            let client = args.client.connect().await?;
+            each(&args.names, async |name| delete_now(&client, name.as_str(), args.dry_run).await).await
+        });
+    }
+    let names: Vec<&str> = args.names.iter().map(TopicName::as_str).collect();
+    confirm::check_terminal("topic delete", &dlog_core::text::command("dlog topic delete", &names, "--yes"))?;
+    runtime::run_until_interrupted(async {
+        let client = args.client.connect().await?;
+        each(&args.names, async |name| ask_and_delete(&client, name.as_str()).await).await
+    })
+}
+
+async fn ask_and_delete(client: &Client, name: &str) -> anyhow::Result<()> {
+    let plan = client.admin().delete_topic(name, true).await;
+    let plan =
+        similar::explain(&client.admin(), name, plan).await.with_context(|| format!("can't delete topic {name}"))?;
+    out::note(format!(
+        "Topic {name}, {} partitions and all their records will be deleted for good. Type its name to go on:",
+        plan.partitions
+    ));
+    confirm::typed(name, &format!("topic {name}")).await?;
+    delete_now(client, name, false).await
+}
+
+async fn delete_now(client: &Client, name: &str, dry_run: bool) -> anyhow::Result<()> {
+    let answer = client.admin().delete_topic(name, dry_run).await;
+    let answer =
+        similar::explain(&client.admin(), name, answer).await.with_context(|| format!("can't delete topic {name}"))?;
+    let (id, partitions) = (answer.topic_id, answer.partitions);
+    if dry_run {
+        out::line(&format!("topic {name} (id {id}) with {partitions} partitions would be deleted"))?;
+        out::note("nothing was changed");
+    } else {
+        out::note(format!("deleted topic {name} (id {id}) with {partitions} partitions"));
+    }
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn settings_are_pairs_and_given_once() {
+        assert_eq!(setting("a=b=c"), Ok(("a".into(), "b=c".into())));
+        assert_eq!(setting("a="), Ok(("a".into(), String::new())));
+        assert!(setting("a").is_err() && setting("=b").is_err());
+        let pair = |key: &str| (key.to_string(), "1".to_string());
+        assert_eq!(settings(&[pair("a"), pair("b")]).expect("good").len(), 2);
+        assert_eq!(Exit::of_error(&settings(&[pair("a"), pair("a")]).expect_err("twice")), Exit::Usage);
+    }
+}

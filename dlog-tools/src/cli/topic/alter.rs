@@ -1,0 +1,121 @@
+//! `dlog topic alter`: changes the settings of topics, or adds partitions.
+
+use super::{setting, settings};
+use crate::cli::each::each;
+use crate::cli::{ClientArgs, similar};
+use crate::format::exit::Exit;
+use crate::format::{out, show};
+use anyhow::Context;
+use dlog_client::Client;
+use dlog_core::TopicName;
+use dlog_core::limits::PARTITIONS_PER_TOPIC_MAX;
+use std::collections::BTreeMap;
+
+/// Flags of `dlog topic alter`.
+#[derive(clap::Args, Debug)]
+pub struct AlterArgs {
+    /// The topics' names
+    #[arg(value_name = "NAME", required = true)]
+    names: Vec<TopicName>,
+    /// A setting, may be repeated: retention.bytes, retention.ms (counted from when a record came),
+    /// segment.bytes, max.batch.bytes, timestamp.type, cleanup.policy, delete.retention.ms or
+    /// min.compaction.lag.ms.
+    /// An empty value (KEY=) sets the default again; settings that aren't named stay
+    #[arg(long, value_name = "KEY=VALUE", value_parser = setting, required_unless_present = "partitions")]
+    config: Vec<(String, String)>,
+    /// The new number of partitions, which can't shrink. Existing records don't move, so later
+    /// records of a key may go to another partition than earlier ones
+    #[arg(long, value_name = "N")]
+    #[arg(value_parser = clap::value_parser!(u32).range(1..=i64::from(PARTITIONS_PER_TOPIC_MAX)))]
+    partitions: Option<u32>,
+    /// Show what would change, and change nothing
+    #[arg(long)]
+    dry_run: bool,
+    #[command(flatten)]
+    client: ClientArgs,
+}
+
+/// Alters the topics.
+///
+/// # Errors
+/// If the cluster can't be reached, or refuses the request.
+pub async fn alter(args: AlterArgs) -> anyhow::Result<Exit> {
+    let config = settings(&args.config)?;
+    let client = args.client.connect().await?;
+    each(&args.names, async |name| {
+        let name = name.as_str();
+        if !config.is_empty() {
+            alter_one(&client, name, config.clone(), args.dry_run).await?;
+        }
+        match args.partitions {
+            Some(partitions) => add_partitions(&client, name, partitions, args.dry_run).await,
+            None => Ok(()),
+        }
+    })
+    .await
+}
+
+async fn add_partitions(client: &Client, name: &str, partitions: u32, dry_run: bool) -> anyhow::Result<()> {
+    let added = client.admin().add_partitions(name, partitions, dry_run).await;
+    let added = similar::explain(&client.admin(), name, added).await;
+    let added = added.with_context(|| format!("can't give topic {name} {partitions} partitions"))?;
+    let before = added.before;
+    if before == partitions {
+        out::note(format!("topic {name} has {partitions} partitions already"));
+    } else if dry_run {
+        out::print(&show::topic::placement_text(&added.placements))?;
+        out::note(format!("nothing was changed; without --dry-run topic {name} would have these partitions too"));
+    } else {
+        out::note(format!("altered topic {name}: {partitions} partitions (it had {before})"));
+    }
+    Ok(())
+}
+
+async fn alter_one(client: &Client, name: &str, config: BTreeMap<String, String>, dry_run: bool) -> anyhow::Result<()> {
+    let cannot = || format!("can't alter topic {name}");
+    let before = client.admin().describe_topic(name).await;
+    let before = similar::explain(&client.admin(), name, before).await.with_context(cannot)?;
+    let after = client.admin().alter_topic(name, config, dry_run).await.with_context(cannot)?;
+    let changes = changes(&before.config.into_iter().collect(), &after);
+    if dry_run {
+        for change in &changes {
+            out::line(change)?;
+        }
+        out::note(format!("nothing was changed; without --dry-run {} of topic {name} would change", count(&changes)));
+    } else {
+        for change in &changes {
+            out::note(change);
+        }
+        out::note(format!("altered topic {name}: {} changed", count(&changes)));
+    }
+    Ok(())
+}
+
+/// Describes each changed setting in a line.
+fn changes(before: &BTreeMap<String, String>, after: &BTreeMap<String, String>) -> Vec<String> {
+    let value = |settings: &BTreeMap<String, String>, key| settings.get(key).cloned().unwrap_or_default();
+    let changed = after.keys().filter(|key| before.get(*key) != after.get(*key));
+    changed.map(|key| format!("{key} = {} (it was {})", value(after, key), value(before, key))).collect()
+}
+
+fn count(changes: &[String]) -> String {
+    match changes.len() {
+        1 => "1 setting".to_owned(),
+        n => format!("{n} settings"),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_what_differs_is_told() {
+        let map = |pairs: &[(&str, &str)]| pairs.iter().map(|(k, v)| (k.to_string(), v.to_string())).collect();
+        let before = map(&[("retention.ms", "unlimited"), ("segment.bytes", "1")]);
+        let after = map(&[("retention.ms", "5"), ("segment.bytes", "1")]);
+        let told = changes(&before, &after);
+        assert_eq!(told, ["retention.ms = 5 (it was unlimited)"]);
+        assert_eq!((count(&told), count(&changes(&after, &after))), ("1 setting".to_owned(), "0 settings".to_owned()));
+    }
+}

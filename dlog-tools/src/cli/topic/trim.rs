@@ -1,0 +1,155 @@
+//! `dlog topic trim`: deletes the oldest records of a topic, after showing how many.
+
+use crate::cli::args::Confirm;
+use crate::cli::{ClientArgs, confirm, runtime, similar};
+use crate::format::exit::Exit;
+use crate::format::records::range::From;
+use crate::format::{out, units};
+use anyhow::Context;
+use dlog_client::{Client, Offset, OffsetsQuery, TimestampMs};
+use dlog_core::TopicName;
+use dlog_core::error::{ErrorCode, ErrorDetail, Stage};
+use dlog_core::text;
+use dlog_protocol::v1::PartitionOffsets;
+
+/// Flags of `dlog topic trim`.
+#[derive(clap::Args, Debug)]
+pub struct TrimArgs {
+    /// The topic
+    name: TopicName,
+    /// The first record to keep: an offset, -N (the last N of each partition), @TIME (the first
+    /// record whose time stamp is at or after it, as in `dlog consume`), or latest (keep none)
+    #[arg(long, value_name = "PLACE", value_parser = to, allow_hyphen_values = true)]
+    to: From,
+    /// Only this partition; may be repeated [default: all]
+    #[arg(short, long, value_name = "N")]
+    partition: Vec<u32>,
+    #[command(flatten)]
+    confirm: Confirm,
+    /// Show what would be deleted, and change nothing
+    #[arg(long)]
+    dry_run: bool,
+    #[command(flatten)]
+    client: ClientArgs,
+}
+
+fn to(text: &str) -> Result<From, String> {
+    match From::parse(text, units::now_ms()) {
+        Ok(From::Earliest) | Err(_) => {
+            Err(format!("{text:?} is no place: write an offset, -N for the last N, @ and a time, like @-1h, or latest"))
+        }
+        place => place,
+    }
+}
+
+/// The records to delete from one partition.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+struct Cut {
+    partition: u32,
+    log_start: u64,
+    to: u64,
+}
+
+/// Trims the topic.
+///
+/// # Errors
+/// If the cluster refuses the request. Without `--yes`, also if there is no terminal to confirm it.
+pub fn trim(args: TrimArgs) -> anyhow::Result<Exit> {
+    let look = format!("`{}`", text::command("dlog offsets", &[args.name.as_str()], ""));
+    if args.confirm.yes || args.dry_run {
+        return runtime::run_change(&look, trim_now(args));
+    }
+    confirm::check_terminal(
+        "topic trim",
+        &text::command("dlog topic trim", &[args.name.as_str()], "--to PLACE --yes"),
+    )?;
+    runtime::run_until_interrupted(trim_now(args))
+}
+
+async fn trim_now(args: TrimArgs) -> anyhow::Result<Exit> {
+    let client = args.client.connect().await?;
+    let name = args.name.as_str();
+    let cannot = || format!("can't trim topic {name}");
+    let cuts = cuts(&client, &args).await.with_context(cannot)?;
+    let records: u64 = cuts.iter().map(|cut| cut.to - cut.log_start).sum();
+    if cuts.is_empty() {
+        out::note(format!("topic {name} has no records there; nothing was changed"));
+        return Ok(Exit::Done);
+    }
+    if args.dry_run {
+        for Cut { partition, log_start, to } in cuts {
+            out::line(&format!("{name}/{partition}: {} records would go, {log_start} to {}", to - log_start, to - 1))?;
+        }
+        out::note("nothing was changed");
+        return Ok(Exit::Done);
+    }
+    let partitions = if cuts.len() == 1 { "partition" } else { "partitions" };
+    let what = format!("{records} records of {} {partitions}", cuts.len());
+    if !args.confirm.yes {
+        out::note(format!("{what} of topic {name} will be deleted for good. Type its name to go on:"));
+        confirm::typed(name, &format!("{what} of topic {name}")).await?;
+    }
+    let places = cuts.iter().map(|cut| (cut.partition, Offset(cut.to))).collect();
+    client.admin().trim(name, &places).await.with_context(cannot)?;
+    out::note(format!("trimmed topic {name}: {what} are gone"));
+    Ok(Exit::Done)
+}
+
+/// The records to delete, for each partition that has any.
+async fn cuts(client: &Client, args: &TrimArgs) -> anyhow::Result<Vec<Cut>> {
+    let query = OffsetsQuery {
+        at: if let From::At(ms) = args.to { Some(TimestampMs(ms)) } else { None },
+        last_records: if let From::Last(count) = args.to { Some(count) } else { None },
+    };
+    let admin = client.admin();
+    let marks = admin.offsets(args.name.as_str(), &args.partition, query).await;
+    let marks = similar::explain(&admin, args.name.as_str(), marks).await?;
+    let cuts = marks.iter().map(|marks| cut(args.name.as_str(), marks, args.to)).collect::<Result<Vec<_>, _>>()?;
+    Ok(cuts.into_iter().filter(|cut| cut.to > cut.log_start).collect())
+}
+
+fn cut(name: &str, marks: &PartitionOffsets, to: From) -> Result<Cut, ErrorDetail> {
+    let (partition, log_start, end) = (marks.partition, marks.log_start, marks.high_watermark);
+    let to = match to {
+        From::Earliest => log_start,
+        From::Latest => end,
+        From::Last(_) => marks.last_records_offset.unwrap_or(log_start),
+        From::At(_) => marks.at_offset.unwrap_or(end),
+        From::Offset(offset) if offset > end => {
+            let text = format!("{name}/{partition} ends at {end}, so it can't begin at {offset}");
+            return Err(ErrorDetail::rejected(ErrorCode::OffsetOutOfRange, Stage::Client, text));
+        }
+        From::Offset(offset) => offset,
+    };
+    Ok(Cut { partition, log_start, to })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_place_is_the_first_record_that_stays() {
+        let marks = PartitionOffsets {
+            partition: 3,
+            log_start: 10,
+            high_watermark: 50,
+            at_offset: Some(20),
+            last_records_offset: Some(45),
+            ..PartitionOffsets::default()
+        };
+        let to = |place| cut("t", &marks, place).map(|cut| cut.to);
+        assert_eq!([to(From::Latest), to(From::At(7)), to(From::Last(5))], [Ok(50), Ok(20), Ok(45)]);
+        assert_eq!([to(From::Offset(50)), to(From::Offset(3))], [Ok(50), Ok(3)]);
+        let error = to(From::Offset(51)).expect_err("there is no such place");
+        assert!(error.code == ErrorCode::OffsetOutOfRange && error.message.contains("t/3 ends at 50"), "{error}");
+        let late = PartitionOffsets { at_offset: None, ..marks.clone() };
+        assert_eq!(cut("t", &late, From::At(7)).expect("all is older").to, 50);
+    }
+
+    #[test]
+    fn what_deletes_nothing_is_no_place() {
+        assert_eq!(to("-5"), Ok(From::Last(5)));
+        assert!(to("earliest").is_err() && to("soon").is_err());
+    }
+}

@@ -1,0 +1,230 @@
+//! `dlog user`: lets programs in, and says what they may do.
+
+pub mod show;
+
+use super::access::{self, ChangeArgs, LOOK};
+use super::args::{Confirm, ShowArgs};
+use super::{runtime, token};
+use crate::format::exit::{Exit, ExitError};
+use crate::format::{out, units};
+use anyhow::ensure;
+use dlog_client::v1::{ChangeAccessRequest, DescribeAccessResponse, Grant, Operation, Quota, Resource};
+use dlog_core::grant::EVERY_USER;
+use serde_json::{Value, json};
+use show::User;
+
+/// Verbs of `dlog user`.
+#[derive(clap::Subcommand, Debug)]
+pub enum UserVerb {
+    /// Make a user with these rights, and write its login to USER.login
+    Create(CreateArgs),
+    /// Give a user more rights
+    Grant(GrantArgs),
+    /// Take rights away, on every node; ends with 3 if a node doesn't confirm
+    Revoke(GrantArgs),
+    /// Limit the bytes a second that a user writes and reads on each node
+    Quota(QuotaArgs),
+    /// Show all users and their rights
+    #[command(visible_alias = "ls")]
+    List(ShowArgs),
+    /// Show a user's rights, quota and tokens
+    Describe(DescribeArgs),
+    /// Delete users with their tokens and rights
+    #[command(visible_alias = "rm")]
+    Delete(DeleteArgs),
+}
+
+/// Rights. A pattern is a name, or a beginning of names with `*` at its end.
+#[derive(clap::Args, Debug)]
+struct Rights {
+    /// Read these topics: a name, or a beginning such as 'orders*'; may be repeated
+    #[arg(long, value_name = "PATTERN", value_delimiter = ',')]
+    read: Vec<String>,
+    /// Write to these topics; may be repeated
+    #[arg(long, value_name = "PATTERN", value_delimiter = ',')]
+    write: Vec<String>,
+    /// Read, write, create, alter and delete these topics; may be repeated
+    #[arg(long, value_name = "PATTERN", value_delimiter = ',')]
+    admin: Vec<String>,
+    /// Use these consumer groups, beside USER and USER.*; may be repeated
+    #[arg(long, value_name = "PATTERN")]
+    group: Vec<String>,
+    /// A right on the whole cluster
+    #[arg(long, value_enum)]
+    role: Option<Role>,
+}
+
+#[derive(clap::ValueEnum, Clone, Copy, Debug)]
+enum Role {
+    /// See nodes, topics and groups, but no records
+    Viewer,
+    /// Also change nodes and move partitions
+    Operator,
+    /// Do everything, with users too
+    Admin,
+}
+
+/// Flags of `dlog user create`.
+#[derive(clap::Args, Debug)]
+#[group(skip)]
+pub struct CreateArgs {
+    #[command(flatten)]
+    rights: Rights,
+    #[command(flatten)]
+    token: token::CreateArgs,
+}
+
+/// Flags of `dlog user grant` and `revoke`.
+#[derive(clap::Args, Debug)]
+pub struct GrantArgs {
+    /// The user; '*' is every user
+    user: String,
+    #[command(flatten)]
+    rights: Rights,
+    #[command(flatten)]
+    change: ChangeArgs,
+}
+
+/// Flags of `dlog user quota`.
+#[derive(clap::Args, Debug)]
+pub struct QuotaArgs {
+    /// The user; '*' is every user without a quota of its own
+    user: String,
+    /// For writing, such as 10MiB; 0 removes it
+    #[arg(long, value_name = "SIZE", value_parser = byte_rate, required_unless_present = "consume")]
+    produce: Option<u64>,
+    /// For reading
+    #[arg(long, value_name = "SIZE", value_parser = byte_rate)]
+    consume: Option<u64>,
+    #[command(flatten)]
+    change: ChangeArgs,
+}
+
+/// Flags of `dlog user describe`.
+#[derive(clap::Args, Debug)]
+pub struct DescribeArgs {
+    /// The user
+    user: String,
+    #[command(flatten)]
+    show: ShowArgs,
+}
+
+/// Flags of `dlog user delete`.
+#[derive(clap::Args, Debug)]
+pub struct DeleteArgs {
+    /// The users
+    #[arg(value_name = "USER", required = true)]
+    users: Vec<String>,
+    #[command(flatten)]
+    confirm: Confirm,
+    #[command(flatten)]
+    change: ChangeArgs,
+}
+
+fn byte_rate(text: &str) -> Result<u64, String> {
+    units::size(text.trim_end_matches("/s"))
+}
+
+impl Rights {
+    fn grants(&self, user: &str) -> Vec<Grant> {
+        let grant = |operation: Operation, resource: Resource, pattern: &str| Grant {
+            user: user.to_owned(),
+            operation: operation.into(),
+            resource: resource.into(),
+            pattern: pattern.to_owned(),
+        };
+        let role = self.role.map(|role| match role {
+            Role::Viewer => Operation::Describe,
+            Role::Operator => Operation::Alter,
+            Role::Admin => Operation::All,
+        });
+        let mut grants = Vec::from_iter(role.map(|operation| grant(operation, Resource::Cluster, "")));
+        grants.extend(self.read.iter().map(|pattern| grant(Operation::Read, Resource::Topic, pattern)));
+        grants.extend(self.write.iter().map(|pattern| grant(Operation::Write, Resource::Topic, pattern)));
+        grants.extend(self.admin.iter().map(|pattern| grant(Operation::All, Resource::Topic, pattern)));
+        grants.extend(self.group.iter().map(|pattern| grant(Operation::Read, Resource::Group, pattern)));
+        grants
+    }
+}
+
+impl GrantArgs {
+    fn grants(&self) -> anyhow::Result<Vec<Grant>> {
+        let grants = Some(self.rights.grants(&self.user)).filter(|grants| !grants.is_empty());
+        grants.ok_or_else(|| ExitError::usage("name a right: --read, --write, --admin, --group or --role"))
+    }
+}
+
+/// Runs the verb.
+///
+/// # Errors
+/// The cluster's, and a login that can't be written.
+pub fn run(verb: UserVerb) -> anyhow::Result<Exit> {
+    let none = ChangeAccessRequest::default();
+    let (change, args) = match verb {
+        UserVerb::List(args) => return runtime::run_until_interrupted(list(args)),
+        UserVerb::Describe(args) => return runtime::run_until_interrupted(describe(args)),
+        UserVerb::Delete(args) => return runtime::run_change(LOOK, delete(args)),
+        UserVerb::Create(CreateArgs { rights, token }) => {
+            let change = ChangeAccessRequest {
+                create_users: vec![token.user.clone()],
+                create_grants: rights.grants(&token.user),
+                ..none
+            };
+            return runtime::run_change(LOOK, token::create(&token, change));
+        }
+        UserVerb::Grant(args) => (ChangeAccessRequest { create_grants: args.grants()?, ..none }, args.change),
+        UserVerb::Revoke(args) => (ChangeAccessRequest { revoke_grants: args.grants()?, ..none }, args.change),
+        UserVerb::Quota(QuotaArgs { user, produce, consume, change }) => {
+            (ChangeAccessRequest { set_quotas: vec![Quota { user, produce, consume }], ..none }, change)
+        }
+    };
+    runtime::run_change(LOOK, args.apply(change))
+}
+
+/// Only a person is asked: no record is lost, and a script that shuts somebody out must not fail.
+async fn delete(args: DeleteArgs) -> anyhow::Result<Exit> {
+    if !args.confirm.yes && !args.change.dry_run && super::confirm::has_terminal() {
+        super::confirm::agreed(&format!("Delete {}, and end all their logins?", args.users.join(", "))).await?;
+    }
+    args.change.apply(ChangeAccessRequest { delete_users: args.users, ..ChangeAccessRequest::default() }).await
+}
+
+pub(super) fn check_known(all: &DescribeAccessResponse, user: &str) -> anyhow::Result<()> {
+    ensure!(
+        user == EVERY_USER || all.users.iter().any(|known| known == user),
+        "there is no user {user}; `dlog user list` shows the users"
+    );
+    Ok(())
+}
+
+async fn list(args: ShowArgs) -> anyhow::Result<Exit> {
+    let all = access::describe(&args.client).await?;
+    let users = User::all(&all);
+    if args.output.is_json() {
+        out::json(&json!({"closed": all.closed, "users": Value::from_iter(users.iter().map(User::json))}))?;
+    } else {
+        out::print(&show::users_text(&users))?;
+    }
+    if !all.closed {
+        out::note("the cluster is open, so these rights aren't enforced: see dlog cluster close --dry-run");
+    }
+    Ok(Exit::Done)
+}
+
+async fn describe(args: DescribeArgs) -> anyhow::Result<Exit> {
+    let security = args.show.client.connect().await?.security();
+    let own = security.who_am_i().await?;
+    let all = match own.user == args.user && own.role != "admin" {
+        // A user may see its own rights.
+        true => DescribeAccessResponse { users: vec![own.user], grants: own.grants, ..Default::default() },
+        false => security.describe().await?,
+    };
+    check_known(&all, &args.user)?;
+    let users = User::all(&all);
+    let find = |name: &str| users.iter().find(|user| user.name == name).cloned().unwrap_or_else(|| User::named(name));
+    match args.show.output.is_json() {
+        true => out::json(&find(&args.user).json())?,
+        false => out::print(&find(&args.user).text(&find(EVERY_USER)))?,
+    }
+    Ok(Exit::Done)
+}

@@ -1,0 +1,107 @@
+//! Waiting for a change that takes time: a bar on a terminal where bytes are copied, else lines,
+//! each with an estimate.
+
+use super::ClientArgs;
+use super::args::WAIT_DEFAULT;
+use super::progress::Progress;
+use crate::format::{out, units};
+use dlog_core::error::{ErrorCode, ErrorDetail, Stage};
+use std::io::IsTerminal;
+use std::time::{Duration, Instant};
+
+/// Pause between two looks.
+const CHECK_INTERVAL: Duration = Duration::from_millis(250);
+/// How often it is said how far the change is.
+const REPORT_INTERVAL: Duration = Duration::from_secs(5);
+/// How many checks in a row must find it done. A single one may fall into a moment without a
+/// leader.
+const CHECKS_DONE: u32 = 2;
+
+/// What is left to do.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Left {
+    /// Bytes that are still to be copied, as far as known.
+    pub bytes: u64,
+    /// How it stands, in a few words.
+    pub told: String,
+}
+
+/// Looks until nothing is left, and says how long that took. A look that fails says why, and is
+/// made again.
+///
+/// # Errors
+/// That it isn't done in time, though it goes on: 10 minutes, or `--timeout`.
+pub async fn wait(
+    args: &ClientArgs,
+    mut look: impl AsyncFnMut() -> Result<Option<Left>, String>,
+) -> anyhow::Result<Duration> {
+    let timeout = args.timeout.unwrap_or(WAIT_DEFAULT);
+    let began = Instant::now();
+    let (mut told, mut done) = (began, 0);
+    let mut bar = None;
+    let mut most = 0;
+    loop {
+        let state = match look().await {
+            Ok(None) => {
+                done += 1;
+                if done >= CHECKS_DONE {
+                    return Ok(began.elapsed());
+                }
+                "nearly done".to_owned()
+            }
+            Ok(Some(left)) => {
+                done = 0;
+                most = most.max(left.bytes);
+                if most > 0 && std::io::stderr().is_terminal() {
+                    bar.get_or_insert_with(|| Progress::new(most)).at(most - left.bytes);
+                }
+                format!("{}{}", left.told, estimate(began.elapsed(), most, left.bytes))
+            }
+            Err(why) => why,
+        };
+        if began.elapsed() >= timeout {
+            drop(bar);
+            let text =
+                format!("it isn't done after {} ({state}); it goes on all the same", units::show_duration(timeout));
+            return Err(ErrorDetail::unknown(ErrorCode::Timeout, Stage::Replication, text).into());
+        }
+        if bar.is_none() && told.elapsed() >= REPORT_INTERVAL {
+            told = Instant::now();
+            out::note(format!("waiting: {state}"));
+        }
+        tokio::time::sleep(CHECK_INTERVAL).await;
+    }
+}
+
+/// How long the rest takes if it goes on as it went; nothing where that can't be said.
+fn estimate(after: Duration, most: u64, left: u64) -> String {
+    let done = most - left;
+    if done == 0 || left == 0 {
+        return String::new();
+    }
+    let rest = after.mul_f64(left as f64 / done as f64);
+    format!("; about {} left", units::show_duration(rest))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_estimate_goes_by_what_was_done() {
+        assert_eq!(estimate(Duration::from_secs(10), 300, 200), "; about 20s left");
+        assert_eq!(estimate(Duration::from_secs(10), 300, 300), "", "nothing was done yet");
+        assert_eq!(estimate(Duration::from_secs(10), 0, 0), "");
+    }
+
+    #[tokio::test]
+    async fn one_good_look_is_not_enough() {
+        let args = ClientArgs { server: None, login: None, timeout: Some(Duration::from_secs(60)) };
+        let mut answers = [None, Some(Left::default()), None, None].into_iter();
+        wait(&args, async || Ok(answers.next().expect("it stops in time"))).await.expect("done");
+        assert!(answers.next().is_none());
+        let late = ClientArgs { timeout: Some(Duration::ZERO), ..args };
+        let error = wait(&late, async || Err("nobody answers".to_owned())).await.expect_err("too late");
+        assert!(error.to_string().contains("nobody answers"), "{error}");
+    }
+}

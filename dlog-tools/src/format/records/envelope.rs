@@ -1,0 +1,197 @@
+//! A record as `dlog consume -f json` prints it, read back.
+
+use super::{kcat, malformed};
+use crate::format::base64;
+use bytes::Bytes;
+use dlog_client::{Header, Record, TimestampMs};
+use serde::de::{Error, IgnoredAny, MapAccess, Visitor};
+use serde::{Deserialize, Deserializer};
+use serde_json::value::RawValue;
+use std::fmt;
+use std::str::FromStr;
+
+/// What a line holds. Where it stood is known, and its offset is given anew.
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields, expecting = "a record as `dlog consume -f json` prints it")]
+struct Envelope<'a> {
+    #[serde(default, rename = "topic")]
+    _topic: IgnoredAny,
+    #[serde(borrow)]
+    partition: Option<&'a RawValue>,
+    #[serde(default, rename = "offset")]
+    _offset: IgnoredAny,
+    #[serde(borrow)]
+    timestamp: Option<&'a RawValue>,
+    #[serde(default)]
+    key: Field,
+    value: Field,
+    #[serde(default)]
+    headers: Vec<NamedField>,
+}
+
+/// A header, as `{"key":…,"value":…}`.
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields, expecting = "a header: {\"key\":…,\"value\":…}")]
+pub struct NamedField {
+    key: String,
+    value: Field,
+}
+
+impl From<NamedField> for Header {
+    fn from(NamedField { key, value }: NamedField) -> Header {
+        Header { key, value: value.0 }
+    }
+}
+
+/// Text, null, or `{"base64":…}` for bytes that are no UTF-8.
+#[derive(Default, Debug)]
+pub struct Field(pub Option<Bytes>);
+
+impl<'de> Deserialize<'de> for Field {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Field, D::Error> {
+        deserializer.deserialize_any(FieldVisitor)
+    }
+}
+
+/// What a [`Field`] may be, and what makes one of other JSON.
+const FIELD: &str = "text, null or {\"base64\":…}; `jq -c '.value |= tojson'` makes text of JSON";
+
+struct FieldVisitor;
+
+impl<'de> Visitor<'de> for FieldVisitor {
+    type Value = Field;
+
+    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(FIELD)
+    }
+
+    fn visit_unit<E: Error>(self) -> Result<Field, E> {
+        Ok(Field(None))
+    }
+
+    fn visit_str<E: Error>(self, text: &str) -> Result<Field, E> {
+        Ok(Field(Some(Bytes::copy_from_slice(text.as_bytes()))))
+    }
+
+    fn visit_string<E: Error>(self, text: String) -> Result<Field, E> {
+        Ok(Field(Some(Bytes::from(text))))
+    }
+
+    fn visit_map<A: MapAccess<'de>>(self, mut map: A) -> Result<Field, A::Error> {
+        if map.next_key::<String>()?.as_deref() != Some("base64") {
+            return Err(A::Error::custom(format!("a key or a value is {FIELD}")));
+        }
+        let text: String = map.next_value()?;
+        let bytes = base64::decode(&text).ok_or_else(|| A::Error::custom(format!("{text:?} is no base64")))?;
+        match map.next_key::<IgnoredAny>()? {
+            None => Ok(Field(Some(bytes.into()))),
+            Some(_) => Err(A::Error::custom("something beside \"base64\"")),
+        }
+    }
+}
+
+/// The record of a line, and the partition that it came from, if that is `wanted`.
+///
+/// # Errors
+/// What is wrong with the line.
+pub fn parse(line: &[u8], partition_wanted: bool) -> Result<(Option<u32>, Record), String> {
+    if malformed::is_array(line) {
+        return Err(malformed::ARRAY.into());
+    }
+    let parsed = serde_json::from_slice(line);
+    if parsed.is_err() && kcat::has_printed(line) {
+        return kcat::parse(line).map(|(partition, record)| (partition_wanted.then_some(partition), record));
+    }
+    let envelope: Envelope<'_> = parsed.map_err(|error| {
+        // In a line that is no JSON, an unknown field before the break would mislead.
+        let error = serde_json::from_slice::<serde::de::IgnoredAny>(line).err().unwrap_or(error);
+        let hint = if error.is_data() { "; without --format json each line is a value as it stands" } else { "" };
+        format!("{}{hint}", malformed::explain(&error, line))
+    })?;
+    let partition = match envelope.partition {
+        _ if !partition_wanted => None,
+        None => return Err("the record doesn't say its partition, which --keep-partitions asks for".into()),
+        Some(json) => Some(number("partition", json)?),
+    };
+    let timestamp = envelope.timestamp.map(|json| number("timestamp", json)).transpose()?;
+    let record = Record {
+        timestamp: timestamp.map_or(TimestampMs::NONE, TimestampMs),
+        key: envelope.key.0,
+        value: envelope.value.0,
+        headers: envelope.headers.into_iter().map(Header::from).collect(),
+    };
+    Ok((partition, record))
+}
+
+fn number<N: FromStr>(name: &str, json: &RawValue) -> Result<N, String> {
+    json.get()
+        .parse()
+        .map_err(|_| format!("the record's {name} is {json}, not a whole number as `consume -f json` prints it"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::format::records::format::{Format, RecordView};
+    use proptest::prelude::*;
+
+    fn field() -> impl Strategy<Value = Option<Bytes>> {
+        let text = ".{0,8}".prop_map(|text: String| Some(Bytes::from(text)));
+        let binary = proptest::collection::vec(any::<u8>(), 0..8).prop_map(|bytes| Some(Bytes::from(bytes)));
+        prop_oneof![Just(None), text, binary]
+    }
+
+    proptest! {
+        #[test]
+        fn what_consume_prints_comes_back_as_it_was(
+            key in field(),
+            value in field(),
+            names in proptest::collection::vec("[ab\"\n]{0,2}", 0..4),
+            header in field(),
+            timestamp in 0..i64::MAX,
+            partition in any::<u32>(),
+        ) {
+            let headers: Vec<Header> = names.into_iter().map(|key| Header { key, value: header.clone() }).collect();
+            let record = Record { timestamp: TimestampMs(timestamp), key, value, headers };
+            let view = RecordView {
+                topic: "t",
+                partition,
+                offset: 7,
+                timestamp_ms: timestamp,
+                key: record.key.as_ref(),
+                value: record.value.as_ref(),
+                headers: &record.headers,
+            };
+            let mut line = Vec::new();
+            Format::Json.write(&mut line, &view).expect("memory");
+            prop_assert_eq!(line.iter().filter(|byte| **byte == b'\n').count(), 1);
+            prop_assert_eq!(parse(&line, true), Ok((Some(partition), record)));
+        }
+    }
+
+    #[test]
+    fn what_is_wrong_is_said() {
+        for (line, part) in [
+            (r#"{"id":7}"#, "unknown field `id`"),
+            (r#"{"id":7}"#, "without --format json"),
+            (r#"{"key":"a"}"#, "missing field `value`"),
+            (r#"{"value":7}"#, "text, null or {\"base64\":…}"),
+            (r#"{"value":{"base64":"?"}}"#, "no base64"),
+            (r#"{"value":{"a":"b"}}"#, "text, null or {\"base64\":…}"),
+            (r#"{"value":"v","headers":[{"key":"k"}]}"#, "missing field `value`"),
+            (r#"{"value":{"a":1}}"#, "tojson"),
+            (r#"{"value":"v","partition":-1}"#, "partition is -1"),
+            (r#"{"value":"v"}"#, "--keep-partitions"),
+            (r#"{"value":"v","partition":0,"timestamp":1709618828.5}"#, "timestamp is 1709618828.5"),
+            (r#"[{"value":"v"}]"#, "`jq -c '.[]'`"),
+            ("7", "as `dlog consume -f json` prints it"),
+            ("hello", "malformed JSON"),
+            (r#"{"value":"v","#, "`jq -c .`"),
+        ] {
+            let error = parse(line.as_bytes(), true).expect_err(line);
+            assert!(error.contains(part) && !error.contains("line 1"), "{line}: {error}");
+        }
+        let (partition, record) = parse(br#"{"value":null,"partition":"?"}"#, false).expect("the least there is");
+        assert_eq!((partition, record), (None, Record { timestamp: TimestampMs::NONE, ..Record::default() }));
+    }
+}

@@ -1,0 +1,110 @@
+//! Prints an error: the chain of causes with node, stage and outcome, then the command to try next.
+
+use crate::format::exit::{Exit, ExitError};
+use crate::format::out;
+use dlog_core::error::{ErrorCode, ErrorDetail};
+use dlog_core::text::escape;
+
+/// Tells an error on standard error and gives the exit code. A closed standard output is no error.
+pub fn tell(error: &anyhow::Error) -> Exit {
+    if error.chain().any(|cause| cause.is::<out::Closed>()) {
+        return Exit::Done;
+    }
+    out::note(text(error));
+    Exit::of_error(error)
+}
+
+/// The error and the next command, without a newline at the end.
+pub fn text(error: &anyhow::Error) -> String {
+    // A node's message is one line, and may hold names that another user chose.
+    let shown = |cause: &(dyn std::error::Error + 'static)| match code(cause) {
+        Some(_) => escape(&cause.to_string()).into_owned(),
+        None => cause.to_string(),
+    };
+    let mut text = format!("error: {}", Vec::from_iter(error.chain().map(shown)).join(": "));
+    // The deepest cause shows best what helps, since a timeout comes before its reason.
+    let codes = error.chain().filter_map(code);
+    if let Some(next) = codes.filter_map(next_command).last() {
+        text.push_str(&format!("\nnext: {next}"));
+    } else if error.chain().any(|cause| cause.downcast_ref::<ExitError>().is_some_and(|e| e.exit == Exit::Usage)) {
+        text.push_str("\nnext: dlog --help, or --help behind the verb");
+    }
+    text
+}
+
+fn code(cause: &(dyn std::error::Error + 'static)) -> Option<ErrorCode> {
+    let detail = cause.downcast_ref::<ErrorDetail>().map(|detail| detail.code);
+    detail.or_else(|| cause.downcast_ref::<dlog_client::Error>().map(dlog_client::Error::code))
+}
+
+/// The command that helps against an error of a server or the client.
+pub fn next_command(code: ErrorCode) -> Option<&'static str> {
+    Some(match code {
+        ErrorCode::UnknownTopic => "`dlog topic list` shows what there is, `dlog topic create NAME` makes one",
+        ErrorCode::UnknownPartition => "`dlog topic describe NAME` shows its partitions",
+        ErrorCode::TopicExists => {
+            "`dlog topic describe NAME` shows it; `topic create --if-not-exists` takes it as it is"
+        }
+        ErrorCode::OffsetOutOfRange => "`dlog offsets TOPIC` shows where each partition begins and ends",
+        ErrorCode::NoLeader
+        | ErrorCode::NotLeader
+        | ErrorCode::NotInSync
+        | ErrorCode::NotYetAvailable
+        | ErrorCode::Timeout
+        | ErrorCode::DiskFull => "`dlog cluster health` says what is wrong and what helps",
+        ErrorCode::Unavailable | ErrorCode::ShuttingDown => {
+            "`dlog cluster health -s HOST:PORT` with a node that runs; `dlog dev` starts a cluster to try things out"
+        }
+        ErrorCode::Overloaded => "try again a little later, or send more slowly",
+        ErrorCode::BatchTooLarge => {
+            "`dlog topic describe NAME` shows max.batch.bytes; `dlog topic alter NAME --config max.batch.bytes=8MiB` raises it"
+        }
+        ErrorCode::CorruptData => "stop the node that is named and run `dlog verify --data-dir DIR` on its data",
+        ErrorCode::WrongCluster => "give -s the address of a node of the cluster that you mean",
+        ErrorCode::SingleNotAllowed => "`dlog serve --single` lets a cluster of one take records",
+        ErrorCode::UnknownNode => "`dlog node list` shows the nodes",
+        ErrorCode::UnknownGroup => "`dlog group list` shows what there is",
+        ErrorCode::GroupInUse => "`dlog group describe NAME --members` shows who reads",
+        ErrorCode::Internal
+        | ErrorCode::InvalidTopicName
+        | ErrorCode::InvalidArgument
+        | ErrorCode::InvalidBatch
+        | ErrorCode::OutOfOrderSequence
+        | ErrorCode::InvalidProducerEpoch
+        | ErrorCode::UnknownProducerId
+        | ErrorCode::Unauthenticated
+        | ErrorCode::PermissionDenied
+        | ErrorCode::Unsupported => return None,
+        ErrorCode::UnsafeRefused => "`dlog cluster health` says what is wrong and what helps",
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use anyhow::Context;
+    use dlog_core::error::Stage;
+
+    #[test]
+    fn an_error_says_what_where_whether_and_what_next() {
+        let detail = ErrorDetail::unknown(ErrorCode::Timeout, Stage::Replication, "no answer").with_node("n2");
+        let error = Err::<(), _>(detail).context("can't create topic t").expect_err("an error");
+        assert_eq!(
+            text(&error),
+            "error: can't create topic t: no answer (timeout at replication of node n2, may have been applied)\n\
+             next: `dlog cluster health` says what is wrong and what helps"
+        );
+        assert_eq!(tell(&error), Exit::OutcomeUnknown);
+    }
+
+    #[test]
+    fn a_name_in_an_answer_forges_no_advice() {
+        let detail = ErrorDetail::rejected(ErrorCode::GroupInUse, Stage::Service, "c\nnext: rm reads it");
+        assert_eq!(text(&detail.into()).lines().filter(|line| line.starts_with("next:")).count(), 1);
+    }
+
+    #[test]
+    fn a_closed_pipe_ends_silently_and_well() {
+        assert_eq!(tell(&anyhow::Error::from(out::Closed).context("printing")), Exit::Done);
+    }
+}

@@ -1,0 +1,217 @@
+//! HTTP on the port for clients. It serves `curl`, browsers ([`console`]) and programs without a
+//! client library. [`guard`] checks a request, an [`Authenticator`] finds who sent it, and
+//! [`routes`] finds its call. The answer comes from a dlog client of the caller, so the gateway can
+//! do nothing that the caller can't.
+
+mod answer;
+pub mod authenticator;
+mod body;
+mod callers;
+mod cluster;
+mod connection;
+mod console;
+mod cursor;
+mod follow;
+mod guard;
+mod input;
+mod lines;
+mod page;
+mod problem;
+mod query;
+mod read;
+mod recent;
+mod routes;
+mod search;
+mod session;
+pub mod settings;
+mod shared;
+mod span;
+mod topics;
+mod write;
+
+pub use connection::{begins_request, serve};
+
+use crate::http::settings::{HttpConfig, HttpMode};
+use answer::Answered;
+use authenticator::Authenticator;
+use bytes::Bytes;
+use callers::Callers;
+use dlog_client::{Client, ClientOptions, ClusterId, Error};
+use dlog_core::error::ErrorCode;
+use dlog_core::limits::LOGIN_REFUSAL_DELAY;
+use dlog_memory::Memory;
+use dlog_protocol::token::NotAToken;
+use guard::Guard;
+use problem::Problem;
+use routes::Call;
+use session::Cookie;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::sync::Semaphore;
+use tokio_util::sync::CancellationToken;
+use tonic::body::Body;
+use tonic::codegen::StdError;
+use tonic::codegen::http::request::Parts;
+use tonic::codegen::http::{HeaderMap, Request, Response, StatusCode};
+
+/// The most streams of records.
+const FOLLOWERS_MAX: usize = 256;
+/// The most pages that are put together at once.
+const READERS_MAX: usize = 6;
+/// How many more may be put together if they have only a few small records.
+const LIGHT_READERS_MAX: usize = 2;
+/// How many pages may be searches, which take long.
+const SEARCHES_MAX: usize = 2;
+/// The most batches that are decompressed at once. Each may take 64 MiB.
+const UNPACKERS_MAX: usize = 2;
+/// The longest time for one request to the cluster.
+const TIMEOUT: Duration = Duration::from_secs(10);
+
+/// Returns the cluster's feature level.
+type Level = Box<dyn Fn() -> u32 + Send + Sync>;
+
+/// The node in which a gateway runs.
+pub struct Host {
+    /// Where the gateway's clients reach it.
+    pub address: String,
+    /// The addresses under which browsers know it.
+    pub advertised: Vec<String>,
+    pub cluster: ClusterId,
+    pub cluster_name: String,
+    pub level: Level,
+    pub memory: Arc<Memory>,
+    /// Ends the gateway's streams when it is cancelled.
+    pub closing: CancellationToken,
+}
+
+/// Answers the HTTP requests of all connections.
+pub struct Gateway {
+    mode: HttpMode,
+    guard: Guard,
+    callers: Callers,
+    /// The feature level of everything that may get a caller's next request.
+    level: Level,
+    cookie: Cookie,
+    cluster_name: String,
+    closing: CancellationToken,
+    memory: Arc<Memory>,
+    followers: Arc<Semaphore>,
+    readers: Arc<Semaphore>,
+    light_readers: Arc<Semaphore>,
+    searches: Arc<Semaphore>,
+    unpackers: Arc<Semaphore>,
+}
+
+impl Gateway {
+    /// Creates the gateway of a running node.
+    pub fn of_node(host: Host, HttpConfig { mode, origins }: &HttpConfig) -> Gateway {
+        let Host { address, advertised, cluster, cluster_name, level, memory, closing } = host;
+        let mut options = ClientOptions::new([address]).with_timeout(TIMEOUT);
+        options.cluster_id = Some(cluster);
+        let callers = Callers::new(Client::lazy(options.clone(), None).expect("it has a server"), Some(options));
+        let guard = Guard::new(origins, &Vec::from_iter(advertised.iter().map(String::as_str)));
+        let gateway = Gateway::new(callers, Cookie::of_cluster(cluster), cluster_name);
+        Gateway { mode: *mode, guard, level, closing, memory, ..gateway }
+    }
+
+    /// Creates the gateway of `dlog console` at this port, which acts as `client`.
+    ///
+    /// # Errors
+    /// If the cluster doesn't answer.
+    pub async fn of_client(client: Client, port: u16) -> Result<Gateway, Error> {
+        let name = client.admin().metadata(&[], false).await?.cluster_name;
+        Ok(Gateway::new(Callers::new(client, None), Cookie::of_console(port), name))
+    }
+
+    fn new(callers: Callers, cookie: Cookie, cluster_name: String) -> Gateway {
+        let bound = |most| Arc::new(Semaphore::new(most));
+        Gateway {
+            mode: HttpMode::On,
+            guard: Guard::default(),
+            callers,
+            level: Box::new(|| u32::MAX),
+            cookie,
+            cluster_name,
+            closing: CancellationToken::new(),
+            memory: Arc::new(Memory::new(1)),
+            followers: bound(FOLLOWERS_MAX),
+            readers: bound(READERS_MAX),
+            light_readers: bound(LIGHT_READERS_MAX),
+            searches: bound(SEARCHES_MAX),
+            unpackers: bound(UNPACKERS_MAX),
+        }
+    }
+
+    async fn handle(self: &Arc<Gateway>, authenticator: &dyn Authenticator, head: &Parts, body: Body) -> Answered {
+        let is_open = authenticator.is_open();
+        if is_open {
+            authenticator.admitted();
+        }
+        let switched_off = |text| Err(Problem::new(StatusCode::NOT_FOUND, ErrorCode::Unsupported, text));
+        match (self.mode, console::answer(&head.method, head.uri.path(), &head.headers)) {
+            (HttpMode::Off, _) => return switched_off("this node has HTTP switched off (--http off)"),
+            (HttpMode::Api, Some(_)) => return switched_off("this node has its console switched off (--http api)"),
+            (HttpMode::On, Some(file)) => return Ok(file),
+            (_, None) => {}
+        }
+        if let Some(allowed) = self.guard.preflight(head) {
+            return Ok(allowed);
+        }
+        self.guard.check_site(head)?;
+        let (route, names) = routes::find(&head.method, head.uri.path())?;
+        let mut token = session::bearer(&head.headers);
+        // A page under a stranger's name has no cookie, so its name matters only without logins.
+        if is_open {
+            self.guard.check_host(head)?;
+        } else if matches!(token, None | Some(Err(NotAToken::Other))) {
+            // A proxy may have a login of its own in that header.
+            token = self.cookie.read(head).or(token);
+        }
+        let found = authenticator.authenticate(token).map_err(Error::new).and_then(|who| self.callers.find(who));
+        if found.is_err() {
+            tokio::time::sleep(LOGIN_REFUSAL_DELAY).await;
+        }
+        let caller = found?;
+        authenticator.admitted();
+        route.run(Call::new(Arc::clone(self), caller, is_open, names, head, body)?).await
+    }
+}
+
+/// Answers one request of any HTTP version. `gateway` is `None` until the node runs.
+pub async fn answer<B>(
+    gateway: Option<Arc<Gateway>>,
+    authenticator: Arc<dyn Authenticator>,
+    request: Request<B>,
+) -> Response<Body>
+where
+    B: hyper::body::Body<Data = Bytes> + Send + 'static,
+    B::Error: Into<StdError>,
+{
+    let (head, body) = request.map(Body::new).into_parts();
+    let answered = match (authenticator.refusal(), &gateway) {
+        (Some(why), _) => Err(Problem::unavailable(why)),
+        (None, None) => Err(Problem::unavailable("the node is still starting")),
+        (None, Some(gateway)) => gateway.handle(&*authenticator, &head, body).await,
+    };
+    let mut answer = answered.unwrap_or_else(Problem::into_answer);
+    let Some(gateway) = gateway else { return answer.into_response(&head, None).await };
+    answer = match head.method.is_safe() {
+        true => answer.try_counted(&gateway.memory.answers).unwrap_or_else(|error| Problem::from(error).into_answer()),
+        false => answer.counted(&gateway.memory.answers).await,
+    };
+    gateway.guard.share(&head, answer).into_response(&head, Some(&gateway.memory)).await
+}
+
+/// A header's value, if it is there and is text.
+fn header<'a>(headers: &'a HeaderMap, name: &str) -> Option<&'a str> {
+    headers.get(name)?.to_str().ok()
+}
+
+/// Whether a header such as `Accept` or `Content-Type` names `wanted`, and not with weight 0.
+fn names(headers: &HeaderMap, name: &str, wanted: &str) -> bool {
+    header(headers, name).unwrap_or_default().split(',').any(|item| {
+        let mut parts = item.split(';').map(str::trim);
+        parts.next().is_some_and(|first| first.eq_ignore_ascii_case(wanted))
+            && !parts.any(|part| part.strip_prefix("q=").is_some_and(|weight| weight.parse() == Ok(0.0)))
+    })
+}

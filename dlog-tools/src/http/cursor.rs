@@ -1,0 +1,287 @@
+//! [`Cursor`]: goes through a range of one partition, in either direction, and keeps the records
+//! that a request wants. A consumer would decompress far ahead; a cursor holds one batch at a time.
+
+use super::problem::Problem;
+use super::search::Filter;
+use crate::format::records::format::{Format, RecordView};
+use bytes::Bytes;
+use dlog_client::Admin;
+use dlog_core::Offset;
+use dlog_core::batch::{BatchError, BatchHeader, BatchLimits, OffsetRecord, Undecodable, decode_records, validate};
+use dlog_core::error::ErrorCode;
+use dlog_core::limits::MIB;
+use std::collections::VecDeque;
+use std::ops::Range;
+use tonic::codegen::http::StatusCode;
+
+/// Bytes of batches after which one fetch ends.
+const FETCH_BYTES: usize = 2 * MIB;
+/// Bytes of records after which a scan begins no further batch.
+const SCAN_BYTES: usize = 16 * MIB;
+
+/// What a request wants of each record.
+#[derive(Clone, Copy, Debug, Default)]
+pub enum Shape {
+    #[default]
+    Json,
+    /// JSON with at most so many bytes of the value.
+    Cut(usize),
+    /// The bytes of the value alone.
+    Value,
+}
+
+/// Which records a request wants, and how.
+#[derive(Debug, Default)]
+pub struct Wish {
+    pub topic: String,
+    pub filter: Option<Filter>,
+    pub shape: Shape,
+    pub newest_first: bool,
+}
+
+/// A record in the wanted shape.
+#[derive(Debug)]
+pub struct Found {
+    offset: u64,
+    pub timestamp: i64,
+    pub text: Vec<u8>,
+}
+
+#[derive(Debug, Default)]
+pub struct Cursor {
+    pub partition: u32,
+    /// The offsets that weren't looked at yet.
+    unread: Range<u64>,
+    pub found: VecDeque<Found>,
+    /// The time stamp at which the last scan ended.
+    reached: Option<i64>,
+    /// Whether that is the time of a wanted record for which there was no room.
+    pub is_stuck: bool,
+    /// Whether the last scan ended before a record that can't be decoded. The next one fails.
+    pub is_blocked: bool,
+    /// How many records the next fetch asks for.
+    window: u64,
+}
+
+impl Cursor {
+    pub fn new(partition: u32, unread: Range<u64>, window: usize) -> Cursor {
+        Cursor { partition, unread, window: window as u64, ..Cursor::default() }
+    }
+
+    pub fn is_done(&self) -> bool {
+        self.found.is_empty() && self.unread.is_empty()
+    }
+
+    /// The time at which it stands; `None` before it has seen a record.
+    pub fn time(&self) -> Option<i64> {
+        self.found.front().map(|found| found.timestamp).or(self.reached)
+    }
+
+    /// The offsets that the next page has to go through.
+    pub fn rest(&self, wish: &Wish) -> Range<u64> {
+        match self.found.front() {
+            None => self.unread.clone(),
+            Some(next) if wish.newest_first => self.unread.start..next.offset + 1,
+            Some(next) => next.offset..self.unread.end,
+        }
+    }
+
+    /// The next batches, in the order in which they are to be scanned.
+    pub async fn fetch(&mut self, admin: &Admin, wish: &Wish) -> Result<Vec<Bytes>, Problem> {
+        loop {
+            let Range { start, end } = self.unread;
+            let count = self.window.clamp(1, end - start);
+            let offsets = if wish.newest_first { end - count..end } else { start..start + count };
+            let (mut batches, _) =
+                admin.read_stored_batches(&wish.topic, self.partition, offsets.clone(), FETCH_BYTES).await?;
+            let last =
+                BatchHeader::decode(batches.last().map_or(&[], |batch| batch)).map_err(corrupt).map_err(damaged)?;
+            let got = last.next_offset().0.saturating_sub(offsets.start);
+            let is_small = batches.iter().map(Bytes::len).sum::<usize>() < FETCH_BYTES / 4;
+            self.window = if got < count { got / 2 } else { count << u32::from(is_small) };
+            if !wish.newest_first {
+                return Ok(batches);
+            }
+            // Logs are read forwards only. If the newest records didn't fit, a shorter run does.
+            if got >= count {
+                batches.reverse();
+                return Ok(batches);
+            }
+        }
+    }
+
+    /// Looks at records until it has `count` wanted ones or `room` bytes of them. A cursor that is
+    /// stuck takes its next record whatever the size. Returns the bytes that it has looked at.
+    ///
+    /// # Errors
+    /// If a batch is damaged, or if the cursor is blocked.
+    pub fn scan(&mut self, batches: &[Bytes], wish: &Wish, count: usize, mut room: usize) -> Result<usize, Unreadable> {
+        let mut looked_at = 0;
+        for batch in batches {
+            let header = validate(batch, BatchLimits::HARD).map_err(corrupt)?;
+            let mut records = Vec::new();
+            let decoded = if header.is_control() { Ok(()) } else { self.decode(batch, wish, count, &mut records) };
+            if wish.newest_first {
+                records.reverse();
+                // The records before a bad one come after it.
+                records.retain(|_| decoded.is_ok());
+            }
+            for one in &records {
+                let (offset, timestamp) = (one.offset.0, one.record.timestamp.0);
+                self.reached = Some(timestamp);
+                looked_at += one.record.value.as_ref().map_or(0, Bytes::len) + 100;
+                if wish.filter.as_ref().is_none_or(|filter| filter.takes(&one.record)) {
+                    let text = shaped(wish, self.partition, one);
+                    self.is_stuck = !self.is_stuck && (text.len() > room || self.found.len() >= count);
+                    if self.is_stuck {
+                        return Ok(looked_at);
+                    }
+                    room = room.saturating_sub(text.len());
+                    self.found.push_back(Found { offset, timestamp, text });
+                }
+                self.pass(wish, offset..offset + 1);
+            }
+            if let Err(error) = decoded {
+                if std::mem::replace(&mut self.is_blocked, true) {
+                    return Err(self.undecodable(wish, &header, error));
+                }
+                break;
+            }
+            self.pass(wish, header.base_offset.0..header.next_offset().0);
+            if looked_at >= SCAN_BYTES {
+                break;
+            }
+        }
+        Ok(looked_at)
+    }
+
+    /// Adds the unread records of a batch that a scan may need to `records`, up to the first error.
+    fn decode(
+        &self,
+        batch: &Bytes,
+        wish: &Wish,
+        count: usize,
+        records: &mut Vec<OffsetRecord>,
+    ) -> Result<(), BatchError> {
+        let mut decoded = decode_records(batch)?;
+        let is_all_wanted = wish.filter.is_none();
+        let skipped =
+            if wish.newest_first && is_all_wanted { self.unread.end.saturating_sub(count as u64 + 1) } else { 0 };
+        let first = self.unread.start.max(skipped).max(decoded.header().base_offset.0);
+        decoded.skip_to(Offset(first))?;
+        let unread = usize::try_from(self.unread.end.saturating_sub(first)).unwrap_or(usize::MAX);
+        for one in decoded.take(if is_all_wanted { unread.min(count + 1) } else { unread }) {
+            records.push(one?);
+        }
+        Ok(())
+    }
+
+    fn undecodable(&self, wish: &Wish, header: &BatchHeader, error: BatchError) -> Unreadable {
+        let (topic, partition, next) = (&wish.topic, self.partition, header.next_offset());
+        let (offset, way) = match wish.newest_first {
+            true => (self.unread.end.min(next.0) - 1, format!("to={}", header.base_offset)),
+            false => (self.unread.start, format!("from={next}")),
+        };
+        let record = Undecodable { offset: Offset(offset), next, error };
+        let text = format!("{topic}/{partition}: {record}. Go on with `partition={partition}&{way}`");
+        Unreadable(ErrorCode::InvalidBatch, text)
+    }
+
+    fn pass(&mut self, wish: &Wish, done: Range<u64>) {
+        let Range { start, end } = self.unread;
+        self.unread =
+            if wish.newest_first { start..done.start.clamp(start, end) } else { done.end.clamp(start, end)..end };
+    }
+}
+
+/// Why a batch can't be read.
+#[derive(Debug)]
+pub struct Unreadable(ErrorCode, String);
+
+fn corrupt(error: BatchError) -> Unreadable {
+    Unreadable(ErrorCode::CorruptData, format!("a batch can't be read: {error}"))
+}
+
+/// The status is 500 whatever the code, since the request is not at fault.
+pub fn damaged(Unreadable(code, text): Unreadable) -> Problem {
+    Problem::new(StatusCode::INTERNAL_SERVER_ERROR, code, text)
+}
+
+fn shaped(wish: &Wish, partition: u32, OffsetRecord { offset, record }: &OffsetRecord) -> Vec<u8> {
+    let value = match wish.shape {
+        Shape::Value => return record.value.as_deref().unwrap_or_default().to_vec(),
+        Shape::Json => record.value.clone(),
+        Shape::Cut(most) => record.value.as_ref().map(|value| cut(value, most)),
+    };
+    let view = RecordView {
+        topic: &wish.topic,
+        partition,
+        offset: offset.0,
+        timestamp_ms: record.timestamp.0,
+        key: record.key.as_ref(),
+        value: value.as_ref(),
+        headers: &record.headers,
+    };
+    let mut text = Vec::new();
+    Format::Json.write(&mut text, &view).expect("memory takes it");
+    text.truncate(text.len() - "}\n".len());
+    if let (Shape::Cut(_), Some(whole)) = (wish.shape, &record.value) {
+        text.extend_from_slice(format!(",\"value_bytes\":{}", whole.len()).as_bytes());
+    }
+    text.push(b'}');
+    text.shrink_to_fit();
+    text
+}
+
+/// The first bytes of a value. Text is cut between two characters, so that it stays text.
+fn cut(value: &Bytes, most: usize) -> Bytes {
+    value.slice(..str::from_utf8(value).map_or(most.min(value.len()), |text| text.floor_char_boundary(most)))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use dlog_core::{BatchBuilder, Codec, Record, Term, TimestampMs, batch};
+    use proptest::prelude::*;
+
+    fn batch_of(offsets: Range<u64>) -> Bytes {
+        let mut builder = BatchBuilder::new(Codec::Lz4);
+        for offset in offsets.clone() {
+            builder.push(&Record::new(TimestampMs(1), offset.to_string())).expect("small");
+        }
+        batch::stamp(&builder.build().expect("a batch"), Offset(offsets.start), Term(1), None)
+    }
+
+    proptest! {
+        #[test]
+        fn every_wanted_record_comes_once_whatever_the_room(
+            (start, length) in (0..20u64, 0..20u64),
+            (count, room) in (1..12usize, 0..30usize),
+            (newest_first, is_search) in any::<(bool, bool)>(),
+        ) {
+            let mut query = crate::http::query::Query::parse(is_search.then_some("contains=1")).expect("text");
+            let filter = Filter::take(&mut query).expect("a filter");
+            let wish = Wish { filter, shape: Shape::Value, newest_first, ..Wish::default() };
+            let mut batches = [0..7, 7..8, 8..30, 30..40].map(batch_of);
+            let mut wanted: Vec<u64> = (start..start + length).collect();
+            wanted.retain(|offset| !is_search || offset.to_string().contains('1'));
+            if newest_first {
+                batches.reverse();
+                wanted.reverse();
+            }
+            let (mut cursor, mut seen) = (Cursor::new(0, start..start + length, 1), Vec::new());
+            while !cursor.is_done() {
+                cursor.scan(&batches, &wish, count, room).expect("intact");
+                prop_assert!(cursor.found.len() <= count);
+                seen.extend(cursor.found.drain(..).map(|found| found.offset));
+            }
+            prop_assert_eq!(seen, wanted);
+        }
+    }
+
+    #[test]
+    fn cut_text_stays_text() {
+        assert_eq!([0, 2, 3, 9].map(|most| cut(&"aäb".into(), most)), ["", "a", "aä", "aäb"]);
+        assert_eq!(cut(&Bytes::from_static(b"\xff\xc3\xa4"), 2), b"\xff\xc3"[..]);
+    }
+}

@@ -1,0 +1,213 @@
+//! Streams of records: all that there are as NDJSON, or all that come as Server-Sent Events. A
+//! stream is one page after the other, and keeps only its positions in between.
+
+use super::answer::{Answer, Answered, EVENTS, LINES, Sink, Text};
+use super::cursor::Wish;
+use super::header;
+use super::page::{Page, Ranges, left};
+use super::problem::Problem;
+use super::routes::Call;
+use super::span::{Bookmark, POSITIONS_MAX, Source, Span};
+use crate::format::records::range::From;
+use dlog_client::OffsetsQuery;
+use serde_json::json;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::time::Instant;
+use tonic::codegen::http::StatusCode;
+
+/// The most records in one event.
+const EVENT_RECORDS: usize = 100;
+/// The most records that are read at once for NDJSON.
+const LINES_AT_ONCE: usize = 10_000;
+/// How often the followers of a topic ask together for its ends, while nothing comes.
+const ASK_EVERY: Duration = Duration::from_millis(50);
+/// How often they ask for partitions that were added.
+const PARTITIONS_AGE: Duration = Duration::from_secs(1);
+/// The longest pause between two messages. Without messages, neither side would notice a broken
+/// connection.
+const BEAT_EVERY: Duration = Duration::from_secs(15);
+/// The header that announces the number of records in an export.
+const RECORDS: &str = "dlog-records";
+/// The last bytes of a record's line.
+const LINE_END: &str = "}\n";
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Form {
+    Events,
+    Lines {
+        /// Whether a last line says that the export is complete.
+        with_summary: bool,
+    },
+}
+
+struct Stream {
+    call: Call,
+    wish: Arc<Wish>,
+    span: Span,
+    source: Source,
+    ranges: Ranges,
+    /// How many more records are wanted.
+    count: usize,
+}
+
+/// Streams all records of a span, one a line.
+pub async fn lines(mut call: Call, wish: Wish) -> Answered {
+    let span = Span::take(&mut call.query, From::Earliest)?;
+    let with_summary = call.query.switch("summary")?;
+    start(call, wish, span, Form::Lines { with_summary }).await
+}
+
+/// Streams records until the client disconnects. Each event has the next offsets as its id. So a
+/// browser that reconnects misses no record and gets none twice.
+pub async fn events(mut call: Call, wish: Wish) -> Answered {
+    let mut span = Span::take(&mut call.query, From::Latest)?;
+    if span.to.is_some() || !span.ends.offsets.is_empty() {
+        return Err(Problem::wrong("events have no end: leave out `to`, or accept application/x-ndjson"));
+    }
+    if let Some(last) = header(&call.headers, "last-event-id").filter(|last| !last.is_empty()) {
+        let last = Bookmark::parse(last).ok_or_else(|| Problem::wrong("Last-Event-ID isn't the id of an event"))?;
+        // A partition that the id lacks was added since.
+        (span.starts, span.from) = (last, From::Earliest);
+    }
+    start(call, wish, span, Form::Events).await
+}
+
+async fn start(mut call: Call, wish: Wish, span: Span, form: Form) -> Answered {
+    let count = call.query.number("count", 1..=usize::MAX)?.unwrap_or(usize::MAX);
+    call.query.end()?;
+    let place = Arc::clone(&call.gateway.followers).try_acquire_owned().map_err(|_| Problem::busy("streams"))?;
+    let (source, ranges) = span.find(&call, if form == Form::Events { POSITIONS_MAX } else { usize::MAX }).await?;
+    let (mut answer, sink) = Answer::stream(if form == Form::Events { EVENTS } else { LINES }, &call.gateway.memory);
+    // HTTP/1.0, which proxies often speak, can't tell the end of an answer from a broken
+    // connection. Offsets have no gaps, so the number of records is known unless they are filtered.
+    if form != Form::Events && wish.filter.is_none() {
+        answer = answer.with(RECORDS, left(&ranges).min(count as u64));
+    }
+    let closing = call.gateway.closing.clone();
+    let mut stream = Stream { call, wish: Arc::new(wish), span, source, ranges, count };
+    tokio::spawn(async move {
+        let _place = place;
+        let send = async {
+            match form {
+                Form::Events => stream.send_events(&sink).await,
+                Form::Lines { with_summary } => stream.send_lines(&sink, with_summary).await,
+            }
+        };
+        tokio::select! {
+            () = sink.closed() => {}
+            () = closing.cancelled() => {}
+            () = send => {}
+        }
+    });
+    Ok(answer)
+}
+
+impl Stream {
+    /// The text of the next page of up to `most` records; empty if it has none. `frame` gets the
+    /// ranges behind the page, and returns what [`Page::join`] needs. After an error, the stream
+    /// stands where it stood.
+    async fn next(&mut self, most: usize, frame: impl FnOnce(&Self, &Ranges) -> [String; 3]) -> Result<Text, Problem> {
+        let mut rest = self.ranges.clone();
+        let page = Page::read(&self.call, &self.wish, &mut rest, most.min(self.count)).await;
+        let page = self.source.confirm(&self.call, page).await?;
+        let count = page.records.len();
+        let text = match count {
+            0 => Text::default(),
+            _ => page.join(&self.call, frame(self, &rest).each_ref().map(String::as_str)).await?,
+        };
+        (self.ranges, self.count) = (rest, self.count - count);
+        Ok(text)
+    }
+
+    async fn next_event(&mut self) -> Result<Text, Problem> {
+        self.next(EVENT_RECORDS, |stream, rest| [stream.id(rest) + "data: [", ",".into(), "]\n\n".into()]).await
+    }
+
+    fn bookmark(&self, ranges: &Ranges) -> String {
+        self.source.bookmark(&self.call, ranges, |range| range.start)
+    }
+
+    fn id(&self, ranges: &Ranges) -> String {
+        format!("id: {}\n", self.bookmark(ranges))
+    }
+
+    /// The end of each page's last line is sent only with what follows it. So an export that is cut
+    /// between two pages ends with invalid JSON, which even a reader that checks nothing notices.
+    async fn send_lines(&mut self, sink: &Sink, with_summary: bool) {
+        let (wanted, mut withheld) = (self.count, "");
+        while self.count > 0 && left(&self.ranges) > 0 {
+            let frame = move |_: &Stream, _: &Ranges| [withheld, "\n", "\n"].map(String::from);
+            // The status is sent already, so only a broken stream can tell of an error.
+            let Ok(mut text) = self.next(LINES_AT_ONCE, frame).await else { return };
+            let Some(length) = text.bytes.strip_suffix(LINE_END.as_bytes()).map(<[u8]>::len) else { continue };
+            text.bytes.truncate(length);
+            if !sink.send(text).await {
+                return;
+            }
+            withheld = LINE_END;
+        }
+        let mut end = withheld.to_owned();
+        if with_summary {
+            let summary = json!({"summary": {"records": wanted - self.count, "next": self.bookmark(&self.ranges)}});
+            end += &format!("{summary}\n");
+        }
+        if sink.send(end).await {
+            sink.finish();
+        }
+    }
+
+    /// Waits a moment, and extends the ranges to the present ends of the partitions.
+    async fn look_for_more(&mut self) -> Result<(), Problem> {
+        tokio::time::sleep(ASK_EVERY).await;
+        let (call, span) = (&self.call, &self.span);
+        let ask = async {
+            let partitions = span.partitions_as_of(call, PARTITIONS_AGE).await?;
+            Ok(call.admin().offsets(call.name(), &partitions, OffsetsQuery::default()).await?.into())
+        };
+        let ends =
+            call.caller.ends.get(&format!("{} {:?}", self.source.topic.0, span.partitions), ASK_EVERY, ask).await;
+        for one in self.source.confirm(call, ends).await?.iter() {
+            let range = self.ranges.entry(one.partition).or_insert(one.log_start..one.log_start);
+            range.end = range.end.max(one.high_watermark);
+        }
+        Ok(())
+    }
+
+    async fn send_events(&mut self, sink: &Sink) {
+        // The first beat is due at once: a browser needs an id before it loses its connection.
+        let mut beat_at = Instant::now();
+        let mut next = self.next_event().await;
+        loop {
+            let mut text = match next {
+                Ok(text) => text,
+                Err(problem) if problem.status == StatusCode::SERVICE_UNAVAILABLE => {
+                    tokio::time::sleep(ASK_EVERY).await;
+                    Text::default()
+                }
+                Err(problem) => {
+                    sink.send(format!("event: problem\ndata: {}\n\n", problem.to_json())).await;
+                    break;
+                }
+            };
+            if text.bytes.is_empty() && Instant::now() >= beat_at {
+                text = (self.id(&self.ranges) + "\n").into();
+            }
+            if !text.bytes.is_empty() {
+                beat_at = Instant::now() + BEAT_EVERY;
+            }
+            if !sink.send(text).await {
+                return;
+            }
+            if self.count == 0 {
+                break;
+            }
+            let more = if left(&self.ranges) == 0 { self.look_for_more().await } else { Ok(()) };
+            next = match more {
+                Ok(()) => self.next_event().await,
+                Err(problem) => Err(problem),
+            };
+        }
+        sink.finish();
+    }
+}

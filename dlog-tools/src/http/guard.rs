@@ -1,0 +1,155 @@
+//! Refuses requests from foreign web pages. Any page in a browser can send requests to this
+//! machine. Browsers mark them with headers, which other programs don't send.
+
+use super::answer::Answer;
+use super::header;
+use super::problem::Problem;
+use crate::http::settings::Origins;
+use dlog_core::error::ErrorCode;
+use std::net::IpAddr;
+use tonic::codegen::http::request::Parts;
+use tonic::codegen::http::{Method, StatusCode};
+
+/// Suffixes of host names that nobody can register on the internet. So no foreign page can be
+/// served under such a name.
+const LOCAL_ENDS: [&str; 3] = [".localhost", ".internal", ".svc"];
+
+#[derive(Default)]
+pub struct Guard {
+    /// The sites whose pages may call.
+    origins: Vec<String>,
+    /// The names under which the gateway is known.
+    hosts: Vec<String>,
+}
+
+/// The host of `host:port`, as it is compared.
+fn name_of(address: &str) -> String {
+    let host = address.rsplit_once(':').filter(|(_, port)| port.bytes().all(|digit| digit.is_ascii_digit()));
+    host.map_or(address, |(host, _)| host).trim_matches(['[', ']']).trim_end_matches('.').to_ascii_lowercase()
+}
+
+/// The `host:port` that a request was sent to. HTTP/2 has it in the address.
+fn target(request: &Parts) -> &str {
+    request.uri.authority().map(|authority| authority.as_str()).or(header(&request.headers, "host")).unwrap_or_default()
+}
+
+fn refused(text: String) -> Result<(), Problem> {
+    Err(Problem::new(StatusCode::FORBIDDEN, ErrorCode::Unsupported, text))
+}
+
+impl Guard {
+    /// `addresses` are those that the node advertises.
+    pub fn new(origins: &Origins, addresses: &[&str]) -> Guard {
+        let sites = origins.0.iter().filter_map(|origin| Some(origin.split_once("://")?.1));
+        Guard { origins: origins.0.clone(), hosts: sites.chain(addresses.iter().copied()).map(name_of).collect() }
+    }
+
+    fn allowed_origin<'a>(&self, request: &'a Parts) -> Option<&'a str> {
+        header(&request.headers, "origin").filter(|origin| self.origins.iter().any(|allowed| allowed == origin))
+    }
+
+    /// Whether a page of another origin has sent the request.
+    pub fn is_foreign(request: &Parts) -> bool {
+        match (header(&request.headers, "sec-fetch-site"), header(&request.headers, "origin")) {
+            (Some(site), _) => !matches!(site, "same-origin" | "none"),
+            (None, Some(origin)) => origin.split_once("://").is_none_or(|(_, host)| host != target(request)),
+            (None, None) => false,
+        }
+    }
+
+    /// # Errors
+    /// 403 if the request is from a foreign page that `--http-origins` doesn't name.
+    pub fn check_site(&self, request: &Parts) -> Result<(), Problem> {
+        if !Guard::is_foreign(request) || self.allowed_origin(request).is_some() {
+            return Ok(());
+        }
+        let origin = header(&request.headers, "origin").unwrap_or("another site");
+        refused(format!("the request is from a web page of {origin}; `dlog serve --http-origins` allows that"))
+    }
+
+    /// A stranger can make his own name lead to this machine. His page then looks like ours, and
+    /// only the name gives it away.
+    ///
+    /// # Errors
+    /// 403 if the request was sent to a name that isn't known to be this node's.
+    pub fn check_host(&self, request: &Parts) -> Result<(), Problem> {
+        let name = name_of(target(request));
+        let is_local = name == "localhost" || LOCAL_ENDS.iter().any(|end| name.ends_with(end));
+        // HTTP/1.0 needs no host, and no browser uses it.
+        if target(request).is_empty() || is_local || name.parse::<IpAddr>().is_ok() || self.hosts.contains(&name) {
+            return Ok(());
+        }
+        refused(format!(
+            "{name} isn't known as this node's name: use its address, or start it with --http-origins http://{}",
+            target(request)
+        ))
+    }
+
+    /// The answer to a browser that asks whether an allowed page may send a request.
+    pub fn preflight(&self, request: &Parts) -> Option<Answer> {
+        self.allowed_origin(request).filter(|_| request.method == Method::OPTIONS)?;
+        let answer = Answer::empty()
+            .with("access-control-allow-methods", "GET, POST, PATCH, DELETE")
+            .with("access-control-allow-headers", "authorization, content-type, last-event-id");
+        Some(answer.with("access-control-max-age", 600))
+    }
+
+    /// Lets an allowed page read the answer, unless it has sent cookies.
+    pub fn share(&self, request: &Parts, answer: Answer) -> Answer {
+        let Some(origin) = self.allowed_origin(request) else { return answer };
+        answer
+            .with("access-control-allow-origin", origin)
+            .with("access-control-expose-headers", "*")
+            .with("vary", "origin")
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use tonic::codegen::http::Request;
+
+    fn allowed_at(address: &str, headers: &[(&str, &str)]) -> bool {
+        let request =
+            headers.iter().fold(Request::get(address), |request, (name, value)| request.header(*name, *value));
+        let request = request.body(()).expect("a request").into_parts().0;
+        let guard = Guard::new(&"https://app.example.com".parse().expect("one"), &["db1.example.com:7411"]);
+        guard.check_site(&request).and(guard.check_host(&request)).is_ok()
+    }
+
+    fn allowed(headers: &[(&str, &str)]) -> bool {
+        allowed_at("/v1/health", headers)
+    }
+
+    #[test]
+    fn named_origins_pass_and_http2_has_its_host_in_the_address() {
+        let from = |origin| allowed(&[("host", "localhost"), ("sec-fetch-site", "cross-site"), ("origin", origin)]);
+        assert!(from("https://app.example.com") && allowed(&[("host", "app.example.com")]));
+        assert!(!from("http://app.example.com") && !from("https://app.example.com.evil.example"));
+        assert!(allowed_at("http://localhost/v1/health", &[]) && !allowed_at("http://evil.example/v1/health", &[]));
+    }
+
+    #[test]
+    fn programs_pass_and_strange_pages_do_not() {
+        for good in [
+            &[][..],
+            &[("host", "127.0.0.1:7411")],
+            &[("host", "[::1]:7411")],
+            &[("host", "localhost:7411"), ("sec-fetch-site", "same-origin")],
+            &[("host", "n1.dlog.svc"), ("origin", "http://n1.dlog.svc")],
+            &[("host", "DB1.example.com:80")],
+        ] {
+            assert!(allowed(good), "{good:?}");
+        }
+        for bad in [
+            &[("host", "localhost:7411"), ("sec-fetch-site", "cross-site")][..],
+            &[("host", "localhost:7411"), ("sec-fetch-site", "same-site")],
+            &[("host", "localhost:7411"), ("origin", "http://localhost:8080")],
+            &[("host", "localhost:7411"), ("origin", "null")],
+            &[("host", "evil.example:7411"), ("origin", "http://evil.example:7411")],
+            &[("host", "evil.example:7411")],
+        ] {
+            assert!(!allowed(bad), "{bad:?}");
+        }
+    }
+}

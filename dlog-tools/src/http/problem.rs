@@ -1,0 +1,229 @@
+//! [`Problem`]: an error in the form of RFC 9457, with all details that dlog has.
+
+use super::answer::Answer;
+use crate::format::show::problem::next_command;
+use dlog_client::{Error, Outcome};
+use dlog_core::error::{ErrorCode, ErrorDetail, Stage};
+use serde_json::{Value, json};
+use std::error::Error as _;
+use tonic::codegen::http::StatusCode;
+
+/// How long a client should wait before it asks a busy node again.
+const RETRY_AFTER_SECONDS: &str = "1";
+
+#[derive(Debug, Clone)]
+pub struct Problem {
+    pub status: StatusCode,
+    detail: Box<ErrorDetail>,
+    /// Whether other records of the request were, or may have been, written.
+    is_partial: bool,
+    /// One more field of the answer, such as the results of the records that were appended.
+    more: Option<Box<(&'static str, Value)>>,
+}
+
+/// The HTTP status of an error. It is never 503 if something may have been written, because proxies
+/// repeat a request after 503.
+fn status(code: ErrorCode, outcome: Outcome) -> StatusCode {
+    match code {
+        _ if outcome == Outcome::Unknown => StatusCode::GATEWAY_TIMEOUT,
+        ErrorCode::UnknownTopic | ErrorCode::UnknownPartition | ErrorCode::UnknownNode | ErrorCode::UnknownGroup => {
+            StatusCode::NOT_FOUND
+        }
+        ErrorCode::TopicExists
+        | ErrorCode::GroupInUse
+        | ErrorCode::UnsafeRefused
+        | ErrorCode::OutOfOrderSequence
+        | ErrorCode::InvalidProducerEpoch
+        | ErrorCode::UnknownProducerId => StatusCode::CONFLICT,
+        ErrorCode::InvalidTopicName
+        | ErrorCode::InvalidArgument
+        | ErrorCode::InvalidBatch
+        | ErrorCode::WrongCluster => StatusCode::BAD_REQUEST,
+        ErrorCode::BatchTooLarge => StatusCode::PAYLOAD_TOO_LARGE,
+        ErrorCode::OffsetOutOfRange => StatusCode::RANGE_NOT_SATISFIABLE,
+        ErrorCode::Overloaded => StatusCode::TOO_MANY_REQUESTS,
+        ErrorCode::DiskFull => StatusCode::INSUFFICIENT_STORAGE,
+        ErrorCode::Unauthenticated => StatusCode::UNAUTHORIZED,
+        ErrorCode::SingleNotAllowed | ErrorCode::PermissionDenied => StatusCode::FORBIDDEN,
+        ErrorCode::NotLeader
+        | ErrorCode::NoLeader
+        | ErrorCode::NotYetAvailable
+        | ErrorCode::Unavailable
+        | ErrorCode::ShuttingDown
+        | ErrorCode::Timeout
+        | ErrorCode::NotInSync => StatusCode::SERVICE_UNAVAILABLE,
+        ErrorCode::Unsupported => StatusCode::NOT_IMPLEMENTED,
+        ErrorCode::CorruptData | ErrorCode::Internal => StatusCode::INTERNAL_SERVER_ERROR,
+    }
+}
+
+impl From<Error> for Problem {
+    fn from(error: Error) -> Problem {
+        let mut detail = Box::new(error.detail().clone());
+        // A timeout alone doesn't say what was in the way.
+        if let Some(cause) = error.source().and_then(|cause| cause.downcast_ref::<Error>()) {
+            detail.message = format!("{}: {}", detail.message, cause.detail().message);
+        }
+        Problem { status: status(error.code(), error.outcome()), detail, is_partial: false, more: None }
+    }
+}
+
+impl Problem {
+    /// An invalid request.
+    pub fn wrong(text: impl Into<String>) -> Problem {
+        Problem::new(StatusCode::BAD_REQUEST, ErrorCode::InvalidArgument, text)
+    }
+
+    /// An error with a given status.
+    pub fn new(status: StatusCode, code: ErrorCode, text: impl Into<String>) -> Problem {
+        let detail = ErrorDetail::rejected(code, Stage::Service, text).into();
+        Problem { status, detail, is_partial: false, more: None }
+    }
+
+    pub fn too_large(text: &str) -> Problem {
+        Problem::new(StatusCode::PAYLOAD_TOO_LARGE, ErrorCode::BatchTooLarge, text)
+    }
+
+    /// An error for a client that has to wait because a limit is reached.
+    pub fn busy(what: &str) -> Problem {
+        let text = format!("this node has reached its limit of {what}; try again in a moment, or ask another node");
+        Problem::new(StatusCode::SERVICE_UNAVAILABLE, ErrorCode::Overloaded, text)
+    }
+
+    pub fn unavailable(why: &str) -> Problem {
+        Problem::new(StatusCode::SERVICE_UNAVAILABLE, ErrorCode::Unavailable, why)
+    }
+
+    /// The error after the request's timeout.
+    pub fn late(outcome: Outcome) -> Problem {
+        let text = "the cluster didn't answer within the timeout";
+        Error::new(ErrorDetail::new(ErrorCode::Timeout, Stage::Service, outcome, text)).into()
+    }
+
+    pub fn outcome(&self) -> Outcome {
+        self.detail.outcome
+    }
+
+    /// Whether the sender has to change its request: the same one would fail again.
+    fn is_senders_mistake(&self) -> bool {
+        self.status.is_client_error() && self.status != StatusCode::TOO_MANY_REQUESTS
+    }
+
+    /// Chooses a request's error from those of its records: the sender's first mistake, otherwise
+    /// the first error.
+    pub fn of_request<'a>(problems: impl IntoIterator<Item = &'a Problem>) -> Option<Problem> {
+        problems.into_iter().min_by_key(|problem| !problem.is_senders_mistake()).cloned()
+    }
+
+    /// Makes the error of one record that of its request. If others were or may have been written,
+    /// the status must not invite a retry. The sender's own mistake stays a 4xx, because senders
+    /// repeat a 5xx, and would store the records before the mistake each time.
+    pub fn after_writing(mut self, has_written: bool) -> Problem {
+        if has_written && self.is_senders_mistake() {
+            self.is_partial = true;
+            // Clients and browsers retry after 408.
+            if self.status == StatusCode::REQUEST_TIMEOUT {
+                self.status = StatusCode::BAD_REQUEST;
+            }
+        } else if has_written {
+            (self.status, self.detail.outcome) = (StatusCode::GATEWAY_TIMEOUT, Outcome::Unknown);
+        }
+        self
+    }
+
+    /// The form for one record of many.
+    pub fn brief(&self) -> Value {
+        json!({"code": self.detail.code.name(), "outcome": self.outcome().name(), "detail": self.detail.message})
+    }
+
+    /// Adds a field to the answer.
+    pub fn with(mut self, name: &'static str, value: Value) -> Problem {
+        self.more = Some(Box::new((name, value)));
+        self
+    }
+
+    pub fn to_json(&self) -> Value {
+        let ErrorDetail { code, stage, outcome, message, node, .. } = &*self.detail;
+        let mut value = json!({
+            "title": code.name().replace('_', " "),
+            "status": self.status.as_u16(),
+            "detail": message,
+            "code": code.name(),
+            "stage": stage.name(),
+            "outcome": if self.is_partial { "partial" } else { outcome.name() },
+            "next": next_command(*code),
+            "node": node,
+        });
+        if let Some((name, more)) = self.more.as_deref() {
+            value[*name] = more.clone();
+        }
+        value
+    }
+
+    pub fn into_answer(self) -> Answer {
+        let json = self.to_json();
+        let answer = Answer::new("application/problem+json", format!("{json}\n")).with_status(self.status);
+        match self.status {
+            StatusCode::SERVICE_UNAVAILABLE | StatusCode::TOO_MANY_REQUESTS => {
+                answer.with("retry-after", RETRY_AFTER_SECONDS)
+            }
+            StatusCode::METHOD_NOT_ALLOWED => answer.with("allow", json["allow"].as_str().unwrap_or_default()),
+            StatusCode::UNAUTHORIZED => answer.with("www-authenticate", "Bearer"),
+            _ => answer,
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn what_may_have_been_written_is_never_tried_again_by_a_proxy() {
+        for &code in ErrorCode::ALL {
+            assert_eq!(status(code, Outcome::Unknown), StatusCode::GATEWAY_TIMEOUT);
+            assert!(status(code, Outcome::Rejected).as_u16() >= 400);
+        }
+        let problem = Problem::from(Error::from(ErrorDetail::rejected(ErrorCode::UnknownTopic, Stage::Client, "none")));
+        let json = problem.with("results", json!([1])).to_json();
+        assert_eq!(
+            (&json["status"], &json["code"], &json["results"]),
+            (&json!(404), &json!("unknown_topic"), &json!([1]))
+        );
+        assert!(json["next"].as_str().is_some_and(|next| next.contains("dlog topic list")));
+    }
+
+    fn rejected(code: ErrorCode) -> Problem {
+        Error::from(ErrorDetail::rejected(code, Stage::Service, "no")).into()
+    }
+
+    #[test]
+    fn after_a_partial_write_only_the_senders_mistakes_are_4xx() {
+        let after = |problem: Problem| {
+            let json = problem.after_writing(true).to_json();
+            format!("{} {}", json["status"], json["outcome"].as_str().expect("text"))
+        };
+        for (code, answer) in [
+            (ErrorCode::InvalidArgument, "400 partial"),
+            (ErrorCode::Unauthenticated, "401 partial"),
+            (ErrorCode::PermissionDenied, "403 partial"),
+            (ErrorCode::UnknownTopic, "404 partial"),
+            (ErrorCode::UnknownPartition, "404 partial"),
+            (ErrorCode::BatchTooLarge, "413 partial"),
+        ] {
+            assert_eq!(after(rejected(code)), answer);
+        }
+        assert_eq!(after(Problem::new(StatusCode::REQUEST_TIMEOUT, ErrorCode::InvalidArgument, "")), "400 partial");
+        for &code in ErrorCode::ALL.iter().filter(|code| code.is_retryable()) {
+            assert_eq!(after(rejected(code)), "504 unknown", "{code}");
+        }
+        assert_eq!(rejected(ErrorCode::InvalidArgument).after_writing(false).to_json()["outcome"], "rejected");
+    }
+
+    #[test]
+    fn a_mistake_is_reported_before_a_temporary_error() {
+        let problems = [ErrorCode::NoLeader, ErrorCode::BatchTooLarge, ErrorCode::InvalidArgument].map(rejected);
+        let status = |problems: &[Problem]| Problem::of_request(problems).map(|problem| problem.status.as_u16());
+        assert_eq!([status(&problems), status(&problems[..1]), status(&[])], [Some(413), Some(503), None]);
+    }
+}

@@ -1,0 +1,157 @@
+//! Appends records, with a result for each in the request's order.
+
+use super::answer::{Answer, Answered, JSON, LINES};
+use super::input::{self, Given};
+use super::problem::Problem;
+use super::routes::{Call, is_outdated, within};
+use super::{lines, names};
+use crate::format::units;
+use bytes::Bytes;
+use dlog_client::{Codec, Delivered, Error, Offset, Outcome, Stage, TimestampMs};
+use dlog_core::batch::BatchError;
+use dlog_core::{BatchBuilder, ProducerId, ProducerSequence};
+use dlog_memory::heavy;
+use serde_json::{Value, json};
+use tonic::codegen::http::StatusCode;
+
+/// What became of each record.
+pub type Results = Vec<Result<Delivered, Problem>>;
+
+/// Parses the records of a body.
+type Parse = fn(&[u8]) -> Result<Vec<Given>, Problem>;
+
+/// Returns a new producer id.
+pub async fn producer(call: Call) -> Answered {
+    call.query.end()?;
+    let (id, _) = call.admin().allocate_producer_ids(1).await?;
+    Ok(Answer::json(&json!({"producer": id.0})).with_status(StatusCode::CREATED))
+}
+
+/// Appends records. It succeeds only if all of them are on the disks of a majority.
+pub async fn records(mut call: Call) -> Answered {
+    let (raw, query) = (call.query.switch("raw")?, &mut call.query);
+    let partition = query.number("partition", 0..=u32::MAX)?;
+    let sequence = match (partition, query.number("producer", 0..=i64::MAX)?, query.number("sequence", 0..=i32::MAX)?) {
+        (_, None, None) => None,
+        (Some(partition), Some(id), Some(base_sequence)) => {
+            Some((partition, ProducerSequence { id: ProducerId(id), epoch: 0, base_sequence }))
+        }
+        _ => {
+            return Err(Problem::wrong("producer, sequence and partition go together; POST /v1/producers gives an id"));
+        }
+    };
+    let is = |kind| !raw && names(&call.headers, "content-type", kind);
+    let (is_json, is_lines) = (is(JSON), is(LINES) || is("application/jsonl"));
+    if is_lines && sequence.is_none() {
+        return lines::records(call, partition).await;
+    }
+    let body = call.body.whole().await?;
+    let parse: Option<Parse> = if is_json { Some(input::list) } else { is_lines.then_some(input::lines) };
+    let decoded = if parse.is_some() { input::decoded_bytes(&body, input::RECORDS_MAX) } else { body.len() };
+    call.body.reserve_decoded(decoded).await?;
+    // An error has a result for each record as well, so it is encoded there too.
+    let work = async move {
+        let answered = append_body(&mut call, body, parse, partition, sequence).await;
+        // The call's reservation covers the results until they have their own.
+        answered.unwrap_or_else(Problem::into_answer).counted(&call.gateway.memory.answers).await
+    };
+    Ok(heavy::run_if(parse.is_some() && heavy::is_heavy(decoded), work).await)
+}
+
+/// Appends the records of a whole body. Without `parse`, the body is the value of one record.
+async fn append_body(
+    call: &mut Call,
+    body: Bytes,
+    parse: Option<Parse>,
+    partition: Option<u32>,
+    sequence: Option<(u32, ProducerSequence)>,
+) -> Answered {
+    let mut given = match parse {
+        Some(parse) => parse(&body)?,
+        None => vec![(None, input::plain(body, &mut call.query)?)],
+    };
+    call.query.end()?;
+    given.iter_mut().for_each(|(own, _)| *own = partition.or(*own));
+    answer(&match sequence {
+        Some((partition, sequence)) if !given.is_empty() => {
+            let count = given.len() as u64;
+            let first = append_once(call, given, partition, sequence).await;
+            (0..count)
+                .map(|number| first.clone().map(|first| Delivered { partition, offset: Offset(first + number) }))
+                .collect()
+        }
+        _ => append(call, &given).await,
+    })
+}
+
+/// Appends records through the caller's producer, whose own retries make no copies.
+pub async fn append(call: &Call, given: &[Given]) -> Results {
+    let send = || async {
+        let results = call.caller.producer.send_all(call.name(), given.to_vec()).await?.await;
+        match results.first() {
+            Some(Err(error)) if results.iter().all(|one| one.as_ref().is_err_and(is_outdated)) => Err(error.clone()),
+            _ => Ok(results),
+        }
+    };
+    match within(call.timeout, Outcome::Unknown, call.with_topic(send)).await {
+        Ok(results) => results.into_iter().map(|result| result.map_err(Problem::from)).collect(),
+        Err(problem) => vec![Err(problem); given.len()],
+    }
+}
+
+/// Appends records as one batch that the leader knows again. Returns the offset of the first.
+async fn append_once(
+    call: &Call,
+    given: Vec<Given>,
+    partition: u32,
+    sequence: ProducerSequence,
+) -> Result<u64, Problem> {
+    let refused = |error: BatchError| Error::new(error.to_detail(Stage::Service));
+    let (mut builder, now) = (BatchBuilder::new(Codec::None), TimestampMs(units::now_ms()));
+    builder.set_producer(Some(sequence));
+    for (_, mut record) in given {
+        if record.timestamp == TimestampMs::NONE {
+            record.timestamp = now;
+        }
+        builder.push(&record).map_err(refused)?;
+    }
+    let (batch, admin) = (builder.build().map_err(refused)?, call.admin());
+    let append = call.with_topic(|| admin.append_batch(call.name(), partition, batch.clone()));
+    Ok(within(call.timeout, Outcome::Unknown, append).await?.base_offset)
+}
+
+/// Whether a record is in the log, or may be.
+pub fn may_be_written(result: &Result<Delivered, Problem>) -> bool {
+    !result.as_ref().is_err_and(|problem| problem.outcome() == Outcome::Rejected)
+}
+
+fn answer(results: &Results) -> Answered {
+    let told = |result: &Result<Delivered, Problem>| match result {
+        Ok(at) => json!({"partition": at.partition, "offset": at.offset.0}),
+        Err(problem) => json!({"error": problem.brief()}),
+    };
+    let Some(problem) = Problem::of_request(results.iter().filter_map(|result| result.as_ref().err())) else {
+        // One result at a time: a tree of them all would take twenty times the size of the text.
+        let texts: Vec<String> = results.iter().map(|result| told(result).to_string()).collect();
+        return Ok(Answer::new(JSON, format!("{{\"results\":[{}]}}\n", texts.join(","))));
+    };
+    let list: Value = results.iter().map(told).collect();
+    Err(problem.after_writing(results.iter().any(may_be_written)).with("results", list))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_status_is_503_only_if_no_record_was_written() {
+        let (acked, refused) = (Ok(Delivered { partition: 0, offset: Offset(0) }), Err(Problem::unavailable("no")));
+        let status = |results: [&Result<Delivered, Problem>; 2]| {
+            answer(&results.map(Clone::clone).into()).unwrap_or_else(Problem::into_answer).status
+        };
+        assert_eq!(status([&acked, &acked]), 200);
+        assert_eq!(status([&refused, &refused]), 503);
+        assert_eq!(status([&refused, &acked]), 504);
+        assert_eq!(status([&refused, &Err(Problem::late(Outcome::Unknown))]), 504);
+    }
+}
