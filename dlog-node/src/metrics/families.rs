@@ -1,5 +1,5 @@
-//! Every metric of a node, in one table: its name, its type and its help. docs/operations.md lists
-//! the same; a test compares.
+//! Every metric of a node, in one table: its name, its type and its help. docs/reference/metrics.md
+//! lists the same; a test compares.
 //!
 //! Labels are bounded: listeners, reasons, acks and codes are closed lists; peers are at most the
 //! cluster's nodes; and of the replicas here at most [`PARTITIONS_MAX`] have series of their own.
@@ -162,7 +162,7 @@ mod tests {
 
     #[test]
     fn the_manual_lists_every_metric_and_no_other() {
-        let manual = include_str!("../../../docs/operations.md");
+        let manual = include_str!("../../../docs/reference/metrics.md");
         // A row of the table: | `name` | type | …
         let row = |line: &str| -> Option<String> {
             let (name, rest) = line.strip_prefix("| `")?.split_once("` | ")?;
@@ -173,6 +173,6 @@ mod tests {
         let known: BTreeSet<String> = ALL.iter().map(Family::series).collect();
         let missing: Vec<_> = known.difference(&listed).collect();
         let gone: Vec<_> = listed.difference(&known).collect();
-        assert!(missing.is_empty() && gone.is_empty(), "docs/operations.md lacks {missing:?} and has {gone:?}");
+        assert!(missing.is_empty() && gone.is_empty(), "docs/reference/metrics.md lacks {missing:?} and has {gone:?}");
     }
 }

@@ -178,6 +178,7 @@ fn every_reason_of_health_is_explained() {
     let parts = parts.filter(|name| name != "tests.rs").map(|name| format!("dlog-replication/src/health/{name}"));
     let others = [
         "dlog-replication/src/health.rs",
+        "dlog-node/src/state/view.rs",
         "dlog-node/src/cluster/reach.rs",
         "dlog-node/src/cluster/troubles.rs",
         "dlog-node/src/shard/disk_health.rs",
