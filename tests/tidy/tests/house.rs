@@ -56,6 +56,11 @@ fn markdown_has_one_heading_and_no_dead_links() {
 }
 
 #[test]
+fn pages_for_users_and_their_lines_are_short() {
+    assert_none("user pages", &markdown::check_user_pages(&Tree::load().ending(".md")));
+}
+
+#[test]
 fn no_path_of_one_machine() {
     assert_none("paths", &paths::check(&Tree::load().files));
 }
