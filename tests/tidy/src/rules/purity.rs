@@ -1,4 +1,6 @@
-//! The pure crates neither read a clock nor touch the world, and files are opened in one place.
+//! Pure code uses no clock, file, socket, thread, lock or unseeded randomness, so that the simulator
+//! can run it deterministically. This is the only list of what is pure: add a new crate or module
+//! to [`BANS`].
 
 use crate::Violation;
 use crate::rust::{RustFile, find_word, matching};
@@ -8,16 +10,16 @@ struct Ban {
     /// Folders; a module `x` is `x.rs` with the folder beside it.
     crates: &'static [&'static str],
     words: &'static [&'static str],
-    /// Whether tests are free of it.
+    /// Whether tests are exempt.
     tests_may: bool,
-    /// Files that may, each with its reason.
+    /// Exempt files, each with its reason.
     except: &'static [(&'static str, &'static str)],
     why: &'static str,
 }
 
 const BANS: &[Ban] = &[
     Ban {
-        crates: &["dlog-core", "dlog-replication", "dlog-consensus"],
+        crates: &["dlog-core", "dlog-replication", "dlog-consensus", "dlog-groups"],
         words: &[
             "tokio::",
             "tonic::",
@@ -26,15 +28,20 @@ const BANS: &[Ban] = &[
             "std::thread",
             "std::process",
             "std::env",
-            "Instant::now",
-            "SystemTime::now",
+            "Instant",
+            "SystemTime",
+            "Mutex",
+            "RwLock",
+            "Condvar",
             "thread_rng",
+            "Rng::new",
+            "RandomState",
             "HashMap",
             "HashSet",
         ],
         tests_may: false,
         except: &[],
-        why: "this crate is pure: time, randomness and bytes are handed in, and iteration has one order",
+        why: "this crate is pure: take the time, a seed or bytes as arguments, and use ordered collections",
     },
     Ban {
         crates: &[
