@@ -12,29 +12,33 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 use tokio::time::Instant;
 
-/// The client for all operations except producing and consuming. The client's timeout bounds each
-/// call, retries included.
+/// Manages topics, partitions, consumer groups and nodes, and reports the state of the cluster. Get
+/// one from [`Client::admin`]. Each call is limited by
+/// [`ClientOptions::timeout`](crate::ClientOptions::timeout), including retries. A method with a
+/// `dry_run` argument only validates the change if that is true.
 #[derive(Clone, Debug)]
 pub struct Admin {
     client: Client,
     max_age_ms: u32,
 }
 
-/// The options of a new topic.
+/// The argument of [`Admin::create_topic`]. Only the name is required; take the other fields from
+/// [`NewTopic::default`].
 #[derive(Clone, Debug, Default)]
 pub struct NewTopic {
-    /// Its name.
+    /// Up to 249 characters: ASCII letters, digits, `.`, `_` and `-`.
     pub name: String,
     /// The number of partitions; 0 means one.
     pub partitions: u32,
     /// The number of replicas of each partition; 0 means three, or the number of nodes if there are
     /// fewer.
     pub replicas: u32,
-    /// Settings that differ from the defaults.
+    /// Topic settings that differ from the defaults, such as `retention.bytes` with the value
+    /// `2GiB`.
     pub config: BTreeMap<String, String>,
-    /// Whether it is no error if a topic of this name exists. Such a topic stays as it is.
+    /// Succeed if a topic of this name already exists, and leave that topic unchanged.
     pub if_not_exists: bool,
-    /// Whether to only check the request and return the planned placement.
+    /// Only validate the request and return the planned placement, without creating the topic.
     pub dry_run: bool,
 }
 
@@ -65,9 +69,9 @@ impl Admin {
         Admin { client, max_age_ms: 0 }
     }
 
-    /// Lets health, status and the lists of nodes, topics and partitions rest on reports of the
-    /// nodes that are up to `age` old. A node shares them among all who allow that, so frequent
-    /// questions cost little. Default 0: each call asks every node.
+    /// Allows health, status and the lists of nodes, topics and partitions to come from a node's
+    /// cache if that is at most `age` old, which makes frequent polling cheap. With the default of
+    /// zero, each call collects the current state from every node.
     #[must_use]
     pub fn with_max_age(self, age: Duration) -> Admin {
         Admin { max_age_ms: u32::try_from(age.as_millis()).unwrap_or(u32::MAX), ..self }
@@ -91,7 +95,7 @@ impl Admin {
         ask!(self, "making the topic", Retry::Always, admin_client.create_topic(request))
     }
 
-    /// All topics, by name.
+    /// A summary of every topic, sorted by name.
     ///
     /// # Errors
     /// `timeout`.
@@ -146,8 +150,8 @@ impl Admin {
         Ok(topic.partitions.len() as u32)
     }
 
-    /// As [`Admin::partition_count`], but asks a node if what the client knows of the topic is
-    /// older than `age`. Later calls, producers and consumers of this client use the answer.
+    /// As [`Admin::partition_count`], but asks a node if the cached metadata is older than `age`.
+    /// Later calls, producers and consumers of this client use the answer.
     ///
     /// # Errors
     /// `unknown_topic`, `timeout`.
@@ -163,8 +167,8 @@ impl Admin {
     }
 
     /// The log start and high watermark of each of these partitions, or of all if `partitions` is
-    /// empty. The leaders answer after a read index, so every record acked before the call is below
-    /// the high watermark.
+    /// empty. The leaders answer after a read index, so every record acknowledged before the call
+    /// is below the high watermark.
     ///
     /// # Errors
     /// `unknown_topic`, `unknown_partition`, or `timeout` if a partition has no leader.
@@ -176,7 +180,8 @@ impl Admin {
     ) -> Result<Vec<v1::PartitionOffsets>, Error> {
         let (client, name, deadline) = (&self.client, topic_name(name)?, self.client.deadline());
         let mut partitions: Vec<_> = partitions.iter().copied().map(PartitionIndex).collect();
-        // Cached metadata may lack added partitions. For named ones it either works or fails.
+        // Cached metadata may lack added partitions. If the caller names partitions, try the cache
+        // first.
         if !partitions.is_empty() {
             let topic = client.topic(&name, false, deadline).await?;
             match client.leader_offsets(&topic, &partitions, query, deadline).await {
@@ -214,7 +219,7 @@ impl Admin {
     }
 
     /// The nodes and these topics, or all topics with `all_topics`, as known to the node that
-    /// answers. Its knowledge may be old.
+    /// answers. The result may be stale.
     ///
     /// # Errors
     /// `timeout`.
@@ -235,7 +240,7 @@ impl Admin {
         answer.map_err(Error::of_read)
     }
 
-    /// A summary of the cluster's state.
+    /// A summary of the cluster's state, as `dlog cluster status` shows it.
     ///
     /// # Errors
     /// `timeout` if no node answers.
@@ -245,7 +250,7 @@ impl Admin {
         answer.map_err(Error::of_read)
     }
 
-    /// All nodes.
+    /// Every node of the cluster with its state, including nodes that are down.
     ///
     /// # Errors
     /// `timeout` if no node answers.
@@ -281,7 +286,8 @@ impl Admin {
         self.node_stats_with(name, v1::NodeStatsRequest::default()).await
     }
 
-    /// As [`Admin::node_stats`], with the last hour of the topics and groups that `request` names.
+    /// As [`Admin::node_stats`], with the last hour of statistics for the topics and groups that
+    /// `request` names.
     ///
     /// # Errors
     /// As [`Admin::node_stats`].

@@ -1,4 +1,4 @@
-//! [`Backoff`]: how long to wait before the next try.
+//! [`Backoff`]: how long to wait before the next attempt.
 
 use std::hash::{BuildHasher, Hasher, RandomState};
 use std::time::Duration;
@@ -22,8 +22,8 @@ impl Backoff {
         Backoff { next: FIRST, random: fastrand::Rng::with_seed(seed) }
     }
 
-    /// The wait before the next try: between half and all of the current step, or what the server
-    /// asked for if that is longer.
+    /// The wait before the next attempt: between half and all of the current step, or what the
+    /// server asked for if that is longer.
     pub(crate) fn step(&mut self, asked_ms: Option<u32>) -> Duration {
         let step = self.next;
         self.next = (step * 2).min(LONGEST);

@@ -79,7 +79,8 @@ impl Client {
         Client::lazy(options, Some(login))?.found().await
     }
 
-    /// A client that connects at its first request.
+    /// Creates a client without contacting the cluster. A wrong address or login is reported by the
+    /// first request.
     ///
     /// # Errors
     /// `invalid_argument` if neither the options nor the login have a server.
@@ -95,8 +96,8 @@ impl Client {
         Ok(Client::over(connections, options, token.flatten()))
     }
 
-    /// A client for another user, as a gateway needs it. It shares this client's connections, but
-    /// no metadata. Its calls have the rights of `token` alone.
+    /// A client for another user, for use in a gateway. It shares this client's connections, but no
+    /// metadata. Its calls have only the permissions of `token`.
     ///
     /// # Errors
     /// `invalid_argument` if this client has no login, and so would send the token in plain text.
@@ -125,18 +126,19 @@ impl Client {
         Ok(self)
     }
 
-    /// The id of the cluster that this client is connected to.
+    /// The id of the cluster that this client works with. `None` only for a [lazy](Client::lazy)
+    /// client without [`ClientOptions::cluster_id`] that no node has answered yet.
     pub fn cluster_id(&self) -> Option<ClusterId> {
         self.view().cluster_id
     }
 
-    /// The client for all operations except producing and consuming, such as those on topics and
-    /// nodes.
+    /// A handle for managing topics, partitions, consumer groups and nodes. It shares this client's
+    /// connections, so it is cheap to create.
     pub fn admin(&self) -> Admin {
         Admin::new(self.clone())
     }
 
-    /// The client for users, tokens, grants and the audit.
+    /// A handle for managing users, tokens and grants. It shares this client's connections.
     pub fn security(&self) -> Security {
         Security { client: self.clone() }
     }
@@ -151,13 +153,13 @@ impl Client {
 
     /// Creates a producer that stops at the first record that fails. No later record for the same
     /// partition is appended, and the producer sends no record to any partition that it hadn't sent
-    /// before the failure. So the log has no gap, and a program that continues after the last acked
-    /// record keeps the order.
+    /// before the failure. So the log has no gap, and a program that continues after the last
+    /// acknowledged record keeps the order.
     ///
     /// If a record may have been appended when its timeout passes, the producer asks the leader for
-    /// up to the same time again whether it was. If so, the record counts as acked. The record's
-    /// outcome is unknown only if no leader answers. Later records fail with the first error and
-    /// outcome rejected. To continue, create another producer.
+    /// up to the same time again whether it was. If so, the record counts as acknowledged. The
+    /// record's outcome is unknown only if no leader answers. Later records fail with the first
+    /// error and outcome rejected. To continue, create another producer.
     ///
     /// # Errors
     /// As [`Client::producer`]; also `invalid_argument` if the options aren't
@@ -195,8 +197,8 @@ impl Client {
         Consumer::open(self.clone(), options, positions).await
     }
 
-    /// Creates a consumer that continues at the group's committed positions. Partitions without a
-    /// position begin where the options say. See [`GroupConsumer`].
+    /// Creates a consumer that continues at the group's committed offsets. Partitions without a
+    /// committed offset begin where the options say. See [`GroupConsumer`].
     ///
     /// # Errors
     /// Those of [`Client::consumer`]; `group_in_use`, with the name of the other reader, while
@@ -255,7 +257,7 @@ impl Client {
         self.call_on(&connection, address, within, call(connection.clone())).await
     }
 
-    /// Makes one call on this connection, and judges its failure.
+    /// Makes one call on this connection, and drops the connection if it has failed.
     ///
     /// The call continues until the node has answered, even if the caller has stopped waiting. If
     /// many calls were cancelled early, the node would close the connection, and all other calls on
@@ -287,7 +289,7 @@ impl Client {
         }
     }
 
-    /// Asks one node after the other until one answers or the deadline passes. Begins at place
+    /// Asks one node after the other until one answers or the deadline passes. Begins at index
     /// `first` in the list of known addresses.
     pub(crate) async fn any_node<T, F>(
         &self,
@@ -428,7 +430,7 @@ impl Client {
         })
     }
 
-    /// Updates the cache by what a node's error says: `true` if it now names another leader.
+    /// Updates the cache from a node's error. Returns `true` if the error named a known leader.
     pub(crate) fn take_hint(&self, name: &TopicName, partition: PartitionIndex, error: &Error) -> bool {
         if error.code() == ErrorCode::UnknownTopic && error.stage() != Stage::Client {
             // The next request must find the topic that has the name now.
@@ -475,8 +477,8 @@ impl Client {
     }
 
     /// Every known address once. The servers of the options come first, in their order, then the
-    /// other nodes; the list is then rotated to begin at place `first`. Addresses that failed
-    /// lately come last, the latest failure at the very end. So with `first` 0, a program that
+    /// other nodes; the list is then rotated to begin at index `first`. Addresses that failed
+    /// recently come last, the latest failure at the very end. So with `first` 0, a program that
     /// names one server gets that node's view of the cluster, as long as the node answers.
     fn addresses(&self, first: usize) -> Vec<String> {
         let mut seen = BTreeSet::new();

@@ -16,42 +16,42 @@ const STEP_MAX: Duration = Duration::from_secs(1);
 #[derive(Debug)]
 pub(crate) struct Clock {
     origin: Instant,
-    seen: Mutex<Seen>,
+    last_read: Mutex<LastRead>,
 }
 
 /// The state of the clock at its latest read.
 #[derive(Clone, Copy, Debug, Default)]
-struct Seen {
+struct LastRead {
     /// Time since the origin.
     at: Duration,
     /// The part of `at` that doesn't count, because the process was suspended.
-    stood: Duration,
+    suspended: Duration,
 }
 
 impl Clock {
     /// A clock whose time 0 is now.
     pub(crate) fn new() -> Clock {
-        Clock { origin: Instant::now(), seen: Mutex::default() }
+        Clock { origin: Instant::now(), last_read: Mutex::default() }
     }
 
     pub(crate) fn now(&self) -> MonotonicTime {
-        let mut seen = self.seen.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut last_read = self.last_read.lock().unwrap_or_else(PoisonError::into_inner);
         // The time is read under the lock, so that it never goes back.
-        seen.look(self.origin.elapsed())
+        last_read.advance(self.origin.elapsed())
     }
 
     /// The instant at which this clock will show `at`, if the process isn't stopped meanwhile.
     pub(crate) fn instant(&self, at: MonotonicTime) -> Instant {
-        let stood = self.seen.lock().unwrap_or_else(PoisonError::into_inner).stood;
-        self.origin + stood + Duration::from_nanos(at.0)
+        let suspended = self.last_read.lock().unwrap_or_else(PoisonError::into_inner).suspended;
+        self.origin + suspended + Duration::from_nanos(at.0)
     }
 }
 
-impl Seen {
-    fn look(&mut self, at: Duration) -> MonotonicTime {
-        self.stood += at.saturating_sub(self.at).saturating_sub(STEP_MAX);
+impl LastRead {
+    fn advance(&mut self, at: Duration) -> MonotonicTime {
+        self.suspended += at.saturating_sub(self.at).saturating_sub(STEP_MAX);
         self.at = at;
-        MonotonicTime::default().plus(at.saturating_sub(self.stood))
+        MonotonicTime::default().plus(at.saturating_sub(self.suspended))
     }
 }
 
@@ -69,11 +69,11 @@ mod tests {
 
     #[test]
     fn a_pause_of_the_process_hardly_counts() {
-        let mut seen = Seen::default();
-        let mut look = |seconds: f64| seen.look(Duration::from_secs_f64(seconds)).0 as f64 / 1e9;
+        let mut last_read = LastRead::default();
+        let mut look = |seconds: f64| last_read.advance(Duration::from_secs_f64(seconds)).0 as f64 / 1e9;
         assert_eq!([0.5, 1.0, 1.5].map(&mut look), [0.5, 1.0, 1.5]);
         // Stopped for an hour.
         assert_eq!([3601.5, 3602.0].map(look), [2.5, 3.0]);
-        assert_eq!(seen.stood, Duration::from_secs(3599));
+        assert_eq!(last_read.suspended, Duration::from_secs(3599));
     }
 }

@@ -17,13 +17,13 @@ use tonic::transport::{Channel, Endpoint};
 
 /// How long the failure of a connection is returned to all callers, so that hundreds of partitions
 /// don't each wait for the same dead node.
-const FAILURE_STANDS: Duration = Duration::from_millis(200);
+const FAILURE_CACHED_FOR: Duration = Duration::from_millis(200);
 /// How long an address is tried last after it failed or had old metadata.
 const AVOIDED_FOR: Duration = Duration::from_secs(2);
 
 /// The target of a connection, and its purpose.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-struct Way {
+struct Target {
     address: String,
     /// The number of a connection for streams of records; `None` for the connection for all other
     /// requests.
@@ -34,7 +34,7 @@ struct Way {
 #[derive(Clone, Debug)]
 pub(crate) struct Connection {
     pub(crate) channel: Channel,
-    way: Way,
+    target: Target,
     number: u64,
 }
 
@@ -48,7 +48,7 @@ pub(crate) struct Connections {
     connect_timeout: Duration,
     keep_alive: Duration,
     numbers: AtomicU64,
-    slots: Mutex<BTreeMap<Way, Arc<tokio::sync::Mutex<Slot>>>>,
+    slots: Mutex<BTreeMap<Target, Arc<tokio::sync::Mutex<Slot>>>>,
     /// Permits for streams of records, by address.
     stream_permits: Mutex<BTreeMap<String, Arc<StreamPermits>>>,
     /// When each address last failed.
@@ -81,7 +81,7 @@ impl Connections {
     /// The connection to an address, opened now if there is none. After an error, no request was
     /// sent.
     pub(crate) async fn get(&self, address: &str, deadline: Deadline) -> Result<Connection, Error> {
-        self.on(Way { address: address.to_owned(), reading: None }, deadline).await
+        self.on(Target { address: address.to_owned(), reading: None }, deadline).await
     }
 
     /// Waits for a permit for a stream of records from this address.
@@ -103,37 +103,37 @@ impl Connections {
         permit: &StreamPermit,
         deadline: Deadline,
     ) -> Result<Connection, Error> {
-        self.on(Way { address: address.to_owned(), reading: Some(permit.connection()) }, deadline).await
+        self.on(Target { address: address.to_owned(), reading: Some(permit.connection()) }, deadline).await
     }
 
     /// Opens a connection for streams of records that is neither shared nor kept.
     pub(crate) async fn open_unshared(&self, address: &str, deadline: Deadline) -> Result<Channel, Error> {
-        let way = Way { address: address.to_owned(), reading: Some(0) };
-        self.open(&way, deadline.remaining(self.connect_timeout)).await
+        let target = Target { address: address.to_owned(), reading: Some(0) };
+        self.open(&target, deadline.remaining(self.connect_timeout)).await
     }
 
-    async fn on(&self, way: Way, deadline: Deadline) -> Result<Connection, Error> {
-        let slot = self.slots.lock().unwrap_or_else(PoisonError::into_inner).entry(way.clone()).or_default().clone();
+    async fn on(&self, target: Target, deadline: Deadline) -> Result<Connection, Error> {
+        let slot = self.slots.lock().unwrap_or_else(PoisonError::into_inner).entry(target.clone()).or_default().clone();
         let mut slot = slot.lock().await;
         if let Some(open) = &slot.open {
             return Ok(open.clone());
         }
         if let Some((at, error)) = &slot.failed
-            && at.elapsed() < FAILURE_STANDS
+            && at.elapsed() < FAILURE_CACHED_FOR
         {
             return Err(error.clone());
         }
-        match self.open(&way, deadline.remaining(self.connect_timeout)).await {
+        match self.open(&target, deadline.remaining(self.connect_timeout)).await {
             Ok(channel) => {
                 let number = self.numbers.fetch_add(1, Ordering::Relaxed);
-                self.avoided.lock().unwrap_or_else(PoisonError::into_inner).remove(&way.address);
-                let connection = Connection { channel, way, number };
+                self.avoided.lock().unwrap_or_else(PoisonError::into_inner).remove(&target.address);
+                let connection = Connection { channel, target, number };
                 *slot = Slot { open: Some(connection.clone()), failed: None };
                 Ok(connection)
             }
             Err(error) => {
                 slot.failed = Some((Instant::now(), error.clone()));
-                self.avoid(&way.address);
+                self.avoid(&target.address);
                 Err(error)
             }
         }
@@ -141,8 +141,8 @@ impl Connections {
 
     /// Drops a connection that failed. The next caller gets a new one.
     pub(crate) async fn forget(&self, connection: &Connection) {
-        self.avoid(&connection.way.address);
-        let slot = self.slots.lock().unwrap_or_else(PoisonError::into_inner).get(&connection.way).cloned();
+        self.avoid(&connection.target.address);
+        let slot = self.slots.lock().unwrap_or_else(PoisonError::into_inner).get(&connection.target).cloned();
         if let Some(slot) = slot {
             let mut slot = slot.lock().await;
             if slot.open.as_ref().is_some_and(|open| open.number == connection.number) {
@@ -162,18 +162,18 @@ impl Connections {
         avoided.get(address).copied().filter(|at| at.elapsed() < AVOIDED_FOR)
     }
 
-    async fn open(&self, way: &Way, within: Duration) -> Result<Channel, Error> {
-        let address = &way.address;
+    async fn open(&self, target: &Target, within: Duration) -> Result<Channel, Error> {
+        let address = &target.address;
         if address.is_empty() {
-            // The caller made no mistake: the catalogue has no address yet for a node that was
-            // admitted but hasn't registered.
+            // The caller made no mistake: the cluster metadata has no address yet for a node that
+            // was admitted but hasn't registered.
             let message = "the node has not said yet where it is reached: it is just joining";
             return Err(Error::new(ErrorDetail::rejected(ErrorCode::Unavailable, Stage::Connection, message)));
         }
         let endpoint = Endpoint::from_shared(format!("http://{address}")).map_err(|_| {
             Error::rejected(ErrorCode::InvalidArgument, format!("{address:?} is no address; give host:port"))
         })?;
-        let window = if way.reading.is_some() { stream_permits::WINDOW_BYTES } else { GRPC_CONNECTION_WINDOW_BYTES };
+        let window = if target.reading.is_some() { stream_permits::WINDOW_BYTES } else { GRPC_CONNECTION_WINDOW_BYTES };
         let endpoint = endpoint
             .connect_timeout(self.connect_timeout)
             .tcp_nodelay(true)

@@ -29,8 +29,8 @@ use tokio::task::JoinSet;
 use tokio::time::Instant;
 use tokio_stream::Stream;
 
-/// Number of answers that are read ahead of the caller, for all partitions together. The records of
-/// each are held decompressed.
+/// Number of responses that are read ahead of the caller, for all partitions together. The records
+/// of each are held decompressed.
 const CHUNKS_AHEAD: usize = 4;
 
 /// Number of partitions whose backlogs are read at the same time. Each has a stream that buffers up
@@ -41,7 +41,7 @@ const PARTITIONS_AHEAD: usize = 16;
 /// Where a consumer begins to read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Default)]
 pub enum Start {
-    /// At the log start.
+    /// At the log start: the oldest record that has not been deleted.
     #[default]
     Earliest,
     /// At the high watermark: reads only records that are committed later.
@@ -50,7 +50,7 @@ pub enum Start {
     Offset(Offset),
     /// This many records before the high watermark of each partition.
     Last(u64),
-    /// At the first record whose time stamp is at or after this, else at the high watermark.
+    /// At the first record whose timestamp is at or after this, else at the high watermark.
     Time(TimestampMs),
 }
 
@@ -59,7 +59,7 @@ pub enum Start {
 pub enum End {
     /// Before this offset of each partition.
     Offset(Offset),
-    /// Before the first record whose time stamp is at or after this.
+    /// Before the first record whose timestamp is at or after this.
     Time(TimestampMs),
 }
 
@@ -69,9 +69,9 @@ pub enum OnGap {
     /// Fail with `offset_out_of_range`.
     #[default]
     Fail,
-    /// Go on at log start.
+    /// Continue at the log start, with a warning.
     Earliest,
-    /// Go on at the high watermark.
+    /// Continue at the high watermark, with a warning. This skips all existing records.
     Latest,
 }
 
@@ -82,17 +82,18 @@ pub enum ReadLevel {
     /// yet that they are committed.
     #[default]
     Committed,
-    /// Returns every record that was acked before the read began, whichever replica it reads. For
-    /// this the consumer first asks each partition's leader where the log ends. A read without
-    /// [`ConsumerOptions::follow`] ends there. With it, each replica first confirms that it has all
-    /// records that were acked by then.
+    /// Returns every record that was acknowledged before the read began, whichever replica it
+    /// reads. For this the consumer first asks each partition's leader where the log ends. A read
+    /// without [`ConsumerOptions::follow`] ends there. With it, each replica first confirms that it
+    /// has all records that were acknowledged by then.
     Linearizable,
 }
 
-/// The options of a consumer.
+/// What a consumer reads, and from which replicas. [`ConsumerOptions::new`] reads all existing
+/// records of a topic once; change fields with struct update syntax.
 #[derive(Clone, Debug)]
 pub struct ConsumerOptions {
-    /// The topic's name.
+    /// The topic must exist; a consumer never creates it.
     pub topic: String,
     /// The partitions to read. If empty, the consumer reads all partitions that exist at the start.
     /// With `follow` and without `to` it then also reads partitions that are added later, each from
@@ -115,19 +116,22 @@ pub struct ConsumerOptions {
     /// How long a partition is read elsewhere before its replicas in the preferred rack are tried
     /// again. Default 30 s.
     pub rack_recheck: Duration,
-    /// See [`ReadLevel`]. Default: committed.
+    /// Whether the read must include every record acknowledged before it began. Default:
+    /// [`ReadLevel::Committed`], which doesn't promise that.
     pub read: ReadLevel,
-    /// See [`OnGap`]. A jump gives a warning. Default: fail.
+    /// What to do if the next offset doesn't exist, for example because retention has deleted it.
+    /// Default: [`OnGap::Fail`].
     pub on_gap: OnGap,
-    /// Bytes of batches in one answer. Default 1 MiB, which is also the most.
+    /// The maximum bytes of batches in one response; a larger batch is still delivered. Default
+    /// 1 MiB, which is also the upper limit.
     pub max_bytes: usize,
-    /// The longest wait for each answer, not for the whole read. With `follow` it bounds only the
-    /// wait for each partition's first answer. Default 10 s.
+    /// The longest wait for each response, not for the whole read. With `follow` it limits only the
+    /// wait for each partition's first response. Default 10 s.
     pub timeout: Duration,
 }
 
 impl ConsumerOptions {
-    /// The defaults, for this topic.
+    /// Options that read all partitions of `topic` from the oldest record to the current end.
     pub fn new(topic: impl Into<String>) -> ConsumerOptions {
         ConsumerOptions {
             topic: topic.into(),
@@ -149,17 +153,17 @@ impl ConsumerOptions {
 /// A record with its partition and offset.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ConsumedRecord {
-    /// Its partition.
+    /// The partition that the record was read from, numbered from 0.
     pub partition: u32,
-    /// Its offset.
+    /// The record's offset in that partition. To resume after it, start at this offset plus one.
     pub offset: Offset,
-    /// The record.
+    /// Key, value, headers and timestamp, already decompressed.
     pub record: Record,
 }
 
 /// A stream of records. Each partition's records come in order, and each of them once. The stream
 /// ends after the last record, or after the first error. The consumer reads ahead a few megabytes
-/// of each of up to 16 partitions that have a backlog, and one answer (see
+/// of each of up to 16 partitions that have a backlog, and one response (see
 /// [`ConsumerOptions::max_bytes`]) of each other partition. While the caller asks for no records,
 /// the consumer reads no further; the caller may pause for any time. Dropping the consumer ends the
 /// reading.
@@ -172,21 +176,21 @@ pub struct Consumer {
     failed: bool,
     /// The next offset of each partition, as of the chunk before the current one.
     positions: BTreeMap<u32, Offset>,
-    /// The current chunk's partition, and the offset behind it.
+    /// The current chunk's partition, and the offset after it.
     chunk_end: Option<(u32, Offset)>,
     _readers: JoinSet<()>,
 }
 
 impl Consumer {
-    /// `places` has the start offsets of partitions that don't begin where the options say.
+    /// `starts` has the start offsets of partitions that don't begin where the options say.
     pub(crate) async fn open(
         client: Client,
         options: ConsumerOptions,
-        places: &BTreeMap<u32, Offset>,
+        starts: &BTreeMap<u32, Offset>,
     ) -> Result<Consumer, Error> {
         let deadline = Deadline::after(options.timeout);
         let topic = Consumer::find_topic(&client, &options, deadline).await?;
-        Consumer::of_topic(client, topic, options, places, deadline).await
+        Consumer::of_topic(client, topic, options, starts, deadline).await
     }
 
     /// Checks the options, and asks a node for their topic. Cached metadata may lack added
@@ -206,7 +210,7 @@ impl Consumer {
         client: Client,
         topic: Arc<Topic>,
         options: ConsumerOptions,
-        places: &BTreeMap<u32, Offset>,
+        starts: &BTreeMap<u32, Offset>,
         deadline: Deadline,
     ) -> Result<Consumer, Error> {
         let mut partitions = options.partitions.clone();
@@ -226,7 +230,7 @@ impl Consumer {
         };
         let mut warnings = Vec::new();
         warnings.extend(options.prefer_rack.as_ref().and_then(|rack| empty_rack(&client, rack, &topic, &partitions)));
-        let wanted = range::Wanted { partitions: &partitions, places, options: &options };
+        let wanted = range::Wanted { partitions: &partitions, starts, options: &options };
         let ranges = range::find(&client, &topic, wanted, node.as_ref(), deadline, &mut warnings).await?;
         let (sender, chunks) = mpsc::channel(CHUNKS_AHEAD);
         let (options, ahead) = (Arc::new(options), Arc::new(Semaphore::new(PARTITIONS_AHEAD)));
@@ -262,8 +266,8 @@ impl Consumer {
         self.topic
     }
 
-    /// Returns the warnings for the caller's user since the last call, such as a jump over a gap.
-    /// Warnings can come before the first record and after each record.
+    /// Returns the warnings for the caller's user since the last call, such as offsets skipped
+    /// because of [`OnGap`]. Warnings can come before the first record and after each record.
     pub fn take_warnings(&mut self) -> Vec<String> {
         std::mem::take(&mut self.warnings)
     }
@@ -373,7 +377,7 @@ fn empty_rack(client: &Client, rack: &str, topic: &Topic, partitions: &[Partitio
     Some(format!("no replica of partition {which} of {name} stands in rack {rack}: other replicas are read"))
 }
 
-/// The warning for a jump.
+/// The warning for offsets that were skipped.
 fn jumped(topic: &str, partition: PartitionIndex, from: Offset, to: Offset) -> String {
     format!("offset {from} of {topic}/{partition} can't be read: reading goes on at {to}")
 }

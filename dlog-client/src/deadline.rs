@@ -1,4 +1,4 @@
-//! [`Deadline`]: the time limit of a request, retries included.
+//! [`Deadline`]: the time limit of a request, including retries.
 
 use std::future::Future;
 use std::time::Duration;

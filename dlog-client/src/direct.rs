@@ -6,7 +6,7 @@ use dlog_protocol::v1;
 use tonic::Request;
 use tonic::transport::Channel;
 
-/// A client's way to single nodes. The caller chooses the node and repeats failed calls.
+/// Direct access to individual nodes. The caller chooses the node and repeats failed calls.
 #[derive(Clone, Copy, Debug)]
 pub struct Direct<'a> {
     client: &'a Client,

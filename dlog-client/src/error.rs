@@ -5,7 +5,7 @@ use std::fmt;
 use std::sync::Arc;
 
 /// The error of a request: the kind of error ([`code`](Error::code)), where it occurred
-/// ([`stage`](Error::stage)), whether the request may have been applied all the same
+/// ([`stage`](Error::stage)), whether the request may have been applied anyway
 /// ([`outcome`](Error::outcome)), and what to do next ([`hint`](Error::hint)). Cheap to clone.
 ///
 /// A program should decide by the outcome. [`Outcome::Rejected`]: the request was not applied and
@@ -13,7 +13,7 @@ use std::sync::Arc;
 /// been applied or may still be, so repeating it may apply it twice. Failed reads always have
 /// outcome rejected. The client has already retried every error that allows it, on other nodes too,
 /// until the deadline. The [`source`](std::error::Error::source) of a `timeout` is the error of the
-/// last try.
+/// last attempt.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Error {
     detail: Arc<ErrorDetail>,
@@ -21,7 +21,7 @@ pub struct Error {
 }
 
 impl Error {
-    /// An error that a node returned.
+    /// Wraps the details of an error, such as one that a node returned to a direct gRPC call.
     pub fn new(detail: ErrorDetail) -> Error {
         Error { detail: Arc::new(detail), cause: None }
     }
@@ -31,7 +31,7 @@ impl Error {
         Error::new(ErrorDetail::rejected(code, Stage::Client, message))
     }
 
-    /// The error after a deadline has passed; `last` is the error of the latest try.
+    /// The error after a deadline has passed; `last` is the error of the latest attempt.
     pub(crate) fn timeout(outcome: Outcome, what: &str, last: Option<Error>) -> Error {
         let message = match outcome {
             Outcome::Rejected => format!("{what} was not possible within the timeout"),
@@ -43,7 +43,7 @@ impl Error {
         Error { detail: Arc::new(detail), cause: last.map(Arc::new) }
     }
 
-    /// The kind of error.
+    /// The kind of error. Match on this rather than on the message, which may change.
     pub fn code(&self) -> ErrorCode {
         self.detail.code
     }
@@ -68,7 +68,8 @@ impl Error {
         self.detail.leader
     }
 
-    /// All details of the error.
+    /// The message and further fields that a node sent, such as the current leader or how long to
+    /// wait before a retry.
     pub fn detail(&self) -> &ErrorDetail {
         &self.detail
     }
@@ -111,8 +112,8 @@ impl Error {
     }
 }
 
-/// Whether another try may succeed. That depends on the code, and is also true for every error that
-/// a broken connection caused.
+/// Whether another attempt may succeed. That depends on the code, and is also true for every error
+/// that a broken connection caused.
 pub(crate) fn is_retryable(detail: &ErrorDetail) -> bool {
     let by_connection = matches!(detail.code, ErrorCode::Unavailable | ErrorCode::Timeout | ErrorCode::Overloaded);
     detail.is_retryable() || (detail.stage == Stage::Connection && by_connection)

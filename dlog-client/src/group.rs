@@ -1,4 +1,5 @@
-//! [`GroupConsumer`]: a consumer that commits its positions as a consumer group.
+//! [`GroupConsumer`]: a consumer that stores its progress as the committed offsets of a consumer
+//! group.
 
 mod reader;
 
@@ -7,7 +8,7 @@ use crate::consumer::{ConsumedRecord, Consumer, ConsumerOptions, Start};
 use crate::deadline::Deadline;
 use crate::error::Error;
 use dlog_core::Offset;
-use reader::{Place, Reader, Wish};
+use reader::{Command, Offsets, Reader};
 use std::collections::BTreeMap;
 use std::pin::Pin;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -15,29 +16,28 @@ use std::task::{Context, Poll};
 use tokio::sync::{mpsc, oneshot};
 use tokio_stream::Stream;
 
-/// A stream of a topic's records that begins at the group's committed positions. So a program can
+/// A stream of a topic's records that begins at the group's committed offsets. So a program can
 /// continue after a restart or a crash, or on another machine. A group has one reader at a time: a
 /// second one is refused.
 ///
-/// A record counts as done when the next one is requested. Positions of done records are committed
+/// A record counts as done when the next one is requested. Offsets of done records are committed
 /// within a second, in the background; with [`GroupConsumer::by_hand`] the program says when
 /// records are done. So each record is processed at least once: after a crash, the last records may
 /// come again.
 ///
-/// Dropping the consumer commits the positions of done records and leaves the group, as long as the
+/// Dropping the consumer commits the offsets of done records and leaves the group, as long as the
 /// runtime lives. [`GroupConsumer::close`] waits until both have happened.
 #[derive(Debug)]
 pub struct GroupConsumer {
     consumer: Consumer,
-    /// The positions that the reader commits.
-    done: Arc<Mutex<Place>>,
-    /// Positions of the returned records that aren't marked as done yet. Used only with
-    /// `is_by_hand`.
-    read: Place,
-    /// The partition of the last record, and the offset behind it.
+    /// The offsets that the reader commits.
+    done: Arc<Mutex<Offsets>>,
+    /// Offsets of the returned records that aren't marked as done yet. Used only with `is_by_hand`.
+    read: Offsets,
+    /// The partition of the last record, and the offset after it.
     last: Option<(u32, Offset)>,
     is_by_hand: bool,
-    wishes: mpsc::Sender<Wish>,
+    commands: mpsc::Sender<Command>,
     /// Receives the error with which the group was lost.
     lost: mpsc::Receiver<Error>,
     is_lost: bool,
@@ -47,8 +47,8 @@ impl GroupConsumer {
     pub(crate) async fn open(client: Client, group: String, options: ConsumerOptions) -> Result<GroupConsumer, Error> {
         // A missing topic must give its own error before the reader joins the group.
         let topic = Consumer::find_topic(&client, &options, client.deadline()).await?;
-        let (done, (wishes, wished), (lose, lost)) =
-            (Arc::<Mutex<Place>>::default(), mpsc::channel(1), mpsc::channel(1));
+        let (done, (commands, received), (lose, lost)) =
+            (Arc::<Mutex<Offsets>>::default(), mpsc::channel(1), mpsc::channel(1));
         let reader = Reader::join(client.clone(), group, &topic, Arc::clone(&done)).await?;
         let (from, deadline) = (options.from, Deadline::after(options.timeout));
         let consumer = Consumer::of_topic(client, topic, options, reader.committed(), deadline).await?;
@@ -59,21 +59,21 @@ impl GroupConsumer {
             starts.retain(|partition, _| !reader.committed().contains_key(partition));
             *done.lock().unwrap_or_else(PoisonError::into_inner) = starts;
         }
-        tokio::spawn(reader.run(wished, lose));
+        tokio::spawn(reader.run(received, lose));
         let (read, last) = (BTreeMap::new(), None);
-        Ok(GroupConsumer { consumer, done, read, last, is_by_hand: false, wishes, lost, is_lost: false })
+        Ok(GroupConsumer { consumer, done, read, last, is_by_hand: false, commands, lost, is_lost: false })
     }
 
-    /// Records count as done only when [`GroupConsumer::mark_done`] or [`GroupConsumer::commit`] is
-    /// called. This is for programs that process many records together, or later than they read
-    /// them.
+    /// Switches to manual commits: records count as done only when [`GroupConsumer::mark_done`] or
+    /// [`GroupConsumer::commit`] is called. This is for programs that process many records
+    /// together, or later than they read them.
     #[must_use]
     pub fn by_hand(mut self) -> GroupConsumer {
         self.is_by_hand = true;
         self
     }
 
-    /// Marks all records that were returned so far as done. Their positions are committed within a
+    /// Marks all records that were returned so far as done. Their offsets are committed within a
     /// second.
     pub fn mark_done(&mut self) {
         let mut done = self.done.lock().unwrap_or_else(PoisonError::into_inner);
@@ -81,7 +81,7 @@ impl GroupConsumer {
         done.extend(self.last.take());
     }
 
-    /// As [`GroupConsumer::mark_done`], and returns once a majority has the positions on disk.
+    /// As [`GroupConsumer::mark_done`], and returns once a majority has the offsets on disk.
     ///
     /// # Errors
     /// `group_in_use` if another reader has taken the group over; `timeout` if no majority
@@ -89,12 +89,11 @@ impl GroupConsumer {
     /// long as it lives.
     pub async fn commit(&mut self) -> Result<(), Error> {
         self.mark_done();
-        self.ask(Wish::Commit).await
+        self.ask(Command::Commit).await
     }
 
-    /// Commits the positions, then leaves the group. Once this returns, another reader can join.
-    /// All returned records count as done; [by hand](GroupConsumer::by_hand), only the marked ones
-    /// do.
+    /// Commits the offsets, then leaves the group. Once this returns, another reader can join. All
+    /// returned records count as done; after [`GroupConsumer::by_hand`], only the marked ones do.
     ///
     /// # Errors
     /// As [`GroupConsumer::commit`]. The consumer leaves the group in any case.
@@ -102,12 +101,12 @@ impl GroupConsumer {
         if !self.is_by_hand {
             self.mark_done();
         }
-        self.ask(Wish::Close).await
+        self.ask(Command::Close).await
     }
 
-    async fn ask(&self, wish: fn(oneshot::Sender<Result<(), Error>>) -> Wish) -> Result<(), Error> {
+    async fn ask(&self, command: fn(oneshot::Sender<Result<(), Error>>) -> Command) -> Result<(), Error> {
         let (reply, answer) = oneshot::channel();
-        let _ = self.wishes.send(wish(reply)).await;
+        let _ = self.commands.send(command(reply)).await;
         answer.await.unwrap_or_else(|_| Err(reader::lost("the group was lost before")))
     }
 
@@ -121,7 +120,7 @@ impl GroupConsumer {
     ///
     /// # Errors
     /// Those of [`Consumer::next`]; `offset_out_of_range` also if records were deleted before the
-    /// group read them, unless [`OnGap`](crate::OnGap) says to go on; `group_in_use` if another
+    /// group read them, unless [`OnGap`](crate::OnGap) says to continue; `group_in_use` if another
     /// reader has taken the group over.
     pub async fn next(&mut self) -> Option<Result<ConsumedRecord, Error>> {
         std::future::poll_fn(|context| Pin::new(&mut *self).poll_next(context)).await

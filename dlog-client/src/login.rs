@@ -1,4 +1,4 @@
-//! [`Login`]: the addresses of a cluster, its CA, and the proof of who calls.
+//! [`Login`]: the addresses of a cluster, its CA, and the caller's credentials.
 
 use crate::error::Error;
 use dlog_core::ErrorCode;
@@ -66,7 +66,8 @@ impl Login {
         })
     }
 
-    /// Addresses of nodes, `host:port`.
+    /// The addresses from the login file, as `host:port`. They are used if the client's options
+    /// name no server.
     pub fn servers(&self) -> &[String] {
         &self.servers
     }
@@ -76,12 +77,14 @@ impl Login {
         &self.ca
     }
 
-    /// The name of the user or admin, as the file says it.
+    /// The name of the user or admin, as written in the file. It is informational: the cluster
+    /// identifies the caller by the token or the certificate.
     pub fn user(&self) -> Option<&str> {
         self.user.as_deref()
     }
 
-    /// A user's token.
+    /// The secret that authenticates a user. `None` if the login has none, as with an admin's
+    /// certificate.
     pub fn token(&self) -> Option<&Token> {
         self.token.as_ref()
     }

@@ -1,4 +1,4 @@
-//! A client's cached metadata: nodes, topics, leaders. If two answers name different leaders of a
+//! A client's cached metadata: nodes, topics, leaders. If two responses name different leaders of a
 //! partition, the one with the higher term counts, so that a node that lags can't mislead the
 //! client.
 
@@ -9,17 +9,17 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use tokio::time::Instant;
 
-/// A node.
+/// What the client needs to choose a node and connect to it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct NodeInfo {
     pub(crate) id: NodeId,
     pub(crate) name: String,
     pub(crate) address: String,
-    /// Empty: none.
+    /// Empty if the node has no rack.
     pub(crate) rack: String,
 }
 
-/// A topic.
+/// The cached metadata of one topic.
 ///
 /// Invariant: `partitions[i]` is partition `i`; never empty.
 #[derive(Clone, Debug)]
@@ -82,7 +82,7 @@ impl Topic {
 }
 
 impl View {
-    /// Adds an answer to the cache. Its request was sent at `asked_at`.
+    /// Adds a response to the cache. Its request was sent at `asked_at`.
     ///
     /// # Errors
     /// `wrong_cluster` if the answer comes from another cluster. The cache then stays as it was.

@@ -23,10 +23,11 @@ const ATTEMPT_CONFIRMED: Duration = Duration::from_secs(6);
 /// The operation's name in the text of a timeout.
 const WHAT: &str = "reading the offsets";
 
-/// Further offsets to return for each partition.
+/// Additional offsets that [`Admin::offsets`](crate::Admin::offsets) looks up in each partition.
+/// The default asks for none.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct OffsetsQuery {
-    /// Also return the offset of the first record with this time stamp or a later one.
+    /// Also return the offset of the first record with this timestamp or a later one.
     pub at: Option<TimestampMs>,
     /// Also return the offset at which the last `last_records` records begin.
     pub last_records: Option<u64>,
@@ -35,8 +36,8 @@ pub struct OffsetsQuery {
 /// Which replica's offsets are wanted, and how recent they must be.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Marks {
-    /// The leader's, after a read index: every record acked before the request is below the high
-    /// watermark.
+    /// The leader's, after a read index: every record acknowledged before the request is below the
+    /// high watermark.
     Leaders,
     /// The replica's own, which may be behind the leader's.
     Local,

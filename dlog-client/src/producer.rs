@@ -3,7 +3,7 @@
 //! Each partition has a *queue*. It makes batches of the queued records and sends them in order to
 //! the partition's leader. If the leader fails, it sends the same bytes in the same order to the
 //! next one. All queues of one leader share one stream, and take turns on it while the leader is
-//! busy. The bytes of unacked records are bounded: at the bound, `send` waits.
+//! busy. The bytes of unacknowledged records are limited: at the limit, `send` waits.
 
 mod driver;
 mod in_flight;
@@ -41,34 +41,39 @@ use together::{Call, Reply};
 use tokio::sync::{OnceCell, OwnedSemaphorePermit, Semaphore, mpsc, oneshot, watch};
 
 /// Bytes that a queued record costs in addition to its own, for its entries in the queue and in a
-/// batch. This cost bounds the number of empty records in the queue.
+/// batch. This cost limits the number of empty records in the queue.
 const RECORD_COST_BYTES: usize = 128;
 
-/// The options of a producer.
+/// Durability, batching and memory limit of a producer. The defaults wait for a majority of the
+/// replicas, and write each record once even if it is sent again.
 #[derive(Clone, Debug)]
 pub struct ProducerOptions {
-    /// When a record counts as acked. Default: quorum.
+    /// Which replicas must have a record on disk before it is acknowledged. Default:
+    /// [`Acks::Quorum`]. With [`Acks::Leader`], a change of leader can lose acknowledged records.
     pub acks: Acks,
-    /// The compression of batches. Default: none.
+    /// How batches are compressed. They stay compressed on disk, and consumers decompress them.
+    /// Default: none.
     pub codec: Codec,
     /// How long a record may wait for others to share its batch. Default 0: a record is sent at
     /// once if no batch of its partition is in flight. Records that queue while a batch is in
-    /// flight form the next batch. That batch is sent when the first is acked, or when as many
-    /// bytes have queued as the first has. Whatever the linger, partitions take turns while their
-    /// leader's node is busy, so that their batches become larger and not more numerous.
+    /// flight form the next batch. That batch is sent when the first is acknowledged, or when as
+    /// many bytes have queued as the first has. Whatever the linger, partitions take turns while
+    /// their leader's node is busy, so that their batches become larger and not more numerous.
     pub linger: Duration,
     /// The size in bytes at which a batch is sent, even if others are in flight. Default 256 KiB;
-    /// also bounded by the topic's `max.batch.bytes`.
+    /// also limited by the topic's `max.batch.bytes`.
     pub batch_bytes: usize,
     /// Whether the leader appends a batch only once even if the producer sends it again. Default:
     /// yes. Otherwise a batch whose outcome is unknown is not sent again, and each partition has at
     /// most one batch in flight.
     pub idempotent: bool,
-    /// The most bytes of records that are queued or in flight. Each record counts 128 bytes more
-    /// than its own. At the bound, `send` waits for room. A record that is larger than the bound
-    /// takes all of it. Default 32 MiB; at least [`batch_bytes`](Self::batch_bytes), at most 4 GiB.
+    /// The maximum bytes of records that are queued or in flight. Each record counts 128 bytes more
+    /// than its own. At the limit, `send` waits for capacity. A record that is larger than the
+    /// limit takes all of it. Default 32 MiB; at least [`batch_bytes`](Self::batch_bytes), at most
+    /// 4 GiB.
     pub in_flight_bytes: usize,
-    /// The longest time from `send` to the ack, retries included. Default 10 s, at most 10 minutes.
+    /// The longest time from `send` to the acknowledgement, including retries. Default 10 s, at
+    /// most 10 minutes.
     pub timeout: Duration,
     /// Whether to create a missing topic, on nodes whose configuration allows that. Default: no.
     pub create_missing: bool,
@@ -109,16 +114,18 @@ impl ProducerOptions {
     }
 }
 
-/// Sends records. Cheap to clone; clones share everything.
+/// Appends records to topics. It batches them by partition, and retries when a leader fails.
+/// Cloning is cheap; clones share the queues and the memory limit.
 ///
-/// *Back-pressure*: [`ProducerOptions::in_flight_bytes`] bounds the bytes of unacked records, for
-/// all partitions together. If there is no room, [`Producer::send`] waits, and waiting calls get
-/// room in their order. The producer drops no record, and buffers none beyond the bound.
+/// *Back-pressure*: [`ProducerOptions::in_flight_bytes`] limits the bytes of unacknowledged
+/// records, for all partitions together. If there is no capacity, [`Producer::send`] waits, and
+/// waiting calls get capacity in their order. The producer drops no record, and buffers none beyond
+/// the limit.
 ///
-/// *Ending*: [`Producer::flush`] waits until all earlier records are acked or have failed.
+/// *Shutdown*: [`Producer::flush`] waits until all earlier records are acknowledged or have failed.
 /// [`Producer::close`] also refuses later records. After the last clone is dropped, the queued
 /// records are still sent, within their deadlines, as long as the runtime lives. When the runtime
-/// ends, records that aren't acked may be lost, so flush before the end of `main`.
+/// ends, records that aren't acknowledged may be lost, so flush before the end of `main`.
 #[derive(Clone, Debug)]
 pub struct Producer {
     inner: Arc<Inner>,
@@ -146,20 +153,20 @@ pub(crate) struct Shared {
     stopped: watch::Sender<Option<Error>>,
 }
 
-/// The place of an acked record in the log.
+/// Where an acknowledged record was written.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Delivered {
-    /// Its partition.
+    /// The partition that the caller named or the producer chose, numbered from 0.
     pub partition: u32,
-    /// Its offset.
+    /// The offset that the leader assigned to the record in that partition.
     pub offset: Offset,
 }
 
-/// The future of one record. It resolves when the record is acked or has failed.
+/// The future of one record. It resolves when the record is acknowledged or has failed.
 ///
 /// Dropping the future doesn't cancel the record: the record is still sent, and counts against the
-/// bytes in flight until it is acked or has failed. Any task may poll the future. A program may
-/// await the futures of several records in any order.
+/// bytes in flight until it is acknowledged or has failed. Any task may poll the future. A program
+/// may await the futures of several records in any order.
 ///
 /// # Errors
 /// With outcome unknown the record may be in the log (at most once, if the producer is idempotent):
@@ -214,24 +221,25 @@ impl Producer {
     }
 
     /// Queues a record for `partition`. Without a partition, the record's key decides; without a
-    /// key, the producer chooses any. Returns once there is room for the record; the [`Delivery`]
-    /// then says whether the record was acked. A record whose time stamp is [`TimestampMs::NONE`]
-    /// gets the present time. Records sent one after the other to the same partition keep their
-    /// order.
+    /// key, the producer chooses any. Returns once there is capacity for the record; the
+    /// [`Delivery`] then says whether the record was acknowledged. A record whose timestamp is
+    /// [`TimestampMs::NONE`] gets the current time. Records sent one after the other to the same
+    /// partition keep their order.
     ///
-    /// Safe to cancel: if the future is dropped before it returns, the record isn't sent, and takes
-    /// no room. Once the future has returned, the record is queued.
+    /// Safe to cancel: if the future is dropped before it returns, the record isn't sent, and uses
+    /// no capacity. Once the future has returned, the record is queued.
     ///
     /// # Errors
     /// Always with outcome rejected: `unknown_topic`, `unknown_partition`, `invalid_topic_name`,
-    /// `batch_too_large`, `timeout` if there was no room or no metadata in time, or `shutting_down`
-    /// after [`Producer::close`].
+    /// `batch_too_large`, `timeout` if there was no capacity or no metadata in time, or
+    /// `shutting_down` after [`Producer::close`].
     pub async fn send(&self, topic: &str, partition: Option<u32>, mut record: Record) -> Result<Delivery, Error> {
         let name = topic_name(topic)?;
         ready_to_go(&mut record)?;
         let cost = cost(&record);
         let (topic, room, deadline) = self.admit(&name, partition, cost).await?;
-        // No code below awaits, so a cancelled call can't take room without queueing its record.
+        // No code below awaits, so a cancelled call can't take capacity without queueing its
+        // record.
         let partition = self.choose(&topic, partition, &record, cost)?;
         let (reply, answer) = oneshot::channel();
         let pending = Pending { record, deadline, reply: Reply::Alone(reply), room };
@@ -239,16 +247,16 @@ impl Producer {
         Ok(Delivery { answer })
     }
 
-    /// Queues many records in one call. Each goes to the partition beside it or, without one, to
-    /// the partition that [`Producer::send`] would choose. For small records, one call costs much
-    /// less than a `send` for each. Returns once there is room for all records; the [`Deliveries`]
-    /// then say for each whether it was acked. Records of one partition keep their order, and share
-    /// batches as far as they fit.
+    /// Queues many records in one call. Each goes to the partition paired with it or, without one,
+    /// to the partition that [`Producer::send`] would choose. For small records, one call costs
+    /// much less than a `send` for each. Returns once there is capacity for all records; the
+    /// [`Deliveries`] then say for each whether it was acknowledged. Records of one partition keep
+    /// their order, and share batches as far as they fit.
     ///
-    /// The call is not a transaction: some records may be acked while others fail. Send about one
-    /// batch for each partition, or some hundred records, in one call: with more, the first records
-    /// only wait until there is room for the last. Safe to cancel, as [`Producer::send`]: either
-    /// all records are queued, or none.
+    /// The call is not a transaction: some records may be acknowledged while others fail. Send
+    /// about one batch for each partition, or a few hundred records, in one call: with more, the
+    /// first records only wait until there is capacity for the last. Safe to cancel, as
+    /// [`Producer::send`]: either all records are queued, or none.
     ///
     /// # Errors
     /// Those of [`Producer::send`]. If one record is refused, none is sent.
@@ -266,8 +274,8 @@ impl Producer {
         for (number, (partition, record)) in records.into_iter().enumerate() {
             let cost = cost(&record);
             let partition = self.choose(&topic, partition, &record, cost)?;
-            // If the records cost more than the producer's bound, the first ones hold all of the
-            // room.
+            // If the records cost more than the producer's limit, the first ones hold all of the
+            // capacity.
             let room = room.split(cost.min(room.num_permits())).expect("no more than there is");
             let reply = Reply::Together(Arc::clone(&call), number);
             queues.entry(partition).or_default().push(Pending { record, deadline, reply, room });
@@ -278,9 +286,9 @@ impl Producer {
         Ok(deliveries)
     }
 
-    /// Returns when every earlier record is acked or has failed; the records' [`Delivery`]s say
-    /// which. This takes no longer than the latest deadline of these records. Meanwhile no record
-    /// waits for [`ProducerOptions::linger`]. Safe to cancel: the records are still sent.
+    /// Returns when every earlier record is acknowledged or has failed; the records' [`Delivery`]s
+    /// say which. This takes no longer than the latest deadline of these records. Meanwhile no
+    /// record waits for [`ProducerOptions::linger`]. Safe to cancel: the records are still sent.
     pub async fn flush(&self) {
         let settled: Vec<_> = {
             let queues = self.inner.queues.lock().unwrap_or_else(PoisonError::into_inner);
@@ -297,19 +305,19 @@ impl Producer {
     }
 
     /// Refuses every later [`Producer::send`] of all clones, and every call that still waits for
-    /// room, then flushes. Safe to cancel: the producer stays closed.
+    /// capacity, then flushes. Safe to cancel: the producer stays closed.
     pub async fn close(&self) {
         self.inner.shared.room.close();
         self.flush().await;
     }
 
-    /// The bytes of the records that are neither acked nor failed yet, counted as for
+    /// The bytes of the records that are neither acknowledged nor failed yet, counted as for
     /// [`ProducerOptions::in_flight_bytes`].
     pub fn bytes_in_flight(&self) -> usize {
         self.inner.shared.options.in_flight_bytes - self.inner.shared.room.available_permits()
     }
 
-    /// Gets what records need before they can be queued: their topic, room for their cost, and
+    /// Gets what records need before they can be queued: their topic, capacity for their cost, and
     /// their deadline. `highest` is the highest partition that one of them names.
     async fn admit(
         &self,
@@ -331,7 +339,7 @@ impl Producer {
         Ok((topic, room, at))
     }
 
-    /// Waits for room among the bytes in flight.
+    /// Waits for capacity among the bytes in flight.
     async fn room(&self, bytes: usize, until: MonotonicTime) -> Result<OwnedSemaphorePermit, Error> {
         let shared = &self.inner.shared;
         let permits = u32::try_from(bytes).expect("checked with the options");
@@ -440,6 +448,6 @@ fn cost(record: &Record) -> usize {
 }
 
 fn now() -> TimestampMs {
-    // With a system clock before 1970, records get time stamp 0.
+    // With a system clock before 1970, records get timestamp 0.
     TimestampMs(SystemTime::now().duration_since(UNIX_EPOCH).map_or(0, |since| since.as_millis() as i64))
 }

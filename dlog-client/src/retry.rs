@@ -1,5 +1,5 @@
-//! Decides after a failed try whether another follows, after how long, and on which node. All retry
-//! loops of this crate use it.
+//! Decides after a failed attempt whether another follows, after how long, and on which node. All
+//! retry loops of this crate use it.
 //!
 //! The decisions use no clock and no randomness except a seed. Only `retry/pause.rs` waits.
 
@@ -19,7 +19,7 @@ pub enum Retry {
     IfRejected,
 }
 
-/// The target of the next try.
+/// The target of the next attempt.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Next {
     /// To the same node, which is only busy.
@@ -30,9 +30,9 @@ pub enum Next {
     Ask,
 }
 
-/// The tries of one request, or of one stream of requests.
+/// The attempts of one request, or of one stream of requests.
 ///
-/// Invariant: `outcome` is unknown once any try since the last success may have been applied.
+/// Invariant: `outcome` is unknown once any attempt since the last success may have been applied.
 #[derive(Debug)]
 pub struct Tries {
     retry: Retry,
@@ -48,7 +48,7 @@ pub struct Tries {
 }
 
 impl Tries {
-    /// The state before the first try; `seed` decides the jitter of the waits.
+    /// The state before the first attempt; `seed` decides the jitter of the waits.
     pub fn new(retry: Retry, seed: u64) -> Tries {
         Tries {
             retry,
@@ -73,10 +73,10 @@ impl Tries {
         self.earlier = None;
     }
 
-    /// Returns the error if another try may follow.
+    /// Returns the error if another attempt may follow.
     ///
     /// # Errors
-    /// The error for the caller, with the outcome of all tries.
+    /// The error for the caller, with the outcome of all attempts.
     pub fn judge(&mut self, error: Error) -> Result<Error, Error> {
         let unknown = error.outcome() == Outcome::Unknown;
         if unknown {
@@ -86,7 +86,7 @@ impl Tries {
         if again { Ok(error) } else { Err(self.told(error)) }
     }
 
-    /// The target of the next try, and the wait before it. `hinted` says that the error named a
+    /// The target of the next attempt, and the wait before it. `hinted` says that the error named a
     /// leader whose address is known. The first hint is followed at once. A second one in a row is
     /// followed after a wait, since two nodes may name each other.
     pub fn next(&mut self, error: &Error, hinted: bool) -> (Next, Duration) {
@@ -110,8 +110,8 @@ impl Tries {
         }
     }
 
-    /// The cause for the caller. If the deadline interrupted the last try, the error of the try
-    /// before it says more.
+    /// The cause for the caller. If the deadline interrupted the last attempt, the error of the
+    /// attempt before it says more.
     fn cause(&mut self, latest: Error) -> Error {
         let cut = latest.detail().stage == Stage::Connection;
         let earlier = self.earlier.take().filter(|_| cut);
@@ -153,7 +153,7 @@ mod tests {
         }
     }
 
-    /// A later refusal doesn't take back what an earlier try may have done.
+    /// A later refusal doesn't undo what an earlier attempt may have done.
     #[test]
     fn a_doubt_stays_until_something_succeeds() {
         let mut tries = Tries::new(Retry::Always, 1);

@@ -1,4 +1,4 @@
-//! [`Security`]: users, tokens, grants and the audit.
+//! [`Security`]: users, tokens, grants and the audit log.
 
 use crate::admin::changes::request_id;
 use crate::client::{Client, Retry};
@@ -7,15 +7,16 @@ use crate::error::Error;
 use dlog_protocol::{services, v1};
 use std::time::Duration;
 
-/// The client for users, tokens, grants and the audit. All calls but [`Security::who_am_i`] are for
-/// admins; others get `permission_denied`, and `unauthenticated` without a valid login.
+/// Manages users, tokens and grants, and reads the audit log. Get one from [`Client::security`].
+/// All calls but [`Security::who_am_i`] are for admins; others get `permission_denied`, and
+/// `unauthenticated` without a valid login.
 #[derive(Clone, Debug)]
 pub struct Security {
     pub(crate) client: Client,
 }
 
 impl Security {
-    /// The caller's name, role and grants, and whether the cluster is closed.
+    /// The caller's name, role and grants, and whether the cluster requires authentication.
     ///
     /// # Errors
     /// `unauthenticated`, `timeout`.
@@ -24,7 +25,7 @@ impl Security {
             .map_err(Error::of_read)
     }
 
-    /// All users, grants and tokens, and what the nodes have refused.
+    /// All users, grants and tokens, and the requests that the nodes have refused.
     ///
     /// # Errors
     /// `permission_denied`, `timeout`.
@@ -33,13 +34,14 @@ impl Security {
         ask!(self, "listing the users", Retry::Always, security_client.describe_access(request)).map_err(Error::of_read)
     }
 
-    /// Applies all parts of a change, or none. If it takes something away, the call waits for every
-    /// node, nearly until the client's timeout. The answer names the nodes that haven't confirmed.
-    /// The client sets `wait_ms`, and `request_id` if it is missing.
+    /// Applies all parts of a change, or none. If it revokes access, the call waits for every node,
+    /// nearly until the client's timeout. The answer names the nodes that haven't confirmed. The
+    /// client sets `wait_ms`, and `request_id` if it is missing.
     ///
     /// # Errors
-    /// `invalid_argument`, `permission_denied`; `unsafe_refused` if the cluster can't be closed;
-    /// `unsupported` until an upgrade is finished; `timeout`, whose outcome may be unknown.
+    /// `invalid_argument`, `permission_denied`; `unsafe_refused` if authentication can't be
+    /// switched on; `unsupported` until an upgrade is finished; `timeout`, whose outcome may be
+    /// unknown.
     pub async fn change(&self, mut change: v1::ChangeAccessRequest) -> Result<v1::ChangeAccessResponse, Error> {
         change.request_id.get_or_insert_with(request_id);
         let call = |connection: Connection, within: Duration| {
@@ -51,7 +53,8 @@ impl Security {
         self.client.any_node(0, "the change", self.client.deadline(), Retry::IfRejected, call).await
     }
 
-    /// The newest 4,096 changes of the cluster, the oldest first; with `user`, only that one's.
+    /// The newest 4,096 changes of the cluster, the oldest first; with `user`, only those of that
+    /// user.
     ///
     /// # Errors
     /// `permission_denied`, `timeout`.

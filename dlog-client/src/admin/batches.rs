@@ -14,7 +14,7 @@ use tonic::Response;
 impl Admin {
     /// Appends one RecordBatch v2 that has a producer id and a sequence number, and returns once a
     /// majority has it on disk. If it is one of the producer's last five in this partition, it
-    /// isn't appended again, and the answer has the offsets of the first time.
+    /// isn't appended again, and the answer has the offsets of the original append.
     ///
     /// # Errors
     /// `invalid_batch`, also without a producer id; `out_of_order_sequence`, `unknown_producer_id`,
@@ -44,9 +44,9 @@ impl Admin {
     }
 
     /// Reads the batches that hold these committed offsets from the leader, neither checked nor
-    /// decompressed. It stops early after the answer with which it has `enough_bytes`; an answer
-    /// has up to 1 MiB, or one larger batch. A batch that begins below the log start is encoded
-    /// again without its deleted records, and without its producer id.
+    /// decompressed. It stops early once it has received `enough_bytes`; each response adds up to
+    /// 1 MiB, or one larger batch. A batch that begins below the log start is encoded again without
+    /// its deleted records, and without its producer id.
     ///
     /// # Errors
     /// `unknown_topic`, `unknown_partition`, `offset_out_of_range`, `corrupt_data`, `timeout`.
@@ -75,9 +75,9 @@ impl Admin {
         Ok(batches)
     }
 
-    /// As [`Admin::read_batches`], but the first batch stays whole, and the log start comes with
-    /// it. This is for dlog's own gateway, which skips records itself and limits how many batches
-    /// are decompressed at once.
+    /// As [`Admin::read_batches`], but the first batch is not cut at the log start, which is
+    /// returned too. This is for dlog's own gateway, which skips records itself and limits how many
+    /// batches are decompressed at once.
     #[doc(hidden)]
     pub async fn read_stored_batches(
         &self,

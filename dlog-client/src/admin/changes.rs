@@ -70,9 +70,9 @@ impl Admin {
         answer
     }
 
-    /// Chooses the preferred leader of a partition. The present leader hands its leadership over.
+    /// Chooses the preferred leader of a partition. The current leader hands its leadership over.
     /// After a failure, the preferred node gets the leadership back once it is in sync. Returns
-    /// when the choice is made, with the name of the present leader. [`Admin::list_partitions`]
+    /// when the choice is made, with the name of the current leader. [`Admin::list_partitions`]
     /// shows when the new node leads.
     ///
     /// # Errors

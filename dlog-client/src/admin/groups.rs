@@ -8,7 +8,7 @@ use dlog_protocol::{services, v1};
 use std::time::Duration;
 
 impl Admin {
-    /// All consumer groups, by name.
+    /// A summary of every consumer group, including those of Kafka clients, sorted by name.
     ///
     /// # Errors
     /// `no_leader` or `timeout` if some of them have no coordinator.
@@ -18,7 +18,7 @@ impl Admin {
         Ok(answer.map_err(Error::of_read)?.groups)
     }
 
-    /// One group with its members, its committed positions, and its lag.
+    /// One group with its members, its committed offsets, and its lag.
     ///
     /// # Errors
     /// `unknown_group`, `timeout`.
@@ -28,8 +28,8 @@ impl Admin {
         answer.map_err(Error::of_read)
     }
 
-    /// Sets positions of a group without members. The positions of other partitions stay as they
-    /// are. Either all given positions are set, or none.
+    /// Overwrites committed offsets of a group that has no members. Each is the next offset to
+    /// read. Either all given offsets are set, or none; those of other partitions are unchanged.
     ///
     /// # Errors
     /// `group_in_use`, `unknown_topic`, `unknown_partition`, `timeout`.
@@ -38,8 +38,8 @@ impl Admin {
         self.client.commit_positions(request, self.client.deadline()).await
     }
 
-    /// Deletes a group, or only its positions in `topics` if that isn't empty. Returns the number
-    /// of deleted positions.
+    /// Deletes a group, or only its committed offsets in `topics` if that isn't empty. Returns the
+    /// number of deleted offsets.
     ///
     /// # Errors
     /// `unknown_group`; `group_in_use` while the group has members, or with `topics`, while a

@@ -18,7 +18,7 @@ use tokio::time::Instant;
 const TOGETHER: usize = 32;
 
 impl Admin {
-    /// Deletes the records below the given offset of each of these partitions for good. Returns
+    /// Permanently deletes the records below the given offset in each of these partitions. Returns
     /// each partition's new log start, which is greater than the given offset if the log already
     /// began later. Disk space is freed only in whole segments.
     ///

@@ -1,4 +1,4 @@
-//! [`Position`]: how far a partition is read, and which records of a replica's answer are new.
+//! [`Position`]: how far a partition is read, and which records of a replica's response are new.
 //!
 //! This module does no I/O, so that the simulator's readers can use it too.
 
@@ -15,7 +15,7 @@ pub struct Position {
     pub next: Offset,
     /// Where to end (exclusive); `None` never.
     pub until: Option<Offset>,
-    /// Ends before the first record with this time stamp or a later one. Set only if the log had no
+    /// Ends before the first record with this timestamp or a later one. Set only if the log had no
     /// such record at the start.
     pub until_time: Option<TimestampMs>,
 }
@@ -26,7 +26,7 @@ impl Position {
         self.until.is_some_and(|until| self.next >= until)
     }
 
-    /// Checks an answer's batches and moves the position behind them. Adds their records, from the
+    /// Checks a response's batches and moves the position past them. Adds their records, from the
     /// next offset on, to `records`. On an error, the position is at the first record that can't be
     /// read, and `records` has those before it.
     ///
@@ -69,12 +69,12 @@ impl Position {
     }
 }
 
-/// Why a batch of an answer can't be read.
+/// Why a batch of a response can't be read.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Unreadable {
-    /// It is damaged, or doesn't continue the last answer. Another replica may have it intact.
+    /// It is damaged, or doesn't continue the last response. Another replica may have it intact.
     Damaged(String),
-    /// It is as its producer sent it, so another try can't help.
+    /// It is as its producer sent it, so another attempt can't help.
     Undecodable(Undecodable),
 }
 

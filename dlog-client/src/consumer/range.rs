@@ -24,7 +24,7 @@ pub(crate) struct Range {
 pub(crate) struct Wanted<'a> {
     pub(crate) partitions: &'a [PartitionIndex],
     /// The start offsets of partitions that don't begin where the options say.
-    pub(crate) places: &'a BTreeMap<u32, Offset>,
+    pub(crate) starts: &'a BTreeMap<u32, Offset>,
     pub(crate) options: &'a ConsumerOptions,
 }
 
@@ -37,7 +37,7 @@ pub(crate) async fn find(
     deadline: Deadline,
     warnings: &mut Vec<String>,
 ) -> Result<Vec<Range>, Error> {
-    let Wanted { partitions, places, options } = wanted;
+    let Wanted { partitions, starts, options } = wanted;
     let mut ask = Asking { client, topic, partitions, node, options, deadline, local: false, warnings };
     let query = match options.from {
         Start::Time(at) => OffsetsQuery { at: Some(at), last_records: None },
@@ -50,7 +50,7 @@ pub(crate) async fn find(
         Some(End::Offset(_)) | None => None,
     };
     let pairs = marks.iter().enumerate().map(|(at, marks)| (marks, ends.as_ref().map(|ends| &ends[at])));
-    let start = |marks: &PartitionOffsets| places.get(&marks.partition).map_or(options.from, |at| Start::Offset(*at));
+    let start = |marks: &PartitionOffsets| starts.get(&marks.partition).map_or(options.from, |at| Start::Offset(*at));
     pairs.map(|(marks, end)| range(topic, marks, end, start(marks), options, warnings)).collect()
 }
 

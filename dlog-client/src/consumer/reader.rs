@@ -31,11 +31,11 @@ use tokio::time::Instant;
 const FINDING: Duration = Duration::from_secs(3);
 /// How long records may wait for the caller before the reader considers ending their stream.
 const UNREAD: Duration = Duration::from_secs(1);
-/// Bytes of decoded records after which they are handed on before the next batch is decoded. An
-/// answer may have thousands of batches that each decompress to megabytes.
+/// Bytes of decoded records after which they are passed on before the next batch is decoded. A
+/// response may have thousands of batches that each decompress to megabytes.
 const CHUNK_BYTES: usize = 8 * MIB;
 
-/// Records of one answer.
+/// Records of one response.
 #[derive(Debug)]
 pub(crate) struct Chunk {
     pub(crate) records: VecDeque<ConsumedRecord>,
@@ -45,7 +45,7 @@ pub(crate) struct Chunk {
 
 /// One partition's reading.
 ///
-/// Invariant: everything before `position.next` (and at or after the start) was handed on, in
+/// Invariant: everything before `position.next` (and at or after the start) was passed on, in
 /// order, once.
 pub(crate) struct Reader {
     client: Client,
@@ -59,7 +59,7 @@ pub(crate) struct Reader {
     deadline: Deadline,
     tries: Tries,
     stale_since: Option<Instant>,
-    /// Whether more records were left than fit into one answer, as of the last answer.
+    /// Whether more records were left than fit into one response, as of the last response.
     is_behind: bool,
 }
 
@@ -118,7 +118,7 @@ impl Reader {
         }
     }
 
-    /// Decides whether to continue after an error, and waits before the next try.
+    /// Decides whether to continue after an error, and waits before the next attempt.
     async fn recover(&mut self, error: Error, chunks: &mpsc::Sender<Result<Chunk, Error>>) -> Result<(), Error> {
         let failed_at = Instant::now();
         let error = match error.code() {
@@ -210,7 +210,7 @@ impl Reader {
                 let mut records = VecDeque::new();
                 let taken = self.take(&mut batches, &mut records);
                 let has_records = !records.is_empty();
-                // Intact records are passed on even if damaged ones follow. The next try begins
+                // Intact records are passed on even if damaged ones follow. The next attempt begins
                 // after them.
                 if has_records && !self.hand_on(records, &ahead, &mut stream, chunks).await {
                     return Ended::Done;
@@ -269,7 +269,7 @@ impl Reader {
         answer.next_offset < answer.high_watermark && 2 * bytes >= self.options.max_bytes.min(CONSUME_ANSWER_BYTES_MAX)
     }
 
-    /// An answer was passed on, so the wait for the next one begins. With `follow`, that wait is
+    /// A response was passed on, so the wait for the next one begins. With `follow`, that wait is
     /// unbounded.
     fn progress(&mut self, answer: &v1::ConsumeResponse) {
         if self.options.follow {

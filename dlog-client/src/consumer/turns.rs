@@ -17,7 +17,7 @@ pub struct Turns {
 /// A replica that the reader can choose.
 #[derive(Clone, Copy, Debug)]
 pub struct Choice {
-    /// Its node.
+    /// The node that holds the replica.
     pub node: NodeId,
     /// Whether it is in the preferred rack.
     pub in_rack: bool,

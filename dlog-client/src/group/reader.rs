@@ -16,20 +16,20 @@ use tokio::sync::{mpsc, oneshot};
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::Streaming;
 
-/// Interval at which new positions are committed. After a crash, the records of this interval may
+/// Interval at which new offsets are committed. After a crash, the records of this interval may
 /// come again.
 const COMMIT_EVERY: Duration = Duration::from_secs(1);
-/// Time before another try to join the group again.
+/// Time before another attempt to join the group again.
 const REJOIN_EVERY: Duration = Duration::from_millis(200);
 
 /// The next offset of each partition.
-pub(super) type Place = BTreeMap<u32, Offset>;
+pub(super) type Offsets = BTreeMap<u32, Offset>;
 
 /// A request of the consumer to its reader.
-pub(super) enum Wish {
+pub(super) enum Command {
     /// Commit now.
     Commit(oneshot::Sender<Result<(), Error>>),
-    /// Commit and give the group up.
+    /// Commit and leave the group.
     Close(oneshot::Sender<Result<(), Error>>),
 }
 
@@ -46,10 +46,10 @@ pub(super) struct Reader {
     topic: String,
     call: Option<Call>,
     membership: Option<GroupMembership>,
-    done: Arc<Mutex<Place>>,
-    committed: Place,
-    /// The positions that were sent last. After a failure it is unknown whether they were stored.
-    attempted: Place,
+    done: Arc<Mutex<Offsets>>,
+    committed: Offsets,
+    /// The offsets that were sent last. After a failure it is unknown whether they were stored.
+    attempted: Offsets,
 }
 
 /// The error if another reader has the group, or may have had it.
@@ -68,7 +68,7 @@ impl Reader {
         client: Client,
         group: String,
         topic: &Topic,
-        done: Arc<Mutex<Place>>,
+        done: Arc<Mutex<Offsets>>,
     ) -> Result<Reader, Error> {
         let request = JoinGroupRequest {
             group,
@@ -78,7 +78,7 @@ impl Reader {
             host: String::new(),
             topic_ids: [(topic.name.to_string(), topic.id.0)].into(),
         };
-        let (committed, attempted) = (Place::new(), Place::new());
+        let (committed, attempted) = (Offsets::new(), Offsets::new());
         let (call, membership, topic) = (None, None, topic.name.to_string());
         let mut reader = Reader { client, request, topic, call, membership, done, committed, attempted };
         reader.committed = reader.call().await?;
@@ -86,13 +86,13 @@ impl Reader {
         Ok(reader)
     }
 
-    /// The group's positions when the reader joined.
-    pub(super) fn committed(&self) -> &Place {
+    /// The group's offsets when the reader joined.
+    pub(super) fn committed(&self) -> &Offsets {
         &self.committed
     }
 
-    /// Joins the group, and returns its committed positions.
-    async fn call(&mut self) -> Result<Place, Error> {
+    /// Joins the group, and returns its committed offsets.
+    async fn call(&mut self) -> Result<Offsets, Error> {
         let client = &self.client;
         let call = |connection: Connection, _| {
             let (requests, receiver) = mpsc::channel(1);
@@ -113,8 +113,8 @@ impl Reader {
         Ok(first.positions.into_iter().map(|at| (at.partition, Offset(at.offset))).collect())
     }
 
-    /// Joins the group again after the call has ended. If another reader has committed positions
-    /// meanwhile, this reader must stop, since its next commit would move those positions back.
+    /// Joins the group again after the call has ended. If another reader has committed offsets
+    /// meanwhile, this reader must stop, since its next commit would move those offsets back.
     async fn rejoin(&mut self) -> Result<(), Error> {
         let found = self.call().await?;
         let is_own = |partition: &u32| {
@@ -131,18 +131,18 @@ impl Reader {
     }
 
     /// Serves the consumer until it is gone or the group is lost.
-    pub(super) async fn run(mut self, mut wishes: mpsc::Receiver<Wish>, lose: mpsc::Sender<Error>) {
+    pub(super) async fn run(mut self, mut commands: mpsc::Receiver<Command>, lose: mpsc::Sender<Error>) {
         let mut tick = tokio::time::interval(COMMIT_EVERY);
         tick.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
         loop {
             let result = tokio::select! {
-                wish = wishes.recv() => match wish {
-                    Some(Wish::Commit(reply)) => {
+                command = commands.recv() => match command {
+                    Some(Command::Commit(reply)) => {
                         let result = self.commit().await;
                         let _ = reply.send(result.clone());
                         result
                     }
-                    Some(Wish::Close(reply)) => {
+                    Some(Command::Close(reply)) => {
                         let result = self.commit().await;
                         self.leave().await;
                         let _ = reply.send(result);
@@ -173,7 +173,7 @@ impl Reader {
         }
     }
 
-    /// Commits the positions that changed.
+    /// Commits the offsets that changed.
     async fn commit(&mut self) -> Result<(), Error> {
         let done = self.done.lock().unwrap_or_else(PoisonError::into_inner).clone();
         let is_new = |(partition, next): &(&u32, &Offset)| self.committed.get(partition) != Some(next);
@@ -224,7 +224,7 @@ async fn ended(call: &mut Option<Call>) {
 }
 
 impl Client {
-    /// Commits positions of a group. Safe to repeat.
+    /// Commits offsets of a group. Safe to repeat.
     pub(crate) async fn commit_positions(
         &self,
         request: CommitPositionsRequest,

@@ -28,7 +28,7 @@ pub(crate) enum Command {
     Record(Pending),
     /// Several records at once. No batch is sealed before all of them are queued.
     Records(Vec<Pending>),
-    /// Answer once every earlier record is acked or has failed.
+    /// Answer once every earlier record is acknowledged or has failed.
     Flush(oneshot::Sender<()>),
 }
 
@@ -94,9 +94,9 @@ pub(crate) struct Driver {
 }
 
 impl Driver {
-    /// Starts a queue's task. The task ends once the sender is dropped and every record is acked or
-    /// has failed. `own_id` says that an earlier queue of this partition used the shared producer
-    /// id, so that this queue needs another one.
+    /// Starts a queue's task. The task ends once the sender is dropped and every record is
+    /// acknowledged or has failed. `own_id` says that an earlier queue of this partition used the
+    /// shared producer id, so that this queue needs another one.
     pub(crate) fn start(
         shared: Arc<Shared>,
         topic: &Topic,

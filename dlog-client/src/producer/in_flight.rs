@@ -1,5 +1,5 @@
-//! [`InFlightBatch`]: a sealed batch that is neither acked nor failed, with the callers that wait
-//! for its records.
+//! [`InFlightBatch`]: a sealed batch that is neither acknowledged nor failed, with the callers that
+//! wait for its records.
 
 use super::queue::Output;
 use crate::error::Error;
@@ -31,7 +31,7 @@ pub(crate) struct InFlightBatch<W> {
     pub(crate) cost: usize,
     /// The number of its first record in its queue.
     pub(crate) first_number: u64,
-    /// The attempt that waits for an answer.
+    /// The attempt that waits for a response.
     pub(crate) attempt: Option<u64>,
     /// The nodes that may have appended the batch: it was sent to them, and they didn't refuse it.
     pub(crate) unanswered: Vec<NodeId>,
@@ -130,7 +130,7 @@ impl<W> InFlightBatch<W> {
         self.waiters.last().map(|waiter| waiter.deadline)
     }
 
-    /// Until when the queue waits for an answer. A queue that stops at errors waits `longer` than
+    /// Until when the queue waits for a response. A queue that stops at errors waits `longer` than
     /// its callers.
     pub(crate) fn answered_by(&self, longer: Option<Duration>) -> Option<MonotonicTime> {
         self.last_deadline().map(|at| at.plus(longer.unwrap_or_default()))

@@ -59,8 +59,8 @@ impl Drop for SendPermit {
 
 /// A produce stream to one node. The stream ends when the last reference to the link is dropped.
 ///
-/// The queue of requests has no bound of its own: the producer bounds the bytes of all records that
-/// aren't acked.
+/// The queue of requests has no limit of its own: the producer limits the bytes of all records that
+/// aren't acknowledged.
 #[derive(Debug)]
 pub(crate) struct Link {
     pub(crate) node: NodeId,
@@ -92,7 +92,7 @@ impl Waiting {
     }
 }
 
-/// A queue that waits for an answer.
+/// A queue that waits for a response.
 #[derive(Debug)]
 struct Waiter {
     queue: PartitionQueue,
@@ -103,7 +103,7 @@ struct Waiter {
 }
 
 /// The link to one node. The slot is locked while the link is opened, so that all queues share one
-/// try.
+/// attempt.
 type Slot = tokio::sync::Mutex<Option<Arc<Link>>>;
 
 /// The links of a producer, one for each node.
@@ -324,12 +324,12 @@ mod tests {
 
     struct Lanes {
         link: Link,
-        /// What went out.
+        /// The requests that were sent.
         requests: mpsc::UnboundedReceiver<ProduceRequest>,
     }
 
     impl Lanes {
-        /// A link with as much on its way as may be: requests 1, 2 and so on.
+        /// A link whose window is full with requests 1, 2 and so on.
         fn full() -> (Lanes, u64) {
             let (requests, receiver) = mpsc::unbounded_channel();
             let link = Link { node: NodeId(1), number: 1, requests, waiting: Arc::default() };
@@ -370,7 +370,7 @@ mod tests {
         queues.link.abandon(1);
         let place = turn(&mut first).expect("there is room for one");
         assert!(place.is_on(&queues.link) && turn(&mut third).is_none());
-        // Unused: it goes to the next that still lives.
+        // An unused permit goes to the next queue that is still running.
         drop(ended);
         drop(place);
         let place = turn(&mut third).expect("the second has ended");

@@ -7,10 +7,10 @@
 //! sent to the next one, in order and with the same bytes, so that an idempotent append happens
 //! once.
 //!
-//! A gap in the sequence (a batch that was given up, or acked by a leader alone and lost with it)
-//! ends the epoch. Later batches get the next epoch, but only if it is certain that they were not
-//! appended. The error "out of order" proves that, unless an earlier attempt at any node was never
-//! answered: that attempt may still arrive. The outcome is then unknown.
+//! A gap in the sequence (a batch that was given up, or acknowledged by a leader alone and lost
+//! with it) ends the epoch. Later batches get the next epoch, but only if it is certain that they
+//! were not appended. The error "out of order" proves that, unless an earlier attempt at any node
+//! was never answered: that attempt may still arrive. The outcome is then unknown.
 //!
 //! The queue has no sockets or timers. Its caller reports events with their time, calls
 //! [`PartitionQueue::turn`] and carries out its [`PartitionQueue::outputs`] in order.
@@ -42,7 +42,7 @@ pub struct PartitionQueueOptions {
     pub codec: Codec,
     /// How long a record may wait for others.
     pub linger: Duration,
-    /// The most bytes of a batch, unless its only record is larger.
+    /// The maximum bytes of a batch, unless its only record is larger.
     pub batch_bytes: usize,
     /// Whether batches carry a sequence.
     pub idempotent: bool,
@@ -60,7 +60,7 @@ pub struct PartitionQueueOptions {
 /// A record that isn't in a sealed batch yet.
 #[derive(Debug)]
 pub struct QueuedRecord<W> {
-    /// The record.
+    /// Its timestamp is already set.
     pub record: Record,
     /// Its share of the producer's bytes in flight, which [`Output::Release`] returns.
     pub cost: usize,
@@ -112,7 +112,7 @@ pub enum NewId {
 pub struct Send {
     /// The number of this attempt, unique in the queue.
     pub attempt: u64,
-    /// The batch.
+    /// An encoded batch, with the same bytes in every attempt of an epoch.
     pub batch: Bytes,
     /// How long the queue waits for the answer.
     pub within: Duration,
@@ -129,7 +129,7 @@ pub struct Found {
     pub id: Option<ProducerId>,
 }
 
-/// The offsets of an acked batch.
+/// The offsets of an acknowledged batch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Placed {
     /// The offset of its first record.
@@ -141,7 +141,7 @@ pub struct Placed {
 /// The error of a search or of an attempt.
 #[derive(Clone, Debug)]
 pub struct Refused {
-    /// The error itself.
+    /// Its outcome says whether the batch may have been appended.
     pub error: Error,
     /// Whether the error named a leader. The next search then finds that leader, unless it requires
     /// newer metadata.
@@ -169,8 +169,8 @@ pub struct PartitionQueue<W> {
     in_flight_batches: VecDeque<InFlightBatch<W>>,
     /// The number that the next record gets.
     next_number: u64,
-    /// Until all records with a lower number are acked or have failed, batches are sent without
-    /// linger.
+    /// Until all records with a lower number are acknowledged or have failed, batches are sent
+    /// without linger.
     flush_below: u64,
     /// The number of the latest attempt.
     attempts: u64,
@@ -234,7 +234,7 @@ impl<W> PartitionQueue<W> {
         }
     }
 
-    /// Sends all records so far without linger. They are all acked or have failed once
+    /// Sends all records so far without linger. They are all acknowledged or have failed once
     /// [`PartitionQueue::settled_below`] reaches the returned number.
     pub fn flush(&mut self) -> u64 {
         self.flush_below = self.next_number;
@@ -246,13 +246,13 @@ impl<W> PartitionQueue<W> {
         self.closing = true;
     }
 
-    /// Whether the queue is closed, and every record is acked or has failed.
+    /// Whether the queue is closed, and every record is acknowledged or has failed.
     pub fn is_done(&self) -> bool {
         self.closing && self.is_empty()
     }
 
-    /// All records with a lower number are acked or have failed. Records are numbered from 0 in the
-    /// order of their [`PartitionQueue::push`].
+    /// All records with a lower number are acknowledged or have failed. Records are numbered from 0
+    /// in the order of their [`PartitionQueue::push`].
     pub fn settled_below(&self) -> u64 {
         let queued = self.next_number - self.queue.len() as u64;
         self.in_flight_batches.front().map_or(queued, |in_flight| in_flight.first_number)
@@ -280,7 +280,7 @@ impl<W> PartitionQueue<W> {
     /// When the queue needs its next turn if no event comes before. Call it after a turn at `now`.
     pub fn wake_at(&self, now: MonotonicTime) -> Option<MonotonicTime> {
         let linger = self.queue.front().map(|(_, at)| at.plus(self.options.linger));
-        // If the linger has passed and the batch still waits, only an answer lets it be sent.
+        // If the linger has passed and the batch still waits, only a response lets it be sent.
         let linger = linger.filter(|at| *at > now);
         let patience = if self.finding || self.way.is_none() { None } else { self.patience_ends() };
         [self.next_deadline(now), linger, self.retry_at, patience].into_iter().flatten().min()
@@ -337,7 +337,7 @@ impl<W> PartitionQueue<W> {
         front.and_then(|in_flight| in_flight.attempt.and(in_flight.sent_at)).map(|at| at.plus(PATIENCE))
     }
 
-    // ---- The way to the leader
+    // ---- Finding the leader
     // ----------------------------------------------------------------------------------------
 
     /// Starts a search for the leader if the queue needs one and none is running.

@@ -11,8 +11,8 @@ use tokio::sync::oneshot;
 /// The result of one record.
 type Answer = Result<Delivered, Error>;
 
-/// The future of the records of one [`send_all`](super::Producer::send_all): It resolves when all
-/// of them are acked or have failed, to their results in the order of the call.
+/// The future of the records of one [`send_all`](super::Producer::send_all). It resolves when all
+/// of them are acknowledged or have failed, to their results in the order of the call.
 ///
 /// Dropping the future doesn't cancel the records. Each record's errors are those of
 /// [`Delivery`](super::Delivery).

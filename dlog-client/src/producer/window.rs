@@ -6,7 +6,7 @@
 //! wait at the node, so that the node always has work. The rule is that of FAST TCP (Jin, Wei, Low:
 //! "FAST TCP: Motivation, Architecture, Algorithms, Performance", INFOCOM 2004), with batches for
 //! packets: a connection holds the bytes in flight, times the least round trip, divided by the
-//! present one.
+//! current one.
 
 use std::time::Duration;
 
@@ -70,7 +70,7 @@ impl Window {
         self.flying -= cost;
     }
 
-    /// Takes the round trip of an answer to a batch with this cost. Call it before
+    /// Takes the round trip of a response to a batch with this cost. Call it before
     /// [`Window::leave`] for that batch.
     pub(crate) fn answered(&mut self, cost: usize, round_trip: Duration) {
         let round_trip = round_trip.max(Duration::from_micros(1));
@@ -89,9 +89,9 @@ mod tests {
 
     const BATCH: usize = 40 << 10;
 
-    /// Batches that always wait to be sent, to a node that is `way` away and needs `each` for one
-    /// after the other. Gives how many are on their way in the end, and how many of these wait at
-    /// the node.
+    /// Simulates a producer that always has batches to send, with the network delay `way` and a
+    /// node that takes `each` for one batch. Returns how many batches are in flight at the end, and
+    /// how many of them are queued at the node.
     fn settles(mut window: Window, way: Duration, each: Duration) -> (usize, usize) {
         let (mut sent, mut free_at, mut now) = (Vec::new(), Duration::ZERO, Duration::ZERO);
         for _ in 0..20_000 {
@@ -113,7 +113,7 @@ mod tests {
     fn a_busy_node_has_a_little_to_do_and_a_long_way_is_full() {
         let (near, waiting) = settles(Window::default(), Duration::from_micros(200), Duration::from_millis(1));
         assert_eq!((near, waiting), (26, 25));
-        // Fifty batches are on such a way while the node is never idle.
+        // With this delay, fifty batches in flight keep the node busy.
         let (far, waiting) = settles(Window::default(), Duration::from_millis(50), Duration::from_millis(1));
         assert_eq!((far, waiting), (76, 26));
         // Four of 1 MiB.

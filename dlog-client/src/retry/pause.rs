@@ -1,11 +1,11 @@
-//! The wait before the next try, on the runtime's clock.
+//! The wait before the next attempt, on the runtime's clock.
 
 use super::{Next, Tries};
 use crate::deadline::Deadline;
 use crate::error::Error;
 
 impl Tries {
-    /// Waits before the next try; `error` is the error of the latest try.
+    /// Waits before the next attempt; `error` is the error of the latest attempt.
     ///
     /// # Errors
     /// Past the deadline: `timeout` with `error` as its cause, or `error` itself if only another

@@ -16,16 +16,16 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::time::Instant;
 use tonic::Streaming;
 
-/// How long a replica waits for new records before it sends an empty answer.
+/// How long a replica waits for new records before it sends an empty response.
 const WAIT: Duration = Duration::from_secs(1);
 /// How long a replica may be silent before another is asked. It is less than half of the usual
 /// timeout, so that there is time for the other.
 const SILENCE: Duration = Duration::from_secs(4);
 /// The longest wait for a replica to take the request.
 const OPENING: Duration = Duration::from_secs(2);
-/// Number of answers for one partition's backlog before a waiting partition gets its turn. Answers
-/// that are already on their way are then lost and sent again later, so a smaller number would
-/// waste much of the network.
+/// Number of responses for one partition's backlog before a waiting partition gets its turn.
+/// Answers that are already on their way are then lost and sent again later, so a smaller number
+/// would waste much of the network.
 const TURN: usize = 16;
 
 /// An open stream. Dropping it ends the stream.
@@ -69,7 +69,7 @@ impl Reader {
 }
 
 impl RecordStream {
-    /// The next answer.
+    /// The next response.
     pub(super) async fn next(&mut self, deadline: Deadline) -> Result<v1::ConsumeResponse, Error> {
         let name = &self.node.name;
         let broken = |code, text: &str| {
@@ -115,7 +115,7 @@ impl Ahead {
         self.held.is_some()
     }
 
-    /// Decides after an answer whether the stream may continue. A partition that is still behind
+    /// Decides after a response whether the stream may continue. A partition that is still behind
     /// needs a permit, and shares the permits with others.
     pub(super) fn goes_on(&mut self, is_behind: bool) -> bool {
         self.answers += 1;

@@ -67,7 +67,7 @@ impl<W> PartitionQueue<W> {
     /// Handles an error that says that the batch doesn't follow the producer's last one in the log.
     fn on_sequence_error(&mut self, now: MonotonicTime, at: usize, node: NodeId, refused: Refused) {
         if at > 0 {
-            // The batch before it isn't acked yet, so send all again in order.
+            // The batch before it isn't acknowledged yet, so send all again in order.
             return self.try_later(now, refused);
         }
         let error = &refused.error;

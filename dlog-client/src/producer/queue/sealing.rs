@@ -64,8 +64,8 @@ impl<W> PartitionQueue<W> {
             }
             let pushed = builder.push(&given.record);
             if pushed.is_err() && !builder.is_empty() {
-                // The batch is full, or the record's time stamp is too far from the first one's.
-                // The record begins the next batch.
+                // The batch is full, or the record's timestamp is too far from the first one's. The
+                // record begins the next batch.
                 break;
             }
             let (given, _) = self.queue.pop_front().expect("there is a front");
