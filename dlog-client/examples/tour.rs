@@ -1,6 +1,6 @@
-//! A tour of the client library: a topic, a producer, consumers of both kinds. With a cluster on
-//! this machine (`dlog dev`): `cargo run --example tour`; `DLOG_SERVER` names
-//! another one.
+//! A tour of the client library: creates a topic, produces to it, and reads it in two ways.
+//!
+//! Start `dlog dev`, then run `cargo run --example tour`. `DLOG_SERVER` selects another cluster.
 
 use dlog_client::{
     Client, ClientOptions, Codec, ConsumerOptions, Delivery, Error, NewTopic, OffsetsQuery, Outcome, ProducerOptions,
@@ -16,7 +16,7 @@ async fn main() -> Result<(), Error> {
     tour(servers.split(',')).await
 }
 
-/// Everything, one after the other.
+/// Runs each step against the cluster at `servers`.
 pub async fn tour(servers: impl Iterator<Item = &str>) -> Result<(), Error> {
     let client = Client::connect(ClientOptions::new(servers)).await?;
     let topic = NewTopic { name: TOPIC.to_owned(), partitions: 3, if_not_exists: true, ..NewTopic::default() };
@@ -28,14 +28,14 @@ pub async fn tour(servers: impl Iterator<Item = &str>) -> Result<(), Error> {
     follow_one_key(&client).await
 }
 
-/// Many records in flight, each with a future of its own.
+/// Sends all records before it waits for the first acknowledgement.
 async fn produce(client: &Client) -> Result<(), Error> {
     let producer = client.producer(ProducerOptions { codec: Codec::Lz4, ..ProducerOptions::default() })?;
     let mut deliveries: Vec<Delivery> = Vec::new();
     for number in 0..100 {
         let record =
             Record::new(TimestampMs::NONE, format!("reading {number}")).with_key(format!("sensor-{}", number % 5));
-        // Waits only where the bytes in flight have reached their bound.
+        // This waits only if the producer's memory limit is reached.
         deliveries.push(producer.send(TOPIC, None, record).await?);
     }
     for delivery in deliveries {
@@ -49,7 +49,7 @@ async fn produce(client: &Client) -> Result<(), Error> {
     Ok(())
 }
 
-/// A read that ends by itself, and misses nothing that was acked before it began.
+/// Reads the last records of each partition. A linearizable read sees all earlier acknowledged writes.
 async fn read_the_newest(client: &Client) -> Result<(), Error> {
     let options =
         ConsumerOptions { from: Start::Last(2), read: ReadLevel::Linearizable, ..ConsumerOptions::new(TOPIC) };
@@ -62,7 +62,7 @@ async fn read_the_newest(client: &Client) -> Result<(), Error> {
     Ok(())
 }
 
-/// A read without end, left after the first record that is wanted: dropping the consumer ends it.
+/// Follows the topic until a record with one key arrives. Dropping the consumer ends the read.
 async fn follow_one_key(client: &Client) -> Result<(), Error> {
     let mut consumer = client.consumer(ConsumerOptions { follow: true, ..ConsumerOptions::new(TOPIC) }).await?;
     let search = async {
@@ -75,6 +75,6 @@ async fn follow_one_key(client: &Client) -> Result<(), Error> {
         }
         Ok(())
     };
-    // Any future of this library may be dropped at any moment, as this timeout may.
+    // The library's futures are safe to cancel, so they can be wrapped in a timeout.
     tokio::time::timeout(Duration::from_secs(30), search).await.unwrap_or(Ok(()))
 }

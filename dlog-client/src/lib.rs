@@ -31,8 +31,11 @@
 //! }
 //! ```
 //!
-//! `docs/client.md` in the repository is the guide, and `examples/tour.rs` is an example program.
+//! To continue where a previous run stopped, read with [`Client::group_consumer`]. For a cluster with
+//! TLS and authentication, connect with [`Client::connect_with`] and a [`Login`]. The crate's
+//! `examples` folder has a program for each, and its file `GUIDE.md` is the full guide.
 
+#![deny(missing_docs)]
 // Users read these pages without private items.
 #![deny(rustdoc::private_intra_doc_links)]
 
@@ -85,7 +88,13 @@ pub use options::ClientOptions;
 pub use producer::{Delivered, Deliveries, Delivery, Producer, ProducerOptions};
 pub use security::Security;
 
-/// Includes the guide, so that the documentation tests compile its code.
+/// Includes the guide, so that the documentation tests compile its code. In the repository the file
+/// is a link to `docs/client.md`, which `cargo package` replaces with a copy.
 #[cfg(doctest)]
-#[doc = include_str!("../../docs/client.md")]
+#[doc = include_str!("../GUIDE.md")]
 struct Guide;
+
+/// Does the same for the README's example.
+#[cfg(doctest)]
+#[doc = include_str!("../README.md")]
+struct Readme;
