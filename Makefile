@@ -1,4 +1,4 @@
-# Every verb of the project. `make help` lists them.
+# `make help` lists each target that has a `##` comment, under the `##@` heading above it.
 
 CARGO ?= cargo
 SEED ?= 1
@@ -15,69 +15,29 @@ MINUTES ?= 30
 # In their long form (10,000 logins, 2,000 partitions) these tests are too much for unoptimised nodes on two cores.
 OPTIMISED_TESTS = security::storm slow::idle
 
-# What ships has a RocksDB that is fully optimised; other builds take the one that .cargo/config.toml names.
+# Release builds link a fully optimised RocksDB. Other builds use the one that .cargo/config.toml names.
 WITH_FULL_ROCKSDB = full=$$(scripts/rocksdb.sh --full) && ROCKSDB_LIB_DIR=$$full ROCKSDB_STATIC=1
 
 .DEFAULT_GOAL := help
-.PHONY: help map setup build check dist package install-test demo test slow full soak lifecycle lint lint-sources docs chaos compose interop console console-load sim sim-many mutants state-store fuzz fuzz-corpus kafka bench bench-storage fresh-machine
+.PHONY: demo test build check lint lint-sources dist package bench docs interop kafka console compose crates
+.PHONY: state-store install-test fresh-machine slow full chaos soak lifecycle sim sim-many mutants fuzz fuzz-corpus
+.PHONY: bench-storage console-load setup map help
 
-help: ## list the verbs
-	@grep -E '^[a-z-]+:.*## ' $(MAKEFILE_LIST) | sed -E 's/^([a-z-]+):.*## /  make \1\t/' | expand -t 24
+##@ Main commands
 
-map: ## each source file with its first sentence
-	@git ls-files '*.rs' | xargs grep -m1 -H '^//! ' | sed 's|://! |: |'
-
-setup: ## check (and on Debian or Ubuntu install) what a build needs
-	@scripts/setup.sh
-
-build: setup ## build the binary, target/debug/dlog
-	$(CARGO) build --workspace --locked --features dlog-node/testing --bin dlog
-
-dist: ## build the binary that ships, target/dist/dlog (some fifteen minutes)
-	@scripts/setup.sh --tools
-	$(WITH_FULL_ROCKSDB) $(CARGO) build --locked --profile dist -p dlog-server --bin dlog
-
-package: build dist ## what is installed: a .deb and a tarball of the binary that ships, in target/package
-	@scripts/setup.sh --package
-	$(CARGO) build --locked -p dlog-server --example man
-	@scripts/package.sh
-
-install-test: build ## install it in a bare Debian, each way that docs/install.md names, and use it (as root)
-	$(CARGO) build --locked -p dlog-server --example man
-	@scripts/install-test.sh
-
-check: setup ## after an edit, in two minutes: format, lints, the pure crates' tests, house rules, twenty simulated clusters
-	@scripts/check.sh
-
-demo: build ## a three-node cluster that loses its leader and no record; ends by itself
+demo: build ## run a three-node cluster that loses its leader but no record
 	@scripts/demo.sh
 
-test: build ## all tests but the slow ones, the documents' commands, the compose file and the demo
+test: build ## run the tests (except the slow ones) and the manual's commands
 	@scripts/test.sh
 
-slow: build ## the cluster tests that take long: load, chaos, upgrades
-	@scripts/released.sh >/dev/null
-	@scripts/rust-tests.sh build
-	@scripts/rust-tests.sh slow
+build: setup ## build the binary for development, target/debug/dlog
+	$(CARGO) build --workspace --locked --features dlog-node/testing --bin dlog
 
-full: build ## the acceptance tests in their long form (takes long)
-	@scripts/released.sh >/dev/null
-	DLOG_TEST_FULL=1 $(CARGO) test --workspace --locked -- $(addprefix --skip ,$(OPTIMISED_TESTS))
-	$(CARGO) build --locked --release -p dlog-server --bin dlog
-	DLOG_TEST_FULL=1 DLOG_BIN=$$(realpath "$${CARGO_TARGET_DIR:-target}/release/dlog") \
-		$(CARGO) test --workspace --locked --test cluster -- $(OPTIMISED_TESTS)
+check: setup ## check an edit quickly: format, lints, fast tests, simulations
+	@scripts/check.sh
 
-soak: build ## an hour of load, a random node restarted every 20 s (DLOG_SOAK_SECONDS=3600)
-	DLOG_TEST_FULL=1 DLOG_SOAK_SECONDS=$(DLOG_SOAK_SECONDS) $(CARGO) test --workspace --locked --test cluster soak -- --nocapture
-
-lifecycle: build ## random lives of a cluster against a model, from fresh seeds, for MINUTES=30
-	DLOG_LIFECYCLE_SECONDS=$$(($(MINUTES) * 60)) $(CARGO) test --workspace --locked --test cluster lifecycle::fresh_seeds -- --nocapture
-
-chaos: build ## nodes killed, paused, cut off, with full disks and wrong clocks, in their long form (as root)
-	@scripts/setup.sh --faults
-	DLOG_TEST_FULL=1 $(CARGO) test --workspace --locked --test cluster -- --nocapture $(CHAOS)
-
-lint: lint-sources ## formatting, clippy, links in comments, dependencies and licences
+lint: lint-sources ## check formatting, clippy, documentation, dependencies and licences
 	@scripts/deny.sh
 
 lint-sources: setup
@@ -87,51 +47,109 @@ lint-sources: setup
 		$(CARGO) doc --workspace --no-deps --document-private-items --locked
 	@scripts/lint-python.sh
 
-docs: build ## run the commands of README and docs as they stand
+dist: ## build the optimised binary, target/dist/dlog (about 15 minutes)
+	@scripts/setup.sh --tools
+	$(WITH_FULL_ROCKSDB) $(CARGO) build --locked --profile dist -p dlog-server --bin dlog
+
+package: build dist ## build a .deb and a tarball in target/package
+	@scripts/setup.sh --package
+	$(CARGO) build --locked -p dlog-server --example man
+	@scripts/package.sh
+
+bench: dist ## benchmark three nodes and update docs/developers/benchmarks.md
+	$(WITH_FULL_ROCKSDB) $(CARGO) run --locked --profile dist -p dlog-cluster-bench -- --out docs/developers/benchmarks.md $(if $(PEERS),--peers "$(PEERS)") $(BENCH)
+
+##@ Tests of one area
+
+docs: build ## run the commands in the README and the manual
 	@scripts/docs.sh
 
-compose: build ## bring deploy/docker-compose.yml up for real (skips where there is no engine)
-	@scripts/compose-test.sh
-
-interop: build ## batches against kafka-python, the API against a client in Python
+interop: build ## test with Python clients, over Kafka's protocol and gRPC
 	@scripts/interop.sh
 
-console: build ## the console in a real browser, and openapi.json against other people's tools; pictures in target/console
+kafka: build ## run the long Kafka tests with Java clients (downloads them)
+	@scripts/kafka.sh
+
+console: build ## test the web console in a browser, and validate openapi.json
 	@scripts/interop.sh --console
 
-console-load: dist ## time and memory of HTTP with 10,000 partitions, 1,000 tabs and batches that unpack to 64 MiB
-	DLOG_TEST_FULL=1 DLOG_BIN=$$(realpath "$${CARGO_TARGET_DIR:-target}/dist/dlog") \
-		$(CARGO) test --workspace --locked --test cluster http::load -- --nocapture
+compose: build ## test deploy/docker-compose.yml (skipped without Docker)
+	@scripts/compose-test.sh
 
-sim: setup ## one simulated cluster: make sim SEED=42
+crates: ## package the client's crates and compile the packaged sources
+	@scripts/crates-test.sh
+
+state-store: setup ## test the state store with the optimised RocksDB
+	$(WITH_FULL_ROCKSDB) CARGO_PROFILE_DEV_OPT_LEVEL=0 \
+		$(CARGO) test --locked --target-dir "$${CARGO_TARGET_DIR:-target}/full-rocksdb" -p dlog-storage --features rocksdb --lib state_store
+
+install-test: build ## test each method of installation in a minimal Debian (needs root)
+	$(CARGO) build --locked -p dlog-server --example man
+	@scripts/install-test.sh
+
+fresh-machine: ## run make demo and make test in a minimal Debian (needs root)
+	@scripts/fresh-machine.sh
+
+##@ Long tests with real nodes
+
+slow: build ## run the slow cluster tests: load, faults and upgrades
+	@scripts/released.sh >/dev/null
+	@scripts/rust-tests.sh build
+	@scripts/rust-tests.sh slow
+
+full: build ## run all Rust tests in their long form
+	@scripts/released.sh >/dev/null
+	DLOG_TEST_FULL=1 $(CARGO) test --workspace --locked -- $(addprefix --skip ,$(OPTIMISED_TESTS))
+	$(CARGO) build --locked --release -p dlog-server --bin dlog
+	DLOG_TEST_FULL=1 DLOG_BIN=$$(realpath "$${CARGO_TARGET_DIR:-target}/release/dlog") \
+		$(CARGO) test --workspace --locked --test cluster -- $(OPTIMISED_TESTS)
+
+chaos: build ## inject crashes, partitions, full disks, wrong clocks (needs root)
+	@scripts/setup.sh --faults
+	DLOG_TEST_FULL=1 $(CARGO) test --workspace --locked --test cluster -- --nocapture $(CHAOS)
+
+soak: build ## restart random nodes under load (DLOG_SOAK_SECONDS=3600)
+	DLOG_TEST_FULL=1 DLOG_SOAK_SECONDS=$(DLOG_SOAK_SECONDS) $(CARGO) test --workspace --locked --test cluster soak -- --nocapture
+
+lifecycle: build ## check random operations against a model (MINUTES=30)
+	DLOG_LIFECYCLE_SECONDS=$$(($(MINUTES) * 60)) $(CARGO) test --workspace --locked --test cluster lifecycle::fresh_seeds -- --nocapture
+
+##@ Simulation and fuzzing
+
+sim: setup ## simulate one cluster (SEED=1)
 	$(CARGO) run --locked -p dlog-sim -- --seed $(SEED)
 
-sim-many: setup ## N simulated clusters, seeds SEED to SEED+N-1: make sim-many N=1000
+sim-many: setup ## simulate N clusters with consecutive seeds (N=100 SEED=1)
 	$(CARGO) run --locked -p dlog-sim -- --seed $(SEED) --count $(N)
 
-mutants: setup ## the mutation gate: each way to do it wrong is found, by how many seeds and by whom (GATE=--short)
+mutants: setup ## check that the tests find deliberate bugs (GATE=--short is faster)
 	$(CARGO) build --workspace --locked --features dlog-sim/mutants --bin dlog-sim
 	$${CARGO_TARGET_DIR:-target}/debug/dlog-sim mutants $(GATE)
 	$(CARGO) test --locked -p dlog-storage --features mutants --lib walk_tests::wrong -- --nocapture
 
-state-store: setup ## the state store's tests on the RocksDB that ships
-	$(WITH_FULL_ROCKSDB) CARGO_PROFILE_DEV_OPT_LEVEL=0 \
-		$(CARGO) test --locked --target-dir "$${CARGO_TARGET_DIR:-target}/full-rocksdb" -p dlog-storage --features rocksdb --lib state_store
-
-fuzz: setup ## damaged input for every decoder, for DLOG_FUZZ_SECONDS=600 from DLOG_FUZZ_SEED on
+fuzz: setup ## fuzz every decoder (DLOG_FUZZ_SECONDS=600 DLOG_FUZZ_SEED=1)
 	DLOG_FUZZ_SEED=$(DLOG_FUZZ_SEED) DLOG_FUZZ_SECONDS=$(DLOG_FUZZ_SECONDS) $(CARGO) run --locked -p dlog-fuzz -- run
 
-kafka: build ## the long tests of Kafka's protocol, with Java's clients (fetches them)
-	@scripts/kafka.sh
-
-fuzz-corpus: setup ## the fuzz tests' valid inputs anew, after a change of a format
+fuzz-corpus: setup ## regenerate the valid inputs for fuzzing after a format change
 	$(CARGO) run --locked -p dlog-fuzz -- corpus
 
-bench: dist ## three nodes against their disk, and against other logs (PEERS="command"); writes docs/developers/benchmarks.md
-	$(WITH_FULL_ROCKSDB) $(CARGO) run --locked --profile dist -p dlog-cluster-bench -- --out docs/developers/benchmarks.md $(if $(PEERS),--peers "$(PEERS)") $(BENCH)
+##@ Other benchmarks
 
-bench-storage: setup ## storage against the raw disk (BENCH="--long --out docs/developers/benchmarks-storage.md"; BENCH=--help lists the rows)
+bench-storage: setup ## compare the storage engine with the raw disk (see BENCH=--help)
 	$(WITH_FULL_ROCKSDB) $(CARGO) run --locked --profile dist -p dlog-storage-bench -- $(BENCH)
 
-fresh-machine: ## prove make demo and make test in a bare Debian (as root)
-	@scripts/fresh-machine.sh
+console-load: dist ## measure the HTTP API with 10,000 partitions and 1,000 browser tabs
+	DLOG_TEST_FULL=1 DLOG_BIN=$$(realpath "$${CARGO_TARGET_DIR:-target}/dist/dlog") \
+		$(CARGO) test --workspace --locked --test cluster http::load -- --nocapture
+
+##@ Tools
+
+setup: ## check the build tools, and install them on Debian or Ubuntu
+	@scripts/setup.sh
+
+map: ## list each source file with the first line of its documentation
+	@git ls-files '*.rs' | xargs grep -m1 -H '^//! ' | sed 's|://! |: |'
+
+help: ## show this list
+	@awk -F ':.*## ' '/^##@ / { printf "%s%s\n", gap, substr($$0, 5); gap = "\n" } \
+		/^[a-z-]+:.*## / { printf "  make %-15s%s\n", $$1, $$2 }' $(MAKEFILE_LIST)
