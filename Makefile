@@ -57,7 +57,8 @@ package: build dist ## build a .deb and a tarball in target/package
 	@scripts/package.sh
 
 bench: dist ## benchmark three nodes and update docs/developers/benchmarks.md
-	$(WITH_FULL_ROCKSDB) $(CARGO) run --locked --profile dist -p dlog-cluster-bench -- --out docs/developers/benchmarks.md $(if $(PEERS),--peers "$(PEERS)") $(BENCH)
+	$(WITH_FULL_ROCKSDB) $(CARGO) run --locked --profile dist -p dlog-bench -- cluster \
+		--out docs/developers/benchmarks.md $(if $(PEERS),--peers "$(PEERS)") $(BENCH)
 
 ##@ Tests of one area
 
@@ -136,7 +137,7 @@ fuzz-corpus: setup ## regenerate the valid inputs for fuzzing after a format cha
 ##@ Other benchmarks
 
 bench-storage: setup ## compare the storage engine with the raw disk (see BENCH=--help)
-	$(WITH_FULL_ROCKSDB) $(CARGO) run --locked --profile dist -p dlog-storage-bench -- $(BENCH)
+	$(WITH_FULL_ROCKSDB) $(CARGO) run --locked --profile dist -p dlog-bench -- storage $(BENCH)
 
 console-load: dist ## measure the HTTP API with 10,000 partitions and 1,000 browser tabs
 	DLOG_TEST_FULL=1 DLOG_BIN=$$(realpath "$${CARGO_TARGET_DIR:-target}/dist/dlog") \

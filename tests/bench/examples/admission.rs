@@ -1,5 +1,5 @@
 //! What it costs a leader to check the records of a batch, for each codec:
-//! `cargo run --release -p dlog-storage-bench --example admission`.
+//! `cargo run --release -p dlog-bench --example admission`.
 
 use dlog_core::batch::{BatchLimits, check_records, validate};
 use dlog_core::{BatchBuilder, Codec, Record, TimestampMs};

@@ -1,125 +1,62 @@
-//! `Machine`: the limits of the hardware, without which no figure means anything.
+//! Describes the machine and the build, without which results can't be compared.
 
-use crate::figure::median;
-use crate::raw::{LAYOUTS, RawRounds};
-use crate::{Bench, Result, program};
-use dlog_core::limits::{KIB, MIB};
-use std::fmt;
-use std::fs::File;
-use std::os::unix::fs::FileExt;
-use std::time::Instant;
+use crate::Result;
+use crate::scale::Scale;
+use std::fs;
+use std::os::unix::fs::MetadataExt;
+use std::path::Path;
 
-/// Sizes of the raw writes that are told for their own sake.
-const WRITES: &[(usize, &str)] = &[(KIB, "1 KiB"), (64 * KIB, "64 KiB"), (MIB, "1 MiB")];
-/// Passes over one buffer when a rate of memory is measured.
-const PASSES: usize = 64;
-/// Where `/proc/self/stat` has the scheduling policy, counted from behind the name.
-const POLICY_FIELD: usize = 38;
-/// Of those, the median is taken of so many.
-const TRIES: usize = 5;
+/// Index of the sectors written in `/sys/dev/block/DEVICE/stat`.
+const SECTORS_WRITTEN_FIELD: usize = 6;
+/// The kernel counts sectors of this size, whatever the device uses.
+const SECTOR_BYTES: u64 = 512;
 
-/// What the machine can do.
-#[derive(Clone, Debug)]
-pub struct Machine {
-    /// Cores that this process may use.
-    pub cores: usize,
-    /// Name of the file system.
-    pub file_system: String,
-    /// The kernel's version.
-    pub kernel: String,
-    /// What else the machine did, and with what right this process ran.
-    pub company: String,
-    /// CRC32C of a buffer in the cache, bytes a second.
-    pub crc_rate: f64,
-    /// Reads of 1 MiB from the page cache into one buffer, bytes a second.
-    pub page_cache_rate: f64,
-    /// Raw writes with fdatasync: size in words, and what was found.
-    pub raw: Vec<(&'static str, String)>,
+/// Lines of a list in Markdown. `folder` is on the measured disk.
+pub fn describe(folder: impl AsRef<Path>, scale: Scale) -> Result<String> {
+    let read = |path: &str| fs::read_to_string(path).unwrap_or_default();
+    let (cpus, release, load) = (read("/proc/cpuinfo"), read("/proc/sys/kernel/osrelease"), read("/proc/loadavg"));
+    let cpu = cpus.lines().find_map(|line| line.strip_prefix("model name")?.split_once(": "));
+    let cpu = cpu.map_or(std::env::consts::ARCH, |(_, name)| name);
+    let cores = std::thread::available_parallelism()?;
+    let kernel = release.split(['-', '\n']).next().unwrap_or_default();
+    let load = load.split(' ').next().unwrap_or_default();
+
+    let (device, mounts) = (device(folder.as_ref())?, read("/proc/self/mountinfo"));
+    let file_system = file_system(&mounts, &device).unwrap_or("an unknown file system");
+    let journal = if file_system == "ext4" && !has_ext4_journal(&device) { " without a journal" } else { "" };
+    let profile = if cfg!(debug_assertions) { "development build" } else { "optimised build" };
+    let warning = scale.pick("", "- Run with `--tiny`: the figures are meaningless\n");
+    Ok(format!(
+        "{warning}- Machine: {cores} cores of {cpu}, Linux {kernel}, {file_system}{journal}\n\
+         - Load average at the start: {load}\n\
+         - Version: dlog {}, {profile}\n",
+        env!("CARGO_PKG_VERSION")
+    ))
 }
 
-/// Measures it.
-///
-/// # Errors
-/// The system's.
-pub fn measure(bench: &Bench) -> Result<Machine> {
-    let mut raw = Vec::new();
-    for (bytes, name) in WRITES {
-        let mut rounds = RawRounds::default();
-        for _ in 0..TRIES {
-            rounds.run(&bench.place, &LAYOUTS, *bytes, bench.scale.raw_writes(*bytes))?;
-        }
-        raw.push((*name, rounds.text()));
-    }
-    Ok(Machine {
-        cores: std::thread::available_parallelism().map_or(1, usize::from),
-        file_system: bench.place.file_system.clone(),
-        kernel: program::kernel(),
-        company: company(&read("/proc/loadavg"), &read("/proc/self/stat")),
-        crc_rate: crc_rate(),
-        page_cache_rate: page_cache_rate(bench)?,
-        raw,
-    })
+/// The bytes that all processes have written to the device of `folder`, if the kernel counts them.
+pub fn device_bytes_written(folder: &Path) -> Option<u64> {
+    let stat = fs::read_to_string(format!("/sys/dev/block/{}/stat", device(folder).ok()?)).ok()?;
+    Some(stat.split_whitespace().nth(SECTORS_WRITTEN_FIELD)?.parse::<u64>().ok()? * SECTOR_BYTES)
 }
 
-fn read(path: &str) -> String {
-    std::fs::read_to_string(path).unwrap_or_default()
+/// The device number as `MAJOR:MINOR`.
+fn device(folder: &Path) -> Result<String> {
+    let device = fs::metadata(folder)?.dev();
+    Ok(format!("{}:{}", rustix::fs::major(device), rustix::fs::minor(device)))
 }
 
-/// The load average, and whether this process stands before everybody else.
-fn company(load: &str, stat: &str) -> String {
-    let load = load.split(' ').next().unwrap_or("unknown");
-    // The name in brackets may hold anything; policy is field 41 of all, and 0 the usual one.
-    let policy = stat.rsplit(')').next().and_then(|rest| rest.split_whitespace().nth(POLICY_FIELD));
-    match policy {
-        Some("1" | "2") => format!("load {load} of other processes; this one ran before them, at real-time priority"),
-        _ => format!("load {load} at the start"),
-    }
+fn file_system<'a>(mounts: &'a str, device: &str) -> Option<&'a str> {
+    let line = mounts.lines().find(|line| line.split(' ').nth(2) == Some(device))?;
+    line.split_once(" - ")?.1.split(' ').next()
 }
 
-fn crc_rate() -> f64 {
-    let mut buffer = vec![0u8; MIB];
-    fastrand::Rng::with_seed(2).fill(&mut buffer);
-    let try_once = |_| {
-        let began = Instant::now();
-        let crc = (0..PASSES).fold(0, |crc, _| crc32c::crc32c_append(crc, std::hint::black_box(&buffer)));
-        std::hint::black_box(crc);
-        (PASSES * MIB) as f64 / began.elapsed().as_secs_f64()
-    };
-    median(&(0..TRIES).map(try_once).collect::<Vec<_>>())
-}
-
-fn page_cache_rate(bench: &Bench) -> Result<f64> {
-    let path = bench.place.path("cached");
-    let file = File::options().read(true).write(true).create(true).truncate(true).open(&path)?;
-    let mut buffer = vec![1u8; MIB];
-    for number in 0..PASSES {
-        file.write_all_at(&buffer, (number * MIB) as u64)?;
-    }
-    let mut rates = Vec::new();
-    for _ in 0..TRIES {
-        let began = Instant::now();
-        for number in 0..PASSES {
-            file.read_exact_at(&mut buffer, (number * MIB) as u64)?;
-        }
-        rates.push((PASSES * MIB) as f64 / began.elapsed().as_secs_f64());
-    }
-    std::fs::remove_file(&path)?;
-    Ok(median(&rates))
-}
-
-impl fmt::Display for Machine {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Machine { cores, file_system, kernel, company, crc_rate, page_cache_rate, raw } = self;
-        writeln!(f, "| limit | of this machine |\n|---|---|")?;
-        writeln!(f, "| cores | {cores} |\n| file system | {file_system}, Linux {kernel} |")?;
-        writeln!(f, "| other work | {company} |")?;
-        writeln!(f, "| CRC32C of 1 MiB in the cache, one core | {:.1} GB/s |", crc_rate / 1e9)?;
-        writeln!(f, "| pread of 1 MiB from the page cache, one core | {:.1} GB/s |", page_cache_rate / 1e9)?;
-        for (size, found) in raw {
-            writeln!(f, "| raw write of {size} + fdatasync, p50 and rate | {found} |")?;
-        }
-        Ok(())
-    }
+/// Without a journal, ext4 syncs a growing file faster.
+fn has_ext4_journal(device: &str) -> bool {
+    let Ok(target) = fs::read_link(format!("/sys/dev/block/{device}")) else { return true };
+    let (Some(name), Ok(journals)) = (target.file_name(), fs::read_dir("/proc/fs/jbd2")) else { return false };
+    let prefix = format!("{}-", name.to_string_lossy());
+    journals.flatten().any(|journal| journal.file_name().to_string_lossy().starts_with(&prefix))
 }
 
 #[cfg(test)]
@@ -127,10 +64,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_scheduling_policy_is_read() {
-        let stat = |policy: u8| format!("7 (a ) b) S {}0 {policy} 0 0", "1 ".repeat(POLICY_FIELD - 2));
-        assert_eq!(company("1.5 1 1 1/2 3\n", &stat(0)), "load 1.5 at the start");
-        assert!(company("1.5 1", &stat(1)).contains("real-time"));
-        assert_eq!(company("", ""), "load  at the start");
+    fn the_file_system_is_found_by_its_device() {
+        let mounts = "22 1 0:20 / /proc rw - proc proc rw\n36 1 8:2 / / rw,noatime shared:1 - ext4 /dev/x rw\n";
+        assert_eq!(file_system(mounts, "8:2"), Some("ext4"));
+        assert_eq!(file_system(mounts, "8:3"), None);
     }
 }

@@ -1,63 +1,191 @@
-//! `dlog-storage-bench`: the storage engine against the raw disk, both in one run, a row for each
-//! bar that it must reach.
+//! The benchmark harness. Each *part* of a suite adds samples for some rounds, and the suite's rows
+//! turn the samples into the tables of a page. Loads on a cluster come from `dlog bench`.
 
-mod arguments;
-mod counted;
-mod flusher_thread;
-mod frames;
+mod cluster;
+mod disk;
 mod machine;
-mod node;
-mod overlap;
-mod page;
-mod rows;
+mod report;
+mod samples;
 mod scale;
-mod shard;
-mod spent;
+mod scratch;
+mod storage;
 
-use arguments::{Arguments, USAGE};
-use cap::Cap;
-use dlog_storage_bench::{Result, figure, place, program, raw};
-use place::Place;
+use clap::error::ErrorKind;
+use clap::{CommandFactory, Parser, ValueEnum};
+use report::Table;
+use samples::Samples;
 use scale::Scale;
-use std::alloc::System;
+use scratch::Scratch;
+use std::path::PathBuf;
 use std::process::ExitCode;
 
-/// Counts what is allocated; no limit.
-#[global_allocator]
-static ALLOCATED: Cap<System> = Cap::new(System, usize::MAX);
+type Result<T> = std::result::Result<T, Box<dyn std::error::Error>>;
 
-/// What every row is given.
-struct Bench {
-    place: Place,
+/// Benchmarks dlog and prints the results as Markdown. The nodes run the `dlog` next to this
+/// program, or the one that DLOG_BIN names. A missed target doesn't change the exit code.
+#[derive(Parser)]
+#[command(name = "dlog-bench", after_help = list_parts())]
+struct Options {
+    suite: Suite,
+    /// Run only these parts, separated by commas
+    #[arg(long, value_name = "PARTS", value_delimiter = ',')]
+    only: Vec<String>,
+    /// Only compare the cluster's speed and CPU time with those of another dlog binary
+    #[arg(long, value_name = "DLOG", conflicts_with_all = ["only", "peers"])]
+    against: Option<PathBuf>,
+    /// A shell command that measures other systems, as described in docs/developers/benchmarks.md
+    #[arg(long, value_name = "COMMAND")]
+    peers: Option<String>,
+    /// Repeat each part this often [default: as listed below]
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..))]
+    rounds: Option<u16>,
+    /// Open 10 GiB of logs instead of 1 GiB in the part `recovery`; needs 12 GiB of disk
+    #[arg(long)]
+    long: bool,
+    /// Run one short round to check the harness itself; the figures are meaningless
+    #[arg(long, conflicts_with = "long")]
+    tiny: bool,
+    /// A folder on the disk to measure [default: next to this program]
+    #[arg(long, value_name = "FOLDER", env = "DLOG_BENCH_DIR")]
+    dir: Option<PathBuf>,
+    /// Replace the section "Results" of this page instead of printing it
+    #[arg(long, value_name = "FILE")]
+    out: Option<PathBuf>,
+}
+
+#[derive(Clone, Copy, PartialEq, ValueEnum)]
+enum Suite {
+    /// Three nodes on this machine
+    Cluster,
+    /// The storage engine, without network and replication
+    Storage,
+}
+
+/// Measurements that share their setup, and can be selected with `--only`.
+struct Part {
+    name: &'static str,
+    about: &'static str,
+    rounds: usize,
+    run: fn(&Bench, &mut Samples) -> Result<()>,
+}
+
+/// The settings with which one part runs.
+struct Bench<'a> {
+    options: &'a Options,
     scale: Scale,
-    /// How often each row pairs dlog with the raw disk.
     rounds: usize,
 }
 
-fn main() -> ExitCode {
-    let parsed = Arguments::parse(std::env::args().skip(1), std::env::var("DLOG_BENCH_DIR").ok());
-    program::run(parsed, &format!("{USAGE}\nrows:\n{}", rows::list()), run)
+impl Bench<'_> {
+    fn scratch(&self) -> Result<Scratch> {
+        match &self.options.dir {
+            Some(dir) => Scratch::new(dir),
+            None => Scratch::new(&std::env::current_exe()?.with_file_name("bench-data")),
+        }
+    }
 }
 
-fn run(arguments: &Arguments) -> Result<()> {
-    let place = Place::new(&arguments.folder()?)?;
-    let bench = Bench { place, scale: arguments.scale, rounds: arguments.rounds };
-    let machine = machine::measure(&bench)?;
-    eprintln!("{machine}");
-    let mut figures = Vec::new();
-    for row in rows::ROWS.iter().filter(|row| arguments.wants(row.name)) {
-        eprintln!("{} ...", row.name);
-        let began = std::time::Instant::now();
-        for figure in (row.run)(&bench)? {
-            eprintln!("  {figure}");
-            figures.push(figure);
+impl Options {
+    fn parts(&self) -> Result<Vec<&'static Part>> {
+        let all = match self.suite {
+            Suite::Cluster if self.against.is_some() => return Ok(vec![&cluster::AGAINST]),
+            Suite::Cluster => cluster::PARTS,
+            Suite::Storage if self.against.is_none() && self.peers.is_none() => storage::PARTS,
+            Suite::Storage => return Err("--against and --peers apply only to the suite `cluster`".into()),
+        };
+        if let Some(unknown) = self.only.iter().find(|name| all.iter().all(|part| part.name != **name)) {
+            return Err(format!("this suite has no part `{unknown}`; --help lists the parts").into());
         }
-        eprintln!("  ({:.0} s)", began.elapsed().as_secs_f64());
+        let is_selected = |part: &&Part| self.only.is_empty() || self.only.iter().any(|name| name == part.name);
+        let parts: Vec<&Part> = all.iter().filter(is_selected).collect();
+        if self.peers.is_some() && parts.iter().all(|part| part.name != cluster::LOADS) {
+            return Err(format!("--peers needs the part `{}`", cluster::LOADS).into());
+        }
+        Ok(parts)
     }
-    let page = page::page(&machine, &figures, bench.scale.name, bench.rounds);
-    match &arguments.out {
-        Some(path) => std::fs::write(path, page)?,
-        None => print!("{page}"),
+
+    fn scale(&self) -> Scale {
+        match (self.tiny, self.long) {
+            (true, _) => Scale::Tiny,
+            (_, true) => Scale::Long,
+            _ => Scale::Usual,
+        }
+    }
+
+    fn tables(&self) -> Vec<Table> {
+        match self.suite {
+            Suite::Cluster => cluster::tables(),
+            Suite::Storage => storage::tables(self.scale()),
+        }
+    }
+}
+
+fn list_parts() -> String {
+    let line = |part: &Part| format!("  {:<10}{} ({} rounds)\n", part.name, part.about, part.rounds);
+    let [cluster, storage] = [cluster::PARTS, storage::PARTS].map(|parts| String::from_iter(parts.iter().map(line)));
+    format!("Parts of `cluster`:\n{cluster}\nParts of `storage`:\n{storage}")
+}
+
+fn main() -> ExitCode {
+    let options = Options::parse();
+    let parts = options.parts().unwrap_or_else(|error| Options::command().error(ErrorKind::InvalidValue, error).exit());
+    match run(&options, &parts) {
+        Ok(()) => ExitCode::SUCCESS,
+        Err(error) => {
+            eprintln!("error: {error}");
+            ExitCode::FAILURE
+        }
+    }
+}
+
+fn run(options: &Options, parts: &[&Part]) -> Result<()> {
+    let mut bench = Bench { options, scale: options.scale(), rounds: 0 };
+    let machine = machine::describe(bench.scratch()?.path(""), bench.scale)?;
+    let (mut samples, mut rounds, mut results) = (Samples::default(), Vec::new(), String::new());
+    for part in parts {
+        bench.rounds = options.rounds.map_or(bench.scale.pick(part.rounds, 1), usize::from);
+        eprintln!("{}: {}", part.name, part.about);
+        (part.run)(&bench, &mut samples)?;
+        rounds.push(format!("{} {}", part.name, bench.rounds));
+        results = report::results(&format!("{machine}- Rounds: {}\n", rounds.join(", ")), &options.tables(), &samples);
+        // Written after each part, so that a later failure doesn't lose the earlier results.
+        if let Some(page) = &options.out {
+            report::update_page(page, &results)?;
+        }
+    }
+    if options.out.is_none() {
+        print!("{results}");
     }
     Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn parts(line: &str) -> Result<Vec<&'static str>> {
+        let options = Options::try_parse_from(["dlog-bench"].into_iter().chain(line.split(' ')))?;
+        Ok(options.parts()?.iter().map(|part| part.name).collect())
+    }
+
+    #[test]
+    fn options_select_parts() {
+        assert_eq!(parts("cluster").expect("valid").len(), cluster::PARTS.len());
+        assert_eq!(parts("cluster --only tls,events").expect("valid"), ["events", "tls"]);
+        assert_eq!(parts("cluster --against old").expect("valid"), ["against"]);
+        assert_eq!(parts("storage --long --only recovery").expect("valid"), ["recovery"]);
+    }
+
+    #[test]
+    fn options_that_would_be_ignored_are_refused() {
+        for line in [
+            "storage --only tls",
+            "storage --against old",
+            "cluster --only tls --peers true",
+            "cluster --against old --only tls",
+            "cluster --rounds 0",
+        ] {
+            assert!(parts(line).is_err(), "{line}");
+        }
+    }
 }

@@ -48,8 +48,7 @@ const PLACES: &[Place] = &[
         runtime: true,
     },
     Place { name: "dlog-sim", uses: &[CORE, STORAGE, REPLICATION, CONSENSUS, SHARD, GROUPS, CLIENT], runtime: false },
-    Place { name: "dlog-storage-bench", uses: &[CORE, STORAGE, CONSENSUS, SHARD], runtime: false },
-    Place { name: "dlog-cluster-bench", uses: &["dlog-cluster-tests", "dlog-storage-bench"], runtime: false },
+    Place { name: "dlog-bench", uses: &[CORE, STORAGE, CONSENSUS, SHARD, "dlog-cluster-tests"], runtime: false },
     Place { name: "dlog-cluster-tests", uses: &[CORE, REPLICATION, PROTOCOL, CLIENT], runtime: true },
     Place {
         name: "dlog-fuzz",
@@ -70,7 +69,7 @@ const KEPT_APART: &[(&str, &[&str], &str)] = &[
     ("raft-proto", &[CONSENSUS], "raft's types do not leave dlog-consensus"),
     ("rocksdb", &[STORAGE], "RocksDB stands behind dlog-storage's StateStore"),
     ("bincode", &[STORAGE], "bincode writes only files that a node can rebuild"),
-    ("clap", &[TOOLS, SERVER], "a node has no command line"),
+    ("clap", &[TOOLS, SERVER, "dlog-bench"], "a node has no command line"),
     ("anyhow", &[NODE, TOOLS, SERVER, "dlog-cluster-tests"], "a library names its errors (thiserror)"),
 ];
 

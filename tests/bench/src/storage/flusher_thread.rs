@@ -8,12 +8,12 @@ use std::sync::mpsc::{self, RecvTimeoutError};
 use std::thread::JoinHandle;
 use std::time::Instant;
 
-/// The error of whoever waits for a thread that has printed its own.
+/// The error for callers after the thread has failed and printed its own error.
 pub const ENDED: &str = "the flusher has ended";
 
 /// The thread ends when this is dropped.
 pub struct FlusherThread {
-    /// What it has to tell the committer.
+    /// Messages for the committer.
     pub reports: mpsc::Receiver<CommitterMessage>,
     commands_done: mpsc::Receiver<()>,
     running: Option<(mpsc::Sender<FlusherMessage>, JoinHandle<()>)>,
@@ -41,7 +41,7 @@ impl FlusherThread {
         }
     }
 
-    /// Waits for the end of the turn that takes a command: all groups before it are then written.
+    /// Waits until the flusher has handled a command, and so has written all groups before it.
     pub fn wait_for_command(&self) -> Result<()> {
         self.commands_done.recv().map_err(|_| ENDED.into())
     }

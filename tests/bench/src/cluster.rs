@@ -1,0 +1,109 @@
+//! The suite `cluster`: three real nodes on this machine, under loads from `dlog bench`.
+
+mod events;
+mod loads;
+mod pairs;
+mod peers;
+mod rows;
+
+pub use rows::tables;
+
+use crate::disk::{Layout, Writers};
+use crate::samples::Samples;
+use crate::scale::Scale;
+use crate::scratch::Scratch;
+use crate::{Bench, Part, Result};
+use dlog_cluster_tests::{Cluster, usage};
+use serde_json::Value;
+
+/// The part that other systems are compared with.
+pub const LOADS: &str = "loads";
+
+pub const PARTS: &[Part] = &[
+    Part {
+        name: "events",
+        about: "latency during restarts, deletions and other events",
+        // Tail latency varies most between rounds.
+        rounds: 5,
+        run: |bench, samples| each_round(bench, samples, events::measure),
+    },
+    Part {
+        name: "kafka",
+        about: "librdkafka against dlog's own client; needs librdkafka-dev",
+        rounds: 3,
+        run: |bench, samples| each_round(bench, samples, pairs::kafka),
+    },
+    Part {
+        name: "tls",
+        about: "TLS against plain text",
+        rounds: 3,
+        run: |bench, samples| each_round(bench, samples, pairs::tls),
+    },
+    Part { name: LOADS, about: "latency and throughput against the raw disk and --peers", rounds: 3, run: with_peers },
+];
+
+/// Replaces all other parts if `--against` is given.
+pub const AGAINST: Part = Part {
+    name: "against",
+    about: "this version against another binary",
+    rounds: 5,
+    run: |bench, samples| {
+        let other = bench.options.against.as_ref().filter(|other| other.is_file());
+        let other = other.ok_or("--against must name a dlog binary")?;
+        each_round(bench, samples, |scratch, scale, samples| pairs::versions(scratch, scale, other, samples))
+    },
+};
+
+const NODES: [&str; 3] = ["n1", "n2", "n3"];
+/// Flags of `dlog bench produce` for the highest throughput in bytes.
+const BULK: &str = "--window 8192 --batch-bytes 1MiB --together 1000";
+/// The same for batches of the default size, which hold about 250 records.
+const FULL: &str = "--window 8192 --together 250";
+
+/// Gives each round an empty folder and an idle disk.
+fn each_round(
+    bench: &Bench,
+    samples: &mut Samples,
+    measure: impl Fn(&Scratch, Scale, &mut Samples) -> Result<()>,
+) -> Result<()> {
+    for round in 1..=bench.rounds {
+        eprintln!("  round {round} of {}", bench.rounds);
+        let scratch = bench.scratch()?;
+        rest(&scratch, bench.scale)?;
+        measure(&scratch, bench.scale, samples)?;
+    }
+    Ok(())
+}
+
+fn with_peers(bench: &Bench, samples: &mut Samples) -> Result<()> {
+    each_round(bench, samples, loads::measure)?;
+    if let Some(command) = &bench.options.peers
+        && let Err(error) = peers::measure(&bench.scratch()?, command, samples)
+    {
+        // dlog's own results are still worth writing.
+        eprintln!("warning: rows of other systems are missing: {error}");
+    }
+    Ok(())
+}
+
+/// Waits until earlier writes are on disk, and a moment longer.
+fn rest(scratch: &Scratch, scale: Scale) -> Result<()> {
+    scratch.settle()?;
+    std::thread::sleep(scale.time(1000));
+    Ok(())
+}
+
+/// One raw writer in the place of each node.
+fn raw_writers(scratch: &Scratch, layout: Layout) -> Writers<'_> {
+    Writers { scratch, count: NODES.len(), layout }
+}
+
+/// The CPU seconds that all nodes have used so far.
+fn cpu_seconds(cluster: &mut Cluster) -> f64 {
+    cluster.nodes.iter_mut().map(|node| usage::cpu_time(node.process().pid()).as_secs_f64()).sum()
+}
+
+/// A number from the JSON that a load printed.
+fn field(output: &Value, name: &str) -> Result<f64> {
+    Ok(output[name].as_f64().ok_or_else(|| format!("the load's output has no {name}: {output}"))?)
+}
