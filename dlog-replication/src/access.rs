@@ -10,7 +10,7 @@ mod rights;
 pub use change::{ChangeAccess, EndToken, SetQuota};
 pub use dlog_core::grant::{EVERY_USER, Grant, Operation, Resource};
 
-use crate::catalogue::state::{Changes, Key, decode};
+use crate::changes::{Changes, StateKey, decode};
 use prost::Message;
 use rights::Rights;
 use std::collections::{BTreeMap, BTreeSet};
@@ -150,12 +150,12 @@ impl Access {
 
     pub(crate) fn save_all(&self, changes: &mut Changes) {
         if self.head != Head::default() {
-            changes.put(AccessKey::Head.into(), &self.head);
+            changes.put(AccessKey::Head, &self.head);
         }
-        self.users.iter().for_each(|(name, quota)| changes.put(AccessKey::User(name.clone()).into(), quota));
-        self.tokens.iter().for_each(|(id, token)| changes.put(AccessKey::Token(id.clone()).into(), token));
-        self.grants().for_each(|grant| changes.put(AccessKey::Grant(grant).into(), &()));
-        self.revoked.iter().for_each(|fingerprint| changes.put(AccessKey::Revoked(*fingerprint).into(), &()));
+        self.users.iter().for_each(|(name, quota)| changes.put(AccessKey::User(name.clone()), quota));
+        self.tokens.iter().for_each(|(id, token)| changes.put(AccessKey::Token(id.clone()), token));
+        self.grants().for_each(|grant| changes.put(AccessKey::Grant(grant), &()));
+        self.revoked.iter().for_each(|fingerprint| changes.put(AccessKey::Revoked(*fingerprint), &()));
     }
 
     pub(crate) fn check(&self) -> Result<(), String> {
@@ -177,14 +177,8 @@ pub(crate) enum AccessKey {
     Revoked(Digest),
 }
 
-impl From<AccessKey> for Key {
-    fn from(key: AccessKey) -> Key {
-        Key::Access(key)
-    }
-}
-
-impl AccessKey {
-    pub(crate) fn encode(&self) -> Vec<u8> {
+impl StateKey for AccessKey {
+    fn encode(&self) -> Vec<u8> {
         match self {
             AccessKey::Head => b"access".to_vec(),
             AccessKey::User(name) => [b"user/", name.as_bytes()].concat(),
@@ -196,7 +190,9 @@ impl AccessKey {
             AccessKey::Revoked(fingerprint) => [b"revoked/", &fingerprint[..]].concat(),
         }
     }
+}
 
+impl AccessKey {
     pub(crate) fn decode(bytes: &[u8]) -> Option<AccessKey> {
         fn split(bytes: &[u8]) -> Option<(&[u8], &[u8])> {
             let slash = bytes.iter().position(|byte| *byte == b'/')?;

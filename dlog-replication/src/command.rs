@@ -30,7 +30,6 @@
 pub use crate::node_state::SetNodeState;
 
 use crate::access::ChangeAccess;
-use crate::catalogue::AuditEntry;
 use crate::outcome::{Rejection, RejectionCode};
 use crate::settings::TopicSettings;
 use bytes::Bytes;
@@ -452,3 +451,23 @@ impl Command {
 
 #[cfg(test)]
 mod tests;
+
+/// One change, as the node that was asked describes it. Level 3.
+#[derive(Clone, PartialEq, Eq, prost::Message)]
+pub struct AuditEntry {
+    /// The name of the user or admin; empty for a caller without a login.
+    #[prost(string, tag = "1")]
+    pub user: String,
+    /// The token's id, or the fingerprint of the certificate.
+    #[prost(string, tag = "2")]
+    pub login: String,
+    /// When it was asked for, in milliseconds since the epoch.
+    #[prost(int64, tag = "3")]
+    pub at_ms: i64,
+    /// The name of the node that was asked.
+    #[prost(string, tag = "4")]
+    pub node: String,
+    /// The change in words.
+    #[prost(string, tag = "5")]
+    pub what: String,
+}

@@ -4,9 +4,9 @@
 //! which turns each into an outcome and a few changed keys for the state store. From the catalogue,
 //! other modules derive the replicas that a node must create or delete ([`reconcile`]), the
 //! intended members of a log ([`intent`]), and the reports for operators ([`health`], [`quorum`],
-//! [`risk`]). [`placement`] chooses the replica sets of new partitions from [`copyset`]s, and the
-//! [`planner`] moves replicas when nodes join or leave. [`peers`] decides which starts of other
-//! nodes are admitted, and [`access`] what users may do.
+//! [`risk`]). [`catalogue::placement`] chooses the replica sets of new partitions from
+//! [`copyset`]s, and the [`planner`] moves replicas when nodes join or leave. [`peers`] decides
+//! which starts of other nodes are admitted, and [`access`] what users may do.
 //!
 //! All functions return the same result on every node for the same input. So this crate reads no
 //! clock, uses only ordered maps, and computes the seeds of its random numbers from the catalogue.
@@ -14,18 +14,17 @@
 pub mod access;
 pub mod bootstrap;
 pub mod catalogue;
+mod changes;
 pub mod command;
 pub mod copyset;
 pub mod health;
 pub mod intent;
 pub mod leadership;
 pub mod level;
-pub mod load;
 pub mod local_replicas;
 pub mod node_state;
 pub mod outcome;
 pub mod peers;
-pub mod placement;
 pub mod planner;
 pub mod quorum;
 pub mod reconcile;

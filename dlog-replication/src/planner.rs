@@ -12,9 +12,9 @@ mod spread;
 
 pub use forecast::{Forecast, Move, forecast};
 
+use crate::catalogue::load::Load;
 use crate::catalogue::{Catalogue, PartitionInfo, REPLICAS_DEFAULT};
 use crate::command::{CommandBody, Rearrange, SetNodeState};
-use crate::load::Load;
 use crate::node_state::NodeState;
 use destination::Destinations;
 use dlog_core::{LogId, NodeId, ReplicaId};

@@ -1,7 +1,7 @@
 //! [`ChangeAccess`]: the one command that changes users, tokens and grants.
 
 use super::{Access, AccessKey, Digest, EVERY_USER, Grant, Quota, Rights, TokenInfo};
-use crate::catalogue::state::Changes;
+use crate::changes::Changes;
 use crate::outcome::{Rejection, RejectionCode, shown};
 use dlog_core::limits::{
     GRANTS_MAX, REVOKED_CERTIFICATES_MAX, TOKEN_ID_BYTES, TOKEN_NOTE_BYTES_MAX, TOKENS_MAX, USER_NAME_BYTES_MAX,
@@ -86,7 +86,7 @@ impl Access {
         if access.head != self.head || !drafted.is_empty() {
             access.head.version = access.head.version.saturating_add(1);
             changes.append(drafted);
-            changes.put(AccessKey::Head.into(), &access.head);
+            changes.put(AccessKey::Head, &access.head);
         }
         Ok(access)
     }
@@ -116,12 +116,12 @@ struct Draft {
 impl Draft {
     fn delete_user(&mut self, name: &str) -> Result<(), Rejection> {
         self.access.users.remove(name).ok_or_else(|| unknown_user(name))?;
-        self.changes.delete(AccessKey::User(name.to_owned()).into());
+        self.changes.delete(AccessKey::User(name.to_owned()));
         for (id, _) in self.access.tokens.extract_if(.., |_, token| token.user == name) {
-            self.changes.delete(AccessKey::Token(id).into());
+            self.changes.delete(AccessKey::Token(id));
         }
         for grant in self.access.rights.remove(name).unwrap_or_default().grants(name) {
-            self.changes.delete(AccessKey::Grant(grant).into());
+            self.changes.delete(AccessKey::Grant(grant));
         }
         Ok(())
     }
@@ -138,7 +138,7 @@ impl Draft {
             let create = text::command("dlog token create", &[name], "");
             return Err(invalid(format!("user {name} exists; `{create}` makes another login for it")));
         }
-        self.changes.put(AccessKey::User(name.to_owned()).into(), &Quota::default());
+        self.changes.put(AccessKey::User(name.to_owned()), &Quota::default());
         Ok(())
     }
 
@@ -149,7 +149,7 @@ impl Draft {
         };
         *quota = Quota { produce: set.produce.unwrap_or(quota.produce), consume: set.consume.unwrap_or(quota.consume) };
         if set.user != EVERY_USER {
-            self.changes.put(AccessKey::User(set.user.clone()).into(), quota);
+            self.changes.put(AccessKey::User(set.user.clone()), quota);
         }
         Ok(())
     }
@@ -172,13 +172,13 @@ impl Draft {
         if rights.is_empty() {
             self.access.rights.remove(user);
         }
-        self.changes.delete(AccessKey::Grant(grant.clone()).into());
+        self.changes.delete(AccessKey::Grant(grant.clone()));
         Ok(())
     }
 
     fn create_grant(&mut self, grant: &Grant) -> Result<(), Rejection> {
         if self.rights_for(grant)?.insert(grant) {
-            self.changes.put(AccessKey::Grant(grant.clone()).into(), &());
+            self.changes.put(AccessKey::Grant(grant.clone()), &());
         }
         Ok(())
     }
@@ -186,7 +186,7 @@ impl Draft {
     fn end_token(&mut self, end: &EndToken) -> Result<(), Rejection> {
         let unknown = || invalid(format!("there is no token {}; `dlog token list` shows the tokens", shown(&end.id)));
         let mut token = self.access.tokens.remove(&end.id).ok_or_else(unknown)?;
-        let key = AccessKey::Token(end.id.clone()).into();
+        let key = AccessKey::Token(end.id.clone());
         match end.at_ms {
             None => self.changes.delete(key),
             Some(at_ms) => {
@@ -215,14 +215,14 @@ impl Draft {
         if self.access.tokens.insert(token.id.clone(), token.clone()).is_some() {
             return Err(invalid(format!("token {} exists; draw a new one", token.id)));
         }
-        self.changes.put(AccessKey::Token(token.id.clone()).into(), token);
+        self.changes.put(AccessKey::Token(token.id.clone()), token);
         Ok(())
     }
 
     fn revoke_certificate(&mut self, fingerprint: &[u8]) -> Result<(), Rejection> {
         let fingerprint = Digest::try_from(fingerprint).map_err(|_| invalid("a fingerprint has 32 bytes"))?;
         if self.access.revoked.insert(fingerprint) {
-            self.changes.put(AccessKey::Revoked(fingerprint).into(), &());
+            self.changes.put(AccessKey::Revoked(fingerprint), &());
         }
         Ok(())
     }

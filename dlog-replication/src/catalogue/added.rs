@@ -1,12 +1,12 @@
 //! Adds partitions to an existing topic. Their logs get new ids, which don't follow those of the
 //! topic's first partitions.
 
-use super::state::Changes;
 use super::topics::Topics;
 use super::{Catalogue, refuse_placement};
+use crate::catalogue::placement;
+use crate::changes::Changes;
 use crate::command::AddPartitions;
 use crate::outcome::{CommandOutcome, Rejection, RejectionCode};
-use crate::placement;
 use dlog_core::limits::{PARTITIONS_MAX, PARTITIONS_PER_TOPIC_MAX};
 use dlog_core::{LogIndex, NodeId, PartitionIndex};
 

@@ -1,30 +1,12 @@
 //! Who changed what. A command carries its own entry, so the audit has no gap and no double.
 
-use super::state::{Changes, Key};
+use super::state::Key;
+use crate::changes::Changes;
+use crate::command::AuditEntry;
 use dlog_core::LogIndex;
 use dlog_core::limits::AUDIT_ENTRIES_MAX;
 use std::collections::BTreeMap;
 use std::sync::Arc;
-
-/// One change, as the node that was asked describes it. Level 3.
-#[derive(Clone, PartialEq, Eq, prost::Message)]
-pub struct AuditEntry {
-    /// The name of the user or admin; empty for a caller without a login.
-    #[prost(string, tag = "1")]
-    pub user: String,
-    /// The token's id, or the fingerprint of the certificate.
-    #[prost(string, tag = "2")]
-    pub login: String,
-    /// When it was asked for, in milliseconds since the epoch.
-    #[prost(int64, tag = "3")]
-    pub at_ms: i64,
-    /// The name of the node that was asked.
-    #[prost(string, tag = "4")]
-    pub node: String,
-    /// The change in words.
-    #[prost(string, tag = "5")]
-    pub what: String,
-}
 
 /// The newest [`AUDIT_ENTRIES_MAX`] entries, by the index of their command. Copies of the catalogue
 /// share them.

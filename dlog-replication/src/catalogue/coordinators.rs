@@ -1,11 +1,11 @@
 //! The coordinators' topic: its partitions are logs with a state machine, which keep consumer
 //! groups and their positions. It is made when the first client asks for a coordinator.
 
-use super::state::Changes;
 use super::topics::CreatePlan;
 use super::{Catalogue, refuse_placement};
+use crate::catalogue::placement;
+use crate::changes::Changes;
 use crate::outcome::{CommandOutcome, Rejection};
-use crate::placement;
 use dlog_core::limits::{COORDINATOR_TOPIC, COORDINATORS};
 use dlog_core::{LogId, LogIndex, Term};
 use std::collections::BTreeSet;

@@ -6,8 +6,9 @@
 //! runs as topics and additions of partitions together, plus one.
 
 use super::ids::Ids;
-use super::state::{Changes, DeletedValue, Key};
+use super::state::{DeletedValue, Key};
 use super::topics::Topics;
+use crate::changes::Changes;
 use dlog_core::{LogId, LogIndex};
 use std::collections::BTreeMap;
 use std::ops::Range;

@@ -1,7 +1,8 @@
 //! The next id of each kind that the catalogue assigns. Ids only rise, so none is reused, even
 //! after a deletion.
 
-use super::state::{Changes, IdsValue, Key};
+use super::state::{IdsValue, Key};
+use crate::changes::Changes;
 use crate::command::AllocateProducerIds;
 use crate::outcome::{CommandOutcome, Rejection, RejectionCode};
 use dlog_core::limits::PRODUCER_ID_BLOCK;

@@ -1,7 +1,7 @@
 //! Changes the state of a node in the cluster, if that is safe.
 
-use super::state::Changes;
 use super::{Catalogue, TopicInfo};
+use crate::changes::Changes;
 use crate::node_state::{NodeState, SetNodeState};
 use crate::outcome::{CommandOutcome, Rejection, RejectionCode};
 use dlog_core::limits::COORDINATOR_TOPIC;

@@ -3,8 +3,9 @@
 
 pub(crate) mod admission;
 
-use super::state::{Changes, Key, NodeValue};
+use super::state::{Key, NodeValue};
 use crate::bootstrap::check_node_name;
+use crate::changes::Changes;
 use crate::command::{FoundingMember, RegisterNode};
 use crate::node_state::NodeState;
 use crate::outcome::{CommandOutcome, Rejection, RejectionCode, shown};

@@ -6,9 +6,9 @@
 //! copysets with its leader, the one whose nodes hold the fewest replicas. The result depends only
 //! on the catalogue.
 
+use crate::catalogue::load::Load;
 use crate::catalogue::{Catalogue, NodeInfo};
 use crate::copyset::{Candidate, Copysets, Fnv, SCATTER_WIDTH_DEFAULT};
-use crate::load::Load;
 use dlog_core::NodeId;
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -4,7 +4,8 @@
 //! If a sender doesn't learn the outcome of a command, it sends the command again with the same id.
 //! The log then has the command at two indexes.
 
-use super::state::{Changes, Key, RequestValue};
+use super::state::{Key, RequestValue};
+use crate::changes::Changes;
 use crate::command::CommandId;
 use crate::outcome::{CommandOutcome, OutcomeValue};
 use dlog_core::LogIndex;

@@ -23,19 +23,11 @@
 //! never reused.
 
 use crate::access::AccessKey;
+use crate::changes::StateKey;
 use crate::outcome::OutcomeValue;
 use crate::settings::TopicSettings;
 use dlog_core::{LogId, LogIndex, NodeId, PartitionIndex, TopicId};
 use prost::Message;
-
-/// A key of the state store that a command changed.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct StateChange {
-    /// The key.
-    pub key: Vec<u8>,
-    /// The new value; `None` if the key is deleted.
-    pub value: Option<Vec<u8>>,
-}
 
 /// A decoded key.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -60,9 +52,8 @@ const DELETED: &[u8] = b"deleted/";
 const REQUEST: &[u8] = b"request/";
 const AUDIT: &[u8] = b"change/";
 
-impl Key {
-    /// The key's bytes.
-    pub(crate) fn encode(&self) -> Vec<u8> {
+impl StateKey for Key {
+    fn encode(&self) -> Vec<u8> {
         match self {
             Key::Cluster => b"cluster".to_vec(),
             Key::Level => b"level".to_vec(),
@@ -77,7 +68,9 @@ impl Key {
             Key::Access(key) => key.encode(),
         }
     }
+}
 
+impl Key {
     /// Decodes a key; `None` if it isn't one of the catalogue's.
     pub(crate) fn decode(bytes: &[u8]) -> Option<Key> {
         let u32_of = |bytes: &[u8]| bytes.try_into().ok().map(u32::from_be_bytes);
@@ -114,43 +107,6 @@ impl Key {
             return Some(Key::Audit(LogIndex(u64_of(rest)?)));
         }
         AccessKey::decode(bytes).map(Key::Access)
-    }
-}
-
-/// Decodes a value.
-pub(crate) fn decode<M: Message + Default>(value: &[u8]) -> Result<M, String> {
-    M::decode(value).map_err(|error| error.to_string())
-}
-
-/// The changes of one command. If a key changes twice, the last change is kept.
-#[derive(Default)]
-pub(crate) struct Changes(Vec<StateChange>);
-
-impl Changes {
-    pub(crate) fn put(&mut self, key: Key, value: &impl Message) {
-        self.0.push(StateChange { key: key.encode(), value: Some(value.encode_to_vec()) });
-    }
-
-    pub(crate) fn delete(&mut self, key: Key) {
-        self.0.push(StateChange { key: key.encode(), value: None });
-    }
-
-    pub(crate) fn append(&mut self, later: Changes) {
-        self.0.extend(later.0);
-    }
-
-    pub(crate) fn is_empty(&self) -> bool {
-        self.0.is_empty()
-    }
-
-    /// The changes in key order, one for each key.
-    pub(crate) fn finish(mut self) -> Vec<StateChange> {
-        // The sort is stable, so the last change of a key stays last. Reversed, it is the one that
-        // dedup keeps.
-        self.0.reverse();
-        self.0.sort_by(|a, b| a.key.cmp(&b.key));
-        self.0.dedup_by(|later, first| later.key == first.key);
-        self.0
     }
 }
 
@@ -295,6 +251,7 @@ pub(crate) struct RequestValue {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::changes::{Changes, StateChange};
     use proptest::prelude::*;
 
     /// The keys of version 1: a change here makes every state store unreadable.

@@ -1,7 +1,8 @@
 //! Loads a catalogue from the entries of a state store or a snapshot, and lists those entries.
 
 use super::Catalogue;
-use super::state::{Changes, ClusterValue, Key, LevelValue, decode};
+use super::state::{ClusterValue, Key, LevelValue};
+use crate::changes::{Changes, decode};
 use dlog_core::LogIndex;
 use std::sync::Arc;
 

@@ -2,9 +2,10 @@
 //! nodes. Every node holds a replica of group 0; nodes that aren't voters are learners.
 
 use super::nodes::Nodes;
-use super::state::{Changes, Key, MetadataValue};
+use super::state::{Key, MetadataValue};
 use super::topics::intents::check_confirm;
 use crate::bootstrap::{GROUP_ZERO_VOTERS_MAX, group_zero_replica};
+use crate::changes::Changes;
 use crate::command::{ConfirmReplicas, SetMetadataVoters};
 use crate::outcome::{CommandOutcome, Rejection, RejectionCode};
 use dlog_core::{LogIndex, NodeId, ReplicaId};

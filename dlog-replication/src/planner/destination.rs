@@ -1,9 +1,9 @@
 //! `Destinations`: the nodes that may get a replica, and the choice of the best one for a
 //! partition.
 
+use crate::catalogue::load::Load;
+use crate::catalogue::placement::copysets;
 use crate::catalogue::{Catalogue, PartitionInfo};
-use crate::load::Load;
-use crate::placement::copysets;
 use dlog_core::{NodeId, ReplicaId};
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};

@@ -2,7 +2,7 @@
 //! replicas once it has registered.
 
 use super::{DIRECTORY_ID_BYTES, NodeInfo, Nodes, check_address, check_name};
-use crate::catalogue::state::Changes;
+use crate::changes::Changes;
 use crate::command::AdmitNode;
 use crate::outcome::{Rejection, RejectionCode, shown};
 use dlog_core::NodeId;

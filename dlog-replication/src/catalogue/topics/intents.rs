@@ -7,7 +7,7 @@
 
 use super::{PartitionInfo, Topics, put_partition};
 use crate::catalogue::nodes::Nodes;
-use crate::catalogue::state::Changes;
+use crate::changes::Changes;
 use crate::command::{ConfirmReplicas, SetReplicas};
 use crate::outcome::{CommandOutcome, Rejection, RejectionCode};
 use dlog_core::limits::REPLICAS_PER_PARTITION_MAX;
