@@ -2,12 +2,26 @@
 
 use dlog_tidy::assert_none;
 use dlog_tidy::rules::sizes::Ratchet;
-use dlog_tidy::rules::{arrows, attributes, docs, markdown, mutants, named_files, paths, purity, sizes, words};
+use dlog_tidy::rules::{
+    arrows, attributes, docs, folders, markdown, mutants, named_files, paths, purity, sizes, words,
+};
 use dlog_tidy::tree::Tree;
 
 #[test]
 fn arrows_run_one_way() {
     assert_none("arrows", &arrows::check(&Tree::load().ending("Cargo.toml")));
+}
+
+#[test]
+fn folders_use_each_other_in_one_direction() {
+    let files = Tree::load().rust();
+    assert_none("order of folders", &folders::check_order(&files));
+    assert_none("cycles of folders", &folders::check_cycles(&files));
+}
+
+#[test]
+fn no_crate_outgrows_the_others() {
+    assert_none("shares", &folders::check_shares(&Tree::load().rust()));
 }
 
 #[test]
