@@ -19,7 +19,7 @@ OPTIMISED_TESTS = security::storm slow::idle
 WITH_FULL_ROCKSDB = full=$$(scripts/rocksdb.sh --full) && ROCKSDB_LIB_DIR=$$full ROCKSDB_STATIC=1
 
 .DEFAULT_GOAL := help
-.PHONY: demo test build check lint lint-sources dist package bench docs interop kafka console compose crates
+.PHONY: demo test build check lint lint-sources dist package bench docs interop kafka console compose helm crates
 .PHONY: state-store install-test fresh-machine slow full chaos soak lifecycle sim sim-many mutants fuzz fuzz-corpus
 .PHONY: bench-storage console-load setup map help
 
@@ -76,6 +76,9 @@ console: build ## test the web console in a browser, and validate openapi.json
 
 compose: build ## test deploy/docker-compose.yml (skipped without Docker)
 	@scripts/compose-test.sh
+
+helm: build ## lint the Helm chart, and run nodes from what it renders
+	@scripts/helm-test.sh
 
 crates: ## package the client's crates and compile the packaged sources
 	@scripts/crates-test.sh
