@@ -70,6 +70,8 @@ if [ "\$1" = dev ] && [ $prefix != 74 ]; then
     shift
     exec "$build/dlog" dev --port-base ${prefix}10 "\$@"
 fi
+# The variables that move the default ports would override a configuration file.
+case " \$* " in *" --config "*) unset DLOG_LISTEN DLOG_PEER_LISTEN DLOG_OPS_LISTEN ;; esac
 exec "$build/dlog" "\$@"
 END
 for tool in make cargo; do
