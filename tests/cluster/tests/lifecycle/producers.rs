@@ -5,8 +5,8 @@ use super::kafka::Client;
 use super::life::Life;
 use super::model::Row;
 use bytes::Bytes;
-use dlog_core::batch::{BATCH_CRC_START, BATCH_HEADER_BYTES};
-use dlog_core::{BatchBuilder, BatchHeader, Codec, ProducerId, Record, TimestampMs};
+use dlog_core::batch::stamp_max_timestamp;
+use dlog_core::{BatchBuilder, Codec, ProducerId, Record, TimestampMs};
 use serde_json::{Value, json};
 
 /// New records for all partitions of some topic.
@@ -48,7 +48,8 @@ pub fn by_kafka(life: &mut Life) {
         *sequence += rows.len() as i32;
         rows.iter().for_each(|row| batch.push(&record_of(row)).expect("a small record"));
         let batch = batch.build().expect("a small batch");
-        let batch = if without_greatest_time { forget_greatest_time(&batch) } else { batch };
+        // Older versions of the Go client sarama send -1 there.
+        let batch = if without_greatest_time { stamp_max_timestamp(&batch, TimestampMs(-1)) } else { batch };
         let mut client = Client::new(life);
         for _ in 0..2 {
             assert_eq!(client.produce(name, rows[0].partition, &batch), rows[0].offset);
@@ -62,10 +63,3 @@ fn record_of(row: &Row) -> Record {
     row.headers.iter().fold(record, |record, (key, value)| record.with_header(key, Some(value.clone().into())))
 }
 
-/// Older versions of the Go client sarama send -1 there.
-fn forget_greatest_time(batch: &[u8]) -> Bytes {
-    let mut header = BatchHeader { max_timestamp: TimestampMs(-1), ..BatchHeader::decode(batch).expect("a batch") };
-    let records = &batch[BATCH_HEADER_BYTES..];
-    header.crc = crc32c::crc32c_append(crc32c::crc32c(&header.encode()[BATCH_CRC_START..]), records);
-    [&header.encode(), records].concat().into()
-}
