@@ -101,7 +101,7 @@ impl<C: Caller> Coordinator<C> {
                 answers.push((caller, answer));
             }
             Request::Positions { group, partitions } => {
-                let positions = crate::positions::read(state, &group, partitions.as_deref());
+                let positions = crate::committed_offsets::read(state, &group, partitions.as_deref());
                 answers.push((caller, Ok(Answer::Positions(positions))));
                 outcome.reads = true;
             }
@@ -259,8 +259,8 @@ impl<C: Caller> Coordinator<C> {
                 continue;
             }
             let times = (now.wall_ms, empty_since_ms);
-            let is_left = crate::positions::expire(state, &name, times, &exists, &mut outcome.changes);
-            let kept_ms = crate::positions::KEPT.as_millis() as i64;
+            let is_left = crate::committed_offsets::expire(state, &name, times, &exists, &mut outcome.changes);
+            let kept_ms = crate::committed_offsets::KEPT.as_millis() as i64;
             if !is_left && empty_since_ms.is_some_and(|since| now.wall_ms - since >= kept_ms) {
                 self.forget(&name, &mut outcome.changes);
             }

@@ -17,10 +17,10 @@
 //! This crate reads no clock, draws no random numbers and knows no wire format.
 
 pub mod changes;
+pub mod committed_offsets;
 pub mod coordinator;
 pub mod error;
 pub mod group;
-pub mod positions;
 pub mod request;
 mod state;
 mod subscription;

@@ -1,13 +1,13 @@
-//! [`Gate`]: decides who gets in, and what they may do. The node that is asked judges, by its own
+//! [`Auth`]: decides who gets in, and what they may do. The node that is asked judges, by its own
 //! catalogue and certificates.
 //!
-//! A listener learns a connection's [`Transport`]. For a client, [`Gate::log_in`] makes a
-//! [`Caller`] of it, which services ask before each deed. For another node, [`Gate::admit_node`]
+//! A listener learns a connection's [`Transport`]. For a client, [`Auth::log_in`] makes a
+//! [`Caller`] of it, which services ask before each deed. For another node, [`Auth::admit_node`]
 //! checks its certificate. No decision is kept, so a revocation holds from the next request on, and
-//! streams wait for it with [`Gate::until`].
+//! streams wait for it with [`Auth::until`].
 
 mod caller;
-mod need;
+mod permission;
 mod quotas;
 mod refusals;
 mod transport;
@@ -15,7 +15,7 @@ mod updates;
 
 pub use caller::Caller;
 pub use dlog_replication::access::Operation;
-pub use need::Need;
+pub use permission::Permission;
 pub use quotas::Direction;
 pub use transport::Transport;
 
@@ -60,7 +60,7 @@ struct Rules {
 
 /// The gate of one node. It exists before the node's ports do.
 #[derive(Debug)]
-pub struct Gate {
+pub struct Auth {
     rules: watch::Sender<Rules>,
     quotas: Mutex<Quotas>,
     refusals: Mutex<Refusals>,
@@ -76,9 +76,9 @@ pub struct Gate {
     pub denied: BTreeMap<Operation, Count>,
 }
 
-impl Gate {
+impl Auth {
     /// The gate of a node that hasn't read its catalogue yet.
-    pub fn new(certificates: Option<Certificates>) -> Arc<Gate> {
+    pub fn new(certificates: Option<Certificates>) -> Arc<Auth> {
         let rules = Rules {
             mode: if certificates.is_some() { Mode::Unknown } else { Mode::Open },
             access: Arc::default(),
@@ -87,7 +87,7 @@ impl Gate {
             ca_changes: 0,
             while_open: CancellationToken::new(),
         };
-        Arc::new(Gate {
+        Arc::new(Auth {
             rules: watch::Sender::new(rules),
             quotas: Mutex::default(),
             refusals: Mutex::default(),

@@ -7,7 +7,7 @@ mod formation;
 
 use crate::api::metrics_page::Page;
 use crate::api::peers::{Formed, Greeter, PeerApi};
-use crate::auth::Gate;
+use crate::auth::Auth;
 use crate::base::clock::Clock;
 use crate::base::config::NodeConfig;
 use crate::cluster::leaders;
@@ -71,7 +71,7 @@ pub struct Starting {
     pub config: NodeConfig,
     pub metrics: Arc<Metrics>,
     pub readiness: Arc<Readiness>,
-    pub gate: Arc<Gate>,
+    pub auth: Arc<Auth>,
     clock: Clock,
     lock: DirectoryLock,
 }
@@ -83,12 +83,12 @@ impl Starting {
     /// Why the node can't start, and what to do.
     pub fn new(config: NodeConfig, metrics: Metrics) -> anyhow::Result<Starting> {
         config.validate()?;
-        let (lock, gate) = (prepare(&config)?, Gate::new(config.certificates.clone()));
+        let (lock, auth) = (prepare(&config)?, Auth::new(config.certificates.clone()));
         Ok(Starting {
             config,
             metrics: Arc::new(metrics),
             readiness: Arc::default(),
-            gate,
+            auth,
             clock: Clock::start(),
             lock,
         })
@@ -101,7 +101,7 @@ impl Starting {
             clock: self.clock,
             metrics: Arc::clone(&self.metrics),
             data_dir: self.config.data_dir.clone(),
-            gate: Arc::clone(&self.gate),
+            auth: Arc::clone(&self.auth),
             beyond_loopback: self.config.beyond_loopback(),
         }
     }
@@ -113,10 +113,10 @@ impl Starting {
     /// Why the node can't start, and what to do. Some reasons are a
     /// [`StartError`](crate::base::errors::StartError).
     pub async fn run(self, serve_peers: impl FnOnce(PeerApi)) -> anyhow::Result<Node> {
-        let Starting { config, metrics, readiness, gate, clock, lock } = self;
+        let Starting { config, metrics, readiness, auth, clock, lock } = self;
         let disk = OsDisk::bounded(&config.data_dir, config.handles()?.files)?;
         let (formation, formed) = (Formation::begin(&config, &disk)?, Arc::new(OnceLock::new()));
-        serve_peers(PeerApi::new(formation.bootstrap(), Arc::clone(&formed), Arc::clone(&gate)));
+        serve_peers(PeerApi::new(formation.bootstrap(), Arc::clone(&formed), Arc::clone(&auth)));
         let identity = formation.finish(&config, &disk, &readiness).await?;
         let book = Arc::new(address_book(&config, &identity));
         readiness.waits("the node recovers what its disk holds".to_string());
@@ -128,8 +128,8 @@ impl Starting {
         tracing::info!(replicas = engine.replicas.all().len(), "the data directory is recovered");
         let Engine { clock_agreement, replicas, outboxes, catalogue, applied, coordinators, confirmed, local, threads } =
             engine;
-        let peers = Arc::new(PeerPool::new(identity.cluster, identity.node, Arc::clone(&book), Arc::clone(&gate)));
-        exposure::begin(&config, &gate, &catalogue.borrow(), &identity);
+        let peers = Arc::new(PeerPool::new(identity.cluster, identity.node, Arc::clone(&book), Arc::clone(&auth)));
+        exposure::begin(&config, &auth, &catalogue.borrow(), &identity);
         let known = catalogue.clone();
         let context = Arc::new(NodeContext {
             group_zero: GroupZero::new(identity.node, Arc::clone(&replicas), Arc::clone(&peers), known, applied),
@@ -142,11 +142,11 @@ impl Starting {
             catalogue: catalogue.clone(),
             peers,
             presence: Arc::default(),
-            gate,
+            auth,
             producer_ids: Arc::default(),
             groups: Arc::new(Groups::new(coordinators)),
             metrics,
-            looks: Arc::default(),
+            shared_snapshot: Arc::default(),
             grouped_log: Arc::default(),
             stopping: Arc::default(),
             identity: identity.clone(),
@@ -293,7 +293,7 @@ fn meet_peers(
     let inboxes: Vec<Inbox> = context.shards.iter().map(|shard| shard.inbox.clone()).collect();
     let (own, book, hello, outboxes) = (context.node_id(), Arc::clone(book), Arc::clone(hello), Arc::clone(outboxes));
     let (names, grouped_log) = (context.replicas.names.clone(), Arc::clone(&context.grouped_log));
-    let (gate, presence) = (Arc::clone(&context.gate), Arc::clone(&context.presence));
+    let (auth, presence) = (Arc::clone(&context.auth), Arc::clone(&context.presence));
     let arrivals = Arrivals { replicas: Arc::clone(&context.replicas), clock: Arc::clone(&context.clock_agreement) };
     let runtime = tokio::runtime::Handle::current();
     move |node| {
@@ -303,7 +303,7 @@ fn meet_peers(
         for priority in Priority::ALL {
             if let Some(queue) = outboxes.open(node, priority) {
                 let stream = Outgoing {
-                    gate: Arc::clone(&gate),
+                    auth: Arc::clone(&auth),
                     node,
                     priority,
                     book: Arc::clone(&book),

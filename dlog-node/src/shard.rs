@@ -45,7 +45,7 @@ const CHECK_TIMEOUT: Duration = Duration::from_millis(300);
 pub struct ShardHandle {
     /// The queue of its replicator.
     pub inbox: Inbox,
-    /// The status of its replicas, at most a second old. [`ShardHandle::look`] updates it.
+    /// The status of its replicas, at most a second old. [`ShardHandle::refresh_status`] updates it.
     pub status: ShardStatus,
     /// The queue of its committer.
     pub disk: std::sync::mpsc::Sender<CommitterMessage>,
@@ -57,9 +57,9 @@ pub struct ShardHandle {
 
 impl ShardHandle {
     /// Updates `status`, and waits until that is done, at most [`CHECK_TIMEOUT`].
-    pub async fn look(&self) {
+    pub async fn refresh_status(&self) {
         let (done, looked) = oneshot::channel();
-        self.inbox.send(ShardMessage::Look { done });
+        self.inbox.send(ShardMessage::RefreshStatus { done });
         let _ = tokio::time::timeout(CHECK_TIMEOUT, looked).await;
     }
 }

@@ -3,7 +3,7 @@
 
 pub mod groups;
 
-use crate::auth::Gate;
+use crate::auth::Auth;
 use crate::base::clock::Clock;
 use crate::base::config::{ClientListener, DISK_STALL, NodeConfig};
 use crate::cluster::readiness::{Readiness, Running};
@@ -177,7 +177,7 @@ impl PlayedNode {
         Shard::play(Arc::clone(&shard), queue);
 
         let (catalogue, catalogue_watch) = watch::channel(Arc::new(known));
-        let peers = Arc::new(PeerPool::new(CLUSTER, NodeId(1), Arc::default(), Gate::new(None)));
+        let peers = Arc::new(PeerPool::new(CLUSTER, NodeId(1), Arc::default(), Auth::new(None)));
         let handle = ShardHandle {
             inbox,
             status: Arc::default(),
@@ -202,12 +202,12 @@ impl PlayedNode {
             catalogue: catalogue_watch,
             peers,
             presence: Arc::default(),
-            gate: Gate::new(None),
+            auth: Auth::new(None),
             groups: groups_in(dir),
             producer_ids: Arc::default(),
             memory: Arc::new(Memory::new(1)),
             metrics: Arc::default(),
-            looks: Arc::default(),
+            shared_snapshot: Arc::default(),
             grouped_log: Arc::default(),
             stopping: Arc::default(),
             listener: 0,

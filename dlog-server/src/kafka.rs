@@ -51,9 +51,9 @@ use dlog_core::error::ErrorDetail;
 use dlog_core::{PartitionIndex, Term};
 use dlog_node::api::cluster::metadata::Metadata;
 use dlog_node::api::{NodeContext, ReplicaHandle, lookup};
-use dlog_node::auth::{Caller, Direction, Need, Operation};
+use dlog_node::auth::{Caller, Direction, Operation, Permission};
 use dlog_protocol::TopicRef;
-use errors::Refused;
+use errors::KafkaError;
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::{ApiKey, TopicName};
 use kafka_protocol::protocol::StrBytes;
@@ -77,7 +77,7 @@ impl Broker {
     /// Creates the broker of one listener.
     pub fn new(context: Arc<NodeContext>, metadata: Arc<Metadata>, closing: CancellationToken) -> Broker {
         let budget = Budget::new(context.memory().requests.reservation());
-        Broker { caller: Caller::stranger(context.gate()), context, closing, metadata, budget }
+        Broker { caller: Caller::anonymous(context.auth()), context, closing, metadata, budget }
     }
 
     fn context(&self) -> &Arc<NodeContext> {
@@ -114,8 +114,8 @@ impl Broker {
     ///
     /// # Errors
     /// Kafka's error for this kind of resource, and the reason.
-    fn may(&self, need: Need<'_>) -> Result<(), Refused> {
-        self.caller.may(need).map_err(|error| (errors::denied(need.resource).code(), error.message))
+    fn may(&self, permission: Permission<'_>) -> Result<(), KafkaError> {
+        self.caller.may(permission).map_err(|error| (errors::denied(permission.resource).code(), error.message))
     }
 
     /// Counts bytes against the caller's quota. Returns the milliseconds that it must wait.
@@ -130,7 +130,7 @@ impl Broker {
     }
 
     /// Returns the error code and text for the result of a request, and counts the error.
-    fn told(&self, key: ApiKey, done: Result<(), Refused>) -> (i16, Option<StrBytes>) {
+    fn told(&self, key: ApiKey, done: Result<(), KafkaError>) -> (i16, Option<StrBytes>) {
         let Err((error, text)) = done else { return (0, None) };
         self.count_error(key, error);
         (error, Some(StrBytes::from_string(text)))

@@ -45,9 +45,9 @@ impl TestNode {
         let (context, (shutdown, down)) = (&played.context, oneshot::channel());
         let stats = Arc::clone(&context.metrics().connections.client);
         let limiter = listeners::limiter_for_clients(context.config(), stats).expect("enough handles");
-        let (readiness, gate) = (Arc::clone(&played.readiness), Arc::clone(context.gate()));
+        let (readiness, auth) = (Arc::clone(&played.readiness), Arc::clone(context.auth()));
         let down = async { drop(down.await) };
-        let server = tokio::spawn(listeners::serve(listeners, readiness, HttpConfig::default(), limiter, gate, down));
+        let server = tokio::spawn(listeners::serve(listeners, readiness, HttpConfig::default(), limiter, auth, down));
         TestNode { played, addresses, shutdown: Some(shutdown), server, _dir: dir }
     }
 

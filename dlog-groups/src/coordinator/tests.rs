@@ -407,7 +407,7 @@ fn a_position_does_not_expire_in_the_step_that_commits_it() {
         world.coordinator.finish(world.now, &mut outcome);
         world.keep(outcome);
         assert_eq!(world.state.0.len(), 2, "the group and its position");
-        world.now.wall_ms += crate::positions::KEPT.as_millis() as i64;
+        world.now.wall_ms += crate::committed_offsets::KEPT.as_millis() as i64;
     }
 }
 

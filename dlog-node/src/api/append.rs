@@ -3,7 +3,7 @@
 
 use super::admission::{self, Origin};
 use super::lookup;
-use crate::auth::{Caller, Direction, Need, Operation};
+use crate::auth::{Caller, Direction, Operation, Permission};
 use crate::base::clock::wall_clock;
 use crate::base::errors::{invalid_argument, shutting_down};
 use crate::metrics::Metrics;
@@ -89,15 +89,15 @@ pub struct Acked {
 
 /// The refusal of a batch. `log` is the log in whose order the answer must be sent; `None` if the
 /// partition doesn't exist.
-pub struct Refused {
+pub struct AppendError {
     pub log: Option<LogId>,
     /// The reason.
     pub error: ErrorDetail,
 }
 
-impl From<ErrorDetail> for Refused {
-    fn from(error: ErrorDetail) -> Refused {
-        Refused { log: None, error }
+impl From<ErrorDetail> for AppendError {
+    fn from(error: ErrorDetail) -> AppendError {
+        AppendError { log: None, error }
     }
 }
 
@@ -110,9 +110,9 @@ pub async fn submit(
     connection: &InFlight,
     caller: &Caller,
     mut submission: Submission,
-) -> Result<Submitted, Refused> {
+) -> Result<Submitted, AppendError> {
     let checked = check(context, caller, &submission)?;
-    let refused = |error| Refused { log: Some(checked.log), error };
+    let refused = |error| AppendError { log: Some(checked.log), error };
     let bytes = submission.batch.len().max(REQUEST_BYTES_MIN);
     let in_flight = take_room(connection, bytes, submission.deadline).await.map_err(refused)?;
     let admitted = admission::check_records(submission.batch, checked.origin, submission.deadline).await;
@@ -125,11 +125,11 @@ pub async fn submit(
 ///
 /// # Errors
 /// The reason for the refusal, with outcome rejected.
-pub fn check(context: &NodeContext, caller: &Caller, submission: &Submission) -> Result<Checked, Refused> {
+pub fn check(context: &NodeContext, caller: &Caller, submission: &Submission) -> Result<Checked, AppendError> {
     let catalogue = context.catalogue();
     let topic = lookup::topic_for(caller, Operation::Write, &catalogue, &submission.topic)?;
     let log = lookup::partition(&catalogue, topic, submission.partition)?.log;
-    let refused = |error| Refused { log: Some(log), error };
+    let refused = |error| AppendError { log: Some(log), error };
     if context.is_stopping() {
         return Err(refused(going_down(context, log)));
     }
@@ -137,7 +137,7 @@ pub fn check(context: &NodeContext, caller: &Caller, submission: &Submission) ->
     // This comes before the batch is hashed, so that a request to the wrong node costs little.
     context.leading_replica(log).map_err(refused)?;
     let may_restore =
-        || context.gate.is_open() || caller.has(Need::topic(Operation::AlterConfigs, topic.name.as_str()));
+        || context.auth.is_open() || caller.has(Permission::topic(Operation::AlterConfigs, topic.name.as_str()));
     let origin = admission::check_batch(&submission.batch, topic, may_restore).map_err(refused)?;
     caller.charge(Direction::Produce, submission.batch.len());
     let append_time = (topic.settings.timestamp_type() == TimestampType::Append).then(wall_clock);

@@ -16,8 +16,8 @@ use std::sync::Arc;
 
 /// What is wrong with the cluster, and what may go wrong soon.
 pub async fn health(context: &Arc<NodeContext>, max_age_ms: u32) -> v1::HealthResponse {
-    let (look, unreachable) = tokio::join!(snapshots::take(context, max_age_ms), reach::unreachable(context));
-    let (view, mut health) = (&look.view, look.health().clone());
+    let (snapshot, unreachable) = tokio::join!(snapshots::take(context, max_age_ms), reach::unreachable(context));
+    let (view, mut health) = (&snapshot.view, snapshot.health().clone());
     // Nodes that don't send reports either are already reported as down, so leave out their
     // warnings.
     health.warnings.extend(unreachable.into_iter().filter_map(|(node, why)| view.node(node).map(|_| why)));
@@ -34,6 +34,8 @@ pub async fn status(context: &Arc<NodeContext>, max_age_ms: u32) -> v1::StatusRe
 
 /// All nodes, with their addresses for clients of the context's listener.
 pub async fn list_nodes(context: &Arc<NodeContext>, max_age_ms: u32) -> v1::ListNodesResponse {
-    let look = snapshots::take(context, max_age_ms).await;
-    v1::ListNodesResponse { nodes: status::nodes(&look.catalogue, look.health(), &look.view, context.listener) }
+    let snapshot = snapshots::take(context, max_age_ms).await;
+    v1::ListNodesResponse {
+        nodes: status::nodes(&snapshot.catalogue, snapshot.health(), &snapshot.view, context.listener),
+    }
 }

@@ -2,8 +2,8 @@
 //! request to the node that does, which handles it with the same functions.
 
 mod assignment;
+mod committed_offsets;
 pub mod finding;
-mod positions;
 mod reader;
 mod show;
 
@@ -23,7 +23,7 @@ use tonic::transport::Channel;
 use tonic::{Response, Status};
 
 use super::cluster::metadata::Metadata;
-use crate::auth::{Caller, Need, Operation};
+use crate::auth::{Caller, Operation, Permission};
 use crate::base::errors::shutting_down;
 use crate::state::context::NodeContext;
 
@@ -87,9 +87,9 @@ impl GroupApi {
         group: &str,
         topics: impl IntoIterator<Item = &'a String>,
     ) -> Result<(), ErrorDetail> {
-        let of_topics = topics.into_iter().map(|topic| Need::topic(Operation::Read, topic));
-        let mut needs = [Need::group(operation, group)].into_iter().chain(of_topics);
-        needs.try_for_each(|need| caller.may(need))
+        let of_topics = topics.into_iter().map(|topic| Permission::topic(Operation::Read, topic));
+        let mut permissions = [Permission::group(operation, group)].into_iter().chain(of_topics);
+        permissions.try_for_each(|permission| caller.may(permission))
     }
 }
 
@@ -172,7 +172,7 @@ impl GroupApi {
         self.check(caller, Operation::Read, &request.group, topics)?;
         match self.coordinator(&request.group).await? {
             Some(mut node) => forwarded(node.commit_positions(self.context.peers.request(request)).await),
-            None => positions::commit(self, request).await,
+            None => committed_offsets::commit(self, request).await,
         }
     }
 
@@ -224,7 +224,7 @@ impl GroupApi {
         }
         match self.coordinator(&request.group).await? {
             Some(mut node) => forwarded(node.delete_group(self.context.peers.request(request)).await),
-            None => positions::delete(self, request).await,
+            None => committed_offsets::delete(self, request).await,
         }
     }
 
@@ -247,7 +247,7 @@ impl GroupApi {
                 () = reader.closed() => return,
                 () = passing => return,
                 () = closing.cancelled() => shutting_down(),
-                error = caller.loses(Some(Need::group(Operation::Read, &group))) => error,
+                error = caller.loses(Some(Permission::group(Operation::Read, &group))) => error,
             };
             let _ = reader.send(Err(error)).await;
         });

@@ -1,6 +1,6 @@
 //! Finds the topics, partitions and replicas that a request names.
 
-use crate::auth::{Caller, Need, Operation};
+use crate::auth::{Caller, Operation, Permission};
 use dlog_core::PartitionIndex;
 use dlog_core::error::{ErrorCode, ErrorDetail, Stage};
 use dlog_protocol::TopicRef;
@@ -58,10 +58,10 @@ pub fn check_right(
     wanted: &TopicRef,
 ) -> Result<(), ErrorDetail> {
     match wanted {
-        TopicRef::Name(name) => caller.may(Need::topic(operation, name.as_str())),
+        TopicRef::Name(name) => caller.may(Permission::topic(operation, name.as_str())),
         TopicRef::Id(id) => {
             let name = topic(catalogue, wanted)?.name.as_str();
-            caller.may(Need::topic(operation, name)).map_err(|error| match error.code {
+            caller.may(Permission::topic(operation, name)).map_err(|error| match error.code {
                 ErrorCode::PermissionDenied if !caller.sees_topic(name) => {
                     let text = format!("there is no topic with id {id} that {} may use", caller.name());
                     ErrorDetail::rejected(ErrorCode::UnknownTopic, Stage::Service, text)

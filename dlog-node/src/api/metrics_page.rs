@@ -1,11 +1,11 @@
 //! The page `/metrics`: the node's counters, and its present state.
 
-use crate::auth::Gate;
+use crate::auth::Auth;
 use crate::base::clock::agreement::Verdict;
 use crate::base::clock::{Clock, wall_clock};
 use crate::base::version;
 use crate::cluster::readiness::{Readiness, Running};
-use crate::metrics::connections::{ConnectionStats, Turned};
+use crate::metrics::connections::{ConnectionStats, RejectReason};
 use crate::metrics::families::{self, Family, GROUP_LAGS_MAX, PARTITIONS_MAX};
 use crate::metrics::render::{Format, Labels, Sample, Value, render};
 use crate::metrics::{ACKS, Metrics, process};
@@ -36,7 +36,7 @@ pub struct Page {
     /// Whether clients on other machines can reach it.
     pub beyond_loopback: bool,
     /// Has the certificates, and counts logins.
-    pub gate: Arc<Gate>,
+    pub auth: Arc<Auth>,
 }
 
 /// The samples so far.
@@ -63,7 +63,7 @@ impl Page {
         let mut samples = Samples::default();
         self.process(&mut samples);
         connections(&mut samples, &self.metrics);
-        logins(&mut samples, &self.gate);
+        logins(&mut samples, &self.auth);
         traffic(&mut samples, &self.metrics);
         if let Some(Running { context, outboxes, .. }) = self.readiness.running() {
             let agrees = context.clock_agreement.verdict() == Verdict::Agrees;
@@ -81,7 +81,7 @@ impl Page {
         let uptime = self.clock.now().0 as f64 / 1e9;
         samples.add(families::UPTIME, Vec::new(), Value::Real(uptime));
         samples.whole(families::READY, self.readiness.check().is_ok().into());
-        samples.whole(families::INSECURE, (self.beyond_loopback && self.gate.is_open()).into());
+        samples.whole(families::INSECURE, (self.beyond_loopback && self.auth.is_open()).into());
         for (family, value) in [
             (families::RESIDENT, process::resident_bytes()),
             (families::OPEN_FDS, process::open_fds()),
@@ -248,9 +248,9 @@ fn connections(samples: &mut Samples, metrics: &Metrics) {
             let labels = vec![("listener", listener.to_string()), ("result", result.to_string())];
             samples.add(families::HANDSHAKES, labels, Value::Whole(limiter.handshakes(succeeded)));
         }
-        for why in Turned::ALL {
+        for why in RejectReason::ALL {
             let labels = vec![("listener", listener.to_string()), ("reason", why.name().to_string())];
-            samples.add(families::TURNED, labels, Value::Whole(limiter.turned(why)));
+            samples.add(families::REJECTED, labels, Value::Whole(limiter.rejected(why)));
         }
     }
 }
@@ -302,13 +302,13 @@ fn traffic(samples: &mut Samples, metrics: &Metrics) {
     }
 }
 
-fn logins(samples: &mut Samples, gate: &Gate) {
-    if let Some(certificates) = gate.certificates() {
+fn logins(samples: &mut Samples, auth: &Auth) {
+    if let Some(certificates) = auth.certificates() {
         samples.whole(families::CERTIFICATE_EXPIRES, certificates.until.as_second().unsigned_abs());
     }
-    samples.labelled(families::LOGINS, "result", "ok", gate.logins_accepted.get());
-    samples.labelled(families::LOGINS, "result", "refused", gate.logins_refused.get());
-    for (operation, count) in &gate.denied {
+    samples.labelled(families::LOGINS, "result", "ok", auth.logins_accepted.get());
+    samples.labelled(families::LOGINS, "result", "refused", auth.logins_refused.get());
+    for (operation, count) in &auth.denied {
         samples.labelled(families::DENIED, "operation", operation.name(), count.get());
     }
 }

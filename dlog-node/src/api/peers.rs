@@ -5,7 +5,7 @@ pub mod incoming;
 pub use incoming::PeerConnection;
 
 use crate::api::groups::GroupApi;
-use crate::auth::{Gate, Transport};
+use crate::auth::{Auth, Transport};
 use crate::base::errors::shutting_down;
 use crate::cluster::bootstrap::BootstrapState;
 use crate::cluster::{admission, compare, report, unread};
@@ -55,13 +55,13 @@ impl Formed {
 pub struct PeerApi {
     bootstrap: Arc<BootstrapState>,
     formed: Arc<OnceLock<Formed>>,
-    gate: Arc<Gate>,
+    auth: Arc<Auth>,
 }
 
 impl PeerApi {
     /// Answers bootstrap calls, and everything once `formed` is set.
-    pub(crate) fn new(bootstrap: Arc<BootstrapState>, formed: Arc<OnceLock<Formed>>, gate: Arc<Gate>) -> PeerApi {
-        PeerApi { bootstrap, formed, gate }
+    pub(crate) fn new(bootstrap: Arc<BootstrapState>, formed: Arc<OnceLock<Formed>>, auth: Arc<Auth>) -> PeerApi {
+        PeerApi { bootstrap, formed, auth }
     }
 
     /// The groups that this node coordinates, for other nodes.
@@ -72,8 +72,8 @@ impl PeerApi {
         self.formed().map(|formed| formed.groups.clone())
     }
 
-    pub fn gate(&self) -> &Arc<Gate> {
-        &self.gate
+    pub fn auth(&self) -> &Arc<Auth> {
+        &self.auth
     }
 
     /// The node, if it runs and belongs to the caller's cluster.
@@ -92,7 +92,7 @@ impl PeerApi {
 
     /// Checks the sender of a command. A node that this one doesn't know yet asks again.
     fn check_sender(&self, formed: &Formed, transport: &Transport, from: NodeId) -> Result<(), ErrorDetail> {
-        if self.gate.is_open() {
+        if self.auth.is_open() {
             return Ok(());
         }
         let catalogue = formed.context.catalogue();
@@ -101,7 +101,7 @@ impl PeerApi {
         let unknown = || {
             ErrorDetail::rejected(ErrorCode::Unavailable, Stage::Service, format!("node {from} is unknown or removed"))
         };
-        self.gate.admit_node(transport, Some(name.filter(|_| !catalogue.was_removed(from)).ok_or_else(unknown)?))
+        self.auth.admit_node(transport, Some(name.filter(|_| !catalogue.was_removed(from)).ok_or_else(unknown)?))
     }
 }
 
@@ -121,7 +121,7 @@ impl PeerApi {
     /// Adds a new node to the cluster.
     pub async fn join(&self, transport: &Transport, request: v1::JoinRequest) -> Result<v1::JoinResponse, ErrorDetail> {
         let context = &self.formed()?.context;
-        self.gate.admit_node(transport, Some(&request.name))?;
+        self.auth.admit_node(transport, Some(&request.name))?;
         admission::admit(context, request).await.map_err(|error| context.complete_error(error))
     }
 
@@ -158,7 +158,7 @@ impl PeerApi {
     }
 
     pub fn access_report(&self, request: &v1::AccessReportRequest) -> Result<v1::AccessReportResponse, ErrorDetail> {
-        Ok(self.gate.report(self.context(&request.cluster_id)?.node_id().0, request.with_callers))
+        Ok(self.auth.report(self.context(&request.cluster_id)?.node_id().0, request.with_callers))
     }
 
     pub async fn node_report(&self, request: &v1::NodeReportRequest) -> Result<v1::NodeReportResponse, ErrorDetail> {

@@ -3,7 +3,7 @@
 pub mod change;
 mod convert;
 
-use crate::auth::{Caller, Need};
+use crate::auth::{Caller, Permission};
 use crate::cluster::report::REPORT_TIMEOUT;
 use crate::state::context::NodeContext;
 use dlog_core::NodeId;
@@ -23,7 +23,7 @@ async fn gather(context: &Arc<NodeContext>, with_callers: bool, within: Duration
         let context = Arc::clone(context);
         asked.spawn(async move {
             let report = match node == context.node_id() {
-                true => Some(context.gate.report(node.0, with_callers)),
+                true => Some(context.auth.report(node.0, with_callers)),
                 false => context.peers.access_report(node, with_callers, within).await.ok(),
             };
             (node, report.filter(|report| report.node_id == node.0))
@@ -39,12 +39,12 @@ async fn gather(context: &Arc<NodeContext>, with_callers: bool, within: Duration
 /// The caller's name, role and grants.
 pub fn who_am_i(context: &NodeContext, caller: &Caller) -> v1::WhoAmIResponse {
     let catalogue = context.catalogue();
-    let roles = [("admin", Need::ADMIN), ("operator", Need::OPERATOR), ("viewer", Need::VIEWER)];
-    let role = roles.into_iter().find(|(_, need)| caller.has(*need)).map_or("", |(role, _)| role);
-    let is_user = !caller.is_stranger() && caller.fingerprint().is_none();
+    let roles = [("admin", Permission::ADMIN), ("operator", Permission::OPERATOR), ("viewer", Permission::VIEWER)];
+    let role = roles.into_iter().find(|(_, permission)| caller.has(*permission)).map_or("", |(role, _)| role);
+    let is_user = !caller.is_anonymous() && caller.fingerprint().is_none();
     let users = [caller.name(), EVERY_USER].into_iter().filter(|_| is_user);
     v1::WhoAmIResponse {
-        closed: !context.gate.is_open(),
+        closed: !context.auth.is_open(),
         user: caller.name().to_owned(),
         role: role.to_owned(),
         grants: users.flat_map(|user| catalogue.access().grants_of(user)).map(v1::Grant::from).collect(),

@@ -3,7 +3,7 @@
 
 use super::refusals::{Kind, Reason};
 use super::transport::Shown;
-use super::{Direction, Gate, Mode, Need, Operation, Rules, Transport, lock, not_yet, unauthenticated};
+use super::{Auth, Direction, Mode, Operation, Permission, Rules, Transport, lock, not_yet, unauthenticated};
 use crate::base::clock::wall_clock;
 use dlog_core::error::{ErrorCode, ErrorDetail, Stage};
 use dlog_core::limits::GRANT_NAME_BYTES_MAX;
@@ -32,13 +32,13 @@ enum Login {
 /// The caller of one call of gRPC, or of one connection of Kafka. Cheap to clone.
 #[derive(Clone, Debug)]
 pub struct Caller {
-    gate: Arc<Gate>,
+    auth: Arc<Auth>,
     login: Login,
     is_plain: bool,
     address: Option<IpAddr>,
 }
 
-impl Gate {
+impl Auth {
     /// Finds out who calls. A token wins over a certificate, so that a gateway with an admin's
     /// login lends it to nobody.
     ///
@@ -46,12 +46,12 @@ impl Gate {
     /// `unauthenticated` for a wrong login, and on a closed cluster for none; `unavailable` while
     /// this node may not know the newest revocations.
     pub fn log_in(
-        self: &Arc<Gate>,
+        self: &Arc<Auth>,
         transport: &Transport,
         address: Option<IpAddr>,
         token: Option<Result<Token, NotAToken>>,
     ) -> Result<Caller, ErrorDetail> {
-        let mut caller = Caller { is_plain: transport.is_plain(), address, ..Caller::stranger(self) };
+        let mut caller = Caller { is_plain: transport.is_plain(), address, ..Caller::anonymous(self) };
         caller.login = match (token, transport) {
             // A proxy before an open cluster may add a header `authorization` of its own.
             (Some(Err(NotAToken::Other)), _) if self.certificates().is_none() => Login::None,
@@ -61,7 +61,7 @@ impl Gate {
             (None, _) => Login::None,
         };
         caller.check_login()?;
-        self.logins_accepted.add(u64::from(!caller.is_stranger()));
+        self.logins_accepted.add(u64::from(!caller.is_anonymous()));
         Ok(caller)
     }
 }
@@ -72,13 +72,13 @@ fn invalid_token(id: &str) -> String {
 
 impl Caller {
     /// A caller without a login. On a closed cluster it may do nothing.
-    pub fn stranger(gate: &Arc<Gate>) -> Caller {
-        Caller { gate: Arc::clone(gate), login: Login::None, is_plain: true, address: None }
+    pub fn anonymous(auth: &Arc<Auth>) -> Caller {
+        Caller { auth: Arc::clone(auth), login: Login::None, is_plain: true, address: None }
     }
 
-    /// A node that [`Gate::admit_node`] has let in. It may do everything.
-    pub fn node(gate: &Arc<Gate>) -> Caller {
-        Caller { login: Login::Node, ..Caller::stranger(gate) }
+    /// A node that [`Auth::admit_node`] has let in. It may do everything.
+    pub fn node(auth: &Arc<Auth>) -> Caller {
+        Caller { login: Login::Node, ..Caller::anonymous(auth) }
     }
 
     /// The name of the user or admin; empty without a login.
@@ -108,63 +108,66 @@ impl Caller {
     }
 
     /// Whether it has no login.
-    pub fn is_stranger(&self) -> bool {
+    pub fn is_anonymous(&self) -> bool {
         matches!(self.login, Login::None)
     }
 
     /// Checks a right, and notes a refusal.
     ///
     /// # Errors
-    /// `permission_denied`; those of [`Gate::log_in`] if the login has ended.
-    pub fn may(&self, need: Need<'_>) -> Result<(), ErrorDetail> {
-        let rules = self.gate.rules.borrow();
+    /// `permission_denied`; those of [`Auth::log_in`] if the login has ended.
+    pub fn may(&self, permission: Permission<'_>) -> Result<(), ErrorDetail> {
+        let rules = self.auth.rules.borrow();
         self.login_end(&rules)?;
-        if self.is_granted(&rules, need) {
+        if self.is_granted(&rules, permission) {
             return Ok(());
         }
-        let is_enforced = rules.mode != Mode::Open || need == Need::ADMIN;
-        if self.is_stranger() {
+        let is_enforced = rules.mode != Mode::Open || permission == Permission::ADMIN;
+        if self.is_anonymous() {
             let text = "this is for admins, on open clusters too: use --login with an admin's login, as `dlog cert new` writes it";
             return if is_enforced { Err(self.refuse_login(text.to_owned())) } else { Ok(()) };
         }
-        let need = Need { name: &need.name[..need.name.floor_char_boundary(GRANT_NAME_BYTES_MAX)], ..need };
-        self.note(Reason::Right(need.operation, need.resource, need.name.to_owned()), is_enforced);
+        let permission = Permission {
+            name: &permission.name[..permission.name.floor_char_boundary(GRANT_NAME_BYTES_MAX)],
+            ..permission
+        };
+        self.note(Reason::Right(permission.operation, permission.resource, permission.name.to_owned()), is_enforced);
         if !is_enforced {
             return Ok(());
         }
-        self.gate.denied[&need.operation].add(1);
-        Err(ErrorDetail::rejected(ErrorCode::PermissionDenied, Stage::Service, need.refusal(self.name())))
+        self.auth.denied[&permission.operation].add(1);
+        Err(ErrorDetail::rejected(ErrorCode::PermissionDenied, Stage::Service, permission.refusal(self.name())))
     }
 
     /// Whether its login has a right, be the cluster open or closed. Nothing is noted.
-    pub fn has(&self, need: Need<'_>) -> bool {
-        self.is_granted(&self.gate.rules.borrow(), need)
+    pub fn has(&self, permission: Permission<'_>) -> bool {
+        self.is_granted(&self.auth.rules.borrow(), permission)
     }
 
     /// Whether a list for this caller has this topic.
     pub fn sees_topic(&self, name: &str) -> bool {
-        self.gate.is_open() || self.has(Need::topic(Operation::Describe, name))
+        self.auth.is_open() || self.has(Permission::topic(Operation::Describe, name))
     }
 
     /// Whether a list for this caller has this group.
     pub fn sees_group(&self, name: &str) -> bool {
-        self.gate.is_open() || self.has(Need::group(Operation::Describe, name))
+        self.auth.is_open() || self.has(Permission::group(Operation::Describe, name))
     }
 
     /// Waits until the login ends, or loses a right. A stream ends with the error.
-    pub async fn loses(&self, need: Option<Need<'_>>) -> ErrorDetail {
+    pub async fn loses(&self, permission: Option<Permission<'_>>) -> ErrorDetail {
         let check = || {
-            need.map_or(Ok(()), |need| self.may(need))?;
-            let left_ms = self.login_end(&self.gate.rules.borrow())?.map(|end| end.saturating_sub(wall_clock().0));
+            permission.map_or(Ok(()), |permission| self.may(permission))?;
+            let left_ms = self.login_end(&self.auth.rules.borrow())?.map(|end| end.saturating_sub(wall_clock().0));
             Ok(left_ms.map(|left| Duration::from_millis(left.clamp(1, CLOCK_INTERVAL_MS).unsigned_abs())))
         };
-        self.gate.until(check).await
+        self.auth.until(check).await
     }
 
     /// Counts bytes against the user's quota. Returns how long the user must wait.
     pub fn charge(&self, direction: Direction, bytes: usize) -> Duration {
         let Some(rate) = self.quota(direction) else { return Duration::ZERO };
-        lock(&self.gate.quotas).charge((self.name().to_owned(), direction), rate, bytes, Instant::now())
+        lock(&self.auth.quotas).charge((self.name().to_owned(), direction), rate, bytes, Instant::now())
     }
 
     /// Counts bytes as [`Caller::charge`] does, and waits. A change of the quota ends the wait.
@@ -172,7 +175,7 @@ impl Caller {
         let wait = self.charge(direction, bytes);
         if !wait.is_zero() {
             let rate = self.quota(direction);
-            let mut rules = self.gate.rules.subscribe();
+            let mut rules = self.auth.rules.subscribe();
             let changed = async { drop(rules.wait_for(|rules| self.rate(rules, direction) != rate).await) };
             let _ = tokio::time::timeout(wait, changed).await;
         }
@@ -180,7 +183,7 @@ impl Caller {
 
     /// The user's quota in bytes a second.
     pub fn quota(&self, direction: Direction) -> Option<u64> {
-        self.rate(&self.gate.rules.borrow(), direction)
+        self.rate(&self.auth.rules.borrow(), direction)
     }
 
     fn rate(&self, rules: &Rules, direction: Direction) -> Option<u64> {
@@ -192,14 +195,14 @@ impl Caller {
     /// Checks that the login still holds.
     ///
     /// # Errors
-    /// Those of [`Gate::log_in`].
+    /// Those of [`Auth::log_in`].
     pub fn check_login(&self) -> Result<(), ErrorDetail> {
-        self.login_end(&self.gate.rules.borrow()).map(drop)
+        self.login_end(&self.auth.rules.borrow()).map(drop)
     }
 
     /// Notes a refused login, and makes its error.
     pub fn refuse_login(&self, text: String) -> ErrorDetail {
-        self.gate.logins_refused.add(1);
+        self.auth.logins_refused.add(1);
         self.note(Reason::Login(text.clone()), true);
         unauthenticated(text)
     }
@@ -210,7 +213,7 @@ impl Caller {
     }
 
     fn find(&self, token: &Token) -> Result<Arc<TokenInfo>, ErrorDetail> {
-        let (id, rules) = (token.id(), self.gate.rules.borrow());
+        let (id, rules) = (token.id(), self.auth.rules.borrow());
         if self.is_plain {
             return Err(self.refuse_login(format!(
                 "token {id} was sent without TLS, so others may have read it: dlog token revoke {id}"
@@ -222,7 +225,7 @@ impl Caller {
             Some(known) if !token.has_hash(&known.hash) => Err(self.refuse_token(id, "has a wrong secret")),
             Some(known) => {
                 let address = self.address.map(|address| address.to_string()).unwrap_or_default();
-                lock(&self.gate.token_uses).insert(id.to_owned(), TokenUse { at_ms: wall_clock().0, address });
+                lock(&self.auth.token_uses).insert(id.to_owned(), TokenUse { at_ms: wall_clock().0, address });
                 Ok(Arc::new(known.clone()))
             }
         }
@@ -232,7 +235,7 @@ impl Caller {
     fn login_end(&self, rules: &Rules) -> Result<Option<i64>, ErrorDetail> {
         match &self.login {
             Login::Node => Ok(None),
-            Login::None => self.check_stranger(rules).map(|()| None),
+            Login::None => self.check_anonymous(rules).map(|()| None),
             Login::Admin(shown) => match shown.check(rules) {
                 Ok(()) => Ok(Some(shown.until_ms)),
                 Err(error) => Err(self.refuse_login(error.message)),
@@ -247,7 +250,7 @@ impl Caller {
         }
     }
 
-    fn check_stranger(&self, rules: &Rules) -> Result<(), ErrorDetail> {
+    fn check_anonymous(&self, rules: &Rules) -> Result<(), ErrorDetail> {
         let how = if self.is_plain { "no login, and no TLS" } else { "no login" };
         match rules.mode {
             // A node without certificates can't be closed, so no dry run asks for its callers.
@@ -265,16 +268,18 @@ impl Caller {
         Ok(())
     }
 
-    fn is_granted(&self, rules: &Rules, need: Need<'_>) -> bool {
+    fn is_granted(&self, rules: &Rules, permission: Permission<'_>) -> bool {
         match &self.login {
             Login::None => false,
             Login::Admin(_) | Login::Node => true,
-            Login::User(token) => rules.access.allows(&token.user, need.operation, need.resource, need.name),
+            Login::User(token) => {
+                rules.access.allows(&token.user, permission.operation, permission.resource, permission.name)
+            }
         }
     }
 
     fn note(&self, reason: Reason, is_real: bool) {
         let kind = Kind { user: self.name().to_owned(), address: self.address, reason };
-        lock(&self.gate.refusals).note(kind, is_real, wall_clock().0);
+        lock(&self.auth.refusals).note(kind, is_real, wall_clock().0);
     }
 }

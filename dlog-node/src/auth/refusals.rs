@@ -1,6 +1,6 @@
 //! Counts refused logins and rights: for the log, and for the dry run of `dlog cluster close`.
 
-use super::Need;
+use super::Permission;
 use dlog_protocol::v1;
 use dlog_replication::access::{Access, Operation, Resource};
 use std::collections::BTreeMap;
@@ -47,7 +47,9 @@ impl Kind {
     fn text(&self) -> String {
         match &self.reason {
             Reason::Login(text) => text.clone(),
-            &Reason::Right(operation, resource, ref name) => Need { operation, resource, name }.refusal(&self.user),
+            &Reason::Right(operation, resource, ref name) => {
+                Permission { operation, resource, name }.refusal(&self.user)
+            }
         }
     }
 

@@ -1,7 +1,7 @@
 //! [`Transport`]: what a connection proves by itself; and the check of other nodes, which need no
 //! more than that.
 
-use super::{Gate, Mode, Rules, not_yet, unauthenticated};
+use super::{Auth, Mode, Rules, not_yet, unauthenticated};
 use crate::base::clock::wall_clock;
 use dlog_core::error::ErrorDetail;
 use dlog_protocol::tls::certificates::{Fields, name_of};
@@ -73,7 +73,7 @@ impl Shown {
     }
 }
 
-impl Gate {
+impl Auth {
     /// Checks that the other side may act as a node, and as the node `name` if it says a name.
     ///
     /// # Errors

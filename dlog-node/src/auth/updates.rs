@@ -1,12 +1,12 @@
 //! Changes a gate's rules when the catalogue or the node's certificates change.
 
-use super::{Gate, Mode, lock};
+use super::{Auth, Mode, lock};
 use crate::base::certificates::Certificates;
 use dlog_replication::Catalogue;
 use dlog_storage::Identity;
 use std::sync::Arc;
 
-impl Gate {
+impl Auth {
     /// Takes users, grants and revocations from the catalogue of the node with this identity.
     pub(crate) fn take_catalogue(&self, catalogue: &Catalogue, identity: &Identity) {
         let own = catalogue.node(identity.node).filter(|info| info.is_registered());

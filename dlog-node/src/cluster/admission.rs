@@ -40,7 +40,7 @@ pub async fn admit(context: &NodeContext, request: JoinRequest) -> Result<JoinRe
     let admit = CommandBody::AdmitNode(AdmitNode { name, directory: directory_id.into(), peer_address });
     // It asks again, until the upgrade is finished.
     check_level(&catalogue, &admit).map_err(|error| unavailable(error.message))?;
-    let audit = audit::entry(context, &Caller::node(&context.gate), &audit::describe(&catalogue, &admit));
+    let audit = audit::entry(context, &Caller::node(&context.auth), &audit::describe(&catalogue, &admit));
     let outcome = context.group_zero.execute(&Command { audit, ..command(admit) }, COMMAND_TIMEOUT).await?;
     match outcome {
         CommandOutcome::NodeRegistered { node } => {
@@ -63,7 +63,7 @@ fn unavailable(text: String) -> ErrorDetail {
 async fn try_address(context: &NodeContext, request: &JoinRequest) -> Result<(), ErrorDetail> {
     let (address, asked) = (&request.peer_address, &context.config.name);
     let call = async {
-        let tls = context.gate.tls_to_peers();
+        let tls = context.auth.tls_to_peers();
         let channel = tls::connect(&endpoint(address)?, tls.as_ref()).await.map_err(|error| chain(&error))?;
         let answer = PeerClient::new(channel).bootstrap(BootstrapRequest::default()).await;
         answer.map(tonic::Response::into_inner).map_err(|status| status.message().to_string())

@@ -50,7 +50,7 @@ impl Line {
 impl Drop for Line {
     fn drop(&mut self) {
         let Line { caller, what, is_applied } = &*self;
-        let (user, login) = (!caller.is_stranger()).then(|| (caller.name(), caller.login_id())).unzip();
+        let (user, login) = (!caller.is_anonymous()).then(|| (caller.name(), caller.login_id())).unzip();
         let address = caller.address().map(tracing::field::display);
         match is_applied {
             Some(true) => tracing::info!(what, user, login, address, "a change was made"),

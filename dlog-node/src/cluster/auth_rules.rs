@@ -13,7 +13,7 @@ pub async fn follow_catalogue(context: Arc<NodeContext>) {
     let mut catalogues = context.catalogue.clone();
     loop {
         let catalogue = Arc::clone(&catalogues.borrow_and_update());
-        context.gate.take_catalogue(&catalogue, &context.identity);
+        context.auth.take_catalogue(&catalogue, &context.identity);
         if catalogues.changed().await.is_err() {
             return;
         }
@@ -22,16 +22,16 @@ pub async fn follow_catalogue(context: Arc<NodeContext>) {
 
 /// Runs until the node stops. The old certificates stay as long as the new ones can't be used.
 pub async fn follow_folder(context: Arc<NodeContext>) {
-    while let Some(present) = context.gate.certificates() {
+    while let Some(present) = context.auth.certificates() {
         tokio::time::sleep(READ_INTERVAL).await;
         let name = context.config.name.clone();
         let Ok(renewed) = tokio::task::spawn_blocking(move || present.renewed(&name)).await else { return };
         let problem = renewed.as_ref().err().map(|error| format!("{error:#}"));
-        let before = context.gate.note_certificate_problem(problem.clone());
+        let before = context.auth.note_certificate_problem(problem.clone());
         match renewed {
             Ok(Some(renewed)) => {
                 tracing::info!(fingerprint = %renewed.chain.fingerprint(), until = %renewed.until, "the node uses new certificates");
-                context.gate.take_certificates(renewed);
+                context.auth.take_certificates(renewed);
             }
             Err(_) if before.is_none() => tracing::warn!(error = problem, "the node keeps its old certificates"),
             Ok(None) | Err(_) => {}

@@ -6,7 +6,7 @@ use crate::state::context::NodeContext;
 use crate::state::groups::{TopicLag, log_of};
 use dlog_core::limits::COORDINATORS;
 use dlog_core::{Offset, PartitionIndex, TopicId};
-use dlog_groups::positions;
+use dlog_groups::committed_offsets;
 use dlog_groups::request::{Partition, Position};
 use dlog_protocol::v1::UnreadRecords;
 use dlog_replication::Catalogue;
@@ -42,7 +42,7 @@ type Committed = BTreeMap<(String, TopicId), BTreeMap<PartitionIndex, Offset>>;
 pub async fn measure(context: &Arc<NodeContext>) -> Arc<Vec<TopicLag>> {
     let led = (0..COORDINATORS).filter_map(|number| context.leading_replica(log_of(number)).ok());
     let states: Vec<_> = led.map(|(handle, _)| context.groups.states.of(handle.replica)).collect();
-    let read = move || committed(states.iter().flat_map(|state| positions::of_all_groups(&**state)));
+    let read = move || committed(states.iter().flat_map(|state| committed_offsets::of_all_groups(&**state)));
     let known = tokio::task::spawn_blocking(read).await.unwrap_or_default();
     let catalogue = context.catalogue();
     let found = unread::find(context, places(&catalogue, &known)).await;

@@ -16,36 +16,36 @@ const MISSED_AFTER: Duration = Duration::from_secs(60);
 
 /// Runs until the node stops.
 pub async fn tell(context: Arc<NodeContext>) {
-    let (mut leaders, mut before) = (Leaders::default(), Look::default());
+    let (mut leaders, mut before) = (Leaders::default(), LeaderCount::default());
     loop {
         tokio::time::sleep(CHECK_INTERVAL).await;
-        let look = Look::at(&context);
-        leaders.log_led(&before, &look);
-        leaders.log_missed(&look, Instant::now(), |log| context.replicas.names.of_log(log));
-        before = look;
+        let count = LeaderCount::at(&context);
+        leaders.log_led(&before, &count);
+        leaders.log_missed(&count, Instant::now(), |log| context.replicas.names.of_log(log));
+        before = count;
     }
 }
 
 /// The replicas of this node at one moment; the metadata group counts only where it has no leader.
 #[derive(Debug, Default, PartialEq, Eq)]
-struct Look {
+struct LeaderCount {
     all: usize,
     led: usize,
     leaderless: BTreeSet<LogId>,
 }
 
-impl Look {
-    fn at(context: &NodeContext) -> Look {
-        let mut look = Look::default();
+impl LeaderCount {
+    fn at(context: &NodeContext) -> LeaderCount {
+        let mut count = LeaderCount::default();
         for handle in context.replicas.all() {
             let (progress, is_partition) = (handle.progress(), handle.log != LogId::GROUP_ZERO);
-            look.all += usize::from(is_partition);
-            look.led += usize::from(is_partition && progress.role == Role::Leader);
+            count.all += usize::from(is_partition);
+            count.led += usize::from(is_partition && progress.role == Role::Leader);
             if progress.leader.is_none() {
-                look.leaderless.insert(handle.log);
+                count.leaderless.insert(handle.log);
             }
         }
-        look
+        count
     }
 }
 
@@ -58,7 +58,7 @@ struct Leaders {
 }
 
 impl Leaders {
-    fn log_led(&mut self, before: &Look, now: &Look) -> bool {
+    fn log_led(&mut self, before: &LeaderCount, now: &LeaderCount) -> bool {
         let led = (now.led, now.all);
         let is_news = led != self.led && led == (before.led, before.all);
         if is_news {
@@ -68,9 +68,9 @@ impl Leaders {
         is_news
     }
 
-    fn log_missed(&mut self, look: &Look, now: Instant, name: impl Fn(LogId) -> String) {
-        self.leaderless.retain(|log, _| look.leaderless.contains(log));
-        for log in &look.leaderless {
+    fn log_missed(&mut self, count: &LeaderCount, now: Instant, name: impl Fn(LogId) -> String) {
+        self.leaderless.retain(|log, _| count.leaderless.contains(log));
+        for log in &count.leaderless {
             self.leaderless.entry(*log).or_insert(now);
         }
         let missed = self.leaderless.iter().filter(|(_, since)| now.duration_since(**since) >= MISSED_AFTER);
@@ -91,9 +91,9 @@ mod tests {
 
     #[test]
     fn what_is_led_is_told_once_it_has_settled() {
-        let looks = [0, 3, 8, 8, 8, 5, 8, 8].map(|led| Look { all: 9, led, leaderless: BTreeSet::new() });
+        let counts = [0, 3, 8, 8, 8, 5, 8, 8].map(|led| LeaderCount { all: 9, led, leaderless: BTreeSet::new() });
         let mut leaders = Leaders::default();
-        let told: Vec<bool> = looks.windows(2).map(|two| leaders.log_led(&two[0], &two[1])).collect();
+        let told: Vec<bool> = counts.windows(2).map(|two| leaders.log_led(&two[0], &two[1])).collect();
         assert_eq!(told, [false, false, true, false, false, false, false]);
     }
 
@@ -101,8 +101,8 @@ mod tests {
     fn a_leader_is_missed_after_a_minute_until_all_have_one() {
         let (mut leaders, began) = (Leaders::default(), Instant::now());
         let mut missed_at = |seconds, logs: &[u64]| {
-            let look = Look { leaderless: logs.iter().copied().map(LogId).collect(), ..Look::default() };
-            leaders.log_missed(&look, began + Duration::from_secs(seconds), |log| log.to_string());
+            let count = LeaderCount { leaderless: logs.iter().copied().map(LogId).collect(), ..LeaderCount::default() };
+            leaders.log_missed(&count, began + Duration::from_secs(seconds), |log| log.to_string());
             leaders.missed
         };
         assert!(!missed_at(0, &[1, 2]) && !missed_at(59, &[1]));

@@ -35,7 +35,7 @@ pub async fn balance(context: Arc<NodeContext>) {
                 preferred = now;
                 if !chosen.is_empty() {
                     for shard in &context.shards {
-                        shard.look().await;
+                        shard.refresh_status().await;
                     }
                     look(&context, &mut balancer, &chosen, 0);
                 }

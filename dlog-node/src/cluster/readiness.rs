@@ -76,8 +76,8 @@ impl Readiness {
         if !*registered.borrow() {
             return Err("the node isn't registered yet: is a majority of the metadata group's nodes up?".into());
         }
-        if let Some(trouble) = context.shards.iter().find_map(|shard| shard.disk_health.trouble()) {
-            return Err(trouble.detail);
+        if let Some(issue) = context.shards.iter().find_map(|shard| shard.disk_health.issue()) {
+            return Err(issue.detail);
         }
         let leader = context.replicas.get(LogId::GROUP_ZERO).and_then(|replica| replica.progress().leader);
         if leader.is_none() {

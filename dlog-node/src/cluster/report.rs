@@ -1,7 +1,7 @@
 //! Makes this node's report, and gathers the reports of all other nodes.
 
 use crate::base::clock::wall_clock;
-use crate::cluster::troubles::troubles;
+use crate::cluster::health_issues::health_issues;
 use crate::shard::replicas::ReplicaProgress;
 use crate::state::context::NodeContext;
 use dlog_consensus::{Role, Standing, Status};
@@ -18,7 +18,7 @@ pub const REPORT_TIMEOUT: Duration = Duration::from_millis(1000);
 /// This node's own report. The caller must check the cluster id of `request`.
 pub async fn local_report(context: &NodeContext, request: &NodeReportRequest) -> NodeReportResponse {
     for shard in &context.shards {
-        shard.look().await;
+        shard.refresh_status().await;
     }
     let wanted: BTreeSet<LogId> = request.logs.iter().map(|log| LogId(*log)).collect();
     let mut report = NodeReportResponse {
@@ -26,7 +26,7 @@ pub async fn local_report(context: &NodeContext, request: &NodeReportRequest) ->
         boot_number: context.identity.boot.number,
         applied_index: context.catalogue().applied().0,
         uptime_ms: context.clock.now().0 / 1_000_000,
-        troubles: troubles(context),
+        troubles: health_issues(context),
         wall_clock_ms: Some(wall_clock().0),
         level: dlog_replication::LEVEL,
         ..NodeReportResponse::default()

@@ -1,9 +1,9 @@
-//! Takes a [`Look`] at the cluster. Callers that allow an age share one, so a thousand viewers cost
+//! Takes a [`ClusterSnapshot`] at the cluster. Callers that allow an age share one, so a thousand viewers cost
 //! one round of reports. While nobody asks, none is taken.
 
 use super::report;
 use crate::state::context::NodeContext;
-use crate::state::snapshot::Look;
+use crate::state::snapshot::ClusterSnapshot;
 use dlog_core::error::{ErrorCode, ErrorDetail, Stage};
 use dlog_core::{LogIndex, TopicId};
 use dlog_protocol::v1::NodeReportRequest;
@@ -13,22 +13,22 @@ use tokio::time::Instant;
 
 /// A look whose reports are at most `max_age_ms` old. Its catalogue is never older than the call,
 /// so a change shows at once.
-pub async fn take(context: &Arc<NodeContext>, max_age_ms: u32) -> Arc<Look> {
+pub async fn take(context: &Arc<NodeContext>, max_age_ms: u32) -> Arc<ClusterSnapshot> {
     if max_age_ms == 0 {
         return Arc::new(gather(context, Vec::new()).await);
     }
     let (asked_at, applied) = (Instant::now(), context.catalogue().applied());
-    let mut shared = context.looks.0.lock().await;
-    if let Some((at, look)) = &*shared
+    let mut shared = context.shared_snapshot.0.lock().await;
+    if let Some((at, snapshot)) = &*shared
         && asked_at.saturating_duration_since(*at) <= Duration::from_millis(max_age_ms.into())
-        && look.catalogue.applied() >= applied
+        && snapshot.catalogue.applied() >= applied
     {
-        return Arc::clone(look);
+        return Arc::clone(snapshot);
     }
-    let look = Arc::new(gather(context, Vec::new()).await);
+    let snapshot = Arc::new(gather(context, Vec::new()).await);
     tracing::debug!(took = ?asked_at.elapsed(), "gathered a shared look");
-    *shared = Some((Instant::now(), Arc::clone(&look)));
-    look
+    *shared = Some((Instant::now(), Arc::clone(&snapshot)));
+    snapshot
 }
 
 /// As [`take`], for a list of topics or partitions: the look has every change of the catalogue that
@@ -36,12 +36,12 @@ pub async fn take(context: &Arc<NodeContext>, max_age_ms: u32) -> Arc<Look> {
 ///
 /// # Errors
 /// `not_yet_available` if this node doesn't catch up in time. The client then asks another one.
-pub async fn for_list(context: &Arc<NodeContext>, max_age_ms: u32) -> Result<Arc<Look>, ErrorDetail> {
-    let look = take(context, max_age_ms).await;
-    if look.catalogue.applied() >= look.reported {
-        return Ok(look);
+pub async fn for_list(context: &Arc<NodeContext>, max_age_ms: u32) -> Result<Arc<ClusterSnapshot>, ErrorDetail> {
+    let snapshot = take(context, max_age_ms).await;
+    if snapshot.catalogue.applied() >= snapshot.reported {
+        return Ok(snapshot);
     }
-    catch_up(context, look.reported).await?;
+    catch_up(context, snapshot.reported).await?;
     Ok(take(context, max_age_ms).await)
 }
 
@@ -56,14 +56,14 @@ async fn catch_up(context: &NodeContext, index: LogIndex) -> Result<(), ErrorDet
 }
 
 /// A new look that has only the reports about one topic.
-pub async fn at_topic(context: &Arc<NodeContext>, topic: TopicId) -> Look {
+pub async fn at_topic(context: &Arc<NodeContext>, topic: TopicId) -> ClusterSnapshot {
     let logs = context.catalogue().partitions_of(topic).map(|partition| partition.log.0).collect();
     gather(context, logs).await
 }
 
-async fn gather(context: &Arc<NodeContext>, logs: Vec<u64>) -> Look {
+async fn gather(context: &Arc<NodeContext>, logs: Vec<u64>) -> ClusterSnapshot {
     let reports = report::gather(context, &NodeReportRequest { logs, ..NodeReportRequest::default() }).await;
-    Look::new(context.catalogue(), reports)
+    ClusterSnapshot::new(context.catalogue(), reports)
 }
 
 #[cfg(test)]
@@ -85,9 +85,9 @@ mod tests {
     async fn a_node_that_is_behind_another_gives_no_list() {
         let dir = tempfile::tempdir().expect("a folder");
         let node = PlayedNode::start(dir.path());
-        let mut look = gather(&node.context, Vec::new()).await;
-        look.reported = look.catalogue.applied().next();
-        *node.context.looks.0.lock().await = Some((Instant::now(), Arc::new(look)));
+        let mut snapshot = gather(&node.context, Vec::new()).await;
+        snapshot.reported = snapshot.catalogue.applied().next();
+        *node.context.shared_snapshot.0.lock().await = Some((Instant::now(), Arc::new(snapshot)));
         let refused = for_list(&node.context, u32::MAX).await.err().expect("it is behind");
         assert_eq!(refused.code, ErrorCode::NotYetAvailable);
 
@@ -96,7 +96,7 @@ mod tests {
             tokio::task::yield_now().await;
             node.catalogue.send_modify(|known| apply(Arc::make_mut(known), CommandBody::CreateTopic(create)));
         };
-        let (look, ()) = tokio::join!(for_list(&node.context, u32::MAX), learn);
-        assert!(look.expect("it has caught up").topics().contains_key("new"));
+        let (snapshot, ()) = tokio::join!(for_list(&node.context, u32::MAX), learn);
+        assert!(snapshot.expect("it has caught up").topics().contains_key("new"));
     }
 }

@@ -1,18 +1,18 @@
 //! Gives the gate its first rules, and tells the operator at the start who will get in.
 
-use crate::auth::Gate;
+use crate::auth::Auth;
 use crate::base::config::NodeConfig;
 use dlog_core::text;
 use dlog_replication::Catalogue;
 use dlog_storage::Identity;
 
-pub fn begin(config: &NodeConfig, gate: &Gate, catalogue: &Catalogue, identity: &Identity) {
-    gate.take_catalogue(catalogue, identity);
+pub fn begin(config: &NodeConfig, auth: &Auth, catalogue: &Catalogue, identity: &Identity) {
+    auth.take_catalogue(catalogue, identity);
     let Some(certificates) = &config.certificates else { return };
     if config.insecure {
         tracing::info!("--insecure changes nothing beside --certs");
     }
-    if gate.is_open() {
+    if auth.is_open() {
         tracing::warn!("the cluster is open: whoever reaches it may do everything, until `dlog cluster close`");
     }
     let hosts =

@@ -4,7 +4,7 @@ use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 
 /// The reason why a connection was refused or closed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Turned {
+pub enum RejectReason {
     /// The listener has reached its limit, and all connections have made requests.
     Full,
     /// The address has reached its limit.
@@ -15,17 +15,18 @@ pub enum Turned {
     Silent,
 }
 
-impl Turned {
+impl RejectReason {
     /// Every reason.
-    pub const ALL: [Turned; 4] = [Turned::Full, Turned::AddressFull, Turned::MadeRoom, Turned::Silent];
+    pub const ALL: [RejectReason; 4] =
+        [RejectReason::Full, RejectReason::AddressFull, RejectReason::MadeRoom, RejectReason::Silent];
 
     /// The name in metrics.
     pub const fn name(self) -> &'static str {
         match self {
-            Turned::Full => "full",
-            Turned::AddressFull => "address_full",
-            Turned::MadeRoom => "made_room",
-            Turned::Silent => "silent",
+            RejectReason::Full => "full",
+            RejectReason::AddressFull => "address_full",
+            RejectReason::MadeRoom => "made_room",
+            RejectReason::Silent => "silent",
         }
     }
 }
@@ -37,7 +38,7 @@ pub struct ConnectionStats {
     accepted: AtomicU64,
     plain: AtomicUsize,
     handshakes: [AtomicU64; 2],
-    turned: [AtomicU64; Turned::ALL.len()],
+    rejected: [AtomicU64; RejectReason::ALL.len()],
 }
 
 impl ConnectionStats {
@@ -85,12 +86,12 @@ impl ConnectionStats {
     }
 
     /// The number of connections that were refused or closed for this reason.
-    pub fn turned(&self, why: Turned) -> u64 {
-        self.turned[why as usize].load(Ordering::Relaxed)
+    pub fn rejected(&self, why: RejectReason) -> u64 {
+        self.rejected[why as usize].load(Ordering::Relaxed)
     }
 
     /// Counts a connection that was refused or closed.
-    pub fn turn(&self, why: Turned) {
-        self.turned[why as usize].fetch_add(1, Ordering::Relaxed);
+    pub fn turn(&self, why: RejectReason) {
+        self.rejected[why as usize].fetch_add(1, Ordering::Relaxed);
     }
 }

@@ -71,7 +71,7 @@ families! {
     CERTIFICATE_EXPIRES = Gauge "dlog_certificate_expires_timestamp_seconds", "When the certificate that the node serves ends, or its CA if that is sooner.";
     LOGINS = Counter "dlog_logins", "Logins of gRPC calls and Kafka connections, by whether they were accepted.";
     DENIED = Counter "dlog_denied", "Requests that lacked a right, by operation.";
-    TURNED = Counter "dlog_connections_turned_away", "Connections that were refused or closed to keep a bound, by reason.";
+    REJECTED = Counter "dlog_connections_turned_away", "Connections that were refused or closed to keep a bound, by reason.";
 
     PRODUCE_BATCHES = Counter "dlog_produce_batches", "Batches acked to producers.";
     PRODUCE_RECORDS = Counter "dlog_produce_records", "Records acked to producers.";

@@ -53,7 +53,7 @@ pub struct Admitted {
 
 /// Why a hello is refused.
 #[derive(Debug)]
-pub struct Refused {
+pub struct HelloRefusal {
     /// The error for the peer.
     pub error: Box<ErrorDetail>,
     /// The start of the other node that is refused for good.
@@ -106,10 +106,10 @@ impl HelloCheck {
     ///
     /// # Errors
     /// What doesn't match, and which command helps.
-    pub fn check(&self, hello: Option<&v1::Hello>) -> Result<Admitted, Refused> {
+    pub fn check(&self, hello: Option<&v1::Hello>) -> Result<Admitted, HelloRefusal> {
         let refuse = |text: String, start| {
             let error = ErrorDetail::rejected(ErrorCode::WrongCluster, Stage::Connection, text);
-            Refused { error: Box::new(error), start }
+            HelloRefusal { error: Box::new(error), start }
         };
         let Some(hello) = hello else {
             return Err(refuse("the stream doesn't begin with a hello".to_string(), None));

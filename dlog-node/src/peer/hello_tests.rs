@@ -38,7 +38,7 @@ async fn a_copy_of_the_same_boot_is_refused_and_learns_it() {
     judge.told(peer, &[v1::SyncedGroup { shard: 1, group: 23 }, v1::SyncedGroup { shard: 70_000, group: 1 }]);
     let restarted = node(&dir, 2, 7, [10, 23]);
     let copy = node(&dir, 2, 6, [10, 22]);
-    let Refused { error, start } = judge.check(Some(&hello(&copy))).expect_err("it has less than it told");
+    let HelloRefusal { error, start } = judge.check(Some(&hello(&copy))).expect_err("it has less than it told");
     assert!(error.message.contains("had told that group 23 is synced"), "{error}");
     // It is told which start is meant, and ends only for its own.
     let start = start.expect("it is refused for good");

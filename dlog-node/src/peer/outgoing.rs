@@ -6,7 +6,7 @@ use super::arrivals::Arrivals;
 use super::hello::HelloCheck;
 use super::pool::CONNECT_TIMEOUT;
 use super::presence::Presence;
-use crate::auth::{Gate, Transport};
+use crate::auth::{Auth, Transport};
 use crate::base::grouped_log::GroupedLog;
 use crate::base::names::Names;
 use crate::shard::inbox::{Inbox, ShardMessage};
@@ -43,7 +43,7 @@ pub struct Outgoing {
     /// The peer.
     pub node: NodeId,
     /// Says how to connect, and checks the peer's certificate.
-    pub gate: Arc<Gate>,
+    pub auth: Arc<Auth>,
     /// The messages that it carries.
     pub priority: Priority,
     /// Where peers are.
@@ -149,7 +149,7 @@ impl Outgoing {
         link: &mut Link,
     ) -> Result<(), Down> {
         let address = self.book.get(self.node).ok_or("no address is known")?;
-        let (transport, (mut notices, mut bundles)) = connect(&address, self.gate.tls_to_peers().as_ref()).await?;
+        let (transport, (mut notices, mut bundles)) = connect(&address, self.auth.tls_to_peers().as_ref()).await?;
         let priority = match self.priority {
             Priority::Consensus => StreamPriority::Consensus,
             Priority::Bulk => StreamPriority::Bulk,
@@ -161,7 +161,7 @@ impl Outgoing {
             answer.map_err(|_| format!("{address} did not answer the hello"))?.map_err(|error| ended(&error))?;
         let first = first.ok_or("the peer ended the stream")?;
         let name = first.hello.as_ref().map(|hello| hello.name.as_str());
-        self.gate.admit_node(&transport, name).map_err(|error| Down::refused(error.message))?;
+        self.auth.admit_node(&transport, name).map_err(|error| Down::refused(error.message))?;
         if let Some(error) = &first.error {
             if let Some(start) = &first.refused {
                 self.hello.note_refused(&self.names.of_node(self.node), start, &error.message);
@@ -183,7 +183,7 @@ impl Outgoing {
         tokio::select! {
             sent = self.send(queue, &mut bundles) => sent?,
             why = self.hear(&mut notices) => return Err(why.into()),
-            error = self.gate.node_refused(&transport) => return Err(error.message.into()),
+            error = self.auth.node_refused(&transport) => return Err(error.message.into()),
         }
         bundles.finish(notices).await;
         Ok(())

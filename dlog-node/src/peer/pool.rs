@@ -1,7 +1,7 @@
 //! Unary calls to other nodes' peer listeners, over connections that are kept.
 
 use super::address_book::AddressBook;
-use crate::auth::Gate;
+use crate::auth::Auth;
 use bytes::Bytes;
 use dlog_core::error::{ErrorCode, ErrorDetail, Stage};
 use dlog_core::{LogIndex, NodeId, limits};
@@ -29,7 +29,7 @@ pub struct PeerPool {
     cluster: ClusterId,
     node: NodeId,
     book: Arc<AddressBook>,
-    gate: Arc<Gate>,
+    auth: Arc<Auth>,
     /// The connections by address, each with the TLS settings that it was made with.
     channels: Mutex<BTreeMap<String, (Option<TlsClient>, Channel)>>,
 }
@@ -54,8 +54,8 @@ pub fn endpoint(address: &str) -> Result<Endpoint, String> {
 
 impl PeerPool {
     /// A pool without connections.
-    pub fn new(cluster: ClusterId, node: NodeId, book: Arc<AddressBook>, gate: Arc<Gate>) -> PeerPool {
-        PeerPool { cluster, node, book, gate, channels: Mutex::default() }
+    pub fn new(cluster: ClusterId, node: NodeId, book: Arc<AddressBook>, auth: Arc<Auth>) -> PeerPool {
+        PeerPool { cluster, node, book, auth, channels: Mutex::default() }
     }
 
     fn client(&self, node: NodeId) -> Result<PeerClient<Channel>, ErrorDetail> {
@@ -80,7 +80,7 @@ impl PeerPool {
     fn channel(&self, node: NodeId) -> Result<Channel, ErrorDetail> {
         let unavailable = |text: String| ErrorDetail::rejected(ErrorCode::Unavailable, Stage::Connection, text);
         let address = self.book.get(node).ok_or_else(|| unavailable(format!("node {node} has no known address")))?;
-        let tls = self.gate.tls_to_peers();
+        let tls = self.auth.tls_to_peers();
         let mut channels = self.channels.lock().expect("no holder panics");
         let channel = match channels.get(&address) {
             // A new certificate or a revocation needs a new handshake.

@@ -1,6 +1,6 @@
 //! Refuses nodes that were removed from the cluster, and tells them why.
 
-use super::hello::{Admitted, Refused};
+use super::hello::{Admitted, HelloRefusal};
 use dlog_core::NodeId;
 use dlog_core::error::{ErrorCode, ErrorDetail, Stage};
 use dlog_protocol::v1;
@@ -13,7 +13,7 @@ use tokio::sync::watch;
 ///
 /// # Errors
 /// The error for the node, with the command that brings the machine back.
-pub fn refuse(catalogue: &Catalogue, peer: Admitted) -> Result<Admitted, Refused> {
+pub fn refuse(catalogue: &Catalogue, peer: Admitted) -> Result<Admitted, HelloRefusal> {
     let Some(info) = catalogue.removed_nodes().find(|info| info.node == peer.node) else { return Ok(peer) };
     let text = format!(
         "node {name} (id {id}) was decommissioned or removed: it is no longer a node of this cluster. To use the machine again, \
@@ -29,7 +29,7 @@ pub fn refuse(catalogue: &Catalogue, peer: Admitted) -> Result<Admitted, Refused
         boot_value: peer.boot.random,
         removed: true,
     };
-    Err(Refused { error, start: Some(start) })
+    Err(HelloRefusal { error, start: Some(start) })
 }
 
 /// Resolves once the catalogue says that a node was removed.

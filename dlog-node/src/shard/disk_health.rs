@@ -7,8 +7,8 @@ use std::sync::Mutex;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-/// The codes of [`DiskHealth::trouble`].
-pub const TROUBLES: [&str; 2] = ["disk_full", "disk_stuck"];
+/// The codes of [`DiskHealth::issue`].
+pub const ISSUE_CODES: [&str; 2] = ["disk_full", "disk_stuck"];
 
 /// The state of a shard's disk, shared between its writers and readers.
 #[derive(Debug, Default)]
@@ -52,10 +52,10 @@ impl DiskHealth {
     }
 
     /// The disk's problem with advice for the operator; `None` if there is none.
-    pub fn trouble(&self) -> Option<Trouble> {
+    pub fn issue(&self) -> Option<HealthIssue> {
         let Seen { state, stuck_for } = *self.seen.lock().expect("no holder panics");
         if state.stuck {
-            return Some(Trouble {
+            return Some(HealthIssue {
                 code: "disk_stuck",
                 detail: format!(
                     "its disk doesn't answer: a write has waited for {} s, and nothing is led there until it does",
@@ -69,7 +69,7 @@ impl DiskHealth {
             SpaceLevel::Full => "it takes no records from producers",
             SpaceLevel::Exhausted => "it takes no records, from leaders neither",
         };
-        Some(Trouble {
+        Some(HealthIssue {
             code: "disk_full",
             detail: format!("its disk is full: {}; {refused}", state.space),
             next: "free some space on that disk, shorten retention or delete topics; writes then go on by themselves",
@@ -83,7 +83,7 @@ impl DiskHealth {
 
 /// A problem of a disk, with the same fields as a reason in the cluster's health.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Trouble {
+pub struct HealthIssue {
     /// A stable name.
     pub code: &'static str,
     /// What is wrong.
@@ -167,12 +167,12 @@ mod tests {
         };
         let told = looks(&mut watch, 0..10);
         assert_eq!(told.iter().map(|state| state.stuck).collect::<Vec<_>>(), [true]);
-        let trouble = health.trouble().expect("a trouble");
-        assert!(trouble.code == "disk_stuck" && trouble.detail.contains("9 s"), "{trouble:?}");
+        let issue = health.issue().expect("a trouble");
+        assert!(issue.code == "disk_stuck" && issue.detail.contains("9 s"), "{issue:?}");
         health.rest();
         let told = looks(&mut watch, 10..30);
         assert_eq!(told.iter().map(|state| state.stuck).collect::<Vec<_>>(), [false]);
-        assert_eq!(health.trouble(), None);
+        assert_eq!(health.issue(), None);
     }
 
     #[test]
@@ -181,11 +181,11 @@ mod tests {
         let mut watch = DiskWatch::new(Arc::clone(&health), BOUNDS);
         let space = Space { level: SpaceLevel::Full, free_bytes: 96 << 20, reserve_bytes: 512 << 20 };
         assert_eq!(watch.room(space).space, space);
-        let trouble = health.trouble().expect("a trouble");
-        assert!(trouble.code == "disk_full" && trouble.detail.contains("96 MiB are free, 512 MiB"), "{trouble:?}");
+        let issue = health.issue().expect("a trouble");
+        assert!(issue.code == "disk_full" && issue.detail.contains("96 MiB are free, 512 MiB"), "{issue:?}");
         assert!(watch.look(MonotonicTime(1)).is_none(), "it isn't stuck");
         assert!(health.state().space.is_full());
         watch.room(Space { level: SpaceLevel::Ample, ..space });
-        assert_eq!(health.trouble(), None);
+        assert_eq!(health.issue(), None);
     }
 }

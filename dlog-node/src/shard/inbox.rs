@@ -85,7 +85,7 @@ pub enum ShardMessage {
     /// here.
     HandOver { reply: oneshot::Sender<usize> },
     /// Update the status of every replica at once. Replies when that is done.
-    Look { done: oneshot::Sender<()> },
+    RefreshStatus { done: oneshot::Sender<()> },
     /// A message about damaged segments and their repair.
     Repair(RepairMessage),
     /// Stop after all messages that were queued before.

@@ -39,7 +39,7 @@ pub const TICK: Duration = Duration::from_millis(50);
 const PROPOSED_BYTES_PER_STEP: usize = 4 << 20;
 
 /// Ticks between two updates of all replicas' status. With thousands of replicas an update costs
-/// more than the tick itself. [`ShardMessage::Look`] requests one at once.
+/// more than the tick itself. [`ShardMessage::RefreshStatus`] requests one at once.
 const LOOK_TICKS: u32 = 20;
 
 /// The status of every replica of a shard, at most a second old: for metrics and other frequent
@@ -65,7 +65,7 @@ pub struct ReplicatorChannels {
 }
 
 /// A caller that waits for a reply.
-struct Caller {
+struct PendingReply {
     reply: oneshot::Sender<ReplyResult>,
     /// Released when the reply is sent.
     _permit: Option<AdmissionPermit>,
@@ -73,7 +73,7 @@ struct Caller {
 
 /// A replicator with its queue, its clock and the server's further state for it.
 pub struct ReplicatorShell {
-    replicator: Replicator<Caller>,
+    replicator: Replicator<PendingReply>,
     clock: Clock,
     queue: UnboundedReceiver<ShardMessage>,
     port: Port,
@@ -182,7 +182,7 @@ impl ReplicatorShell {
         let now = self.clock.now();
         match message {
             ShardMessage::Propose { replica, proposal, permit, reply } => {
-                self.replicator.propose(now, replica, proposal, Caller { reply, _permit: Some(permit) });
+                self.replicator.propose(now, replica, proposal, PendingReply { reply, _permit: Some(permit) });
             }
             ShardMessage::Command { replica, command, term, reply } => {
                 self.ask(replica, reply, |request| Input::ProposeCommand { request, command, term });
@@ -228,7 +228,7 @@ impl ReplicatorShell {
             ShardMessage::Repair(message) => self.take_repair(message),
             ShardMessage::Delete { replica, ended } => self.delete(replica, ended),
             ShardMessage::Transfer { replica, to } => self.step(replica, Input::TransferLeadership { to: Some(to) }),
-            ShardMessage::Look { done } => self.look(done),
+            ShardMessage::RefreshStatus { done } => self.refresh_status(done),
             ShardMessage::TakeProducers => {
                 self.replicator.take_producers(now, &mut |output| self.port.carry_out(output));
             }
@@ -255,7 +255,7 @@ impl ReplicatorShell {
     }
 
     fn ask(&mut self, replica: ReplicaId, reply: oneshot::Sender<ReplyResult>, input: impl FnOnce(RequestId) -> Input) {
-        self.replicator.ask(self.clock.now(), replica, Caller { reply, _permit: None }, input);
+        self.replicator.ask(self.clock.now(), replica, PendingReply { reply, _permit: None }, input);
     }
 
     fn start(&mut self, start: NewReplica) {
@@ -307,7 +307,7 @@ impl ReplicatorShell {
         }
     }
 
-    fn look(&mut self, done: oneshot::Sender<()>) {
+    fn refresh_status(&mut self, done: oneshot::Sender<()>) {
         self.publish_status();
         let _ = done.send(());
     }

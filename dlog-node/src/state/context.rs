@@ -1,6 +1,6 @@
 //! The state that the services of a running node share.
 
-use crate::auth::Gate;
+use crate::auth::Auth;
 use crate::base::clock::Clock;
 use crate::base::clock::agreement::ClockAgreement;
 use crate::base::config::NodeConfig;
@@ -14,7 +14,7 @@ use crate::shard::replicas::{ReplicaHandle, ReplicaProgress, Replicas};
 use crate::state::group_zero::GroupZero;
 use crate::state::groups::Groups;
 use crate::state::producer_ids::ProducerIds;
-use crate::state::snapshot::Looks;
+use crate::state::snapshot::SharedSnapshot;
 use dlog_consensus::Role;
 use dlog_core::error::{ErrorCode, ErrorDetail, Stage};
 use dlog_core::{LogId, NodeId};
@@ -47,7 +47,7 @@ pub struct NodeContext {
     /// Applies commands to the catalogue, from any node.
     pub(crate) group_zero: GroupZero,
     /// Decides who gets in, and what they may do.
-    pub(crate) gate: Arc<Gate>,
+    pub(crate) auth: Arc<Auth>,
     /// The coordinators of consumer groups on this node.
     pub(crate) groups: Arc<Groups>,
     /// The producer ids that the node has allocated and not yet assigned.
@@ -61,7 +61,7 @@ pub struct NodeContext {
     /// The node's counters.
     pub(crate) metrics: Arc<Metrics>,
     /// The reports of all nodes that callers share.
-    pub(crate) looks: Arc<Looks>,
+    pub(crate) shared_snapshot: Arc<SharedSnapshot>,
     /// Groups log lines that concern many partitions.
     pub(crate) grouped_log: Arc<GroupedLog>,
     /// Set when the node begins to stop. It then accepts no new requests.
@@ -99,8 +99,8 @@ impl NodeContext {
         self.clock
     }
 
-    pub fn gate(&self) -> &Arc<Gate> {
-        &self.gate
+    pub fn auth(&self) -> &Arc<Auth> {
+        &self.auth
     }
 
     pub fn memory(&self) -> &Arc<Memory> {

@@ -1,4 +1,4 @@
-//! [`Look`]: one round of reports from all nodes, and what follows from it.
+//! [`ClusterSnapshot`]: one round of reports from all nodes, and what follows from it.
 
 use super::view::ClusterView;
 use dlog_core::{LogIndex, NodeId, TopicName};
@@ -12,7 +12,7 @@ use tokio::sync::Mutex;
 use tokio::time::Instant;
 
 /// The cluster at one moment. It has all topics, whoever asked for it.
-pub struct Look {
+pub struct ClusterSnapshot {
     pub catalogue: Arc<Catalogue>,
     pub view: ClusterView,
     /// The last change of the catalogue that any reporting node has applied.
@@ -23,13 +23,16 @@ pub struct Look {
 
 /// The shared look, and when its round ended. The lock is held during a round.
 #[derive(Default)]
-pub struct Looks(pub Mutex<Option<(Instant, Arc<Look>)>>);
+pub struct SharedSnapshot(pub Mutex<Option<(Instant, Arc<ClusterSnapshot>)>>);
 
-impl Look {
-    pub(crate) fn new(catalogue: Arc<Catalogue>, reports: BTreeMap<NodeId, Option<NodeReportResponse>>) -> Look {
+impl ClusterSnapshot {
+    pub(crate) fn new(
+        catalogue: Arc<Catalogue>,
+        reports: BTreeMap<NodeId, Option<NodeReportResponse>>,
+    ) -> ClusterSnapshot {
         let reported = LogIndex(reports.values().flatten().map(|report| report.applied_index).max().unwrap_or(0));
         let view = ClusterView::new(reports, &catalogue);
-        Look { catalogue, view, reported, health: OnceLock::new(), topics: OnceLock::new() }
+        ClusterSnapshot { catalogue, view, reported, health: OnceLock::new(), topics: OnceLock::new() }
     }
 
     /// The cluster's health.

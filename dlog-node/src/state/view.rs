@@ -110,14 +110,14 @@ impl ClusterView {
 }
 
 fn health_report(report: &NodeReportResponse, version: String) -> NodeReport {
-    let is_warning = |trouble: &&NodeTrouble| trouble.warning || trouble.code == INSECURE;
+    let is_warning = |issue: &&NodeTrouble| issue.warning || issue.code == INSECURE;
     let reason = |t: &NodeTrouble| Reason::new(&t.code, &t.subject, &t.detail, &t.next);
     NodeReport {
         alive: true,
         version,
         level: report.level,
         replicas: report.replicas.iter().map(health_replica).collect(),
-        problems: report.troubles.iter().filter(|trouble| !is_warning(trouble)).map(reason).collect(),
+        problems: report.troubles.iter().filter(|issue| !is_warning(issue)).map(reason).collect(),
         warnings: report.troubles.iter().filter(is_warning).map(reason).collect(),
     }
 }

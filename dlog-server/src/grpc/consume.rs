@@ -18,7 +18,7 @@ use dlog_core::{BatchHeader, Offset, TopicName, limits};
 use dlog_memory::Reservation;
 use dlog_node::api::reading::{Read, Reading};
 use dlog_node::api::{NodeContext, ReplicaHandle, ReplicaProgress, lookup};
-use dlog_node::auth::{Caller, Direction, Need, Operation};
+use dlog_node::auth::{Caller, Direction, Operation, Permission};
 use dlog_node::base::errors::{no_memory, shutting_down};
 use dlog_protocol::ConsumeInput;
 use dlog_protocol::v1::{ConsumeRequest, ConsumeResponse};
@@ -94,12 +94,12 @@ pub fn start(service: &LogService, caller: Caller, request: ConsumeRequest) -> R
     let (answers, response) = Sender::new(context, STREAM_PATIENCE, permit);
     let closing = service.closing.clone();
     tokio::spawn(async move {
-        let need = Need::topic(Operation::Read, consumer.topic.as_str());
+        let permission = Permission::topic(Operation::Read, consumer.topic.as_str());
         let result = tokio::select! {
             biased;
             () = answers.closed() => Ok(()),
             () = closing.cancelled() => Err(shutting_down().into()),
-            error = consumer.caller.loses(Some(need)) => Err(error.into()),
+            error = consumer.caller.loses(Some(permission)) => Err(error.into()),
             result = consumer.serve(&answers) => result,
         };
         answers.end(result.map_err(|ended| consumer.status(ended)));

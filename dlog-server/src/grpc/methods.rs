@@ -1,7 +1,7 @@
 //! What each method of gRPC needs before its request is read. A method that isn't listed is not
 //! served, so a new one can't be forgotten.
 
-use dlog_node::auth::Need;
+use dlog_node::auth::Permission;
 use dlog_protocol::v1;
 
 /// What the caller of a method needs.
@@ -10,7 +10,7 @@ pub(crate) enum Entry {
     /// A login. The service asks for the rights on the topics and groups that the request names.
     Login,
     /// A login with this role.
-    Role(Need<'static>),
+    Role(Permission<'static>),
     /// An admin's login, which the call may revoke. So it isn't dropped when the login ends.
     ChangesLogins,
 }
@@ -23,15 +23,15 @@ pub(crate) fn entry(path: &str) -> Option<Entry> {
         ("dlog.v1.Admin", "CreateTopic" | "DeleteTopic" | "AlterTopic") => Entry::Login,
         ("dlog.v1.Admin", "AddPartitions" | "TrimPartition" | "AllocateProducerId") => Entry::Login,
         ("dlog.v1.Admin", "ListTopics" | "DescribeTopic" | "ListPartitions") => Entry::Login,
-        ("dlog.v1.Admin", "TransferLeadership" | "MovePartition") => Entry::Role(Need::OPERATOR),
-        ("dlog.v1.Admin", "ChangeNode" | "FinishUpgrade") => Entry::Role(Need::OPERATOR),
+        ("dlog.v1.Admin", "TransferLeadership" | "MovePartition") => Entry::Role(Permission::OPERATOR),
+        ("dlog.v1.Admin", "ChangeNode" | "FinishUpgrade") => Entry::Role(Permission::OPERATOR),
         ("dlog.v1.Cluster", "Metadata") => Entry::Login,
-        ("dlog.v1.Cluster", "Health" | "Status" | "ListNodes") => Entry::Role(Need::VIEWER),
-        ("dlog.v1.Cluster", "Placement" | "NodeStats") => Entry::Role(Need::VIEWER),
+        ("dlog.v1.Cluster", "Health" | "Status" | "ListNodes") => Entry::Role(Permission::VIEWER),
+        ("dlog.v1.Cluster", "Placement" | "NodeStats") => Entry::Role(Permission::VIEWER),
         ("dlog.v1.Groups", "JoinGroup" | "CommitPositions") => Entry::Login,
         ("dlog.v1.Groups", "ListGroups" | "DescribeGroup" | "DeleteGroup") => Entry::Login,
         ("dlog.v1.Security", "WhoAmI") => Entry::Login,
-        ("dlog.v1.Security", "DescribeAccess" | "Audit") => Entry::Role(Need::ADMIN),
+        ("dlog.v1.Security", "DescribeAccess" | "Audit") => Entry::Role(Permission::ADMIN),
         ("dlog.v1.Security", "ChangeAccess") => Entry::ChangesLogins,
         ("grpc.reflection.v1.ServerReflection", "ServerReflectionInfo") => Entry::Login,
         ("grpc.reflection.v1alpha.ServerReflection", "ServerReflectionInfo") => Entry::Login,
@@ -41,11 +41,11 @@ pub(crate) fn entry(path: &str) -> Option<Entry> {
 
 impl Entry {
     /// The right that is needed beyond a login.
-    pub(crate) fn need(self) -> Option<Need<'static>> {
+    pub(crate) fn permission(self) -> Option<Permission<'static>> {
         match self {
             Entry::Login => None,
-            Entry::Role(need) => Some(need),
-            Entry::ChangesLogins => Some(Need::ADMIN),
+            Entry::Role(permission) => Some(permission),
+            Entry::ChangesLogins => Some(Permission::ADMIN),
         }
     }
 }

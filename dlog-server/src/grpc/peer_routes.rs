@@ -53,17 +53,17 @@ impl Service<Request<Body>> for PeerRoutes {
     }
 
     fn call(&mut self, mut request: Request<Body>) -> Self::Future {
-        let (connection, gate) = (ConnectionInfo::of(request.extensions()), Arc::clone(self.api.gate()));
-        if let Err(error) = gate.admit_node(&connection.transport, None) {
+        let (connection, auth) = (ConnectionInfo::of(request.extensions()), Arc::clone(self.api.auth()));
+        if let Err(error) = auth.admit_node(&connection.transport, None) {
             return refuse(&error);
         }
         connection.settle();
-        request.extensions_mut().insert(Caller::node(&gate));
+        request.extensions_mut().insert(Caller::node(&auth));
         let answer = self.route(request);
         Box::pin(async move {
             tokio::select! {
                 biased;
-                error = gate.node_refused(&connection.transport) => {
+                error = auth.node_refused(&connection.transport) => {
                     refuse(&ErrorDetail { outcome: Outcome::Unknown, ..error }).await
                 }
                 answer = answer => answer,

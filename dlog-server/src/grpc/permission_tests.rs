@@ -142,13 +142,13 @@ async fn every_method_needs_a_login_and_exactly_its_rights() {
     let (plain, encrypted, unknown) = (channel(&node, false), channel(&node, true), Token::draw());
     for (method, needed, message) in table() {
         let (path, token) = (format!("/dlog.v1.{method}"), node.user(&needed).await);
-        let strangers = tokio::join!(
+        let anonymous = tokio::join!(
             call(&encrypted, &path, None, &message),
             call(&encrypted, &path, Some(&unknown), &message),
             call(&plain, &path, None, &message),
             call(&plain, &path, Some(&token), &message),
         );
-        let codes = <[_; 4]>::from(strangers).map(|answer| answer.expect_err(method).code);
+        let codes = <[_; 4]>::from(anonymous).map(|answer| answer.expect_err(method).code);
         assert_eq!(codes, [ErrorCode::Unauthenticated; 4], "{method}");
         let mut said = Vec::new();
         for rights in near_misses(&needed) {
@@ -221,7 +221,7 @@ async fn no_way_leads_around_a_right() {
     // The headers come before a revocation, the request after it.
     for method in ["Admin/FinishUpgrade", "Security/ChangeAccess"] {
         let (token, logins, (sender, messages)) =
-            (node.user(&[ADMIN]).await, &node.node.node().context().gate().logins_accepted, mpsc::channel(1));
+            (node.user(&[ADMIN]).await, &node.node.node().context().auth().logins_accepted, mpsc::channel(1));
         let before = logins.get();
         let late =
             tokio::spawn(call_with(channel.clone(), format!("/dlog.v1.{method}"), Some(token.clone()), messages));

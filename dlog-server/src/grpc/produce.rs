@@ -21,7 +21,7 @@ use crate::net::incoming::ConnectionInfo;
 use answer_order::AnswerOrder;
 use dlog_core::error::ErrorDetail;
 use dlog_core::{LogId, PartitionIndex};
-use dlog_node::api::append::{Acked, Refused, Submission, submit};
+use dlog_node::api::append::{Acked, AppendError, Submission, submit};
 use dlog_node::api::{NodeContext, lookup};
 use dlog_node::auth::{Caller, Direction};
 use dlog_node::base::errors::{no_memory, shutting_down};
@@ -101,7 +101,7 @@ async fn take(
             let submission = Submission { topic, partition, batch, acks, deadline: Instant::now() + timeout };
             submit(&service.context, &connection.in_flight, caller, submission).await
         }
-        Err(error) => Err(Refused { log: log_of(&service.context, named), error }),
+        Err(error) => Err(AppendError { log: log_of(&service.context, named), error }),
     };
     match submitted {
         Ok(submitted) => {
@@ -117,12 +117,12 @@ async fn take(
         }
         // The refusal waits in its partition's queue, so that it doesn't delay other partitions of
         // the stream.
-        Err(Refused { log: Some(log), error }) if answer_order.is_busy(log) || successor::is_leaderless(&error) => {
+        Err(AppendError { log: Some(log), error }) if answer_order.is_busy(log) || successor::is_leaderless(&error) => {
             let context = Arc::clone(&service.context);
             let answer = async move { refusal(&context, id, successor::named(&context, log, error).await) };
             answer_order.push(log, Box::pin(answer));
         }
-        Err(Refused { error, .. }) => drop(answers.send(Ok(refusal(&service.context, id, error))).await),
+        Err(AppendError { error, .. }) => drop(answers.send(Ok(refusal(&service.context, id, error))).await),
     }
 }
 

@@ -11,7 +11,7 @@ use tonic::codegen::BoxFuture;
 use tonic::codegen::http::Response;
 
 /// The future response to a call.
-pub type Answer = BoxFuture<Response<Body>, Infallible>;
+pub type ResponseFuture = BoxFuture<Response<Body>, Infallible>;
 
 /// Counts the error of a failed call, and converts it.
 pub fn to_status(context: &NodeContext, error: ErrorDetail) -> Status {
@@ -24,7 +24,7 @@ pub fn respond<T>(context: &NodeContext, result: Result<T, ErrorDetail>) -> Resu
 }
 
 /// Answers a call with an error, without reading its request.
-pub fn refuse(error: &ErrorDetail) -> Answer {
+pub fn refuse(error: &ErrorDetail) -> ResponseFuture {
     let (response, is_of_login) = (status::to_status(error).into_http(), error.code == ErrorCode::Unauthenticated);
     Box::pin(async move {
         if is_of_login {

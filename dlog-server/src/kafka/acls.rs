@@ -2,9 +2,9 @@
 //! ACL that no grant can express is refused, never dropped.
 
 use super::Broker;
-use super::errors::Refused;
+use super::errors::KafkaError;
 use dlog_node::api::security::change::change;
-use dlog_node::auth::Need;
+use dlog_node::auth::Permission;
 use dlog_protocol::v1::{self, ChangeAccessRequest};
 use dlog_replication::access::{Grant, Operation, Resource};
 use kafka_protocol::ResponseError;
@@ -95,18 +95,18 @@ pub async fn delete(broker: &Broker, request: DeleteAclsRequest) -> DeleteAclsRe
     DeleteAclsResponse::default().with_filter_results(results)
 }
 
-fn check_admin(broker: &Broker) -> Result<(), Refused> {
+fn check_admin(broker: &Broker) -> Result<(), KafkaError> {
     // Consoles ask every cluster for its ACLs, and take this error to mean that it has none.
-    if broker.caller.is_stranger() {
+    if broker.caller.is_anonymous() {
         return Err((
             ResponseError::SecurityDisabled.code(),
             "the cluster is open; only an admin's login shows its grants".into(),
         ));
     }
-    broker.may(Need::ADMIN)
+    broker.may(Permission::ADMIN)
 }
 
-async fn apply(broker: &Broker, request: ChangeAccessRequest) -> Result<(), Refused> {
+async fn apply(broker: &Broker, request: ChangeAccessRequest) -> Result<(), KafkaError> {
     let changed = change(broker.context(), &broker.caller, ChangeAccessRequest { wait_ms: WAIT_MS, ..request }).await;
     let behind = changed.map_err(|error| (broker.number(&error), error.message))?.nodes_behind;
     if behind.is_empty() {
@@ -117,7 +117,7 @@ async fn apply(broker: &Broker, request: ChangeAccessRequest) -> Result<(), Refu
 }
 
 /// The grants that a filter selects, for an admin.
-fn find(broker: &Broker, filter: &DeleteAclsFilter) -> Result<Vec<Grant>, Refused> {
+fn find(broker: &Broker, filter: &DeleteAclsFilter) -> Result<Vec<Grant>, KafkaError> {
     check_admin(broker)?;
     Ok(broker.context().catalogue().access().grants().filter(|grant| selects(filter, grant)).collect())
 }
@@ -154,7 +154,7 @@ fn acl(grant: &Grant) -> DeleteAclsMatchingAcl {
         .with_permission_type(ALLOW)
 }
 
-fn grant(acl: &AclCreation) -> Result<Grant, Refused> {
+fn grant(acl: &AclCreation) -> Result<Grant, KafkaError> {
     let refused = |text: &str| (ResponseError::InvalidRequest.code(), text.to_owned());
     if acl.permission_type != ALLOW {
         return Err(refused("dlog has no DENY: what isn't allowed is refused"));

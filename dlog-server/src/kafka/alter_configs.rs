@@ -2,7 +2,7 @@
 //! their defaults.
 
 use super::alteration::Alteration;
-use super::errors::Refused;
+use super::errors::KafkaError;
 use super::{Broker, configs, metadata};
 use kafka_protocol::messages::alter_configs_request::AlterConfigsResource;
 use kafka_protocol::messages::alter_configs_response::AlterConfigsResourceResponse;
@@ -23,7 +23,7 @@ pub async fn answer(broker: &Broker, request: AlterConfigsRequest) -> AlterConfi
     AlterConfigsResponse::default().with_responses(responses)
 }
 
-async fn replace(broker: &Broker, resource: &AlterConfigsResource, validate_only: bool) -> Result<(), Refused> {
+async fn replace(broker: &Broker, resource: &AlterConfigsResource, validate_only: bool) -> Result<(), KafkaError> {
     let mut alteration = Alteration::begin(broker, resource.resource_type, &resource.resource_name)?;
     let given = || resource.configs.iter().filter_map(|config| Some((config.name.as_str(), config.value.as_deref()?)));
     for (name, value) in given() {

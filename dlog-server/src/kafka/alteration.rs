@@ -1,10 +1,10 @@
 //! A change of one topic's settings, for AlterConfigs and IncrementalAlterConfigs.
 
-use super::errors::{self, Refused};
+use super::errors::{self, KafkaError};
 use super::{Broker, configs};
 use dlog_core::error::{ErrorCode, ErrorDetail};
 use dlog_node::api::admin;
-use dlog_node::auth::{Need, Operation};
+use dlog_node::auth::{Operation, Permission};
 use dlog_protocol::TopicRef;
 use dlog_protocol::v1::AlterTopicRequest;
 use dlog_replication::catalogue::TopicInfo;
@@ -25,12 +25,12 @@ impl Alteration {
     ///
     /// # Errors
     /// If the topic doesn't exist, or the resource isn't a topic.
-    pub fn begin(broker: &Broker, resource_type: i8, name: &str) -> Result<Alteration, Refused> {
+    pub fn begin(broker: &Broker, resource_type: i8, name: &str) -> Result<Alteration, KafkaError> {
         let refused = |error: ResponseError, text: &str| Err((error.code(), text.to_owned()));
         broker.may(if resource_type == configs::TOPIC {
-            Need::topic(Operation::AlterConfigs, name)
+            Permission::topic(Operation::AlterConfigs, name)
         } else {
-            Need::OPERATOR
+            Permission::OPERATOR
         })?;
         match resource_type {
             configs::TOPIC => match broker.context().catalogue().topic_by_name(name).cloned() {
@@ -51,7 +51,7 @@ impl Alteration {
     ///
     /// # Errors
     /// If dlog doesn't allow the value, or the request names the setting twice.
-    pub fn set(&mut self, name: &str, value: &str) -> Result<(), Refused> {
+    pub fn set(&mut self, name: &str, value: &str) -> Result<(), KafkaError> {
         self.name(name)?;
         let ours = configs::to_dlog(name, value, self.info.replicas).map_err(invalid)?;
         self.config.extend(ours.map(|(key, value)| (key.to_owned(), value)));
@@ -62,7 +62,7 @@ impl Alteration {
     ///
     /// # Errors
     /// If the setting doesn't exist, or the request names it twice.
-    pub fn reset(&mut self, name: &str) -> Result<(), Refused> {
+    pub fn reset(&mut self, name: &str) -> Result<(), KafkaError> {
         self.name(name)?;
         let ours = configs::name_in_dlog(name).map_err(invalid)?;
         self.config
@@ -70,7 +70,7 @@ impl Alteration {
         Ok(())
     }
 
-    fn name(&mut self, name: &str) -> Result<(), Refused> {
+    fn name(&mut self, name: &str) -> Result<(), KafkaError> {
         match self.named.insert(name.to_owned()) {
             true => Ok(()),
             false => Err((ResponseError::InvalidRequest.code(), format!("{name} is given twice"))),
@@ -81,7 +81,7 @@ impl Alteration {
     ///
     /// # Errors
     /// If the catalogue refuses the changes, or can't be reached.
-    pub async fn finish(self, broker: &Broker, validate_only: bool) -> Result<(), Refused> {
+    pub async fn finish(self, broker: &Broker, validate_only: bool) -> Result<(), KafkaError> {
         if self.config.is_empty() {
             return Ok(());
         }
@@ -102,6 +102,6 @@ impl Alteration {
     }
 }
 
-pub fn invalid(why: String) -> Refused {
+pub fn invalid(why: String) -> KafkaError {
     (ResponseError::InvalidConfig.code(), why)
 }

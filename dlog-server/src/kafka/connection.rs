@@ -2,7 +2,7 @@
 //! answers in order. Meanwhile clients collect larger batches.
 
 use super::budget::Budget;
-use super::request::{Answer, Fault, Parsed, Request, answer_in_first_version};
+use super::request::{EncodedResponse, Fault, Parsed, Request, answer_in_first_version};
 use super::sasl::Login;
 use super::{Broker, api_versions, dispatch, framing, order, stats};
 use crate::net::incoming::ConnectionInfo;
@@ -26,7 +26,7 @@ use tokio_util::sync::CancellationToken;
 /// which clients expect.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(600);
 /// The longest request of a client that needs a login and has none yet.
-const STRANGER_BYTES_MAX: usize = 16 * 1024;
+const ANONYMOUS_BYTES_MAX: usize = 16 * 1024;
 /// The time within which such a client must log in.
 const LOGIN_TIMEOUT: Duration = Duration::from_secs(5);
 
@@ -128,7 +128,7 @@ impl Connection {
     /// Whether the client has logged in, or needs no SASL.
     fn is_let_in(&self, broker: Option<&Broker>) -> bool {
         matches!(self.login, Login::Done(_))
-            || broker.is_some_and(|broker| broker.context().gate().needs_no_token(&self.info.transport))
+            || broker.is_some_and(|broker| broker.context().auth().needs_no_token(&self.info.transport))
     }
 
     /// Reads one request and answers it. `length` is its length, if that was read already.
@@ -181,7 +181,7 @@ impl Connection {
         if length > max {
             return Err(Fault::Refused(format!("a request of {length} bytes, and {max} are allowed")));
         }
-        if length > STRANGER_BYTES_MAX && !is_let_in {
+        if length > ANONYMOUS_BYTES_MAX && !is_let_in {
             return Err(Fault::NoLogin);
         }
         let is_fetch = *key == (ApiKey::Fetch as i16).to_be_bytes();
@@ -201,10 +201,10 @@ impl Connection {
         bytes: Bytes,
         mut memory: Reservation,
         broker: Option<Broker>,
-    ) -> Result<Option<(Answer, Reservation)>, Fault> {
+    ) -> Result<Option<(EncodedResponse, Reservation)>, Fault> {
         if let (Login::AgreedBare, Some(broker)) = (&self.login, &broker) {
             return Ok(Some((
-                self.login.authenticate_bare(broker.context().gate(), &self.info, &bytes).await?,
+                self.login.authenticate_bare(broker.context().auth(), &self.info, &bytes).await?,
                 memory,
             )));
         }
@@ -228,13 +228,13 @@ impl Connection {
         }
         let mut broker = broker.ok_or(Fault::Later("the node doesn't run yet"))?;
         stats::count_request(&broker.context().metrics().kafka, request.key());
-        let gate = broker.context().gate();
+        let auth = broker.context().auth();
         broker.caller = match request.key() {
             ApiKey::SaslHandshake => return Ok(Some((self.login.handshake(&self.info, &mut request)?, memory))),
             ApiKey::SaslAuthenticate => {
-                return Ok(Some((self.login.authenticate(gate, &self.info, &mut request).await?, memory)));
+                return Ok(Some((self.login.authenticate(auth, &self.info, &mut request).await?, memory)));
             }
-            _ => self.login.caller(gate, &self.info).await?,
+            _ => self.login.caller(auth, &self.info).await?,
         };
         broker.budget = Budget::new(memory);
         if self.is_closed && dispatch::only_reads(request.key()) {
@@ -243,7 +243,7 @@ impl Connection {
         self.dispatch(broker, request).await
     }
 
-    fn api_versions(&mut self, mut request: Request, broker: Option<&Broker>) -> Result<Answer, Fault> {
+    fn api_versions(&mut self, mut request: Request, broker: Option<&Broker>) -> Result<EncodedResponse, Fault> {
         let said: ApiVersionsRequest = request.decode()?;
         self.session.client = api_versions::client(&said, request.client_id());
         if let Some(broker) = broker {
@@ -256,7 +256,11 @@ impl Connection {
     }
 
     /// Handles a request of a known caller.
-    async fn dispatch(&mut self, broker: Broker, request: Request) -> Result<Option<(Answer, Reservation)>, Fault> {
+    async fn dispatch(
+        &mut self,
+        broker: Broker,
+        request: Request,
+    ) -> Result<Option<(EncodedResponse, Reservation)>, Fault> {
         let address = self.info.remote.map(|remote| remote.ip());
         if matches!(request.key(), ApiKey::JoinGroup | ApiKey::SyncGroup) {
             // These wait for other members. If the client disconnects meanwhile, the coordinator

@@ -1,7 +1,7 @@
 //! CreatePartitions: adds partitions to existing topics.
 
 use super::Broker;
-use super::errors::{self, Refused};
+use super::errors::{self, KafkaError};
 use dlog_core::TopicName;
 use dlog_core::error::{ErrorCode, ErrorDetail};
 use dlog_node::api::admin::add_partitions;
@@ -30,7 +30,7 @@ pub async fn answer(broker: &Broker, request: CreatePartitionsRequest) -> Create
     CreatePartitionsResponse::default().with_results(results)
 }
 
-async fn add(broker: &Broker, topic: &CreatePartitionsTopic, validate_only: bool) -> Result<(), Refused> {
+async fn add(broker: &Broker, topic: &CreatePartitionsTopic, validate_only: bool) -> Result<(), KafkaError> {
     let context = broker.context();
     let refused = |error: ResponseError, text: String| Err((error.code(), text));
     if topic.assignments.as_ref().is_some_and(|assignments| !assignments.is_empty()) {

@@ -1,6 +1,6 @@
 //! CreateTopics.
 
-use super::errors::{self, Refused};
+use super::errors::{self, KafkaError};
 use super::{Broker, configs, topic_ids};
 use dlog_core::error::{ErrorCode, ErrorDetail};
 use dlog_core::{TopicId, limits};
@@ -35,7 +35,7 @@ pub async fn answer(broker: &Broker, request: CreateTopicsRequest, version: i16)
     CreateTopicsResponse::default().with_topics(results)
 }
 
-async fn make(broker: &Broker, topic: &CreatableTopic, validate_only: bool) -> Result<(), Refused> {
+async fn make(broker: &Broker, topic: &CreatableTopic, validate_only: bool) -> Result<(), KafkaError> {
     let context = broker.context();
     let refused = |error: ResponseError, text: String| Err((error.code(), text));
     if !topic.assignments.is_empty() {

@@ -1,6 +1,6 @@
 //! DeleteTopics.
 
-use super::errors::{self, Refused};
+use super::errors::{self, KafkaError};
 use super::{Broker, topic_ids};
 use dlog_node::api::admin::delete;
 use dlog_protocol::TopicRef;
@@ -33,7 +33,7 @@ pub async fn answer(broker: &Broker, request: DeleteTopicsRequest, version: i16)
     DeleteTopicsResponse::default().with_responses(results)
 }
 
-async fn remove(broker: &Broker, topic: &DeleteTopicState) -> Result<(), Refused> {
+async fn remove(broker: &Broker, topic: &DeleteTopicState) -> Result<(), KafkaError> {
     let context = broker.context();
     let refused = |error: ResponseError, text: &str| (error.code(), text.to_string());
     let named = match &topic.name {

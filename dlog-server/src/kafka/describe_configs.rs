@@ -3,7 +3,7 @@
 
 use super::configs::{self, Config, Source};
 use super::{Broker, errors, metadata};
-use dlog_node::auth::{Need, Operation};
+use dlog_node::auth::{Operation, Permission};
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::describe_configs_request::DescribeConfigsResource;
 use kafka_protocol::messages::describe_configs_response::{
@@ -42,13 +42,15 @@ pub async fn answer(broker: &Broker, request: DescribeConfigsRequest, version: i
 }
 
 fn describe(broker: &Broker, resource: &DescribeConfigsResource) -> Result<Vec<Config>, (ResponseError, &'static str)> {
-    let of_topic = Need::topic(Operation::DescribeConfigs, &resource.resource_name);
-    let need = if resource.resource_type == configs::TOPIC {
+    let of_topic = Permission::topic(Operation::DescribeConfigs, &resource.resource_name);
+    let permission = if resource.resource_type == configs::TOPIC {
         of_topic
     } else {
-        Need { operation: Operation::DescribeConfigs, ..Need::VIEWER }
+        Permission { operation: Operation::DescribeConfigs, ..Permission::VIEWER }
     };
-    broker.may(need).map_err(|_| (errors::denied(need.resource), "this login may not see these settings"))?;
+    broker
+        .may(permission)
+        .map_err(|_| (errors::denied(permission.resource), "this login may not see these settings"))?;
     match resource.resource_type {
         configs::TOPIC => {
             let catalogue = broker.context().catalogue();

@@ -2,7 +2,7 @@
 
 use super::Broker;
 use dlog_core::PartitionIndex;
-use dlog_node::auth::Need;
+use dlog_node::auth::Permission;
 use dlog_node::metrics::process;
 use kafka_protocol::messages::describe_log_dirs_request::DescribableLogDirTopic;
 use kafka_protocol::messages::describe_log_dirs_response::{
@@ -14,7 +14,7 @@ use std::collections::BTreeMap;
 
 /// Answers for the partitions in the request, or for all on this node.
 pub fn answer(broker: &Broker, request: DescribeLogDirsRequest) -> DescribeLogDirsResponse {
-    if let Err((error, _)) = broker.may(Need::VIEWER) {
+    if let Err((error, _)) = broker.may(Permission::VIEWER) {
         return DescribeLogDirsResponse::default().with_error_code(error);
     }
     let context = broker.context();

@@ -2,7 +2,7 @@
 //! next page by the place where the last one ended.
 
 use super::{Broker, metadata};
-use dlog_node::auth::{Need, Operation};
+use dlog_node::auth::{Operation, Permission};
 use dlog_replication::Catalogue;
 use dlog_replication::catalogue::TopicInfo;
 use kafka_protocol::ResponseError;
@@ -36,7 +36,7 @@ pub async fn answer(broker: &Broker, request: DescribeTopicPartitionsRequest) ->
             catalogue.topics().map(|info| info.name.as_str()).filter(|name| broker.caller.sees_topic(name)).collect();
     }
     let denied: Vec<&str> =
-        names.extract_if(.., |name| broker.may(Need::topic(Operation::Describe, name)).is_err()).collect();
+        names.extract_if(.., |name| broker.may(Permission::topic(Operation::Describe, name)).is_err()).collect();
     let refused = |topic: &str, error: ResponseError| {
         broker.count_error(ApiKey::DescribeTopicPartitions, error.code());
         DescribeTopicPartitionsResponseTopic::default().with_error_code(error.code()).with_name(Some(name(topic)))

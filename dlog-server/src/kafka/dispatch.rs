@@ -3,7 +3,7 @@
 use super::connection::Session;
 use super::groups::membership::Client;
 use super::repeats::Distinct;
-use super::request::{Answer, Fault, Request};
+use super::request::{EncodedResponse, Fault, Request};
 use super::{Broker, fetch, groups, produce, questions};
 use dlog_core::limits::BATCH_BYTES_MAX;
 use dlog_memory::{ELEMENT_BYTES, NoMemory, RESERVATION_BYTES_MAX, Reservation, heavy};
@@ -50,7 +50,7 @@ pub async fn answer(
     session: &mut Session,
     address: Option<IpAddr>,
     request: Request,
-) -> Result<Option<(Answer, Reservation)>, Fault> {
+) -> Result<Option<(EncodedResponse, Reservation)>, Fault> {
     let mut memory = broker.context().memory().answers.reservation();
     loop {
         let Some(answer) = handle(broker, session, address, request.clone(), &mut memory).await? else {
@@ -83,7 +83,7 @@ async fn handle(
     address: Option<IpAddr>,
     mut request: Request,
     memory: &mut Reservation,
-) -> Result<Option<Answer>, Fault> {
+) -> Result<Option<EncodedResponse>, Fault> {
     let key = request.key();
     if key == ApiKey::Produce {
         let sent = request.decode()?;

@@ -6,7 +6,7 @@ use dlog_replication::access::Resource;
 use kafka_protocol::ResponseError;
 
 /// Why a request is refused: Kafka's error code, and a text.
-pub type Refused = (i16, String);
+pub type KafkaError = (i16, String);
 
 /// Returns Kafka's code for an error. A temporary error never becomes "unknown server error",
 /// because that ends a transactional producer for good.

@@ -4,7 +4,7 @@
 use super::connection::Session;
 use super::fetch_answer::{self, PartitionAnswer, TopicAnswer};
 use super::metadata::broker_id;
-use super::request::{Answer, Fault, Request};
+use super::request::{EncodedResponse, Fault, Request};
 use super::{Broker, errors, topic_ids};
 use bytes::Bytes;
 use dlog_consensus::Role;
@@ -56,7 +56,7 @@ pub async fn answer(
     session: &mut Session,
     request: &Request,
     asked: FetchRequest,
-) -> Result<(Answer, Reservation), Fault> {
+) -> Result<(EncodedResponse, Reservation), Fault> {
     if asked.replica_id.0 >= 0 {
         return Err(Fault::Refused("a copy of a log for a broker of Kafka".into()));
     }
@@ -65,7 +65,7 @@ pub async fn answer(
     let bytes_max = usize::try_from(asked.max_bytes).unwrap_or_default().min(limits::KAFKA_ANSWER_BYTES_MAX);
     // An answer has the bytes of one second at most, so that the client's pauses stay short.
     let bytes_max = broker.caller.quota(Direction::Consume).map_or(bytes_max, |rate| bytes_max.min(rate as usize));
-    let mut rights_changed = std::pin::pin!(broker.context().gate().changed());
+    let mut rights_changed = std::pin::pin!(broker.context().auth().changed());
     let mut memory_needed = std::pin::pin!(broker.budget.needed_by_others());
     let mut parts = find(broker, request.version(), &asked);
     let _awaiting: Vec<_> = parts.iter().filter_map(|part| Some(part.replica.as_ref()?.0.await_news())).collect();

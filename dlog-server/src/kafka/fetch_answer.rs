@@ -1,6 +1,6 @@
 //! Encodes the answer to a Fetch request without copying its batches.
 
-use super::request::{Answer, Fault, Request};
+use super::request::{EncodedResponse, Fault, Request};
 use bytes::{BufMut, Bytes, BytesMut};
 use kafka_protocol::protocol::StrBytes;
 use std::collections::VecDeque;
@@ -48,7 +48,7 @@ pub fn write(
     committed_only: bool,
     throttle_ms: i32,
     topics: Vec<TopicAnswer>,
-) -> Result<Answer, Fault> {
+) -> Result<EncodedResponse, Fault> {
     let version = request.version();
     let mut out = Writer { parts: VecDeque::new(), open: request.begin_answer()?, version };
     out.open.put_i32(throttle_ms);
@@ -70,7 +70,7 @@ pub fn write(
         out.tags(&[]);
     }
     out.tags(&[]);
-    Answer::of(out.parts, out.open)
+    EncodedResponse::of(out.parts, out.open)
 }
 
 struct Writer {

@@ -1,7 +1,7 @@
 //! Reads requests from a socket and writes answers to it, within the memory and the deadlines of
 //! [`dlog_memory`].
 
-use super::request::{Answer, Fault};
+use super::request::{EncodedResponse, Fault};
 use bytes::{Buf, Bytes};
 use dlog_memory::{Arriving, Reservation};
 use dlog_protocol::wire::Wire;
@@ -25,7 +25,7 @@ pub async fn read(stream: &mut Wire, request: &mut Arriving) -> Result<(), Fault
 }
 
 /// Writes an answer. `memory` counts it, and shrinks with each part that is sent.
-pub async fn write(stream: &mut Wire, answer: Answer, mut memory: Reservation) -> Result<(), Fault> {
+pub async fn write(stream: &mut Wire, answer: EncodedResponse, mut memory: Reservation) -> Result<(), Fault> {
     let (mut held, mut parts) = (answer.bytes(), answer.parts);
     // The first part stays in memory until all of it is sent.
     let mut first_bytes = parts.front().map_or(0, Bytes::len);

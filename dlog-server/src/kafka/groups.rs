@@ -1,17 +1,17 @@
 //! Requests about consumer groups. This node must be the group's coordinator.
 
+pub mod committed_offsets;
 pub mod find_coordinator;
 pub mod listing;
 pub mod membership;
-pub mod positions;
 
 use super::Broker;
 use super::repeats::Distinct;
-use super::request::{Answer as Reply, Fault, Request};
+use super::request::{EncodedResponse, Fault, Request};
 use dlog_core::error::{ErrorCode, ErrorDetail};
 use dlog_groups::{Answer, GroupError};
 use dlog_memory::ELEMENT_BYTES;
-use dlog_node::auth::{Need, Operation};
+use dlog_node::auth::{Operation, Permission};
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::ApiKey;
 use membership::Client;
@@ -23,7 +23,11 @@ const OFFSET_BYTES: usize = 128;
 ///
 /// # Errors
 /// If the connection has to end.
-pub async fn answer(broker: &Broker, client: Client<'_>, request: &mut Request) -> Result<Option<Reply>, Fault> {
+pub async fn answer(
+    broker: &Broker,
+    client: Client<'_>,
+    request: &mut Request,
+) -> Result<Option<EncodedResponse>, Fault> {
     let version = request.version();
     let reply = match request.key() {
         ApiKey::FindCoordinator => {
@@ -48,15 +52,15 @@ pub async fn answer(broker: &Broker, client: Client<'_>, request: &mut Request) 
         }
         ApiKey::OffsetCommit => {
             let asked = request.decode()?;
-            request.answer(&positions::commit(broker, asked).await)
+            request.answer(&committed_offsets::commit(broker, asked).await)
         }
         ApiKey::OffsetFetch => {
             let asked = request.decode()?;
-            request.answer(&positions::fetch(broker, Distinct::distinct(asked), version).await)
+            request.answer(&committed_offsets::fetch(broker, Distinct::distinct(asked), version).await)
         }
         ApiKey::OffsetDelete => {
             let asked = request.decode()?;
-            request.answer(&positions::delete(broker, asked).await)
+            request.answer(&committed_offsets::delete(broker, asked).await)
         }
         ApiKey::ListGroups => {
             let asked = request.decode()?;
@@ -82,7 +86,7 @@ fn check_right(broker: &Broker, key: ApiKey, group: &str) -> Result<(), Response
         ApiKey::DeleteGroups | ApiKey::OffsetDelete => Operation::Delete,
         _ => Operation::Read,
     };
-    broker.may(Need::group(operation, group)).map_err(|_| ResponseError::GroupAuthorizationFailed)
+    broker.may(Permission::group(operation, group)).map_err(|_| ResponseError::GroupAuthorizationFailed)
 }
 
 /// Sends a request to a group's coordinator, if the caller may.

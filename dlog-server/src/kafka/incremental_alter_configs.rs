@@ -2,7 +2,7 @@
 //! list or remove them.
 
 use super::alteration::{Alteration, invalid};
-use super::errors::Refused;
+use super::errors::KafkaError;
 use super::{Broker, configs, metadata};
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::incremental_alter_configs_request::{AlterConfigsResource, AlterableConfig};
@@ -30,7 +30,7 @@ pub async fn answer(broker: &Broker, request: IncrementalAlterConfigsRequest) ->
     IncrementalAlterConfigsResponse::default().with_responses(responses)
 }
 
-async fn alter(broker: &Broker, resource: &AlterConfigsResource, validate_only: bool) -> Result<(), Refused> {
+async fn alter(broker: &Broker, resource: &AlterConfigsResource, validate_only: bool) -> Result<(), KafkaError> {
     let mut alteration = Alteration::begin(broker, resource.resource_type, &resource.resource_name)?;
     for config in &resource.configs {
         change(&mut alteration, config)?;
@@ -38,7 +38,7 @@ async fn alter(broker: &Broker, resource: &AlterConfigsResource, validate_only: 
     alteration.finish(broker, validate_only).await
 }
 
-fn change(alteration: &mut Alteration, config: &AlterableConfig) -> Result<(), Refused> {
+fn change(alteration: &mut Alteration, config: &AlterableConfig) -> Result<(), KafkaError> {
     let name = config.name.as_str();
     let refused = |text: String| Err((ResponseError::InvalidRequest.code(), text));
     match (config.config_operation, config.value.as_deref()) {

@@ -6,7 +6,7 @@ use dlog_core::error::ErrorCode;
 use dlog_core::{LogId, NodeId, TopicName};
 use dlog_node::api::NodeContext;
 use dlog_node::api::cluster::metadata::Leaders;
-use dlog_node::auth::{Need, Operation};
+use dlog_node::auth::{Operation, Permission};
 use dlog_protocol::TopicRef;
 use dlog_replication::Catalogue;
 use dlog_replication::catalogue::TopicInfo;
@@ -35,7 +35,7 @@ pub async fn answer(broker: &Broker, request: MetadataRequest, version: i16) -> 
     let asked = request.topics.filter(|topics| version > 0 || !topics.is_empty());
     let wanted: Option<Vec<(MetadataRequestTopic, Wanted)>> = asked.map(|topics| {
         let meant = |topic: &MetadataRequestTopic| match &topic.name {
-            Some(name) if broker.may(Need::topic(Operation::Describe, name)).is_err() => {
+            Some(name) if broker.may(Permission::topic(Operation::Describe, name)).is_err() => {
                 Err(ResponseError::TopicAuthorizationFailed)
             }
             Some(name) => name.parse().map(TopicRef::Name).map_err(|_| ResponseError::InvalidTopicException),

@@ -16,11 +16,11 @@ const NOTED_MAX: usize = 10_000;
 /// The refused batches of one connection.
 #[derive(Debug, Default)]
 pub struct Order {
-    refused: BTreeMap<(LogId, i64, i16), Refused>,
+    refused: BTreeMap<(LogId, i64, i16), RefusedBatch>,
 }
 
 #[derive(Clone, Copy, Debug)]
-struct Refused {
+struct RefusedBatch {
     sequence: i32,
     error: i16,
 }
@@ -40,7 +40,7 @@ impl Order {
             // that the log knows.
             self.refused.clear();
         }
-        let refused = Refused { sequence: batch.base_sequence, error };
+        let refused = RefusedBatch { sequence: batch.base_sequence, error };
         self.refused.entry((log, batch.id.0, batch.epoch)).or_insert(refused);
     }
 

@@ -1,7 +1,7 @@
 //! Calls the handler of each request that needs nothing but the node's own state.
 
 use super::repeats::Distinct;
-use super::request::{Answer, Fault, Request};
+use super::request::{EncodedResponse, Fault, Request};
 use super::{
     Broker, acls, alter_configs, create_partitions, create_topics, delete_records, delete_topics, describe_cluster,
     describe_configs, describe_log_dirs, describe_topic_partitions, incremental_alter_configs, leader_epochs,
@@ -22,7 +22,7 @@ macro_rules! reply {
 ///
 /// # Errors
 /// If the request can't be decoded.
-pub async fn answer(broker: &Broker, request: &mut Request) -> Result<Option<Answer>, Fault> {
+pub async fn answer(broker: &Broker, request: &mut Request) -> Result<Option<EncodedResponse>, Fault> {
     let version = request.version();
     match request.key() {
         ApiKey::Metadata => {

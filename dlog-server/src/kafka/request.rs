@@ -1,4 +1,4 @@
-//! [`Request`]: a request of a supported kind and version, not decoded yet. [`Answer`]: the encoded
+//! [`Request`]: a request of a supported kind and version, not decoded yet. [`EncodedResponse`]: the encoded
 //! answer.
 
 use super::apis::{self, Api};
@@ -164,7 +164,7 @@ impl Request {
     ///
     /// # Errors
     /// If the answer is too large, or if this version can't express it, which is an error in dlog.
-    pub fn answer(&self, body: &impl Encodable) -> Result<Answer, Fault> {
+    pub fn answer(&self, body: &impl Encodable) -> Result<EncodedResponse, Fault> {
         let size = body.compute_size(self.version).map_err(|error| unsayable(&error))?;
         if size > RESERVATION_BYTES_MAX {
             return Err(Fault::answer_too_large(size));
@@ -172,7 +172,7 @@ impl Request {
         let mut bytes = self.begin_answer()?;
         bytes.reserve(size);
         body.encode(&mut bytes, self.version).map_err(|error| unsayable(&error))?;
-        Answer::whole(bytes)
+        EncodedResponse::whole(bytes)
     }
 }
 
@@ -200,26 +200,26 @@ fn begin_answer(correlation: i32, header_version: i16) -> Result<BytesMut, Fault
 ///
 /// # Errors
 /// Only after a programming error.
-pub fn answer_in_first_version(correlation: i32, body: &impl Encodable) -> Result<Answer, Fault> {
+pub fn answer_in_first_version(correlation: i32, body: &impl Encodable) -> Result<EncodedResponse, Fault> {
     let mut bytes = begin_answer(correlation, 0)?;
     body.encode(&mut bytes, 0).map_err(|error| unsayable(&error))?;
-    Answer::whole(bytes)
+    EncodedResponse::whole(bytes)
 }
 
 /// An encoded answer. Its records are the bytes that were read, without a copy.
 #[derive(Debug)]
-pub struct Answer {
+pub struct EncodedResponse {
     /// The parts to send, in order.
     pub parts: VecDeque<Bytes>,
 }
 
-impl Answer {
+impl EncodedResponse {
     /// An answer of one part, whose first four bytes are reserved for the length.
     ///
     /// # Errors
-    /// As [`Answer::of`].
-    pub fn whole(bytes: BytesMut) -> Result<Answer, Fault> {
-        Answer::of(VecDeque::new(), bytes)
+    /// As [`EncodedResponse::of`].
+    pub fn whole(bytes: BytesMut) -> Result<EncodedResponse, Fault> {
+        EncodedResponse::of(VecDeque::new(), bytes)
     }
 
     /// The bytes of all parts.
@@ -232,7 +232,7 @@ impl Answer {
     ///
     /// # Errors
     /// If the length doesn't fit into them.
-    pub fn of(mut parts: VecDeque<Bytes>, mut last: BytesMut) -> Result<Answer, Fault> {
+    pub fn of(mut parts: VecDeque<Bytes>, mut last: BytesMut) -> Result<EncodedResponse, Fault> {
         let length = parts.iter().map(Bytes::len).sum::<usize>() + last.len() - 4;
         let length = i32::try_from(length).map_err(|_| Fault::answer_too_large(length))?.to_be_bytes();
         match parts.front_mut() {
@@ -244,6 +244,6 @@ impl Answer {
             None => last[..4].copy_from_slice(&length),
         }
         parts.push_back(last.freeze());
-        Ok(Answer { parts })
+        Ok(EncodedResponse { parts })
     }
 }

@@ -1,12 +1,12 @@
 //! SaslHandshake and SaslAuthenticate: a client logs in by SASL/PLAIN over TLS, with its user's
 //! name and a token as the password.
 
-use super::request::{Answer, Fault, Request};
+use super::request::{EncodedResponse, Fault, Request};
 use crate::net::incoming::ConnectionInfo;
 use bytes::BytesMut;
 use dlog_core::error::{ErrorCode, ErrorDetail};
 use dlog_core::limits::LOGIN_REFUSAL_DELAY;
-use dlog_node::auth::{Caller, Gate};
+use dlog_node::auth::{Auth, Caller};
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::{
     SaslAuthenticateRequest, SaslAuthenticateResponse, SaslHandshakeRequest, SaslHandshakeResponse,
@@ -37,9 +37,9 @@ impl Login {
     ///
     /// # Errors
     /// If it isn't let in. Kafka's protocol has no answer for that, so the connection ends.
-    pub(super) async fn caller(&mut self, gate: &Arc<Gate>, connection: &ConnectionInfo) -> Result<Caller, Fault> {
+    pub(super) async fn caller(&mut self, auth: &Arc<Auth>, connection: &ConnectionInfo) -> Result<Caller, Fault> {
         if let Login::NotBegun = self
-            && let Ok(caller) = gate.log_in(&connection.transport, connection.address(), None)
+            && let Ok(caller) = auth.log_in(&connection.transport, connection.address(), None)
         {
             *self = Login::Done(caller);
         }
@@ -50,7 +50,11 @@ impl Login {
         Err(Fault::NoLogin)
     }
 
-    pub(super) fn handshake(&mut self, connection: &ConnectionInfo, request: &mut Request) -> Result<Answer, Fault> {
+    pub(super) fn handshake(
+        &mut self,
+        connection: &ConnectionInfo,
+        request: &mut Request,
+    ) -> Result<EncodedResponse, Fault> {
         let asked: SaslHandshakeRequest = request.decode()?;
         // Without TLS there is no mechanism, so the client doesn't send its token.
         let offered = Vec::from_iter((!connection.transport.is_plain()).then(|| StrBytes::from_static_str(PLAIN)));
@@ -67,13 +71,13 @@ impl Login {
 
     pub(super) async fn authenticate(
         &mut self,
-        gate: &Arc<Gate>,
+        auth: &Arc<Auth>,
         connection: &ConnectionInfo,
         request: &mut Request,
-    ) -> Result<Answer, Fault> {
+    ) -> Result<EncodedResponse, Fault> {
         let asked: SaslAuthenticateRequest = request.decode()?;
         let (error, text) = match self {
-            Login::Agreed => match self.finish(gate, connection, &asked.auth_bytes).await {
+            Login::Agreed => match self.finish(auth, connection, &asked.auth_bytes).await {
                 Ok(()) => (0, None),
                 // Clients give up after a failed login, but come again after a closed connection.
                 Err(error) if error.code == ErrorCode::Unavailable => {
@@ -91,21 +95,21 @@ impl Login {
     /// Takes a password without a header. The answer is an empty message.
     pub(super) async fn authenticate_bare(
         &mut self,
-        gate: &Arc<Gate>,
+        auth: &Arc<Auth>,
         connection: &ConnectionInfo,
         message: &[u8],
-    ) -> Result<Answer, Fault> {
-        self.finish(gate, connection, message).await.map_err(|_| Fault::NoLogin)?;
-        Answer::whole(BytesMut::zeroed(4))
+    ) -> Result<EncodedResponse, Fault> {
+        self.finish(auth, connection, message).await.map_err(|_| Fault::NoLogin)?;
+        EncodedResponse::whole(BytesMut::zeroed(4))
     }
 
     async fn finish(
         &mut self,
-        gate: &Arc<Gate>,
+        auth: &Arc<Auth>,
         connection: &ConnectionInfo,
         message: &[u8],
     ) -> Result<(), ErrorDetail> {
-        let checked = check(gate, connection, message);
+        let checked = check(auth, connection, message);
         *self = checked.clone().map_or(Login::Failed, Login::Done);
         if checked.is_err() {
             tokio::time::sleep(LOGIN_REFUSAL_DELAY).await;
@@ -115,10 +119,10 @@ impl Login {
 }
 
 /// Checks a message of PLAIN: whom to act for, the user and the password, parted by zeros.
-fn check(gate: &Arc<Gate>, connection: &ConnectionInfo, message: &[u8]) -> Result<Caller, ErrorDetail> {
+fn check(auth: &Arc<Auth>, connection: &ConnectionInfo, message: &[u8]) -> Result<Caller, ErrorDetail> {
     let mut parts = str::from_utf8(message).unwrap_or_default().splitn(3, '\0');
     let [acts_for, user, password] = std::array::from_fn(|_| parts.next().unwrap_or_default());
-    let caller = gate.log_in(&connection.transport, connection.address(), Some(password.parse()))?;
+    let caller = auth.log_in(&connection.transport, connection.address(), Some(password.parse()))?;
     if user != caller.name() || !(acts_for.is_empty() || acts_for == user) {
         let (id, owner) = (caller.login_id(), caller.name());
         return Err(

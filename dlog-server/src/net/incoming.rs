@@ -5,12 +5,12 @@
 //! descriptors left.
 
 use super::handshake;
-use super::limiter::{Bounds, ConnectionLimiter, ConnectionSlot, PendingConnection};
+use super::limiter::{ConnectionLimiter, ConnectionSlot, ListenerLimits, PendingConnection};
 use super::pacing::Pacing;
 use dlog_core::limits;
 use dlog_node::api::append::InFlight;
-use dlog_node::auth::{Gate, Transport};
-use dlog_node::metrics::connections::Turned;
+use dlog_node::auth::{Auth, Transport};
+use dlog_node::metrics::connections::RejectReason;
 use dlog_protocol::tls::{self, Callers};
 use dlog_protocol::wire::Wire;
 use std::io;
@@ -40,10 +40,10 @@ const REFUSED_MAX: usize = 16;
 /// Pause after a failed accept, for example because the process has no file descriptors left.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 
-impl Bounds {
+impl ListenerLimits {
     /// The limits of the listener for clients.
-    pub fn of_clients() -> Bounds {
-        Bounds {
+    pub fn of_clients() -> ListenerLimits {
+        ListenerLimits {
             connections: limits::CONNECTIONS_MAX,
             kafka: 0,
             per_address: limits::CONNECTIONS_PER_ADDRESS_MAX,
@@ -57,8 +57,8 @@ impl Bounds {
     }
 
     /// The bounds for refused connections that get the reason.
-    fn of_refused(self) -> Bounds {
-        Bounds { connections: REFUSED_MAX, per_address: usize::MAX, pending_max: REFUSED_MAX, ..self }
+    fn of_refused(self) -> ListenerLimits {
+        ListenerLimits { connections: REFUSED_MAX, per_address: usize::MAX, pending_max: REFUSED_MAX, ..self }
     }
 }
 
@@ -128,7 +128,7 @@ pub struct Connection {
 }
 
 /// Where a listener gets its certificates, and for whom it is.
-pub type Tls = (Arc<Gate>, Callers);
+pub type Tls = (Arc<Auth>, Callers);
 
 /// Accepts connections on the sockets of each listener until the stream is dropped; then they are
 /// closed at once. With certificates each may be encrypted or plain.
@@ -159,7 +159,7 @@ async fn run(
     tls: Option<&Tls>,
     accepted: &mpsc::Sender<io::Result<Connection>>,
 ) {
-    let lobby = ConnectionLimiter::new(limiter.bounds().of_refused(), Arc::default());
+    let lobby = ConnectionLimiter::new(limiter.limits().of_refused(), Arc::default());
     let (mut full, mut failing) = (false, false);
     loop {
         let (stream, remote) = match socket.accept().await {
@@ -176,11 +176,11 @@ async fn run(
         let (limiter, entered, refused) = match limiter.enter(remote) {
             Ok(slot) => (limiter, Ok(slot), None),
             Err(why) => {
-                let refusal = limiter.bounds().refusal(why, remote.ip());
+                let refusal = limiter.limits().refusal(why, remote.ip());
                 if !std::mem::replace(&mut full, true) {
                     tracing::warn!(%remote, reason = why.name(), "connections are refused until some end: {refusal}");
                 }
-                if !limiter.bounds().tells_why {
+                if !limiter.limits().tells_why {
                     continue;
                 }
                 (&lobby, lobby.enter(remote), Some(Arc::from(refusal)))
@@ -217,10 +217,10 @@ async fn greet(
     limiter: &ConnectionLimiter,
     accepted: &mpsc::Sender<io::Result<Connection>>,
 ) {
-    let bounds = limiter.bounds();
-    let mut first = Vec::with_capacity(bounds.first_bytes);
+    let limits = limiter.limits();
+    let mut first = Vec::with_capacity(limits.first_bytes);
     let reading = async {
-        let mut stream = match tls.as_ref().and_then(|(gate, callers)| Some((gate.certificates()?, *callers))) {
+        let mut stream = match tls.as_ref().and_then(|(auth, callers)| Some((auth.certificates()?, *callers))) {
             Some((certificates, callers)) if begins_with_tls(&stream).await? => {
                 let encrypted = if callers == Callers::Nodes {
                     // A node doesn't wait behind a crowd of clients.
@@ -233,27 +233,27 @@ async fn greet(
             }
             _ => Wire::Plain(stream),
         };
-        if let Some(is_short_start) = bounds.is_short_start {
+        if let Some(is_short_start) = limits.is_short_start {
             (&mut stream).take(SHORT_START_BYTES as u64).read_to_end(&mut first).await?;
             if is_short_start(&first) {
                 return Ok(Some(stream));
             }
         }
-        let rest = bounds.first_bytes.saturating_sub(first.len());
+        let rest = limits.first_bytes.saturating_sub(first.len());
         (&mut stream).take(rest as u64).read_to_end(&mut first).await?;
-        io::Result::Ok((first.len() == bounds.first_bytes).then_some(stream))
+        io::Result::Ok((first.len() == limits.first_bytes).then_some(stream))
     };
-    let stream = match tokio::time::timeout(bounds.handshake_timeout, reading).await {
+    let stream = match tokio::time::timeout(limits.handshake_timeout, reading).await {
         Ok(Ok(Some(stream))) => stream,
         Ok(_) => return,
-        Err(_) => return limiter.stats().turn(Turned::Silent),
+        Err(_) => return limiter.stats().turn(RejectReason::Silent),
     };
     let leave = Some(Box::pin(slot.leave().clone().cancelled_owned()));
     info.transport = Transport::of(&stream);
     let mut cut = None;
     if info.transport.is_plain() {
         slot.count_as_plain();
-        cut = tls.and_then(|(gate, _)| gate.while_open()).map(|open| Box::pin(open.cancelled_owned()));
+        cut = tls.and_then(|(auth, _)| auth.while_open()).map(|open| Box::pin(open.cancelled_owned()));
     }
     // Sending fails only if the server has ended.
     let _ = accepted.send(Ok(Connection { stream, info, first, leave, cut, slot, pacing: Pacing::default() })).await;
@@ -358,10 +358,12 @@ mod tests {
     use tokio::io::AsyncWriteExt;
     use tokio_stream::StreamExt;
 
-    async fn listen(bounds: Bounds) -> (SocketAddr, ReceiverStream<io::Result<Connection>>, Arc<ConnectionLimiter>) {
+    async fn listen(
+        limits: ListenerLimits,
+    ) -> (SocketAddr, ReceiverStream<io::Result<Connection>>, Arc<ConnectionLimiter>) {
         let listener = TcpListener::bind("127.0.0.1:0").await.expect("loopback");
         let address = listener.local_addr().expect("bound");
-        let limiter = ConnectionLimiter::new(bounds, Arc::default());
+        let limiter = ConnectionLimiter::new(limits, Arc::default());
         (address, accept([vec![listener]], Arc::clone(&limiter), None), limiter)
     }
 
@@ -378,7 +380,8 @@ mod tests {
 
     #[tokio::test]
     async fn beyond_the_bound_connections_are_closed_until_one_ends() {
-        let (address, mut incoming, _) = listen(Bounds { connections: 1, ..Bounds::of_clients() }).await;
+        let (address, mut incoming, _) =
+            listen(ListenerLimits { connections: 1, ..ListenerLimits::of_clients() }).await;
         let _first = speaking(address).await;
         let held = incoming.next().await.expect("open").expect("accepted");
         held.info.settle();
@@ -390,11 +393,11 @@ mod tests {
 
     #[tokio::test]
     async fn whoever_says_nothing_is_cut_off() {
-        let bounds = Bounds { handshake_timeout: Duration::from_millis(20), ..Bounds::of_clients() };
-        let (address, mut incoming, limiter) = listen(bounds).await;
+        let limits = ListenerLimits { handshake_timeout: Duration::from_millis(20), ..ListenerLimits::of_clients() };
+        let (address, mut incoming, limiter) = listen(limits).await;
         let mut silent = TcpStream::connect(address).await.expect("there is room");
         assert!(is_closed(&mut silent).await);
-        assert_eq!((limiter.stats().turned(Turned::Silent), limiter.stats().open()), (1, 0));
+        assert_eq!((limiter.stats().rejected(RejectReason::Silent), limiter.stats().open()), (1, 0));
         let _speaks = speaking(address).await;
         let mut held = incoming.next().await.expect("open").expect("accepted");
         let mut bytes = [0; PREFACE_BYTES + 3];
@@ -404,7 +407,8 @@ mod tests {
 
     #[tokio::test]
     async fn the_silent_never_stand_in_the_way() {
-        let (address, mut incoming, limiter) = listen(Bounds { pending_max: 4, ..Bounds::of_clients() }).await;
+        let (address, mut incoming, limiter) =
+            listen(ListenerLimits { pending_max: 4, ..ListenerLimits::of_clients() }).await;
         let mut silent = Vec::new();
         for _ in 0..64 {
             silent.push(TcpStream::connect(address).await.expect("the kernel takes it"));
@@ -424,7 +428,8 @@ mod tests {
 
     #[tokio::test]
     async fn a_preface_without_a_request_makes_room() {
-        let (address, mut incoming, _) = listen(Bounds { pending_max: 1, ..Bounds::of_clients() }).await;
+        let (address, mut incoming, _) =
+            listen(ListenerLimits { pending_max: 1, ..ListenerLimits::of_clients() }).await;
         let _first = speaking(address).await;
         let mut held = incoming.next().await.expect("open").expect("accepted");
         held.read_exact(&mut [0; PREFACE_BYTES + 3]).await.expect("sent");
@@ -435,7 +440,7 @@ mod tests {
 
     #[tokio::test]
     async fn dropping_the_stream_closes_the_listener() {
-        let (address, incoming, _) = listen(Bounds::of_clients()).await;
+        let (address, incoming, _) = listen(ListenerLimits::of_clients()).await;
         drop(incoming);
         while TcpStream::connect(address).await.is_ok() {
             tokio::task::yield_now().await;

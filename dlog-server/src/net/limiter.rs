@@ -6,7 +6,7 @@
 //! replace only each other's connections, and a client that sends a request at once is always
 //! accepted. A connection that has made a request is never closed for another one.
 
-use dlog_node::metrics::connections::{ConnectionStats, Turned};
+use dlog_node::metrics::connections::{ConnectionStats, RejectReason};
 use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -16,7 +16,7 @@ use tokio_util::sync::CancellationToken;
 
 /// The limits of one listener.
 #[derive(Clone, Copy, Debug)]
-pub struct Bounds {
+pub struct ListenerLimits {
     /// Connections of any kind.
     pub connections: usize,
     /// More connections, for Kafka's clients that have made a request.
@@ -38,12 +38,12 @@ pub struct Bounds {
     pub few_handles: Option<u64>,
 }
 
-impl Bounds {
+impl ListenerLimits {
     /// The text for a refused client from this address.
-    pub fn refusal(&self, why: Turned, address: IpAddr) -> String {
-        let whose = if why == Turned::AddressFull { format!(" from {address}") } else { String::new() };
-        let places = if why == Turned::AddressFull { self.per_address } else { self.connections };
-        let cure = match self.few_handles.filter(|_| why == Turned::Full) {
+    pub fn refusal(&self, why: RejectReason, address: IpAddr) -> String {
+        let whose = if why == RejectReason::AddressFull { format!(" from {address}") } else { String::new() };
+        let places = if why == RejectReason::AddressFull { self.per_address } else { self.connections };
+        let cure = match self.few_handles.filter(|_| why == RejectReason::Full) {
             Some(limit) => format!("it may have {limit} file handles: raise the hard limit (`ulimit -Hn`)"),
             None => "end some".to_string(),
         };
@@ -55,7 +55,7 @@ impl Bounds {
 struct Inside {
     next: u64,
     open: usize,
-    /// How many of the open ones count against [`Bounds::kafka`].
+    /// How many of the open ones count against [`ListenerLimits::kafka`].
     kafka: usize,
     by_address: BTreeMap<IpAddr, usize>,
     /// The pending connections by age, each with its start, its address and the token that closes
@@ -88,20 +88,20 @@ impl Inside {
 /// The limiter of one listener.
 #[derive(Debug)]
 pub struct ConnectionLimiter {
-    bounds: Bounds,
+    limits: ListenerLimits,
     stats: Arc<ConnectionStats>,
     inside: Mutex<Inside>,
 }
 
 impl ConnectionLimiter {
     /// A limiter without connections.
-    pub fn new(bounds: Bounds, stats: Arc<ConnectionStats>) -> Arc<ConnectionLimiter> {
-        Arc::new(ConnectionLimiter { bounds, stats, inside: Mutex::default() })
+    pub fn new(limits: ListenerLimits, stats: Arc<ConnectionStats>) -> Arc<ConnectionLimiter> {
+        Arc::new(ConnectionLimiter { limits, stats, inside: Mutex::default() })
     }
 
     /// Its bounds.
-    pub fn bounds(&self) -> Bounds {
-        self.bounds
+    pub fn limits(&self) -> ListenerLimits {
+        self.limits
     }
 
     /// Its counters.
@@ -117,26 +117,26 @@ impl ConnectionLimiter {
     ///
     /// # Errors
     /// The reason why the connection is refused.
-    pub fn enter(self: &Arc<ConnectionLimiter>, remote: SocketAddr) -> Result<ConnectionSlot, Turned> {
+    pub fn enter(self: &Arc<ConnectionLimiter>, remote: SocketAddr) -> Result<ConnectionSlot, RejectReason> {
         let address = remote.ip().to_canonical();
         let mut inside = self.inside();
         let here = inside.by_address.get(&address).copied().unwrap_or(0);
-        let full = inside.open - inside.kafka >= self.bounds.connections;
+        let full = inside.open - inside.kafka >= self.limits.connections;
         let refused = match () {
-            () if here >= self.bounds.per_address => Some(Turned::AddressFull),
-            () if full && inside.pending.is_empty() => Some(Turned::Full),
+            () if here >= self.limits.per_address => Some(RejectReason::AddressFull),
+            () if full && inside.pending.is_empty() => Some(RejectReason::Full),
             () => None,
         };
         if let Some(why) = refused {
             self.stats.turn(why);
             return Err(why);
         }
-        if (full || inside.pending.len() >= self.bounds.pending_max)
-            && let Some((address, leave)) = inside.take_pending(self.bounds.handshake_timeout)
+        if (full || inside.pending.len() >= self.limits.pending_max)
+            && let Some((address, leave)) = inside.take_pending(self.limits.handshake_timeout)
         {
             // Release its slot now, and not only when the connection has really closed.
             inside.release(address);
-            self.stats.turn(Turned::MadeRoom);
+            self.stats.turn(RejectReason::MadeRoom);
             leave.cancel();
         }
         let (number, leave) = (inside.next, CancellationToken::new());
@@ -190,7 +190,7 @@ impl ConnectionSlot {
         if !self.is_kafka && self.pending.is_settled() {
             let limiter = &self.pending.limiter;
             let mut inside = limiter.inside();
-            self.is_kafka = inside.kafka < limiter.bounds.kafka;
+            self.is_kafka = inside.kafka < limiter.limits.kafka;
             inside.kafka += usize::from(self.is_kafka);
         }
     }
@@ -235,8 +235,9 @@ mod tests {
 
     fn limiter(connections: usize, per_address: usize, pending_max: usize) -> Arc<ConnectionLimiter> {
         let handshake_timeout = Duration::from_secs(5);
-        let bounds = Bounds { connections, per_address, pending_max, handshake_timeout, ..Bounds::of_clients() };
-        ConnectionLimiter::new(bounds, Arc::default())
+        let limits =
+            ListenerLimits { connections, per_address, pending_max, handshake_timeout, ..ListenerLimits::of_clients() };
+        ConnectionLimiter::new(limits, Arc::default())
     }
 
     fn from(host: u8) -> SocketAddr {
@@ -246,8 +247,8 @@ mod tests {
     #[test]
     fn the_first_of_a_crowd_stay_until_their_time_is_over() {
         for (handshake_timeout, stay) in [(Duration::MAX, [0, 1, 97, 98, 99]), (Duration::ZERO, [95, 96, 97, 98, 99])] {
-            let bounds = Bounds { pending_max: 5, handshake_timeout, ..Bounds::of_clients() };
-            let limiter = ConnectionLimiter::new(bounds, Arc::default());
+            let limits = ListenerLimits { pending_max: 5, handshake_timeout, ..ListenerLimits::of_clients() };
+            let limiter = ConnectionLimiter::new(limits, Arc::default());
             let crowd = Vec::from_iter((0..100).map(|host| limiter.enter(from(host)).expect("room")));
             assert_eq!(Vec::from_iter((0..100).filter(|at| !crowd[*at].leave().is_cancelled())), stay);
         }
@@ -262,7 +263,7 @@ mod tests {
         let fourth = limiter.enter(from(1)).expect("in another one's place");
         assert!(!first.leave().is_cancelled(), "it has made a request");
         assert!(second.leave().is_cancelled() && !third.leave().is_cancelled() && !fourth.leave().is_cancelled());
-        assert_eq!(limiter.stats().turned(Turned::MadeRoom), 1);
+        assert_eq!(limiter.stats().rejected(RejectReason::MadeRoom), 1);
         second.pending().settle();
         assert!(!second.pending().is_settled(), "too late");
         drop(second);
@@ -280,15 +281,17 @@ mod tests {
         assert!(second.leave().is_cancelled());
         drop(second);
         third.pending().settle();
-        assert_eq!(limiter.enter(from(1)).err(), Some(Turned::Full));
+        assert_eq!(limiter.enter(from(1)).err(), Some(RejectReason::Full));
         drop(first);
         assert!(limiter.enter(from(1)).is_ok());
     }
 
     #[test]
     fn kafkas_clients_fill_their_own_slots_first() {
-        let limiter =
-            ConnectionLimiter::new(Bounds { connections: 1, kafka: 2, ..Bounds::of_clients() }, Arc::default());
+        let limiter = ConnectionLimiter::new(
+            ListenerLimits { connections: 1, kafka: 2, ..ListenerLimits::of_clients() },
+            Arc::default(),
+        );
         for _ in 0..2 {
             let _held = [1, 2, 3].map(|host| {
                 let mut slot = limiter.enter(from(host)).expect("room");
@@ -298,7 +301,7 @@ mod tests {
                 slot.count_as_kafka();
                 slot
             });
-            assert_eq!((limiter.enter(from(4)).err(), limiter.stats().open()), (Some(Turned::Full), 3));
+            assert_eq!((limiter.enter(from(4)).err(), limiter.stats().open()), (Some(RejectReason::Full), 3));
         }
     }
 
@@ -306,12 +309,12 @@ mod tests {
     fn one_address_has_its_share() {
         let limiter = limiter(100, 1, 100);
         let first = limiter.enter(from(1)).expect("room");
-        assert_eq!(limiter.enter(from(1)).err(), Some(Turned::AddressFull));
+        assert_eq!(limiter.enter(from(1)).err(), Some(RejectReason::AddressFull));
         let mapped: SocketAddr = "[::ffff:127.0.0.1]:9".parse().expect("an address");
-        assert_eq!(limiter.enter(mapped).err(), Some(Turned::AddressFull), "the same address in another form");
+        assert_eq!(limiter.enter(mapped).err(), Some(RejectReason::AddressFull), "the same address in another form");
         assert!(limiter.enter(from(2)).is_ok());
         drop(first);
         assert!(limiter.enter(from(1)).is_ok());
-        assert_eq!(limiter.stats().turned(Turned::AddressFull), 2);
+        assert_eq!(limiter.stats().rejected(RejectReason::AddressFull), 2);
     }
 }

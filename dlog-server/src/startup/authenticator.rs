@@ -3,7 +3,7 @@
 use crate::net::incoming::ConnectionInfo;
 use dlog_core::error::{ErrorCode, ErrorDetail, Stage};
 use dlog_node::api::NodeContext;
-use dlog_node::auth::Gate;
+use dlog_node::auth::Auth;
 use dlog_protocol::ClusterId;
 use dlog_protocol::token::{NotAToken, Token};
 use dlog_tools::http::authenticator::{Authenticator, Identity};
@@ -42,7 +42,7 @@ fn own_address(context: &NodeContext) -> String {
 
 /// Authenticates the HTTP requests of a connection as the node does those of other protocols.
 pub struct NodeAuthenticator {
-    pub gate: Arc<Gate>,
+    pub auth: Arc<Auth>,
     pub connection: ConnectionInfo,
 }
 
@@ -52,13 +52,13 @@ fn unauthenticated(text: &str) -> ErrorDetail {
 
 impl Authenticator for NodeAuthenticator {
     fn authenticate(&self, token: Option<Result<Token, NotAToken>>) -> Result<Identity, ErrorDetail> {
-        let admitted = self.gate.log_in(&self.connection.transport, self.connection.address(), token.clone());
+        let admitted = self.auth.log_in(&self.connection.transport, self.connection.address(), token.clone());
         match (admitted, token) {
-            (Ok(_), Some(Ok(token))) => match self.gate.certificates() {
+            (Ok(_), Some(Ok(token))) => match self.auth.certificates() {
                 Some(certificates) => Ok(Identity::User { token, ca: certificates.ca.clone() }),
                 None => Err(unauthenticated("this node has no certificates")),
             },
-            (Ok(_), _) if self.gate.is_open() => Ok(Identity::Gateway),
+            (Ok(_), _) if self.auth.is_open() => Ok(Identity::Gateway),
             (Ok(_), _) => {
                 Err(unauthenticated("over HTTP a certificate is no login: send a token, or use `dlog console`"))
             }
@@ -73,7 +73,7 @@ impl Authenticator for NodeAuthenticator {
     }
 
     fn is_open(&self) -> bool {
-        self.gate.is_open()
+        self.auth.is_open()
     }
 
     fn refusal(&self) -> Option<&str> {

@@ -7,13 +7,13 @@ use crate::grpc::peer_routes::PeerRoutes;
 use crate::kafka;
 use crate::net::incoming;
 use crate::net::incoming::Connection;
-use crate::net::limiter::{Bounds, ConnectionLimiter};
+use crate::net::limiter::{ConnectionLimiter, ListenerLimits};
 use crate::startup::routes;
-use crate::startup::routes::{Own, Routes};
+use crate::startup::routes::{ClientServices, Routes};
 use dlog_core::limits;
 use dlog_node::api::Readiness;
 use dlog_node::api::peers::{PeerApi, PeerConnection};
-use dlog_node::auth::Gate;
+use dlog_node::auth::Auth;
 use dlog_node::base::config::NodeConfig;
 use dlog_node::metrics::connections::ConnectionStats;
 use dlog_protocol::tls::Callers;
@@ -84,7 +84,7 @@ pub async fn serve(
     readiness: Arc<Readiness>,
     http: HttpConfig,
     limiter: Arc<ConnectionLimiter>,
-    gate: Arc<Gate>,
+    auth: Arc<Auth>,
     shutdown: impl Future<Output = ()> + Send + 'static,
 ) -> anyhow::Result<()> {
     let closing = CancellationToken::new();
@@ -97,24 +97,25 @@ pub async fn serve(
         let names = methods::SERVICES.into_iter().chain([routes::HEALTH]);
         names.fold(builder, tonic_reflection::server::Builder::with_service_name)
     };
-    let own = Arc::new(Own::new(Arc::clone(&readiness), Arc::clone(&gate), http, closing.clone()));
+    let client_services =
+        Arc::new(ClientServices::new(Arc::clone(&readiness), Arc::clone(&auth), http, closing.clone()));
     let routes = Routes {
         health: HealthServer::new(HealthService::new(readiness, closing.clone()))
             .max_decoding_message_size(NAME_BYTES_MAX),
-        own: Arc::clone(&own),
+        client_services: Arc::clone(&client_services),
         reflection: described().build_v1()?.max_decoding_message_size(NAME_BYTES_MAX),
         reflection_v1alpha: described().build_v1alpha()?.max_decoding_message_size(NAME_BYTES_MAX),
     };
     // Each connection that tonic doesn't serve has a clone, so that the channel closes when the
     // last one ends.
     let (alive, mut all_ended) = mpsc::channel::<()>(1);
-    let incoming = incoming::accept(listeners, limiter, Some((gate, Callers::Clients))).filter_map({
+    let incoming = incoming::accept(listeners, limiter, Some((auth, Callers::Clients))).filter_map({
         let closing = closing.clone();
         move |accepted| match accepted {
             Ok(connection) if is_short_start(connection.first_bytes()) => {
-                let (own, closing, alive) = (Arc::clone(&own), closing.clone(), alive.clone());
+                let (client_services, closing, alive) = (Arc::clone(&client_services), closing.clone(), alive.clone());
                 tokio::spawn(async move {
-                    serve_without_tonic(connection, &own, closing).await;
+                    serve_without_tonic(connection, &client_services, closing).await;
                     drop(alive);
                 });
                 None
@@ -144,14 +145,24 @@ fn is_short_start(first: &[u8]) -> bool {
 }
 
 /// Serves a connection for which [`is_short_start`] holds.
-async fn serve_without_tonic(connection: Connection, own: &Own, closing: CancellationToken) {
+async fn serve_without_tonic(connection: Connection, client_services: &ClientServices, closing: CancellationToken) {
     match connection.first_bytes().try_into() {
         Ok(length) if !http::begins_request(connection.first_bytes()) => {
             let (stream, info, slot) = connection.into_bare();
             let listener = info.listener;
-            kafka::Connection::new(stream, info, slot).serve(length, || own.broker(listener), closing).await;
+            kafka::Connection::new(stream, info, slot)
+                .serve(length, || client_services.broker(listener), closing)
+                .await;
         }
-        _ => http::serve(own.authenticator(connection.info().clone()), connection, || own.gateway(), closing).await,
+        _ => {
+            http::serve(
+                client_services.authenticator(connection.info().clone()),
+                connection,
+                || client_services.gateway(),
+                closing,
+            )
+            .await
+        }
     }
 }
 
@@ -163,13 +174,13 @@ pub fn limiter_for_clients(config: &NodeConfig, stats: Arc<ConnectionStats>) -> 
     let dlog_node::base::handles::Handles { clients: connections, kafka, .. } = config.handles()?;
     let few_handles = (connections < limits::CONNECTIONS_MAX).then_some(config.file_handles);
     Ok(ConnectionLimiter::new(
-        Bounds {
+        ListenerLimits {
             connections,
             kafka,
             few_handles,
             tells_why: true,
             is_short_start: Some(is_short_start),
-            ..Bounds::of_clients()
+            ..ListenerLimits::of_clients()
         },
         stats,
     ))
@@ -178,7 +189,7 @@ pub fn limiter_for_clients(config: &NodeConfig, stats: Arc<ConnectionStats>) -> 
 /// The limiter for up to `connections` connections of other nodes.
 pub fn limiter_for_peers(connections: usize, stats: Arc<ConnectionStats>) -> Arc<ConnectionLimiter> {
     let per_address = PEER_CONNECTIONS_PER_ADDRESS_MAX;
-    ConnectionLimiter::new(Bounds { connections, per_address, ..Bounds::of_clients() }, stats)
+    ConnectionLimiter::new(ListenerLimits { connections, per_address, ..ListenerLimits::of_clients() }, stats)
 }
 
 /// Serves other nodes on bound sockets until `shutdown`: their calls by gRPC, and their streams of
@@ -196,7 +207,7 @@ pub async fn serve_peers(
     // The streams end with the listener.
     let served = CancellationToken::new();
     let _end = served.clone().drop_guard();
-    let tls = Some((Arc::clone(api.gate()), Callers::Nodes));
+    let tls = Some((Arc::clone(api.auth()), Callers::Nodes));
     let service = PeerRoutes::new(api.clone());
     let incoming = incoming::accept([listeners], limiter, tls).filter_map(move |accepted| match accepted {
         Ok(connection) if connection.first_bytes() == peer_stream::PREFACE => {

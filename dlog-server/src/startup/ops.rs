@@ -2,7 +2,7 @@
 //! and `/metrics`, from the moment that the port is bound.
 
 use crate::net::incoming;
-use crate::net::limiter::{Bounds, ConnectionLimiter};
+use crate::net::limiter::{ConnectionLimiter, ListenerLimits};
 use crate::net::settling::Settling;
 use dlog_node::api::metrics_page::Page;
 use dlog_node::metrics::render::Format;
@@ -40,7 +40,7 @@ pub async fn serve(
     connections: usize,
     shutdown: impl Future<Output = ()> + Send + 'static,
 ) -> anyhow::Result<()> {
-    let limiter = ConnectionLimiter::new(bounds(connections), Arc::clone(&page.metrics.connections.ops));
+    let limiter = ConnectionLimiter::new(limits(connections), Arc::clone(&page.metrics.connections.ops));
     let readiness = Arc::clone(&page.readiness);
     let pages = Pages {
         ready: Arc::new(move || readiness.check()),
@@ -69,13 +69,13 @@ pub async fn serve(
 }
 
 /// A request may be shorter than the first bytes of HTTP/2.
-fn bounds(connections: usize) -> Bounds {
-    Bounds {
+fn limits(connections: usize) -> ListenerLimits {
+    ListenerLimits {
         connections,
         per_address: CONNECTIONS_PER_ADDRESS_MAX,
         pending_max: NEWCOMERS_MAX,
         first_bytes: 1,
-        ..Bounds::of_clients()
+        ..ListenerLimits::of_clients()
     }
 }
 
@@ -88,10 +88,10 @@ struct Pages {
 }
 
 /// An answer: status, type and text.
-type Answer = (StatusCode, &'static str, String);
+type OpsResponse = (StatusCode, &'static str, String);
 
 impl Pages {
-    fn answer(&self, method: &Method, path: &str, accept: &str) -> Answer {
+    fn answer(&self, method: &Method, path: &str, accept: &str) -> OpsResponse {
         let plain = |status, text: &str| (status, PLAIN, format!("{text}\n"));
         if !matches!(*method, Method::GET | Method::HEAD) {
             return plain(StatusCode::METHOD_NOT_ALLOWED, "only GET and HEAD are answered here");
@@ -165,7 +165,7 @@ mod tests {
     async fn ask(request: &[u8]) -> String {
         let listener = TcpListener::bind("127.0.0.1:0").await.expect("loopback");
         let address = listener.local_addr().expect("bound");
-        let incoming = incoming::accept([vec![listener]], ConnectionLimiter::new(bounds(9), Arc::default()), None);
+        let incoming = incoming::accept([vec![listener]], ConnectionLimiter::new(limits(9), Arc::default()), None);
         let server = tokio::spawn(
             Server::builder().accept_http1(true).serve_with_incoming(pages(Err("no leader".into())), incoming),
         );

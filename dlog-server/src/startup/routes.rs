@@ -7,13 +7,13 @@ use crate::grpc::health::HealthService;
 use crate::grpc::log::LogService;
 use crate::grpc::methods::{self, Entry, service_of};
 use crate::grpc::responses;
-use crate::grpc::status::{Answer, refuse};
+use crate::grpc::status::{ResponseFuture, refuse};
 use crate::kafka::Broker;
 use crate::net::incoming::ConnectionInfo;
 use dlog_core::error::{ErrorCode, ErrorDetail, Outcome, Stage};
 use dlog_node::api::Readiness;
 use dlog_node::api::cluster::metadata::Metadata;
-use dlog_node::auth::{Caller, Gate};
+use dlog_node::auth::{Auth, Caller};
 use dlog_protocol::ClusterId;
 use dlog_protocol::cluster_id::CLUSTER_ID_HEADER;
 use dlog_protocol::token::Token;
@@ -36,7 +36,7 @@ use tonic_health::pb::health_server::HealthServer;
 /// earlier name.
 #[derive(Clone)]
 pub(super) struct Routes<R, A> {
-    pub(super) own: Arc<Own>,
+    pub(super) client_services: Arc<ClientServices>,
     pub(super) health: HealthServer<HealthService>,
     pub(super) reflection: R,
     pub(super) reflection_v1alpha: A,
@@ -49,9 +49,9 @@ struct Listener {
 }
 
 /// dlog's own services, which are available once the node runs.
-pub(super) struct Own {
+pub(super) struct ClientServices {
     readiness: Arc<Readiness>,
-    gate: Arc<Gate>,
+    auth: Arc<Auth>,
     http: HttpConfig,
     closing: CancellationToken,
     /// By the number of the listener.
@@ -59,10 +59,15 @@ pub(super) struct Own {
     gateway: OnceLock<Arc<Gateway>>,
 }
 
-impl Own {
+impl ClientServices {
     /// The services of a node that may not run yet. Long streams end once `closing` is cancelled.
-    pub(super) fn new(readiness: Arc<Readiness>, gate: Arc<Gate>, http: HttpConfig, closing: CancellationToken) -> Own {
-        Own { readiness, gate, http, closing, listeners: OnceLock::new(), gateway: OnceLock::new() }
+    pub(super) fn new(
+        readiness: Arc<Readiness>,
+        auth: Arc<Auth>,
+        http: HttpConfig,
+        closing: CancellationToken,
+    ) -> ClientServices {
+        ClientServices { readiness, auth, http, closing, listeners: OnceLock::new(), gateway: OnceLock::new() }
     }
 
     /// The services of a listener, once the node runs.
@@ -96,7 +101,7 @@ impl Own {
 
     /// Authenticates the HTTP requests of a connection.
     pub(super) fn authenticator(&self, connection: ConnectionInfo) -> Arc<dyn Authenticator> {
-        Arc::new(NodeAuthenticator { gate: Arc::clone(&self.gate), connection })
+        Arc::new(NodeAuthenticator { auth: Arc::clone(&self.auth), connection })
     }
 
     /// The services for a call, if the node runs and the cluster id is right.
@@ -125,25 +130,25 @@ fn is_grpc(request: &Request<Body>) -> bool {
 
 /// Checks a call by its headers. Returns the caller, and what the method needs if there is one.
 fn admit(
-    gate: &Arc<Gate>,
+    auth: &Arc<Auth>,
     connection: &ConnectionInfo,
     request: &Request<Body>,
 ) -> Result<(Caller, Option<Entry>), ErrorDetail> {
     let token = request.headers().get(header::AUTHORIZATION).map(|value| Token::from_header(value.as_bytes()));
-    let caller = gate.log_in(&connection.transport, connection.address(), token)?;
+    let caller = auth.log_in(&connection.transport, connection.address(), token)?;
     connection.settle();
     let entry = methods::entry(request.uri().path());
-    entry.and_then(Entry::need).map_or(Ok(()), |need| caller.may(need))?;
+    entry.and_then(Entry::permission).map_or(Ok(()), |permission| caller.may(permission))?;
     Ok((caller, entry))
 }
 
 /// Drops a call when its caller loses the login or the role. Else a caller could send the headers
 /// now, and the request after a revocation.
-fn while_allowed(caller: Caller, entry: Entry, answer: Answer) -> Answer {
+fn while_allowed(caller: Caller, entry: Entry, answer: ResponseFuture) -> ResponseFuture {
     Box::pin(async move {
         tokio::select! {
             biased;
-            error = caller.loses(entry.need()), if entry != Entry::ChangesLogins => {
+            error = caller.loses(entry.permission()), if entry != Entry::ChangesLogins => {
                 refuse(&ErrorDetail { outcome: Outcome::Unknown, ..error }).await
             }
             answer = answer => answer,
@@ -170,7 +175,8 @@ where
     fn call(&mut self, mut request: Request<Body>) -> Self::Future {
         let connection = ConnectionInfo::of(request.extensions());
         if !is_grpc(&request) {
-            let answer = http::answer(self.own.gateway(), self.own.authenticator(connection), request);
+            let answer =
+                http::answer(self.client_services.gateway(), self.client_services.authenticator(connection), request);
             return Box::pin(async move { Ok(answer.await) });
         }
         if let Some(why) = connection.refused.as_deref() {
@@ -178,12 +184,12 @@ where
         }
         if service_of(request.uri().path()) == HEALTH {
             // Probes need no login, but without one they keep no place on a closed cluster.
-            if self.own.gate.is_open() {
+            if self.client_services.auth.is_open() {
                 connection.settle();
             }
             return self.health.call(request);
         }
-        let (caller, entry) = match admit(&self.own.gate, &connection, &request) {
+        let (caller, entry) = match admit(&self.client_services.auth, &connection, &request) {
             Ok((caller, Some(entry))) => (caller, entry),
             Ok((_, None)) => {
                 let text =
@@ -193,8 +199,8 @@ where
             Err(error) => return refuse(&error),
         };
         request.extensions_mut().insert(caller.clone());
-        let services = self.own.services(&request).cloned();
-        let reflected: Answer = match service_of(request.uri().path()) {
+        let services = self.client_services.services(&request).cloned();
+        let reflected: ResponseFuture = match service_of(request.uri().path()) {
             service if service == R::NAME => Box::pin(self.reflection.call(request)),
             service if service == A::NAME => Box::pin(self.reflection_v1alpha.call(request)),
             _ => {

@@ -100,12 +100,12 @@ async fn open_ports(
         Some(listen) => Some(listen.bind("--ops-listen").await?),
         None => None,
     };
-    let Starting { config, metrics, readiness, gate, .. } = &*starting;
+    let Starting { config, metrics, readiness, auth, .. } = &*starting;
     let scheme = if config.certificates.is_some() { "https" } else { "http" };
     let console = (http.mode == HttpMode::On).then(|| format!("{scheme}://{}/", config.clients[0].advertise));
     let limiter = listeners::limiter_for_clients(config, Arc::clone(&metrics.connections.client))?;
-    let (readiness, gate, closing) = (Arc::clone(readiness), Arc::clone(gate), || until(shutdown.clone()));
-    let mut listeners = vec![tokio::spawn(listeners::serve(clients, readiness, http, limiter, gate, closing()))];
+    let (readiness, auth, closing) = (Arc::clone(readiness), Arc::clone(auth), || until(shutdown.clone()));
+    let mut listeners = vec![tokio::spawn(listeners::serve(clients, readiness, http, limiter, auth, closing()))];
     if let Some(ops) = ops {
         let connections = config.handles()?.operators;
         listeners.push(tokio::spawn(ops::serve(ops, starting.metrics_page(), console, connections, closing())));

@@ -4,10 +4,10 @@
 pub mod acks;
 pub mod bounds;
 pub mod catalogues;
+pub mod committed_offsets;
 pub mod leaders;
 pub mod log_matching;
 pub mod members;
-pub mod positions;
 pub mod progress;
 pub mod promises;
 pub mod stamps;
@@ -16,11 +16,11 @@ pub mod tables;
 
 use acks::Acks;
 use catalogues::Catalogues;
+use committed_offsets::Positions;
 use dlog_core::{LogId, Offset};
 use leaders::Leaders;
 use log_matching::CommittedLog;
 use members::Members;
-use positions::Positions;
 use promises::Promises;
 use stamps::Stamps;
 use states::LogStates;

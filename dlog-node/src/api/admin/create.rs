@@ -1,7 +1,7 @@
 //! Creates topics, on request or on first use if the node is configured for that (`dlog dev`).
 
 use super::{dry_run, execute, invalid_argument, rejection, request_id, unexpected};
-use crate::auth::{Caller, Need, Operation};
+use crate::auth::{Caller, Operation, Permission};
 use crate::base::clock::wall_clock;
 use crate::cluster::report;
 use crate::state::context::NodeContext;
@@ -31,7 +31,7 @@ pub async fn create(
     caller: &Caller,
     request: CreateTopicRequest,
 ) -> Result<CreateTopicResponse, ErrorDetail> {
-    caller.may(Need::topic(Operation::Create, &request.name))?;
+    caller.may(Permission::topic(Operation::Create, &request.name))?;
     let id = request_id(request.request_id.as_deref())?;
     let mut settings = TopicSettings::default();
     for (key, value) in &request.config {

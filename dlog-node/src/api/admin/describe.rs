@@ -43,8 +43,8 @@ pub async fn list_topics(
     caller: &Caller,
     request: ListTopicsRequest,
 ) -> Result<ListTopicsResponse, ErrorDetail> {
-    let look = snapshots::for_list(context, request.max_age_ms).await?;
-    let shown = look.topics().iter().filter(|(name, _)| request.internal || !name.is_reserved());
+    let snapshot = snapshots::for_list(context, request.max_age_ms).await?;
+    let shown = snapshot.topics().iter().filter(|(name, _)| request.internal || !name.is_reserved());
     let mut topics: Vec<&TopicSummary> =
         shown.map(|(_, topic)| topic).filter(|topic| topic.name.starts_with(&request.prefix)).collect();
     topics.retain(|topic| caller.sees_topic(&topic.name));
@@ -70,14 +70,14 @@ pub async fn list_partitions(
     mut request: ListPartitionsRequest,
 ) -> Result<ListPartitionsResponse, ErrorDetail> {
     let wanted = request.topic.take().map(|selector| TopicRef::try_from(Some(selector))).transpose()?;
-    let look = match &wanted {
+    let snapshot = match &wanted {
         Some(wanted) if request.max_age_ms == 0 => {
             let topic = lookup::topic_for(caller, Operation::Describe, &context.catalogue(), wanted)?.topic;
             Arc::new(snapshots::at_topic(context, topic).await)
         }
         _ => snapshots::for_list(context, request.max_age_ms).await?,
     };
-    let (catalogue, view) = (&*look.catalogue, &look.view);
+    let (catalogue, view) = (&*snapshot.catalogue, &snapshot.view);
     let mut topics: Vec<&TopicInfo> = match &wanted {
         Some(wanted) => vec![lookup::topic_for(caller, Operation::Describe, catalogue, wanted)?],
         None => catalogue.topics().filter(|info| !info.name.is_reserved()).collect(),

@@ -4,7 +4,7 @@
 
 use super::status::node_message;
 use crate::api::{admin, lookup};
-use crate::auth::{Caller, Need, Operation};
+use crate::auth::{Caller, Operation, Permission};
 use crate::cluster::report;
 use crate::state::context::NodeContext;
 use crate::state::view::ClusterView;
@@ -54,7 +54,7 @@ impl Metadata {
             request.topics.into_iter().map(|selector| TopicRef::try_from(Some(selector))).collect::<Result<_, _>>()?;
         for topic in &wanted {
             if let TopicRef::Name(name) = topic {
-                caller.may(Need::topic(Operation::Describe, name.as_str()))?;
+                caller.may(Permission::topic(Operation::Describe, name.as_str()))?;
             }
         }
         if request.fresh {

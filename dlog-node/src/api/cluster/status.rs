@@ -1,7 +1,7 @@
 //! Converts health, status and nodes to messages.
 
 use crate::state::context::NodeContext;
-use crate::state::snapshot::Look;
+use crate::state::snapshot::ClusterSnapshot;
 use crate::state::view::ClusterView;
 use dlog_core::{LogId, NodeId, ReplicaId};
 use dlog_protocol::v1;
@@ -125,8 +125,8 @@ pub(super) fn nodes(
 }
 
 /// The summary of the cluster's state.
-pub(super) fn status(context: &NodeContext, look: &Look) -> v1::StatusResponse {
-    let (catalogue, view, health) = (&look.catalogue, &look.view, look.health());
+pub(super) fn status(context: &NodeContext, snapshot: &ClusterSnapshot) -> v1::StatusResponse {
+    let (catalogue, view, health) = (&snapshot.catalogue, &snapshot.view, snapshot.health());
     let leader = health.nodes.iter().find(|node| node.role == NodeRole::Leader);
     v1::StatusResponse {
         cluster_id: context.identity.cluster.0.to_vec().into(),

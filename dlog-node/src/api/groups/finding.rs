@@ -85,7 +85,7 @@ pub async fn catalogue_for(
 async fn prepare(context: &Arc<NodeContext>) -> Result<(), ErrorDetail> {
     if context.catalogue().topic_by_name(COORDINATOR_TOPIC).is_none() {
         let body = CommandBody::CreateCoordinators(CreateCoordinators {});
-        admin::execute(context, &Caller::node(&context.gate), None, body).await?;
+        admin::execute(context, &Caller::node(&context.auth), None, body).await?;
     }
     Ok(())
 }

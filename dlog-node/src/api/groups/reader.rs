@@ -1,7 +1,7 @@
 //! Handles a reader that is the only member of its group. It is a member as long as its call is
 //! open, and sends no heartbeats itself.
 
-use super::{GroupApi, Joined, assignment, positions, refusal, unexpected};
+use super::{GroupApi, Joined, assignment, committed_offsets, refusal, unexpected};
 use crate::base::errors::{invalid_argument, shutting_down};
 use dlog_core::error::ErrorDetail;
 use dlog_groups::group::SOLE_READER;
@@ -41,11 +41,11 @@ pub(super) async fn join(
     // A repeated topic would repeat all its partitions in the assignment.
     first.topics.sort_unstable();
     first.topics.dedup();
-    first.topics.iter().try_for_each(|topic| positions::topic_name(topic).map(drop))?;
+    first.topics.iter().try_for_each(|topic| committed_offsets::topic_name(topic).map(drop))?;
     let (group, topics) = (first.group.clone(), first.topics.clone());
-    positions::confirm_ids(service, &group, &first.topic_ids).await?;
+    committed_offsets::confirm_ids(service, &group, &first.topic_ids).await?;
     let membership = enter(service, first).await?;
-    let known = positions::of_group(service, &group).await?;
+    let known = committed_offsets::of_group(service, &group).await?;
     let positions = known.into_iter().map(|(said, ..)| said).filter(|said| topics.contains(&said.topic)).collect();
     let answer = v1::JoinGroupResponse {
         membership: Some(v1::GroupMembership { member: membership.member.clone(), generation: membership.generation }),

@@ -1,6 +1,6 @@
 //! Lists and describes groups.
 
-use super::{GroupApi, assignment, positions, unexpected};
+use super::{GroupApi, assignment, committed_offsets, unexpected};
 use crate::cluster::report::REPORT_TIMEOUT;
 use crate::cluster::{lag, unread};
 use crate::state::groups::Groups;
@@ -114,7 +114,7 @@ pub(super) async fn describe(
     let Answer::Described(described) = service.ask(&group, Request::Describe { group: group.clone() }).await? else {
         return Err(unexpected());
     };
-    let known = positions::of_group(service, &group).await?;
+    let known = committed_offsets::of_group(service, &group).await?;
     let (positions, unstarted) = lags(service, known).await;
     let lag = |of: &GroupLag| {
         let offset = of.position.as_ref()?.offset.max(of.log_start?);

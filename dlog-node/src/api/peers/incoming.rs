@@ -2,7 +2,7 @@
 
 use super::Formed;
 use crate::auth::Transport;
-use crate::peer::hello::{Admitted, Refused};
+use crate::peer::hello::{Admitted, HelloRefusal};
 use crate::peer::{arrivals, removed};
 use crate::shard::heartbeats::{self, Heartbeat};
 use crate::shard::inbox::{FromPeers, Inbox};
@@ -48,12 +48,12 @@ pub(crate) async fn serve(formed: &OnceLock<Formed>, stream: Wire, connection: P
     match admitted {
         Ok((formed, peer)) => tokio::select! {
             biased;
-            _ = formed.context.gate.node_refused(&connection.transport) => {}
+            _ = formed.context.auth.node_refused(&connection.transport) => {}
             () = carry(formed, peer, first, (bundles, notices)) => {}
         },
         Err(refused) => {
             log_refused(formed.get(), &connection, &first, &refused);
-            let Refused { error, start } = refused;
+            let HelloRefusal { error, start } = refused;
             // It learns which start is meant, if one is, and that it is no error of the connection.
             let notice = PeerNotice { error: Some(to_message(&error)), refused: start, ..PeerNotice::default() };
             if notices.send(&notice).await.is_ok() {
@@ -65,7 +65,7 @@ pub(crate) async fn serve(formed: &OnceLock<Formed>, stream: Wire, connection: P
 
 /// A refused node tries again and again. In normal operation only a node that joins, or one that
 /// was removed, is refused.
-fn log_refused(formed: Option<&Formed>, connection: &PeerConnection, first: &PeerBundle, refused: &Refused) {
+fn log_refused(formed: Option<&Formed>, connection: &PeerConnection, first: &PeerBundle, refused: &HelloRefusal) {
     let node = first.hello.as_ref().map(|hello| hello.name.as_str());
     let error = &refused.error.message;
     let Some(formed) = formed else { return tracing::debug!(node, error, "a node was refused") };
@@ -88,10 +88,10 @@ fn certified<'a>(
     formed: &'a OnceLock<Formed>,
     connection: &PeerConnection,
     name: Option<&str>,
-) -> Result<&'a Formed, Refused> {
-    let refused = |error| Refused { error: Box::new(error), start: None };
+) -> Result<&'a Formed, HelloRefusal> {
+    let refused = |error| HelloRefusal { error: Box::new(error), start: None };
     let formed = formed.get().ok_or_else(|| refused(Formed::not_yet()))?;
-    formed.context.gate.admit_node(&connection.transport, name).map_err(refused)?;
+    formed.context.auth.admit_node(&connection.transport, name).map_err(refused)?;
     Ok(formed)
 }
 
@@ -99,14 +99,14 @@ fn admitted<'a>(
     formed: &'a OnceLock<Formed>,
     connection: &PeerConnection,
     first: &PeerBundle,
-) -> Result<(&'a Formed, Admitted), Refused> {
+) -> Result<(&'a Formed, Admitted), HelloRefusal> {
     let formed = certified(formed, connection, first.hello.as_ref().map(|hello| hello.name.as_str()))?;
     if let Some(hello) = &first.hello
         && let Some(known) = formed.context.catalogue().node(NodeId(hello.node_id))
     {
         // The certificate must fit the id too, since messages are believed by it.
-        let error = formed.context.gate.admit_node(&connection.transport, Some(&known.name));
-        error.map_err(|error| Refused { error: Box::new(error), start: None })?;
+        let error = formed.context.auth.admit_node(&connection.transport, Some(&known.name));
+        error.map_err(|error| HelloRefusal { error: Box::new(error), start: None })?;
     }
     let peer = formed.hello.check(first.hello.as_ref())?;
     Ok((formed, removed::refuse(&formed.context.catalogue(), peer)?))

@@ -2,7 +2,7 @@
 
 use super::{Reports, convert, gather};
 use crate::api::admin::{dry_run, execute, rejection, request_id, unexpected};
-use crate::auth::{Caller, Need};
+use crate::auth::{Caller, Permission};
 use crate::base::clock::wall_clock;
 use crate::cluster::audit;
 use crate::cluster::report::REPORT_TIMEOUT;
@@ -31,7 +31,7 @@ pub async fn change(
     caller: &Caller,
     request: ChangeAccessRequest,
 ) -> Result<ChangeAccessResponse, ErrorDetail> {
-    caller.may(Need::ADMIN)?;
+    caller.may(Permission::ADMIN)?;
     let deadline = Instant::now() + Duration::from_millis(request.wait_ms.into());
     let (id, is_dry) = (request_id(request.request_id.as_deref())?, request.dry_run);
     let change = convert::command(request, wall_clock().0);

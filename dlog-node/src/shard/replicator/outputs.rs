@@ -1,7 +1,7 @@
 //! Carries out the outputs of a shard's replicas: writes to the disk, messages to peers, and
 //! replies to callers.
 
-use super::{Caller, ReplicatorChannels};
+use super::{PendingReply, ReplicatorChannels};
 use crate::shard::apply::ApplyMessage;
 use crate::shard::confirmation::Confirmation;
 use crate::shard::inbox::Inbox;
@@ -55,7 +55,7 @@ impl Port {
         self.replicas.remove(replica);
     }
 
-    pub fn carry_out(&mut self, output: ReplicatorOutput<Caller>) {
+    pub fn carry_out(&mut self, output: ReplicatorOutput<PendingReply>) {
         match output {
             ReplicatorOutput::Disk(message) => {
                 if matches!(message, CommitterMessage::Writes { .. }) {

@@ -8,7 +8,7 @@ use dlog_client::partitioner::partition_for_key;
 use dlog_consensus::Role;
 use dlog_core::error::{ErrorCode, ErrorDetail, Stage};
 use dlog_core::{BatchBuilder, Codec, PartitionIndex, Record};
-use dlog_node::api::append::{Refused, Submission, submit};
+use dlog_node::api::append::{AppendError, Submission, submit};
 use dlog_node::api::{NodeContext, lookup, successor};
 use dlog_node::auth::{Caller, Direction, Operation};
 use dlog_node::base::clock::wall_clock;
@@ -62,8 +62,8 @@ async fn produce(
     let submission = Submission { topic, partition, batch, acks, deadline };
     let submitted = match submit(&service.context, &connection.in_flight, caller, submission).await {
         Ok(submitted) => submitted,
-        Err(Refused { log: Some(log), error }) => return Err(successor::named(&service.context, log, error).await),
-        Err(Refused { log: None, error }) => return Err(error),
+        Err(AppendError { log: Some(log), error }) => return Err(successor::named(&service.context, log, error).await),
+        Err(AppendError { log: None, error }) => return Err(error),
     };
     let log = submitted.log();
     let acked = match submitted.acked().await {

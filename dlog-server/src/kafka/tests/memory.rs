@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::kafka::repeats::Distinct;
-use crate::kafka::request::{Answer, Parsed, Request};
+use crate::kafka::request::{EncodedResponse, Parsed, Request};
 use dlog_core::limits::{KAFKA_REQUEST_BYTES_MAX, KIB, MIB};
 use dlog_memory::ELEMENT_BYTES;
 use dlog_node::testing::{large_batch, until};
@@ -28,7 +28,7 @@ fn tagged_fields_count_as_elements_and_those_of_the_header_are_not_kept() {
 #[test]
 fn an_answer_whose_length_does_not_fit_is_an_error() {
     let parts = std::iter::repeat_n(Bytes::from(vec![0; MIB]), 4097).collect();
-    assert!(Answer::of(parts, BytesMut::new()).is_err());
+    assert!(EncodedResponse::of(parts, BytesMut::new()).is_err());
 }
 
 #[tokio::test]

@@ -1,10 +1,10 @@
 //! `dlog cluster restore`: topics of a backup into a cluster that doesn't have them, or has a part
 //! of them from an earlier try.
 
+mod committed_offsets;
 mod filling;
 mod packing;
 mod plan;
-mod positions;
 mod report;
 mod survey;
 
@@ -77,7 +77,7 @@ impl Restore {
             survey.damaged = tokio::task::block_in_place(|| survey::check_records(&self.archive, &topics))?;
         } else {
             let complete = self.carry_out(&plans, &mut survey.damaged).await?;
-            let moved = positions::restore(&self.client, &self.archive, &survey.groups, &complete).await?;
+            let moved = committed_offsets::restore(&self.client, &self.archive, &survey.groups, &complete).await?;
             if moved > 0 {
                 out::note(format!("consumer groups that go on where they were: {moved}"));
             }

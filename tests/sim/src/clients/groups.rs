@@ -1,6 +1,6 @@
 //! Clients of consumer groups: of each group one commits positions, and one reads them.
 
-use crate::checkers::positions::At;
+use crate::checkers::committed_offsets::At;
 use dlog_core::{LogId, PartitionIndex, TopicId, limits};
 use dlog_groups::coordinator::outside;
 use dlog_groups::request::{Commit, Partition, Position, Request};

@@ -29,7 +29,7 @@ const RESERVES_NEARLY_FULL: u64 = 3;
 const SLOW_SYNC: Duration = Duration::from_millis(200);
 
 /// All problems of this node.
-pub fn troubles(context: &NodeContext) -> Vec<NodeTrouble> {
+pub fn health_issues(context: &NodeContext) -> Vec<NodeTrouble> {
     let of_disk = disk(context).or_else(|| nearly_full(context));
     let all = insecure(context).into_iter().chain(clock(context)).chain(of_disk).chain(slow_disk(context));
     let all = all.chain(certificate_ends(context)).chain(bad_certificate(context)).chain(tokens_end(context));
@@ -37,7 +37,7 @@ pub fn troubles(context: &NodeContext) -> Vec<NodeTrouble> {
 }
 
 fn certificate_ends(context: &NodeContext) -> Option<NodeTrouble> {
-    let (name, until) = (&context.config.name, context.gate.certificates()?.until);
+    let (name, until) = (&context.config.name, context.auth.certificates()?.until);
     let left = Timestamp::now().duration_until(until);
     (left < WARN_AHEAD).then(|| NodeTrouble {
         code: "certificate_expires".into(),
@@ -57,7 +57,7 @@ fn bad_certificate(context: &NodeContext) -> Option<NodeTrouble> {
         subject: context.config.name.clone(),
         detail: format!(
             "it keeps its old certificates, and couldn't start again: {}",
-            context.gate.certificate_problem()?
+            context.auth.certificate_problem()?
         ),
         next: "copy ca.crt, tls.crt and tls.key into its folder again; it needs no restart".into(),
         warning: false,
@@ -71,7 +71,7 @@ fn tokens_end(context: &NodeContext) -> Vec<NodeTrouble> {
     }
     let (catalogue, now) = (context.catalogue(), Timestamp::now());
     let soon = now.as_millisecond()..(now + WARN_AHEAD).as_millisecond();
-    let troubles = catalogue.access().tokens().filter_map(|token| {
+    let health_issues = catalogue.access().tokens().filter_map(|token| {
         let end = token.expires_ms.filter(|end| soon.contains(end) && !token.is_revoked)?;
         Some(NodeTrouble {
             code: "token_expires".into(),
@@ -85,7 +85,7 @@ fn tokens_end(context: &NodeContext) -> Vec<NodeTrouble> {
             warning: true,
         })
     });
-    troubles.take(REASONS_PER_CODE_MAX).collect()
+    health_issues.take(REASONS_PER_CODE_MAX).collect()
 }
 
 /// Warnings for consumer groups that lost unread records to retention, according to the last
@@ -93,7 +93,7 @@ fn tokens_end(context: &NodeContext) -> Vec<NodeTrouble> {
 fn lost(context: &NodeContext) -> Vec<NodeTrouble> {
     let lags = context.groups.lags();
     let lost = lags.iter().filter(|lag| lag.lost > 0);
-    let trouble = |TopicLag { group, topic, lost, .. }: &TopicLag| NodeTrouble {
+    let issue = |TopicLag { group, topic, lost, .. }: &TopicLag| NodeTrouble {
         code: "group_lost_records".into(),
         subject: format!("group {}", text::escape(group)),
         detail: format!("retention took {lost} records of topic {topic} before the group read them"),
@@ -108,11 +108,11 @@ fn lost(context: &NodeContext) -> Vec<NodeTrouble> {
         ),
         warning: true,
     };
-    lost.map(trouble).collect()
+    lost.map(issue).collect()
 }
 
 fn insecure(context: &NodeContext) -> Option<NodeTrouble> {
-    (context.config.beyond_loopback() && context.gate.is_open()).then(|| NodeTrouble {
+    (context.config.beyond_loopback() && context.auth.is_open()).then(|| NodeTrouble {
         code: INSECURE.into(),
         subject: context.config.name.clone(),
         detail: "the node listens beyond loopback, and whoever reaches it may do everything (--insecure)".into(),
@@ -137,9 +137,9 @@ fn clock(context: &NodeContext) -> Option<NodeTrouble> {
 
 /// The worst disk problem of all shards, which use the same disk.
 fn disk(context: &NodeContext) -> Option<NodeTrouble> {
-    let troubles =
-        context.shards.iter().filter_map(|shard| Some((shard.disk_health.state(), shard.disk_health.trouble()?)));
-    let (_, worst) = troubles.max_by_key(|(state, _)| (state.stuck, state.space.level))?;
+    let health_issues =
+        context.shards.iter().filter_map(|shard| Some((shard.disk_health.state(), shard.disk_health.issue()?)));
+    let (_, worst) = health_issues.max_by_key(|(state, _)| (state.stuck, state.space.level))?;
     Some(NodeTrouble {
         code: worst.code.into(),
         subject: context.config.name.clone(),
@@ -182,7 +182,7 @@ fn slow_disk(context: &NodeContext) -> Option<NodeTrouble> {
 fn damaged(context: &NodeContext) -> Vec<NodeTrouble> {
     let statuses = context.shards.iter().map(|shard| shard.status.lock().expect("no holder panics").clone());
     let catalogue = context.catalogue();
-    let trouble = |status: &Status| {
+    let issue = |status: &Status| {
         let first = status.faults.iter().find(|fault| fault.lost).or(status.faults.first());
         let (detail, next) = match (&status.stuck, first) {
             (Some(reason), _) => (
@@ -208,13 +208,13 @@ fn damaged(context: &NodeContext) -> Vec<NodeTrouble> {
         let subject = format!("{} on {}", name_of_log(&catalogue, status.log), context.config.name);
         Some(NodeTrouble { code: "replica_damaged".into(), subject, detail, next: next.into(), warning: false })
     };
-    statuses.flat_map(|statuses| statuses.values().filter_map(trouble).collect::<Vec<_>>()).collect()
+    statuses.flat_map(|statuses| statuses.values().filter_map(issue).collect::<Vec<_>>()).collect()
 }
 
 /// Problems of logs that are led here if another replica has different entries.
 fn different(context: &NodeContext) -> Vec<NodeTrouble> {
     let catalogue = context.catalogue();
-    let trouble = |handle: Arc<ReplicaHandle>| {
+    let issue = |handle: Arc<ReplicaHandle>| {
         let Difference { node, same, differs } = handle.difference()?;
         let other = catalogue.node_name(node);
         Some(NodeTrouble {
@@ -229,7 +229,7 @@ fn different(context: &NodeContext) -> Vec<NodeTrouble> {
             warning: false,
         })
     };
-    context.replicas.all().into_iter().filter_map(trouble).collect()
+    context.replicas.all().into_iter().filter_map(issue).collect()
 }
 
 #[cfg(test)]

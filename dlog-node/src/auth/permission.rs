@@ -1,31 +1,32 @@
-//! [`Need`]: the right that a deed needs, and the words for its refusal.
+//! [`Permission`]: the right that a deed needs, and the words for its refusal.
 
 use dlog_core::text;
 use dlog_replication::access::{Grant, Operation, Resource};
 
 /// An operation on a resource with a name. The cluster's name is empty.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Need<'a> {
+pub struct Permission<'a> {
     pub operation: Operation,
     pub resource: Resource,
     pub name: &'a str,
 }
 
-impl<'a> Need<'a> {
+impl<'a> Permission<'a> {
     /// To see the cluster.
-    pub const VIEWER: Need<'static> = Need { operation: Operation::Describe, resource: Resource::Cluster, name: "" };
+    pub const VIEWER: Permission<'static> =
+        Permission { operation: Operation::Describe, resource: Resource::Cluster, name: "" };
     /// To change nodes and partitions.
-    pub const OPERATOR: Need<'static> = Need { operation: Operation::Alter, ..Need::VIEWER };
+    pub const OPERATOR: Permission<'static> = Permission { operation: Operation::Alter, ..Permission::VIEWER };
     /// To see and change users. Open clusters enforce this too: else a stranger could make himself
     /// an admin before the cluster is closed.
-    pub const ADMIN: Need<'static> = Need { operation: Operation::All, ..Need::VIEWER };
+    pub const ADMIN: Permission<'static> = Permission { operation: Operation::All, ..Permission::VIEWER };
 
-    pub fn topic(operation: Operation, name: &'a str) -> Need<'a> {
-        Need { operation, resource: Resource::Topic, name }
+    pub fn topic(operation: Operation, name: &'a str) -> Permission<'a> {
+        Permission { operation, resource: Resource::Topic, name }
     }
 
-    pub fn group(operation: Operation, name: &'a str) -> Need<'a> {
-        Need { operation, resource: Resource::Group, name }
+    pub fn group(operation: Operation, name: &'a str) -> Permission<'a> {
+        Permission { operation, resource: Resource::Group, name }
     }
 
     /// Says what a user may not do, and the command that allows it.
@@ -77,8 +78,8 @@ mod tests {
 
     #[test]
     fn a_suggested_grant_allows_only_what_was_refused() {
-        let of_group = |name| Need::group(Operation::Read, name).refusal("shop");
-        let of_topic = |name| Need::topic(Operation::Read, name).refusal("shop");
+        let of_group = |name| Permission::group(Operation::Read, name).refusal("shop");
+        let of_topic = |name| Permission::topic(Operation::Read, name).refusal("shop");
         assert!(of_group("g --role admin").ends_with(": dlog user grant shop --group 'g --role admin'"));
         assert!(of_topic("-t").ends_with(": dlog user grant shop --read=-t"));
         for refusal in

@@ -7,7 +7,7 @@ use dlog_core::{PartitionIndex, TopicId};
 use dlog_groups::request::{Commit, Membership, Partition, Position};
 use dlog_groups::{Answer, Request};
 use dlog_node::api::groups::finding::catalogue_for;
-use dlog_node::auth::{Need, Operation};
+use dlog_node::auth::{Operation, Permission};
 use dlog_replication::Catalogue;
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::offset_commit_request::OffsetCommitRequestPartition;
@@ -183,7 +183,7 @@ async fn catalogue(
 ) -> Result<Arc<Catalogue>, ResponseError> {
     let operation = if key == ApiKey::OffsetFetch { Operation::Describe } else { Operation::Read };
     let may_use = |topic: &TopicName| {
-        broker.may(Need::topic(operation, topic)).map_err(|_| ResponseError::TopicAuthorizationFailed)
+        broker.may(Permission::topic(operation, topic)).map_err(|_| ResponseError::TopicAuthorizationFailed)
     };
     let allowed = super::check_right(broker, key, group).and_then(|()| topics.into_iter().try_for_each(may_use));
     allowed.inspect_err(|error| broker.count_error(key, error.code()))?;
