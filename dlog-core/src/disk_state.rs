@@ -1,6 +1,7 @@
 //! [`DiskState`]: whether a node's disk has free space and answers. Replicas refuse records
 //! according to it.
 
+use crate::units;
 use std::fmt;
 
 /// How much free space a disk has, from the best level to the worst.
@@ -46,22 +47,8 @@ impl Space {
 /// Writes both sizes, such as "96 MiB are free, 512 MiB are kept in reserve".
 impl fmt::Display for Space {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let shown = |finer| [self.free_bytes, self.reserve_bytes].map(|bytes| size(bytes, finer));
-        // If the disk has just become full, both sizes look the same in a large unit.
-        let differ = (0..=UNITS.len()).map(shown).find(|[free, reserve]| free != reserve);
-        let [free, reserve] = differ.unwrap_or_else(|| shown(0));
+        let [free, reserve] = units::show_bytes_distinct([self.free_bytes, self.reserve_bytes]);
         write!(f, "{free} are free, {reserve} are kept in reserve")
-    }
-}
-
-const UNITS: [(&str, u32); 3] = [("GiB", 30), ("MiB", 20), ("KiB", 10)];
-
-/// A size in the largest unit that leaves at least two digits, rounded down. The `finer` largest
-/// units are not used.
-fn size(bytes: u64, finer: usize) -> String {
-    match UNITS.into_iter().skip(finer).find(|(_, shift)| bytes >= 10 << shift) {
-        Some((unit, shift)) => format!("{} {unit}", bytes >> shift),
-        None => format!("{bytes} bytes"),
     }
 }
 

@@ -19,6 +19,7 @@ use dlog_core::batch::TimestampType;
 use dlog_core::limits::{
     BATCH_BYTES_DEFAULT, BATCH_BYTES_MAX, BATCH_BYTES_MIN, SEGMENT_BYTES_DEFAULT, SEGMENT_BYTES_MAX, SEGMENT_BYTES_MIN,
 };
+use dlog_core::units::{setting_bytes, setting_ms};
 use prost::Message;
 use std::fmt;
 
@@ -241,12 +242,12 @@ impl Key {
             (Key::TimestampType, _) => None,
             (Key::RetentionBytes | Key::RetentionMs, "unlimited" | "-1") => Some(UNLIMITED),
             // The stored numbers with a special meaning can't be given as values.
-            (Key::DeleteRetentionMs | Key::MinCompactionLagMs, _) => match parse_milliseconds(text) {
+            (Key::DeleteRetentionMs | Key::MinCompactionLagMs, _) => match setting_ms(text) {
                 Some(0) => Some(NO_TIME),
                 other => other.filter(|ms| *ms != NO_TIME),
             },
-            (Key::RetentionMs, _) => parse_milliseconds(text).filter(|ms| *ms != UNLIMITED),
-            _ => parse_size(text).filter(|bytes| *bytes != UNLIMITED),
+            (Key::RetentionMs, _) => setting_ms(text).filter(|ms| *ms != UNLIMITED),
+            _ => setting_bytes(text).filter(|bytes| *bytes != UNLIMITED),
         };
         let error = || SettingError::Value { key: self.name(), value: text.to_owned(), allowed: self.allowed() };
         number.filter(|value| self.is_in_range(*value)).ok_or_else(error)
@@ -467,47 +468,6 @@ fn or(value: u64, other: u64) -> u64 {
 /// The limit of a retention; `None` if it is unlimited or not set.
 fn limited(value: u64) -> Option<u64> {
     (!matches!(value, 0 | UNLIMITED)).then_some(value)
-}
-
-/// Splits a text into a number and its unit.
-fn split(text: &str) -> Option<(u64, &str)> {
-    let digits = text.bytes().take_while(u8::is_ascii_digit).count();
-    let (number, unit) = text.split_at(digits);
-    Some((number.parse().ok()?, unit.trim_start()))
-}
-
-/// Bytes from `4096`, `64KiB`, `1 MiB`, `1GB`…; `None` if it isn't a size or exceeds 64 bits.
-fn parse_size(text: &str) -> Option<u64> {
-    let (number, unit) = split(text)?;
-    let factor: u64 = match unit {
-        "" | "B" => 1,
-        "KiB" => 1 << 10,
-        "MiB" => 1 << 20,
-        "GiB" => 1 << 30,
-        "TiB" => 1 << 40,
-        "PiB" => 1 << 50,
-        "KB" | "kB" => 1_000,
-        "MB" => 1_000_000,
-        "GB" => 1_000_000_000,
-        "TB" => 1_000_000_000_000,
-        _ => return None,
-    };
-    number.checked_mul(factor)
-}
-
-/// Milliseconds from `604800000`, `250ms`, `90s`, `30m`, `168h`, `7d`; `None` if it isn't a time or
-/// exceeds 64 bits.
-fn parse_milliseconds(text: &str) -> Option<u64> {
-    let (number, unit) = split(text)?;
-    let factor: u64 = match unit {
-        "" | "ms" => 1,
-        "s" => 1_000,
-        "m" => 60_000,
-        "h" => 3_600_000,
-        "d" => 86_400_000,
-        _ => return None,
-    };
-    number.checked_mul(factor)
 }
 
 #[cfg(test)]

@@ -1,6 +1,6 @@
 //! Finds the name that a person probably meant to type.
 
-/// The name that differs in the fewest letters, if that is few enough to be a slip.
+/// The most similar name, if the difference is small enough to be a typo.
 pub fn closest<'a>(wanted: &str, names: impl IntoIterator<Item = &'a String>) -> Option<&'a str> {
     let allowed = (wanted.chars().count() / 3).clamp(1, 3);
     let near = names.into_iter().map(|name| (distance(wanted, name), name.as_str()));
@@ -8,26 +8,9 @@ pub fn closest<'a>(wanted: &str, names: impl IntoIterator<Item = &'a String>) ->
     near.filter(|(distance, _)| *distance <= allowed && *distance < letters).min().map(|(_, name)| name)
 }
 
-/// How many letters must be put in, left out, changed or swapped with their neighbour; case doesn't
-/// count.
+/// The edit distance, ignoring case. Swapping two adjacent letters counts as one edit.
 fn distance(a: &str, b: &str) -> usize {
-    let [a, b] = [a, b].map(|text| text.to_lowercase().chars().collect::<Vec<char>>());
-    let mut rows = vec![vec![0; b.len() + 1]; a.len() + 1];
-    for i in 0..=a.len() {
-        for j in 0..=b.len() {
-            if i == 0 || j == 0 {
-                rows[i][j] = i + j;
-                continue;
-            }
-            let change = rows[i - 1][j - 1] + usize::from(a[i - 1] != b[j - 1]);
-            let mut best = change.min(rows[i - 1][j] + 1).min(rows[i][j - 1] + 1);
-            if i > 1 && j > 1 && a[i - 1] == b[j - 2] && a[i - 2] == b[j - 1] {
-                best = best.min(rows[i - 2][j - 2] + 1);
-            }
-            rows[i][j] = best;
-        }
-    }
-    rows[a.len()][b.len()]
+    strsim::osa_distance(&a.to_lowercase(), &b.to_lowercase())
 }
 
 #[cfg(test)]
@@ -35,7 +18,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn slips_are_near_and_other_names_are_not() {
+    fn typos_are_near_and_other_names_are_not() {
         assert_eq!((distance("orders", "ordres"), distance("Orders", "order"), distance("", "ab")), (1, 1, 2));
         let names = ["orders", "events", "e"].map(String::from);
         assert_eq!(closest("ordrs", &names), Some("orders"));
