@@ -24,10 +24,11 @@ use dlog_tools::format::{exit, out};
 use std::ffi::OsString;
 use std::process::ExitCode;
 
-/// dlog: a replicated log. A write that is acked is on stable storage of a majority.
+/// dlog is a replicated, Kafka-compatible log. By default, a write is acknowledged once a majority
+/// of the replicas has synced it to disk.
 #[derive(Parser, Debug)]
 #[command(name = "dlog", version, propagate_version = true, max_term_width = 100)]
-#[command(after_help = "-s, --server, --login and --timeout may stand before the verb, too.")]
+#[command(after_help = "The options -s, --server, --login and --timeout can also be given before the command.")]
 pub struct Cli {
     #[command(subcommand)]
     verb: Verb,
@@ -35,60 +36,60 @@ pub struct Cli {
 
 #[derive(Subcommand, Debug)]
 enum Verb {
-    /// Run a whole cluster in one process, to try things out
+    /// Run a local cluster in one process, for development and testing
     Dev(dev::DevArgs),
     /// Run one node of a cluster
     Serve(ServeArgs),
-    /// Serve the web console on this machine, with your login
+    /// Serve the web console on this machine, using your login
     Console(console::ConsoleArgs),
-    /// Make, show, alter and delete topics
+    /// Create, list, describe, alter, trim and delete topics
     #[command(subcommand)]
     Topic(topic::TopicVerb),
-    /// Send records, one a line
+    /// Write records to a topic, one record per input line
     Produce(produce::ProduceArgs),
-    /// Print records
+    /// Read records from a topic and print them
     Consume(consume::ConsumeArgs),
-    /// Show where each partition of a topic begins and ends
+    /// Show the start and end offsets of each partition
     Offsets(offsets::OffsetsArgs),
-    /// Show consumer groups, let one go on elsewhere, and delete them
+    /// Show consumer groups and their lag, reset their offsets, or delete them
     #[command(subcommand)]
     Group(group::GroupVerb),
-    /// Make, show and revoke the certificates of nodes and admins
+    /// Create, show and revoke TLS certificates for nodes and admins
     #[command(subcommand)]
     Cert(cert::CertVerb),
-    /// Let programs in, and say what they may do
+    /// Manage users, their permissions and their quotas
     #[command(subcommand)]
     User(user::UserVerb),
-    /// Make, list and revoke the tokens of users
+    /// Create, list and revoke authentication tokens
     #[command(subcommand)]
     Token(token::TokenVerb),
-    /// Show a login file, also as settings for other clients
+    /// Show a login file, or convert it to settings for other clients
     #[command(subcommand)]
     Login(login::LoginVerb),
-    /// Show who has changed what
+    /// Show the audit log of administrative changes
     Audit(audit::AuditArgs),
-    /// Show how the cluster is, close it, finish an upgrade, back up and restore
+    /// Check status and health, require authentication, upgrade, back up and restore
     #[command(subcommand)]
     Cluster(cluster::ClusterVerb),
-    /// Show the nodes, and drain, decommission or remove one
+    /// List, drain, decommission and remove nodes
     #[command(subcommand)]
     Node(node::NodeVerb),
-    /// Show the partitions, and move one or its leadership
+    /// List partitions, move their replicas, or transfer leadership
     #[command(subcommand)]
     Partition(partition::PartitionVerb),
-    /// Show how the replicas are spread, and what that risks
+    /// Show how replicas are distributed, and the resulting risk of data loss
     Placement(args::ShowArgs),
-    /// Measure the cluster, or this machine's disk
+    /// Benchmark the cluster or the local disk
     #[command(subcommand)]
     Bench(bench::BenchVerb),
-    /// Print and check files of a data directory; never writes
+    /// Print and check individual files of a data directory (read-only)
     #[command(subcommand)]
     Inspect(inspect::InspectVerb),
-    /// Check every checksum of a stopped node's data directory; never writes
+    /// Verify all checksums in the data directory of a stopped node (read-only)
     Verify(verify::VerifyArgs),
-    /// Print what a shell needs to complete verbs and flags
+    /// Print a shell completion script
     Completions(completions::CompletionsArgs),
-    /// Print the version, as --version does
+    /// Print the version
     Version,
 }
 

@@ -9,7 +9,7 @@ use dlog_tools::format::out;
 /// Flags of `dlog completions`.
 #[derive(clap::Args, Debug)]
 pub struct CompletionsArgs {
-    /// For which shell. For bash: dlog completions bash
+    /// The shell. To install the script for bash, run: dlog completions bash
     /// >~/.local/share/bash-completion/completions/dlog
     #[arg(value_enum)]
     shell: Shell,

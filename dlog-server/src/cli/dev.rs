@@ -19,20 +19,21 @@ use std::path::{Path, PathBuf};
 /// Flags of `dlog dev`.
 #[derive(clap::Args, Debug)]
 pub struct DevArgs {
-    /// How many nodes
+    /// Number of nodes
     #[arg(long, default_value_t = 3, value_parser = clap::value_parser!(u16).range(1..=9))]
     nodes: u16,
-    /// How many partitions a topic gets that comes into being on first use
+    /// Number of partitions for topics that are created automatically on first use
     #[arg(long, value_name = "N", default_value_t = 1)]
     #[arg(value_parser = clap::value_parser!(u32).range(1..=i64::from(PARTITIONS_PER_TOPIC_MAX)))]
     partitions: u32,
-    /// Keep the data here; without it, it is removed at the end
+    /// Directory in which to keep the data [default: a temporary directory, deleted on exit]
     #[arg(long, value_name = "DIR")]
     data_dir: Option<PathBuf>,
-    /// Node i listens on port-base+10(i-1)+1 for clients, +2 for peers, +3 for HTTP
+    /// Base for port numbers. Node 1 uses base+1 for clients, base+2 for peers and base+3 for
+    /// metrics and probes. Each further node adds 10
     #[arg(long, default_value_t = 7410, value_parser = clap::value_parser!(u16).range(1024..=65400))]
     port_base: u16,
-    /// Use TLS and ask for logins, to try clients that way
+    /// Enable TLS and authentication
     #[arg(long)]
     secure: bool,
 }
@@ -81,7 +82,7 @@ pub fn run(args: DevArgs) -> anyhow::Result<Exit> {
     dlog_tools::cli::runtime::init_tracing("warn,dlog_node::peer=error,dlog_node::api::peers=error");
     let last_port = u32::from(args.port_base) + 10 * u32::from(args.nodes - 1) + 3;
     if last_port > u32::from(u16::MAX) {
-        return Err(ExitError::usage("--port-base is too high for so many nodes: ports end at 65535"));
+        return Err(ExitError::usage("--port-base is too high for this number of nodes: the highest port is 65535"));
     }
     let (data_dir, scratch) = match &args.data_dir {
         Some(dir) => (dir.clone(), false),
@@ -115,7 +116,7 @@ async fn run_cluster(args: &DevArgs, data_dir: &Path) -> anyhow::Result<Exit> {
         }
         let mut nodes = Vec::new();
         while let Some(joined) = starting.join_next().await {
-            nodes.push(joined.context("a node's start was cut short")??);
+            nodes.push(joined.context("a node's startup task failed")??);
         }
         for node in &nodes {
             node.node().ready().await;
@@ -136,7 +137,7 @@ async fn run_cluster(args: &DevArgs, data_dir: &Path) -> anyhow::Result<Exit> {
     }
     let stopped = async {
         while let Some(joined) = stopping.join_next().await {
-            joined.context("a node's stop was cut short")??;
+            joined.context("a node's shutdown task failed")??;
         }
         Ok(())
     };
@@ -170,22 +171,25 @@ fn other_ports(error: anyhow::Error) -> anyhow::Error {
 
 fn print_welcome(args: &DevArgs, data_dir: &Path, login: Option<&Path>) {
     match login {
-        Some(login) => note(format!("Look at it: dlog console {}", text::flag("--login", &login.to_string_lossy()))),
-        None => note(format!("Look at it: http://{}/", args.address(1, 1))),
+        Some(login) => note(format!("Web console: dlog console {}", text::flag("--login", &login.to_string_lossy()))),
+        None => note(format!("Web console: http://{}/", args.address(1, 1))),
     }
-    note(format!("A cluster of {} in this process; its data is in {}.", args.nodes, data_dir.display()));
+    note(format!("A {}-node cluster is running in this process. Its data is in {}.", args.nodes, data_dir.display()));
     for i in 1..=args.nodes {
         let [client, peer, ops] = [1, 2, 3].map(|port| args.address(i, port));
         note(format!("  n{i}  clients {client}  peers {peer}  http {ops}"));
     }
     let server = args.address(1, 1);
     let flag = if server.port() == 7411 { String::new() } else { format!(" -s {server}") };
-    note("Try, in another terminal:");
+    note("Try this in another terminal:");
     if let Some(login) = login {
         note(format!("  export DLOG_LOGIN={}", text::quote(&login.to_string_lossy())));
     }
     note(format!("  echo hello | dlog produce{flag} greetings"));
     note(format!("  dlog consume{flag} greetings"));
     note(format!("  dlog cluster status{flag}"));
-    note(format!("Ctrl-C stops it{}.", if args.data_dir.is_some() { "" } else { " and removes its data" }));
+    note(format!(
+        "Press Ctrl-C to stop the cluster{}.",
+        if args.data_dir.is_some() { "" } else { " and delete its data" }
+    ));
 }

@@ -19,20 +19,20 @@ use std::path::{Path, PathBuf};
 /// Verbs of `dlog inspect`.
 #[derive(clap::Subcommand, Debug)]
 pub enum InspectVerb {
-    /// Print and check one segment file (bytes behind the last frame count as damage, though a cut
-    /// may have left them)
+    /// Print and check a segment file. Bytes after the last frame are reported as damage, even if a
+    /// crash left them there
     Segment(InspectArgs),
-    /// Print and check one journal file
+    /// Print and check a journal file
     Journal(InspectArgs),
-    /// Print and check the log of one replica, and give its digest: equal on every replica
+    /// Print and check the log of one replica, with a digest for comparing it to other replicas
     Log(InspectArgs),
 }
 
 /// Flags of `dlog inspect`.
 #[derive(clap::Args, Debug)]
 pub struct InspectArgs {
-    /// DATA/shard-N/logs/LOG/REPLICA for a log, DATA/shard-N/logs/LOG/REPLICA/X.segment,
-    /// DATA/shard-N/journal/X.journal
+    /// Path of a log (DATA/shard-N/logs/LOG/REPLICA), a segment
+    /// (DATA/shard-N/logs/LOG/REPLICA/X.segment) or a journal file (DATA/shard-N/journal/X.journal)
     path: PathBuf,
     #[command(flatten)]
     output: Output,
@@ -210,13 +210,11 @@ fn print_write(printer: &mut Printer, write: &ReplicaWrite) {
             }
             WriteOp::HardState { term, vote: None } => printer.line(format_args!("    term {term}, no vote")),
             WriteOp::Configuration { index, .. } => printer.line(format_args!("    configuration of index {index}")),
-            WriteOp::Truncate { from } => printer.line(format_args!("    cut from index {from}")),
+            WriteOp::Truncate { from } => printer.line(format_args!("    truncate from index {from}")),
             WriteOp::LogStart(offset) => printer.line(format_args!("    log start {offset}")),
-            WriteOp::Reset(point) => printer.line(format_args!("    reset to behind index {}", point.index)),
+            WriteOp::Reset(point) => printer.line(format_args!("    reset to after index {}", point.index)),
             WriteOp::Producers { index, .. } => printer.line(format_args!("    producers as of index {index}")),
-            WriteOp::Delete { ended } => {
-                printer.line(format_args!("    delete, out of use since group 0 index {ended}"))
-            }
+            WriteOp::Delete { ended } => printer.line(format_args!("    delete, unused since metadata index {ended}")),
         }
     }
 }
@@ -225,7 +223,7 @@ fn log(args: &InspectArgs) -> anyhow::Result<Exit> {
     let (root, log_place) = place::replica(&args.path)?;
     let disk = OsDisk::new(&root).context("can't open the data directory")?;
     let Some(identity) = identity::load(&disk, "").map_err(place::plain)? else {
-        bail!("{} is no data directory: it has no file `identity`", root.display());
+        bail!("{} is not a data directory: it has no `identity` file", root.display());
     };
     let json = args.output.is_json();
     let mut printer = Printer::new(json);
@@ -234,7 +232,9 @@ fn log(args: &InspectArgs) -> anyhow::Result<Exit> {
     let summary = match json {
         true => log_json(&report).to_string(),
         false => format!(
-            "indexes {} to {}, offsets {} to {} (not with), high watermark at index {}, {} frames, {} damaged\ndigest {}",
+            "indexes {} to {}, offsets {} to {} (exclusive), high watermark at index {}, {} frames, {} \
+             damaged\n\
+             digest {}",
             report.first_index,
             report.last_index,
             report.log_start,
@@ -264,7 +264,7 @@ fn log_json(report: &LogReport) -> Value {
 /// Checks that a path is a readable folder. Never creates one.
 pub fn require_folder(path: &Path) -> anyhow::Result<()> {
     if !path.is_dir() {
-        bail!("{} is no folder", path.display());
+        bail!("{} is not a directory", path.display());
     }
     Ok(())
 }

@@ -65,9 +65,9 @@ fn socket_threads() -> usize {
 /// # Errors
 /// Always: why it ended, with what to do.
 async fn end_refused(server: Server, why: &str) -> anyhow::Result<Exit> {
-    tracing::error!(why, "refused for good");
+    tracing::error!(why, "the cluster has permanently rejected this node");
     if let Err(error) = server.stop_with_cluster().await {
-        tracing::warn!(%error, "the stop went badly");
+        tracing::warn!(%error, "the shutdown failed");
     }
     Err(ExitError { exit: Exit::NeedsOperator, message: why.to_owned() }.into())
 }

@@ -15,7 +15,7 @@ use std::path::{Path, PathBuf};
 /// Flags of `dlog verify`.
 #[derive(clap::Args, Debug)]
 pub struct VerifyArgs {
-    /// The data directory of a node that is stopped
+    /// Data directory of a stopped node
     #[arg(long, value_name = "DIR")]
     data_dir: PathBuf,
     #[command(flatten)]
@@ -63,13 +63,13 @@ fn verify(args: &VerifyArgs) -> anyhow::Result<Exit> {
     ))?;
     if report.set_aside > 0 {
         out::line(&format!(
-            "{} files were set aside by earlier starts; nobody needs them, they were not checked",
+            "{} files were set aside during earlier starts; they are not needed and were not checked",
             report.set_aside
         ))?;
     }
     if !report.damage.is_empty() {
         out::line(&report.damage.iter().map(place_text).collect::<Vec<_>>().join("\n"))?;
-        out::note("next: keep the other replicas running; this node's bad replicas are to be rebuilt from them");
+        out::note("next: keep the other nodes running; the damaged replicas of this node must be rebuilt from them");
         return Ok(Exit::Failed);
     }
     Ok(Exit::Done)
@@ -130,7 +130,7 @@ mod tests {
     fn nothing_is_made_where_nothing_is() {
         let missing = std::env::temp_dir().join(format!("dlog-verify-missing-{}", std::process::id()));
         let args = VerifyArgs { data_dir: missing.clone(), output: Output::default() };
-        assert_eq!(Exit::of_error(&verify(&args).expect_err("no folder")), Exit::Failed);
+        assert_eq!(Exit::of_error(&verify(&args).expect_err("not a directory")), Exit::Failed);
         assert!(!missing.exists());
     }
 }

@@ -25,73 +25,77 @@ use std::path::PathBuf;
 /// `dlog serve`: flags and their environment variables.
 #[derive(clap::Args, Debug, Default, Clone)]
 pub struct ServeArgs {
-    /// This node's name, unique in the cluster
+    /// Name of this node, unique in the cluster
     #[arg(long, env = "DLOG_NAME")]
     pub name: Option<String>,
-    /// Where this node keeps its data; made if it is missing
+    /// Data directory; created if it doesn't exist
     #[arg(long, env = "DLOG_DATA_DIR", value_name = "DIR")]
     pub data_dir: Option<PathBuf>,
-    /// Where clients connect; may be given again, for another network [default: 127.0.0.1:7411]
+    /// Address to listen on for clients; can be repeated for several networks [default:
+    /// 127.0.0.1:7411]
     #[arg(long, env = "DLOG_LISTEN", value_name = "HOST:PORT")]
     pub listen: Option<Vec<String>>,
-    /// The address that clients are told, one for each --listen [default: the listen address]
+    /// Address to advertise to clients, one for each --listen [default: the listen address]
     #[arg(long, env = "DLOG_ADVERTISE", value_name = "HOST:PORT")]
     pub advertise: Option<Vec<String>>,
-    /// Where other nodes connect (gRPC) [default: 127.0.0.1:7412]
+    /// Address to listen on for other nodes [default: 127.0.0.1:7412]
     #[arg(long, env = "DLOG_PEER_LISTEN", value_name = "HOST:PORT")]
     pub peer_listen: Option<String>,
-    /// The address that other nodes are told [default: the peer listen address]
+    /// Address to advertise to other nodes [default: the peer listen address]
     #[arg(long, env = "DLOG_PEER_ADVERTISE", value_name = "HOST:PORT")]
     pub peer_advertise: Option<String>,
-    /// Where HTTP answers /livez, /readyz and /metrics [default: 127.0.0.1:7413]
+    /// Address to listen on for /livez, /readyz and /metrics (HTTP) [default: 127.0.0.1:7413]
     #[arg(long, env = "DLOG_OPS_LISTEN", value_name = "HOST:PORT")]
     pub ops_listen: Option<String>,
-    /// Form a new cluster of these nodes: name=HOST:PEERPORT,… (the same list on each)
+    /// Bootstrap a new cluster with these nodes: NAME=HOST:PEERPORT,… Use the same list on every
+    /// node
     #[arg(long, env = "DLOG_INITIAL_CLUSTER", value_name = "LIST")]
     pub initial_cluster: Option<String>,
-    /// Join the cluster of these nodes: HOST:PEERPORT,… (may stay once it has)
+    /// Join an existing cluster through these nodes: HOST:PEERPORT,… The option can stay set after
+    /// the node has joined
     #[arg(long, env = "DLOG_JOIN", value_name = "LIST")]
     pub join: Option<String>,
-    /// The rack this node stands in: replicas are spread over racks
+    /// Rack or availability zone of this node; replicas are spread across racks
     #[arg(long, env = "DLOG_RACK", value_name = "NAME")]
     pub rack: Option<String>,
-    /// A name for the cluster, shown by `cluster status`
+    /// Name of the cluster, shown by `dlog cluster status`
     #[arg(long, env = "DLOG_CLUSTER_NAME", value_name = "NAME")]
     pub cluster_name: Option<String>,
-    /// Shards of a new data directory [default: one for every four cores, at least one]
+    /// Number of shards for a new data directory [default: one per four cores, at least one]
     #[arg(long, env = "DLOG_SHARDS", value_name = "N", value_parser = parse_shards)]
     pub shards: Option<u16>,
-    /// A TOML file with these settings
+    /// TOML file with these settings; flags and environment variables override it
     #[arg(long, env = "DLOG_CONFIG", value_name = "FILE")]
     pub config: Option<PathBuf>,
-    /// A folder with ca.crt, tls.crt and tls.key, as `dlog cert new` makes them: connections are
-    /// encrypted, and a cluster that is founded so lets nobody in without a login
+    /// Directory with ca.crt, tls.crt and tls.key, as created by `dlog cert new`. Enables TLS. A
+    /// new cluster that starts with certificates also requires authentication
     #[arg(long, env = "DLOG_CERTS", value_name = "DIR")]
     pub certs: Option<PathBuf>,
-    /// Listen beyond loopback although anybody who reaches the node may do everything
+    /// Allow listening on non-loopback addresses without authentication. Anyone who can reach the
+    /// node has full access
     #[arg(long, env = "DLOG_INSECURE", num_args = 0..=1, default_missing_value = "true", value_name = "BOOL")]
     #[arg(value_parser = units::switch)]
     pub insecure: Option<bool>,
-    /// What clients' ports answer over HTTP: the API and the console, the API alone, or nothing
-    /// [default: on]
+    /// What to serve over HTTP on the client port: the API and the web console (on), only the API
+    /// (api), or nothing (off) [default: on]
     #[arg(long, env = "DLOG_HTTP", num_args = 0..=1, default_missing_value = "on", value_name = "on|api|off")]
     pub http: Option<HttpMode>,
-    /// Web sites whose pages may call the HTTP API, and the addresses of reverse proxies:
-    /// SCHEME://HOST or SCHEME://HOST:PORT, separated by commas
+    /// Origins that may call the HTTP API from a browser, including the addresses of reverse
+    /// proxies: SCHEME://HOST or SCHEME://HOST:PORT, separated by commas
     #[arg(long, env = "DLOG_HTTP_ORIGINS", value_name = "LIST")]
     pub http_origins: Option<Origins>,
-    /// A cluster of one beyond loopback takes writes only with this
+    /// Allow a single-node cluster on a non-loopback address to accept writes
     #[arg(long, env = "DLOG_SINGLE", num_args = 0..=1, default_missing_value = "true", value_name = "BOOL")]
     #[arg(value_parser = units::switch)]
     pub single: Option<bool>,
-    /// Bytes that stay free on the disk: below, no records are taken [default: a twentieth of the
-    /// disk, 64MiB to 1GiB]
+    /// Disk space to keep free. With less free space, the node rejects new records [default: one
+    /// twentieth of the disk, between 64MiB and 1GiB]
     #[arg(long, env = "DLOG_DISK_RESERVE", value_name = "SIZE")]
     pub disk_reserve: Option<String>,
-    /// A write that the disk doesn't answer for so long: leadership is handed over [default: 10s]
+    /// Transfer leadership to other nodes if a disk write takes this long [default: 10s]
     #[arg(long, env = "DLOG_DISK_STUCK_AFTER", value_name = "DURATION")]
     pub disk_stuck_after: Option<String>,
-    /// And for so long: the process ends, with 1 [default: 60s]
+    /// Exit with code 1 if a disk write takes this long [default: 60s]
     #[arg(long, env = "DLOG_DISK_EXIT_AFTER", value_name = "DURATION")]
     pub disk_exit_after: Option<String>,
     /// Where these settings came from.
@@ -106,8 +110,8 @@ impl ServeArgs {
     /// # Errors
     /// Names the setting, its value and what is allowed.
     pub fn into_config(self) -> anyhow::Result<Settings> {
-        let name = self.name.context("--name is missing: each node of a cluster has a name of its own")?;
-        let data_dir = self.data_dir.context("--data-dir is missing: where shall this node keep its data?")?;
+        let name = self.name.context("--name is missing: each node needs a name that is unique in the cluster")?;
+        let data_dir = self.data_dir.context("--data-dir is missing: specify the directory for this node's data")?;
         let listen_on =
             |flag, given: Option<String>, default: &str| ListenOn::resolve(flag, given.as_deref().unwrap_or(default));
         let clients = client_listeners::pair(self.listen.as_deref(), self.advertise.as_deref())?;

@@ -12,7 +12,7 @@ pub const LOOK: &str = "`dlog audit`";
 /// Flags of every change.
 #[derive(clap::Args, Debug)]
 pub struct ChangeArgs {
-    /// Say what would be done, and change nothing
+    /// Show what would be done, without changing anything
     #[arg(long)]
     pub(super) dry_run: bool,
     #[command(flatten)]
@@ -37,8 +37,9 @@ impl ChangeArgs {
             return Ok(Exit::Done);
         }
         let message = format!(
-            "these nodes haven't confirmed it, and may go on as before until they hear the others: {}\n\
-             next: `dlog cluster health` says what is wrong with them; to be sure, stop them",
+            "these nodes haven't confirmed the change, and may not enforce it until they can reach the \
+             others: {}\n\
+             next: run `dlog cluster health` to see what is wrong with them; to be safe, stop them",
             done.nodes_behind.join(", ")
         );
         Err(ExitError { exit: Exit::OutcomeUnknown, message }.into())

@@ -23,15 +23,15 @@ const TIMEOUT_MAX: Duration = Duration::from_secs(600);
 /// How to reach the cluster, and for how long to try.
 #[derive(clap::Args, Debug, Clone)]
 pub struct ClientArgs {
-    /// Nodes to ask first, separated by commas; any one will do, the others are found [default:
-    /// those of the login, else 127.0.0.1:7411]
+    /// Addresses of one or more nodes, separated by commas; the other nodes are discovered
+    /// automatically [default: the addresses in the login file, or 127.0.0.1:7411]
     #[arg(short, long, env = "DLOG_SERVER", value_name = "HOST:PORT")]
     #[arg(value_delimiter = ',', value_parser = server)]
     pub(super) server: Option<Vec<String>>,
-    /// A login file, as `dlog user create` and `dlog cert new` write them
+    /// Login file to authenticate with, as created by `dlog user create` or `dlog cert new`
     #[arg(long, env = "DLOG_LOGIN", value_name = "FILE")]
     pub(super) login: Option<PathBuf>,
-    /// Bound of one request, retries included [default: 10s]
+    /// Time limit for each request, including retries [default: 10s]
     #[arg(long, value_name = "DURATION", value_parser = timeout)]
     pub timeout: Option<Duration>,
 }
@@ -103,17 +103,17 @@ impl ClientArgs {
 /// How to print what was read.
 #[derive(clap::Args, Debug, Clone, Copy, Default)]
 pub struct Output {
-    /// How to print the result
+    /// Output format
     #[arg(short, long, value_enum, default_value_t, value_name = "table|json", hide_possible_values = true)]
     output: OutputKind,
 }
 
 #[derive(clap::ValueEnum, Debug, Clone, Copy, Default, PartialEq, Eq)]
 enum OutputKind {
-    /// For people.
+    /// Human-readable text
     #[default]
     Table,
-    /// One document for programs.
+    /// JSON
     Json,
 }
 
@@ -136,7 +136,7 @@ pub struct ShowArgs {
 /// The answer to "are you sure?" given in advance.
 #[derive(clap::Args, Debug, Clone, Copy)]
 pub struct Confirm {
-    /// Don't ask, do it
+    /// Don't ask for confirmation
     #[arg(short, long)]
     pub yes: bool,
 }
@@ -151,7 +151,7 @@ fn timeout(text: &str) -> Result<Duration, String> {
 
 /// `host:port`, `1.2.3.4:port` or `[::1]:port`.
 fn server(text: &str) -> Result<String, String> {
-    let bad = || format!("{text:?} is no address: write HOST:PORT, like 127.0.0.1:7411");
+    let bad = || format!("{text:?} is not a valid address: write HOST:PORT, like 127.0.0.1:7411");
     let (host, port) = text.trim().rsplit_once(':').ok_or_else(bad)?;
     let bare_v6 = host.contains(':') && !(host.starts_with('[') && host.ends_with(']'));
     if host.is_empty() || bare_v6 || host.contains(|c: char| c.is_whitespace() || c == '/' || c == '@') {

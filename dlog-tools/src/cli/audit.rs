@@ -15,7 +15,7 @@ const LOGIN_WIDTH: usize = 11;
 /// Flags of `dlog audit`.
 #[derive(clap::Args, Debug)]
 pub struct AuditArgs {
-    /// Only the changes of this user or admin
+    /// Show only changes by this user or admin
     #[arg(long, value_name = "NAME")]
     user: Option<String>,
     #[command(flatten)]
@@ -31,7 +31,7 @@ pub struct AuditArgs {
 pub fn run(args: AuditArgs) -> anyhow::Result<Exit> {
     runtime::run_until_interrupted(async {
         let security = args.client.connect().await?.security();
-        let entries = security.audit(args.user.as_deref()).await.context("can't read the audit")?;
+        let entries = security.audit(args.user.as_deref()).await.context("can't read the audit log")?;
         if args.output.is_json() {
             out::json(&json!({"changes": Value::from_iter(entries.iter().map(entry_json))}))?;
         } else {

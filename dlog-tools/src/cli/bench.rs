@@ -33,34 +33,35 @@ const PRODUCERS_MAX: i64 = 1_000;
 /// Verbs of `dlog bench`.
 #[derive(clap::Subcommand, Debug)]
 pub enum BenchVerb {
-    /// How fast records go in: a closed loop, each record waits for its ack, --window at a time
+    /// Measure write throughput, with up to --window records in flight (closed loop)
     Produce(ProduceArgs),
-    /// How fast records come out: a topic is read from its beginning, again and again
+    /// Measure read throughput, by repeatedly reading a topic from the beginning
     Consume(ConsumeArgs),
-    /// How long an ack takes at a given rate: an open loop, timed from when each record was due,
-    /// sent late or not
+    /// Measure write latency at a fixed rate, counted from each record's scheduled send time (open
+    /// loop)
     Latency(LatencyArgs),
-    /// What this machine's disk can do: fdatasync and bytes per second
+    /// Measure the fdatasync latency and write throughput of a local disk
     Disk(disk::DiskArgs),
 }
 
 /// Flags of both loads.
 #[derive(clap::Args, Debug, Clone)]
 pub struct LoadArgs {
-    /// An existing topic [default: a new one, deleted at the end]
+    /// Use this existing topic [default: a temporary topic, deleted afterwards]
     #[arg(long, value_name = "NAME")]
     topic: Option<TopicName>,
-    /// Bytes of each record that is written
+    /// Size of each record
     #[arg(long, value_name = "SIZE", default_value = "1KiB", value_parser = record_bytes)]
     record_bytes: usize,
-    /// How long to measure
+    /// Duration of the measurement
     #[arg(long, value_name = "DURATION", default_value = "10s", value_parser = duration)]
     duration: Duration,
-    /// How many partitions [default: 3, or all of --topic]
+    /// Number of partitions [default: 3, or all partitions of --topic]
     #[arg(long, value_name = "N")]
     #[arg(value_parser = clap::value_parser!(u32).range(1..=i64::from(PARTITIONS_PER_TOPIC_MAX)))]
     partitions: Option<u32>,
-    /// When a record counts: synced on a majority, on the leader alone, or on every replica in sync
+    /// When a record is acknowledged: after it is synced on a majority (quorum), on the leader only
+    /// (leader), or on all in-sync replicas (all)
     #[arg(long, value_name = "quorum|leader|all", default_value_t = Acks::Quorum)]
     acks: Acks,
     #[command(flatten)]
@@ -72,17 +73,17 @@ pub struct LoadArgs {
 /// Flags of what sends records.
 #[derive(clap::Args, Debug)]
 pub struct SendingArgs {
-    /// Producers, to which the records go in turn
+    /// Number of producers; records are distributed among them round-robin
     #[arg(long, value_name = "N", default_value_t = 1)]
     #[arg(value_parser = clap::value_parser!(u32).range(1..=PRODUCERS_MAX))]
     producers: u32,
-    /// Bytes of one batch at most
+    /// Maximum size of a batch
     #[arg(long, value_name = "SIZE", default_value = "256KiB", value_parser = super::produce::batch_bytes)]
     batch_bytes: usize,
-    /// How long a batch waits for company [default: as long as others are in flight]
+    /// How long a batch waits for more records [default: only while other batches are in flight]
     #[arg(long, value_name = "DURATION", default_value = "0ms", value_parser = units::duration, hide_default_value = true)]
     linger: Duration,
-    /// How long records are sent before they count
+    /// How long to send records before the measurement starts
     #[arg(long, value_name = "DURATION", default_value = "1s", value_parser = units::duration)]
     warm_up: Duration,
 }
@@ -90,17 +91,18 @@ pub struct SendingArgs {
 /// Flags of `dlog bench produce`.
 #[derive(clap::Args, Debug)]
 pub struct ProduceArgs {
-    /// Records in flight
+    /// Maximum number of records in flight
     #[arg(long, value_name = "N", default_value_t = 256, value_parser = clap::value_parser!(u32).range(1..=WINDOW_MAX))]
     window: u32,
-    /// Records given to the producer in one call, and timed together: small ones go faster so
+    /// Number of records passed to the producer in one call and timed together; higher values speed
+    /// up small records
     #[arg(long, value_name = "N", default_value_t = 1, conflicts_with = "rate")]
     #[arg(value_parser = clap::value_parser!(u32).range(1..=TOGETHER_MAX))]
     together: u32,
-    /// At most so many records a second [default: as many as go]
+    /// Maximum number of records per second [default: unlimited]
     #[arg(long, value_name = "N", value_parser = units::rate)]
     rate: Option<f64>,
-    /// Which partition a record goes to
+    /// How records are distributed across partitions
     #[arg(long, value_enum, default_value_t = Spread::Batch)]
     spread: Spread,
     #[command(flatten)]
@@ -112,13 +114,14 @@ pub struct ProduceArgs {
 /// Flags of `dlog bench consume`.
 #[derive(clap::Args, Debug)]
 pub struct ConsumeArgs {
-    /// Records in flight while a topic of its own is filled, before the measurement
+    /// Maximum number of records in flight while the temporary topic is filled, before the
+    /// measurement
     #[arg(long, value_name = "N", default_value_t = 10_000, value_parser = clap::value_parser!(u32).range(1..=WINDOW_MAX))]
     window: u32,
-    /// At most so many records a second [default: as many as come]
+    /// Maximum number of records per second [default: unlimited]
     #[arg(long, value_name = "N", value_parser = units::rate)]
     rate: Option<f64>,
-    /// Read from this node's replicas [default: from the leaders]
+    /// Read from the replicas on this node [default: the leaders]
     #[arg(long, value_name = "NAME")]
     node: Option<String>,
     #[command(flatten)]
@@ -128,10 +131,10 @@ pub struct ConsumeArgs {
 /// Flags of `dlog bench latency`.
 #[derive(clap::Args, Debug)]
 pub struct LatencyArgs {
-    /// Records a second
+    /// Number of records per second
     #[arg(long, value_name = "N", default_value = "100/s", value_parser = units::rate)]
     rate: f64,
-    /// Records in flight at most; one that has to wait for room is timed from when it was due
+    /// Maximum number of records in flight; time spent waiting for this limit counts as latency
     #[arg(long, value_name = "N", default_value_t = 10_000, value_parser = clap::value_parser!(u32).range(1..=WINDOW_MAX))]
     window: u32,
     #[command(flatten)]
@@ -149,7 +152,7 @@ fn record_bytes(text: &str) -> Result<usize, String> {
 
 fn duration(text: &str) -> Result<Duration, String> {
     match units::duration(text)? {
-        duration if duration.is_zero() => Err("a measurement of no time says nothing; give 1s or more".into()),
+        duration if duration.is_zero() => Err("the duration must be greater than zero, like 10s".into()),
         duration => Ok(duration),
     }
 }

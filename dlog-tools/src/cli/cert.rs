@@ -20,27 +20,28 @@ use std::path::{Path, PathBuf};
 /// Verbs of `dlog cert`.
 #[derive(clap::Subcommand, Debug)]
 pub enum CertVerb {
-    /// Create a CA, a folder with certificates and settings for each node, and an admin's login
+    /// Create a CA, a directory with certificates and settings for each node, and an admin login
     New(NewArgs),
-    /// Create the folder for one more node, or a new certificate for one that has a folder
+    /// Create the directory for an additional node, or renew a node's certificate
     Node(NodeArgs),
-    /// Create or renew the login of an admin, who may do everything for a year
+    /// Create or renew an admin login, which has full access and is valid for one year
     Admin(AdminArgs),
-    /// Show the names in a certificate and its dates, from a file or a running node
+    /// Show the names and validity period of a certificate, from a file or a running node
     Show(ShowArgs),
-    /// Shut a node or an admin out; ends with 3 if a node doesn't confirm
+    /// Revoke the certificate of a node or an admin; exits with code 3 if a node doesn't confirm
     Revoke(RevokeArgs),
 }
 
 /// Flags of `dlog cert new`.
 #[derive(clap::Args, Debug)]
 pub struct NewArgs {
-    /// The folder; it is created if it doesn't exist
+    /// Output directory; created if it doesn't exist
     dir: PathBuf,
-    /// The nodes: name=HOST:PEERPORT,… as for `dlog serve`
+    /// The nodes, as for `dlog serve`: NAME=HOST:PEERPORT,…
     #[arg(long, value_name = "LIST")]
     initial_cluster: String,
-    /// Another name or address at which clients other than dlog's reach a node; may be repeated
+    /// Additional host name or IP address at which Kafka and other third-party clients reach a
+    /// node; can be repeated
     #[arg(long, value_name = "NAME=HOST", value_parser = host)]
     host: Vec<(String, String)>,
 }
@@ -48,11 +49,12 @@ pub struct NewArgs {
 /// Flags of `dlog cert node`.
 #[derive(clap::Args, Debug)]
 pub struct NodeArgs {
-    /// The folder that `dlog cert new` has created
+    /// Directory created by `dlog cert new`
     dir: PathBuf,
-    /// A new node as NAME=HOST:PEERPORT, or the NAME of a known one
+    /// NAME=HOST:PEERPORT for a new node, or NAME to renew the certificate of an existing one
     node: String,
-    /// Another name or address at which clients other than dlog's reach the node; may be repeated
+    /// Additional host name or IP address at which Kafka and other third-party clients reach the
+    /// node; can be repeated
     #[arg(long, value_name = "HOST")]
     host: Vec<String>,
 }
@@ -60,7 +62,7 @@ pub struct NodeArgs {
 /// Flags of `dlog cert show`.
 #[derive(clap::Args, Debug)]
 pub struct ShowArgs {
-    /// A file with certificates in PEM form, an admin's login, or a node's HOST:PORT
+    /// A PEM certificate file, an admin login file, or the HOST:PORT of a node
     of: String,
     #[command(flatten)]
     output: Output,
@@ -69,16 +71,16 @@ pub struct ShowArgs {
 /// Flags of `dlog cert admin`.
 #[derive(clap::Args, Debug)]
 pub struct AdminArgs {
-    /// The folder that `dlog cert new` has created; the login is written to DIR/NAME.login
+    /// Directory created by `dlog cert new`; the login is written to DIR/NAME.login
     dir: PathBuf,
-    /// The admin's name, as `dlog audit` will show it
+    /// Name of the admin, as shown by `dlog audit`
     name: String,
 }
 
 /// Flags of `dlog cert revoke`.
 #[derive(clap::Args, Debug)]
 pub struct RevokeArgs {
-    /// A node's tls.crt, an admin's login, or a fingerprint as `dlog cert show` prints it
+    /// A node's tls.crt, an admin login file, or a fingerprint from `dlog cert show`
     #[arg(value_name = "FILE|FINGERPRINT")]
     certificate: String,
     #[command(flatten)]
@@ -88,7 +90,7 @@ pub struct RevokeArgs {
 fn host(text: &str) -> Result<(String, String), String> {
     match text.split_once('=') {
         Some((name, host)) if !name.is_empty() && !host.is_empty() => Ok((name.to_owned(), host.to_owned())),
-        _ => Err(format!("{text:?} isn't a node's host: write NAME=HOST, like n1=db1.example.com")),
+        _ => Err(format!("{text:?} is not a valid host entry: write NAME=HOST, like n1=db1.example.com")),
     }
 }
 
@@ -115,7 +117,7 @@ pub fn run(verb: CertVerb) -> anyhow::Result<Exit> {
 fn new(args: &NewArgs) -> anyhow::Result<Exit> {
     let (dir, nodes) = (&args.dir, parse_initial_cluster(&args.initial_cluster)?);
     if let Some((name, _)) = args.host.iter().find(|(name, _)| !nodes.contains_key(name)) {
-        bail!("--host names {name}, which --initial-cluster doesn't have");
+        bail!("--host names {name}, which is not in --initial-cluster");
     }
     Folder::create(dir, &nodes, &args.host)?;
     let (shown, first) = (dir.display(), nodes.keys().next().context("there is a node")?);
@@ -124,9 +126,9 @@ fn new(args: &NewArgs) -> anyhow::Result<Exit> {
     let login = text::quote(&login);
     out::note(format!(
         "created a CA and certificates for {count} {nodes} in {shown}\n\
-         next: copy each node's folder to its machine, and start it: {serve}\n\
-         next: export DLOG_LOGIN={login}, and let programs in: dlog user create NAME\n\
-         keep {shown}/{CA_KEY} away from the nodes: whoever has it may do everything"
+         next: copy each node's directory to its machine, and start it: {serve}\n\
+         next: export DLOG_LOGIN={login}, and create users for your applications: dlog user create NAME\n\
+         keep {shown}/{CA_KEY} away from the nodes: anyone who has it can get full access"
     ));
     Ok(Exit::Done)
 }
@@ -148,7 +150,8 @@ fn node(args: &NodeArgs) -> anyhow::Result<Exit> {
         folder.add_node(name, address, &args.host)?;
         let dir = args.dir.join(name);
         out::note(format!(
-            "created certificates for {name} in {}\nnext: copy the folder to its machine, and start it: {}",
+            "created certificates for {name} in {}\n\
+             next: copy the directory to the node's machine, and start it: {}",
             dir.display(),
             serve_command(&dir)
         ));
@@ -173,7 +176,10 @@ fn serve_command(dir: &Path) -> String {
 
 fn note_replaced(old: Option<Chain>) {
     if let Some(old) = old {
-        out::note(format!("copies of the old one are valid until: dlog cert revoke {}", old.fingerprint()));
+        out::note(format!(
+            "copies of the old certificate stay valid until you run: dlog cert revoke {}",
+            old.fingerprint()
+        ));
     }
 }
 
@@ -186,7 +192,8 @@ fn fingerprint(given: &str) -> anyhow::Result<Fingerprint> {
     let chain = read::of_file(Path::new(given))?;
     ensure!(
         !Fields::of(&chain)?.names.is_empty(),
-        "{given} is a CA: make a new one, and take the old one out of every ca.crt"
+        "{given} is a CA certificate and can't be revoked: create a new CA, and remove the old one from \
+         every ca.crt"
     );
     Ok(chain.fingerprint())
 }

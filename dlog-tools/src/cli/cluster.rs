@@ -26,27 +26,27 @@ const CLEAR: &str = "\x1b[H\x1b[J";
 /// Verbs of `dlog cluster`.
 #[derive(clap::Subcommand, Debug)]
 pub enum ClusterVerb {
-    /// Show nodes, leaders and versions on one screen
+    /// Show an overview of nodes, leaders and versions
     Status(StatusArgs),
-    /// Say whether anything is wrong and what helps; ends with 10 if unhealthy, 1 if no node
-    /// answers
+    /// Report problems and how to fix them; exits with code 10 if the cluster is unhealthy, or 1 if
+    /// no node responds
     Health(HealthArgs),
-    /// Refuse everybody without a login from now on; every node must run with --certs
+    /// Turn authentication on: reject clients without a login. Every node must run with --certs
     Close(close::CloseArgs),
-    /// Let everybody in again, without a login
+    /// Turn authentication off: give every client full access
     Open(close::CloseArgs),
-    /// Say that every node has the new version and keeps it; until then the old one can come back
+    /// Finalize a rolling upgrade; afterwards, nodes can no longer be downgraded
     FinishUpgrade(finish_upgrade::FinishUpgradeArgs),
-    /// Copy topics with their records and settings into a directory, or add to it what came since
+    /// Back up topics with their records and settings to a directory; later runs are incremental
     Backup(create::BackupArgs),
-    /// Bring topics of a backup back, into a cluster that doesn't have them
+    /// Restore topics from a backup into a cluster that doesn't have them
     Restore(restore::RestoreArgs),
 }
 
 /// Flags of `dlog cluster status`.
 #[derive(clap::Args, Debug)]
 pub struct StatusArgs {
-    /// Show it again every second, until Ctrl-C
+    /// Refresh every second until interrupted
     #[arg(short, long)]
     watch: bool,
     #[command(flatten)]
@@ -58,7 +58,7 @@ pub struct StatusArgs {
 /// Flags of `dlog cluster health`.
 #[derive(clap::Args, Debug)]
 pub struct HealthArgs {
-    /// Wait until the cluster is healthy, up to 10m or --timeout
+    /// Wait until the cluster is healthy, for at most --timeout (10m by default)
     #[arg(long)]
     wait: bool,
     #[command(flatten)]
@@ -88,7 +88,7 @@ pub fn run(verb: ClusterVerb) -> anyhow::Result<Exit> {
 async fn status(args: StatusArgs) -> anyhow::Result<Exit> {
     let client = args.client.connect().await?;
     loop {
-        let status = client.admin().status().await.context("can't ask for the cluster's status");
+        let status = client.admin().status().await.context("can't get the cluster's status");
         let text = match status {
             Ok(status) if args.output.is_json() => format!("{}\n", show::cluster::status_json(&status)),
             Ok(status) => escape_lines(&show::cluster::status_text(&status)).into_owned(),
@@ -123,7 +123,7 @@ async fn health(args: HealthArgs) -> anyhow::Result<Exit> {
 }
 
 async fn ask(client: &Client) -> anyhow::Result<HealthResponse> {
-    client.admin().health().await.context("can't ask for the cluster's health")
+    client.admin().health().await.context("can't get the cluster's health")
 }
 
 /// Asks until the answer is good, or time is over: then the last answer, whatever it is.

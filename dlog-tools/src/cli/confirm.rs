@@ -18,7 +18,7 @@ pub fn check_terminal(verb: &str, line: &str) -> anyhow::Result<()> {
     if has_terminal() {
         return Ok(());
     }
-    Err(ExitError::usage(format!("{verb} asks before it deletes; without a terminal say --yes: {line}")))
+    Err(ExitError::usage(format!("{verb} asks for confirmation; to confirm without a terminal, say --yes: {line}")))
 }
 
 /// Waits for the name to be typed.
@@ -27,7 +27,7 @@ pub fn check_terminal(verb: &str, line: &str) -> anyhow::Result<()> {
 /// If something else was: then `what` is left as it is.
 pub async fn typed(name: &str, what: &str) -> anyhow::Result<()> {
     if answer().await? != name {
-        bail!("{what} was not deleted: the answer was not its name");
+        bail!("{what} was not deleted: the answer did not match the name");
     }
     Ok(())
 }

@@ -23,7 +23,7 @@ const CONNECTIONS_MAX: usize = 512;
 /// Flags of `dlog console`.
 #[derive(clap::Args, Debug)]
 pub struct ConsoleArgs {
-    /// The port on 127.0.0.1; 0 takes a free one
+    /// Port to listen on at 127.0.0.1; 0 chooses a free port
     #[arg(long, default_value_t = 7400)]
     port: u16,
     #[command(flatten)]
@@ -58,7 +58,7 @@ pub fn run(args: ConsoleArgs) -> anyhow::Result<Exit> {
 }
 
 async fn serve(args: ConsoleArgs) -> anyhow::Result<Exit> {
-    let taken = || format!("can't listen on 127.0.0.1:{}; `dlog console --port 0` takes a free port", args.port);
+    let taken = || format!("can't listen on 127.0.0.1:{}; `dlog console --port 0` chooses a free port", args.port);
     let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, args.port)).await.with_context(taken)?;
     // Other users of this machine reach the port too, and must not get this login's rights.
     let (address, secret) = (listener.local_addr()?, Token::draw());
@@ -66,7 +66,7 @@ async fn serve(args: ConsoleArgs) -> anyhow::Result<Exit> {
     let authenticator: Arc<dyn Authenticator> = Arc::new(Secret(secret.hash()));
     // A browser sends nothing that stands behind the `#`, so no log has it.
     out::line(&format!("http://{address}/#secret={}", secret.reveal()))?;
-    out::note("Open this link. Whoever has it on this machine acts as you, until Ctrl-C ends this command.");
+    out::note("Open this link. Anyone on this machine who has it can act with your login. Press Ctrl-C to stop.");
     let mut connections = JoinSet::new();
     loop {
         if connections.len() == CONNECTIONS_MAX {

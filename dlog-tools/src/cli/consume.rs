@@ -23,47 +23,49 @@ use tokio_util::sync::CancellationToken;
 /// Flags of `dlog consume`.
 #[derive(clap::Args, Debug)]
 pub struct ConsumeArgs {
-    /// The topic
+    /// Topic to read
     topic: TopicName,
-    /// Only this partition [default: all; they interleave freely, within one the order holds]
+    /// Read only this partition [default: all; records are ordered only within a partition]
     #[arg(short, long, value_name = "N")]
     partition: Option<u32>,
-    /// Go on where this group has come to, and commit what is printed; nobody else can read as the
-    /// group meanwhile. --from is for partitions in which it has no position yet
+    /// Read as this consumer group: resume at its committed offsets, and commit the records that
+    /// are printed. No other consumer can use the group at the same time. --from applies only to
+    /// partitions without a committed offset
     #[arg(short, long, value_name = "NAME")]
     group: Option<String>,
-    /// earliest, latest, an offset, -N (the last N of each partition), or @TIME: the first record
-    /// whose time stamp is at or after it. TIME is RFC 3339, a date (UTC), milliseconds since 1970
-    /// as %T prints them, or an age like -1h30m
+    /// Where to start: earliest, latest, an offset, -N (the last N records of each partition), or
+    /// @TIME (the first record with a timestamp at or after TIME). TIME is an RFC 3339 time, a date
+    /// (UTC), milliseconds since 1970 as printed by %T, or a relative time like -1h30m
     #[arg(long, value_name = "START", default_value = "earliest", value_parser = from, allow_hyphen_values = true)]
     from: From,
-    /// End before this offset, or before the first record at or after @TIME [default: where each
-    /// partition ends at the start]
+    /// Stop before this offset, or before the first record at or after @TIME [default: the end of
+    /// each partition when the command starts]
     #[arg(long, value_name = "N|@TIME", value_parser = to)]
     to: Option<To>,
-    /// End after so many records in all
+    /// Stop after this many records in total
     #[arg(short = 'n', long, value_name = "N")]
     count: Option<u64>,
-    /// Don't end: print new records as they come
+    /// Keep running, and print new records as they arrive
     #[arg(short = 'F', long)]
     follow: bool,
-    /// Read from the replica on this node and from no other; waits, within --timeout, until it has
-    /// what was asked. With no leader its own high watermark ends a committed read
+    /// Read only from the replicas on this node, waiting up to --timeout for them to catch up. If a
+    /// partition has no leader, a committed read stops at this replica's high watermark
     #[arg(long, value_name = "NAME")]
     node: Option<String>,
-    /// Read from replicas in this rack where there is one that answers, else from any
+    /// Prefer replicas in this rack; use others if none of them responds
     #[arg(long, value_name = "RACK", conflicts_with = "node")]
     prefer_rack: Option<String>,
-    /// committed: what the replica knows to be committed; linearizable: everything acked before the
-    /// read began, from any replica, or an error
+    /// Read consistency. committed: the records that the replica knows to be committed.
+    /// linearizable: all records acknowledged before the read began, from any replica, or else an
+    /// error
     #[arg(long, value_enum, default_value_t, value_name = "committed|linearizable", hide_possible_values = true)]
     read: Read,
-    /// Where the next offset is below the log start or above the end: fail, or go on at the log
-    /// start or at the end, with a warning
+    /// What to do if the next offset is out of range: fail, or print a warning and continue at the
+    /// earliest or latest offset
     #[arg(long, value_enum, default_value_t, value_name = "fail|earliest|latest", hide_possible_values = true)]
     on_gap: Gap,
-    /// raw (the value and a newline), json, or a string with %t topic %p partition %o offset %T
-    /// time %k key %v value %h headers %% \n \t
+    /// Record format: raw (the value and a newline), json, or a template with %t (topic), %p
+    /// (partition), %o (offset), %T (timestamp), %k (key), %v (value), %h (headers), %%, \n and \t
     #[arg(short, long, value_name = "raw|json|STRING", default_value = "raw")]
     format: Format,
     #[command(flatten)]
@@ -75,22 +77,22 @@ pub struct ConsumeArgs {
 /// `--read`.
 #[derive(clap::ValueEnum, Clone, Copy, Debug, Default, PartialEq, Eq)]
 enum Read {
-    /// What the replica knows to be committed.
+    /// The records that the replica knows to be committed
     #[default]
     Committed,
-    /// Everything acked before.
+    /// All records acknowledged before the read began
     Linearizable,
 }
 
 /// `--on-gap`.
 #[derive(clap::ValueEnum, Clone, Copy, Debug, Default, PartialEq, Eq)]
 enum Gap {
-    /// An error.
+    /// Exit with an error
     #[default]
     Fail,
-    /// On to the log start.
+    /// Continue at the log start
     Earliest,
-    /// On to the end.
+    /// Continue at the end
     Latest,
 }
 
@@ -139,7 +141,7 @@ impl ConsumeArgs {
     fn format(&self) -> anyhow::Result<Format> {
         match (&self.format, self.output.is_json()) {
             (Format::Raw | Format::Json, true) => Ok(Format::Json),
-            (Format::Text(_), true) => Err(ExitError::usage("-o json and --format contradict each other; give one")),
+            (Format::Text(_), true) => Err(ExitError::usage("-o json and --format can't be used together")),
             (format, false) => Ok(format.clone()),
         }
     }
@@ -180,8 +182,11 @@ pub fn run(args: ConsumeArgs) -> anyhow::Result<Exit> {
         let result = printer.print_all(&mut consumer, &stop).await;
         // Records are printed before any message.
         out::check(printer.sink.flush())?;
-        consumer.close().await.context("what was printed may not be committed, and come again")?;
-        result.with_context(|| format!("can't read on in topic {topic}"))
+        consumer
+            .close()
+            .await
+            .context("the printed records may not have been committed, and may be delivered again")?;
+        result.with_context(|| format!("can't continue reading topic {topic}"))
     })
 }
 

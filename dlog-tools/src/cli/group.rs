@@ -16,14 +16,14 @@ use dlog_core::text::{self, escape};
 /// Verbs of `dlog group`.
 #[derive(clap::Subcommand, Debug)]
 pub enum GroupVerb {
-    /// Show all groups
+    /// List consumer groups
     #[command(visible_alias = "ls")]
     List(ShowArgs),
-    /// Show the position and the lag of groups in each partition
+    /// Show the committed offset and lag of groups in each partition
     Describe(DescribeArgs),
-    /// Move a group's positions; only possible while it has no members
+    /// Set the committed offsets of a group that has no active members
     Seek(seek::SeekArgs),
-    /// Delete groups and their positions; the records stay
+    /// Delete groups and their committed offsets; records are not affected
     #[command(visible_alias = "rm")]
     Delete(DeleteArgs),
 }
@@ -31,7 +31,7 @@ pub enum GroupVerb {
 /// Flags of `dlog group describe`.
 #[derive(clap::Args, Debug)]
 pub struct DescribeArgs {
-    /// The groups' names
+    /// Names of the groups
     #[arg(value_name = "GROUP", required = true)]
     groups: Vec<String>,
     /// Also show the members and their partitions
@@ -46,10 +46,10 @@ pub struct DescribeArgs {
 /// Flags of `dlog group delete`.
 #[derive(clap::Args, Debug)]
 pub struct DeleteArgs {
-    /// The groups' names
+    /// Names of the groups
     #[arg(value_name = "GROUP", required = true)]
     groups: Vec<String>,
-    /// Delete only the positions in this topic; may be repeated
+    /// Delete only the committed offsets for this topic; can be repeated
     #[arg(long, value_name = "TOPIC")]
     topic: Vec<TopicName>,
     #[command(flatten)]
@@ -115,14 +115,16 @@ async fn delete_one(client: &Client, group: &str, topics: &[String], confirm: Co
     let of = if topics.is_empty() { String::new() } else { format!(" of {}", topics.join(", ")) };
     let shown = escape(group);
     if !confirm.yes {
-        out::note(format!("All positions{of} in group {shown} will be deleted. Type the group's name to go on:"));
+        out::note(format!(
+            "All committed offsets{of} in group {shown} will be deleted. Type the group's name to confirm:"
+        ));
         confirm::typed(group, &format!("group {shown}")).await?;
     }
     let deleted = client.admin().delete_group(group, topics.to_vec()).await;
     let positions = deleted.with_context(|| format!("can't delete group {shown}"))?;
     out::note(match topics {
-        [] => format!("deleted group {shown} with {positions} positions"),
-        _ => format!("deleted {positions} positions{of} in group {shown}"),
+        [] => format!("deleted group {shown} with {positions} committed offsets"),
+        _ => format!("deleted {positions} committed offsets{of} in group {shown}"),
     });
     Ok(())
 }

@@ -15,14 +15,15 @@ use std::sync::Once;
 /// Verbs of `dlog login`.
 #[derive(clap::Subcommand, Debug)]
 pub enum LoginVerb {
-    /// Show whose login it is; with --for, print it with its secret as another client's settings
+    /// Show the user of a login file; with --for, print settings for another client, including the
+    /// secret token
     Show(ShowArgs),
 }
 
 /// Flags of `dlog login show`.
 #[derive(clap::Args, Debug)]
 pub struct ShowArgs {
-    /// The kind of client
+    /// Print settings for this type of client
     #[arg(long = "for", value_enum, value_name = "CLIENT")]
     library: Option<Library>,
     #[command(flatten)]
@@ -33,11 +34,11 @@ pub struct ShowArgs {
 
 #[derive(clap::ValueEnum, Clone, Copy, Debug)]
 enum Library {
-    /// Kafka's clients and tools in Java
+    /// Java Kafka clients and tools
     Java,
-    /// kcat, confluent-kafka, and all else that uses librdkafka
+    /// kcat, confluent-kafka and other clients based on librdkafka
     Librdkafka,
-    /// Any client of gRPC
+    /// Any gRPC client
     Grpc,
 }
 
@@ -51,15 +52,16 @@ pub fn read(path: &Path) -> anyhow::Result<Login> {
     if let Some(chain) = chain(&login)? {
         let (Fields { from, until, .. }, now, path) = (Fields::of(&chain)?, Timestamp::now(), path.display());
         let renew = format!(
-            "`{}` makes a new one",
+            "`{}` creates a new one",
             dlog_core::text::command("dlog cert admin DIR", &[login.user().unwrap_or("NAME")], "")
         );
         ensure!(
             (from..until).contains(&now),
-            "{path} is valid from {from} to {until}, here it is {now:.0}: compare date -u; {renew}"
+            "{path} is valid from {from} to {until}, but the time on this machine is {now:.0}: compare date \
+             -u with a correct clock; {renew}"
         );
         if now.duration_until(until) < WARN_AHEAD {
-            WARNED.call_once(|| out::note(format!("warning: {path} ends at {until}; {renew}")));
+            WARNED.call_once(|| out::note(format!("warning: {path} expires at {until}; {renew}")));
         }
     }
     Ok(login)
@@ -90,7 +92,7 @@ pub fn run(LoginVerb::Show(args): LoginVerb) -> anyhow::Result<Exit> {
         .client
         .login
         .as_deref()
-        .ok_or_else(|| ExitError::usage("name the login with --login FILE or DLOG_LOGIN"))?;
+        .ok_or_else(|| ExitError::usage("specify the login file with --login FILE or DLOG_LOGIN"))?;
     let login = read(path)?;
     let servers = args.client.server.as_deref().unwrap_or(login.servers()).join(",");
     let settings = match args.library {
@@ -117,7 +119,8 @@ fn settings(
     path: &Path,
 ) -> anyhow::Result<Vec<(&'static str, String)>> {
     let (user, token) = login.user().zip(login.token().map(Token::reveal)).context(
-        "this login has no token, and other clients need one: dlog user create NAME, with --role admin if it may do everything",
+        "this login has no token, which other clients need: run dlog user create NAME, with --role admin \
+         for full access",
     )?;
     let path = path.display().to_string();
     let own = match library {

@@ -14,20 +14,20 @@ use dlog_client::v1::NodeChange;
 /// Verbs of `dlog node`.
 #[derive(clap::Subcommand, Debug)]
 pub enum NodeVerb {
-    /// Show all nodes
+    /// List nodes
     #[command(visible_alias = "ls")]
     List(ShowArgs),
     /// Show nodes with their addresses, disks and partitions
     Describe(describe::DescribeArgs),
-    /// Move leadership off a node, before maintenance
+    /// Move partition leadership off a node, for example before maintenance
     Drain(change::LongArgs),
-    /// Let a drained node lead again what it led before
+    /// Return partition leadership to a drained node
     Undrain(change::LongArgs),
-    /// Move everything off a node, then let it go
+    /// Move all replicas off a node, then remove it from the cluster
     Decommission(change::LongArgs),
-    /// Keep a node that is being decommissioned
+    /// Cancel the decommissioning of a node
     Recommission(change::ChangeArgs),
-    /// Forget a dead node for good; what it held is rebuilt on others
+    /// Permanently remove a dead node; its replicas are rebuilt on other nodes
     #[command(visible_alias = "rm")]
     Remove(change::RemoveArgs),
 }

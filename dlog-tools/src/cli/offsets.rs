@@ -15,11 +15,11 @@ use serde_json::Value;
 /// Flags of `dlog offsets`.
 #[derive(clap::Args, Debug)]
 pub struct OffsetsArgs {
-    /// The topics
+    /// Names of the topics
     #[arg(value_name = "TOPIC", required = true)]
     topics: Vec<TopicName>,
-    /// Also the first record whose time stamp is at or after this time: RFC 3339, a date (UTC),
-    /// milliseconds since 1970, or an age like -1h30m
+    /// Also show the offset of the first record with a timestamp at or after this time: an RFC 3339
+    /// time, a date (UTC), milliseconds since 1970, or a relative time like -1h30m
     #[arg(long, value_name = "TIME", value_parser = at, allow_hyphen_values = true)]
     at: Option<i64>,
     #[command(flatten)]
@@ -45,7 +45,7 @@ pub fn run(args: OffsetsArgs) -> anyhow::Result<Exit> {
             let query = OffsetsQuery { at: args.at.map(TimestampMs), ..OffsetsQuery::default() };
             let offsets = client.admin().offsets(topic, &[], query).await;
             let offsets = similar::explain(&client.admin(), topic, offsets).await;
-            let offsets = offsets.with_context(|| format!("can't tell the offsets of topic {topic}"))?;
+            let offsets = offsets.with_context(|| format!("can't get the offsets of topic {topic}"))?;
             found.extend(offsets.into_iter().map(|offsets| (topic, offsets)));
             Ok(())
         });

@@ -15,10 +15,10 @@ use dlog_core::TopicName;
 /// Verbs of `dlog partition`.
 #[derive(clap::Subcommand, Debug)]
 pub enum PartitionVerb {
-    /// Show partitions with their leaders and replicas
+    /// List partitions with their leaders and replicas
     #[command(visible_alias = "ls")]
     List(ListArgs),
-    /// Hand leadership of a partition to another of its replicas, which then keeps it
+    /// Transfer leadership of a partition to another replica, which becomes the preferred leader
     Transfer(transfer::TransferArgs),
     /// Move the replicas of a partition to other nodes
     Move(relocate::MoveArgs),
@@ -27,7 +27,7 @@ pub enum PartitionVerb {
 /// Flags of `dlog partition list`.
 #[derive(clap::Args, Debug)]
 pub struct ListArgs {
-    /// Only of these topics [default: of all]
+    /// List only the partitions of these topics [default: all topics]
     #[arg(value_name = "TOPIC")]
     topics: Vec<TopicName>,
     #[command(flatten)]

@@ -16,7 +16,7 @@ use serde_json::{Value, json};
 pub fn run(args: ShowArgs) -> anyhow::Result<Exit> {
     runtime::run_until_interrupted(async {
         let client = args.client.connect().await?;
-        let placement = client.admin().placement().await.context("can't ask for the placement")?;
+        let placement = client.admin().placement().await.context("can't get the placement")?;
         match args.output.is_json() {
             true => out::json(&to_json(&placement))?,
             false => out::print(&text(&placement))?,

@@ -38,73 +38,75 @@ use std::time::{Duration, Instant};
 #[derive(clap::Args, Debug)]
 #[command(group(clap::ArgGroup::new("keys").args(["key", "key_separator", "key_json"])))]
 pub struct ProduceArgs {
-    /// The topic
+    /// Topic to write to
     topic: TopicName,
-    /// Where the lines are; - or nothing: standard input. Of several files the lines are numbered
-    /// through. An empty line is an empty value
+    /// Input files; with - or no file, read standard input. Line numbers continue across files. An
+    /// empty line is a record with an empty value
     #[arg(value_name = "FILE", default_value = "-", hide_default_value = true)]
     files: Vec<PathBuf>,
-    /// lines: each line is a value. json: each is a whole record as `dlog consume -f json` or
-    /// `kcat -J` prints it; key, value, headers and time come back as they were
+    /// Input format. lines: each line is a value. json: each line is a complete record with key,
+    /// value, headers and timestamp, as printed by `dlog consume -f json` or `kcat -J`
     #[arg(long, value_enum, default_value_t, value_name = "lines|json", hide_possible_values = true)]
     format: InputFormat,
-    /// With --format json: each record goes to the partition that it came from
+    /// With --format json, send each record to its original partition
     #[arg(long, conflicts_with = "partition")]
     keep_partitions: bool,
-    /// A carriage return at the end of a line belongs to the value
+    /// Keep a carriage return at the end of a line as part of the value
     #[arg(long)]
     keep_cr: bool,
-    /// Take the input as it is, also if it begins with a byte-order mark, as UTF-16 or as packed
-    /// data
+    /// Send the input unchanged, even if it starts with a byte-order mark or looks like UTF-16 or
+    /// compressed data
     #[arg(long)]
     any_bytes: bool,
-    /// Send only these lines, like 1000-1999,2500 or 7- for all from line 7 on; @FILE takes them
+    /// Send only these lines, like 1000-1999,2500, or 7- for line 7 onwards; @FILE reads the list
     /// from a file
     #[arg(long, value_name = "LINES", value_parser = Ranges::parse)]
     lines: Option<Ranges>,
-    /// Send everything to this partition [default: by the key; without a key any]
+    /// Send all records to this partition [default: chosen by key; any partition if there is no
+    /// key]
     #[arg(short, long, value_name = "N")]
     partition: Option<u32>,
-    /// Which keys meet in a partition: as Java's Kafka clients and dlog have it, or as librdkafka
-    /// has it by default
+    /// Hash function that maps keys to partitions: murmur2 (as in dlog and the Java Kafka client)
+    /// or crc32 (the default of librdkafka)
     #[arg(long, value_enum, default_value_t, value_name = "murmur2|crc32", hide_possible_values = true)]
     partitioner: Partitioner,
-    /// The same key for every record
+    /// Use this key for every record
     #[arg(short, long, value_name = "KEY")]
     key: Option<String>,
-    /// The key is the text before this (\t: a tab); a line without it is an error
+    /// Split each line into key and value at this separator (\t for a tab); a line without it is an
+    /// error
     #[arg(long, value_name = "SEP", value_parser = separator, allow_hyphen_values = true)]
     key_separator: Option<String>,
-    /// The key is what this JSON pointer finds in the line: text, a number or a boolean; null or
-    /// nothing is no key
+    /// Take the key from this JSON pointer in each line: a string, number or boolean. If the field
+    /// is null or missing, the record has no key
     #[arg(long, value_name = "/POINTER", value_parser = Pointer::new)]
     key_json: Option<Pointer>,
-    /// The time stamp is what this JSON pointer finds in the line: RFC 3339, or a number [default:
-    /// now]
+    /// Take the timestamp from this JSON pointer in each line: an RFC 3339 string or a number
+    /// [default: the current time]
     #[arg(long, value_name = "/POINTER", value_parser = Pointer::new)]
     timestamp_json: Option<Pointer>,
-    /// What numbers there count since 1970 [default: ms, and what is no time between 1990 and 2100
-    /// is an error]
+    /// Unit of numeric timestamps, counted since 1970 [default: ms, and times outside the years
+    /// 1990 to 2100 are rejected]
     #[arg(long, value_enum, value_name = "s|ms|us|ns", hide_possible_values = true, requires = "timestamp_json")]
     timestamp_unit: Option<Unit>,
-    /// A header for every record; may be repeated
+    /// Add this header to every record; can be repeated
     #[arg(short = 'H', long = "header", value_name = "NAME=VALUE", value_parser = header)]
     headers: Vec<Header>,
-    /// quorum: synced on a majority. leader: synced on the leader alone, may be lost with it. all:
-    /// on every replica in sync
+    /// When a record is acknowledged. quorum: synced on a majority of replicas. leader: synced on
+    /// the leader only, so it may be lost if the leader fails. all: synced on all in-sync replicas
     #[arg(long, value_name = "quorum|leader|all", default_value_t = Acks::Quorum)]
     acks: Acks,
-    /// none, gzip, snappy, lz4 or zstd
+    /// Compression codec: none, gzip, snappy, lz4 or zstd
     #[arg(long, value_name = "CODEC", default_value = "none", value_parser = codec)]
     compression: Codec,
-    /// How long a record may wait for others to share its batch; 0ms: sent at once when nothing is
+    /// How long a batch waits for more records. With 0ms, it is sent as soon as no other batch is
     /// in flight for the partition
     #[arg(long, value_name = "DURATION", default_value = "0ms", value_parser = units::duration)]
     linger: Duration,
-    /// A batch is sent when it has so many bytes
+    /// Send a batch when it reaches this size
     #[arg(long, value_name = "SIZE", default_value = "256KiB", value_parser = batch_bytes)]
     batch_bytes: usize,
-    /// Print `partition offset line-number` as each ack arrives
+    /// Print `partition offset line-number` for each acknowledged record
     #[arg(short, long)]
     verbose: bool,
     #[command(flatten)]
@@ -116,20 +118,20 @@ pub struct ProduceArgs {
 /// `--format`.
 #[derive(clap::ValueEnum, Clone, Copy, Debug, Default, PartialEq, Eq)]
 enum InputFormat {
-    /// A value a line.
+    /// One value per line
     #[default]
     Lines,
-    /// A record a line.
+    /// One record per line
     Json,
 }
 
 /// `--partitioner`.
 #[derive(clap::ValueEnum, Clone, Copy, Debug, Default, PartialEq, Eq)]
 enum Partitioner {
-    /// The client library's.
+    /// As in dlog and the Java Kafka client
     #[default]
     Murmur2,
-    /// librdkafka's.
+    /// The default of librdkafka
     Crc32,
 }
 
@@ -146,7 +148,7 @@ fn header(text: &str) -> Result<Header, String> {
         Some((key, value)) if !key.is_empty() => {
             Ok(Header { key: key.to_string(), value: Some(Bytes::copy_from_slice(value.as_bytes())) })
         }
-        _ => Err(format!("{text:?} is no header: write NAME=VALUE")),
+        _ => Err(format!("{text:?} is not a valid header: write NAME=VALUE")),
     }
 }
 
@@ -173,11 +175,12 @@ impl ProduceArgs {
         }
         let has_key = self.key.is_some() || self.key_separator.is_some() || self.key_json.is_some();
         match self.format {
-            InputFormat::Json if has_key || self.timestamp_json.is_some() => {
-                refuse("--format json takes keys and times from the records; give it without the options for them")
-            }
+            InputFormat::Json if has_key || self.timestamp_json.is_some() => refuse(
+                "--format json takes keys and timestamps from the records; remove the key and timestamp \
+                     options",
+            ),
             InputFormat::Lines if self.keep_partitions => {
-                refuse("--keep-partitions needs --format json: lines don't say their partition")
+                refuse("--keep-partitions needs --format json: plain lines have no partition")
             }
             _ => Ok(()),
         }
@@ -240,7 +243,7 @@ impl ProduceArgs {
                     false => format!("{decode} {}", again::shell_line(&[path.display().to_string()])),
                 };
                 error = ExitError::usage(format!(
-                    "{error}: `{decode} | {}` sends these; --any-bytes takes it as it is",
+                    "{error}: use `{decode} | {}` to decode it, or --any-bytes to send it unchanged",
                     self.piped()
                 ));
             }
@@ -317,7 +320,7 @@ fn end(args: &ProduceArgs, ended: &Ended, took: Duration, mut exit: Exit) -> any
     if args.output.is_json() {
         match out::json(&report) {
             Err(error) if !error.is::<out::Closed>() => {
-                out::note(format!("error: {error:#}; so here is what became of the records:"));
+                out::note(format!("error: {error:#}; the report follows here instead:"));
                 exit = if exit == Exit::Done { Exit::Failed } else { exit };
             }
             told => return told.map(|()| exit),

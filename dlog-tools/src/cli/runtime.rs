@@ -46,7 +46,7 @@ pub fn run_change(look: &str, verb: impl Future<Output = anyhow::Result<Exit>>) 
         tokio::select! {
             result = verb => result,
             () = interrupted() => {
-                out::note(format!("interrupted; the change may have been made all the same: {look} tells"));
+                out::note(format!("interrupted; the change may still have been applied: check with {look}"));
                 Ok(Exit::Interrupted)
             }
         }
@@ -67,11 +67,11 @@ pub fn run_here(
         let seen = Arc::clone(&stop);
         let mut work = tokio::task::spawn_blocking(move || verb(&seen));
         tokio::select! {
-            done = &mut work => done.context("the work was cut short")?,
+            done = &mut work => done.context("the command's task failed")?,
             () = interrupted() => {
                 stop.store(true, Ordering::Relaxed);
                 if tidies {
-                    work.await.context("the work was cut short")??;
+                    work.await.context("the command's task failed")??;
                 }
                 Ok(Exit::Interrupted)
             }

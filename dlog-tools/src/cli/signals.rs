@@ -68,7 +68,7 @@ impl StopSignals {
         tokio::select! {
             stopped = stopping => stopped.map(|()| Exit::Done),
             _ = self.interrupt.recv() => {
-                out::note("ended before it had stopped in order; what is acked is safe");
+                out::note("exiting before the graceful shutdown has finished; acknowledged records are safe");
                 Ok(Exit::Interrupted)
             }
         }

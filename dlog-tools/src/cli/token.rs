@@ -18,28 +18,29 @@ use std::time::Duration;
 /// Verbs of `dlog token`.
 #[derive(clap::Subcommand, Debug)]
 pub enum TokenVerb {
-    /// Make another login for a user
+    /// Create an additional token for a user, and write it to a login file
     Create(CreateArgs),
-    /// Show the tokens, and when and from where each was last used
+    /// List tokens, with the time and address of their last use
     #[command(visible_alias = "ls")]
     List(ListArgs),
-    /// End tokens and their streams on every node; ends with 3 if a node doesn't confirm
+    /// Revoke tokens and close their streams on every node; exits with code 3 if a node doesn't
+    /// confirm
     Revoke(RevokeArgs),
 }
 
 /// Flags of `dlog token create`.
 #[derive(clap::Args, Debug)]
 pub struct CreateArgs {
-    /// The user
+    /// Name of the user
     pub(super) user: String,
-    /// End the token after this time, such as 90d [default: never]
+    /// Let the token expire after this time, like 90d [default: never]
     #[arg(long, value_name = "DURATION", value_parser = units::duration)]
     expires: Option<Duration>,
-    /// What the token is for, as `dlog token list` will show it
+    /// Description of the token, shown by `dlog token list`
     #[arg(long, value_name = "TEXT")]
     note: Option<String>,
-    /// Where to write the login; - is standard output [default: USER.login, or USER-ID.login if
-    /// that exists]
+    /// Path of the login file, or - for standard output [default: USER.login, or USER-ID.login if
+    /// that file exists]
     #[arg(long, value_name = "FILE|-")]
     save: Option<PathBuf>,
     #[command(flatten)]
@@ -49,7 +50,7 @@ pub struct CreateArgs {
 /// Flags of `dlog token list`.
 #[derive(clap::Args, Debug)]
 pub struct ListArgs {
-    /// Only this user's
+    /// List only the tokens of this user
     user: Option<String>,
     #[command(flatten)]
     show: ShowArgs,
@@ -58,10 +59,10 @@ pub struct ListArgs {
 /// Flags of `dlog token revoke`.
 #[derive(clap::Args, Debug)]
 pub struct RevokeArgs {
-    /// The tokens' ids, as `dlog token list` shows them
+    /// IDs of the tokens, as shown by `dlog token list`
     #[arg(value_name = "ID", required = true)]
     ids: Vec<String>,
-    /// Let them work for this long, such as 24h, while programs get their new logins
+    /// Keep the tokens valid for this grace period, like 24h, while applications switch to new ones
     #[arg(long, value_name = "DURATION", value_parser = units::duration)]
     after: Option<Duration>,
     #[command(flatten)]
@@ -95,7 +96,7 @@ pub(super) async fn create(args: &CreateArgs, mut change: ChangeAccessRequest) -
     let (user, token, client) = (&args.user, Token::draw(), &args.change.client);
     let own = client
         .login()?
-        .context("only admins make logins: use --login with an admin's login, as `dlog cert new` writes it")?;
+        .context("only admins can create logins: use --login with an admin login, as created by `dlog cert new`")?;
     change.create_tokens.push(NewToken {
         id: token.id().to_owned(),
         user: user.clone(),
@@ -108,7 +109,7 @@ pub(super) async fn create(args: &CreateArgs, mut change: ChangeAccessRequest) -
     let text = login::text(&servers, own.ca(), user, &[("token", token.reveal())]);
     let usual = Some(PathBuf::from(format!("{user}.login"))).filter(|path| !path.exists());
     let path = args.save.clone().or(usual).unwrap_or_else(|| format!("{user}-{}.login", token.id()).into());
-    ensure!(!path.exists(), "{} exists, and may be the only copy of a login: name another file", path.display());
+    ensure!(!path.exists(), "{} exists, and may be the only copy of a login: choose another file", path.display());
     // The file comes first, so that the cluster never has a token that nobody got.
     let file = (path != Path::new("-")).then(|| NewFile::write(&path, &text, true)).transpose()?;
     let applied = args.change.apply(change).await;
@@ -119,7 +120,7 @@ pub(super) async fn create(args: &CreateArgs, mut change: ChangeAccessRequest) -
         Some(file) => {
             file.keep()?;
             let path = path.to_string_lossy();
-            out::note(format!("wrote {path}; a program needs nothing else: DLOG_LOGIN={}", quote(&path)));
+            out::note(format!("wrote {path}; to use it, set DLOG_LOGIN={}", quote(&path)));
         }
     }
     applied

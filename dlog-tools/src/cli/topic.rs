@@ -20,16 +20,16 @@ use std::collections::BTreeMap;
 pub enum TopicVerb {
     /// Create topics
     Create(CreateArgs),
-    /// Show all topics
+    /// List topics
     #[command(visible_alias = "ls")]
     List(ShowArgs),
     /// Show topics with their settings and partitions
     Describe(DescribeArgs),
-    /// Change settings of topics, or give them more partitions
+    /// Change the settings of topics, or add partitions
     Alter(alter::AlterArgs),
-    /// Delete the oldest records of a topic for good
+    /// Permanently delete the oldest records of a topic
     Trim(trim::TrimArgs),
-    /// Delete topics and all their records for good
+    /// Permanently delete topics and all their records
     #[command(visible_alias = "rm")]
     Delete(DeleteArgs),
 }
@@ -37,26 +37,26 @@ pub enum TopicVerb {
 /// Flags of `dlog topic create`.
 #[derive(clap::Args, Debug)]
 pub struct CreateArgs {
-    /// The topics' names, each of 1 to 249 characters of A-Z a-z 0-9 . _ -
+    /// Names of the topics; each has 1 to 249 characters from A-Z a-z 0-9 . _ -
     #[arg(value_name = "NAME", required = true)]
     names: Vec<TopicName>,
-    /// How many partitions
+    /// Number of partitions
     #[arg(long, value_name = "N", default_value_t = 1)]
     #[arg(value_parser = clap::value_parser!(u32).range(1..=i64::from(PARTITIONS_PER_TOPIC_MAX)))]
     partitions: u32,
-    /// How many replicas of each partition [default: 3, or as many as there are nodes]
+    /// Replication factor [default: 3, or the number of nodes if that is lower]
     #[arg(long, value_name = "N")]
     #[arg(value_parser = clap::value_parser!(u32).range(1..=i64::from(REPLICAS_PER_PARTITION_MAX)))]
     replicas: Option<u32>,
-    /// A setting, may be repeated: retention.bytes, retention.ms (counted from when a record came),
-    /// segment.bytes, max.batch.bytes, timestamp.type, cleanup.policy, delete.retention.ms or
-    /// min.compaction.lag.ms
+    /// Topic setting; can be repeated. Keys: retention.bytes, retention.ms (counted from when a
+    /// record was appended), segment.bytes, max.batch.bytes, timestamp.type, cleanup.policy,
+    /// delete.retention.ms, min.compaction.lag.ms
     #[arg(long, value_name = "KEY=VALUE", value_parser = setting)]
     config: Vec<(String, String)>,
-    /// If the topic exists, don't change it and report success
+    /// Succeed without changing anything if the topic already exists
     #[arg(long)]
     if_not_exists: bool,
-    /// Show where the replicas would be, and change nothing
+    /// Show where the replicas would be placed, without changing anything
     #[arg(long)]
     dry_run: bool,
     #[command(flatten)]
@@ -66,7 +66,7 @@ pub struct CreateArgs {
 /// Flags of `dlog topic describe`.
 #[derive(clap::Args, Debug)]
 pub struct DescribeArgs {
-    /// The topics' names
+    /// Names of the topics
     #[arg(value_name = "NAME", required = true)]
     names: Vec<TopicName>,
     #[command(flatten)]
@@ -78,12 +78,12 @@ pub struct DescribeArgs {
 /// Flags of `dlog topic delete`.
 #[derive(clap::Args, Debug)]
 pub struct DeleteArgs {
-    /// The topics' names
+    /// Names of the topics
     #[arg(value_name = "NAME", required = true)]
     names: Vec<TopicName>,
     #[command(flatten)]
     confirm: Confirm,
-    /// Show what would be deleted, and change nothing
+    /// Show what would be deleted, without changing anything
     #[arg(long)]
     dry_run: bool,
     #[command(flatten)]
@@ -108,7 +108,7 @@ pub fn run(verb: TopicVerb) -> anyhow::Result<Exit> {
 fn setting(text: &str) -> Result<(String, String), String> {
     match text.split_once('=') {
         Some((key, value)) if !key.is_empty() => Ok((key.to_string(), value.to_string())),
-        _ => Err(format!("{text:?} is no setting: write KEY=VALUE, like retention.ms=7d")),
+        _ => Err(format!("{text:?} is not a valid setting: write KEY=VALUE, like retention.ms=7d")),
     }
 }
 
@@ -206,7 +206,8 @@ async fn ask_and_delete(client: &Client, name: &str) -> anyhow::Result<()> {
     let plan =
         similar::explain(&client.admin(), name, plan).await.with_context(|| format!("can't delete topic {name}"))?;
     out::note(format!(
-        "Topic {name}, {} partitions and all their records will be deleted for good. Type its name to go on:",
+        "Topic {name}, its {} partitions and all their records will be permanently deleted. Type its name \
+         to confirm:",
         plan.partitions
     ));
     confirm::typed(name, &format!("topic {name}")).await?;

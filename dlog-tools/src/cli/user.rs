@@ -16,20 +16,20 @@ use show::User;
 /// Verbs of `dlog user`.
 #[derive(clap::Subcommand, Debug)]
 pub enum UserVerb {
-    /// Make a user with these rights, and write its login to USER.login
+    /// Create a user with the given permissions, and write its login file to USER.login
     Create(CreateArgs),
-    /// Give a user more rights
+    /// Grant permissions to a user
     Grant(GrantArgs),
-    /// Take rights away, on every node; ends with 3 if a node doesn't confirm
+    /// Revoke permissions on every node; exits with code 3 if a node doesn't confirm
     Revoke(GrantArgs),
-    /// Limit the bytes a second that a user writes and reads on each node
+    /// Limit a user's write and read throughput on each node
     Quota(QuotaArgs),
-    /// Show all users and their rights
+    /// List users and their permissions
     #[command(visible_alias = "ls")]
     List(ShowArgs),
-    /// Show a user's rights, quota and tokens
+    /// Show a user's permissions, quotas and tokens
     Describe(DescribeArgs),
-    /// Delete users with their tokens and rights
+    /// Delete users with their tokens and permissions
     #[command(visible_alias = "rm")]
     Delete(DeleteArgs),
 }
@@ -37,30 +37,30 @@ pub enum UserVerb {
 /// Rights. A pattern is a name, or a beginning of names with `*` at its end.
 #[derive(clap::Args, Debug)]
 struct Rights {
-    /// Read these topics: a name, or a beginning such as 'orders*'; may be repeated
+    /// Permission to read these topics: a name, or a prefix like 'orders*'; can be repeated
     #[arg(long, value_name = "PATTERN", value_delimiter = ',')]
     read: Vec<String>,
-    /// Write to these topics; may be repeated
+    /// Permission to write to these topics; can be repeated
     #[arg(long, value_name = "PATTERN", value_delimiter = ',')]
     write: Vec<String>,
-    /// Read, write, create, alter and delete these topics; may be repeated
+    /// Permission to read, write, create, alter and delete these topics; can be repeated
     #[arg(long, value_name = "PATTERN", value_delimiter = ',')]
     admin: Vec<String>,
-    /// Use these consumer groups, beside USER and USER.*; may be repeated
+    /// Permission to use these consumer groups, in addition to USER and USER.*; can be repeated
     #[arg(long, value_name = "PATTERN")]
     group: Vec<String>,
-    /// A right on the whole cluster
+    /// Cluster-wide role
     #[arg(long, value_enum)]
     role: Option<Role>,
 }
 
 #[derive(clap::ValueEnum, Clone, Copy, Debug)]
 enum Role {
-    /// See nodes, topics and groups, but no records
+    /// View nodes, topics and groups, but not records
     Viewer,
-    /// Also change nodes and move partitions
+    /// Like viewer, and also manage nodes and move partitions
     Operator,
-    /// Do everything, with users too
+    /// Full access, including user management
     Admin,
 }
 
@@ -77,7 +77,7 @@ pub struct CreateArgs {
 /// Flags of `dlog user grant` and `revoke`.
 #[derive(clap::Args, Debug)]
 pub struct GrantArgs {
-    /// The user; '*' is every user
+    /// Name of the user, or '*' for all users
     user: String,
     #[command(flatten)]
     rights: Rights,
@@ -88,12 +88,12 @@ pub struct GrantArgs {
 /// Flags of `dlog user quota`.
 #[derive(clap::Args, Debug)]
 pub struct QuotaArgs {
-    /// The user; '*' is every user without a quota of its own
+    /// Name of the user, or '*' for all users without their own quota
     user: String,
-    /// For writing, such as 10MiB; 0 removes it
+    /// Write limit in bytes per second, like 10MiB; 0 removes the limit
     #[arg(long, value_name = "SIZE", value_parser = byte_rate, required_unless_present = "consume")]
     produce: Option<u64>,
-    /// For reading
+    /// Read limit in bytes per second; 0 removes the limit
     #[arg(long, value_name = "SIZE", value_parser = byte_rate)]
     consume: Option<u64>,
     #[command(flatten)]
@@ -103,7 +103,7 @@ pub struct QuotaArgs {
 /// Flags of `dlog user describe`.
 #[derive(clap::Args, Debug)]
 pub struct DescribeArgs {
-    /// The user
+    /// Name of the user
     user: String,
     #[command(flatten)]
     show: ShowArgs,
@@ -112,7 +112,7 @@ pub struct DescribeArgs {
 /// Flags of `dlog user delete`.
 #[derive(clap::Args, Debug)]
 pub struct DeleteArgs {
-    /// The users
+    /// Names of the users
     #[arg(value_name = "USER", required = true)]
     users: Vec<String>,
     #[command(flatten)]
@@ -150,7 +150,7 @@ impl Rights {
 impl GrantArgs {
     fn grants(&self) -> anyhow::Result<Vec<Grant>> {
         let grants = Some(self.rights.grants(&self.user)).filter(|grants| !grants.is_empty());
-        grants.ok_or_else(|| ExitError::usage("name a right: --read, --write, --admin, --group or --role"))
+        grants.ok_or_else(|| ExitError::usage("specify a permission: --read, --write, --admin, --group or --role"))
     }
 }
 
@@ -184,7 +184,7 @@ pub fn run(verb: UserVerb) -> anyhow::Result<Exit> {
 /// Only a person is asked: no record is lost, and a script that shuts somebody out must not fail.
 async fn delete(args: DeleteArgs) -> anyhow::Result<Exit> {
     if !args.confirm.yes && !args.change.dry_run && super::confirm::has_terminal() {
-        super::confirm::agreed(&format!("Delete {}, and end all their logins?", args.users.join(", "))).await?;
+        super::confirm::agreed(&format!("Delete {}, and revoke all their tokens?", args.users.join(", "))).await?;
     }
     args.change.apply(ChangeAccessRequest { delete_users: args.users, ..ChangeAccessRequest::default() }).await
 }
@@ -206,7 +206,10 @@ async fn list(args: ShowArgs) -> anyhow::Result<Exit> {
         out::print(&show::users_text(&users))?;
     }
     if !all.closed {
-        out::note("the cluster is open, so these rights aren't enforced: see dlog cluster close --dry-run");
+        out::note(
+            "the cluster is open (authentication is off), so these permissions aren't enforced: see dlog \
+             cluster close --dry-run",
+        );
     }
     Ok(Exit::Done)
 }

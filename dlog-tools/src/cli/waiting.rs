@@ -61,8 +61,10 @@ pub async fn wait(
         };
         if began.elapsed() >= timeout {
             drop(bar);
-            let text =
-                format!("it isn't done after {} ({state}); it goes on all the same", units::show_duration(timeout));
+            let text = format!(
+                "the change isn't complete after {} ({state}); it continues in the background",
+                units::show_duration(timeout)
+            );
             return Err(ErrorDetail::unknown(ErrorCode::Timeout, Stage::Replication, text).into());
         }
         if bar.is_none() && told.elapsed() >= REPORT_INTERVAL {

@@ -46,7 +46,7 @@ pub fn rate(text: &str) -> Result<f64, String> {
     let number = text.strip_suffix("/s").unwrap_or(text);
     match number.parse::<f64>() {
         Ok(rate) if rate.is_finite() && rate > 0.0 => Ok(rate),
-        _ => Err(format!("{text:?} is no rate: write a number above 0, with or without /s, like 200/s")),
+        _ => Err(format!("{text:?} is not a rate: write a number above 0, with or without /s, like 200/s")),
     }
 }
 
@@ -62,7 +62,7 @@ pub fn timestamp_ms(text: &str) -> Result<i64, String> {
         Ok(_) if text.contains(':') => {
             format!("{text:?} has no time zone: add Z for UTC, or an offset like +02:00")
         }
-        _ => format!("{text:?} is no RFC 3339 time, like 2013-07-01T00:00:00-05:00"),
+        _ => format!("{text:?} is not an RFC 3339 time, like 2013-07-01T00:00:00-05:00"),
     })
 }
 
@@ -101,10 +101,10 @@ fn epoch_ms(digits: &str) -> Result<i64, String> {
     let ms = digits.parse().ok().filter(|ms| Timestamp::from_millisecond(*ms).is_ok());
     match ms {
         Some(seconds) if SECONDS.contains(&seconds) => {
-            Err(format!("{digits} looks like seconds since 1970; times count milliseconds: {digits}000"))
+            Err(format!("{digits} looks like seconds since 1970; write milliseconds instead: {digits}000"))
         }
         Some(ms) => Ok(ms),
-        None => Err(format!("{digits} is no time in milliseconds since 1970, like 1372636800000")),
+        None => Err(format!("{digits} is not a time in milliseconds since 1970, like 1372636800000")),
     }
 }
 
@@ -182,11 +182,11 @@ mod tests {
             ("2013-07-04T10:00:00", "no time zone: add Z"),
             ("2013-07-04 10:00", "no time zone: add Z"),
             ("1372896000", "seconds since 1970"),
-            ("1372896000000000", "no time in milliseconds"),
+            ("1372896000000000", "not a time in milliseconds"),
             ("yesterday", "nor a date"),
             ("2013-02-30", "nor a date"),
             ("", "nor a date"),
-            ("-1y", "no duration"),
+            ("-1y", "not a duration"),
             ("@@0", "nor a date"),
         ] {
             let error = moment_ms(text, NOW).expect_err(text);

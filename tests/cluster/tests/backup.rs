@@ -154,7 +154,7 @@ fn a_cluster_comes_back_in_another_and_later_records_follow() {
     assert!(plan["topics"].as_array().expect("topics").iter().all(|topic| topic["action"] == "create"), "{plan}");
     assert_eq!(target.dlog(["topic", "list", "-o", "json"]).ok().json().as_array().map(Vec::len), Some(1));
     run(&target, "restore", &dir, &["--topic", MIXED]).expect_code(0).expect_says(&["left out", STAMPED, TRIMMED]);
-    run(&target, "restore", &dir, &[]).expect_code(0).expect_says(&["there already: 1 topic"]);
+    run(&target, "restore", &dir, &[]).expect_code(0).expect_says(&["already present: 1 topic"]);
     assert_equal(&source, &target);
     assert_eq!(target.dlog(["consume", "other"]).ok().text(), "stays\n");
 
@@ -170,9 +170,9 @@ fn a_cluster_comes_back_in_another_and_later_records_follow() {
     // Who writes there ends that, for good.
     run(&target, "restore", &dir, &[])
         .expect_code(0)
-        .expect_says(&["restored 0 records of 0 topics; there already: 4 topics"]);
+        .expect_says(&["restored 0 records of 0 topics; already present: 4 topics"]);
     target.dlog(["produce", MIXED, "-p", "0"]).stdin("our own\n").ok();
-    run(&target, "restore", &dir, &[]).expect_code(0).expect_says(&["there already: 4 topics"]);
+    run(&target, "restore", &dir, &[]).expect_code(0).expect_says(&["already present: 4 topics"]);
     produce(&source, MIXED, &more, &["--keep-partitions"]);
     run(&source, "backup", &dir, &[]).expect_code(0);
     run(&target, "restore", &dir, &[]).expect_code(11).expect_says(&["nothing was restored", MIXED, "other content"]);
@@ -256,22 +256,23 @@ fn damage_and_other_content_are_refused_in_words() {
     assert!(std::fs::read(&file).expect("our own file") == whole, "it is as it was");
 
     // The cluster has what the backup has: nothing is to be done.
-    run(&cluster, "restore", &dir, &[]).expect_code(0).expect_says(&["there already: 4 topics"]);
+    run(&cluster, "restore", &dir, &[]).expect_code(0).expect_says(&["already present: 4 topics"]);
     // Another topic under a known name: none is touched.
     for topic in [MIXED, STAMPED] {
         cluster.dlog(["topic", "delete", topic, "--yes"]).ok();
     }
     cluster.create_topic(MIXED, 3, &[]);
     cluster.dlog(["produce", MIXED, "-p", "1"]).stdin("another\n").ok();
-    let refused = ["nothing was restored", "topic mixed has other content there: partition 1", "another cluster"];
+    let refused =
+        ["nothing was restored", "topic mixed already exists with other content: partition 1", "another cluster"];
     run(&cluster, "restore", &dir, &[]).expect_code(11).expect_says(&refused);
     assert!(cluster.try_describe(STAMPED).is_err(), "nothing was written");
-    let told = ["deleted and made again since its last backup"];
+    let told = ["deleted and created again since its last backup"];
     run(&cluster, "backup", &dir, &["--topic", MIXED]).expect_code(1).expect_says(&told);
     cluster.dlog(["topic", "delete", MIXED, "--yes"]).ok();
 
     damage(&file, &whole);
-    let named = ["mixed/1.batches is damaged at byte", "whole before it: records"];
+    let named = ["mixed/1.batches is damaged at byte", "intact before it: records"];
     run(&cluster, "restore", &dir, &["--dry-run"]).expect_code(1).expect_says(&named);
     run(&cluster, "restore", &dir, &[]).expect_code(1).expect_says(&named);
     let some = records(&cluster, MIXED);
@@ -300,7 +301,7 @@ fn a_group_goes_on_at_the_same_record_though_its_offset_is_another() {
     run(&source, "backup", &dir, &[]).expect_code(0);
     run(&target, "restore", &dir, &["--dry-run"]).expect_code(0);
     assert_eq!(target.dlog(["group", "ls", "-o", "json"]).ok().text().trim(), "[]", "a dry run moves nobody");
-    run(&target, "restore", &dir, &[]).expect_code(0).expect_says(&["groups that go on where they were: 1"]);
+    run(&target, "restore", &dir, &[]).expect_code(0).expect_says(&["committed offsets were restored: 1"]);
     let log_start = |cluster: &Cluster| cluster.describe(TRIMMED)["partitions"][0]["log_start"].clone();
     assert_ne!(log_start(&source), log_start(&target), "offsets differ");
     for topic in [MIXED, TRIMMED] {

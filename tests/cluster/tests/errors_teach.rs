@@ -46,7 +46,7 @@ fn of_names() -> Vec<Mistake<'static>> {
         mistake("topic describe order", 1, &["can't describe topic order", "did you mean orders?", "dlog topic list"]),
         mistake("topic delete Orders --yes", 1, &["can't delete topic Orders", "did you mean orders?"]),
         mistake("topic alter oders --config retention.ms=1h", 1, &["can't alter topic oders", "did you mean orders?"]),
-        mistake("offsets odrers", 1, &["can't tell the offsets", "did you mean orders?"]),
+        mistake("offsets odrers", 1, &["can't get the offsets", "did you mean orders?"]),
         mistake("bench produce --topic odrers", 1, &["can't use topic odrers", "did you mean orders?"]),
         mistake("consume odrers", 1, &["can't consume topic odrers", "did you mean orders?"]),
         mistake("offsets payments", 1, &["there is no topic payments", "dlog topic create"]),
@@ -113,8 +113,8 @@ fn at_a_node_that_runs() {
     let no_log = format!("inspect log {folder}");
     let of_files = vec![
         mistake("produce orders no/such/file", 1, &["can't open no/such/file"]),
-        mistake(&in_folder, 1, &["can't open", "folder"]),
-        mistake("verify --data-dir no/such/dir", 1, &["can't verify no/such/dir", "no folder"]),
+        mistake(&in_folder, 1, &["can't open", "directory"]),
+        mistake("verify --data-dir no/such/dir", 1, &["can't verify no/such/dir", "not a directory"]),
         mistake(&running, 1, &["can't verify", "in use", "stop that node"]),
         mistake(&no_log, 1, &["can't inspect", "DATA/shard-N/logs/LOG/REPLICA"]),
         mistake("inspect segment no/such.segment", 1, &["can't inspect no/such.segment"]),

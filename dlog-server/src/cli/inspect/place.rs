@@ -15,7 +15,7 @@ pub fn file(path: &Path) -> anyhow::Result<(OsDisk, String)> {
     let path = path.canonicalize()?;
     let (Some(folder), Some(name), true) = (path.parent(), path.file_name().and_then(|n| n.to_str()), path.is_file())
     else {
-        bail!("it is no file");
+        bail!("it is not a file");
     };
     Ok((OsDisk::new(folder)?, name.to_string()))
 }
@@ -28,7 +28,9 @@ pub fn journal_shard(path: &Path) -> anyhow::Result<ShardId> {
     let path = path.canonicalize()?;
     let folder = path.ancestors().nth(2).and_then(Path::file_name).and_then(|name| name.to_str());
     let shard = folder.and_then(|name| name.strip_prefix("shard-")).and_then(|number| number.parse().ok());
-    shard.map(ShardId).context("a journal file stands in DATA/shard-N/journal; its checksums need N")
+    shard
+        .map(ShardId)
+        .context("a journal file must be in DATA/shard-N/journal, because its checksums depend on the shard number N")
 }
 
 /// The data directory and the replica that a path names: a replica's folder, or that of a log with
@@ -49,8 +51,8 @@ pub fn replica(path: &Path) -> anyhow::Result<(PathBuf, LogPlace)> {
     }
     match replicas.len() {
         1 => Ok((PathBuf::from(&replicas[0].root), replicas.remove(0))),
-        0 => bail!("it is no replica's folder: they are DATA/shard-N/logs/LOG/REPLICA"),
-        n => bail!("it holds {n} replicas: name the folder of one"),
+        0 => bail!("it is not a replica's directory; expected DATA/shard-N/logs/LOG/REPLICA"),
+        n => bail!("it holds {n} replicas: specify the directory of one of them"),
     }
 }
 

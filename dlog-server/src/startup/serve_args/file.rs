@@ -39,11 +39,11 @@ impl ServeArgs {
         let Some(path) = &self.config else { return Ok((self, places)) };
         let shown = path.display();
         let text = std::fs::read(path).with_context(|| format!("can't read the config file {shown}"))?;
-        let values = values(text).with_context(|| format!("the config file {shown} is wrong"))?;
+        let values = values(text).with_context(|| format!("the config file {shown} is invalid"))?;
         for key in values.keys() {
             places.0.entry(key.clone()).or_insert_with(|| format!("{key} in {shown}"));
         }
-        let file = parse(&values).with_context(|| format!("the config file {shown} is wrong"))?;
+        let file = parse(&values).with_context(|| format!("the config file {shown} is invalid"))?;
         let merged = ServeArgs {
             name: self.name.or(file.name),
             data_dir: self.data_dir.or(file.data_dir),
@@ -86,7 +86,7 @@ fn values(text: Vec<u8>) -> anyhow::Result<BTreeMap<String, String>> {
         // It looks like a plain one, and TOML has it in quotes only.
         let odd = text.lines().position(|line| line.contains('\u{a0}'));
         match odd {
-            Some(line) => anyhow!("{error}line {} has a no-break space; type a plain one", line + 1),
+            Some(line) => anyhow!("{error}line {} has a no-break space; replace it with a normal space", line + 1),
             None => error.into(),
         }
     })?;
@@ -97,7 +97,10 @@ fn values(text: Vec<u8>) -> anyhow::Result<BTreeMap<String, String>> {
             let known = known.iter().filter(|key| *key != "config");
             match spelling::closest(&key, known.clone()) {
                 Some(other) => bail!("there is no setting {key}; did you mean {other}?"),
-                None => bail!("there is no setting {key}; known are {}", known.cloned().collect::<Vec<_>>().join(", ")),
+                None => bail!(
+                    "there is no setting {key}; valid settings are {}",
+                    known.cloned().collect::<Vec<_>>().join(", ")
+                ),
             }
         }
         let value = plain(value).with_context(|| format!("{key} is a table; write its value as text"))?;
@@ -168,7 +171,7 @@ mod tests {
     fn what_is_wrong_is_named() {
         for (text, says) in [
             ("listne = 'a:1'", "there is no setting listne; did you mean listen?"),
-            ("nonsense = 1", "there is no setting nonsense; known are name, data_dir"),
+            ("nonsense = 1", "there is no setting nonsense; valid settings are name, data_dir"),
             ("config = 'x'", "there is no setting config"),
             ("shards = 99", "shards is \"99\"; it must be a number from 1 to 64"),
             ("insecure = 'perhaps'", "insecure is \"perhaps\"; it must be true or false"),

@@ -118,7 +118,7 @@ impl Archive {
     /// # Errors
     /// If it holds something else, or another cluster's backup, or another command works on it.
     pub fn for_backup(dir: &Path, cluster_id: &str) -> anyhow::Result<Archive> {
-        let cannot = || format!("can't make {}", dir.display());
+        let cannot = || format!("can't create {}", dir.display());
         DirBuilder::new().recursive(true).mode(0o700).create(dir).with_context(cannot)?;
         let lock = lock(dir, File::try_lock)?;
         let path = dir.join("cluster.json");
@@ -127,7 +127,10 @@ impl Archive {
                 check_version(&path, known.version)?;
                 if known.cluster_id != cluster_id {
                     let (dir, other) = (dir.display(), known.cluster_id);
-                    bail!("{dir} has a backup of cluster {other}, and this is {cluster_id}; give another directory");
+                    bail!(
+                        "{dir} has a backup of cluster {other}, but this is cluster {cluster_id}; use \
+                         another directory"
+                    );
                 }
                 known.contents
             }
@@ -135,7 +138,10 @@ impl Archive {
                 let names = names(dir)?;
                 let foreign = names.iter().find(|name| !IGNORED.contains(&name.as_str()) && !name.starts_with("._"));
                 if let Some(foreign) = foreign {
-                    bail!("{} has no backup and isn't empty: it has {foreign}; give another directory", dir.display());
+                    bail!(
+                        "{} has no backup and isn't empty: it contains {foreign}; use another directory",
+                        dir.display()
+                    );
                 }
                 write_json(&path, &ClusterFile::new(cluster_id, None))?;
                 None
@@ -152,7 +158,7 @@ impl Archive {
     pub fn for_restore(dir: &Path) -> anyhow::Result<Archive> {
         let path = dir.join("cluster.json");
         let no_backup =
-            || format!("{} has no backup (no cluster.json); `dlog cluster backup DIR` makes one", dir.display());
+            || format!("{} has no backup (no cluster.json); `dlog cluster backup DIR` creates one", dir.display());
         let lock = dir.exists().then(|| lock(dir, File::try_lock_shared)).with_context(no_backup)??;
         let ClusterFile { version, cluster_id, contents } = read_json(&path)?.with_context(no_backup)?;
         check_version(&path, version)?;
@@ -231,7 +237,7 @@ fn lock(dir: &Path, take: impl Fn(&File) -> Result<(), TryLockError>) -> anyhow:
     let file = File::open(dir).with_context(|| format!("can't open {}", dir.display()))?;
     match take(&file) {
         Err(TryLockError::WouldBlock) => {
-            bail!("another backup or restore works on {}; wait for its end", dir.display())
+            bail!("another backup or restore is using {}; wait for it to finish", dir.display())
         }
         Err(TryLockError::Error(error)) => out::note(format!("can't lock {}: {error}", dir.display())),
         Ok(()) => {}
@@ -241,7 +247,10 @@ fn lock(dir: &Path, take: impl Fn(&File) -> Result<(), TryLockError>) -> anyhow:
 
 fn check_version(path: &Path, version: u32) -> anyhow::Result<()> {
     if version != VERSION {
-        bail!("{} says version {version}, and this dlog knows version {VERSION}; use a newer dlog", path.display());
+        bail!(
+            "{} has format version {version}, but this dlog supports version {VERSION}; use a newer dlog",
+            path.display()
+        );
     }
     Ok(())
 }
@@ -285,7 +294,7 @@ fn private_dir(dir: &Path) -> anyhow::Result<()> {
         let _ = fs::set_permissions(dir, Permissions::from_mode(0o700));
         return Ok(());
     }
-    DirBuilder::new().mode(0o700).create(dir).with_context(|| format!("can't make {}", dir.display()))?;
+    DirBuilder::new().mode(0o700).create(dir).with_context(|| format!("can't create {}", dir.display()))?;
     sync_dir(dir.parent().unwrap_or(Path::new(".")))
 }
 
@@ -304,15 +313,15 @@ mod tests {
         let said = |result: anyhow::Result<Archive>| format!("{:#}", result.expect_err("refused"));
         assert!(said(Archive::for_restore(dir.path())).contains("has no backup"));
         let first = Archive::for_backup(dir.path(), "a").expect("an empty folder");
-        assert!(said(Archive::for_restore(dir.path())).contains("another backup or restore works on"));
+        assert!(said(Archive::for_restore(dir.path())).contains("another backup or restore is using"));
         drop(first);
         assert!(said(Archive::for_backup(dir.path(), "b")).contains("a backup of cluster a"));
         let readers = [Archive::for_restore(dir.path()), Archive::for_restore(dir.path())];
         assert!(readers.iter().all(Result::is_ok), "several may read");
-        assert!(said(Archive::for_backup(dir.path(), "a")).contains("another backup or restore works on"));
+        assert!(said(Archive::for_backup(dir.path(), "a")).contains("another backup or restore is using"));
         let other = tempfile::tempdir().expect("a folder");
         fs::write(other.path().join("identity"), "").expect("our own file");
-        assert!(said(Archive::for_backup(other.path(), "a")).contains("isn't empty: it has identity"));
+        assert!(said(Archive::for_backup(other.path(), "a")).contains("isn't empty: it contains identity"));
     }
 
     #[test]

@@ -23,10 +23,10 @@ use std::sync::Arc;
 /// Flags of `dlog cluster backup`.
 #[derive(clap::Args, Debug)]
 pub struct BackupArgs {
-    /// The directory; made if it is missing. One that has a backup of this cluster gets what came
-    /// since
+    /// Backup directory; created if it doesn't exist. If it already holds a backup of this cluster,
+    /// only new records are added
     dir: PathBuf,
-    /// Only this topic; may be repeated [default: all]
+    /// Back up only this topic; can be repeated [default: all topics]
     #[arg(long, value_name = "NAME")]
     topic: Vec<TopicName>,
     #[command(flatten)]
@@ -78,7 +78,7 @@ pub async fn backup(args: BackupArgs) -> anyhow::Result<Exit> {
     tokio::select! {
         result = Backup { args, client, archive }.run() => result,
         () = runtime::interrupted() => {
-            out::note("interrupted; the same command goes on from here");
+            out::note("interrupted; run the same command again to resume");
             Ok(Exit::Interrupted)
         }
     }
@@ -93,7 +93,7 @@ impl Backup {
         let removed = self.archive.begin(&chosen, is_deleted)?;
         if !removed.is_empty() {
             out::note(format!(
-                "warning: the folders of these topics are gone from the backup: {}",
+                "warning: the directories of these topics are missing from the backup: {}",
                 choice::list(&removed)
             ));
         }
@@ -112,16 +112,19 @@ impl Backup {
         self.archive.finish(&saved, &results.deleted)?;
 
         let gone = Vec::from_iter(self.archive.topic_names()?.into_iter().filter(|name| is_deleted(name)));
-        choice::print_left_out(&left_out, "since --topic names others");
-        choice::print_left_out(&results.deleted, "since they were deleted meanwhile");
-        choice::print_left_out(&gone, "since the cluster has them no more; what the backup has of them stays");
+        choice::print_left_out(&left_out, "because they were not selected with --topic");
+        choice::print_left_out(&results.deleted, "because they were deleted during the backup");
+        choice::print_left_out(&gone, "because they no longer exist in the cluster (their existing backup is kept)");
         if !sees_all {
-            out::note("left out, since this login has no role: the topics and groups that it may not see");
+            out::note("left out, because this login has no role: the topics and groups that it may not see");
         }
         left_out.extend(results.deleted.iter().cloned());
         self.report(&results, &left_out, sees_all)?;
         if !results.failed.is_empty() {
-            bail!("topics that aren't backed up: {}; the same command tries again", choice::list(&results.failed));
+            bail!(
+                "topics that aren't backed up: {}; run the same command again to retry",
+                choice::list(&results.failed)
+            );
         }
         Ok(Exit::Done)
     }
@@ -147,7 +150,8 @@ impl Backup {
             // Without a cluster every other topic would fail, too.
             let now = topics::current(&self.client).await.with_context(|| {
                 format!(
-                    "topic {name} isn't backed up ({error:#}), and the cluster is gone; the same command goes on later"
+                    "topic {name} isn't backed up ({error:#}), and the cluster is unreachable; run the same \
+                     command again later to resume"
                 )
             })?;
             let why = match now.get(&name) {
@@ -156,7 +160,7 @@ impl Backup {
                     continue;
                 }
                 Some(now) if shape.is_some_and(|shape| shape.id == now.id) => format!("{error:#}"),
-                Some(_) => "it was deleted and made again while the backup ran".to_owned(),
+                Some(_) => "it was deleted and created again during the backup".to_owned(),
             };
             out::note(format!("error: topic {name} isn't backed up: {why}"));
             results.failed.push(name);
@@ -200,7 +204,7 @@ impl Backup {
         for Copied { has, missed, .. } in copied.iter().filter(|one| one.missed > 0) {
             let partition = has.partition;
             out::note(format!(
-                "{name}/{partition}: retention or a trim took {missed} records before they could be backed up"
+                "{name}/{partition}: retention or a trim deleted {missed} records before they could be backed up"
             ));
         }
         (topic.partitions, topic.log_starts) = copied.iter().map(|one| (one.has, one.log_start)).unzip();
@@ -214,15 +218,15 @@ impl Backup {
         let why = match self.archive.topic(name)? {
             Some(known) if known.id == id.0 => return Ok(Some(known)),
             Some(known) if known.backed_up_at.is_some() || self.archive.has_records(name)? => {
-                "it was deleted and made again since its last backup"
+                "it was deleted and created again since its last backup"
             }
             None if self.archive.has_records(name)? && self.archive.listed_id(name) != Some(id.0) => {
-                "its topic.json is missing, and its files may be of an earlier topic with this name"
+                "its topic.json is missing, and its files may belong to an earlier topic with this name"
             }
             _ => return Ok(None),
         };
         let folder = self.archive.topic_dir(name);
-        bail!("{why}; give another directory, or move {} out of this one and keep it", folder.display())
+        bail!("{why}; use another directory, or move {} out of this one and keep it", folder.display())
     }
 
     fn report(&self, results: &Results, left_out: &[String], sees_all: bool) -> anyhow::Result<()> {
@@ -237,7 +241,8 @@ impl Backup {
         let records: u64 = done.iter().map(|one| one.topic.records()).sum();
         let bytes = units::show_bytes(done.iter().map(|one| one.topic.bytes()).sum());
         out::note(format!(
-            "backed up {} into {}: {records} records ({bytes}), {new} of them new; each partition up to its end when its turn came",
+            "backed up {} into {}: {records} records ({bytes}), {new} of them new; each partition is saved \
+             up to the end it had when its copy began",
             choice::topics(done.len()),
             self.args.dir.display(),
         ));
@@ -271,7 +276,7 @@ async fn one_partition(replicas: Replicas, path: PathBuf, known: Extent, meter: 
         let marks = replicas.offsets().await?;
         let (until, next) = (*until.get_or_insert(marks.high_watermark), file.has.next_offset);
         if next > until {
-            bail!("{topic}/{partition} ends at offset {until}, and its backup at {next}: give another directory");
+            bail!("{topic}/{partition} ends at offset {until}, but its backup ends at {next}: use another directory");
         }
         match copy(&replicas, &mut file, next.max(marks.log_start), until, &meter).await {
             // Retention was faster, and has moved the log start.

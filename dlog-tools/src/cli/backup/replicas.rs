@@ -119,7 +119,7 @@ impl Replicas {
             Some(turn) => partition.replicas.get(turn % partition.replicas.len().max(1)).copied(),
         };
         let Some(node) = nodes.into_iter().find(|known| Some(known.id) == node) else {
-            let text = format!("nobody leads {}/{} just now", self.topic, self.partition);
+            let text = format!("{}/{} currently has no leader", self.topic, self.partition);
             return Err(rejected(ErrorCode::NoLeader, text));
         };
         self.client.direct().connect(&node.client_address).await
@@ -143,7 +143,7 @@ async fn bounded<T>(call: impl Future<Output = Result<T, tonic::Status>>) -> Res
     match tokio::time::timeout(ATTEMPT, call).await {
         Ok(answer) => answer.map_err(|failure| status::from_status(&failure).into()),
         Err(_) => {
-            Err(ErrorDetail::unknown(ErrorCode::Timeout, Stage::Connection, "the node was silent for too long").into())
+            Err(ErrorDetail::unknown(ErrorCode::Timeout, Stage::Connection, "the node didn't respond in time").into())
         }
     }
 }
@@ -198,7 +198,9 @@ impl Reading {
             let header = validate(&bytes, BatchLimits::HARD).map_err(|error| damaged(error.to_string()))?;
             let (first, end) = (header.base_offset.0, header.next_offset().0);
             if first > next || end <= next {
-                return Err(damaged(format!("after offset {next} came a batch with {first} to {end}, exclusive")));
+                return Err(damaged(format!(
+                    "expected offset {next}, but received a batch with offsets {first} to {end}, exclusive"
+                )));
             }
             next = end;
             batches.push((header, bytes));
@@ -276,7 +278,7 @@ async fn settled(replicas: &Replicas, config: &BTreeMap<String, String>) -> Resu
     let answer = bounded(services::admin_client(channel.clone()).describe_topic(request)).await?.into_inner();
     let has = answer.topic.unwrap_or_default().config;
     if config.iter().any(|(key, value)| has.get(key) != Some(value)) {
-        let text = "the leader hasn't heard yet of the topic's new settings";
+        let text = "the leader hasn't received the topic's new settings yet";
         return Err(ErrorDetail::rejected(ErrorCode::NotYetAvailable, Stage::Service, text).into());
     }
     Ok(services::log_client(channel))

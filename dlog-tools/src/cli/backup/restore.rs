@@ -28,12 +28,12 @@ use survey::Survey;
 /// Flags of `dlog cluster restore`.
 #[derive(clap::Args, Debug)]
 pub struct RestoreArgs {
-    /// A directory that `dlog cluster backup` made
+    /// Directory created by `dlog cluster backup`
     dir: PathBuf,
-    /// Only this topic; may be repeated [default: all]
+    /// Restore only this topic; can be repeated [default: all topics]
     #[arg(long, value_name = "NAME")]
     topic: Vec<TopicName>,
-    /// Read and check every file, print what would be done, and change nothing
+    /// Check every file and show what would be done, without changing anything
     #[arg(long)]
     dry_run: bool,
     #[command(flatten)]
@@ -61,7 +61,7 @@ pub async fn restore(args: RestoreArgs) -> anyhow::Result<Exit> {
     tokio::select! {
         result = restore.run() => result,
         () = runtime::interrupted() => {
-            out::note(if dry_run { "interrupted" } else { "interrupted; the same command goes on from here" });
+            out::note(if dry_run { "interrupted" } else { "interrupted; run the same command again to resume" });
             Ok(Exit::Interrupted)
         }
     }
@@ -79,7 +79,7 @@ impl Restore {
             let complete = self.carry_out(&plans, &mut survey.damaged).await?;
             let moved = committed_offsets::restore(&self.client, &self.archive, &survey.groups, &complete).await?;
             if moved > 0 {
-                out::note(format!("consumer groups that go on where they were: {moved}"));
+                out::note(format!("consumer groups whose committed offsets were restored: {moved}"));
             }
         }
         users::restore(&self.client, std::mem::take(&mut survey.users), self.args.dry_run).await?;
@@ -90,8 +90,9 @@ impl Restore {
             0 => Ok(Exit::Done),
             files if self.args.dry_run => bail!("damaged files in the backup: {files}"),
             files => bail!(
-                "damaged files in the backup: {files}; what is whole before the damage is restored, and so are all other files. \
-                 Put whole copies in their place, and the same command goes on"
+                "damaged files in the backup: {files}; the records before the damage and all other files \
+                 were restored. Replace the damaged files with intact copies, then run the same command \
+                 again to resume"
             ),
         }
     }

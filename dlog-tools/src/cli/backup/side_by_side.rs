@@ -22,7 +22,7 @@ pub async fn run<T: Send + 'static>(
             running.spawn(job);
         }
         match running.join_next().await {
-            Some(ended) => results.push(ended.context("a job was cut short")??),
+            Some(ended) => results.push(ended.context("a copy task failed")??),
             None => return Ok(results),
         }
     }

@@ -21,10 +21,10 @@ use std::time::{Duration, Instant};
 /// Flags of `dlog bench disk`.
 #[derive(clap::Args, Debug)]
 pub struct DiskArgs {
-    /// A folder on the disk to measure; its files are removed again
+    /// Directory on the disk to measure; the test files are deleted afterwards
     #[arg(long, value_name = "DIR")]
     dir: PathBuf,
-    /// How long each of the six measurements runs
+    /// Duration of each of the six measurements
     #[arg(long, default_value = "2s", value_parser = crate::format::units::duration)]
     duration: Duration,
     #[command(flatten)]
@@ -62,7 +62,7 @@ pub fn run(args: DiskArgs) -> anyhow::Result<Exit> {
 
 fn measure_all(args: &DiskArgs, stop: &AtomicBool) -> anyhow::Result<Exit> {
     let dir = args.dir.join(format!(".dlog-bench-{}", std::process::id()));
-    std::fs::create_dir_all(&dir).with_context(|| format!("can't make a folder in {}", args.dir.display()))?;
+    std::fs::create_dir_all(&dir).with_context(|| format!("can't create a directory in {}", args.dir.display()))?;
     let result = [Kind::Growing, Kind::Allocated, Kind::Overwritten]
         .into_iter()
         .map(|kind| measure(&dir, kind, args.duration, stop))

@@ -140,7 +140,7 @@ impl Load {
         let there = topic.partitions.len() as u32;
         match self.partitions {
             Some(wanted) if wanted > there => {
-                bail!("topic {} has {there} partitions, --partitions asks for {wanted}", topic.name)
+                bail!("topic {} has {there} partitions, but --partitions asks for {wanted}", topic.name)
             }
             wanted => Ok(wanted.unwrap_or(there)),
         }

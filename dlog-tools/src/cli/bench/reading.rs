@@ -102,7 +102,7 @@ impl Reading {
         let there = described.partitions.len() as u32;
         let partitions = match self.partitions {
             Some(wanted) if wanted > there => {
-                bail!("topic {topic} has {there} partitions, --partitions asks for {wanted}")
+                bail!("topic {topic} has {there} partitions, but --partitions asks for {wanted}")
             }
             wanted => wanted.unwrap_or(there),
         };
@@ -120,7 +120,7 @@ impl Reading {
             let before = read.records;
             self.read_once(client, options, began, &mut read, stop).await?;
             if read.records == before && !stop.is_cancelled() && began.elapsed() < self.duration {
-                bail!("topic {topic} holds no records; without --topic the measurement makes its own");
+                bail!("topic {topic} holds no records; omit --topic to use a temporary topic");
             }
         }
         let took = began.elapsed();

@@ -77,9 +77,9 @@ struct Sent {
 /// Which partition a record goes to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
 pub enum Spread {
-    /// A batch's worth to one partition, then to the next: as producers do without keys
+    /// Fill a batch for one partition, then move to the next, like records without keys
     Batch,
-    /// Each record to the next partition: as evenly as keys can spread them
+    /// Send each record to the next partition, like evenly distributed keys
     Record,
 }
 

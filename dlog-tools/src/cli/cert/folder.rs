@@ -31,7 +31,7 @@ impl Folder {
     /// # Errors
     /// If the folder has a CA or can't be written, or a name can't stand in a certificate.
     pub fn create(dir: &Path, nodes: &BTreeMap<String, String>, hosts: &[(String, String)]) -> anyhow::Result<Folder> {
-        ensure!(!dir.join(CA_KEY).exists(), "{} has a CA already; `dlog cert node` makes one more node", dir.display());
+        ensure!(!dir.join(CA_KEY).exists(), "{} has a CA already; use `dlog cert node` to add a node", dir.display());
         let folder = Folder { dir: dir.to_owned(), authority: Authority::make()? };
         let list = Vec::from_iter(nodes.iter().map(|(name, address)| format!("{name}={address}"))).join(",");
         // A mistake in one node must leave no half-made folder.
@@ -133,7 +133,7 @@ impl Folder {
     fn write_node(&self, name: &str, issued: &Issued, settings: Option<&str>) -> anyhow::Result<()> {
         let dir = self.dir.join(name);
         let made = std::fs::DirBuilder::new().recursive(true).mode(0o700).create(&dir);
-        made.with_context(|| format!("can't make {}", dir.display()))?;
+        made.with_context(|| format!("can't create {}", dir.display()))?;
         settings.map(|settings| write(&dir.join(SETTINGS), settings, false)).transpose()?;
         if !dir.join(CA).exists() {
             write(&dir.join(CA), self.authority.certificate_pem(), false)?;

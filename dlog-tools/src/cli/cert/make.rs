@@ -124,7 +124,9 @@ impl Authority {
         for host in hosts {
             let name = match host.parse::<IpAddr>() {
                 Ok(address) => SanType::IpAddress(address),
-                Err(_) => SanType::DnsName(host.as_str().try_into().with_context(|| format!("{host:?} is no host"))?),
+                Err(_) => SanType::DnsName(
+                    host.as_str().try_into().with_context(|| format!("{host:?} is not a valid host name"))?,
+                ),
             };
             if !names.contains(&name) {
                 names.push(name);
@@ -140,7 +142,8 @@ impl Authority {
         let certificate = pem("CERTIFICATE", params.signed_by(&key, &self.issuer)?.der());
         ensure!(
             Chain::from_pem(certificate.as_bytes())?.covers(&hosts[1]),
-            "{holder:?} can't stand in a certificate: use 1 to 63 of A-Z a-z 0-9 _ -, without - at either end"
+            "{holder:?} is not a valid name for a certificate: use 1 to 63 of A-Z a-z 0-9 _ -, without - at \
+             either end"
         );
         Ok(Issued { certificate, key: pem("PRIVATE KEY", &key.serialize_der()) })
     }

@@ -31,9 +31,11 @@ pub async fn close(args: CloseArgs) -> anyhow::Result<Exit> {
         let security = args.change.client.connect().await?.security();
         security.change(ChangeAccessRequest { dry_run: true, ..change.clone() }).await?;
         if !confirm::has_terminal() {
-            return Err(ExitError::usage("close asks whether you know all these users; without a terminal say --yes"));
+            return Err(ExitError::usage(
+                "cluster close asks you to confirm these users; without a terminal, add --yes",
+            ));
         }
-        confirm::agreed("Do you know all these users, and shall everybody else be refused?").await?;
+        confirm::agreed("Do you recognize all these users, and should all other clients be rejected?").await?;
     }
     args.change.apply(change).await
 }
@@ -44,15 +46,18 @@ pub async fn close(args: CloseArgs) -> anyhow::Result<Exit> {
 /// The cluster's.
 pub async fn open(args: CloseArgs) -> anyhow::Result<Exit> {
     if !args.confirm.yes && !args.change.dry_run && confirm::has_terminal() {
-        confirm::agreed("Shall whoever reaches the cluster be able to do everything?").await?;
+        confirm::agreed("Turn authentication off, and give full access to anyone who can reach the cluster?").await?;
     }
     args.change.apply(ChangeAccessRequest { closed: Some(false), ..ChangeAccessRequest::default() }).await
 }
 
 fn plan(mut all: DescribeAccessResponse) -> String {
-    let admitted = format!("Admins with a certificate get in, and these users:\n{}", users_text(&User::all(&all)));
+    let admitted = format!(
+        "Admins with a certificate will have access, and so will these users:\n{}",
+        users_text(&User::all(&all))
+    );
     if all.refusals.is_empty() {
-        return format!("{admitted}\nSince their starts the nodes have seen nobody who would be refused.\n");
+        return format!("{admitted}\nSince they started, the nodes have seen no client that would be refused.\n");
     }
     all.refusals.sort_by_key(|refusal| std::cmp::Reverse(refusal.last_ms));
     let row = |refusal: Refusal| {
@@ -68,5 +73,5 @@ fn plan(mut all: DescribeAccessResponse) -> String {
         &["LAST SEEN", "FROM", "USER", "NODE", "WHY"],
         &Vec::from_iter(all.refusals.into_iter().map(row)),
     );
-    format!("{admitted}\nThese callers would be refused:\n{refused}")
+    format!("{admitted}\nThese clients would be refused:\n{refused}")
 }

@@ -10,7 +10,7 @@ use serde_json::json;
 /// Flags of `dlog cluster finish-upgrade`.
 #[derive(clap::Args, Debug)]
 pub struct FinishUpgradeArgs {
-    /// Say what would be done, and change nothing
+    /// Show what would be done, without changing anything
     #[arg(long)]
     dry_run: bool,
     #[command(flatten)]
@@ -50,13 +50,18 @@ fn told(answer: &FinishUpgradeResponse, dry_run: bool) -> String {
     let versions = versions.join(" and ");
     match (level > before, dry_run) {
         (false, _) => {
-            format!("there is no upgrade to finish: the nodes run dlog {versions}, and the cluster is at level {level}")
+            format!(
+                "there is no upgrade to finish: the nodes run dlog {versions}, and the cluster is at \
+                 feature level {level}"
+            )
         }
         (true, true) => format!(
-            "every node runs dlog {versions}: the cluster would go from level {before} to {level}, and older versions couldn't come back"
+            "every node runs dlog {versions}: the cluster would go from feature level {before} to {level}, \
+             and a downgrade would no longer be possible"
         ),
         (true, false) => format!(
-            "the upgrade is finished: every node runs dlog {versions}, the cluster is at level {level}, and older versions can't come back"
+            "the upgrade is finished: every node runs dlog {versions}, the cluster is at feature level \
+             {level}, and a downgrade is no longer possible"
         ),
     }
 }
@@ -68,7 +73,7 @@ mod tests {
     #[test]
     fn it_says_what_changed_or_that_nothing_did() {
         let answer = |before, level| FinishUpgradeResponse { before, level, versions: vec!["0.2.0".into()] };
-        assert!(told(&answer(2, 3), true).contains("would go from level 2 to 3"));
+        assert!(told(&answer(2, 3), true).contains("would go from feature level 2 to 3"));
         assert!(told(&answer(2, 3), false).contains("is finished"));
         assert!(told(&answer(3, 3), false).contains("no upgrade to finish"));
     }

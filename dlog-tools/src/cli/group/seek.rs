@@ -14,17 +14,18 @@ use std::collections::BTreeMap;
 /// Flags of `dlog group seek`.
 #[derive(clap::Args, Debug)]
 pub struct SeekArgs {
-    /// The group; it is created if it doesn't exist
+    /// Name of the group; created if it doesn't exist
     #[arg(value_name = "GROUP")]
     group: String,
     /// The topic, or one partition of it
     #[arg(long, value_name = "TOPIC[:PARTITION]", value_parser = topic)]
     topic: (TopicName, Option<u32>),
-    /// earliest, latest, an offset, -N (the last N of each partition), or @TIME: the first record
-    /// whose time stamp is at or after it, written as for `consume --from`
-    #[arg(long, value_name = "PLACE", value_parser = place, allow_hyphen_values = true)]
+    /// New committed offset: earliest, latest, an offset, -N (the last N records of each
+    /// partition), or @TIME (the first record with a timestamp at or after TIME; see `dlog consume
+    /// --help`)
+    #[arg(long, value_name = "START", value_parser = place, allow_hyphen_values = true)]
     to: From,
-    /// Print what would change, and change nothing
+    /// Show what would change, without changing anything
     #[arg(long)]
     dry_run: bool,
     #[command(flatten)]
@@ -73,7 +74,7 @@ pub async fn seek(args: SeekArgs) -> anyhow::Result<Exit> {
     let partitions: Vec<u32> = partition.iter().copied().collect();
     let marks = admin.offsets(topic.as_str(), &partitions, query).await;
     let marks = similar::explain(&admin, topic.as_str(), marks).await;
-    let marks = marks.with_context(|| format!("can't tell where topic {topic} begins and ends"))?;
+    let marks = marks.with_context(|| format!("can't get the offsets of topic {topic}"))?;
     let cannot = || format!("can't move group {group}");
     let before = match admin.describe_group(&args.group).await {
         Err(error) if error.code() == ErrorCode::UnknownGroup => Default::default(),
@@ -81,7 +82,8 @@ pub async fn seek(args: SeekArgs) -> anyhow::Result<Exit> {
     };
     if let Some(member) = before.members.first() {
         bail!(
-            "can't move group {group}: {} at {} reads as it; stop it first",
+            "can't move group {group} while it has an active member: {} at {} reads as it; stop that \
+             consumer first",
             escape(&member.client),
             escape(&member.host)
         );
@@ -96,7 +98,7 @@ pub async fn seek(args: SeekArgs) -> anyhow::Result<Exit> {
         positions.push(GroupPosition { topic: topic.to_string(), partition, offset, metadata: String::new() });
     }
     if args.dry_run {
-        out::note(format!("nothing was changed; without --dry-run group {group} would move there"));
+        out::note(format!("nothing was changed; without --dry-run, group {group} would move to these offsets"));
         return Ok(Exit::Done);
     }
     admin.set_positions(&args.group, positions).await.with_context(cannot)?;

@@ -11,9 +11,9 @@ use dlog_client::v1::{ChangeNodeResponse, NodeChange, NodeChangeStep};
 /// Flags of a change that is decided at once.
 #[derive(clap::Args, Debug)]
 pub struct ChangeArgs {
-    /// The node
+    /// Name of the node
     name: String,
-    /// Say what would be done, and change nothing
+    /// Show what would be done, without changing anything
     #[arg(long)]
     dry_run: bool,
     #[command(flatten)]
@@ -25,7 +25,7 @@ pub struct ChangeArgs {
 pub struct LongArgs {
     #[command(flatten)]
     change: ChangeArgs,
-    /// Wait until it is through, up to 10m or --timeout
+    /// Wait until the change is complete, for at most --timeout (10m by default)
     #[arg(long)]
     wait: bool,
 }
@@ -35,7 +35,7 @@ pub struct LongArgs {
 pub struct RemoveArgs {
     #[command(flatten)]
     long: LongArgs,
-    /// Yes, the node is dead for good: it is never let in again. For one that is alive there is
+    /// Confirm that the node is permanently lost; it can never rejoin. For a running node, use
     /// `dlog node decommission`
     #[arg(long, required = true)]
     force: bool,
@@ -77,7 +77,8 @@ pub async fn change(args: LongArgs, change: NodeChange) -> anyhow::Result<Exit> 
     out::note(told(&name, change, &answer));
     if change == NodeChange::Remove && client_args.login.is_some() {
         out::note(format!(
-            "its certificate stays valid; if the machine is in strange hands: dlog cert revoke DIR/{name}/tls.crt"
+            "its certificate stays valid; if someone else may have access to the machine, run: dlog cert \
+             revoke DIR/{name}/tls.crt"
         ));
     }
     if wait {
@@ -104,7 +105,8 @@ fn planned(step: &NodeChangeStep) -> String {
         (true, false) => format!("{topic}/{partition}: leadership would go from {from} to {to}"),
         (true, true) => {
             format!(
-                "{topic}/{partition}: {from} goes on leading, since no other node could; stopped, it would take no writes"
+                "{topic}/{partition}: {from} stays the leader, because no other node can take over; while \
+                 it is stopped, the partition accepts no writes"
             )
         }
         (false, false) => {
@@ -128,12 +130,15 @@ fn told(name: &str, change: NodeChange, answer: &ChangeNodeResponse) -> String {
     match change {
         NodeChange::Drain if stay > 0 => {
             format!(
-                "{name} is drained: {go} leaderships go to other nodes, {stay} stay, since no other node could take them"
+                "{name} is drained: {go} leaderships go to other nodes, {stay} stay, because no other node \
+                 could take them"
             )
         }
         NodeChange::Drain => format!("{name} is drained: {go} leaderships go to other nodes"),
         NodeChange::Undrain => format!("{name} is active again: {go} leaderships come back to it"),
-        NodeChange::Recommission => format!("{name} is active again; what has left it stays where it is"),
+        NodeChange::Recommission => {
+            format!("{name} is active again; replicas that have already moved are not moved back")
+        }
         NodeChange::Remove if stay > 0 => {
             format!(
                 "{name} is removed: {go} replicas are rebuilt on other nodes, {stay} wait for a node that can take them"
@@ -141,7 +146,8 @@ fn told(name: &str, change: NodeChange, answer: &ChangeNodeResponse) -> String {
         }
         NodeChange::Remove => format!("{name} is removed: {go} replicas ({bytes}) are rebuilt on other nodes"),
         NodeChange::Decommission | NodeChange::Unspecified => format!(
-            "{name} is being decommissioned: {go} replicas ({bytes}) go to other nodes, then it is let go; `{}` takes that back",
+            "{name} is being decommissioned: {go} replicas ({bytes}) go to other nodes, then it is removed; \
+             `{}` cancels this",
             dlog_core::text::command("dlog node recommission", &[name], "")
         ),
     }
@@ -160,7 +166,7 @@ mod tests {
     fn a_plan_says_what_goes_where() {
         assert_eq!(planned(&step("n2", true)), "t/1: leadership would go from n1 to n2");
         assert_eq!(planned(&step("n2", false)), "t/1: the replica on n1 would go to n2 (2.0 KiB)");
-        assert!(planned(&step("", true)).contains("goes on leading"));
+        assert!(planned(&step("", true)).contains("stays the leader"));
         assert!(planned(&step("", false)).contains("once there is a node"));
     }
 

@@ -8,7 +8,7 @@ use crate::format::show::node::{Described, describe_one};
 /// Flags of `dlog node describe`.
 #[derive(clap::Args, Debug)]
 pub struct DescribeArgs {
-    /// The nodes
+    /// Names of the nodes
     #[arg(value_name = "NAME", required = true)]
     names: Vec<String>,
     #[command(flatten)]

@@ -40,12 +40,13 @@ pub async fn until_through(
         anyhow::bail!(why);
     }
     let end = match change {
-        NodeChange::Drain => "leads nothing any more that others could lead",
-        NodeChange::Undrain => "leads again what it should",
+        NodeChange::Drain => "leads nothing any more, except partitions that no other node can lead",
+        NodeChange::Undrain => "leads its partitions again",
         NodeChange::Decommission => {
-            "holds nothing any more and was let go: its process ends, its data directory can go"
+            "holds no more replicas and was let go from the cluster: its process exits, and its data \
+             directory can be deleted"
         }
-        _ => "is replaced: all that it held is in sync on other nodes",
+        _ => "is replaced: all its replicas are rebuilt and in sync on other nodes",
     };
     out::note(format!("{name} {end} ({:.1} s)", took.as_secs_f64()));
     Ok(())
@@ -67,7 +68,7 @@ fn left(status: Option<&NodeStatus>, name: &str, change: NodeChange, begun: &mut
     };
     if status.state != wanted {
         return match begun {
-            true => Err(format!("node {name} is {} now: somebody has changed it again", status.state)),
+            true => Err(format!("node {name} is {} now: its state was changed by another command", status.state)),
             false => Ok(Some(Left { bytes: 0, told: format!("{name} is still {}", status.state) })),
         };
     }
@@ -81,7 +82,7 @@ fn left(status: Option<&NodeStatus>, name: &str, change: NodeChange, begun: &mut
             let bytes = units::show_bytes(status.bytes_to_move);
             format!("{name} still holds {} replicas ({bytes})", status.replicas_to_move)
         }
-        _ => format!("{count} leaderships are still on their way"),
+        _ => format!("{count} leadership transfers are still in progress"),
     };
     Ok(Some(Left { bytes: status.bytes_to_move, told }))
 }
@@ -99,7 +100,7 @@ fn rebuilding(topics: &[TopicDescription], partitions: &BTreeSet<(String, u32)>)
     let bytes = |moving: &PartitionMove| moving.bytes_total.saturating_sub(moving.bytes_done);
     (!open.is_empty()).then(|| Left {
         bytes: open.iter().filter_map(|entry| entry.moving.as_ref()).map(bytes).sum(),
-        told: format!("{} partitions are still without one of their replicas", open.len()),
+        told: format!("{} partitions are still missing a replica", open.len()),
     })
 }
 

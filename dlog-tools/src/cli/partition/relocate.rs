@@ -16,14 +16,14 @@ pub struct MoveArgs {
     /// The partition, like orders/0
     #[arg(value_name = "TOPIC/PARTITION", value_parser = place)]
     partition: (TopicName, u32),
-    /// The nodes that are to hold it, as many as the topic has replicas; those that hold it already
-    /// keep what they have. The load is never spread by moving it again
+    /// Nodes that should hold the partition, one for each replica. Nodes that already hold it keep
+    /// their data. Automatic balancing will not move the partition afterwards
     #[arg(long, value_name = "NAME,…", required = true, value_delimiter = ',')]
     replicas: Vec<String>,
-    /// Say what would be done, and change nothing
+    /// Show what would be done, without changing anything
     #[arg(long)]
     dry_run: bool,
-    /// Wait until it is there, up to 10m or --timeout
+    /// Wait until the move is complete, for at most --timeout (10m by default)
     #[arg(long)]
     wait: bool,
     #[command(flatten)]
@@ -47,7 +47,7 @@ pub async fn relocate(args: MoveArgs) -> anyhow::Result<Exit> {
         out::line(&match from == to {
             true => format!("{place}: its replicas are on {after} already"),
             false => format!(
-                "{place}: its replicas would go from {before} to {after}; each newcomer copies {}",
+                "{place}: its replicas would go from {before} to {after}; each new replica copies {}",
                 units::show_bytes(answer.bytes)
             ),
         })?;

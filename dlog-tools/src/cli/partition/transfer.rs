@@ -21,14 +21,14 @@ pub struct TransferArgs {
     /// The partition, like orders/0
     #[arg(value_name = "TOPIC/PARTITION", value_parser = place)]
     partition: (TopicName, u32),
-    /// The node that is to lead: it must hold a replica that is in sync. It stays the preferred
-    /// leader from then on: after a failure leadership comes back to it
+    /// The new leader, which must hold an in-sync replica. It becomes the preferred leader, so
+    /// leadership returns to it after a failure
     #[arg(long, value_name = "NAME")]
     to: String,
-    /// Say what would be done, and change nothing
+    /// Show what would be done, without changing anything
     #[arg(long)]
     dry_run: bool,
-    /// Wait until that node leads, up to 10m or --timeout
+    /// Wait until the node is the leader, for at most --timeout (10m by default)
     #[arg(long)]
     wait: bool,
     #[command(flatten)]
@@ -37,7 +37,7 @@ pub struct TransferArgs {
 
 /// `TOPIC/PARTITION`.
 pub(super) fn place(text: &str) -> Result<(TopicName, u32), String> {
-    let bad = || format!("{text:?} names no partition: write TOPIC/PARTITION, like orders/0");
+    let bad = || format!("{text:?} is not a valid partition: write TOPIC/PARTITION, like orders/0");
     let (topic, partition) = text.rsplit_once('/').ok_or_else(bad)?;
     let topic = TopicName::new(topic).map_err(|error| error.to_string())?;
     Ok((topic, partition.parse().map_err(|_| bad())?))
@@ -53,7 +53,7 @@ pub async fn transfer(args: TransferArgs) -> anyhow::Result<Exit> {
     let client = args.client.connect().await?;
     let answer = client.admin().transfer_leadership(topic, partition, to, args.dry_run).await;
     let answer = similar::explain(&client.admin(), topic, answer).await;
-    let answer = answer.with_context(|| format!("can't hand {place} over to {to}"))?;
+    let answer = answer.with_context(|| format!("can't transfer leadership of {place} to {to}"))?;
     let from = answer.from;
     if args.dry_run {
         out::line(&match from == to {
@@ -108,7 +108,7 @@ async fn leader(client: &Client, topic: &str, partition: u32) -> Result<String, 
     let topics = client.admin().list_partitions(Some(topic)).await.map_err(|error| error.to_string())?;
     let mut partitions = topics.into_iter().flat_map(|topic| topic.partitions);
     let found = partitions.find(|entry| entry.partition == partition).and_then(|entry| entry.leader);
-    found.ok_or_else(|| "nobody leads".to_owned())
+    found.ok_or_else(|| "there is no leader".to_owned())
 }
 
 #[cfg(test)]

@@ -39,7 +39,9 @@ impl Call<'_> {
             look.extend(self.servers.iter().flat_map(|servers| ["-s".to_owned(), servers.clone()]));
             let lines = shown(unknown);
             text.push_str(&format!(
-                "\nlines that may be in the topic or not: {lines}; the end of each partition tells:"
+                "\n\
+                 lines that may or may not be in the topic: {lines}; to find out, check the end of each \
+                 partition:"
             ));
             text.push_str(&format!("\n  {}", shell_line(&look)));
         }
@@ -90,7 +92,7 @@ pub fn piped(mut args: Vec<String>, files: &[PathBuf]) -> String {
 fn shown(lines: &Ranges) -> String {
     let text = lines.to_string();
     match text.get(..100).and_then(|head| head.rfind(',')) {
-        Some(at) => format!("{},… (-o json has all)", &text[..at]),
+        Some(at) => format!("{},… (-o json lists all)", &text[..at]),
         None => text,
     }
 }
@@ -158,7 +160,7 @@ mod tests {
         tally.unknown(3);
         tally.unknown(4);
         let text = Call { servers: Some("h:1".into()), ..call("./dlog produce t", true) }.advice(&tally);
-        assert!(text.contains("not: 3-4;") && text.ends_with("\n  ./dlog consume t --from=-2 -s h:1"), "{text}");
+        assert!(text.contains("topic: 3-4;") && text.ends_with("\n  ./dlog consume t --from=-2 -s h:1"), "{text}");
     }
 
     #[test]

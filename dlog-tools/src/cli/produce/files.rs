@@ -53,9 +53,9 @@ fn open(path: &Path) -> anyhow::Result<(Box<dyn Read + Send>, Option<u64>)> {
         return Ok((Box::new(io::stdin()), None));
     }
     let file = File::open(path)?;
-    let metadata = file.metadata().context("what it is can't be found out")?;
+    let metadata = file.metadata().context("can't determine the file type")?;
     if metadata.is_dir() {
-        return Err(anyhow!("it is a folder; name a file of lines"));
+        return Err(anyhow!("it is a directory, not a file"));
     }
     if metadata.is_file() {
         return Ok((Box::new(Later { path: path.to_owned(), file: None }), Some(metadata.len())));
@@ -120,7 +120,7 @@ mod tests {
             format!("{error:#}")
         };
         let folder = std::env::temp_dir();
-        assert!(error(std::slice::from_ref(&folder)).contains("folder"));
+        assert!(error(std::slice::from_ref(&folder)).contains("directory"));
         let told = error(&["my".into(), "text".into()]);
         assert!(told.starts_with("can't open my: No such file"), "{told}");
         assert!(told.ends_with("`echo 'my text' | dlog produce t`"), "{told}");

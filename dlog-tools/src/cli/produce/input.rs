@@ -259,7 +259,9 @@ impl<R: Read> Lines<R> {
         self.searched = 0;
         if !self.reading.any_bytes && !self.reading.keep_cr && rest.trim_ascii_end().contains(&b'\r') {
             let line = self.next_line;
-            out::note(format!("line {line} has carriage returns inside; if they end lines, use `tr '\\r' '\\n'`"));
+            out::note(format!(
+                "line {line} has carriage returns inside; if they are line endings, use `tr '\\r' '\\n'`"
+            ));
         }
         let chunk = (!rest.is_empty()).then(|| Chunk { first_line: self.next_line, lines: vec![rest] });
         self.next_line += u64::from(chunk.is_some());

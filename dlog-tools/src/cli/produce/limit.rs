@@ -75,8 +75,8 @@ fn too_large(topic: &str, bytes: usize, limit: usize) -> Error {
     // Two different sizes may look the same when they are rounded.
     let [size, limit] = if shown[0] == shown[1] { [bytes, limit].map(|bytes| format!("{bytes} bytes")) } else { shown };
     let text = format!(
-        "its record takes {size}, and topic {topic} takes batches of at most {limit} (max.batch.bytes); raise that with \
-         `dlog topic alter`, or send it with --compression"
+        "its record is {size}, but topic {topic} accepts batches of at most {limit} (max.batch.bytes); \
+         raise the limit with `dlog topic alter`, or use --compression"
     );
     ErrorDetail::rejected(ErrorCode::BatchTooLarge, Stage::Client, text).into()
 }
@@ -92,6 +92,6 @@ mod tests {
             assert!(error.contains(part), "{part}: {error}");
         }
         let error = too_large("t", (1 << 20) + 71, 1 << 20).to_string();
-        assert!(error.contains("takes 1048647 bytes") && error.contains("at most 1048576 bytes"), "{error}");
+        assert!(error.contains("is 1048647 bytes") && error.contains("at most 1048576 bytes"), "{error}");
     }
 }

@@ -121,7 +121,7 @@ fn find(haystack: &[u8], needle: &[u8]) -> Option<usize> {
 /// any other value.
 fn json_key(line: &Bytes, found: Option<&str>, pointer: &Pointer) -> Result<Option<Bytes>, String> {
     let Some(json) = found.filter(|json| *json != "null") else { return Ok(None) };
-    let wrong = |what| Err(format!("{pointer} is {what}; a key is text, a number or a boolean"));
+    let wrong = |what| Err(format!("{pointer} is {what}; a key must be a string, a number or a boolean"));
     match json.as_bytes()[0] {
         b'"' => Ok(Some(match unquote(json)? {
             Cow::Borrowed(text) => line.slice_ref(text.as_bytes()),

@@ -260,7 +260,7 @@ fn count(
     let text = match error.outcome() {
         Outcome::Unknown => {
             tally.unknown(line);
-            format!("line {line} may have been appended or not")
+            format!("line {line} may or may not have been appended")
         }
         Outcome::Rejected => {
             tally.rejected(line);

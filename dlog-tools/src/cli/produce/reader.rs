@@ -66,7 +66,7 @@ impl Plan {
             next_line = last + 1;
         }
         if let Some((to, asked)) = chunks.zip(self.asked.last()) {
-            let error = anyhow::anyhow!("line {asked} was asked for, and the input has {} lines", next_line - 1);
+            let error = anyhow::anyhow!("line {asked} was requested, but the input has {} lines", next_line - 1);
             to.blocking_send(Err(BadInput { line: next_line, error })).unwrap_or(());
         }
         end.send(next_line - 1).unwrap_or(());
@@ -174,6 +174,6 @@ mod tests {
         assert_eq!(read(KeySource::Separator(":".into()), "2-", b"a\nb:1\n"), (vec![2], None, Some(2)));
         let (good, bad, end) = read(KeySource::None, "6,9", input);
         assert_eq!((good, end), (vec![6], Some(6)));
-        assert_eq!(bad.expect("there is no line 9"), (7, "line 9 was asked for, and the input has 6 lines".to_owned()));
+        assert_eq!(bad.expect("there is no line 9"), (7, "line 9 was requested, but the input has 6 lines".to_owned()));
     }
 }

@@ -71,28 +71,28 @@ impl Stamp {
                 units::timestamp_ms(&text).map_err(|error| format!("{pointer}: {error}"))
             }
             b'-' | b'0'..=b'9' => self.number(json),
-            _ => Err(format!("{pointer} is {json}; a time is RFC 3339 text or a number since 1970")),
+            _ => Err(format!("{pointer} is {json}; a timestamp must be an RFC 3339 string or a number since 1970")),
         }
     }
 
     fn number(&self, number: &str) -> Result<i64, String> {
         let pointer = &self.pointer;
-        let bad = || format!("{pointer} is {number}, which is no time since 1970");
+        let bad = || format!("{pointer} is {number}, which is not a valid time since 1970");
         if let Some(unit) = self.unit {
             return unit.ms(number).ok_or_else(bad);
         }
         let value: f64 = number.parse().map_err(|_| bad())?;
         let plausible = |unit: &Unit| PLAUSIBLE.contains(&(value / unit.facts().2 as f64));
         let looks_like = [Unit::Ms, Unit::S, Unit::Us, Unit::Ns].into_iter().find(plausible);
-        let not_ms = format!("{pointer} is {number}, which is no time in milliseconds between 1990 and 2100");
+        let not_ms = format!("{pointer} is {number}, which is not a time in milliseconds between 1990 and 2100");
         match looks_like {
             Some(Unit::Ms) => Unit::Ms.ms(number).ok_or_else(bad),
             Some(unit) => {
                 let (name, words, _) = unit.facts();
                 let time = unit.ms(number).and_then(|ms| Timestamp::from_millisecond(ms).ok()).ok_or_else(bad)?;
-                Err(format!("{not_ms}; it looks like {words} ({time}): say so with --timestamp-unit {name}"))
+                Err(format!("{not_ms}; it looks like {words} ({time}): if so, add --timestamp-unit {name}"))
             }
-            None => Err(format!("{not_ms}; if that is right, --timestamp-unit says what it counts")),
+            None => Err(format!("{not_ms}; if the value is correct, specify its unit with --timestamp-unit")),
         }
     }
 }
@@ -115,7 +115,7 @@ mod tests {
             ("1709618828.5", "looks like seconds", "--timestamp-unit s"),
             ("1709618828123456", "microseconds", "--timestamp-unit us"),
             ("1709618828123456789", "nanoseconds", "--timestamp-unit ns"),
-            ("77", "no time in milliseconds between 1990 and 2100", "--timestamp-unit"),
+            ("77", "not a time in milliseconds between 1990 and 2100", "--timestamp-unit"),
         ] {
             let error = ms(None, number).expect_err(number);
             assert!(error.contains(words) && error.contains(flag) && error.contains(number), "{error}");

@@ -14,21 +14,20 @@ use std::collections::BTreeMap;
 /// Flags of `dlog topic alter`.
 #[derive(clap::Args, Debug)]
 pub struct AlterArgs {
-    /// The topics' names
+    /// Names of the topics
     #[arg(value_name = "NAME", required = true)]
     names: Vec<TopicName>,
-    /// A setting, may be repeated: retention.bytes, retention.ms (counted from when a record came),
-    /// segment.bytes, max.batch.bytes, timestamp.type, cleanup.policy, delete.retention.ms or
-    /// min.compaction.lag.ms.
-    /// An empty value (KEY=) sets the default again; settings that aren't named stay
+    /// Topic setting to change; can be repeated. An empty value (KEY=) restores the default. Keys:
+    /// retention.bytes, retention.ms (counted from when a record was appended), segment.bytes,
+    /// max.batch.bytes, timestamp.type, cleanup.policy, delete.retention.ms, min.compaction.lag.ms
     #[arg(long, value_name = "KEY=VALUE", value_parser = setting, required_unless_present = "partitions")]
     config: Vec<(String, String)>,
-    /// The new number of partitions, which can't shrink. Existing records don't move, so later
-    /// records of a key may go to another partition than earlier ones
+    /// New number of partitions, which can only increase. Existing records don't move, so new
+    /// records may go to a different partition than earlier records with the same key
     #[arg(long, value_name = "N")]
     #[arg(value_parser = clap::value_parser!(u32).range(1..=i64::from(PARTITIONS_PER_TOPIC_MAX)))]
     partitions: Option<u32>,
-    /// Show what would change, and change nothing
+    /// Show what would change, without changing anything
     #[arg(long)]
     dry_run: bool,
     #[command(flatten)]

@@ -15,18 +15,19 @@ use dlog_protocol::v1::PartitionOffsets;
 /// Flags of `dlog topic trim`.
 #[derive(clap::Args, Debug)]
 pub struct TrimArgs {
-    /// The topic
+    /// Name of the topic
     name: TopicName,
-    /// The first record to keep: an offset, -N (the last N of each partition), @TIME (the first
-    /// record whose time stamp is at or after it, as in `dlog consume`), or latest (keep none)
-    #[arg(long, value_name = "PLACE", value_parser = to, allow_hyphen_values = true)]
+    /// The first record to keep: an offset, -N (keep the last N records of each partition), @TIME
+    /// (the first record with a timestamp at or after TIME; see `dlog consume --help`), or latest
+    /// (keep nothing)
+    #[arg(long, value_name = "START", value_parser = to, allow_hyphen_values = true)]
     to: From,
-    /// Only this partition; may be repeated [default: all]
+    /// Trim only this partition; can be repeated [default: all partitions]
     #[arg(short, long, value_name = "N")]
     partition: Vec<u32>,
     #[command(flatten)]
     confirm: Confirm,
-    /// Show what would be deleted, and change nothing
+    /// Show what would be deleted, without changing anything
     #[arg(long)]
     dry_run: bool,
     #[command(flatten)]
@@ -35,9 +36,10 @@ pub struct TrimArgs {
 
 fn to(text: &str) -> Result<From, String> {
     match From::parse(text, units::now_ms()) {
-        Ok(From::Earliest) | Err(_) => {
-            Err(format!("{text:?} is no place: write an offset, -N for the last N, @ and a time, like @-1h, or latest"))
-        }
+        Ok(From::Earliest) | Err(_) => Err(format!(
+            "{text:?} is not a valid start: write an offset, -N to keep the last N records, a time like \
+                 @-1h, or latest"
+        )),
         place => place,
     }
 }
@@ -61,7 +63,7 @@ pub fn trim(args: TrimArgs) -> anyhow::Result<Exit> {
     }
     confirm::check_terminal(
         "topic trim",
-        &text::command("dlog topic trim", &[args.name.as_str()], "--to PLACE --yes"),
+        &text::command("dlog topic trim", &[args.name.as_str()], "--to START --yes"),
     )?;
     runtime::run_until_interrupted(trim_now(args))
 }
@@ -73,7 +75,7 @@ async fn trim_now(args: TrimArgs) -> anyhow::Result<Exit> {
     let cuts = cuts(&client, &args).await.with_context(cannot)?;
     let records: u64 = cuts.iter().map(|cut| cut.to - cut.log_start).sum();
     if cuts.is_empty() {
-        out::note(format!("topic {name} has no records there; nothing was changed"));
+        out::note(format!("topic {name} has no records there to delete; nothing was changed"));
         return Ok(Exit::Done);
     }
     if args.dry_run {
@@ -86,12 +88,12 @@ async fn trim_now(args: TrimArgs) -> anyhow::Result<Exit> {
     let partitions = if cuts.len() == 1 { "partition" } else { "partitions" };
     let what = format!("{records} records of {} {partitions}", cuts.len());
     if !args.confirm.yes {
-        out::note(format!("{what} of topic {name} will be deleted for good. Type its name to go on:"));
+        out::note(format!("{what} of topic {name} will be permanently deleted. Type its name to confirm:"));
         confirm::typed(name, &format!("{what} of topic {name}")).await?;
     }
     let places = cuts.iter().map(|cut| (cut.partition, Offset(cut.to))).collect();
     client.admin().trim(name, &places).await.with_context(cannot)?;
-    out::note(format!("trimmed topic {name}: {what} are gone"));
+    out::note(format!("trimmed topic {name}: {what} were deleted"));
     Ok(Exit::Done)
 }
 

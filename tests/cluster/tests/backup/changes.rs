@@ -90,7 +90,7 @@ fn trimmed_records_are_not_copied_and_saved_ones_are_announced() {
         dlog(&source, &format!("topic trim {codec} --to 13 --yes")).ok();
         assert_eq!(numbers(&source, &format!("{codec} --group g -n 2")), [13, 14]);
     }
-    run(&source, "backup", &dir, &[]).expect_code(0).expect_says(&["zstd/0: retention or a trim took 3 records"]);
+    run(&source, "backup", &dir, &[]).expect_code(0).expect_says(&["zstd/0: retention or a trim deleted 3 records"]);
     let says = ["topic zstd: 5 records that were trimmed or had expired come back"];
     run(&target, "restore", &dir, &["--dry-run"]).expect_code(0).expect_says(&says);
     let restored = run(&target, "restore", &dir, &["-o", "json"]).expect_code(0).expect_says(&says).json();
@@ -118,9 +118,9 @@ fn a_topic_that_was_made_again_is_never_mixed_with_the_earlier_one() {
     run(&target, "restore", &dir, &[]).expect_code(0);
 
     recreate(&source, "t", 2);
-    run(&source, "backup", &dir, &[]).expect_code(1).expect_says(&["deleted and made again"]);
+    run(&source, "backup", &dir, &[]).expect_code(1).expect_says(&["deleted and created again"]);
     fs::remove_file(dir.join("topics/t/topic.json")).expect("our own file");
-    run(&source, "backup", &dir, &[]).expect_code(1).expect_says(&["may be of an earlier topic"]);
+    run(&source, "backup", &dir, &[]).expect_code(1).expect_says(&["may belong to an earlier topic"]);
     fs::rename(dir.join("topics/t"), turn.dir().join("earlier")).expect("our own folder");
     // No record of the new topic has a counterpart to be compared with, empty or not.
     for input in ["", "new\n"] {
@@ -159,7 +159,7 @@ fn a_backup_notices_a_topic_that_is_made_again_while_it_runs() {
     pipe.write_all(&content).expect("it reads");
     drop(pipe);
     assert_eq!(backup.wait("the backup", wait::LONG).code(), Some(1), "{}", backup.stderr());
-    assert!(backup.stderr().contains("made again while the backup ran"), "{}", backup.stderr());
+    assert!(backup.stderr().contains("created again during the backup"), "{}", backup.stderr());
     run(&cluster, "restore", &dir, &["--dry-run"]).expect_code(1).expect_says(&["first backup wasn't finished"]);
 
     run(&cluster, "backup", &dir, &[]).expect_code(0);

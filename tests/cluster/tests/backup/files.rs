@@ -71,7 +71,7 @@ fn every_lost_or_damaged_file_fails_the_dry_run_and_stray_ones_do_not() {
 
     // A real restore fails too, and brings back all the rest.
     fs::remove_dir_all(dir.join("topics/other")).expect("our own folder");
-    run(&cluster, "restore", &dir, &[]).expect_code(1).expect_says(&["topics/other", "folder is missing"]);
+    run(&cluster, "restore", &dir, &[]).expect_code(1).expect_says(&["topics/other", "directory is missing"]);
     assert_eq!(dlog(&cluster, "consume t --group g").ok().text(), "b\n");
     cluster.finish();
 }

@@ -52,7 +52,7 @@ impl Extent {
 /// Damaged bytes of a backup.
 #[derive(Debug, thiserror::Error)]
 #[error(
-    "{path} is damaged at byte {} ({why}); whole before it: records {}, next_offset {}",
+    "{path} is damaged at byte {} ({why}); intact before it: records {}, next_offset {}",
     whole.bytes, whole.records, whole.next_offset
 )]
 pub struct Damage {
@@ -170,7 +170,9 @@ impl Batches {
 
     fn read(&mut self, bytes: &mut [u8]) -> anyhow::Result<()> {
         match self.file.read_exact(bytes) {
-            Err(error) if error.kind() == ErrorKind::UnexpectedEof => Err(self.damage("the file ends").into()),
+            Err(error) if error.kind() == ErrorKind::UnexpectedEof => {
+                Err(self.damage("the file ends unexpectedly").into())
+            }
             read => read.with_context(|| format!("can't read {}", self.path.display())),
         }
     }

@@ -68,7 +68,8 @@ impl Archive {
         let why = match self.topic(name)? {
             Some(topic) if topic.backed_up_at.is_some() => return Ok(Some(topic)),
             None if is_saved && !self.topic_dir(name).exists() => {
-                "the topic's folder is missing; if you removed it, back up again or remove its name from cluster.json"
+                "the topic's directory is missing; if you removed it, back up again or remove its name from \
+                 cluster.json"
             }
             None if is_saved || self.has_records(name)? => "the file is missing",
             _ if is_saved || is_expected => "the topic's first backup wasn't finished; back up again",
@@ -160,7 +161,7 @@ mod tests {
         archive.write_topic(&topic("t", true)).expect("written");
         archive.finish(&[&topic("t", true)], &[]).expect("written");
         fs::remove_dir_all(dir.path().join("topics/t")).expect("our own folder");
-        assert!(problem(&archive, "t").contains("folder is missing"));
+        assert!(problem(&archive, "t").contains("directory is missing"));
         assert_eq!(archive.begin(&[], |_| true).expect("written"), ["t"]);
         assert!(archive.topic_names().expect("readable").is_empty());
     }

@@ -57,7 +57,9 @@ pub async fn of_cluster(client: &Client) -> anyhow::Result<Vec<GroupFile>> {
     for group in listed.into_iter().map(|summary| summary.group) {
         let described = match admin.describe_group(&group).await {
             Err(error) if error.code() == ErrorCode::UnknownGroup => continue,
-            described => described.with_context(|| format!("can't tell how far group {} has come", escape(&group)))?,
+            described => {
+                described.with_context(|| format!("can't read the committed offsets of group {}", escape(&group)))?
+            }
         };
         let positions = described.positions.into_iter().filter_map(|lag| lag.position);
         let positions = positions.map(|at| PositionFile {
@@ -85,7 +87,7 @@ impl Archive {
     fn groups_so_far(&self) -> anyhow::Result<Vec<GroupFile>> {
         let known = read_json(&self.dir.join(FILE));
         Ok(known
-            .context("can't update the committed offsets; move the file away to save them anew")?
+            .context("can't update the committed offsets; move the file away to save them again")?
             .unwrap_or_default())
     }
 

@@ -90,7 +90,7 @@ impl Archive {
             Seen::All(all) => {
                 write_json(&self.dir.join(FILE), &Vec::from_iter(User::all(&all).into_iter().map(UserFile::of)))?
             }
-            Seen::NoAdmin => out::note("left out, since this login is no admin's: users and their grants"),
+            Seen::NoAdmin => out::note("left out, because this is not an admin login: users and their permissions"),
             Seen::NoLogin => {}
         }
         Ok(())
@@ -123,13 +123,13 @@ pub async fn restore(client: &Client, mut users: Vec<UserFile>, dry_run: bool) -
     }
     let names = |users: &[UserFile]| Vec::from_iter(users.iter().map(|user| user.name.clone()));
     let Seen::All(there) = look(client).await? else {
-        choice::print_left_out(&names(&users), "since only an admin's login restores users");
+        choice::print_left_out(&names(&users), "because restoring users requires an admin login");
         return Ok(());
     };
     let exists = |user: &mut UserFile| {
         there.users.binary_search(&user.name).is_ok() || (user.name == EVERY_USER && !there.users.is_empty())
     };
-    choice::print_left_out(&names(&Vec::from_iter(users.extract_if(.., exists))), "since the cluster has these users");
+    choice::print_left_out(&names(&Vec::from_iter(users.extract_if(.., exists))), "because these users already exist");
     for some in users.chunks(USERS_AT_ONCE) {
         let mut change = ChangeAccessRequest { dry_run, ..ChangeAccessRequest::default() };
         some.iter().for_each(|user| user.add_to(&mut change));

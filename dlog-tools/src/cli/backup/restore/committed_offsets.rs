@@ -35,7 +35,7 @@ pub async fn restore(
         }
         let known = match client.admin().describe_group(&group.group).await {
             Err(error) if error.code() == ErrorCode::UnknownGroup => Default::default(),
-            known => known.with_context(|| format!("can't tell how far group {name} has come"))?,
+            known => known.with_context(|| format!("can't read the committed offsets of group {name}"))?,
         };
         let known = known.positions.into_iter().filter_map(|lag| lag.position);
         let known: BTreeMap<(String, u32), u64> = known.map(|at| ((at.topic, at.partition), at.offset)).collect();
@@ -46,9 +46,13 @@ pub async fn restore(
         match client.admin().set_positions(&group.group, positions).await {
             Ok(()) => moved += 1,
             Err(error) if error.code() == ErrorCode::GroupInUse => {
-                out::note(format!("group {name} is left where it is, since somebody reads as it"));
+                out::note(format!(
+                    "the committed offsets of group {name} were not restored, because it has active members"
+                ));
             }
-            Err(error) => return Err(error).with_context(|| format!("can't move group {name}")),
+            Err(error) => {
+                return Err(error).with_context(|| format!("can't set the committed offsets of group {name}"));
+            }
         }
     }
     Ok(moved)

@@ -68,7 +68,7 @@ impl Filling {
                 stuck = (end, Instant::now());
             } else if stuck.1.elapsed() > self.replicas.timeout {
                 let Replicas { topic, partition, .. } = &self.replicas;
-                bail!("another producer writes to {topic}/{partition}; end it, and give the same command again");
+                bail!("another producer writes to {topic}/{partition}; stop it, and run the same command again");
             }
             if let Err(error) = self.fill(end).await {
                 return error.downcast::<Damage>().map(Some);
@@ -92,7 +92,7 @@ impl Filling {
                     Err(error) if error.code() == ErrorCode::UnknownProducerId && sequence != begin(at) => {
                         sequence = begin(at);
                     }
-                    Err(error) => return Err(error).context("the same command goes on from here"),
+                    Err(error) => return Err(error).context("run the same command again to resume"),
                 }
             };
             if offset != at {

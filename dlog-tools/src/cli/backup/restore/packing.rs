@@ -100,7 +100,7 @@ impl Packing {
             self.close()?;
         }
         let mut builder = BatchBuilder::new(codec);
-        builder.push(record).context("a record is too large to be sent anew")?;
+        builder.push(record).context("a record is too large for a new batch")?;
         self.open = Some((codec, builder));
         Ok(())
     }

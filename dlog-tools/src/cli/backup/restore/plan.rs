@@ -118,7 +118,7 @@ impl Planner<'_> {
             }
             plan.new_partitions = plan.missing.len().saturating_sub(marks.len()) as u32;
             if let Some(why) = self.conflict(&plan, id, &marks).await? {
-                return Ok(Err(format!("topic {name} has other content there: {why}")));
+                return Ok(Err(format!("topic {name} already exists with other content: {why}")));
             }
             let config = admin.describe_topic(&name).await?.config;
             plan.unfinished = config.get("retention.ms").is_some_and(|value| value == UNFINISHED_MS);
@@ -214,7 +214,7 @@ impl Planner<'_> {
         let replicas =
             Replicas { client: self.client.clone(), topic: name.to_owned(), id, partition, timeout: self.timeout };
         let batches = replicas.read(offset, offset + 1).next().await?.unwrap_or_default();
-        batches.into_iter().next().context("the node gave nothing")
+        batches.into_iter().next().context("the node returned no records")
     }
 
     /// Why a partition can't be one that a restore of this backup made. Its first and its last
@@ -232,7 +232,7 @@ impl Planner<'_> {
             return Ok(None);
         }
         if marks.log_start >= common {
-            let gone = "has none of the backup's records left, so nobody can tell what they were";
+            let gone = "no longer has any of the backup's records, so they can't be compared";
             return Ok(lacks.then(|| gone.to_owned()));
         }
         let path = self.archive.partition_path(name, has.partition);
@@ -252,12 +252,12 @@ impl Planner<'_> {
                 Err(_) => is_same_batch,
             };
             if !is_same {
-                return Ok(Some(format!("has another record at offset {number}")));
+                return Ok(Some(format!("has a different record at offset {number}")));
             }
             last = Some(header);
         }
         let by_others = lacks && last.as_ref().and_then(filling::after).is_none();
-        Ok(by_others.then(|| "was written to by others before it had all of the backup".to_owned()))
+        Ok(by_others.then(|| "was written to by another producer before the restore was complete".to_owned()))
     }
 }
 
@@ -282,7 +282,8 @@ fn explain_original(topic: &TopicFile, marks: &[PartitionOffsets]) {
     }
     if topic.partitions.iter().zip(marks).any(|(has, marks)| has.records > 0 && has.first_offset < marks.log_start) {
         out::note(format!(
-            "topic {name} is the one that was backed up; to get its trimmed or expired records, restore into another cluster"
+            "topic {name} is the one that was backed up; to recover its trimmed or expired records, restore \
+             into another cluster"
         ));
     }
 }

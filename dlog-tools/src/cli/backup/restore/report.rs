@@ -16,12 +16,16 @@ pub fn warn(plans: &[TopicPlan]) {
     };
     let fewer = names(|plan| plan.there.is_none() && plan.replicas < plan.topic.replicas);
     if !fewer.is_empty() {
-        out::note(format!("fewer replicas than before, as many as there are nodes: {}", choice::list(&fewer)));
+        out::note(format!(
+            "these topics get fewer replicas than before, because the cluster has too few nodes: {}",
+            choice::list(&fewer)
+        ));
     }
     for plan in plans {
         if let Some(count @ 1..) = plan.deleted_records {
             out::note(format!(
-                "topic {}: {count} records that were trimmed or had expired come back, since an earlier backup saved them",
+                "topic {}: {count} records that were trimmed or had expired come back, because an earlier \
+                 backup saved them",
                 plan.topic.name
             ));
         }
@@ -29,7 +33,8 @@ pub fn warn(plans: &[TopicPlan]) {
     let unknown = names(|plan| plan.deleted_records.is_none());
     if !unknown.is_empty() {
         out::note(format!(
-            "trimmed or expired records may come back, since the backup doesn't say where these topics began: {}",
+            "trimmed or expired records may come back, because the backup doesn't have the start offsets of \
+             these topics: {}",
             choice::list(&unknown)
         ));
     }
@@ -63,7 +68,7 @@ pub fn print(args: &RestoreArgs, plans: &[TopicPlan], survey: &Survey) -> anyhow
         let missing: u64 = plans.iter().map(TopicPlan::missing_records).sum();
         let there = plans.iter().filter(|plan| plan.is_done()).count();
         let restored = choice::topics(plans.len() - there);
-        let there = if there > 0 { format!("; there already: {}", choice::topics(there)) } else { String::new() };
+        let there = if there > 0 { format!("; already present: {}", choice::topics(there)) } else { String::new() };
         out::note(format!("restored {missing} records of {restored}{there}"));
     }
     Ok(())

@@ -34,7 +34,7 @@ impl Survey {
     /// If a named topic isn't in the backup, or a file can't be read.
     pub fn of(archive: &Archive, named: &[TopicName]) -> anyhow::Result<Survey> {
         let (chosen, left_out) = choice::choose(archive.topic_names()?, named, "the backup")?;
-        choice::print_left_out(&left_out, "since --topic names others");
+        choice::print_left_out(&left_out, "because they were not selected with --topic");
         let (mut survey, mut deleted) = (Survey { left_out, ..Survey::default() }, Vec::new());
         for name in chosen {
             match survey.intact(archive.finished_topic(&name))? {
@@ -43,7 +43,7 @@ impl Survey {
                 None => survey.left_out.push(name),
             }
         }
-        choice::print_left_out(&deleted, "since they were deleted before their first backup was finished");
+        choice::print_left_out(&deleted, "because they were deleted before their first backup was finished");
         survey.left_out.extend(deleted);
         survey.groups = survey.intact(archive.groups())?.unwrap_or_default();
         if named.is_empty() {
