@@ -1,4 +1,5 @@
-//! The tree of commands, and those that need a node or its files. [`dlog_tools::cli`] has the others.
+//! The command tree, and the commands that need a node or its files. [`dlog_tools::cli`] has the
+//! others.
 
 mod completions;
 mod dev;
@@ -94,10 +95,10 @@ enum Verb {
 }
 
 impl Cli {
-    /// Reads the command line and the variables.
+    /// Parses the command line and the environment variables.
     ///
     /// # Errors
-    /// What is wrong with them, or the help or version that was asked for.
+    /// A usage error, or the help or version text that was requested.
     pub fn read(args: impl IntoIterator<Item = OsString>) -> Result<Cli, clap::Error> {
         let mut tree = Cli::command();
         let args = leading::reorder(&tree, args);
@@ -110,9 +111,9 @@ impl Cli {
     }
 }
 
-/// Runs the verb and gives its exit code.
+/// Runs the command and gives its exit code.
 pub fn run(cli: Cli) -> ExitCode {
-    // Nodes need them, and so do clients of many nodes.
+    // Nodes need many file descriptors, and so do clients of large clusters.
     dlog_node::metrics::process::raise_fd_limit();
     let result = match cli.verb {
         Verb::Dev(args) => dev::run(args),

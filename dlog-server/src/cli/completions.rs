@@ -1,4 +1,4 @@
-//! `dlog completions`: what a shell needs to complete verbs and flags.
+//! `dlog completions`: prints a shell completion script.
 
 use super::Cli;
 use clap::CommandFactory;
@@ -6,7 +6,6 @@ use clap_complete::Shell;
 use dlog_tools::format::exit::Exit;
 use dlog_tools::format::out;
 
-/// Flags of `dlog completions`.
 #[derive(clap::Args, Debug)]
 pub struct CompletionsArgs {
     /// The shell. To install the script for bash, run: dlog completions bash

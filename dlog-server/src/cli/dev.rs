@@ -16,7 +16,6 @@ use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 
-/// Flags of `dlog dev`.
 #[derive(clap::Args, Debug)]
 pub struct DevArgs {
     /// Number of nodes
@@ -73,12 +72,12 @@ impl DevArgs {
     }
 }
 
-/// Runs the cluster until a signal ends it.
+/// Runs the cluster until a signal stops it.
 ///
 /// # Errors
-/// What keeps a node from starting.
+/// If a node can't start.
 pub fn run(args: DevArgs) -> anyhow::Result<Exit> {
-    // All nodes are here: that one hears another a moment late while they start is no news.
+    // The nodes start together, so warnings about peers that are briefly unreachable are noise.
     dlog_tools::cli::runtime::init_tracing("warn,dlog_node::peer=error,dlog_node::api::peers=error");
     let last_port = u32::from(args.port_base) + 10 * u32::from(args.nodes - 1) + 3;
     if last_port > u32::from(u16::MAX) {
@@ -129,7 +128,7 @@ async fn run_cluster(args: &DevArgs, data_dir: &Path) -> anyhow::Result<Exit> {
     };
     print_welcome(args, data_dir, login.as_deref());
     crate::startup::notify::ready();
-    // Stopping is what Ctrl-C is for here: it went well.
+    // Ctrl-C is the normal way to stop this command, so it exits with code 0.
     signals.stop().await;
     let mut stopping = tokio::task::JoinSet::new();
     for node in nodes {
@@ -144,7 +143,7 @@ async fn run_cluster(args: &DevArgs, data_dir: &Path) -> anyhow::Result<Exit> {
     signals.finish(stopped).await
 }
 
-/// Gives the nodes their certificates, which are made at the first start. Returns the admin's
+/// Gives the nodes their certificates, which are created at the first start. Returns the admin's
 /// login.
 fn secure(dir: &Path, configs: &mut [NodeConfig]) -> anyhow::Result<PathBuf> {
     let folder = if dir.join(CA_KEY).exists() {
@@ -158,7 +157,7 @@ fn secure(dir: &Path, configs: &mut [NodeConfig]) -> anyhow::Result<PathBuf> {
     Ok(std::path::absolute(folder.login_path(FIRST_ADMIN))?)
 }
 
-/// The flags of the listeners are not to be had here: says which one is.
+/// Adds a hint about `--port-base`, because `dlog dev` doesn't have the `--listen` flags.
 fn other_ports(error: anyhow::Error) -> anyhow::Error {
     let taken = |cause: &(dyn std::error::Error + 'static)| {
         cause.downcast_ref::<std::io::Error>().is_some_and(|error| error.kind() == std::io::ErrorKind::AddrInUse)

@@ -16,7 +16,6 @@ use serde_json::{Value, json};
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 
-/// Verbs of `dlog inspect`.
 #[derive(clap::Subcommand, Debug)]
 pub enum InspectVerb {
     /// Print and check a segment file. Bytes after the last frame are reported as damage, even if a
@@ -28,7 +27,6 @@ pub enum InspectVerb {
     Log(InspectArgs),
 }
 
-/// Flags of `dlog inspect`.
 #[derive(clap::Args, Debug)]
 pub struct InspectArgs {
     /// Path of a log (DATA/shard-N/logs/LOG/REPLICA), a segment
@@ -38,10 +36,10 @@ pub struct InspectArgs {
     output: Output,
 }
 
-/// Prints what is there; ends with 1 if something is damaged.
+/// Prints the contents, and exits with code 1 if something is damaged.
 ///
 /// # Errors
-/// What can't be read.
+/// If a file can't be read.
 pub fn run(verb: InspectVerb) -> anyhow::Result<Exit> {
     runtime::run_here(false, move |_| print_and_check(&verb))
 }
@@ -55,7 +53,7 @@ fn print_and_check(verb: &InspectVerb) -> anyhow::Result<Exit> {
     result.with_context(|| format!("can't inspect {}", path.display()))
 }
 
-/// Prints on standard output while files are read; what failed first is kept.
+/// Prints to standard output while files are read, and keeps the first write error.
 struct Printer {
     sink: Sink<io::StdoutLock<'static>>,
     silent: bool,
@@ -86,7 +84,7 @@ impl Printer {
         ));
     }
 
-    /// The end: `summary` is printed in any case.
+    /// Prints `summary`, even in silent mode, and flushes.
     fn finish(mut self, summary: &str) -> anyhow::Result<()> {
         self.silent = false;
         self.line(format_args!("{summary}"));
@@ -102,7 +100,7 @@ pub fn report_damage(damage: &[Damage]) -> Exit {
     if damage.is_empty() { Exit::Done } else { Exit::Failed }
 }
 
-/// One damaged range on a line.
+/// Formats a damaged range as one line.
 pub fn place_text(damage: &Damage) -> String {
     let mut text = format!("{} at byte {}", damage.path, damage.position);
     if damage.bytes > 0 {
@@ -261,7 +259,7 @@ fn log_json(report: &LogReport) -> Value {
     })
 }
 
-/// Checks that a path is a readable folder. Never creates one.
+/// Checks that a path is a readable directory. Never creates one.
 pub fn require_folder(path: &Path) -> anyhow::Result<()> {
     if !path.is_dir() {
         bail!("{} is not a directory", path.display());

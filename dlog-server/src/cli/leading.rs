@@ -1,11 +1,10 @@
-//! Flags before the verb: `dlog -s HOST:PORT topic list`. They are moved behind the verb, so that a
-//! verb that asks no cluster refuses them as it does elsewhere.
+//! Flags before the command, as in `dlog -s HOST:PORT topic list`. They are moved after the
+//! command, so that a command that doesn't connect to a cluster still rejects them.
 
 use clap::Command;
 use std::ffi::{OsStr, OsString};
 
-/// Moves `-s`, `--server`, `--login` and `--timeout` that stand before or among the words of the
-/// verb to behind it.
+/// Moves `-s`, `--server`, `--login` and `--timeout` to after the last word of the command.
 pub fn reorder(root: &Command, args: impl IntoIterator<Item = OsString>) -> Vec<OsString> {
     let mut rest = args.into_iter().peekable();
     let mut verb: Vec<OsString> = rest.next().into_iter().collect();
@@ -23,7 +22,7 @@ pub fn reorder(root: &Command, args: impl IntoIterator<Item = OsString>) -> Vec<
             (None, None) => break,
         }
     }
-    // Without a verb they aren't moved, and the error names the missing or misspelt verb.
+    // Without a command they aren't moved, and the error names the missing or misspelt command.
     if verb.len() > 1 {
         verb.extend(moved);
     }
@@ -31,7 +30,7 @@ pub fn reorder(root: &Command, args: impl IntoIterator<Item = OsString>) -> Vec<
     verb
 }
 
-/// How many arguments behind this one belong to it, if it is one of those flags.
+/// If this is one of those flags, the number of following arguments that are its value.
 fn flag_values(arg: &OsStr) -> Option<usize> {
     match arg.to_str()? {
         "-s" | "--server" | "--login" | "--timeout" => Some(1),

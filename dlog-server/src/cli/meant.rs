@@ -1,12 +1,12 @@
-//! Words that people know from other logs and tools, and what they are called here.
+//! Hints for commands and flags that users know from other tools.
 
 use clap::builder::StyledStr;
 use clap::error::{ContextKind, ContextValue};
 use clap::{Command, Error};
 use std::ffi::OsString;
 
-/// The typed words, then the right ones. A flag without a verb stands for every verb that doesn't
-/// have it.
+/// What the user typed, and the hint. A flag without a command applies to every command that
+/// doesn't have that flag.
 const MEANT: &[(&[&str], &str)] = &[
     (&["status", "info", "overview", "endpoint", "cluster info", "cluster metadata", "-L"], "`dlog cluster status`"),
     (&["health", "check"], "`dlog cluster health`"),
@@ -38,7 +38,7 @@ const MEANT: &[(&[&str], &str)] = &[
     (&["produce -m", "produce --message", "produce --value"], "`echo TEXT | dlog produce TOPIC`"),
 ];
 
-/// Adds the right words, if they are known, instead of a suggestion that only looks similar.
+/// Replaces clap's spelling suggestion with a hint, if there is one.
 pub fn explain(mut error: Error, tree: &Command, args: &[OsString]) -> Error {
     let refused = error.get(ContextKind::InvalidSubcommand).or(error.get(ContextKind::InvalidArg));
     let Some(ContextValue::String(refused)) = refused else { return error };

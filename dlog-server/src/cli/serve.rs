@@ -9,10 +9,10 @@ use dlog_tools::cli::runtime::init_tracing;
 use dlog_tools::cli::signals::StopSignals;
 use dlog_tools::format::exit::{Exit, ExitError};
 
-/// Runs a node to its end.
+/// Runs a node until it stops.
 ///
 /// # Errors
-/// What keeps it from starting.
+/// If it can't start.
 pub fn run(args: ServeArgs) -> anyhow::Result<Exit> {
     init_tracing("info");
     let (args, places) = args.with_file().map_err(|error| ExitError::usage(format!("{error:#}")))?;
@@ -52,18 +52,18 @@ fn serve(args: ServeArgs) -> anyhow::Result<Exit> {
     result
 }
 
-/// How many threads serve sockets: half the cores, for consensus, disk and segments have threads of
-/// their own. On two cores a second one only takes tasks from the first, and wakes a core for it:
-/// with one, records take a sixth less time.
+/// The number of network threads: half the cores, because consensus, disk and segments have their
+/// own threads. On two cores a second thread only steals tasks from the first and wakes a core to
+/// do so; with one thread, latency is a sixth lower.
 fn socket_threads() -> usize {
     std::thread::available_parallelism().map_or(1, |cores| cores.get().div_ceil(2))
 }
 
-/// Ends a node that a peer has refused for good. Either it has lost something that it may have
-/// acked or voted, or it was removed from the cluster. It hands nothing over.
+/// Stops a node that a peer has permanently rejected, without transferring leadership. Either it
+/// has lost data or votes that it may have acknowledged, or it was removed from the cluster.
 ///
 /// # Errors
-/// Always: why it ended, with what to do.
+/// Always: the reason, and what to do.
 async fn end_refused(server: Server, why: &str) -> anyhow::Result<Exit> {
     tracing::error!(why, "the cluster has permanently rejected this node");
     if let Err(error) = server.stop_with_cluster().await {

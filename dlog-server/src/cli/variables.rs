@@ -1,5 +1,5 @@
-//! Variables of the environment: an empty one counts as unset, and an error about a value that came
-//! from one names it.
+//! Environment variables: an empty one counts as unset, and an error about a variable's value names
+//! the variable.
 
 use clap::error::{ContextKind, ContextValue, ErrorKind};
 use clap::parser::ValueSource;
@@ -7,10 +7,10 @@ use clap::{ArgMatches, Command, Error};
 use std::collections::BTreeMap;
 use std::ffi::{OsStr, OsString};
 
-/// Reads the command line and the variables.
+/// Parses the command line and the environment variables.
 ///
 /// # Errors
-/// What is wrong with them, or the help or version that was asked for.
+/// A usage error, or the help or version text that was requested.
 pub fn read(tree: impl Fn() -> Command, args: &[OsString]) -> Result<ArgMatches, Error> {
     let is_empty = |name: &OsStr| std::env::var_os(name).is_some_and(|value| value.is_empty());
     let mut error = match without(tree(), &is_empty).try_get_matches_from(args) {
@@ -18,7 +18,7 @@ pub fn read(tree: impl Fn() -> Command, args: &[OsString]) -> Result<ArgMatches,
         Err(error) => error,
     };
     if matches!(error.kind(), ErrorKind::ValueValidation | ErrorKind::InvalidValue) {
-        // What is wrong without any variable, too, was typed.
+        // If the error also occurs without any variables, the value came from the command line.
         let typed = without(tree(), &|_| true).try_get_matches_from(args).err();
         let shown = error.get(ContextKind::InvalidArg).cloned();
         if let Some(ContextValue::String(flag)) = &shown
@@ -30,7 +30,7 @@ pub fn read(tree: impl Fn() -> Command, args: &[OsString]) -> Result<ArgMatches,
     Err(error)
 }
 
-/// The tree of verbs without these variables.
+/// The tree of commands without these variables.
 fn without(command: Command, unwanted: &dyn Fn(&OsStr) -> bool) -> Command {
     command
         .mut_args(|arg| match arg.get_env().is_some_and(unwanted) {
@@ -46,8 +46,7 @@ pub fn of_flag(flag: &str) -> String {
     format!("DLOG_{}", name.replace('-', "_").to_uppercase())
 }
 
-/// Where the values of a verb's flags came from: by the flag's name in the code, the flag or the
-/// variable.
+/// Maps each argument's id to the flag or environment variable that set it.
 pub fn places(matches: &ArgMatches) -> BTreeMap<String, String> {
     let place = |id: &str| match matches.value_source(id) {
         Some(ValueSource::EnvVariable) => of_flag(id),

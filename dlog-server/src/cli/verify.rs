@@ -12,7 +12,6 @@ use dlog_tools::format::out;
 use serde_json::{Value, json};
 use std::path::{Path, PathBuf};
 
-/// Flags of `dlog verify`.
 #[derive(clap::Args, Debug)]
 pub struct VerifyArgs {
     /// Data directory of a stopped node
@@ -22,7 +21,7 @@ pub struct VerifyArgs {
     output: Output,
 }
 
-/// Checks and prints; ends with 1 if something is damaged.
+/// Checks and prints; exits with code 1 if something is damaged.
 ///
 /// # Errors
 /// If the directory can't be read, or a node uses it.
@@ -34,8 +33,8 @@ fn verify(args: &VerifyArgs) -> anyhow::Result<Exit> {
     let shown = args.data_dir.display();
     let cannot = || format!("can't verify {shown}");
     require_folder(&args.data_dir).with_context(cannot)?;
-    // Held meanwhile, so that no node starts under the reader. Without the file no node was ever
-    // here, and none is made.
+    // The lock keeps a node from starting during the check. If the lock file is missing, no node
+    // has ever used the directory, and the file is not created.
     let lock = match args.data_dir.join("lock").is_file() {
         true => Some(DirectoryLock::acquire(&args.data_dir).with_context(cannot)?),
         false => None,

@@ -22,7 +22,6 @@ use file::Places;
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 
-/// `dlog serve`: flags and their environment variables.
 #[derive(clap::Args, Debug, Default, Clone)]
 pub struct ServeArgs {
     /// Name of this node, unique in the cluster
@@ -98,14 +97,12 @@ pub struct ServeArgs {
     /// Exit with code 1 if a disk write takes this long [default: 60s]
     #[arg(long, env = "DLOG_DISK_EXIT_AFTER", value_name = "DURATION")]
     pub disk_exit_after: Option<String>,
-    /// Where these settings came from.
     #[arg(skip)]
     pub places: Places,
 }
 
 impl ServeArgs {
-    /// Fills in defaults and checks. What a config file says is there already, see
-    /// [`ServeArgs::with_file`].
+    /// Fills in defaults and validates. Call [`ServeArgs::with_file`] first.
     ///
     /// # Errors
     /// Names the setting, its value and what is allowed.
@@ -155,13 +152,13 @@ impl ServeArgs {
     }
 }
 
-/// A number of shards, or what is allowed.
+/// Parses `--shards`.
 fn parse_shards(text: &str) -> Result<u16, String> {
     let number = text.parse().ok().filter(|number| (1..=SHARDS_MAX).contains(number));
     number.ok_or_else(|| format!("it must be a number from 1 to {SHARDS_MAX}"))
 }
 
-/// A value with a unit, or what is allowed.
+/// Parses an optional value with a unit, and adds the flag to the error.
 fn parsed<T>(flag: &str, text: Option<String>, parse: fn(&str) -> Result<T, String>) -> anyhow::Result<Option<T>> {
     let value = text.map(|text| parse(&text).map_err(|allowed| anyhow::anyhow!("{flag}: {allowed}")));
     value.transpose()

@@ -1,4 +1,4 @@
-//! What the verbs share that read and change users, tokens, grants and revocations.
+//! Code shared by the commands that read and change users, tokens, grants and revocations.
 
 use super::ClientArgs;
 use crate::format::exit::{Exit, ExitError};
@@ -6,7 +6,7 @@ use crate::format::out;
 use anyhow::Context;
 use dlog_client::v1::{ChangeAccessRequest, DescribeAccessResponse};
 
-/// The command that shows whether a change was made.
+/// The command that shows whether a change was applied.
 pub const LOOK: &str = "`dlog audit`";
 
 /// Flags of every change.
@@ -20,10 +20,10 @@ pub struct ChangeArgs {
 }
 
 impl ChangeArgs {
-    /// Makes a change, or prints its plan.
+    /// Applies a change, or prints its plan.
     ///
     /// # Errors
-    /// The cluster's; exit 3 with the nodes that haven't confirmed a revocation.
+    /// Also exit code 3, with the nodes that haven't confirmed a revocation.
     pub async fn apply(&self, change: ChangeAccessRequest) -> anyhow::Result<Exit> {
         let change = ChangeAccessRequest { dry_run: self.dry_run, ..change };
         let done = self.client.connect().await?.security().change(change).await?;
@@ -47,9 +47,6 @@ impl ChangeArgs {
 }
 
 /// Reads all users, tokens and grants.
-///
-/// # Errors
-/// The cluster's.
 pub async fn describe(args: &ClientArgs) -> anyhow::Result<DescribeAccessResponse> {
     args.connect().await?.security().describe().await.context("can't list the users")
 }

@@ -1,4 +1,4 @@
-//! Flags that many verbs share.
+//! Flags that many commands share.
 
 use super::{login, wrong_port};
 use crate::format::{out, units};
@@ -9,15 +9,13 @@ use std::path::PathBuf;
 use std::sync::Once;
 use std::time::Duration;
 
-/// `--server` where none is given.
 const SERVER_DEFAULT: &str = "127.0.0.1:7411";
-/// `--timeout` where none is given.
 pub const TIMEOUT_DEFAULT: Duration = Duration::from_secs(10);
 /// `--wait` without `--timeout` gives up after this.
 pub const WAIT_DEFAULT: Duration = Duration::from_secs(600);
-/// Time after which a user who waits learns what the command waits for.
+/// After this time without an answer, the command prints what it is waiting for.
 const REPORT_AFTER: Duration = Duration::from_secs(1);
-/// The longest `--timeout`: what a server keeps a request for.
+/// The longest `--timeout`, which is how long a server keeps a request.
 const TIMEOUT_MAX: Duration = Duration::from_secs(600);
 
 /// How to reach the cluster, and for how long to try.
@@ -37,7 +35,7 @@ pub struct ClientArgs {
 }
 
 impl ClientArgs {
-    /// The nodes to ask first, where the login doesn't say.
+    /// The bootstrap addresses, unless the login file has its own.
     pub fn servers(&self) -> Vec<String> {
         self.server.clone().unwrap_or_else(|| vec![SERVER_DEFAULT.to_owned()])
     }
@@ -50,23 +48,20 @@ impl ClientArgs {
         self.login.as_deref().map(login::read).transpose()
     }
 
-    /// The bound of one request.
+    /// The time limit of one request.
     pub fn timeout(&self) -> Duration {
         self.timeout.unwrap_or(TIMEOUT_DEFAULT)
     }
 
-    /// Finds the cluster.
+    /// Connects to the cluster.
     ///
     /// # Errors
-    /// That no node answered within the timeout: then nothing was done.
+    /// If no node answered within the timeout. Nothing was applied in that case.
     pub async fn connect(&self) -> anyhow::Result<Client> {
         self.connect_within(self.timeout()).await
     }
 
-    /// As [`ClientArgs::connect`], with another bound for this and every later request.
-    ///
-    /// # Errors
-    /// That no node answered in time.
+    /// Like [`ClientArgs::connect`], with a different timeout for this and all later requests.
     pub async fn connect_within(&self, timeout: Duration) -> anyhow::Result<Client> {
         let login = self.login()?;
         let of_login = login.as_ref().filter(|login| self.server.is_none() && !login.servers().is_empty());
@@ -118,13 +113,12 @@ enum OutputKind {
 }
 
 impl Output {
-    /// Whether programs read it.
     pub fn is_json(self) -> bool {
         self.output == OutputKind::Json
     }
 }
 
-/// Flags of a verb that shows something of the whole cluster.
+/// Flags of a command that shows something of the whole cluster.
 #[derive(clap::Args, Debug)]
 pub struct ShowArgs {
     #[command(flatten)]
@@ -133,7 +127,7 @@ pub struct ShowArgs {
     pub(super) output: Output,
 }
 
-/// The answer to "are you sure?" given in advance.
+/// The `--yes` flag.
 #[derive(clap::Args, Debug, Clone, Copy)]
 pub struct Confirm {
     /// Don't ask for confirmation

@@ -1,4 +1,4 @@
-//! `dlog audit`: who has changed what.
+//! `dlog audit`: prints the audit log.
 
 use super::access::cell;
 use super::{ClientArgs, Output, runtime};
@@ -12,7 +12,6 @@ use serde_json::{Value, json};
 /// Characters of a login in the table: a token's id, or the beginning of a fingerprint.
 const LOGIN_WIDTH: usize = 11;
 
-/// Flags of `dlog audit`.
 #[derive(clap::Args, Debug)]
 pub struct AuditArgs {
     /// Show only changes by this user or admin
@@ -25,9 +24,6 @@ pub struct AuditArgs {
 }
 
 /// Prints the newest changes, the oldest first.
-///
-/// # Errors
-/// The cluster's.
 pub fn run(args: AuditArgs) -> anyhow::Result<Exit> {
     runtime::run_until_interrupted(async {
         let security = args.client.connect().await?.security();

@@ -1,5 +1,5 @@
-//! `dlog bench`: simple but true measurements. The cluster's figures are printed with the sync
-//! times of each node's disk.
+//! `dlog bench`: benchmarks. The cluster's results are printed with the sync times of each node's
+//! disk.
 
 pub mod disk;
 pub mod figures;
@@ -21,16 +21,15 @@ use sending::{Pace, Spread};
 use std::time::Duration;
 use tokio_util::sync::CancellationToken;
 
-/// Partitions of a topic of its own where none are asked for.
+/// The default number of partitions of a temporary topic.
 const PARTITIONS_DEFAULT: u32 = 3;
-/// Records in flight at most.
+/// The limit of `--window`.
 const WINDOW_MAX: i64 = 1_000_000;
-/// Records of one call at most.
+/// The limit of `--together`.
 const TOGETHER_MAX: i64 = 10_000;
-/// Producers at most: each has streams and batches of its own.
+/// The limit of `--producers`. Each producer has its own streams and batches.
 const PRODUCERS_MAX: i64 = 1_000;
 
-/// Verbs of `dlog bench`.
 #[derive(clap::Subcommand, Debug)]
 pub enum BenchVerb {
     /// Measure write throughput, with up to --window records in flight (closed loop)
@@ -44,7 +43,7 @@ pub enum BenchVerb {
     Disk(disk::DiskArgs),
 }
 
-/// Flags of both loads.
+/// Flags of all cluster benchmarks.
 #[derive(clap::Args, Debug, Clone)]
 pub struct LoadArgs {
     /// Use this existing topic [default: a temporary topic, deleted afterwards]
@@ -70,7 +69,7 @@ pub struct LoadArgs {
     output: Output,
 }
 
-/// Flags of what sends records.
+/// Flags of the benchmarks that write.
 #[derive(clap::Args, Debug)]
 pub struct SendingArgs {
     /// Number of producers; records are distributed among them round-robin
@@ -88,7 +87,6 @@ pub struct SendingArgs {
     warm_up: Duration,
 }
 
-/// Flags of `dlog bench produce`.
 #[derive(clap::Args, Debug)]
 pub struct ProduceArgs {
     /// Maximum number of records in flight
@@ -111,7 +109,6 @@ pub struct ProduceArgs {
     load: LoadArgs,
 }
 
-/// Flags of `dlog bench consume`.
 #[derive(clap::Args, Debug)]
 pub struct ConsumeArgs {
     /// Maximum number of records in flight while the temporary topic is filled, before the
@@ -128,7 +125,6 @@ pub struct ConsumeArgs {
     load: LoadArgs,
 }
 
-/// Flags of `dlog bench latency`.
 #[derive(clap::Args, Debug)]
 pub struct LatencyArgs {
     /// Number of records per second
@@ -157,17 +153,14 @@ fn duration(text: &str) -> Result<Duration, String> {
     }
 }
 
-/// Measures and prints.
-///
-/// # Errors
-/// What kept it from measuring.
 pub fn run(verb: BenchVerb) -> anyhow::Result<Exit> {
     match verb {
         BenchVerb::Produce(args) => {
             let pace = args.rate.map_or(Pace::Closed, Pace::ClosedAt);
             run_load(args.load, args.sending, (args.window, args.together), (pace, args.spread))
         }
-        // At a low rate a batch's worth takes minutes: only one partition would be measured.
+        // At a low rate, filling a batch takes minutes, so `Spread::Batch` would measure only one
+        // partition.
         BenchVerb::Latency(args) => {
             run_load(args.load, args.sending, (args.window, 1), (Pace::Open(args.rate), Spread::Record))
         }

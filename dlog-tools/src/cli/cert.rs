@@ -17,7 +17,6 @@ use dlog_protocol::tls::{Chain, Fingerprint};
 use folder::{CA_KEY, FIRST_ADMIN, Folder};
 use std::path::{Path, PathBuf};
 
-/// Verbs of `dlog cert`.
 #[derive(clap::Subcommand, Debug)]
 pub enum CertVerb {
     /// Create a CA, a directory with certificates and settings for each node, and an admin login
@@ -32,7 +31,6 @@ pub enum CertVerb {
     Revoke(RevokeArgs),
 }
 
-/// Flags of `dlog cert new`.
 #[derive(clap::Args, Debug)]
 pub struct NewArgs {
     /// Output directory; created if it doesn't exist
@@ -46,7 +44,6 @@ pub struct NewArgs {
     host: Vec<(String, String)>,
 }
 
-/// Flags of `dlog cert node`.
 #[derive(clap::Args, Debug)]
 pub struct NodeArgs {
     /// Directory created by `dlog cert new`
@@ -59,7 +56,6 @@ pub struct NodeArgs {
     host: Vec<String>,
 }
 
-/// Flags of `dlog cert show`.
 #[derive(clap::Args, Debug)]
 pub struct ShowArgs {
     /// A PEM certificate file, an admin login file, or the HOST:PORT of a node
@@ -68,7 +64,6 @@ pub struct ShowArgs {
     output: Output,
 }
 
-/// Flags of `dlog cert admin`.
 #[derive(clap::Args, Debug)]
 pub struct AdminArgs {
     /// Directory created by `dlog cert new`; the login is written to DIR/NAME.login
@@ -77,7 +72,6 @@ pub struct AdminArgs {
     name: String,
 }
 
-/// Flags of `dlog cert revoke`.
 #[derive(clap::Args, Debug)]
 pub struct RevokeArgs {
     /// A node's tls.crt, an admin login file, or a fingerprint from `dlog cert show`
@@ -94,10 +88,6 @@ fn host(text: &str) -> Result<(String, String), String> {
     }
 }
 
-/// Runs the verb.
-///
-/// # Errors
-/// If a file can't be created or read, or the node can't be reached.
 pub fn run(verb: CertVerb) -> anyhow::Result<Exit> {
     match verb {
         CertVerb::New(args) => new(&args),
@@ -169,7 +159,7 @@ fn admin(args: &AdminArgs) -> anyhow::Result<Exit> {
     Ok(Exit::Done)
 }
 
-/// The command that starts the node with this folder.
+/// The command that starts the node with this directory.
 fn serve_command(dir: &Path) -> String {
     format!("dlog serve {}", text::flag("--config", &dir.join("dlog.toml").to_string_lossy()))
 }

@@ -1,4 +1,4 @@
-//! `dlog cluster`: how the cluster is, closing it, the end of an upgrade, backup and restore.
+//! `dlog cluster`: status, health, turning authentication on and off, upgrades, backup and restore.
 
 mod close;
 mod finish_upgrade;
@@ -23,7 +23,6 @@ const WATCH_INTERVAL: Duration = Duration::from_secs(1);
 /// Moves the cursor to the top and clears what is below it.
 const CLEAR: &str = "\x1b[H\x1b[J";
 
-/// Verbs of `dlog cluster`.
 #[derive(clap::Subcommand, Debug)]
 pub enum ClusterVerb {
     /// Show an overview of nodes, leaders and versions
@@ -43,7 +42,6 @@ pub enum ClusterVerb {
     Restore(restore::RestoreArgs),
 }
 
-/// Flags of `dlog cluster status`.
 #[derive(clap::Args, Debug)]
 pub struct StatusArgs {
     /// Refresh every second until interrupted
@@ -55,7 +53,6 @@ pub struct StatusArgs {
     output: Output,
 }
 
-/// Flags of `dlog cluster health`.
 #[derive(clap::Args, Debug)]
 pub struct HealthArgs {
     /// Wait until the cluster is healthy, for at most --timeout (10m by default)
@@ -67,10 +64,6 @@ pub struct HealthArgs {
     output: Output,
 }
 
-/// Runs the verb.
-///
-/// # Errors
-/// That no node answers.
 pub fn run(verb: ClusterVerb) -> anyhow::Result<Exit> {
     match verb {
         ClusterVerb::Status(args) => runtime::run_until_interrupted(status(args)),
@@ -92,7 +85,7 @@ async fn status(args: StatusArgs) -> anyhow::Result<Exit> {
         let text = match status {
             Ok(status) if args.output.is_json() => format!("{}\n", show::cluster::status_json(&status)),
             Ok(status) => escape_lines(&show::cluster::status_text(&status)).into_owned(),
-            // Who watches wants to see the cluster come back.
+            // Keep watching, so that the user sees the cluster recover.
             Err(error) if args.watch => {
                 out::note(format!("{error:#}"));
                 tokio::time::sleep(WATCH_INTERVAL).await;
@@ -126,16 +119,16 @@ async fn ask(client: &Client) -> anyhow::Result<HealthResponse> {
     client.admin().health().await.context("can't get the cluster's health")
 }
 
-/// Asks until the answer is good, or time is over: then the last answer, whatever it is.
+/// Polls until the cluster is healthy or the time is over, and returns the last answer.
 async fn wait_for_health(args: &ClientArgs) -> anyhow::Result<HealthResponse> {
     let deadline = Instant::now() + args.timeout.unwrap_or(WAIT_DEFAULT);
-    // No waiting mends a login.
+    // Fail at once on a bad login file, because waiting can't fix it.
     args.login()?;
     let is_refused = |error| [ErrorCode::Unauthenticated, ErrorCode::PermissionDenied].map(Some).contains(&error);
     let mut told = String::new();
     loop {
         let left = deadline.saturating_duration_since(Instant::now()).max(Duration::from_millis(1));
-        // A client of its own each time: which nodes run may have changed altogether.
+        // A new client each time, because the set of running nodes may have changed completely.
         let answer = match args.connect_within(left.min(TIMEOUT_DEFAULT)).await {
             Ok(client) => ask(&client).await,
             Err(error) => Err(error),

@@ -1,4 +1,4 @@
-//! "Are you sure?", for what can't be taken back.
+//! Confirmation prompts for changes that can't be undone.
 
 use crate::format::exit::ExitError;
 use anyhow::{Context, bail};
@@ -9,11 +9,11 @@ pub fn has_terminal() -> bool {
     std::io::stdin().is_terminal() && std::io::stderr().is_terminal()
 }
 
-/// Refuses to ask where nobody could answer: a program that forgot to say yes must not delete, nor
-/// wait for an answer that never comes. `line` is the command that says yes.
+/// Fails without a terminal: a script that forgot `--yes` must neither delete anything nor hang.
+/// `line` is the command with `--yes`.
 ///
 /// # Errors
-/// A wrong usage, without a terminal.
+/// A usage error.
 pub fn check_terminal(verb: &str, line: &str) -> anyhow::Result<()> {
     if has_terminal() {
         return Ok(());
@@ -21,10 +21,10 @@ pub fn check_terminal(verb: &str, line: &str) -> anyhow::Result<()> {
     Err(ExitError::usage(format!("{verb} asks for confirmation; to confirm without a terminal, say --yes: {line}")))
 }
 
-/// Waits for the name to be typed.
+/// Waits for the user to type the name.
 ///
 /// # Errors
-/// If something else was: then `what` is left as it is.
+/// If the answer differs. The message says that `what` was not deleted.
 pub async fn typed(name: &str, what: &str) -> anyhow::Result<()> {
     if answer().await? != name {
         bail!("{what} was not deleted: the answer did not match the name");

@@ -20,7 +20,6 @@ use tokio_util::sync::CancellationToken;
 /// The most connections at once. Further ones wait.
 const CONNECTIONS_MAX: usize = 512;
 
-/// Flags of `dlog console`.
 #[derive(clap::Args, Debug)]
 pub struct ConsoleArgs {
     /// Port to listen on at 127.0.0.1; 0 chooses a free port
@@ -30,7 +29,7 @@ pub struct ConsoleArgs {
     client: ClientArgs,
 }
 
-/// Lets in whoever knows the secret with this hash.
+/// Accepts the secret that has this hash.
 struct Secret([u8; 32]);
 
 impl Authenticator for Secret {
@@ -60,11 +59,11 @@ pub fn run(args: ConsoleArgs) -> anyhow::Result<Exit> {
 async fn serve(args: ConsoleArgs) -> anyhow::Result<Exit> {
     let taken = || format!("can't listen on 127.0.0.1:{}; `dlog console --port 0` chooses a free port", args.port);
     let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, args.port)).await.with_context(taken)?;
-    // Other users of this machine reach the port too, and must not get this login's rights.
+    // Other users of this machine reach the port too, and must not get this login's permissions.
     let (address, secret) = (listener.local_addr()?, Token::draw());
     let gateway = Arc::new(Gateway::of_client(args.client.connect().await?, address.port()).await?);
     let authenticator: Arc<dyn Authenticator> = Arc::new(Secret(secret.hash()));
-    // A browser sends nothing that stands behind the `#`, so no log has it.
+    // Browsers don't send the fragment after `#`, so the secret appears in no log.
     out::line(&format!("http://{address}/#secret={}", secret.reveal()))?;
     out::note("Open this link. Anyone on this machine who has it can act with your login. Press Ctrl-C to stop.");
     let mut connections = JoinSet::new();

@@ -1,5 +1,4 @@
-//! `dlog consume`: records on standard output, up to the end as it was at the start, or without
-//! end.
+//! `dlog consume`: prints records, up to the end that the topic had at the start, or continuously.
 
 pub mod sink;
 mod source;
@@ -20,7 +19,6 @@ use std::task::{Context, Poll, Waker};
 use tokio_stream::Stream;
 use tokio_util::sync::CancellationToken;
 
-/// Flags of `dlog consume`.
 #[derive(clap::Args, Debug)]
 pub struct ConsumeArgs {
     /// Topic to read
@@ -74,7 +72,6 @@ pub struct ConsumeArgs {
     output: Output,
 }
 
-/// `--read`.
 #[derive(clap::ValueEnum, Clone, Copy, Debug, Default, PartialEq, Eq)]
 enum Read {
     /// The records that the replica knows to be committed
@@ -84,7 +81,6 @@ enum Read {
     Linearizable,
 }
 
-/// `--on-gap`.
 #[derive(clap::ValueEnum, Clone, Copy, Debug, Default, PartialEq, Eq)]
 enum Gap {
     /// Exit with an error
@@ -147,10 +143,8 @@ impl ConsumeArgs {
     }
 }
 
-/// Prints records until the end, the count, an error or Ctrl-C.
-///
-/// # Errors
-/// The cluster's; what was read before is printed.
+/// Prints records until the end, the count, an error or Ctrl-C. Records that were read before an
+/// error are printed.
 pub fn run(args: ConsumeArgs) -> anyhow::Result<Exit> {
     let format = args.format()?;
     runtime::run(async move {
@@ -205,7 +199,7 @@ fn warn(consumer: &mut Source) {
     }
 }
 
-/// The next record if it is at hand.
+/// Polls the stream once, without waiting.
 fn at_hand<S: Stream + Unpin>(stream: &mut S) -> Poll<Option<S::Item>> {
     Pin::new(stream).poll_next(&mut Context::from_waker(Waker::noop()))
 }

@@ -1,5 +1,5 @@
-//! Runs a verb for several names. A failure for one of them is reported, and the others are still
-//! done.
+//! Runs a command for several names. A failure for one of them is reported, and the others are
+//! still done.
 
 use super::Output;
 use crate::format::exit::Exit;
@@ -7,10 +7,11 @@ use crate::format::out;
 use crate::format::show::problem;
 use serde_json::Value;
 
-/// Runs a verb for each name. Ends with 3 if one outcome is unknown, else as the first that failed.
+/// Runs a command for each name. Exits with code 3 if any outcome is unknown, and otherwise with
+/// the code of the first failure.
 ///
 /// # Errors
-/// If nobody reads standard output any more.
+/// If standard output was closed.
 pub async fn each<'a, N>(
     names: &'a [N],
     mut run: impl AsyncFnMut(&'a N) -> anyhow::Result<()>,

@@ -13,7 +13,6 @@ use dlog_client::Client;
 use dlog_core::TopicName;
 use dlog_core::text::{self, escape};
 
-/// Verbs of `dlog group`.
 #[derive(clap::Subcommand, Debug)]
 pub enum GroupVerb {
     /// List consumer groups
@@ -28,7 +27,6 @@ pub enum GroupVerb {
     Delete(DeleteArgs),
 }
 
-/// Flags of `dlog group describe`.
 #[derive(clap::Args, Debug)]
 pub struct DescribeArgs {
     /// Names of the groups
@@ -43,7 +41,6 @@ pub struct DescribeArgs {
     output: Output,
 }
 
-/// Flags of `dlog group delete`.
 #[derive(clap::Args, Debug)]
 pub struct DeleteArgs {
     /// Names of the groups
@@ -58,10 +55,6 @@ pub struct DeleteArgs {
     client: ClientArgs,
 }
 
-/// Runs the verb.
-///
-/// # Errors
-/// If the cluster can't be reached, or refuses the request.
 pub fn run(verb: GroupVerb) -> anyhow::Result<Exit> {
     match verb {
         GroupVerb::List(args) => runtime::run_until_interrupted(list(args)),

@@ -1,4 +1,4 @@
-//! `dlog login`, and how verbs read and write login files.
+//! `dlog login`, and how commands read and write login files.
 
 use super::{ClientArgs, Output};
 use crate::format::exit::{Exit, ExitError};
@@ -12,7 +12,6 @@ use serde_json::json;
 use std::path::Path;
 use std::sync::Once;
 
-/// Verbs of `dlog login`.
 #[derive(clap::Subcommand, Debug)]
 pub enum LoginVerb {
     /// Show the user of a login file; with --for, print settings for another client, including the
@@ -20,7 +19,6 @@ pub enum LoginVerb {
     Show(ShowArgs),
 }
 
-/// Flags of `dlog login show`.
 #[derive(clap::Args, Debug)]
 pub struct ShowArgs {
     /// Print settings for this type of client
@@ -42,10 +40,10 @@ enum Library {
     Grpc,
 }
 
-/// Reads a login file. It warns if an admin's certificate ends soon.
+/// Reads a login file, and warns if an admin's certificate expires soon.
 ///
 /// # Errors
-/// If it is no login, or its certificate isn't valid now.
+/// If the file is invalid, or its certificate isn't valid now.
 pub fn read(path: &Path) -> anyhow::Result<Login> {
     static WARNED: Once = Once::new();
     let login = Login::read(path)?;
@@ -83,10 +81,10 @@ pub(super) fn text(servers: &[String], ca: &str, user: &str, proof: &[(&str, &st
     format!("servers = {}\n{entries}", json!(servers))
 }
 
-/// Runs the verb. It asks no cluster.
+/// Works without connecting to a cluster.
 ///
 /// # Errors
-/// If there is no login, or `--for` gets an admin's.
+/// If there is no login, or `--for` is used with an admin's login.
 pub fn run(LoginVerb::Show(args): LoginVerb) -> anyhow::Result<Exit> {
     let path = args
         .client

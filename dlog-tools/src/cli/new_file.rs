@@ -1,4 +1,4 @@
-//! [`NewFile`]: a file with a key or a login. It gets its name only once it is whole.
+//! [`NewFile`]: writes a key or login file atomically.
 
 use anyhow::Context;
 use std::fs::OpenOptions;
@@ -6,7 +6,7 @@ use std::io::Write;
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 
-/// A file that is written and synced beside its place. Dropping it removes it.
+/// A temporary file, written and synced next to its final path. Dropping it removes it.
 pub struct NewFile {
     draft: PathBuf,
     path: PathBuf,
@@ -16,7 +16,7 @@ impl NewFile {
     /// Writes the text. Only its owner can read a secret file.
     ///
     /// # Errors
-    /// If the folder can't be written.
+    /// If the directory can't be written.
     pub fn write(path: &Path, text: &str, is_secret: bool) -> anyhow::Result<NewFile> {
         let new = NewFile {
             draft: path.with_added_extension(format!("{:x}", crate::cli::runtime::random().u64(..))),
@@ -31,10 +31,7 @@ impl NewFile {
         written.with_context(|| format!("can't write {}", path.display())).map(|()| new)
     }
 
-    /// Gives the file its name, in place of any file that had it.
-    ///
-    /// # Errors
-    /// If it can't be renamed.
+    /// Renames the file to its final path, replacing any existing file.
     pub fn keep(self) -> anyhow::Result<()> {
         std::fs::rename(&self.draft, &self.path).with_context(|| format!("can't write {}", self.path.display()))
     }

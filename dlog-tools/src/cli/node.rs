@@ -11,7 +11,6 @@ use crate::format::{out, show};
 use anyhow::Context;
 use dlog_client::v1::NodeChange;
 
-/// Verbs of `dlog node`.
 #[derive(clap::Subcommand, Debug)]
 pub enum NodeVerb {
     /// List nodes
@@ -32,10 +31,6 @@ pub enum NodeVerb {
     Remove(change::RemoveArgs),
 }
 
-/// Runs the verb.
-///
-/// # Errors
-/// The cluster's.
 pub fn run(verb: NodeVerb) -> anyhow::Result<Exit> {
     match verb {
         NodeVerb::List(args) => runtime::run_until_interrupted(list(args)),

@@ -12,7 +12,6 @@ use dlog_client::v1::PartitionOffsets;
 use dlog_core::{TimestampMs, TopicName};
 use serde_json::Value;
 
-/// Flags of `dlog offsets`.
 #[derive(clap::Args, Debug)]
 pub struct OffsetsArgs {
     /// Names of the topics

@@ -12,7 +12,6 @@ use anyhow::Context;
 use dlog_client::v1::TopicDescription;
 use dlog_core::TopicName;
 
-/// Verbs of `dlog partition`.
 #[derive(clap::Subcommand, Debug)]
 pub enum PartitionVerb {
     /// List partitions with their leaders and replicas
@@ -24,7 +23,6 @@ pub enum PartitionVerb {
     Move(relocate::MoveArgs),
 }
 
-/// Flags of `dlog partition list`.
 #[derive(clap::Args, Debug)]
 pub struct ListArgs {
     /// List only the partitions of these topics [default: all topics]
@@ -36,10 +34,6 @@ pub struct ListArgs {
     output: Output,
 }
 
-/// Runs the verb.
-///
-/// # Errors
-/// The cluster's.
 pub fn run(verb: PartitionVerb) -> anyhow::Result<Exit> {
     match verb {
         PartitionVerb::List(args) => runtime::run_until_interrupted(list(args)),

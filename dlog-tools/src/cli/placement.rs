@@ -1,4 +1,5 @@
-//! `dlog placement`: how the replicas are spread over the nodes, and what that risks.
+//! `dlog placement`: how replicas are distributed across nodes, and the resulting risk of data
+//! loss.
 
 use super::args::ShowArgs;
 use super::runtime;
@@ -9,10 +10,6 @@ use anyhow::Context;
 use dlog_client::v1::PlacementResponse;
 use serde_json::{Value, json};
 
-/// Shows the placement.
-///
-/// # Errors
-/// The cluster's.
 pub fn run(args: ShowArgs) -> anyhow::Result<Exit> {
     runtime::run_until_interrupted(async {
         let client = args.client.connect().await?;

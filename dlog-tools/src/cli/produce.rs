@@ -1,4 +1,4 @@
-//! `dlog produce`: one record a line, many in flight, and a report at any end.
+//! `dlog produce`: sends one record per line, with many in flight, and always prints a report.
 
 pub mod again;
 pub mod files;
@@ -34,7 +34,6 @@ use stamp::{Stamp, Unit};
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
-/// Flags of `dlog produce`.
 #[derive(clap::Args, Debug)]
 #[command(group(clap::ArgGroup::new("keys").args(["key", "key_separator", "key_json"])))]
 pub struct ProduceArgs {
@@ -115,7 +114,6 @@ pub struct ProduceArgs {
     output: Output,
 }
 
-/// `--format`.
 #[derive(clap::ValueEnum, Clone, Copy, Debug, Default, PartialEq, Eq)]
 enum InputFormat {
     /// One value per line
@@ -125,7 +123,6 @@ enum InputFormat {
     Json,
 }
 
-/// `--partitioner`.
 #[derive(clap::ValueEnum, Clone, Copy, Debug, Default, PartialEq, Eq)]
 enum Partitioner {
     /// As in dlog and the Java Kafka client
@@ -156,7 +153,7 @@ fn codec(name: &str) -> Result<Codec, String> {
     name.parse().map_err(|error: UnknownCodec| error.to_string())
 }
 
-/// A size that a batch may have.
+/// Parses `--batch-bytes`.
 pub(super) fn batch_bytes(text: &str) -> Result<usize, String> {
     let bytes = usize::try_from(units::size(text)?).unwrap_or(usize::MAX);
     if (BATCH_BYTES_MIN..=BATCH_BYTES_MAX).contains(&bytes) {
@@ -215,7 +212,7 @@ impl ProduceArgs {
         self.files.iter().any(|file| is_stdin(file))
     }
 
-    /// This call for standard input in the place of files.
+    /// This command line without its files, so that it reads standard input.
     fn piped(&self) -> String {
         again::piped(again::typed(), &self.files)
     }
@@ -230,8 +227,8 @@ impl ProduceArgs {
         Plan { format: self.line_format(), reading, asked: self.asked(), files: self.files.len(), starts }
     }
 
-    /// Names the file of the error if there are several, and the command that makes lines of one
-    /// that has none.
+    /// Adds the file name to the error if there are several files, and a decoding command if the
+    /// input isn't text.
     fn explain(&self, ended: &mut Ended, starts: &Starts) {
         let Some((line, mut error)) = ended.error.take() else { return };
         if let Some((file, line)) = starts.place(line) {
@@ -254,7 +251,7 @@ impl ProduceArgs {
         ended.error = Some((line, error));
     }
 
-    /// An end before anything was read.
+    /// Reports a run that ended before anything was read.
     fn nothing_sent(&self, error: Option<anyhow::Error>) -> anyhow::Result<Exit> {
         let mut ended = Ended { interrupted: error.is_none(), ..Ended::default() };
         ended.tally.unsent(&self.asked(), 1, None);
@@ -267,7 +264,7 @@ impl ProduceArgs {
 /// Sends every line.
 ///
 /// # Errors
-/// A command line that can't work. All other errors are printed here, with the report.
+/// Only usage errors. All other errors are printed here, with the report.
 pub fn run(args: ProduceArgs) -> anyhow::Result<Exit> {
     args.check()?;
     let (input, size) = match Files::open(&args.files, &args.piped()) {
@@ -296,7 +293,7 @@ pub fn run(args: ProduceArgs) -> anyhow::Result<Exit> {
         let producer = client.fail_stop_producer(args.options()).context("can't produce")?;
         let to = Target { producer, topic, partition: args.partition, by_crc32, limit };
         let (input, read) = Counted::new(input);
-        // A bar would break into what -v prints.
+        // A progress bar would garble the output of -v.
         let progress = size.filter(|_| !args.verbose).map_or_else(Progress::none, Progress::new);
         let began = Instant::now();
         let starts = Starts::default();

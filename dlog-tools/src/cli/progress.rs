@@ -1,5 +1,4 @@
-//! Progress of long work on a terminal: a bar on standard error that comes after a second and goes
-//! when the work is done. Where standard error is no terminal there is none.
+//! Progress bars on standard error. A bar appears after a second, and only on a terminal.
 
 use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
 use std::io::{IsTerminal, Read};
@@ -7,7 +6,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
-/// What takes less is not worth a bar.
+/// Shorter work gets no bar.
 const SHOW_AFTER: Duration = Duration::from_secs(1);
 /// Redraws a second.
 const REDRAWS: u8 = 8;
@@ -26,7 +25,6 @@ impl Progress {
         Progress::on(total, std::io::stderr().is_terminal())
     }
 
-    /// Shows nothing.
     pub fn none() -> Progress {
         Progress::on(0, false)
     }
@@ -55,7 +53,7 @@ impl Progress {
         self.waits && after >= SHOW_AFTER
     }
 
-    /// Takes the bar away.
+    /// Removes the bar.
     pub fn finish(&mut self) {
         self.waits = false;
         self.bar.finish_and_clear();
@@ -68,7 +66,7 @@ impl Drop for Progress {
     }
 }
 
-/// How many records a second go through, on a terminal, until it is dropped.
+/// Shows records per second on a terminal, until it is dropped.
 pub struct Rate {
     bar: ProgressBar,
     task: tokio::task::JoinHandle<()>,

@@ -1,4 +1,4 @@
-//! The runtime that a client verb runs on.
+//! The runtime that a client command runs on.
 
 use crate::format::exit::Exit;
 use crate::format::out;
@@ -9,10 +9,8 @@ use std::hash::{BuildHasher, RandomState};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-/// Runs a verb that handles Ctrl-C itself. Its traces are shown only if `RUST_LOG` asks for them.
-///
-/// # Errors
-/// The verb's.
+/// Runs a command that handles Ctrl-C itself. Its traces are shown only if `RUST_LOG` asks for
+/// them.
 pub fn run(verb: impl Future<Output = anyhow::Result<Exit>>) -> anyhow::Result<Exit> {
     init_tracing("off");
     let runtime =
@@ -23,10 +21,7 @@ pub fn run(verb: impl Future<Output = anyhow::Result<Exit>>) -> anyhow::Result<E
     result
 }
 
-/// Runs a verb that Ctrl-C just ends.
-///
-/// # Errors
-/// The verb's.
+/// Runs a command that Ctrl-C simply cancels.
 pub fn run_until_interrupted(verb: impl Future<Output = anyhow::Result<Exit>>) -> anyhow::Result<Exit> {
     run(async {
         tokio::select! {
@@ -36,11 +31,8 @@ pub fn run_until_interrupted(verb: impl Future<Output = anyhow::Result<Exit>>) -
     })
 }
 
-/// Does what [`run_until_interrupted`] does, for a verb that changes something. At Ctrl-C it says
-/// that the outcome is unknown, and which command shows it.
-///
-/// # Errors
-/// The verb's.
+/// Does what [`run_until_interrupted`] does, for a command that changes something. At Ctrl-C it
+/// says that the outcome is unknown, and which command shows it.
 pub fn run_change(look: &str, verb: impl Future<Output = anyhow::Result<Exit>>) -> anyhow::Result<Exit> {
     run(async {
         tokio::select! {
@@ -53,11 +45,8 @@ pub fn run_change(look: &str, verb: impl Future<Output = anyhow::Result<Exit>>) 
     })
 }
 
-/// Runs a verb that asks no cluster. At Ctrl-C it sets `stop`. If the verb `tidies`, it checks
-/// `stop`, and this waits until it has tidied up. Any other verb is abandoned.
-///
-/// # Errors
-/// The verb's.
+/// Runs a command that doesn't connect to a cluster. Ctrl-C sets `stop`. If the command `tidies`,
+/// it checks `stop`, and this waits for its cleanup. Any other command is abandoned.
 pub fn run_here(
     tidies: bool,
     verb: impl FnOnce(&AtomicBool) -> anyhow::Result<Exit> + Send + 'static,
@@ -79,7 +68,7 @@ pub fn run_here(
     })
 }
 
-/// Returns at Ctrl-C, from any thread; never if the signal can't be had.
+/// Returns at Ctrl-C, on any thread. Never returns if the signal handler can't be installed.
 pub async fn interrupted() {
     if tokio::signal::ctrl_c().await.is_err() {
         std::future::pending::<()>().await;

@@ -1,11 +1,11 @@
-//! [`StopSignals`]: the signals that end `dlog serve` and `dlog dev`, and those that don't.
+//! [`StopSignals`]: the signals that stop `dlog serve` and `dlog dev`, and those that don't.
 //!
-//! - SIGTERM and Ctrl-C stop in order; a second Ctrl-C ends at once.
-//! - SIGHUP means that the terminal is gone. A node that was started from one stops in order, as at
-//!   SIGTERM. A node without a terminal goes on (a program that rotates logs may send the signal),
+//! - SIGTERM and Ctrl-C start a graceful shutdown. A second Ctrl-C exits immediately.
+//! - SIGHUP means that the terminal is gone, so a node that was started from one shuts down
+//!   gracefully. A node without a terminal keeps running (log rotation may send the signal),
 //!   and so does one that was started with `nohup`.
-//! - SIGUSR1 and SIGUSR2 change nothing: other servers open their logs again, and there is none
-//!   here.
+//! - SIGUSR1 and SIGUSR2 are ignored. Other servers reopen their log files on these signals, but
+//!   dlog has no log file.
 
 use crate::format::exit::Exit;
 use crate::format::out;
@@ -15,19 +15,16 @@ use std::future::Future;
 use std::io::IsTerminal;
 use tokio::signal::unix::{Signal, SignalKind, signal};
 
-/// Signals that were listened to since it was made.
+/// Receives the signals that arrive after it was created.
 pub struct StopSignals {
     terminate: Signal,
     interrupt: Signal,
-    /// `None`: it ends nothing.
+    /// `None` if SIGHUP is ignored.
     hangup: Option<Signal>,
 }
 
 impl StopSignals {
-    /// Listens from now on, whatever the signals did before.
-    ///
-    /// # Errors
-    /// The system's.
+    /// Installs the signal handlers.
     pub fn listen() -> anyhow::Result<StopSignals> {
         // Once a signal has a listener, it never ends the process by itself again.
         let listen = |kind: SignalKind| signal(kind).with_context(|| format!("can't listen for signal {kind:?}"));
@@ -60,10 +57,7 @@ impl StopSignals {
         }
     }
 
-    /// Finishes a stop in order, unless Ctrl-C says that it takes too long.
-    ///
-    /// # Errors
-    /// Those of `stopping`.
+    /// Waits for a graceful shutdown, unless another Ctrl-C interrupts it.
     pub async fn finish(mut self, stopping: impl Future<Output = anyhow::Result<()>>) -> anyhow::Result<Exit> {
         tokio::select! {
             stopped = stopping => stopped.map(|()| Exit::Done),
@@ -75,8 +69,7 @@ impl StopSignals {
     }
 }
 
-/// Whether the end of a terminal means this process: it reads or writes one, or was started from
-/// one.
+/// Whether this process has a terminal: it reads or writes one, or was started from one.
 fn has_terminal() -> bool {
     let uses_one = std::io::stdin().is_terminal() || std::io::stdout().is_terminal() || std::io::stderr().is_terminal();
     uses_one || File::open("/dev/tty").is_ok()

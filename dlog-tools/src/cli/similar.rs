@@ -4,13 +4,11 @@ use crate::format::spelling::closest;
 use dlog_client::{Admin, Error, ErrorCode};
 use std::time::Duration;
 
-/// The suggestion must not keep the error waiting.
+/// Limits how long the suggestion delays the error.
 const CHECK_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// Adds the closest name to an `unknown_topic`; everything else is left as it is.
-///
-/// # Errors
-/// The one given, explained.
+/// Adds the most similar topic name to an `unknown_topic` error. Other results pass through
+/// unchanged.
 pub async fn explain<T>(admin: &Admin, name: &str, result: Result<T, Error>) -> Result<T, Error> {
     let error = match result {
         Err(error) if error.code() == ErrorCode::UnknownTopic => error,

@@ -15,7 +15,6 @@ use serde_json::{Value, json};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-/// Verbs of `dlog token`.
 #[derive(clap::Subcommand, Debug)]
 pub enum TokenVerb {
     /// Create an additional token for a user, and write it to a login file
@@ -28,7 +27,6 @@ pub enum TokenVerb {
     Revoke(RevokeArgs),
 }
 
-/// Flags of `dlog token create`.
 #[derive(clap::Args, Debug)]
 pub struct CreateArgs {
     /// Name of the user
@@ -47,7 +45,6 @@ pub struct CreateArgs {
     change: ChangeArgs,
 }
 
-/// Flags of `dlog token list`.
 #[derive(clap::Args, Debug)]
 pub struct ListArgs {
     /// List only the tokens of this user
@@ -56,7 +53,6 @@ pub struct ListArgs {
     show: ShowArgs,
 }
 
-/// Flags of `dlog token revoke`.
 #[derive(clap::Args, Debug)]
 pub struct RevokeArgs {
     /// IDs of the tokens, as shown by `dlog token list`
@@ -69,10 +65,6 @@ pub struct RevokeArgs {
     change: ChangeArgs,
 }
 
-/// Runs the verb.
-///
-/// # Errors
-/// The cluster's, and a login that can't be written.
 pub fn run(verb: TokenVerb) -> anyhow::Result<Exit> {
     match verb {
         TokenVerb::Create(args) => runtime::run_change(LOOK, create(&args, ChangeAccessRequest::default())),

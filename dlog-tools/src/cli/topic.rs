@@ -15,7 +15,6 @@ use dlog_core::TopicName;
 use dlog_core::limits::{PARTITIONS_PER_TOPIC_MAX, REPLICAS_PER_PARTITION_MAX};
 use std::collections::BTreeMap;
 
-/// Verbs of `dlog topic`.
 #[derive(clap::Subcommand, Debug)]
 pub enum TopicVerb {
     /// Create topics
@@ -34,7 +33,6 @@ pub enum TopicVerb {
     Delete(DeleteArgs),
 }
 
-/// Flags of `dlog topic create`.
 #[derive(clap::Args, Debug)]
 pub struct CreateArgs {
     /// Names of the topics; each has 1 to 249 characters from A-Z a-z 0-9 . _ -
@@ -63,7 +61,6 @@ pub struct CreateArgs {
     client: ClientArgs,
 }
 
-/// Flags of `dlog topic describe`.
 #[derive(clap::Args, Debug)]
 pub struct DescribeArgs {
     /// Names of the topics
@@ -75,7 +72,6 @@ pub struct DescribeArgs {
     output: Output,
 }
 
-/// Flags of `dlog topic delete`.
 #[derive(clap::Args, Debug)]
 pub struct DeleteArgs {
     /// Names of the topics
@@ -90,10 +86,6 @@ pub struct DeleteArgs {
     client: ClientArgs,
 }
 
-/// Runs the verb.
-///
-/// # Errors
-/// If the cluster can't be reached, or refuses the request.
 pub fn run(verb: TopicVerb) -> anyhow::Result<Exit> {
     match verb {
         TopicVerb::Create(args) => runtime::run_change("`dlog topic list`", create(args)),

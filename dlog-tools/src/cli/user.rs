@@ -1,4 +1,4 @@
-//! `dlog user`: lets programs in, and says what they may do.
+//! `dlog user`: manages users, their permissions and their quotas.
 
 pub mod show;
 
@@ -13,7 +13,6 @@ use dlog_core::grant::EVERY_USER;
 use serde_json::{Value, json};
 use show::User;
 
-/// Verbs of `dlog user`.
 #[derive(clap::Subcommand, Debug)]
 pub enum UserVerb {
     /// Create a user with the given permissions, and write its login file to USER.login
@@ -34,7 +33,7 @@ pub enum UserVerb {
     Delete(DeleteArgs),
 }
 
-/// Rights. A pattern is a name, or a beginning of names with `*` at its end.
+/// Permissions. A pattern is a name, or a prefix followed by `*`.
 #[derive(clap::Args, Debug)]
 struct Rights {
     /// Permission to read these topics: a name, or a prefix like 'orders*'; can be repeated
@@ -64,7 +63,6 @@ enum Role {
     Admin,
 }
 
-/// Flags of `dlog user create`.
 #[derive(clap::Args, Debug)]
 #[group(skip)]
 pub struct CreateArgs {
@@ -74,7 +72,6 @@ pub struct CreateArgs {
     token: token::CreateArgs,
 }
 
-/// Flags of `dlog user grant` and `revoke`.
 #[derive(clap::Args, Debug)]
 pub struct GrantArgs {
     /// Name of the user, or '*' for all users
@@ -85,7 +82,6 @@ pub struct GrantArgs {
     change: ChangeArgs,
 }
 
-/// Flags of `dlog user quota`.
 #[derive(clap::Args, Debug)]
 pub struct QuotaArgs {
     /// Name of the user, or '*' for all users without their own quota
@@ -100,7 +96,6 @@ pub struct QuotaArgs {
     change: ChangeArgs,
 }
 
-/// Flags of `dlog user describe`.
 #[derive(clap::Args, Debug)]
 pub struct DescribeArgs {
     /// Name of the user
@@ -109,7 +104,6 @@ pub struct DescribeArgs {
     show: ShowArgs,
 }
 
-/// Flags of `dlog user delete`.
 #[derive(clap::Args, Debug)]
 pub struct DeleteArgs {
     /// Names of the users
@@ -154,10 +148,6 @@ impl GrantArgs {
     }
 }
 
-/// Runs the verb.
-///
-/// # Errors
-/// The cluster's, and a login that can't be written.
 pub fn run(verb: UserVerb) -> anyhow::Result<Exit> {
     let none = ChangeAccessRequest::default();
     let (change, args) = match verb {
@@ -181,7 +171,7 @@ pub fn run(verb: UserVerb) -> anyhow::Result<Exit> {
     runtime::run_change(LOOK, args.apply(change))
 }
 
-/// Only a person is asked: no record is lost, and a script that shuts somebody out must not fail.
+/// Asks only on a terminal: no records are lost, and a script that locks someone out must not fail.
 async fn delete(args: DeleteArgs) -> anyhow::Result<Exit> {
     if !args.confirm.yes && !args.change.dry_run && super::confirm::has_terminal() {
         super::confirm::agreed(&format!("Delete {}, and revoke all their tokens?", args.users.join(", "))).await?;
@@ -218,7 +208,7 @@ async fn describe(args: DescribeArgs) -> anyhow::Result<Exit> {
     let security = args.show.client.connect().await?.security();
     let own = security.who_am_i().await?;
     let all = match own.user == args.user && own.role != "admin" {
-        // A user may see its own rights.
+        // A user may see its own permissions.
         true => DescribeAccessResponse { users: vec![own.user], grants: own.grants, ..Default::default() },
         false => security.describe().await?,
     };

@@ -1,5 +1,5 @@
-//! Waiting for a change that takes time: a bar on a terminal where bytes are copied, else lines,
-//! each with an estimate.
+//! Waits for a slow change. Shows a progress bar on a terminal while bytes are copied, and
+//! otherwise prints status lines with an estimate.
 
 use super::ClientArgs;
 use super::args::WAIT_DEFAULT;
@@ -9,9 +9,9 @@ use dlog_core::error::{ErrorCode, ErrorDetail, Stage};
 use std::io::IsTerminal;
 use std::time::{Duration, Instant};
 
-/// Pause between two looks.
+/// Pause between two checks.
 const CHECK_INTERVAL: Duration = Duration::from_millis(250);
-/// How often it is said how far the change is.
+/// How often progress is printed.
 const REPORT_INTERVAL: Duration = Duration::from_secs(5);
 /// How many checks in a row must find it done. A single one may fall into a moment without a
 /// leader.
@@ -22,15 +22,15 @@ const CHECKS_DONE: u32 = 2;
 pub struct Left {
     /// Bytes that are still to be copied, as far as known.
     pub bytes: u64,
-    /// How it stands, in a few words.
+    /// A short description of the state.
     pub told: String,
 }
 
-/// Looks until nothing is left, and says how long that took. A look that fails says why, and is
-/// made again.
+/// Polls until no work remains, and returns how long that took. A failed check is reported and
+/// retried.
 ///
 /// # Errors
-/// That it isn't done in time, though it goes on: 10 minutes, or `--timeout`.
+/// After 10 minutes or `--timeout`, although the change continues.
 pub async fn wait(
     args: &ClientArgs,
     mut look: impl AsyncFnMut() -> Result<Option<Left>, String>,
@@ -75,7 +75,7 @@ pub async fn wait(
     }
 }
 
-/// How long the rest takes if it goes on as it went; nothing where that can't be said.
+/// Estimates the remaining time from the rate so far. Empty if there is no basis for an estimate.
 fn estimate(after: Duration, most: u64, left: u64) -> String {
     let done = most - left;
     if done == 0 || left == 0 {

@@ -6,7 +6,7 @@ use std::time::Duration;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 
-/// The look must not keep the error waiting.
+/// Limits how long the check delays the error.
 const CHECK_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// Explains what is wrong with one of `servers`, if it is known.

@@ -3,11 +3,10 @@
 use dlog_core::error::{ErrorCode, ErrorDetail, Outcome};
 use std::process::ExitCode;
 
-/// How a verb ends.
+/// The exit code of a command.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[repr(u8)]
 pub enum Exit {
-    /// Done.
     Done = 0,
     /// Failed; the cause is on standard error.
     Failed = 1,
@@ -31,25 +30,23 @@ impl From<Exit> for ExitCode {
     }
 }
 
-/// An error that ends with a certain exit code.
+/// An error with a specific exit code.
 #[derive(Debug, thiserror::Error)]
 #[error("{message}")]
 pub struct ExitError {
-    /// The code.
     pub exit: Exit,
-    /// The text for the user.
     pub message: String,
 }
 
 impl ExitError {
-    /// The command line is wrong in a way that only the program can see.
+    /// A usage error that clap can't detect.
     pub fn usage(message: impl Into<String>) -> anyhow::Error {
         ExitError { exit: Exit::Usage, message: message.into() }.into()
     }
 }
 
 impl Exit {
-    /// The code that an error ends with, found anywhere in its chain.
+    /// The exit code of an error, taken from the first cause in its chain that has one.
     pub fn of_error(error: &anyhow::Error) -> Exit {
         for cause in error.chain() {
             if let Some(known) = cause.downcast_ref::<ExitError>() {

@@ -1,5 +1,5 @@
-//! Standard output and standard error. A closed pipe is no failure: it ends the verb silently with
-//! 0. Text for people is escaped here, so that no name can send commands to a terminal.
+//! Standard output and standard error. A closed pipe is no failure: it ends the command silently
+//! with 0. Text for humans is escaped here, so that no name can send commands to a terminal.
 
 use anyhow::Context;
 use dlog_core::text::escape_lines;
@@ -10,10 +10,10 @@ use std::io::{self, Write};
 #[error("standard output was closed")]
 pub struct Closed;
 
-/// Turns what writing to standard output said into what a verb ends with.
+/// Converts the result of a write to standard output.
 ///
 /// # Errors
-/// [`Closed`] for a closed pipe, else that it can't be written.
+/// [`Closed`] for a closed pipe, or else the I/O error.
 pub fn check<T>(result: io::Result<T>) -> anyhow::Result<T> {
     match result {
         Err(error) if error.kind() == io::ErrorKind::BrokenPipe => Err(Closed.into()),
@@ -21,7 +21,7 @@ pub fn check<T>(result: io::Result<T>) -> anyhow::Result<T> {
     }
 }
 
-/// Prints text for people on standard output.
+/// Prints text for humans on standard output.
 ///
 /// # Errors
 /// See [`check`].

@@ -1,5 +1,5 @@
-//! What a path on the command line names: a file and the folder it stands in, a replica and its
-//! data directory.
+//! Resolves a path on the command line to a file and its directory, or to a replica and its data
+//! directory.
 
 use anyhow::{Context, bail};
 use dlog_core::ShardId;
@@ -7,7 +7,7 @@ use dlog_storage::inspect::LogPlace;
 use dlog_storage::{OsDisk, StorageError};
 use std::path::{Path, PathBuf};
 
-/// The file's folder as a disk, and its name there.
+/// The file's directory as a disk, and its name there.
 ///
 /// # Errors
 /// If there is no such file.
@@ -20,7 +20,7 @@ pub fn file(path: &Path) -> anyhow::Result<(OsDisk, String)> {
     Ok((OsDisk::new(folder)?, name.to_string()))
 }
 
-/// The shard that a journal file is of, by the name of the folder above its own.
+/// The shard of a journal file, taken from its path.
 ///
 /// # Errors
 /// If the path isn't like `shard-N/journal/X.journal`.
@@ -33,8 +33,8 @@ pub fn journal_shard(path: &Path) -> anyhow::Result<ShardId> {
         .context("a journal file must be in DATA/shard-N/journal, because its checksums depend on the shard number N")
 }
 
-/// The data directory and the replica that a path names: a replica's folder, or that of a log with
-/// a single replica.
+/// The data directory and the replica that a path names: a replica's directory, or that of a log
+/// with a single replica.
 ///
 /// # Errors
 /// If it is neither.
@@ -56,7 +56,7 @@ pub fn replica(path: &Path) -> anyhow::Result<(PathBuf, LogPlace)> {
     }
 }
 
-/// A storage error as a plain failure: only a node that starts needs an operator for it.
+/// Drops the error's type, because exit code 12 applies only to a node that is starting.
 pub fn plain(error: StorageError) -> anyhow::Error {
     anyhow::anyhow!("{error}")
 }

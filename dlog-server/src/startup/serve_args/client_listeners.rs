@@ -7,14 +7,14 @@ use dlog_node::base::config::ClientListener;
 use dlog_node::base::listen_on::ListenOn;
 use dlog_replication::catalogue::CLIENT_LISTENERS_MAX;
 
-/// Where clients connect if nobody says otherwise.
+/// The default of `--listen`.
 const LISTEN: &str = "127.0.0.1:7411";
 
-/// Pairs what `--listen` and `--advertise` were given: each value is an address, or several with
-/// commas between.
+/// Pairs the values of `--listen` and `--advertise`. Each value is an address or a comma-separated
+/// list.
 ///
 /// # Errors
-/// An address that is none, or addresses that don't pair.
+/// If an address is invalid, or the numbers of addresses differ.
 pub(super) fn pair(listen: Option<&[String]>, advertise: Option<&[String]>) -> anyhow::Result<Vec<ClientListener>> {
     let mut listen = addresses(listen);
     if listen.is_empty() {

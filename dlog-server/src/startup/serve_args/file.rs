@@ -1,6 +1,6 @@
-//! The config file: keys are the flags of `dlog serve` with `_` for `-`, and their values are read
-//! as those of the flags. And where each setting came from, so that an error names the place that
-//! has to be changed.
+//! The config file. Its keys are the flags of `dlog serve` with `_` for `-`, and its values are
+//! parsed like those of the flags. This module also tracks where each setting came from, so that an
+//! error names the place to change.
 
 use super::ServeArgs;
 use anyhow::{Context, anyhow, bail};
@@ -11,13 +11,12 @@ use std::collections::BTreeMap;
 use std::error::Error;
 use std::path::Path;
 
-/// What errors call each setting that was given: its flag, its variable, or its key and the file.
-/// By the key.
+/// The source of each setting, by key: its flag, its environment variable, or its key and file.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Places(pub BTreeMap<String, String>);
 
 impl Places {
-    /// Tells an error with these names in place of the flags, and keeps its exit code.
+    /// Replaces the flags in an error message with their sources, and keeps the exit code.
     pub fn name(&self, error: anyhow::Error) -> anyhow::Error {
         let told = format!("{error:#}");
         let flag = |key: &str| format!("--{}", key.replace('_', "-"));
@@ -30,10 +29,10 @@ impl Places {
 }
 
 impl ServeArgs {
-    /// Adds what the file sets and neither flags nor variables do.
+    /// Adds the settings of the config file that no flag or variable overrides.
     ///
     /// # Errors
-    /// The file can't be read, or has a key or a value that is none.
+    /// If the file can't be read, or has an unknown key or an invalid value.
     pub fn with_file(self) -> anyhow::Result<(ServeArgs, Places)> {
         let mut places = self.places.clone();
         let Some(path) = &self.config else { return Ok((self, places)) };
@@ -58,7 +57,7 @@ impl ServeArgs {
             cluster_name: self.cluster_name.or(file.cluster_name),
             shards: self.shards.or(file.shards),
             config: None,
-            // A folder that is copied with its file goes on working.
+            // Relative to the config file, so that the directory can be copied to another machine.
             certs: self.certs.or(file.certs.map(|dir| path.parent().unwrap_or(Path::new(".")).join(dir))),
             insecure: self.insecure.or(file.insecure),
             http: self.http.or(file.http),
@@ -73,7 +72,7 @@ impl ServeArgs {
     }
 }
 
-/// The flags that may stand in a file, without their variables.
+/// The flags that are allowed in a config file, without their environment variables.
 fn settings() -> Command {
     let all = ServeArgs::augment_args(Command::new("file")).no_binary_name(true);
     all.mut_args(|arg| arg.env(None::<&'static str>))
@@ -83,7 +82,7 @@ fn settings() -> Command {
 fn values(text: Vec<u8>) -> anyhow::Result<BTreeMap<String, String>> {
     let text = String::from_utf8(text).map_err(|_| anyhow!("it isn't UTF-8 text; save it with that encoding"))?;
     let table = toml::from_str::<toml::Table>(&text).map_err(|error| {
-        // It looks like a plain one, and TOML has it in quotes only.
+        // A no-break space looks like a normal space, but TOML allows it only inside strings.
         let odd = text.lines().position(|line| line.contains('\u{a0}'));
         match odd {
             Some(line) => anyhow!("{error}line {} has a no-break space; replace it with a normal space", line + 1),
@@ -111,7 +110,7 @@ fn values(text: Vec<u8>) -> anyhow::Result<BTreeMap<String, String>> {
     Ok(values)
 }
 
-/// A value as it would stand behind a flag; of a list with commas between.
+/// A value as it would be written after a flag. A list is joined with commas.
 fn plain(value: toml::Value) -> Option<String> {
     Some(match value {
         toml::Value::String(text) => text.trim().to_owned(),

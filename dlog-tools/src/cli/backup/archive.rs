@@ -1,15 +1,15 @@
 //! The directory of a backup: its files, and the order in which they become durable.
 //!
 //! ```text
-//! cluster.json                 which cluster it is of, and what belongs to the backup
-//! groups.json                  how far consumer groups had come
+//! cluster.json                 the source cluster, and what belongs to the backup
+//! groups.json                  the committed offsets of consumer groups
 //! users.json                   users, their grants and quotas
-//! topics/NAME/topic.json       settings, and how much of each file below counts
-//! topics/NAME/PARTITION.batches   Kafka's record batches, byte for byte as the cluster has them
+//! topics/NAME/topic.json       settings, and the valid length of each file below
+//! topics/NAME/PARTITION.batches   Kafka record batches, byte for byte as in the cluster
 //! ```
 //!
-//! A file of batches is synced before `topic.json` says how long it is. Bytes behind that length
-//! come from a backup that was cut off. The next one keeps their intact batches.
+//! A file of batches is synced before `topic.json` records its length. Bytes after that length
+//! come from an interrupted backup. The next backup keeps their intact batches.
 
 pub mod batches;
 mod contents;
@@ -52,14 +52,11 @@ impl ClusterFile {
 #[derive(Debug, thiserror::Error)]
 #[error("{path} is damaged ({why})")]
 pub struct BadFile {
-    /// The file.
     pub path: String,
-    /// What is wrong.
     pub why: String,
 }
 
 impl BadFile {
-    /// The error for this file.
     pub fn new(path: &Path, why: impl Into<String>) -> BadFile {
         BadFile { path: path.display().to_string(), why: why.into() }
     }
@@ -68,17 +65,16 @@ impl BadFile {
 /// `topic.json`.
 #[derive(Serialize, Deserialize, Clone, Debug, Default, PartialEq, Eq)]
 pub struct TopicFile {
-    /// The topic's name.
     pub name: String,
-    /// Its id in the cluster: another topic of the same name has another one.
+    /// A topic that is deleted and created again has a different id.
     pub id: u64,
-    /// How many replicas each partition is to have.
+    /// The replication factor.
     pub replicas: u32,
     /// Every setting, defaults too.
     pub config: BTreeMap<String, String>,
     /// When its newest backup ended; `None` before the first has.
     pub backed_up_at: Option<String>,
-    /// How much of each partition's file counts, in order.
+    /// The valid part of each partition's file, in partition order.
     pub partitions: Vec<Extent>,
     /// Each partition's log start at the newest backup; empty if version 0.2 made that.
     #[serde(default)]
@@ -86,12 +82,10 @@ pub struct TopicFile {
 }
 
 impl TopicFile {
-    /// Records of all partitions.
     pub fn records(&self) -> u64 {
         self.partitions.iter().map(|partition| partition.records).sum()
     }
 
-    /// Bytes of all partitions.
     pub fn bytes(&self) -> u64 {
         self.partitions.iter().map(|partition| partition.bytes).sum()
     }
@@ -113,10 +107,11 @@ pub struct Archive {
 }
 
 impl Archive {
-    /// The directory for a backup of this cluster; made, for its user alone, if it is missing.
+    /// Opens the directory for a backup of this cluster. Creates it if necessary, accessible only
+    /// to its owner.
     ///
     /// # Errors
-    /// If it holds something else, or another cluster's backup, or another command works on it.
+    /// If it holds other files or another cluster's backup, or another command is using it.
     pub fn for_backup(dir: &Path, cluster_id: &str) -> anyhow::Result<Archive> {
         let cannot = || format!("can't create {}", dir.display());
         DirBuilder::new().recursive(true).mode(0o700).create(dir).with_context(cannot)?;
@@ -151,10 +146,10 @@ impl Archive {
         Ok(Archive { dir: dir.to_owned(), cluster_id: cluster_id.to_owned(), contents, _lock: lock })
     }
 
-    /// The directory of a backup that is there. Nothing is written to it.
+    /// Opens an existing backup, read-only.
     ///
     /// # Errors
-    /// If it is none, or a backup works on it.
+    /// If the directory has no backup, or a backup is writing to it.
     pub fn for_restore(dir: &Path) -> anyhow::Result<Archive> {
         let path = dir.join("cluster.json");
         let no_backup =
@@ -200,23 +195,20 @@ impl Archive {
         Batches::open(&path, Extent::empty(has.partition), has.bytes)?.records_before(offset)
     }
 
-    /// A topic's `topic.json`.
     pub fn topic_path(&self, topic: &str) -> PathBuf {
         self.topic_dir(topic).join("topic.json")
     }
 
-    /// The file of a partition.
     pub fn partition_path(&self, topic: &str, partition: u32) -> PathBuf {
         self.topic_dir(topic).join(format!("{partition}.batches"))
     }
 
-    /// A topic's folder.
     pub fn topic_dir(&self, name: &str) -> PathBuf {
         self.dir.join("topics").join(name)
     }
 }
 
-/// The names in a folder, sorted; none if it is missing.
+/// The names in a directory, sorted; none if it is missing.
 fn names(dir: &Path) -> anyhow::Result<Vec<String>> {
     let cannot = || format!("can't read {}", dir.display());
     let entries = match fs::read_dir(dir) {
@@ -231,8 +223,8 @@ fn names(dir: &Path) -> anyhow::Result<Vec<String>> {
     Ok(names)
 }
 
-/// Holds the directory as long as the file lives. Where the file system knows no locks, it goes on
-/// without.
+/// Locks the directory until the returned file is dropped. Continues without a lock if the file
+/// system doesn't support locks.
 fn lock(dir: &Path, take: impl Fn(&File) -> Result<(), TryLockError>) -> anyhow::Result<File> {
     let file = File::open(dir).with_context(|| format!("can't open {}", dir.display()))?;
     match take(&file) {
@@ -266,7 +258,7 @@ fn read_json<T: DeserializeOwned>(path: &Path) -> anyhow::Result<Option<T>> {
     }
 }
 
-/// Writes a file anew: after a crash it is the old one or the new one.
+/// Replaces a file atomically.
 fn write_json(path: &Path, value: &impl Serialize) -> anyhow::Result<()> {
     let new = path.with_extension("json.new");
     let write = || -> anyhow::Result<()> {
@@ -288,7 +280,7 @@ fn private_file(path: &Path, options: &mut OpenOptions) -> std::io::Result<File>
     Ok(file)
 }
 
-/// Makes a folder if it is missing, and lets only its owner enter it.
+/// Creates a directory if it is missing, accessible only to its owner.
 fn private_dir(dir: &Path) -> anyhow::Result<()> {
     if dir.is_dir() {
         let _ = fs::set_permissions(dir, Permissions::from_mode(0o700));
@@ -298,7 +290,7 @@ fn private_dir(dir: &Path) -> anyhow::Result<()> {
     sync_dir(dir.parent().unwrap_or(Path::new(".")))
 }
 
-/// Makes names in a folder durable.
+/// Makes names in a directory durable.
 fn sync_dir(dir: &Path) -> anyhow::Result<()> {
     File::open(dir).and_then(|dir| dir.sync_all()).with_context(|| format!("can't sync {}", dir.display()))
 }

@@ -1,16 +1,16 @@
-//! Which topics a backup or restore is about: all, or those that `--topic` names.
+//! Selects the topics of a backup or restore: all, or those that `--topic` names.
 
 use crate::format::out;
 use anyhow::bail;
 use dlog_core::TopicName;
 
-/// How many names are listed; of more, only the number is printed.
+/// The most names that a message lists. The rest are only counted.
 const TOLD: usize = 10;
 
-/// The chosen ones of `all`, and the others.
+/// Splits `all` into the selected topics and the others.
 ///
 /// # Errors
-/// If one is named that isn't there; `place` says where.
+/// If a named topic doesn't exist in `place`.
 pub fn choose(all: Vec<String>, named: &[TopicName], place: &str) -> anyhow::Result<(Vec<String>, Vec<String>)> {
     if let Some(missing) = named.iter().find(|name| !all.iter().any(|known| known == name.as_str())) {
         bail!("there is no topic {missing} in {place}; it has {}", list(&all));

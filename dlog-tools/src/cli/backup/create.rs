@@ -20,7 +20,6 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::sync::Arc;
 
-/// Flags of `dlog cluster backup`.
 #[derive(clap::Args, Debug)]
 pub struct BackupArgs {
     /// Backup directory; created if it doesn't exist. If it already holds a backup of this cluster,
@@ -35,14 +34,13 @@ pub struct BackupArgs {
     output: Output,
 }
 
-/// A backup at work.
 struct Backup {
     args: BackupArgs,
     client: Client,
     archive: Archive,
 }
 
-/// What became of the chosen topics.
+/// The results for the selected topics.
 #[derive(Default)]
 struct Results {
     done: Vec<BackedUp>,
@@ -58,7 +56,7 @@ struct BackedUp {
     new: u64,
 }
 
-/// One partition's part of that.
+/// The result for one partition.
 struct Copied {
     has: Extent,
     new: u64,
@@ -67,10 +65,6 @@ struct Copied {
     log_start: u64,
 }
 
-/// Makes the backup.
-///
-/// # Errors
-/// An error of the cluster or the disk; topics that couldn't be saved.
 pub async fn backup(args: BackupArgs) -> anyhow::Result<Exit> {
     let client = args.client.connect().await?;
     let cluster_id = client.cluster_id().map(|id| id.to_string()).unwrap_or_default();
@@ -97,8 +91,8 @@ impl Backup {
                 choice::list(&removed)
             ));
         }
-        // Committed offsets come with topic names. They belong to the topics that have the same id
-        // before and after, and to partitions that exist afterwards.
+        // Committed offsets refer to topics by name. They are saved only for topics that have the
+        // same id before and after, and for partitions that exist afterwards.
         let groups = groups::of_cluster(&self.client).await?;
         let mut shapes = topics::current(&self.client).await?;
         shapes.retain(|name, shape| before.get(name).is_some_and(|before| before.id == shape.id));
@@ -213,7 +207,7 @@ impl Backup {
         Ok(BackedUp { topic, new: copied.iter().map(|one| one.new).sum() })
     }
 
-    /// What earlier backups say of this topic. It fails if the folder may hold another topic.
+    /// What earlier backups saved of this topic. Fails if the directory may hold a different topic.
     fn saved_part(&self, name: &str, id: TopicId) -> anyhow::Result<Option<TopicFile>> {
         let why = match self.archive.topic(name)? {
             Some(known) if known.id == id.0 => return Ok(Some(known)),
@@ -279,7 +273,7 @@ async fn one_partition(replicas: Replicas, path: PathBuf, known: Extent, meter: 
             bail!("{topic}/{partition} ends at offset {until}, but its backup ends at {next}: use another directory");
         }
         match copy(&replicas, &mut file, next.max(marks.log_start), until, &meter).await {
-            // Retention was faster, and has moved the log start.
+            // Retention has moved the log start in the meantime.
             Err(error) if has_code(&error, ErrorCode::OffsetOutOfRange) && tried != Some(marks.log_start) => {
                 tried = Some(marks.log_start);
             }

@@ -1,9 +1,8 @@
-//! [`Meter`]: the one progress bar of work that several tasks do.
+//! [`Meter`]: a progress bar that several tasks share.
 
 use crate::cli::progress::Progress;
 use std::sync::{Mutex, PoisonError};
 
-/// Counts bytes from any task.
 pub struct Meter {
     counted: Mutex<(u64, Progress)>,
 }
@@ -14,7 +13,6 @@ impl Meter {
         Meter { counted: Mutex::new((0, Progress::new(total))) }
     }
 
-    /// Adds bytes that are done.
     pub fn add(&self, bytes: u64) {
         let mut counted = self.counted.lock().unwrap_or_else(PoisonError::into_inner);
         counted.0 += bytes;
@@ -22,7 +20,7 @@ impl Meter {
         counted.1.at(done);
     }
 
-    /// Takes the bar away.
+    /// Removes the bar.
     pub fn finish(&self) {
         self.counted.lock().unwrap_or_else(PoisonError::into_inner).1.finish();
     }

@@ -1,5 +1,5 @@
-//! [`Replicas`]: those of one partition, asked directly for whole batches and given whole batches,
-//! byte for byte. The client library gives and takes records.
+//! [`Replicas`]: reads and writes the raw batches of one partition. The client library only handles
+//! records, and a backup must keep batches byte for byte.
 
 use bytes::Bytes;
 use dlog_client::{Client, Error, ErrorCode, OffsetsQuery, Stage};
@@ -15,34 +15,30 @@ use tokio::time::Instant;
 use tonic::transport::Channel;
 use tonic::{Request, Streaming};
 
-/// How long a node may be silent.
+/// The timeout of one attempt.
 const ATTEMPT: Duration = Duration::from_secs(5);
 /// Pause between two tries.
 const PAUSE: Duration = Duration::from_millis(50);
 
-/// The replicas of one partition. Cheap to clone.
 #[derive(Clone, Debug)]
 pub struct Replicas {
-    /// The cluster.
     pub client: Client,
-    /// The topic's name.
     pub topic: String,
-    /// Its id: one that is made anew under its name is another topic.
+    /// Distinguishes the topic from a later one with the same name.
     pub id: TopicId,
-    /// The partition.
     pub partition: u32,
     /// How long a failure may last before it is reported.
     pub timeout: Duration,
 }
 
-/// Tries again until a failure has lasted too long.
+/// Retries until a failure has lasted too long.
 struct Patience {
     timeout: Duration,
     failing_since: Option<Instant>,
 }
 
 impl Patience {
-    /// After a failed try: returns when it is time for the next.
+    /// Waits before the next attempt, or returns the error if there is none.
     async fn again(&mut self, error: Error) -> Result<(), Error> {
         let since = *self.failing_since.get_or_insert_with(Instant::now);
         // Another replica may have an intact copy, and a node may not know an added partition yet.
@@ -138,7 +134,7 @@ fn rejected(code: ErrorCode, text: String) -> Error {
     ErrorDetail::rejected(code, Stage::Client, text).into()
 }
 
-/// Makes one call, with a time limit.
+/// Runs one call with a timeout.
 async fn bounded<T>(call: impl Future<Output = Result<T, tonic::Status>>) -> Result<T, Error> {
     match tokio::time::timeout(ATTEMPT, call).await {
         Ok(answer) => answer.map_err(|failure| status::from_status(&failure).into()),
@@ -148,7 +144,7 @@ async fn bounded<T>(call: impl Future<Output = Result<T, tonic::Status>>) -> Res
     }
 }
 
-/// Batches on their way out.
+/// Streams a partition's batches from its replicas.
 pub struct Reading {
     replicas: Replicas,
     next: u64,
@@ -159,11 +155,10 @@ pub struct Reading {
 }
 
 impl Reading {
-    /// The next batches, whole and in order; `None` at the end.
+    /// The next batches, in order; `None` at the end.
     ///
     /// # Errors
-    /// `offset_out_of_range` where retention was faster; what else lasts for longer than the
-    /// timeout.
+    /// `offset_out_of_range` if retention has deleted them, or any error that outlasts the timeout.
     pub async fn next(&mut self) -> Result<Option<Vec<(BatchHeader, Bytes)>>, Error> {
         while self.next < self.until {
             match self.answer().await {
@@ -228,7 +223,7 @@ async fn open(
     Ok(bounded(node.consume(replicas.request(request))).await?.into_inner())
 }
 
-/// Batches on their way in, one after the other.
+/// Appends batches to a partition, one at a time.
 pub struct Appender {
     replicas: Replicas,
     config: BTreeMap<String, String>,
@@ -271,7 +266,7 @@ impl Appender {
     }
 }
 
-/// The leader, once it knows that the topic has these settings.
+/// Connects to the leader. Fails until the leader knows that the topic has these settings.
 async fn settled(replicas: &Replicas, config: &BTreeMap<String, String>) -> Result<LogClient<Channel>, Error> {
     let channel = replicas.connect(0).await?;
     let request = replicas.request(v1::DescribeTopicRequest { topic: replicas.selector() });

@@ -1,5 +1,5 @@
-//! `dlog cluster restore`: topics of a backup into a cluster that doesn't have them, or has a part
-//! of them from an earlier try.
+//! `dlog cluster restore`: restores topics into a cluster that doesn't have them, or has part of
+//! them from an earlier attempt.
 
 mod committed_offsets;
 mod filling;
@@ -25,7 +25,6 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use survey::Survey;
 
-/// Flags of `dlog cluster restore`.
 #[derive(clap::Args, Debug)]
 pub struct RestoreArgs {
     /// Directory created by `dlog cluster backup`
@@ -42,17 +41,12 @@ pub struct RestoreArgs {
     output: Output,
 }
 
-/// A restore at work.
 struct Restore {
     args: RestoreArgs,
     client: Client,
     archive: Archive,
 }
 
-/// Restores.
-///
-/// # Errors
-/// What the cluster or the disk says; damage of the backup; that a topic there has other content.
 pub async fn restore(args: RestoreArgs) -> anyhow::Result<Exit> {
     let archive = Archive::for_restore(&args.dir)?;
     let client = args.client.connect().await?;
@@ -97,7 +91,7 @@ impl Restore {
         }
     }
 
-    /// What is to be done; refused as a whole if one topic can't be restored.
+    /// Plans each topic. Fails as a whole if one topic can't be restored.
     async fn plans(&self, saved: Vec<TopicFile>) -> anyhow::Result<Vec<TopicPlan>> {
         let there = topics::current(&self.client).await?;
         let nodes = usable_nodes(&self.client).await.context("can't list the nodes")?;
@@ -188,8 +182,8 @@ impl Restore {
         let filled = side_by_side::run(jobs.collect::<Vec<_>>()).await?;
         let damaged: Vec<Damage> = filled.into_iter().flatten().collect();
         if damaged.is_empty() {
-            // Only now, because the restored records are old, and retention could delete them
-            // before.
+            // The real settings come last: the restored records are old, and retention could delete
+            // them during the restore.
             admin.alter_topic(&topic.name, topic.config.clone(), false).await?;
         }
         Ok(damaged)

@@ -1,4 +1,4 @@
-//! [`run`]: some of many jobs at a time.
+//! Runs jobs with limited concurrency.
 
 use anyhow::Context;
 use tokio::task::JoinSet;
@@ -6,10 +6,8 @@ use tokio::task::JoinSet;
 /// Partitions that are copied at once. Each costs a connection and a few batches in memory.
 const AT_ONCE: usize = 8;
 
-/// Runs the jobs, and gives their results as they come. The first error ends all of them.
-///
-/// # Errors
-/// That one.
+/// Runs the jobs, and returns their results in order of completion. The first error cancels the
+/// rest.
 pub async fn run<T: Send + 'static>(
     jobs: impl IntoIterator<Item = impl Future<Output = anyhow::Result<T>> + Send + 'static>,
 ) -> anyhow::Result<Vec<T>> {

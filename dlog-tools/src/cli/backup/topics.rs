@@ -17,9 +17,6 @@ pub struct Shape {
 
 /// The topics that this login may see, by name. Unlike a list from one node, it includes every
 /// change that was acknowledged before the call.
-///
-/// # Errors
-/// The cluster's.
 pub async fn current(client: &Client) -> anyhow::Result<BTreeMap<String, Shape>> {
     let request = MetadataRequest { all_topics: true, fresh: true, ..MetadataRequest::default() };
     let topics = client.direct().metadata(request).await.context("can't list the topics")?.topics;

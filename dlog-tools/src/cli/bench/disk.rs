@@ -18,7 +18,6 @@ use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
-/// Flags of `dlog bench disk`.
 #[derive(clap::Args, Debug)]
 pub struct DiskArgs {
     /// Directory on the disk to measure; the test files are deleted afterwards
@@ -40,9 +39,9 @@ enum Kind {
 
 /// Size of the files: wraps around in the last two kinds.
 const FILE_BYTES: u64 = 64 << 20;
-/// A small durable write, as a lone record makes.
+/// A small durable write, like that of a single record.
 const SMALL: usize = 4 << 10;
-/// A large one, as a full group makes.
+/// A large write, like that of a full journal group.
 const LARGE: usize = 1 << 20;
 
 struct Measured {
@@ -52,10 +51,6 @@ struct Measured {
     mb_per_s: f64,
 }
 
-/// Measures and prints.
-///
-/// # Errors
-/// If the folder can't be written.
 pub fn run(args: DiskArgs) -> anyhow::Result<Exit> {
     runtime::run_here(true, move |stop| measure_all(&args, stop))
 }

@@ -1,4 +1,4 @@
-//! The results of a load, for people and for programs.
+//! The results of a load, for humans and for programs.
 
 use crate::format::show::table;
 use dlog_client::histogram::{between, quantile_us};
@@ -17,12 +17,12 @@ pub struct Figures {
     pub errors: u64,
     /// The time that all of it took.
     pub took: Duration,
-    /// What `latencies` are of, in a word or two.
+    /// A label for `latencies`.
     pub what: &'static str,
     /// From sending (or from when it was due) to the ack, or the wait for a record that is read, in
     /// microseconds.
     pub latencies: Histogram<u64>,
-    /// What an ack meant.
+    /// The guarantee that an acknowledgement gave.
     pub durability: String,
     /// Each node's own journal.
     pub nodes: Vec<NodeSync>,
@@ -30,11 +30,10 @@ pub struct Figures {
 
 /// The time of one node's journal syncs during the load, in microseconds; `None` if unknown.
 pub struct NodeSync {
-    /// The node's name.
     pub name: String,
-    /// Half of them took at most this.
+    /// The median.
     pub p50_us: Option<u64>,
-    /// 99 of 100 took at most this.
+    /// The 99th percentile.
     pub p99_us: Option<u64>,
 }
 
@@ -59,7 +58,7 @@ impl Figures {
         if seconds > 0.0 { amount / seconds } else { 0.0 }
     }
 
-    /// For programs.
+    /// The output of `-o json`.
     pub fn to_json(&self) -> Value {
         let at = |share| ms(self.latencies.value_at_quantile(share));
         let node = |node: &NodeSync| {
@@ -84,7 +83,7 @@ impl Figures {
         })
     }
 
-    /// For people.
+    /// The default output.
     pub fn text(&self) -> String {
         let at = |share| ms(self.latencies.value_at_quantile(share));
         let mut text = format!(

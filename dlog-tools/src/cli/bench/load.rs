@@ -1,4 +1,5 @@
-//! A load of records on a topic, and what became of it, with what each node's disk took meanwhile.
+//! The write benchmark: sends records to a topic, and collects the results and each node's sync
+//! times.
 
 use super::PARTITIONS_DEFAULT;
 use super::figures::{Figures, NodeSync};
@@ -20,10 +21,9 @@ pub(super) const LATENCY_US_MAX: u64 = 600_000_000;
 /// The most bytes that a record takes in a batch in addition to its value.
 const RECORD_EXTRA_BYTES: usize = 32;
 
-/// What to do.
 #[derive(Clone, Debug)]
 pub struct Load {
-    /// An existing topic; `None`: one of its own.
+    /// An existing topic, or `None` for a temporary one.
     pub topic: Option<String>,
     /// How many partitions to write to.
     pub partitions: Option<u32>,
@@ -32,13 +32,13 @@ pub struct Load {
     /// How long records are sent before they count: connections, caches and journal files are made
     /// in that time.
     pub warm_up: Duration,
-    /// How long they count.
+    /// How long the measurement runs.
     pub duration: Duration,
     /// Producers, each with streams and batches of its own, to which the records go in turn.
     pub producers: u32,
     /// Bytes of one batch at most.
     pub batch_bytes: usize,
-    /// How long a batch waits for company.
+    /// How long a batch waits for more records.
     pub linger: Duration,
     /// Which partition a record goes to.
     pub spread: Spread,
@@ -50,16 +50,15 @@ pub struct Load {
     pub pace: Pace,
     /// When a record is acked.
     pub acks: Acks,
-    /// Of each record.
+    /// The timeout of each record.
     pub timeout: Duration,
 }
 
 impl Load {
-    /// Runs the load: makes its topic if it needs one, and deletes that at the end, however it
-    /// ends.
+    /// Runs the benchmark. A temporary topic is deleted afterwards, even after an error.
     ///
     /// # Errors
-    /// What kept it from measuring; single records that fail are counted.
+    /// If the benchmark can't run. Records that fail are only counted.
     pub async fn run(&self, client: &Client, stop: &CancellationToken) -> anyhow::Result<Figures> {
         if let Some(topic) = &self.topic {
             return self.run_on(client, topic, stop).await;
@@ -147,7 +146,7 @@ impl Load {
     }
 }
 
-/// The figures of each node by its name; `None` of one that doesn't answer.
+/// The statistics of each node by name; `None` for a node that doesn't answer.
 pub(super) async fn node_stats(admin: &Admin) -> BTreeMap<String, Option<NodeStatsResponse>> {
     let mut stats = BTreeMap::new();
     for status in admin.nodes().await.unwrap_or_default() {
@@ -159,7 +158,7 @@ pub(super) async fn node_stats(admin: &Admin) -> BTreeMap<String, Option<NodeSta
     stats
 }
 
-/// What an ack meant.
+/// Describes the guarantee that an acknowledgement gives.
 fn durability(acks: Acks, topic: &TopicDescription) -> String {
     let replicas = topic.partitions.first().map_or(0, |partition| partition.replicas.len());
     match acks {

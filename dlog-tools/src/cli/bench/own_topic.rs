@@ -1,21 +1,17 @@
-//! A topic that a measurement makes for itself and deletes at its end.
+//! A topic that a benchmark creates and deletes afterwards.
 
 use crate::format::out;
 use anyhow::Context;
 use dlog_client::{Admin, Client, NewTopic};
 
-/// A topic of its own; [`OwnTopic::delete`] must follow, however the measurement ends.
+/// The caller must call [`OwnTopic::delete`], even after an error.
 pub struct OwnTopic {
     admin: Admin,
-    /// Its name.
     pub name: String,
 }
 
 impl OwnTopic {
-    /// Makes it, with the cluster's default number of replicas.
-    ///
-    /// # Errors
-    /// The cluster's.
+    /// Creates the topic with the cluster's default replication factor.
     pub async fn make(client: &Client, partitions: u32) -> anyhow::Result<OwnTopic> {
         let name = format!("bench-{}-{:08x}", std::process::id(), crate::cli::runtime::random().u32(..));
         let topic = NewTopic { name: name.clone(), partitions, if_not_exists: true, ..NewTopic::default() };
@@ -24,7 +20,7 @@ impl OwnTopic {
         Ok(OwnTopic { admin, name })
     }
 
-    /// Deletes it, or says that it is left behind.
+    /// Deletes the topic, or reports that it is left after.
     pub async fn delete(self) {
         let name = self.name;
         if let Err(error) = self.admin.delete_topic(&name, false).await {

@@ -1,5 +1,5 @@
-//! Records out: a topic is read from its beginning, again and again until the time is over, and the
-//! wait for each record is timed: from asking for the next one until it is there.
+//! The read benchmark: reads a topic from its beginning repeatedly until the time is over, and
+//! measures the wait for each record.
 
 use super::PARTITIONS_DEFAULT;
 use super::figures::{Figures, NodeSync};
@@ -14,30 +14,28 @@ use std::collections::VecDeque;
 use std::time::{Duration, Instant};
 use tokio_util::sync::CancellationToken;
 
-/// Bytes that a topic of its own is filled with: more than the tail caches of a small node, little
-/// enough to be written soon.
+/// The size of a temporary topic: larger than the tail caches of a small node, but quick to write.
 const FILL_BYTES: usize = 128 << 20;
 
-/// What to do.
 #[derive(Clone, Debug)]
 pub struct Reading {
-    /// An existing topic; `None`: one of its own, filled first.
+    /// An existing topic, or `None` for a temporary one, which is filled first.
     pub topic: Option<String>,
-    /// How many partitions: of its own topic, or of those that there are.
+    /// The number of partitions to create or to read.
     pub partitions: Option<u32>,
-    /// Bytes of each value in a topic of its own.
+    /// The size of each value in a temporary topic.
     pub record_bytes: usize,
     /// How long to read.
     pub duration: Duration,
-    /// Records in flight while its own topic is filled.
+    /// Records in flight while the temporary topic is filled.
     pub window: u32,
-    /// At most so many records a second.
+    /// The maximum number of records per second.
     pub rate: Option<f64>,
-    /// Whose replicas are read; `None`: the leaders'.
+    /// The node to read from, or `None` for the leaders.
     pub node: Option<String>,
-    /// When a record counts while its own topic is filled.
+    /// Used while the temporary topic is filled.
     pub acks: Acks,
-    /// Of each request.
+    /// The timeout of each request.
     pub timeout: Duration,
 }
 
@@ -49,10 +47,10 @@ struct Read {
 }
 
 impl Reading {
-    /// Reads, and deletes its own topic at the end, however it ends.
+    /// Runs the benchmark. A temporary topic is deleted afterwards, even after an error.
     ///
     /// # Errors
-    /// What kept it from measuring, an empty topic among it.
+    /// If the benchmark can't run, or the topic is empty.
     pub async fn run(&self, client: &Client, stop: &CancellationToken) -> anyhow::Result<Figures> {
         if let Some(topic) = &self.topic {
             return self.run_on(client, topic, stop).await;
@@ -70,7 +68,7 @@ impl Reading {
     async fn fill(&self, client: &Client, topic: &str, stop: &CancellationToken) -> anyhow::Result<()> {
         let options = ProducerOptions { acks: self.acks, timeout: self.timeout, ..ProducerOptions::default() };
         let producer = client.producer(options).context("can't produce")?;
-        // Noise: whatever compresses on the way would flatter the figures.
+        // Random bytes, so that compression can't improve the results.
         let mut random = crate::cli::runtime::random();
         let value: Bytes = std::iter::repeat_with(|| random.u8(..)).take(self.record_bytes).collect::<Vec<u8>>().into();
         let partitions = self.partitions.unwrap_or(PARTITIONS_DEFAULT);

@@ -1,9 +1,9 @@
-//! Records at a pace, each timed on its own.
+//! Sends records and measures the latency of each.
 //!
-//! Closed loop: a record is sent when one of the window's places is free, and timed from its
-//! sending. Open loop: a record is due at its time whatever happened before, and timed from then,
-//! so that a stall counts for all that were due meanwhile. Records that a producer gets in one call
-//! are timed together, from the call to the last ack.
+//! In a closed loop, a record is sent when a slot of the window is free, and timed from then. In an
+//! open loop, each record has a scheduled time and is timed from that, so a stall counts for all
+//! records that were due during it. Records that a producer gets in one call are timed together,
+//! from the call to the last ack.
 
 use super::load::LATENCY_US_MAX;
 use anyhow::Context;
@@ -17,7 +17,7 @@ use tokio::sync::{Semaphore, mpsc};
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 
-/// How long a place stays taken after an error, so that a failing cluster isn't flooded.
+/// How long a slot stays occupied after an error, so that a failing cluster isn't flooded.
 const AFTER_ERROR: Duration = Duration::from_millis(100);
 /// Due records that wait for the sender; more of them would only be later.
 const DUE_MAX: usize = 1 << 20;
@@ -25,20 +25,19 @@ const DUE_MAX: usize = 1 << 20;
 /// When records are sent.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub enum Pace {
-    /// As soon as a place is free.
+    /// As soon as a slot is free.
     Closed,
-    /// As soon as a place is free, at most so many a second.
+    /// As soon as a slot is free, limited to this rate per second.
     ClosedAt(f64),
-    /// So many a second.
+    /// At this rate per second.
     Open(f64),
 }
 
-/// When records count: those that were sent (or due) before it begins don't.
+/// The measured interval. Records that were sent (or due) before it are not counted.
 #[derive(Clone, Copy, Debug)]
 pub struct Span {
-    /// The first moment.
     pub begins: Instant,
-    /// The moment from which no more are sent.
+    /// No records are sent after this.
     pub ends: Instant,
 }
 
@@ -48,7 +47,7 @@ pub struct Measured {
     pub latencies: Histogram<u64>,
     /// Records that failed.
     pub errors: u64,
-    /// Why the last of them did.
+    /// The error of the last failed record.
     pub last_error: Option<Error>,
 }
 
@@ -65,12 +64,12 @@ impl Measured {
     }
 }
 
-/// What became of the records of one call.
+/// The result of one call.
 #[derive(Default)]
 struct Sent {
     acked: u64,
     failed: u64,
-    /// Why the last of them did.
+    /// The error of the last failed record.
     error: Option<Error>,
 }
 
@@ -96,7 +95,7 @@ pub struct Order {
 }
 
 impl Order {
-    /// The producer of a call, and the partitions of its records. Each producer comes to each
+    /// The producer of a call, and the partitions of its records. Every producer writes to every
     /// partition.
     fn place(&self, call: u64) -> (usize, impl Iterator<Item = u32>) {
         let (producer, own) = (call % self.producers, call / self.producers * self.together);
@@ -111,14 +110,14 @@ pub struct Sender {
     topic: String,
     order: Order,
     value: Bytes,
-    /// How many were acked, whether they count or not.
+    /// All acknowledged records, including those of the warm-up.
     pub acked: Arc<AtomicU64>,
 }
 
 impl Sender {
-    /// Of values with so many bytes.
+    /// Every value has `record_bytes` bytes.
     pub fn new(producers: Vec<Producer>, topic: &str, order: Order, record_bytes: usize) -> Sender {
-        // Noise: whatever compresses on the way would flatter the figures.
+        // Random bytes, so that compression can't improve the results.
         let mut random = crate::cli::runtime::random();
         let value: Vec<u8> = std::iter::repeat_with(|| random.u8(..)).take(record_bytes).collect();
         Sender { producers, topic: topic.to_string(), order, value: value.into(), acked: Arc::default() }
@@ -134,10 +133,10 @@ impl Sender {
         Ok(())
     }
 
-    /// One record for each partition, so that elections aren't measured.
+    /// Writes one record to each partition, so that elections aren't measured.
     ///
     /// # Errors
-    /// A partition takes none.
+    /// If a partition rejects it.
     pub async fn touch_each(&self) -> anyhow::Result<()> {
         for partition in 0..self.order.partitions as u32 {
             let sent = self.send(partition as usize % self.producers.len(), partition).await;
@@ -146,7 +145,7 @@ impl Sender {
         Ok(())
     }
 
-    /// Sends what one call gives.
+    /// Sends the records of one call.
     async fn send_call(&self, call: u64) -> Sent {
         let (producer, mut partitions) = self.order.place(call);
         let failed = |error, failed| Sent { failed, error: Some(error), ..Sent::default() };
@@ -170,7 +169,7 @@ impl Sender {
         sent
     }
 
-    /// Sends the records of a call, and takes what became of them if they count.
+    /// Sends the records of a call, and records the result unless it is part of the warm-up.
     async fn measure(&self, call: u64, from: Instant, span: Span, into: &Mutex<Measured>) {
         let sent = self.send_call(call).await;
         let failed = sent.failed > 0;
@@ -183,10 +182,8 @@ impl Sender {
     }
 }
 
-/// Sends until the span ends, and waits for every answer.
-///
-/// # Errors
-/// None that a record meets: those are counted.
+/// Sends until the span ends, and waits for every answer. Failed records are counted, not returned
+/// as errors.
 pub async fn run(
     sender: Arc<Sender>,
     pace: Pace,
@@ -204,7 +201,7 @@ pub async fn run(
     Ok(std::mem::replace(&mut *measured.lock().expect("no holder panics"), empty))
 }
 
-/// One task for each call that the window has room for, which makes one after the other.
+/// Runs one task for each call that fits into the window.
 async fn send_closed(
     sender: Arc<Sender>,
     span: Span,
@@ -263,14 +260,15 @@ async fn send_due(
         });
         number += 1;
     }
-    // Every place free again: every record has its ack or its error.
+    // Once all slots are free, every record has its ack or its error.
     drop(places.acquire_many(window).await);
     if open.is_some() && !stop.is_cancelled() {
         measured.lock().expect("no holder panics").errors += count_left(&mut due);
     }
 }
 
-/// Tells when each record is due. A thread, since the runtime's timer knows only milliseconds.
+/// Emits the scheduled time of each record. It uses a thread, because the runtime's timer has only
+/// millisecond resolution.
 fn start_clock(rate: f64, duration: Duration) -> mpsc::Receiver<Instant> {
     let (due, receiver) = mpsc::channel(DUE_MAX);
     std::thread::spawn(move || {

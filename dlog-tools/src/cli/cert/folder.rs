@@ -1,4 +1,4 @@
-//! [`Folder`]: what `dlog cert new` writes: a CA, logins of admins, and a folder for each node.
+//! [`Folder`]: what `dlog cert new` writes: a CA, logins of admins, and a directory for each node.
 
 use super::make::{Authority, Issued};
 use crate::cli::login;
@@ -19,7 +19,7 @@ pub const FIRST_ADMIN: &str = "admin";
 /// A node's settings.
 const SETTINGS: &str = "dlog.toml";
 
-/// The folder of a CA.
+/// The directory of a CA.
 pub struct Folder {
     dir: PathBuf,
     authority: Authority,
@@ -29,12 +29,12 @@ impl Folder {
     /// Creates a CA, the nodes with these addresses for peers and further hosts, and an admin.
     ///
     /// # Errors
-    /// If the folder has a CA or can't be written, or a name can't stand in a certificate.
+    /// If the directory has a CA or can't be written, or a name can't stand in a certificate.
     pub fn create(dir: &Path, nodes: &BTreeMap<String, String>, hosts: &[(String, String)]) -> anyhow::Result<Folder> {
         ensure!(!dir.join(CA_KEY).exists(), "{} has a CA already; use `dlog cert node` to add a node", dir.display());
         let folder = Folder { dir: dir.to_owned(), authority: Authority::make()? };
         let list = Vec::from_iter(nodes.iter().map(|(name, address)| format!("{name}={address}"))).join(",");
-        // A mistake in one node must leave no half-made folder.
+        // A mistake in one node must leave no half-made directory.
         let planned = nodes.iter().map(|(name, address)| {
             let hosts = Vec::from_iter(hosts.iter().filter(|(of, _)| of == name).map(|(_, host)| host.clone()));
             Ok((name, folder.plan_node(name, address, &hosts, &format!("initial_cluster = \"{list}\""))?))
@@ -48,7 +48,7 @@ impl Folder {
         Ok(folder)
     }
 
-    /// Reads the CA of a folder.
+    /// Reads the CA of a directory.
     ///
     /// # Errors
     /// If it has none.
@@ -75,7 +75,7 @@ impl Folder {
         )
     }
 
-    /// Writes the folder of a node that joins the others.
+    /// Writes the directory of a node that joins the others.
     pub(super) fn add_node(&self, name: &str, address: &str, hosts: &[String]) -> anyhow::Result<()> {
         let others = self.servers().iter().map(|server| beside(server, 1)).collect::<anyhow::Result<Vec<_>>>()?;
         let (issued, settings) = self.plan_node(name, address, hosts, &format!("join = \"{}\"", others.join(",")))?;
@@ -119,7 +119,7 @@ impl Folder {
         );
         let (own, port) = parts(address)?;
         let is_here = own == "localhost" || own.parse::<IpAddr>().is_ok_and(|ip| ip.is_loopback());
-        // The port for metrics has no login, and tells the names of topics.
+        // The metrics port has no authentication and reveals topic names.
         let (data_dir, ops) =
             if is_here { (name, address.to_owned()) } else { ("/var/lib/dlog", format!("127.0.0.1:{port}")) };
         let (listen, ops) = (beside(address, -1)?, beside(&ops, 1)?);
@@ -138,7 +138,7 @@ impl Folder {
         if !dir.join(CA).exists() {
             write(&dir.join(CA), self.authority.certificate_pem(), false)?;
         }
-        // A running node may read this folder, so the pair changes within a moment.
+        // A running node may read this directory, so the pair changes within a moment.
         let pair = [
             NewFile::write(&dir.join(CERTIFICATE), &issued.certificate, false)?,
             NewFile::write(&dir.join(KEY), &issued.key, true)?,

@@ -13,7 +13,7 @@ use rcgen::{
 use sha2::{Digest, Sha256};
 use std::net::IpAddr;
 
-/// How long a CA and its nodes are valid. It is long, because an end that nobody noticed
+/// How long a CA and its nodes' certificates are valid. It is long, because an unnoticed expiry
 /// would stop the cluster.
 const CA_LIFE: SignedDuration = SignedDuration::from_hours(3653 * 24);
 /// How long an admin's certificate is valid.
@@ -65,7 +65,6 @@ fn named(name: &str) -> DistinguishedName {
 }
 
 impl Authority {
-    /// Creates a new CA.
     pub fn make() -> anyhow::Result<Authority> {
         let key = KeyPair::generate()?;
         let params = authority(&key);

@@ -1,4 +1,4 @@
-//! `dlog cluster close` and `open`: whether callers need a login.
+//! `dlog cluster close` and `open`: turn authentication on and off.
 
 use crate::cli::access::{self, ChangeArgs, cell};
 use crate::cli::args::Confirm;
@@ -9,7 +9,6 @@ use crate::format::show::table;
 use crate::format::{out, units};
 use dlog_client::v1::{ChangeAccessRequest, DescribeAccessResponse, Refusal};
 
-/// Flags of `dlog cluster close` and `open`.
 #[derive(clap::Args, Debug)]
 pub struct CloseArgs {
     #[command(flatten)]
@@ -18,11 +17,12 @@ pub struct CloseArgs {
     change: ChangeArgs,
 }
 
-/// Lists who will get in and who won't, asks, and closes. The list matters: while the cluster was
-/// open, a stranger could pose as a node and make himself a user.
+/// Lists who will have access and who won't, asks for confirmation, and turns authentication on.
+/// The list matters: while authentication was off, an attacker could pose as a node and create a
+/// user.
 ///
 /// # Errors
-/// `unsafe_refused` while a node would stay open; the cluster's.
+/// Also `unsafe_refused` if a node can't enforce authentication.
 pub async fn close(args: CloseArgs) -> anyhow::Result<Exit> {
     let all = access::describe(&args.change.client).await?;
     out::print(&plan(all))?;
@@ -40,10 +40,8 @@ pub async fn close(args: CloseArgs) -> anyhow::Result<Exit> {
     args.change.apply(change).await
 }
 
-/// Opens the cluster. Only a person is asked, since this is the way back from an outage.
-///
-/// # Errors
-/// The cluster's.
+/// Turns authentication off. Asks only on a terminal, because this is how to recover from an
+/// outage.
 pub async fn open(args: CloseArgs) -> anyhow::Result<Exit> {
     if !args.confirm.yes && !args.change.dry_run && confirm::has_terminal() {
         confirm::agreed("Turn authentication off, and give full access to anyone who can reach the cluster?").await?;

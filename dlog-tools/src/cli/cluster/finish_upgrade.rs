@@ -7,7 +7,6 @@ use anyhow::Context;
 use dlog_client::v1::FinishUpgradeResponse;
 use serde_json::json;
 
-/// Flags of `dlog cluster finish-upgrade`.
 #[derive(clap::Args, Debug)]
 pub struct FinishUpgradeArgs {
     /// Show what would be done, without changing anything
@@ -19,10 +18,6 @@ pub struct FinishUpgradeArgs {
     output: Output,
 }
 
-/// Finishes the upgrade.
-///
-/// # Errors
-/// `unsafe_refused` while a node is older or doesn't answer; the cluster's.
 pub async fn finish_upgrade(args: FinishUpgradeArgs) -> anyhow::Result<Exit> {
     let client = args.client.connect().await?;
     let answer = client.admin().finish_upgrade(args.dry_run).await.context("can't finish the upgrade")?;

@@ -1,4 +1,4 @@
-//! Standard output with a large buffer, flushed whenever nothing more is at hand.
+//! Standard output with a large buffer, which is flushed whenever no further record is ready.
 
 use rustix::event::{PollFd, PollFlags, poll};
 use std::io::{self, Write};
@@ -14,7 +14,6 @@ pub struct Sink<W: Write> {
 }
 
 impl<W: Write> Sink<W> {
-    /// A buffer before `out`.
     pub fn new(out: W) -> Sink<W> {
         Sink { out, buffer: Vec::with_capacity(BUFFER_BYTES + (64 << 10)) }
     }
@@ -29,33 +28,27 @@ impl<W: Write> Sink<W> {
         !self.buffer.is_empty()
     }
 
-    /// Writes the collected bytes if they are enough.
-    ///
-    /// # Errors
-    /// The writer's.
+    /// Flushes if the buffer is full.
     pub fn settle(&mut self) -> io::Result<()> {
         if self.buffer.len() >= BUFFER_BYTES { self.flush() } else { Ok(()) }
     }
 
-    /// Writes everything.
-    ///
-    /// # Errors
-    /// The writer's. The collected bytes are then lost, since nobody knows how many of them were
-    /// written.
+    /// Flushes the buffer. After an error its bytes are discarded, because it is unknown how many
+    /// were written.
     pub fn flush(&mut self) -> io::Result<()> {
         let result = self.out.write_all(&self.buffer).and_then(|()| self.out.flush());
         self.buffer.clear();
-        // A huge record must not keep its room for ever.
+        // Release the memory that a very large record needed.
         self.buffer.shrink_to(4 * BUFFER_BYTES);
         result
     }
 }
 
-/// Returns once the reader of standard output has gone: a follower that has nothing to write would
-/// not find out. Never for a file.
+/// Returns when the reader of standard output has closed it. An idle `--follow` would not notice
+/// that otherwise. Never returns for a file.
 pub async fn reader_gone() {
     let (gone, told) = oneshot::channel();
-    // Blocks for as long as the reader is there; the end of the process takes the thread along.
+    // Blocks while the reader exists. The thread ends with the process.
     let watch = move || {
         let out = io::stdout();
         // Errors and hang-ups are always reported, so no event is requested.
@@ -66,7 +59,7 @@ pub async fn reader_gone() {
     };
     let watches = std::thread::Builder::new().name("stdout".into()).spawn(watch).is_ok();
     if !watches || told.await.is_err() {
-        // What can't be watched is found out when it is written to.
+        // If standard output can't be watched, the next write detects that it is closed.
         std::future::pending().await
     }
 }

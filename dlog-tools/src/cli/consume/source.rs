@@ -1,23 +1,18 @@
-//! Where `dlog consume` has its records from: a topic, or a topic as a group.
+//! The source of `dlog consume`: a plain consumer, or a member of a consumer group.
 
 use dlog_client::{Client, ConsumedRecord, Consumer, ConsumerOptions, Error, GroupConsumer};
 use std::pin::Pin;
 use std::task::{Context, Poll};
 use tokio_stream::Stream;
 
-/// The records.
 pub enum Source {
-    /// Nobody keeps the place.
+    /// No consumer group, so no offsets are committed.
     Plain(Consumer),
-    /// The group keeps it.
+    /// Commits the offsets of printed records.
     Group(Box<GroupConsumer>),
 }
 
 impl Source {
-    /// Begins to read.
-    ///
-    /// # Errors
-    /// The client's.
     pub async fn open(client: &Client, group: Option<&str>, options: ConsumerOptions) -> Result<Source, Error> {
         match group {
             None => client.consumer(options).await.map(Source::Plain),
@@ -43,17 +38,17 @@ impl Source {
         }
     }
 
-    /// All records so far have left this process.
+    /// Marks all records so far as printed, so that they can be committed.
     pub fn mark_printed(&mut self) {
         if let Source::Group(consumer) = self {
             consumer.mark_done();
         }
     }
 
-    /// Ends, with all records printed.
+    /// Commits all records so far, and closes the consumer.
     ///
     /// # Errors
-    /// If that couldn't be committed.
+    /// If the commit fails.
     pub async fn close(mut self) -> Result<(), Error> {
         self.mark_printed();
         match self {

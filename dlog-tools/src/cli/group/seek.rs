@@ -1,4 +1,4 @@
-//! `dlog group seek`: moves the positions of a group.
+//! `dlog group seek`: moves the committed offsets of a group.
 
 use crate::cli::{ClientArgs, similar};
 use crate::format::exit::Exit;
@@ -11,7 +11,6 @@ use dlog_core::TopicName;
 use dlog_core::text::escape;
 use std::collections::BTreeMap;
 
-/// Flags of `dlog group seek`.
 #[derive(clap::Args, Debug)]
 pub struct SeekArgs {
     /// Name of the group; created if it doesn't exist
@@ -58,10 +57,6 @@ fn offset(to: From, marks: &PartitionOffsets) -> u64 {
     }
 }
 
-/// Moves the group's positions.
-///
-/// # Errors
-/// If the group has members, the cluster can't be reached, or it refuses the request.
 pub async fn seek(args: SeekArgs) -> anyhow::Result<Exit> {
     let (group, (topic, partition)) = (escape(&args.group), &args.topic);
     let client = args.client.connect().await?;

@@ -1,5 +1,5 @@
-//! `dlog node drain`, `undrain`, `decommission`, `recommission` and `remove`: they change what a
-//! node is to the cluster.
+//! `dlog node drain`, `undrain`, `decommission`, `recommission` and `remove`: they change a node's
+//! state.
 
 use super::watch;
 use crate::cli::ClientArgs;
@@ -30,7 +30,6 @@ pub struct LongArgs {
     wait: bool,
 }
 
-/// Flags of `dlog node remove`.
 #[derive(clap::Args, Debug)]
 pub struct RemoveArgs {
     #[command(flatten)]
@@ -42,7 +41,7 @@ pub struct RemoveArgs {
 }
 
 impl RemoveArgs {
-    /// What it has in common with the others. Without `--force` there are no arguments.
+    /// Drops `--force`, which clap has already required.
     pub fn long(self) -> LongArgs {
         debug_assert!(self.force);
         self.long
@@ -55,11 +54,10 @@ impl From<ChangeArgs> for LongArgs {
     }
 }
 
-/// Changes the node.
+/// Changes the node's state.
 ///
 /// # Errors
-/// `unknown_node`, `unsafe_refused`; the cluster's; with `--wait` also that it isn't through in
-/// time, though it goes on.
+/// Also if `--wait` times out, although the change continues.
 pub async fn change(args: LongArgs, change: NodeChange) -> anyhow::Result<Exit> {
     let LongArgs { change: ChangeArgs { name, dry_run, client: client_args }, wait } = args;
     let client = client_args.connect().await?;
@@ -98,7 +96,7 @@ const fn verb(change: NodeChange) -> &'static str {
     }
 }
 
-/// A step that would be taken.
+/// Describes one step of a dry run.
 fn planned(step: &NodeChangeStep) -> String {
     let NodeChangeStep { topic, partition, from, to, .. } = step;
     match (step.leadership, to.is_empty()) {
@@ -118,7 +116,7 @@ fn planned(step: &NodeChangeStep) -> String {
     }
 }
 
-/// What was decided, on one line.
+/// Summarizes the accepted change in one line.
 fn told(name: &str, change: NodeChange, answer: &ChangeNodeResponse) -> String {
     if answer.before == answer.state {
         return format!("{name} is {} already", answer.state);

@@ -5,7 +5,6 @@ use crate::cli::{ClientArgs, Output};
 use crate::format::exit::Exit;
 use crate::format::show::node::{Described, describe_one};
 
-/// Flags of `dlog node describe`.
 #[derive(clap::Args, Debug)]
 pub struct DescribeArgs {
     /// Names of the nodes
@@ -17,10 +16,6 @@ pub struct DescribeArgs {
     output: Output,
 }
 
-/// Describes the nodes.
-///
-/// # Errors
-/// `unknown_node`; the cluster's.
 pub async fn describe(args: DescribeArgs) -> anyhow::Result<Exit> {
     let client = args.client.connect().await?;
     let mut found = Vec::new();

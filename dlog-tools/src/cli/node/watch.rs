@@ -1,4 +1,4 @@
-//! Watches a change of a node until it is through.
+//! Waits for a change of a node's state to complete.
 
 use crate::cli::ClientArgs;
 use crate::cli::waiting::{Left, wait};
@@ -7,10 +7,10 @@ use dlog_client::Client;
 use dlog_client::v1::{NodeChange, NodeChangeStep, NodeStatus, PartitionDescription, PartitionMove, TopicDescription};
 use std::collections::BTreeSet;
 
-/// Returns once a change is through, and says so.
+/// Returns once the change is complete, and reports that.
 ///
 /// # Errors
-/// That it isn't in time, or that somebody has taken it back.
+/// If it times out, or another command has undone the change.
 pub async fn until_through(
     client: &Client,
     args: &ClientArgs,
@@ -52,11 +52,11 @@ pub async fn until_through(
     Ok(())
 }
 
-/// What a change still has to do, by the node's reported state; `None`: nothing. `begun` is set
-/// once the change was seen under way: before that, the answering node may not know of it yet.
+/// The remaining work of a change, or `None` if it is complete. `begun` is set once the change was
+/// seen in progress: before that, the answering node may not know of it yet.
 ///
 /// # Errors
-/// That it was taken back.
+/// If the change was undone.
 fn left(status: Option<&NodeStatus>, name: &str, change: NodeChange, begun: &mut bool) -> Result<Option<Left>, String> {
     let Some(status) = status else {
         return if change == NodeChange::Decommission { Ok(None) } else { Err(format!("node {name} was removed")) };

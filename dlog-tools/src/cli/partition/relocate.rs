@@ -10,7 +10,6 @@ use dlog_client::v1::TopicDescription;
 use dlog_core::TopicName;
 use std::collections::BTreeSet;
 
-/// Flags of `dlog partition move`.
 #[derive(clap::Args, Debug)]
 pub struct MoveArgs {
     /// The partition, like orders/0
@@ -30,10 +29,6 @@ pub struct MoveArgs {
     client: ClientArgs,
 }
 
-/// Moves the partition.
-///
-/// # Errors
-/// The cluster's; with `--wait` also that it isn't there in time, though it goes on.
 pub async fn relocate(args: MoveArgs) -> anyhow::Result<Exit> {
     let (topic, partition) = (args.partition.0.as_str(), args.partition.1);
     let place = format!("{topic}/{partition}");

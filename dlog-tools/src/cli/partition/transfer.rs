@@ -15,7 +15,6 @@ const CHECK_INTERVAL: Duration = Duration::from_millis(50);
 /// How often `--wait` prints its progress.
 const REPORT_INTERVAL: Duration = Duration::from_secs(1);
 
-/// Flags of `dlog partition transfer`.
 #[derive(clap::Args, Debug)]
 pub struct TransferArgs {
     /// The partition, like orders/0
@@ -43,10 +42,6 @@ pub(super) fn place(text: &str) -> Result<(TopicName, u32), String> {
     Ok((topic, partition.parse().map_err(|_| bad())?))
 }
 
-/// Hands leadership over.
-///
-/// # Errors
-/// The cluster's; with `--wait` also that the node doesn't lead in time, though it is to.
 pub async fn transfer(args: TransferArgs) -> anyhow::Result<Exit> {
     let (topic, partition) = (args.partition.0.as_str(), args.partition.1);
     let (place, to) = (format!("{topic}/{partition}"), args.to.as_str());

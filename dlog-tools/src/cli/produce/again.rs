@@ -1,4 +1,4 @@
-//! What to do after a produce that didn't get everything across: the commands, complete.
+//! After a partly failed `dlog produce`, suggests the complete commands to check and resend lines.
 
 use super::files::is_stdin;
 use crate::format::records::ranges::Ranges;
@@ -7,28 +7,28 @@ use std::fs::OpenOptions;
 use std::io::Write;
 use std::path::{Path, PathBuf};
 
-/// A longer list of lines goes into a file: shells and terminals take no argument of any length.
+/// A longer list of lines is written to a file, because shells and terminals limit the length of an
+/// argument.
 const INLINE_BYTES_MAX: usize = 2000;
 /// Looking back further than this is no help to a reader.
 const LOOK_BACK_MAX: u64 = 1000;
 
-/// The produce that ended, as it was called.
+/// How `dlog produce` was invoked.
 pub struct Call<'a> {
-    /// How it was called, the program first.
+    /// The arguments, starting with the program's name.
     pub args: Vec<String>,
-    /// The topic.
     pub topic: &'a str,
     /// The nodes, if they were named.
     pub servers: Option<String>,
-    /// Its input can't be opened again by the same command.
+    /// Whether the input was standard input, which can't be read again.
     pub piped: bool,
     /// The line that has to be corrected first.
     pub bad_line: Option<u64>,
 }
 
 impl Call<'_> {
-    /// Which lines are missing, which may be, and what to type next; empty if nothing is to be
-    /// done, or all of it again.
+    /// Lists the missing and the uncertain lines, and the command to run next. Empty if everything
+    /// or nothing was sent.
     pub fn advice(&self, tally: &Tally) -> String {
         let mut text = String::new();
         let unknown = tally.unknown_lines();
@@ -66,19 +66,19 @@ impl Call<'_> {
                 _ => args.push(arg.clone()),
             }
         }
-        // Behind -- everything is a topic or a file.
+        // After -- everything is a topic or a file.
         let at = args.iter().position(|arg| arg == "--").unwrap_or(args.len());
         args.splice(at..at, ["--lines".to_owned(), lines.to_owned()]);
         args
     }
 }
 
-/// How the program was called.
+/// The arguments of this process.
 pub fn typed() -> Vec<String> {
     std::env::args_os().map(|arg| arg.to_string_lossy().into_owned()).collect()
 }
 
-/// The call for standard input in the place of these files.
+/// The command line without these files, so that it reads standard input.
 pub fn piped(mut args: Vec<String>, files: &[PathBuf]) -> String {
     for file in files.iter().filter(|file| !is_stdin(file)) {
         // The topic comes before the files, and may be called like one.
@@ -112,7 +112,7 @@ fn as_argument(lines: &Ranges) -> String {
     }
 }
 
-/// A command as a shell takes it.
+/// Quotes a command for the shell.
 pub fn shell_line(args: &[String]) -> String {
     let plain = |c: char| c.is_ascii_alphanumeric() || "-_./:=,@%+".contains(c);
     let quoted = |arg: &String| match !arg.is_empty() && arg.chars().all(plain) {

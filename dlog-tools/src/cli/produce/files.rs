@@ -24,12 +24,12 @@ impl Read for Files {
 }
 
 impl Files {
-    /// Opens the files, or standard input for `-`. Returns their size if all are plain files. Reads
-    /// nothing yet.
+    /// Opens the files, or standard input for `-`. Returns their total size if all are regular
+    /// files.
     ///
     /// # Errors
-    /// One of them can't be opened; if none is there, how to send their names as a text, with the
-    /// `piped` call.
+    /// If one can't be opened. If none exists, the error suggests sending their names as text with
+    /// the `piped` command.
     pub fn open(paths: &[PathBuf], piped: &str) -> anyhow::Result<(Files, Option<u64>)> {
         let mut files = VecDeque::with_capacity(paths.len());
         let mut size = Some(0);
@@ -63,7 +63,8 @@ fn open(path: &Path) -> anyhow::Result<(Box<dyn Read + Send>, Option<u64>)> {
     Ok((Box::new(file), None))
 }
 
-/// A plain file that is opened when it is read: more may be named than a process may have open.
+/// A regular file that is opened on its first read, because there may be more files than file
+/// descriptors.
 struct Later {
     path: PathBuf,
     file: Option<File>,
@@ -99,7 +100,7 @@ impl Starts {
         self.0.lock().unwrap_or_else(PoisonError::into_inner).push(line);
     }
 
-    /// Which file the line stands in, from 0, and its number there, from 1.
+    /// The index of the file that has the line, and the line's number in that file, from 1.
     pub fn place(&self, line: u64) -> Option<(usize, u64)> {
         let starts = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         let file = starts.iter().rposition(|first| *first <= line)?;

@@ -22,10 +22,10 @@ pub struct Chunk {
     pub lines: Vec<Bytes>,
 }
 
-/// How text that people save becomes lines.
+/// Options for splitting the input into lines.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Reading {
-    /// Nothing is taken off and nothing refused: each byte but a newline belongs to a line.
+    /// Strip and reject nothing: every byte except a newline belongs to a line.
     pub any_bytes: bool,
     /// A carriage return before a newline belongs to the line.
     pub keep_cr: bool,
@@ -36,22 +36,16 @@ pub struct Reading {
 pub enum Encoded {
     /// UTF-16, with its byte-order mark.
     Utf16,
-    /// Gzip.
     Gzip,
-    /// Zstandard.
     Zstd,
-    /// Xz.
     Xz,
-    /// Bzip2.
     Bzip2,
-    /// An LZ4 frame.
     Lz4,
-    /// A zip archive.
     Zip,
 }
 
 impl Encoded {
-    /// Its name, and the command that gives the text in a file that is named behind it.
+    /// The format's name, and the command that decodes a file of this format.
     pub const fn facts(self) -> (&'static str, &'static str) {
         match self {
             Encoded::Utf16 => ("UTF-16 text", "iconv -f UTF-16 -t UTF-8"),
@@ -65,7 +59,8 @@ impl Encoded {
     }
 }
 
-/// How inputs begin that aren't just lines; none: UTF-8 with a byte-order mark, which is no data.
+/// Magic bytes of input that isn't plain text. `None` is the UTF-8 byte-order mark, which is
+/// stripped.
 const BEGINNINGS: [(&[u8], Option<Encoded>); 9] = [
     (b"\xef\xbb\xbf", None),
     (b"\xff\xfe", Some(Encoded::Utf16)),
@@ -78,24 +73,19 @@ const BEGINNINGS: [(&[u8], Option<Encoded>); 9] = [
     (b"PK\x03\x04", Some(Encoded::Zip)),
 ];
 
-/// Why no further line can be had.
+/// Why the next line can't be read.
 #[derive(Debug, thiserror::Error)]
 pub enum InputError {
     /// The line doesn't fit into any batch.
     #[error(
         "line {line} is longer than {LINE_BYTES_MAX} bytes, the most that a batch can hold; the lines before it were sent"
     )]
-    TooLong {
-        /// Its number, from 1.
-        line: u64,
-    },
-    /// The input isn't text.
+    TooLong { line: u64 },
     #[error("the input is {}, not lines of text", what.facts().0)]
     Encoded {
         /// The kind of its first bytes.
         what: Encoded,
     },
-    /// The input can't be read.
     #[error("line {line} can't be read: {source}")]
     Io {
         /// The line that was being read, from 1.
@@ -119,9 +109,9 @@ pub struct Lines<R> {
     next_line: u64,
     /// Nothing more can be read.
     ended: bool,
-    /// The line `next_line` was too long and is gone: nothing more is given.
+    /// The line `next_line` was too long and was discarded. No further lines are returned.
     too_long: bool,
-    /// Newlines that went with it.
+    /// The newlines that were discarded with it.
     skipped: u64,
 }
 
@@ -211,7 +201,7 @@ impl<R: Read> Lines<R> {
         Ok(())
     }
 
-    /// Looks at how the input begins; `false` if more of it is needed.
+    /// Checks the first bytes of the input. Returns `false` if more bytes are needed.
     fn begin(&mut self) -> Result<bool, InputError> {
         if self.begun {
             return Ok(true);

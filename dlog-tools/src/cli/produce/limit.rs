@@ -1,5 +1,5 @@
-//! The topic's bound on a batch, checked before a record is sent: so a line that no batch can hold
-//! is named, and those before it are not caught up in its refusal.
+//! Checks each record against the topic's batch size limit before sending it. The error can then
+//! name the line, and the lines before it are not rejected with it.
 
 use crate::cli::similar;
 use crate::format::units;
@@ -7,7 +7,7 @@ use dlog_client::{Admin, Client, Codec, Error, ErrorCode, Record, Stage};
 use dlog_core::BatchBuilder;
 use dlog_core::error::ErrorDetail;
 
-/// The bound, as far as it is known.
+/// The topic's `max.batch.bytes`, if it is known.
 pub struct Limit {
     admin: Admin,
     topic: String,
@@ -17,7 +17,7 @@ pub struct Limit {
 }
 
 impl Limit {
-    /// Asks the cluster. What can't be found out is left to the node that takes the records.
+    /// Asks the cluster for the limit. If that fails, only the node enforces it.
     pub async fn find(client: &Client, topic: &str, codec: Codec) -> Limit {
         let mut limit =
             Limit { admin: client.admin(), topic: topic.to_owned(), compressed: codec != Codec::None, bytes: None };
@@ -42,7 +42,7 @@ impl Limit {
     /// Whether a batch can hold the record.
     ///
     /// # Errors
-    /// `batch_too_large` with its size, the bound and what can be done.
+    /// `batch_too_large` with its size, the limit and what can be done.
     pub async fn check(&mut self, record: &Record) -> Result<(), Error> {
         if self.refuse(record).is_none() {
             return Ok(());
@@ -63,7 +63,7 @@ impl Limit {
     }
 }
 
-/// About what a record takes; the rest of a batch takes less than half of the least bound.
+/// An estimate of a record's size. The rest of a batch takes less than half of the smallest limit.
 fn rough_bytes(record: &Record) -> usize {
     let bytes = |field: &Option<bytes::Bytes>| field.as_ref().map_or(0, bytes::Bytes::len);
     let headers: usize = record.headers.iter().map(|header| header.key.len() + bytes(&header.value) + 16).sum();

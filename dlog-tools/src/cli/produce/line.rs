@@ -7,7 +7,7 @@ use bytes::Bytes;
 use dlog_client::{Header, Record, TimestampMs};
 use std::borrow::Cow;
 
-/// How a line says what the record is.
+/// How a line is converted to a record.
 #[derive(Clone, Debug, Default)]
 pub struct LineFormat {
     /// The line is a whole record, as `dlog consume -f json` prints it, with its key and time.
@@ -25,7 +25,6 @@ pub struct LineFormat {
 /// Where a record's key comes from.
 #[derive(Clone, Debug, Default)]
 pub enum KeySource {
-    /// No key.
     #[default]
     None,
     /// The same for every line.
@@ -46,13 +45,12 @@ pub struct Line {
 }
 
 impl LineFormat {
-    /// Whether each line must hold something: then one without anything can't be a record.
+    /// Whether an empty line is invalid in this format.
     pub fn needs_content(&self) -> bool {
         self.is_record || self.stamp.is_some() || matches!(self.key, KeySource::Separator(_) | KeySource::Json(_))
     }
 
-    /// How many lines at the end of these are no records if nothing but such lines follows: empty
-    /// lines at the end of a file.
+    /// The number of trailing blank lines, which are not records if they turn out to end the file.
     pub fn blank_end(&self, lines: &[Bytes]) -> usize {
         match &self.key {
             KeySource::None if !self.needs_content() => 0,

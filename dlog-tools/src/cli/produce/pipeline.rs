@@ -34,13 +34,11 @@ const COUNT_SECONDS: usize = 10;
 
 /// Where the records go.
 pub struct Target {
-    /// The producer that sends them.
     pub producer: Producer,
-    /// The topic.
     pub topic: String,
     /// The partition, if it was chosen.
     pub partition: Option<u32>,
-    /// The topic's partitions, if keys go to them as librdkafka has it.
+    /// The number of partitions, if keys are partitioned by CRC-32 as in librdkafka.
     pub by_crc32: Option<u32>,
     /// The largest batch.
     pub limit: Limit,
@@ -60,7 +58,7 @@ struct Waiting {
     delivery: Delivery,
 }
 
-/// What became of it.
+/// The result of a record.
 struct Settled {
     line: u64,
     bytes: u64,
@@ -69,22 +67,21 @@ struct Settled {
 
 /// An event for the caller.
 enum Event {
-    /// What became of some.
+    /// The results of some records.
     Settled(Vec<Settled>),
     /// The caller gave up waiting for these lines.
     GivenUp(Vec<u64>),
-    /// A record was refused before it was sent.
+    /// A record was rejected before it was sent.
     Refused { line: u64, error: Error },
-    /// The input is wrong; nothing behind this is sent.
+    /// The input is wrong; nothing after this is sent.
     BadInput(BadInput),
-    /// The sending ended early: nothing was sent from this line on. `more`: some of that was read
-    /// already.
+    /// Sending ended early, before the line `first`. `more` says whether further lines were already
+    /// read.
     Unsent { first: u64, more: bool },
 }
 
 /// The progress of reading, and its display.
 pub struct Reading {
-    /// The bar.
     pub progress: Progress,
     /// Bytes read.
     pub read: Arc<AtomicU64>,
@@ -102,15 +99,14 @@ pub struct Pipeline {
     asked: Ranges,
 }
 
-/// How it ended.
+/// The result of a run.
 ///
-/// Invariant: every line that was asked for is in the tally.
+/// Invariant: every requested line is in the tally.
 #[derive(Default)]
 pub struct Ended {
-    /// What became of the records.
+    /// The results of the records.
     pub tally: Tally,
-    /// What went wrong in the input's first line that has a fault, with its number; 0: standard
-    /// output.
+    /// The error of the earliest failed line, with its number. Line 0 stands for standard output.
     pub error: Option<(u64, anyhow::Error)>,
     /// That line has to be corrected.
     pub bad_line: Option<u64>,
@@ -119,7 +115,6 @@ pub struct Ended {
 }
 
 impl Ended {
-    /// The exit code.
     pub fn exit(&self) -> Exit {
         match &self.error {
             _ if self.interrupted => Exit::Interrupted,
@@ -149,7 +144,6 @@ impl Ended {
 }
 
 impl Pipeline {
-    /// Starts to read and to send.
     pub fn start(to: Target, plan: Plan, input: impl Read + Send + 'static) -> Pipeline {
         let (chunks, parsed) = mpsc::channel(CHUNKS_AHEAD);
         let (last_line_to, last_line) = oneshot::channel();
@@ -239,10 +233,10 @@ impl Pipeline {
     }
 }
 
-/// Counts a record, and prints its ack if that is wanted.
+/// Counts a record, and prints its ack if requested.
 ///
 /// # Errors
-/// Its line, and what became of it; line 0 if standard output can't be written.
+/// The line and its error, or line 0 if standard output can't be written.
 fn count(
     tally: &mut Tally,
     sink: Option<&mut Sink<std::io::Stdout>>,
@@ -287,7 +281,6 @@ async fn end_of_input(last: &mut oneshot::Receiver<u64>, read: &AtomicU64, patie
     None
 }
 
-/// The sending task.
 struct Sending {
     to: Target,
     events: mpsc::UnboundedSender<Event>,
@@ -327,7 +320,7 @@ impl Sending {
         // The reader then only counts.
         drop(parsed);
         tokio::select! {
-            // What lingers goes out now.
+            // Send the batches that are still lingering.
             () = self.to.producer.flush() => {}
             () = self.give_up.cancelled() => {}
         }
@@ -337,7 +330,7 @@ impl Sending {
         self.events.send(event).unwrap_or(());
     }
 
-    /// Sends a chunk; the line at which it had to end, if it had to.
+    /// Sends a chunk. Returns the first unsent line, if it had to stop early.
     async fn send_chunk(&mut self, chunk: Records) -> Option<u64> {
         let mut waiting = Vec::with_capacity(chunk.len());
         let mut unsent = None;

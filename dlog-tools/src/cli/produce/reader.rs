@@ -12,18 +12,15 @@ use tokio::sync::{mpsc, oneshot};
 /// input gave.
 pub type Records = Vec<(u64, Line)>;
 
-/// Why nothing behind a line is taken.
+/// An input error. No later line is sent.
 #[derive(Debug)]
 pub struct BadInput {
-    /// The line, from 1.
     pub line: u64,
-    /// What is wrong with it.
     pub error: anyhow::Error,
 }
 
 /// The part of the input to send.
 pub struct Plan {
-    /// The format of a line.
     pub format: LineFormat,
     /// How the text is split into lines.
     pub reading: Reading,
@@ -54,7 +51,7 @@ impl Plan {
             if let Some(to) = &chunks
                 && let Err(bad) = self.hand_over(&mut lines, to)
             {
-                // Nobody may be listening any more.
+                // The receiver may be gone.
                 bad.map_or(Ok(()), |bad| to.blocking_send(Err(bad))).unwrap_or(());
                 chunks = None;
             }
@@ -81,7 +78,7 @@ impl Plan {
         lines: &mut Lines<impl Read>,
         chunks: &mpsc::Sender<Result<Records, BadInput>>,
     ) -> Result<(), Option<BadInput>> {
-        // A line that is none if nothing follows it but such lines.
+        // A blank line, which is a record only if a non-blank line follows.
         let mut held = None;
         while held.is_some() || self.asked.last().is_none_or(|last| last >= lines.next_line()) {
             let next = lines.next_chunk().map_err(|error| BadInput { line: lines.next_line(), error: error.into() })?;

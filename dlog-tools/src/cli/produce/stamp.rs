@@ -1,4 +1,4 @@
-//! A record's time as a line of JSON says it: RFC 3339, or a number in some unit since 1970.
+//! Parses a record's timestamp from a line of JSON: RFC 3339, or a number in some unit since 1970.
 
 use super::pick::{Pointer, unquote};
 use crate::format::units;
@@ -7,7 +7,7 @@ use jiff::Timestamp;
 /// 1990 and 2100 in seconds. A number between them counts as a time even without a unit.
 const PLAUSIBLE: std::ops::Range<f64> = 631_152_000.0..4_102_444_800.0;
 
-/// What a number counts.
+/// The unit of a numeric timestamp.
 #[derive(clap::ValueEnum, Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Unit {
     /// Seconds.
@@ -45,20 +45,16 @@ impl Unit {
     }
 }
 
-/// Where the time stands in a line.
+/// Where the timestamp is in a line.
 #[derive(Clone, Debug)]
 pub struct Stamp {
-    /// The place.
     pub pointer: Pointer,
     /// The unit of numbers; none: milliseconds, and only what is plausible.
     pub unit: Option<Unit>,
 }
 
 impl Stamp {
-    /// Milliseconds since the epoch, of the JSON that was found there.
-    ///
-    /// # Errors
-    /// What is wrong with it.
+    /// Converts the JSON value at the pointer to milliseconds since the epoch.
     pub fn ms(&self, found: Option<&str>) -> Result<i64, String> {
         let pointer = &self.pointer;
         let json = found.ok_or_else(|| format!("{pointer} is absent; each line needs a time there"))?;

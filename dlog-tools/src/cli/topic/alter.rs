@@ -11,7 +11,6 @@ use dlog_core::TopicName;
 use dlog_core::limits::PARTITIONS_PER_TOPIC_MAX;
 use std::collections::BTreeMap;
 
-/// Flags of `dlog topic alter`.
 #[derive(clap::Args, Debug)]
 pub struct AlterArgs {
     /// Names of the topics
@@ -34,10 +33,6 @@ pub struct AlterArgs {
     client: ClientArgs,
 }
 
-/// Alters the topics.
-///
-/// # Errors
-/// If the cluster can't be reached, or refuses the request.
 pub async fn alter(args: AlterArgs) -> anyhow::Result<Exit> {
     let config = settings(&args.config)?;
     let client = args.client.connect().await?;

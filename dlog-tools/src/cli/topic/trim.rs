@@ -12,7 +12,6 @@ use dlog_core::error::{ErrorCode, ErrorDetail, Stage};
 use dlog_core::text;
 use dlog_protocol::v1::PartitionOffsets;
 
-/// Flags of `dlog topic trim`.
 #[derive(clap::Args, Debug)]
 pub struct TrimArgs {
     /// Name of the topic

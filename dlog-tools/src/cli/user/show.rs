@@ -53,7 +53,7 @@ impl User {
         })
     }
 
-    /// The description for people. It includes what holds for `everybody`.
+    /// The description for humans. It includes what holds for `everybody`.
     pub fn text(&self, everybody: &User) -> String {
         let mut lines = vec![format!("user   {}", self.name)];
         lines.extend(self.grants.iter().map(|grant| format!("grant  {grant}")));

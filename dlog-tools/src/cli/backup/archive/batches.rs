@@ -1,5 +1,5 @@
-//! A partition's file in a backup: record batches one behind the other, each checked by its CRC
-//! whenever it is read.
+//! A partition's file in a backup: a sequence of record batches, whose CRCs are checked on every
+//! read.
 
 use anyhow::Context;
 use bytes::Bytes;
@@ -9,22 +9,20 @@ use std::fs::{File, OpenOptions};
 use std::io::{BufReader, ErrorKind, Read, Seek, SeekFrom, Write};
 use std::path::{Path, PathBuf};
 
-/// Bytes that are read at once, except for larger batches. They are few, since a search for a
-/// record reads only headers.
+/// The size of the read buffer. It is small, because a search for a record reads only headers.
 const READ_BYTES: usize = 16 << 10;
 
-/// How much of a partition a file has, from its beginning on.
+/// The part of a partition that a file holds.
 #[derive(Serialize, Deserialize, Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Extent {
-    /// The partition.
     pub partition: u32,
-    /// Bytes of the file that count.
+    /// The valid length of the file.
     pub bytes: u64,
     /// Records in them.
     pub records: u64,
     /// The first record's offset in the cluster that it came from.
     pub first_offset: u64,
-    /// The offset there behind the last record.
+    /// The offset after the last record, in the same cluster.
     pub next_offset: u64,
 }
 
@@ -34,7 +32,7 @@ impl Extent {
         Extent { partition, ..Extent::default() }
     }
 
-    /// Records that had gone from the cluster when their turn came.
+    /// Records that were deleted from the cluster before they could be backed up.
     pub fn missed(&self) -> u64 {
         self.next_offset.saturating_sub(self.first_offset).saturating_sub(self.records)
     }
@@ -56,11 +54,9 @@ impl Extent {
     whole.bytes, whole.records, whole.next_offset
 )]
 pub struct Damage {
-    /// The file.
     pub path: String,
     /// The intact part before the damage.
     pub whole: Extent,
-    /// What is wrong.
     pub why: String,
 }
 
@@ -71,15 +67,15 @@ pub struct Batches {
     file: BufReader<File>,
     /// The part that was read or skipped.
     passed: Extent,
-    /// Bytes of the file that count.
+    /// The valid length of the file.
     end: u64,
 }
 
 impl Batches {
-    /// The batches behind `passed`, up to the byte `end`.
+    /// Reads the batches after `passed`, up to the byte `end`.
     ///
     /// # Errors
-    /// [`Damage`] if the file is missing; that it can't be read.
+    /// [`Damage`] if the file is missing, or an I/O error.
     pub fn open(path: &Path, passed: Extent, end: u64) -> anyhow::Result<Batches> {
         let cannot = || format!("can't read {}", path.display());
         let mut file = match File::open(path) {
@@ -101,7 +97,7 @@ impl Batches {
     /// The next batch.
     ///
     /// # Errors
-    /// [`Damage`]; that the file can't be read.
+    /// [`Damage`], or an I/O error.
     pub fn next(&mut self) -> anyhow::Result<Option<(BatchHeader, Bytes)>> {
         let Some(header) = self.peek()? else { return Ok(None) };
         let mut bytes = vec![0; header.total_bytes()];
@@ -112,7 +108,7 @@ impl Batches {
     }
 
     /// Passes over whole batches, without checking them, so that the next one has the record with
-    /// this number (from 0), or is the first behind it.
+    /// this number (from 0), or is the first after it.
     ///
     /// # Errors
     /// As [`Batches::next`].
@@ -182,7 +178,7 @@ impl Batches {
     }
 }
 
-/// A file that grows.
+/// Appends batches to a partition's file.
 #[derive(Debug)]
 pub struct Growing {
     path: PathBuf,
@@ -192,11 +188,11 @@ pub struct Growing {
 }
 
 impl Growing {
-    /// Opens the file to continue it behind its last intact batch. `known` is the part that an
+    /// Opens the file to continue it after its last intact batch. `known` is the part that an
     /// earlier backup has synced.
     ///
     /// # Errors
-    /// [`Damage`] if it is shorter than that; that it can't be read or written.
+    /// [`Damage`] if the file is shorter than that, or an I/O error.
     pub fn open(path: &Path, known: Extent) -> anyhow::Result<Growing> {
         let cannot = || format!("can't write {}", path.display());
         let mut options = OpenOptions::new();
@@ -213,7 +209,7 @@ impl Growing {
             match batches.next() {
                 Ok(Some(_)) => {}
                 Ok(None) => break,
-                // A write that was cut off.
+                // An interrupted write.
                 Err(error) if error.is::<Damage>() => break,
                 Err(error) => return Err(error),
             }
@@ -224,10 +220,7 @@ impl Growing {
         Ok(Growing { path: path.to_owned(), file, has })
     }
 
-    /// Writes batches behind the others.
-    ///
-    /// # Errors
-    /// That the file can't be written.
+    /// Appends batches, without syncing them.
     pub fn append(&mut self, batches: &[(BatchHeader, Bytes)]) -> anyhow::Result<()> {
         let mut together = Vec::with_capacity(batches.iter().map(|(_, bytes)| bytes.len()).sum());
         batches.iter().for_each(|(_, bytes)| together.extend_from_slice(bytes));
@@ -236,10 +229,7 @@ impl Growing {
         Ok(())
     }
 
-    /// Returns once all of it is durable.
-    ///
-    /// # Errors
-    /// That it can't be made so.
+    /// Makes everything appended so far durable.
     pub fn sync(&self) -> anyhow::Result<()> {
         self.file.sync_all().with_context(|| format!("can't sync {}", self.path.display()))
     }

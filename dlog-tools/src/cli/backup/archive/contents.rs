@@ -1,12 +1,12 @@
-//! [`Contents`]: the list of what belongs to a backup, so that a lost file or folder is noticed.
+//! [`Contents`]: the list of what belongs to a backup, so that a lost file or directory is noticed.
 
 use super::{Archive, BadFile, ClusterFile, TopicFile, names, users, write_json};
 use dlog_core::TopicName;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// Part of `cluster.json`. Version 0.2 neither writes nor updates it, so a folder that isn't listed
-/// belongs to the backup too.
+/// Part of `cluster.json`. Version 0.2 neither writes nor updates it, so a directory that isn't
+/// listed belongs to the backup too.
 #[derive(Serialize, Deserialize, Clone, Debug, Default)]
 pub struct Contents {
     /// Topics that were saved, with their ids. An id is unknown if `topic.json` was already lost.
@@ -30,7 +30,7 @@ impl Archive {
         Ok(Vec::from_iter(names))
     }
 
-    /// Folders with files of a topic. Anything else in `topics` is ignored.
+    /// Directories with files of a topic. Anything else in `topics` is ignored.
     fn topic_folders(&self) -> anyhow::Result<BTreeSet<String>> {
         let mut folders = BTreeSet::new();
         for name in names(&self.dir.join("topics"))? {
@@ -42,7 +42,7 @@ impl Archive {
         Ok(folders)
     }
 
-    /// Whether a topic's folder has a file of batches that isn't empty.
+    /// Whether a topic's directory has a file of batches that isn't empty.
     ///
     /// # Errors
     /// If it can't be read.
@@ -79,7 +79,7 @@ impl Archive {
     }
 
     /// Lists the topics that a backup is about to save, so that it is incomplete until it has them.
-    /// Returns the listed topics whose folders were removed; they are listed no longer.
+    /// Returns the listed topics whose directories were removed; they are listed no longer.
     ///
     /// # Errors
     /// If it can't be read or written.

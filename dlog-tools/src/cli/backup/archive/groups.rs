@@ -1,4 +1,4 @@
-//! `groups.json`: how far consumer groups had come.
+//! `groups.json`: the committed offsets of consumer groups.
 
 use super::{Archive, BadFile, TopicFile, read_json, write_json};
 use anyhow::Context;
@@ -7,30 +7,25 @@ use dlog_core::text::escape;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
-/// The file's name.
 const FILE: &str = "groups.json";
 
-/// A group's positions.
+/// A group's committed offsets.
 #[derive(Serialize, Deserialize, Clone, Debug, PartialEq, Eq)]
 pub struct GroupFile {
-    /// The group's name.
     pub group: String,
-    /// Its positions.
     pub positions: Vec<PositionFile>,
 }
 
-/// A position in one partition.
+/// A committed offset in one partition.
 #[derive(Serialize, Deserialize, Clone, Debug, PartialEq, Eq)]
 pub struct PositionFile {
-    /// The topic's name.
     pub topic: String,
     /// The topic's id; `None` in files of version 0.2.
     pub topic_id: Option<u64>,
-    /// The partition.
     pub partition: u32,
-    /// The next offset to read, in the cluster that it is of.
+    /// The next offset to read, in the source cluster.
     pub offset: u64,
-    /// What the reader kept with it.
+    /// The metadata that the consumer committed with the offset.
     pub metadata: String,
 }
 
@@ -41,15 +36,12 @@ impl PositionFile {
     }
 }
 
-/// The positions of a cluster's groups. Read them before records are copied, so that no group is
-/// ahead of the copy. The cluster doesn't say the topics' ids.
-///
-/// # Errors
-/// The cluster's error.
+/// The committed offsets of a cluster's groups. Read them before records are copied, so that no
+/// group is ahead of the copy. The cluster doesn't say the topics' ids.
 pub async fn of_cluster(client: &Client) -> anyhow::Result<Vec<GroupFile>> {
     let admin = client.admin();
     let listed = match admin.list_groups().await {
-        // A version that had none.
+        // An older version without consumer groups.
         Err(error) if error.code() == ErrorCode::Unsupported => Vec::new(),
         listed => listed.context("can't list the consumer groups")?,
     };
@@ -75,7 +67,7 @@ pub async fn of_cluster(client: &Client) -> anyhow::Result<Vec<GroupFile>> {
 }
 
 impl Archive {
-    /// Every group that it has positions of.
+    /// Every group that it has committed offsets of.
     ///
     /// # Errors
     /// [`BadFile`], also if it is missing, since every backup writes it; that it can't be read.
@@ -91,8 +83,8 @@ impl Archive {
             .unwrap_or_default())
     }
 
-    /// Drops the positions in topics whose folders were removed. Otherwise those without an id
-    /// would pass for positions in a new topic of the same name.
+    /// Drops the committed offsets in topics whose directories were removed. Otherwise those
+    /// without an id would pass for committed offsets in a new topic of the same name.
     ///
     /// # Errors
     /// If it can't be read or written.
@@ -103,8 +95,8 @@ impl Archive {
         if groups == known { Ok(()) } else { write_json(&self.dir.join(FILE), &groups) }
     }
 
-    /// Saves and syncs the groups' positions in these topics. Positions in other topics stay, and
-    /// so do those of other groups unless `groups` are all that the cluster has.
+    /// Saves and syncs the groups' committed offsets in these topics. Committed offsets in other
+    /// topics stay, and so do those of other groups unless `groups` are all that the cluster has.
     ///
     /// # Errors
     /// If it can't be read or written.
@@ -114,7 +106,7 @@ impl Archive {
     }
 }
 
-/// The positions in the topics of `ids` as they are now, all others as they were.
+/// The committed offsets in the topics of `ids` as they are now, all others as they were.
 fn merged(known: Vec<GroupFile>, now: &[GroupFile], are_all: bool, ids: &BTreeMap<&str, u64>) -> Vec<GroupFile> {
     let mut merged: BTreeMap<String, Vec<PositionFile>> =
         known.into_iter().map(|group| (group.group, group.positions)).collect();

@@ -10,12 +10,10 @@ use dlog_client::{Client, ErrorCode};
 use dlog_core::grant::{EVERY_USER, Grant, Operation, Resource};
 use serde::{Deserialize, Serialize};
 
-/// The file's name.
 pub(super) const FILE: &str = "users.json";
 /// Users that one command restores, so that it stays far below a command's size.
 const USERS_AT_ONCE: usize = 200;
 
-/// A user with its grants and quotas.
 #[derive(Serialize, Deserialize)]
 pub struct UserFile {
     name: String,
@@ -62,7 +60,7 @@ impl UserFile {
     }
 }
 
-/// What a caller can see of a cluster's users.
+/// What the current login may see of a cluster's users.
 enum Seen {
     All(DescribeAccessResponse),
     /// It has a login, but not an admin's.
@@ -82,9 +80,6 @@ async fn look(client: &Client) -> anyhow::Result<Seen> {
 
 impl Archive {
     /// Saves the cluster's users, if the caller is an admin.
-    ///
-    /// # Errors
-    /// The cluster's and the disk's.
     pub async fn back_up_users(&self, client: &Client) -> anyhow::Result<()> {
         match look(client).await? {
             Seen::All(all) => {
@@ -111,12 +106,8 @@ impl Archive {
     }
 }
 
-/// Creates the users that the cluster lacks. The others stay as they are, so no right comes
-/// back that was taken from them. What holds for every user is restored only where there is
-/// none.
-///
-/// # Errors
-/// The cluster's.
+/// Creates the users that the cluster lacks. Existing users are not changed, so that no revoked
+/// permission comes back. Grants for all users (`*`) are restored only if the cluster has no users.
 pub async fn restore(client: &Client, mut users: Vec<UserFile>, dry_run: bool) -> anyhow::Result<()> {
     if users.is_empty() {
         return Ok(());

@@ -1,4 +1,4 @@
-//! Positions of consumer groups, moved to the offsets that records have after a restore.
+//! Restores committed offsets, translated to the offsets that the records have after the restore.
 
 use super::plan::TopicPlan;
 use crate::cli::backup::archive::Archive;
@@ -10,11 +10,8 @@ use dlog_client::{Client, ErrorCode};
 use dlog_core::text::escape;
 use std::collections::BTreeMap;
 
-/// Sets the positions of all groups in these topics; returns how many groups have moved. None moves
-/// back: a group may have read on since an earlier restore.
-///
-/// # Errors
-/// What the cluster says, and what can't be read.
+/// Sets the committed offsets of all groups in these topics, and returns how many groups changed.
+/// No offset moves back, because a group may have continued since an earlier restore.
 pub async fn restore(
     client: &Client,
     archive: &Archive,
@@ -58,7 +55,7 @@ pub async fn restore(
     Ok(moved)
 }
 
-/// The position after a restore; `None` if the backup lacks its partition.
+/// The committed offset after a restore; `None` if the backup lacks its partition.
 fn restored(archive: &Archive, plan: &TopicPlan, at: &PositionFile) -> anyhow::Result<Option<GroupPosition>> {
     let Some(has) = plan.topic.partitions.get(at.partition as usize) else { return Ok(None) };
     let offset = if plan.is_original { at.offset } else { archive.records_before(&at.topic, *has, at.offset)? };

@@ -1,9 +1,9 @@
-//! Writes what a partition lacks, each record once, however often a restore is cut off.
+//! Writes the missing records of a partition exactly once, however often a restore is interrupted.
 //!
-//! The number of a record in the backup is its offset in the target, so the high watermark says
-//! where to go on. A batch of a restore that was cut off may still be on its way then. So each
-//! batch carries a producer's sequence that follows from the batch before it in the log: of two
-//! that want the same place the leader takes one.
+//! A record's number in the backup is its offset in the target, so the high watermark says where to
+//! resume. A batch of an interrupted restore may still be in flight at that point. Each batch
+//! therefore carries a producer sequence derived from the previous batch in the log, so the leader
+//! accepts only one of two batches for the same offset.
 
 use super::packing::{Packed, Packing};
 use crate::cli::backup::archive::batches::{Damage, Extent};
@@ -27,20 +27,18 @@ const PAUSE: Duration = Duration::from_millis(50);
 
 /// A partition that lacks records.
 pub struct Filling {
-    /// The partition.
     pub replicas: Replicas,
-    /// The topic's settings meanwhile.
+    /// The topic's settings during the restore.
     pub config: BTreeMap<String, String>,
     /// Its file in the backup.
     pub path: PathBuf,
-    /// How much of the file counts.
+    /// The valid part of the file.
     pub has: Extent,
-    /// Shows how much is done.
     pub meter: Arc<Meter>,
 }
 
-/// The sequence of a producer that begins at this offset. Producers are given ids from 0 on, so
-/// these are nobody else's.
+/// The sequence of a producer that begins at this offset. The cluster assigns producer ids from 0
+/// upwards, so these ids don't collide with them.
 fn begin(at: u64) -> ProducerSequence {
     ProducerSequence { id: ProducerId(i64::MAX - at as i64), epoch: 0, base_sequence: 0 }
 }
@@ -54,9 +52,6 @@ pub fn after(last: &BatchHeader) -> Option<ProducerSequence> {
 
 impl Filling {
     /// Writes all missing records, up to the first damage, which it returns.
-    ///
-    /// # Errors
-    /// What the cluster says, and what can't be read.
     pub async fn run(self) -> anyhow::Result<Option<Damage>> {
         let mut stuck = (0, Instant::now());
         loop {
@@ -88,7 +83,8 @@ impl Filling {
                 match appender.append(stamp_producer(&bytes, sequence)).await {
                     Ok(offset) => break offset,
                     Err(error) if error.code() == ErrorCode::OutOfOrderSequence => return Ok(()),
-                    // It was silent for a day: nothing of it is on its way any more.
+                    // The producer expired after a day of inactivity, so none of its batches is
+                    // still in flight.
                     Err(error) if error.code() == ErrorCode::UnknownProducerId && sequence != begin(at) => {
                         sequence = begin(at);
                     }

@@ -11,21 +11,18 @@ use dlog_core::{BatchBuilder, Codec, Record};
 use std::collections::VecDeque;
 use std::path::Path;
 
-/// Bytes from which on a batch is sent unchanged.
+/// Batches of at least this size are sent unchanged.
 const LARGE_BYTES: usize = 64 << 10;
 /// Small batches are joined up to this many bytes, before compression.
 const PACKED_BYTES: usize = 512 << 10;
 
-/// A batch without place and producer.
+/// A batch whose offset and producer are not yet assigned.
 #[derive(Clone, Debug)]
 pub struct Packed {
-    /// The batch.
     pub bytes: Bytes,
-    /// Its records.
     pub records: u32,
 }
 
-/// Makes the batches.
 pub struct Packing {
     batches: Batches,
     /// The number of the first record that is wanted, counted from 0.
@@ -37,7 +34,7 @@ pub struct Packing {
 }
 
 impl Packing {
-    /// Those with the records from this number on.
+    /// Starts at the record with the number `from`.
     ///
     /// # Errors
     /// As [`Batches::open`].
@@ -47,10 +44,10 @@ impl Packing {
         Ok(Packing { batches, from, open: None, ready: VecDeque::new(), failed: None })
     }
 
-    /// The next batch. An error is the end.
+    /// The next batch. Nothing follows an error.
     ///
     /// # Errors
-    /// As [`Batches::next`], behind what is whole before it.
+    /// As [`Batches::next`], after all intact batches were returned.
     pub fn next(&mut self) -> anyhow::Result<Option<Packed>> {
         while self.ready.is_empty() {
             if let Some(error) = self.failed.take() {

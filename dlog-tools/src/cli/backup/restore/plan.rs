@@ -19,8 +19,8 @@ use std::time::Duration;
 /// shows that the topic's own settings are still missing.
 const UNFINISHED_MS: &str = "3153600000000";
 
-/// A topic's settings while it is restored: nothing goes, every time stays as it was, every batch
-/// is taken.
+/// A topic's settings during a restore: no retention, original timestamps, and the largest batch
+/// size.
 pub fn meanwhile(config: &BTreeMap<String, String>) -> BTreeMap<String, String> {
     let mut config = config.clone();
     let max_batch_bytes = BATCH_BYTES_MAX.to_string();
@@ -35,12 +35,11 @@ pub fn meanwhile(config: &BTreeMap<String, String>) -> BTreeMap<String, String> 
     config
 }
 
-/// One topic.
 #[derive(Debug)]
 pub struct TopicPlan {
     /// What the backup has.
     pub topic: TopicFile,
-    /// The topic's id in the cluster; `None`: it is to be made.
+    /// The topic's id in the cluster; `None` if it must be created.
     pub there: Option<TopicId>,
     /// Records that the cluster lacks, for each partition.
     pub missing: Vec<u64>,
@@ -77,13 +76,11 @@ impl TopicPlan {
     }
 }
 
-/// Looks at the cluster.
+/// Compares the backup with the cluster.
 pub struct Planner<'a> {
-    /// The cluster.
     pub client: &'a Client,
-    /// The backup.
     pub archive: &'a Archive,
-    /// Bound of one request.
+    /// The timeout of one request.
     pub timeout: Duration,
     /// Nodes that can hold replicas.
     pub nodes: u32,
@@ -91,9 +88,6 @@ pub struct Planner<'a> {
 
 impl Planner<'_> {
     /// The plan for one topic; the inner error says why it can't be restored there.
-    ///
-    /// # Errors
-    /// What the cluster says, and what can't be read.
     pub async fn plan(&self, topic: TopicFile, there: Option<TopicId>) -> anyhow::Result<Result<TopicPlan, String>> {
         let (admin, name) = (self.client.admin(), topic.name.clone());
         let mut plan = TopicPlan {
@@ -262,7 +256,7 @@ impl Planner<'_> {
 }
 
 impl TopicPlan {
-    /// The topic as it is made.
+    /// The request that creates the topic.
     pub fn new_topic(&self) -> NewTopic {
         NewTopic {
             name: self.topic.name.clone(),

@@ -40,10 +40,6 @@ pub fn warn(plans: &[TopicPlan]) {
     }
 }
 
-/// Prints the result.
-///
-/// # Errors
-/// If standard output can't be written.
 pub fn print(args: &RestoreArgs, plans: &[TopicPlan], survey: &Survey) -> anyhow::Result<()> {
     if args.output.is_json() {
         let batches = survey.damaged.iter().map(|damage| damage_json(&damage.path, damage.whole, &damage.why));

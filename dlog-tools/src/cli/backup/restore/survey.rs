@@ -64,7 +64,7 @@ impl Survey {
         }
     }
 
-    /// Version 0.2 left added partitions out of a backup. A committed offset can give that away.
+    /// Version 0.2 left added partitions out of a backup. A committed offset can reveal that.
     fn find_missing_partitions(&mut self, archive: &Archive) {
         let positions = self.groups.iter().flat_map(|group| &group.positions);
         for topic in &self.topics {
