@@ -3,9 +3,9 @@
 
 mod completions;
 mod dev;
+mod hints;
 mod inspect;
-mod leading;
-mod meant;
+mod leading_flags;
 mod serve;
 mod variables;
 mod verify;
@@ -14,7 +14,7 @@ mod verify;
 mod tests;
 
 use crate::startup::serve_args::ServeArgs;
-use crate::startup::serve_args::file::Places;
+use crate::startup::serve_args::file::Sources;
 use clap::{CommandFactory, FromArgMatches, Parser, Subcommand};
 use dlog_tools::cli::{
     args, audit, bench, cert, cluster, console, consume, group, login, node, offsets, partition, placement, produce,
@@ -32,11 +32,11 @@ use std::process::ExitCode;
 #[command(after_help = "The options -s, --server, --login and --timeout can also be given before the command.")]
 pub struct Cli {
     #[command(subcommand)]
-    verb: Verb,
+    command: Command,
 }
 
 #[derive(Subcommand, Debug)]
-enum Verb {
+enum Command {
     /// Run a local cluster in one process, for development and testing
     Dev(dev::DevArgs),
     /// Run one node of a cluster
@@ -45,7 +45,7 @@ enum Verb {
     Console(console::ConsoleArgs),
     /// Create, list, describe, alter, trim and delete topics
     #[command(subcommand)]
-    Topic(topic::TopicVerb),
+    Topic(topic::TopicCommand),
     /// Write records to a topic, one record per input line
     Produce(produce::ProduceArgs),
     /// Read records from a topic and print them
@@ -54,38 +54,38 @@ enum Verb {
     Offsets(offsets::OffsetsArgs),
     /// Show consumer groups and their lag, reset their offsets, or delete them
     #[command(subcommand)]
-    Group(group::GroupVerb),
+    Group(group::GroupCommand),
     /// Create, show and revoke TLS certificates for nodes and admins
     #[command(subcommand)]
-    Cert(cert::CertVerb),
+    Cert(cert::CertCommand),
     /// Manage users, their permissions and their quotas
     #[command(subcommand)]
-    User(user::UserVerb),
+    User(user::UserCommand),
     /// Create, list and revoke authentication tokens
     #[command(subcommand)]
-    Token(token::TokenVerb),
+    Token(token::TokenCommand),
     /// Show a login file, or convert it to settings for other clients
     #[command(subcommand)]
-    Login(login::LoginVerb),
+    Login(login::LoginCommand),
     /// Show the audit log of administrative changes
     Audit(audit::AuditArgs),
     /// Check status and health, require authentication, upgrade, back up and restore
     #[command(subcommand)]
-    Cluster(cluster::ClusterVerb),
+    Cluster(cluster::ClusterCommand),
     /// List, drain, decommission and remove nodes
     #[command(subcommand)]
-    Node(node::NodeVerb),
+    Node(node::NodeCommand),
     /// List partitions, move their replicas, or transfer leadership
     #[command(subcommand)]
-    Partition(partition::PartitionVerb),
+    Partition(partition::PartitionCommand),
     /// Show how replicas are distributed, and the resulting risk of data loss
     Placement(args::ShowArgs),
     /// Benchmark the cluster or the local disk
     #[command(subcommand)]
-    Bench(bench::BenchVerb),
+    Bench(bench::BenchCommand),
     /// Print and check individual files of a data directory (read-only)
     #[command(subcommand)]
-    Inspect(inspect::InspectVerb),
+    Inspect(inspect::InspectCommand),
     /// Verify all checksums in the data directory of a stopped node (read-only)
     Verify(verify::VerifyArgs),
     /// Print a shell completion script
@@ -101,11 +101,11 @@ impl Cli {
     /// A usage error, or the help or version text that was requested.
     pub fn read(args: impl IntoIterator<Item = OsString>) -> Result<Cli, clap::Error> {
         let mut tree = Cli::command();
-        let args = leading::reorder(&tree, args);
-        let matches = variables::read(Cli::command, &args).map_err(|error| meant::explain(error, &tree, &args))?;
+        let args = leading_flags::reorder(&tree, args);
+        let matches = variables::read(Cli::command, &args).map_err(|error| hints::explain(error, &tree, &args))?;
         let mut cli = Cli::from_arg_matches(&matches).map_err(|error| error.format(&mut tree))?;
-        if let (Verb::Serve(serve), Some((_, matches))) = (&mut cli.verb, matches.subcommand()) {
-            serve.places = Places(variables::places(matches));
+        if let (Command::Serve(serve), Some((_, matches))) = (&mut cli.command, matches.subcommand()) {
+            serve.places = Sources(variables::places(matches));
         }
         Ok(cli)
     }
@@ -115,29 +115,29 @@ impl Cli {
 pub fn run(cli: Cli) -> ExitCode {
     // Nodes need many file descriptors, and so do clients of large clusters.
     dlog_node::metrics::process::raise_fd_limit();
-    let result = match cli.verb {
-        Verb::Dev(args) => dev::run(args),
-        Verb::Serve(args) => serve::run(args),
-        Verb::Console(args) => console::run(args),
-        Verb::Topic(verb) => topic::run(verb),
-        Verb::Produce(args) => produce::run(args),
-        Verb::Consume(args) => consume::run(args),
-        Verb::Offsets(args) => offsets::run(args),
-        Verb::Group(verb) => group::run(verb),
-        Verb::Cert(verb) => cert::run(verb),
-        Verb::User(verb) => user::run(verb),
-        Verb::Token(verb) => token::run(verb),
-        Verb::Login(verb) => login::run(verb),
-        Verb::Audit(args) => audit::run(args),
-        Verb::Cluster(verb) => cluster::run(verb),
-        Verb::Node(verb) => node::run(verb),
-        Verb::Partition(verb) => partition::run(verb),
-        Verb::Placement(args) => placement::run(args),
-        Verb::Bench(verb) => bench::run(verb),
-        Verb::Inspect(verb) => inspect::run(verb),
-        Verb::Verify(args) => verify::run(args),
-        Verb::Completions(args) => completions::run(&args),
-        Verb::Version => out::print(&Cli::command().render_version()).map(|()| exit::Exit::Done),
+    let result = match cli.command {
+        Command::Dev(args) => dev::run(args),
+        Command::Serve(args) => serve::run(args),
+        Command::Console(args) => console::run(args),
+        Command::Topic(command) => topic::run(command),
+        Command::Produce(args) => produce::run(args),
+        Command::Consume(args) => consume::run(args),
+        Command::Offsets(args) => offsets::run(args),
+        Command::Group(command) => group::run(command),
+        Command::Cert(command) => cert::run(command),
+        Command::User(command) => user::run(command),
+        Command::Token(command) => token::run(command),
+        Command::Login(command) => login::run(command),
+        Command::Audit(args) => audit::run(args),
+        Command::Cluster(command) => cluster::run(command),
+        Command::Node(command) => node::run(command),
+        Command::Partition(command) => partition::run(command),
+        Command::Placement(args) => placement::run(args),
+        Command::Bench(command) => bench::run(command),
+        Command::Inspect(command) => inspect::run(command),
+        Command::Verify(args) => verify::run(args),
+        Command::Completions(args) => completions::run(&args),
+        Command::Version => out::print(&Cli::command().render_version()).map(|()| exit::Exit::Done),
     };
     result.unwrap_or_else(|error| problem::tell(&serve::with_exit_code(error))).into()
 }

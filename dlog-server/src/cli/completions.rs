@@ -35,11 +35,11 @@ mod tests {
     use clap::ValueEnum;
 
     #[test]
-    fn every_shell_learns_every_verb() {
+    fn every_shell_learns_every_command() {
         for shell in Shell::value_variants() {
             let script = script(*shell);
-            for verb in Cli::command().get_subcommands() {
-                assert!(script.contains(verb.get_name()), "{shell}: {}", verb.get_name());
+            for command in Cli::command().get_subcommands() {
+                assert!(script.contains(command.get_name()), "{shell}: {}", command.get_name());
             }
             for part in ["transfer", "alter", "if-not-exists", "key-json"] {
                 assert!(script.contains(part), "{shell}: {part}");

@@ -17,7 +17,7 @@ use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 
 #[derive(clap::Subcommand, Debug)]
-pub enum InspectVerb {
+pub enum InspectCommand {
     /// Print and check a segment file. Bytes after the last frame are reported as damage, even if a
     /// crash left them there
     Segment(InspectArgs),
@@ -40,15 +40,15 @@ pub struct InspectArgs {
 ///
 /// # Errors
 /// If a file can't be read.
-pub fn run(verb: InspectVerb) -> anyhow::Result<Exit> {
-    runtime::run_here(false, move |_| print_and_check(&verb))
+pub fn run(command: InspectCommand) -> anyhow::Result<Exit> {
+    runtime::run_local(false, move |_| print_and_check(&command))
 }
 
-fn print_and_check(verb: &InspectVerb) -> anyhow::Result<Exit> {
-    let (result, path) = match verb {
-        InspectVerb::Segment(args) => (segment(args), &args.path),
-        InspectVerb::Journal(args) => (journal(args), &args.path),
-        InspectVerb::Log(args) => (log(args), &args.path),
+fn print_and_check(command: &InspectCommand) -> anyhow::Result<Exit> {
+    let (result, path) = match command {
+        InspectCommand::Segment(args) => (segment(args), &args.path),
+        InspectCommand::Journal(args) => (journal(args), &args.path),
+        InspectCommand::Log(args) => (log(args), &args.path),
     };
     result.with_context(|| format!("can't inspect {}", path.display()))
 }

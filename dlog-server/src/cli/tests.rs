@@ -153,20 +153,21 @@ fn every_command_that_an_error_names_is_there() {
 const RELEASED: &str = include_str!("released.txt");
 
 #[test]
-fn released_verbs_and_flags_are_still_there() {
+fn released_commands_and_flags_are_still_there() {
     let tree = Cli::command();
     for line in RELEASED.lines() {
-        let (verbs, flags): (Vec<&str>, Vec<&str>) = line.split(' ').partition(|word| !word.starts_with('-'));
-        let verb = verbs.iter().try_fold(&tree, |command, verb| command.find_subcommand(verb));
-        let verb = verb.unwrap_or_else(|| panic!("`dlog {}` is gone", verbs.join(" ")));
+        let (words, flags): (Vec<&str>, Vec<&str>) = line.split(' ').partition(|word| !word.starts_with('-'));
+        let found_command =
+            words.iter().try_fold(&tree, |command, found_command| command.find_subcommand(found_command));
+        let found_command = found_command.unwrap_or_else(|| panic!("`dlog {}` is gone", words.join(" ")));
         for flag in flags {
-            let found = verb.get_arguments().any(|arg| match flag.strip_prefix("--") {
+            let found = found_command.get_arguments().any(|arg| match flag.strip_prefix("--") {
                 Some(long) => {
                     arg.get_long() == Some(long) || arg.get_all_aliases().is_some_and(|all| all.contains(&long))
                 }
                 None => arg.get_short() == flag.chars().nth(1),
             });
-            assert!(found, "`dlog {}` has no {flag} any more", verbs.join(" "));
+            assert!(found, "`dlog {}` has no {flag} any more", words.join(" "));
         }
     }
 }

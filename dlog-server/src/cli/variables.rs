@@ -37,7 +37,7 @@ fn without(command: Command, unwanted: &dyn Fn(&OsStr) -> bool) -> Command {
             true => arg.env(None::<&'static str>),
             false => arg,
         })
-        .mut_subcommands(|verb| without(verb, unwanted))
+        .mut_subcommands(|subcommand| without(subcommand, unwanted))
 }
 
 /// The variable of a flag, as `--data-dir <DIR>` has `DLOG_DATA_DIR`.
@@ -79,9 +79,9 @@ mod tests {
     }
 
     #[test]
-    fn unwanted_variables_are_gone_below_every_verb() {
+    fn unwanted_variables_are_gone_below_every_command() {
         let tree = without(Cli::command(), &|_| true);
-        let list = tree.find_subcommand("topic").and_then(|topic| topic.find_subcommand("list")).expect("a verb");
+        let list = tree.find_subcommand("topic").and_then(|topic| topic.find_subcommand("list")).expect("a command");
         assert!(list.get_arguments().all(|arg| arg.get_env().is_none()));
     }
 }

@@ -26,7 +26,7 @@ pub struct VerifyArgs {
 /// # Errors
 /// If the directory can't be read, or a node uses it.
 pub fn run(args: VerifyArgs) -> anyhow::Result<Exit> {
-    runtime::run_here(false, move |_| verify(&args))
+    runtime::run_local(false, move |_| verify(&args))
 }
 
 fn verify(args: &VerifyArgs) -> anyhow::Result<Exit> {

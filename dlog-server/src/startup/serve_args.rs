@@ -18,7 +18,7 @@ use dlog_storage::StallBounds;
 use dlog_tools::format::addresses::{check_host_port, parse_initial_cluster};
 use dlog_tools::format::units;
 use dlog_tools::http::settings::{HttpConfig, HttpMode, Origins};
-use file::Places;
+use file::Sources;
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 
@@ -98,7 +98,7 @@ pub struct ServeArgs {
     #[arg(long, env = "DLOG_DISK_EXIT_AFTER", value_name = "DURATION")]
     pub disk_exit_after: Option<String>,
     #[arg(skip)]
-    pub places: Places,
+    pub places: Sources,
 }
 
 impl ServeArgs {

@@ -7,7 +7,7 @@ use anyhow::Context;
 use dlog_client::v1::{ChangeAccessRequest, DescribeAccessResponse};
 
 /// The command that shows whether a change was applied.
-pub const LOOK: &str = "`dlog audit`";
+pub const CHECK_COMMAND: &str = "`dlog audit`";
 
 /// Flags of every change.
 #[derive(clap::Args, Debug)]

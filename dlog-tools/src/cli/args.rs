@@ -79,8 +79,8 @@ impl ClientArgs {
             Err(_) => {
                 // Printed only once, since a command that waits for a cluster connects again and
                 // again.
-                static TOLD: Once = Once::new();
-                TOLD.call_once(|| out::note(format!("no answer from {servers} yet; still trying")));
+                static REPORTED: Once = Once::new();
+                REPORTED.call_once(|| out::note(format!("no answer from {servers} yet; still trying")));
                 connecting.await
             }
         };
@@ -89,7 +89,7 @@ impl ClientArgs {
             return Err(error.into());
         }
         match wrong_port::explain(&asked, &error).await {
-            Some(told) => Err(ErrorDetail::rejected(ErrorCode::Unavailable, Stage::Connection, told).into()),
+            Some(message) => Err(ErrorDetail::rejected(ErrorCode::Unavailable, Stage::Connection, message).into()),
             None => Err(error).with_context(|| format!("no cluster at {servers}")),
         }
     }

@@ -2,10 +2,10 @@
 //! backup ([`archive`]).
 
 mod archive;
-mod choice;
+mod concurrent;
 pub mod create;
 mod meter;
 mod replicas;
 pub mod restore;
-mod side_by_side;
+mod selection;
 mod topics;

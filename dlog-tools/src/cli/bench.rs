@@ -4,9 +4,9 @@
 pub mod disk;
 pub mod figures;
 pub mod load;
-pub mod own_topic;
 pub mod reading;
 pub mod sending;
+pub mod temporary_topic;
 
 use super::{ClientArgs, Output, runtime};
 use crate::format::exit::Exit;
@@ -16,7 +16,7 @@ use dlog_core::TopicName;
 use dlog_core::limits::{PARTITIONS_PER_TOPIC_MAX, RECORD_VALUE_BYTES_MAX};
 use figures::Figures;
 use load::Load;
-use reading::Reading;
+use reading::ReadLoad;
 use sending::{Pace, Spread};
 use std::time::Duration;
 use tokio_util::sync::CancellationToken;
@@ -31,7 +31,7 @@ const TOGETHER_MAX: i64 = 10_000;
 const PRODUCERS_MAX: i64 = 1_000;
 
 #[derive(clap::Subcommand, Debug)]
-pub enum BenchVerb {
+pub enum BenchCommand {
     /// Measure write throughput, with up to --window records in flight (closed loop)
     Produce(ProduceArgs),
     /// Measure read throughput, by repeatedly reading a topic from the beginning
@@ -153,19 +153,19 @@ fn duration(text: &str) -> Result<Duration, String> {
     }
 }
 
-pub fn run(verb: BenchVerb) -> anyhow::Result<Exit> {
-    match verb {
-        BenchVerb::Produce(args) => {
+pub fn run(command: BenchCommand) -> anyhow::Result<Exit> {
+    match command {
+        BenchCommand::Produce(args) => {
             let pace = args.rate.map_or(Pace::Closed, Pace::ClosedAt);
             run_load(args.load, args.sending, (args.window, args.together), (pace, args.spread))
         }
         // At a low rate, filling a batch takes minutes, so `Spread::Batch` would measure only one
         // partition.
-        BenchVerb::Latency(args) => {
+        BenchCommand::Latency(args) => {
             run_load(args.load, args.sending, (args.window, 1), (Pace::Open(args.rate), Spread::Record))
         }
-        BenchVerb::Consume(args) => run_reading(args),
-        BenchVerb::Disk(args) => disk::run(args),
+        BenchCommand::Consume(args) => run_reading(args),
+        BenchCommand::Disk(args) => disk::run(args),
     }
 }
 
@@ -196,7 +196,7 @@ fn run_load(
 
 fn run_reading(args: ConsumeArgs) -> anyhow::Result<Exit> {
     let (window, rate, node, args) = (args.window, args.rate, args.node, args.load);
-    let reading = Reading {
+    let reading = ReadLoad {
         topic: args.topic.as_ref().map(|topic| topic.as_str().to_string()),
         partitions: args.partitions,
         record_bytes: args.record_bytes,

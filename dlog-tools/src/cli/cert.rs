@@ -1,10 +1,10 @@
 //! `dlog cert`: creates, shows and revokes the certificates of a cluster.
 
 pub mod folder;
-mod make;
+mod issue;
 mod read;
 
-use super::access::{ChangeArgs, LOOK};
+use super::access::{CHECK_COMMAND, ChangeArgs};
 use super::{Output, runtime};
 use crate::format::addresses::parse_initial_cluster;
 use crate::format::exit::{Exit, ExitError};
@@ -18,7 +18,7 @@ use folder::{CA_KEY, FIRST_ADMIN, Folder};
 use std::path::{Path, PathBuf};
 
 #[derive(clap::Subcommand, Debug)]
-pub enum CertVerb {
+pub enum CertCommand {
     /// Create a CA, a directory with certificates and settings for each node, and an admin login
     New(NewArgs),
     /// Create the directory for an additional node, or renew a node's certificate
@@ -88,16 +88,16 @@ fn host(text: &str) -> Result<(String, String), String> {
     }
 }
 
-pub fn run(verb: CertVerb) -> anyhow::Result<Exit> {
-    match verb {
-        CertVerb::New(args) => new(&args),
-        CertVerb::Node(args) => node(&args),
-        CertVerb::Admin(args) => admin(&args),
-        CertVerb::Show(args) => runtime::run_until_interrupted(read::show(&args.of, args.output)),
-        CertVerb::Revoke(args) => {
+pub fn run(command: CertCommand) -> anyhow::Result<Exit> {
+    match command {
+        CertCommand::New(args) => new(&args),
+        CertCommand::Node(args) => node(&args),
+        CertCommand::Admin(args) => admin(&args),
+        CertCommand::Show(args) => runtime::run_until_interrupted(read::show(&args.of, args.output)),
+        CertCommand::Revoke(args) => {
             let revoke_certificates = vec![fingerprint(&args.certificate)?.0.to_vec().into()];
             runtime::run_change(
-                LOOK,
+                CHECK_COMMAND,
                 args.change.apply(ChangeAccessRequest { revoke_certificates, ..Default::default() }),
             )
         }

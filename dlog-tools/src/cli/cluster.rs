@@ -24,7 +24,7 @@ const WATCH_INTERVAL: Duration = Duration::from_secs(1);
 const CLEAR: &str = "\x1b[H\x1b[J";
 
 #[derive(clap::Subcommand, Debug)]
-pub enum ClusterVerb {
+pub enum ClusterCommand {
     /// Show an overview of nodes, leaders and versions
     Status(StatusArgs),
     /// Report problems and how to fix them; exits with code 10 if the cluster is unhealthy, or 1 if
@@ -64,17 +64,17 @@ pub struct HealthArgs {
     output: Output,
 }
 
-pub fn run(verb: ClusterVerb) -> anyhow::Result<Exit> {
-    match verb {
-        ClusterVerb::Status(args) => runtime::run_until_interrupted(status(args)),
-        ClusterVerb::Health(args) => runtime::run_until_interrupted(health(args)),
-        ClusterVerb::FinishUpgrade(args) => {
+pub fn run(command: ClusterCommand) -> anyhow::Result<Exit> {
+    match command {
+        ClusterCommand::Status(args) => runtime::run_until_interrupted(status(args)),
+        ClusterCommand::Health(args) => runtime::run_until_interrupted(health(args)),
+        ClusterCommand::FinishUpgrade(args) => {
             runtime::run_change("`dlog cluster status -o json`", finish_upgrade::finish_upgrade(args))
         }
-        ClusterVerb::Close(args) => runtime::run_change(access::LOOK, close::close(args)),
-        ClusterVerb::Open(args) => runtime::run_change(access::LOOK, close::open(args)),
-        ClusterVerb::Backup(args) => runtime::run(create::backup(args)),
-        ClusterVerb::Restore(args) => runtime::run(restore::restore(args)),
+        ClusterCommand::Close(args) => runtime::run_change(access::CHECK_COMMAND, close::close(args)),
+        ClusterCommand::Open(args) => runtime::run_change(access::CHECK_COMMAND, close::open(args)),
+        ClusterCommand::Backup(args) => runtime::run(create::backup(args)),
+        ClusterCommand::Restore(args) => runtime::run(restore::restore(args)),
     }
 }
 
@@ -125,7 +125,7 @@ async fn wait_for_health(args: &ClientArgs) -> anyhow::Result<HealthResponse> {
     // Fail at once on a bad login file, because waiting can't fix it.
     args.login()?;
     let is_refused = |error| [ErrorCode::Unauthenticated, ErrorCode::PermissionDenied].map(Some).contains(&error);
-    let mut told = String::new();
+    let mut last_printed = String::new();
     loop {
         let left = deadline.saturating_duration_since(Instant::now()).max(Duration::from_millis(1));
         // A new client each time, because the set of running nodes may have changed completely.
@@ -141,9 +141,9 @@ async fn wait_for_health(args: &ClientArgs) -> anyhow::Result<HealthResponse> {
             Ok(health) => format!("waiting: {} reasons, first {}", health.reasons.len(), first_reason(health)),
             Err(_) => "waiting: no node answers".to_string(),
         };
-        if state != told && std::io::stderr().is_terminal() {
+        if state != last_printed && std::io::stderr().is_terminal() {
             out::note(&state);
-            told = state;
+            last_printed = state;
         }
         tokio::time::sleep(WAIT_INTERVAL.min(left)).await;
     }

@@ -14,11 +14,11 @@ pub fn has_terminal() -> bool {
 ///
 /// # Errors
 /// A usage error.
-pub fn check_terminal(verb: &str, line: &str) -> anyhow::Result<()> {
+pub fn check_terminal(command: &str, line: &str) -> anyhow::Result<()> {
     if has_terminal() {
         return Ok(());
     }
-    Err(ExitError::usage(format!("{verb} asks for confirmation; to confirm without a terminal, say --yes: {line}")))
+    Err(ExitError::usage(format!("{command} asks for confirmation; to confirm without a terminal, say --yes: {line}")))
 }
 
 /// Waits for the user to type the name.

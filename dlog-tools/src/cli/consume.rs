@@ -200,7 +200,7 @@ fn warn(consumer: &mut Source) {
 }
 
 /// Polls the stream once, without waiting.
-fn at_hand<S: Stream + Unpin>(stream: &mut S) -> Poll<Option<S::Item>> {
+fn poll_now<S: Stream + Unpin>(stream: &mut S) -> Poll<Option<S::Item>> {
     Pin::new(stream).poll_next(&mut Context::from_waker(Waker::noop()))
 }
 
@@ -211,7 +211,7 @@ impl<W: Write> Printer<'_, W> {
             if stop.is_cancelled() {
                 return Ok(Exit::Interrupted);
             }
-            let next = match at_hand(consumer) {
+            let next = match poll_now(consumer) {
                 Poll::Ready(next) => next,
                 Poll::Pending => {
                     // With `--follow` a record is printed when it arrives, not when a buffer is

@@ -14,7 +14,7 @@ use dlog_core::TopicName;
 use dlog_core::text::{self, escape};
 
 #[derive(clap::Subcommand, Debug)]
-pub enum GroupVerb {
+pub enum GroupCommand {
     /// List consumer groups
     #[command(visible_alias = "ls")]
     List(ShowArgs),
@@ -55,12 +55,12 @@ pub struct DeleteArgs {
     client: ClientArgs,
 }
 
-pub fn run(verb: GroupVerb) -> anyhow::Result<Exit> {
-    match verb {
-        GroupVerb::List(args) => runtime::run_until_interrupted(list(args)),
-        GroupVerb::Describe(args) => runtime::run_until_interrupted(describe(args)),
-        GroupVerb::Seek(args) => runtime::run_change("`dlog group describe GROUP`", seek::seek(args)),
-        GroupVerb::Delete(args) => delete(args),
+pub fn run(command: GroupCommand) -> anyhow::Result<Exit> {
+    match command {
+        GroupCommand::List(args) => runtime::run_until_interrupted(list(args)),
+        GroupCommand::Describe(args) => runtime::run_until_interrupted(describe(args)),
+        GroupCommand::Seek(args) => runtime::run_change("`dlog group describe GROUP`", seek::seek(args)),
+        GroupCommand::Delete(args) => delete(args),
     }
 }
 

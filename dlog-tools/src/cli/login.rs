@@ -13,7 +13,7 @@ use std::path::Path;
 use std::sync::Once;
 
 #[derive(clap::Subcommand, Debug)]
-pub enum LoginVerb {
+pub enum LoginCommand {
     /// Show the user of a login file; with --for, print settings for another client, including the
     /// secret token
     Show(ShowArgs),
@@ -85,7 +85,7 @@ pub(super) fn text(servers: &[String], ca: &str, user: &str, proof: &[(&str, &st
 ///
 /// # Errors
 /// If there is no login, or `--for` is used with an admin's login.
-pub fn run(LoginVerb::Show(args): LoginVerb) -> anyhow::Result<Exit> {
+pub fn run(LoginCommand::Show(args): LoginCommand) -> anyhow::Result<Exit> {
     let path = args
         .client
         .login

@@ -12,7 +12,7 @@ use anyhow::Context;
 use dlog_client::v1::NodeChange;
 
 #[derive(clap::Subcommand, Debug)]
-pub enum NodeVerb {
+pub enum NodeCommand {
     /// List nodes
     #[command(visible_alias = "ls")]
     List(ShowArgs),
@@ -31,15 +31,15 @@ pub enum NodeVerb {
     Remove(change::RemoveArgs),
 }
 
-pub fn run(verb: NodeVerb) -> anyhow::Result<Exit> {
-    match verb {
-        NodeVerb::List(args) => runtime::run_until_interrupted(list(args)),
-        NodeVerb::Describe(args) => runtime::run_until_interrupted(describe::describe(args)),
-        NodeVerb::Drain(args) => change(args, NodeChange::Drain),
-        NodeVerb::Undrain(args) => change(args, NodeChange::Undrain),
-        NodeVerb::Decommission(args) => change(args, NodeChange::Decommission),
-        NodeVerb::Recommission(args) => change(args.into(), NodeChange::Recommission),
-        NodeVerb::Remove(args) => change(args.long(), NodeChange::Remove),
+pub fn run(command: NodeCommand) -> anyhow::Result<Exit> {
+    match command {
+        NodeCommand::List(args) => runtime::run_until_interrupted(list(args)),
+        NodeCommand::Describe(args) => runtime::run_until_interrupted(describe::describe(args)),
+        NodeCommand::Drain(args) => change(args, NodeChange::Drain),
+        NodeCommand::Undrain(args) => change(args, NodeChange::Undrain),
+        NodeCommand::Decommission(args) => change(args, NodeChange::Decommission),
+        NodeCommand::Recommission(args) => change(args.into(), NodeChange::Recommission),
+        NodeCommand::Remove(args) => change(args.long(), NodeChange::Remove),
     }
 }
 

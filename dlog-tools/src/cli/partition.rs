@@ -13,7 +13,7 @@ use dlog_client::v1::TopicDescription;
 use dlog_core::TopicName;
 
 #[derive(clap::Subcommand, Debug)]
-pub enum PartitionVerb {
+pub enum PartitionCommand {
     /// List partitions with their leaders and replicas
     #[command(visible_alias = "ls")]
     List(ListArgs),
@@ -34,11 +34,11 @@ pub struct ListArgs {
     output: Output,
 }
 
-pub fn run(verb: PartitionVerb) -> anyhow::Result<Exit> {
-    match verb {
-        PartitionVerb::List(args) => runtime::run_until_interrupted(list(args)),
-        PartitionVerb::Transfer(args) => runtime::run_change("`dlog partition list`", transfer::transfer(args)),
-        PartitionVerb::Move(args) => runtime::run_change("`dlog partition list`", relocate::relocate(args)),
+pub fn run(command: PartitionCommand) -> anyhow::Result<Exit> {
+    match command {
+        PartitionCommand::List(args) => runtime::run_until_interrupted(list(args)),
+        PartitionCommand::Transfer(args) => runtime::run_change("`dlog partition list`", transfer::transfer(args)),
+        PartitionCommand::Move(args) => runtime::run_change("`dlog partition list`", relocate::relocate(args)),
     }
 }
 

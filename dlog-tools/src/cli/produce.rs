@@ -1,6 +1,6 @@
 //! `dlog produce`: sends one record per line, with many in flight, and always prints a report.
 
-pub mod again;
+pub mod advice;
 pub mod files;
 pub mod input;
 pub mod limit;
@@ -16,19 +16,19 @@ use crate::format::exit::{Exit, ExitError};
 use crate::format::records::ranges::Ranges;
 use crate::format::show::problem;
 use crate::format::{out, units};
-use again::Call;
+use advice::Invocation;
 use anyhow::Context;
 use bytes::Bytes;
 use dlog_client::{Acks, Codec, Header, ProducerOptions};
 use dlog_core::TopicName;
 use dlog_core::codec::UnknownCodec;
 use dlog_core::limits::{BATCH_BYTES_MAX, BATCH_BYTES_MIN};
-use files::{Files, Starts, is_stdin};
+use files::{FileStarts, Files, is_stdin};
 use input::InputError;
 use limit::Limit;
 use line::{KeySource, LineFormat};
 use pick::Pointer;
-use pipeline::{Ended, Pipeline, Reading, Target};
+use pipeline::{Pipeline, ReadProgress, RunResult, Target};
 use reader::Plan;
 use stamp::{Stamp, Unit};
 use std::path::PathBuf;
@@ -214,7 +214,7 @@ impl ProduceArgs {
 
     /// This command line without its files, so that it reads standard input.
     fn piped(&self) -> String {
-        again::piped(again::typed(), &self.files)
+        advice::piped(advice::typed(), &self.files)
     }
 
     /// The lines to send.
@@ -222,14 +222,14 @@ impl ProduceArgs {
         self.lines.clone().unwrap_or_else(|| Ranges::all_from(1))
     }
 
-    fn plan(&self, starts: Starts) -> Plan {
-        let reading = input::Reading { any_bytes: self.any_bytes, keep_cr: self.keep_cr };
+    fn plan(&self, starts: FileStarts) -> Plan {
+        let reading = input::InputOptions { any_bytes: self.any_bytes, keep_cr: self.keep_cr };
         Plan { format: self.line_format(), reading, asked: self.asked(), files: self.files.len(), starts }
     }
 
     /// Adds the file name to the error if there are several files, and a decoding command if the
     /// input isn't text.
-    fn explain(&self, ended: &mut Ended, starts: &Starts) {
+    fn explain(&self, ended: &mut RunResult, starts: &FileStarts) {
         let Some((line, mut error)) = ended.error.take() else { return };
         if let Some((file, line)) = starts.place(line) {
             let path = &self.files[file];
@@ -237,7 +237,7 @@ impl ProduceArgs {
                 let (_, decode) = what.facts();
                 let decode = match is_stdin(path) {
                     true => format!("… | {decode}"),
-                    false => format!("{decode} {}", again::shell_line(&[path.display().to_string()])),
+                    false => format!("{decode} {}", advice::shell_line(&[path.display().to_string()])),
                 };
                 error = ExitError::usage(format!(
                     "{error}: use `{decode} | {}` to decode it, or --any-bytes to send it unchanged",
@@ -253,7 +253,7 @@ impl ProduceArgs {
 
     /// Reports a run that ended before anything was read.
     fn nothing_sent(&self, error: Option<anyhow::Error>) -> anyhow::Result<Exit> {
-        let mut ended = Ended { interrupted: error.is_none(), ..Ended::default() };
+        let mut ended = RunResult { interrupted: error.is_none(), ..RunResult::default() };
         ended.tally.unsent(&self.asked(), 1, None);
         let exit = error.as_ref().map_or(Exit::Interrupted, Exit::of_error);
         ended.error = error.map(|error| (0, error));
@@ -296,9 +296,9 @@ pub fn run(args: ProduceArgs) -> anyhow::Result<Exit> {
         // A progress bar would garble the output of -v.
         let progress = size.filter(|_| !args.verbose).map_or_else(Progress::none, Progress::new);
         let began = Instant::now();
-        let starts = Starts::default();
+        let starts = FileStarts::default();
         let pipeline = Pipeline::start(to, args.plan(starts.clone()), input);
-        let mut ended = pipeline.run(args.verbose, Reading { progress, read }).await;
+        let mut ended = pipeline.run(args.verbose, ReadProgress { progress, read }).await;
         args.explain(&mut ended, &starts);
         if ended.is_unread() {
             return Ok(Exit::Done);
@@ -309,7 +309,7 @@ pub fn run(args: ProduceArgs) -> anyhow::Result<Exit> {
 
 /// Prints the error, if there is one, and the report. There is always a report, so programs can
 /// rely on it.
-fn end(args: &ProduceArgs, ended: &Ended, took: Duration, mut exit: Exit) -> anyhow::Result<Exit> {
+fn end(args: &ProduceArgs, ended: &RunResult, took: Duration, mut exit: Exit) -> anyhow::Result<Exit> {
     if let Some((_, error)) = &ended.error {
         out::note(problem::text(error));
     }
@@ -323,9 +323,9 @@ fn end(args: &ProduceArgs, ended: &Ended, took: Duration, mut exit: Exit) -> any
             told => return told.map(|()| exit),
         }
     }
-    let typed = again::typed();
+    let typed = advice::typed();
     let servers = args.client.servers().join(",");
-    let call = Call {
+    let call = Invocation {
         topic: args.topic.as_str(),
         // Values from the environment are there the next time, too.
         servers: typed.iter().any(|arg| arg.contains(&servers)).then_some(servers),

@@ -11,21 +11,21 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 /// Runs a command that handles Ctrl-C itself. Its traces are shown only if `RUST_LOG` asks for
 /// them.
-pub fn run(verb: impl Future<Output = anyhow::Result<Exit>>) -> anyhow::Result<Exit> {
+pub fn run(command: impl Future<Output = anyhow::Result<Exit>>) -> anyhow::Result<Exit> {
     init_tracing("off");
     let runtime =
         tokio::runtime::Builder::new_multi_thread().enable_all().build().context("can't start the runtime")?;
-    let result = runtime.block_on(verb);
+    let result = runtime.block_on(command);
     // A thread that waits for input must not keep the process.
     runtime.shutdown_background();
     result
 }
 
 /// Runs a command that Ctrl-C simply cancels.
-pub fn run_until_interrupted(verb: impl Future<Output = anyhow::Result<Exit>>) -> anyhow::Result<Exit> {
+pub fn run_until_interrupted(command: impl Future<Output = anyhow::Result<Exit>>) -> anyhow::Result<Exit> {
     run(async {
         tokio::select! {
-            result = verb => result,
+            result = command => result,
             () = interrupted() => Ok(Exit::Interrupted),
         }
     })
@@ -33,33 +33,33 @@ pub fn run_until_interrupted(verb: impl Future<Output = anyhow::Result<Exit>>) -
 
 /// Does what [`run_until_interrupted`] does, for a command that changes something. At Ctrl-C it
 /// says that the outcome is unknown, and which command shows it.
-pub fn run_change(look: &str, verb: impl Future<Output = anyhow::Result<Exit>>) -> anyhow::Result<Exit> {
+pub fn run_change(check_command: &str, command: impl Future<Output = anyhow::Result<Exit>>) -> anyhow::Result<Exit> {
     run(async {
         tokio::select! {
-            result = verb => result,
+            result = command => result,
             () = interrupted() => {
-                out::note(format!("interrupted; the change may still have been applied: check with {look}"));
+                out::note(format!("interrupted; the change may still have been applied: check with {check_command}"));
                 Ok(Exit::Interrupted)
             }
         }
     })
 }
 
-/// Runs a command that doesn't connect to a cluster. Ctrl-C sets `stop`. If the command `tidies`,
+/// Runs a command that doesn't connect to a cluster. Ctrl-C sets `stop`. If the command `cleans_up`,
 /// it checks `stop`, and this waits for its cleanup. Any other command is abandoned.
-pub fn run_here(
-    tidies: bool,
-    verb: impl FnOnce(&AtomicBool) -> anyhow::Result<Exit> + Send + 'static,
+pub fn run_local(
+    cleans_up: bool,
+    command: impl FnOnce(&AtomicBool) -> anyhow::Result<Exit> + Send + 'static,
 ) -> anyhow::Result<Exit> {
     run(async move {
         let stop = Arc::new(AtomicBool::new(false));
         let seen = Arc::clone(&stop);
-        let mut work = tokio::task::spawn_blocking(move || verb(&seen));
+        let mut work = tokio::task::spawn_blocking(move || command(&seen));
         tokio::select! {
             done = &mut work => done.context("the command's task failed")?,
             () = interrupted() => {
                 stop.store(true, Ordering::Relaxed);
-                if tidies {
+                if cleans_up {
                     work.await.context("the command's task failed")??;
                 }
                 Ok(Exit::Interrupted)

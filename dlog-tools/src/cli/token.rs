@@ -1,6 +1,6 @@
 //! `dlog token`: the logins of users.
 
-use super::access::{self, ChangeArgs, LOOK, cell};
+use super::access::{self, CHECK_COMMAND, ChangeArgs, cell};
 use super::args::ShowArgs;
 use super::new_file::NewFile;
 use super::{login, runtime};
@@ -16,7 +16,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 #[derive(clap::Subcommand, Debug)]
-pub enum TokenVerb {
+pub enum TokenCommand {
     /// Create an additional token for a user, and write it to a login file
     Create(CreateArgs),
     /// List tokens, with the time and address of their last use
@@ -65,16 +65,19 @@ pub struct RevokeArgs {
     change: ChangeArgs,
 }
 
-pub fn run(verb: TokenVerb) -> anyhow::Result<Exit> {
-    match verb {
-        TokenVerb::Create(args) => runtime::run_change(LOOK, create(&args, ChangeAccessRequest::default())),
-        TokenVerb::List(args) => runtime::run_until_interrupted(list(args)),
-        TokenVerb::Revoke(args) => {
+pub fn run(command: TokenCommand) -> anyhow::Result<Exit> {
+    match command {
+        TokenCommand::Create(args) => runtime::run_change(CHECK_COMMAND, create(&args, ChangeAccessRequest::default())),
+        TokenCommand::List(args) => runtime::run_until_interrupted(list(args)),
+        TokenCommand::Revoke(args) => {
             // Of a whole token that was pasted, only the id is sent.
             let id = |text: &str| text.trim_start_matches("dlog_").split('_').next().unwrap_or_default().to_owned();
             let after_ms = args.after.map_or(0, millis);
             let revoke_tokens = args.ids.iter().map(|text| TokenRevocation { id: id(text), after_ms }).collect();
-            runtime::run_change(LOOK, args.change.apply(ChangeAccessRequest { revoke_tokens, ..Default::default() }))
+            runtime::run_change(
+                CHECK_COMMAND,
+                args.change.apply(ChangeAccessRequest { revoke_tokens, ..Default::default() }),
+            )
         }
     }
 }

@@ -16,7 +16,7 @@ use dlog_core::limits::{PARTITIONS_PER_TOPIC_MAX, REPLICAS_PER_PARTITION_MAX};
 use std::collections::BTreeMap;
 
 #[derive(clap::Subcommand, Debug)]
-pub enum TopicVerb {
+pub enum TopicCommand {
     /// Create topics
     Create(CreateArgs),
     /// List topics
@@ -86,14 +86,14 @@ pub struct DeleteArgs {
     client: ClientArgs,
 }
 
-pub fn run(verb: TopicVerb) -> anyhow::Result<Exit> {
-    match verb {
-        TopicVerb::Create(args) => runtime::run_change("`dlog topic list`", create(args)),
-        TopicVerb::List(args) => runtime::run_until_interrupted(list(args)),
-        TopicVerb::Describe(args) => runtime::run_until_interrupted(describe(args)),
-        TopicVerb::Alter(args) => runtime::run_change("`dlog topic describe NAME`", alter::alter(args)),
-        TopicVerb::Trim(args) => trim::trim(args),
-        TopicVerb::Delete(args) => delete(args),
+pub fn run(command: TopicCommand) -> anyhow::Result<Exit> {
+    match command {
+        TopicCommand::Create(args) => runtime::run_change("`dlog topic list`", create(args)),
+        TopicCommand::List(args) => runtime::run_until_interrupted(list(args)),
+        TopicCommand::Describe(args) => runtime::run_until_interrupted(describe(args)),
+        TopicCommand::Alter(args) => runtime::run_change("`dlog topic describe NAME`", alter::alter(args)),
+        TopicCommand::Trim(args) => trim::trim(args),
+        TopicCommand::Delete(args) => delete(args),
     }
 }
 

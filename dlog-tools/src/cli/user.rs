@@ -2,7 +2,7 @@
 
 pub mod show;
 
-use super::access::{self, ChangeArgs, LOOK};
+use super::access::{self, CHECK_COMMAND, ChangeArgs};
 use super::args::{Confirm, ShowArgs};
 use super::{runtime, token};
 use crate::format::exit::{Exit, ExitError};
@@ -14,7 +14,7 @@ use serde_json::{Value, json};
 use show::User;
 
 #[derive(clap::Subcommand, Debug)]
-pub enum UserVerb {
+pub enum UserCommand {
     /// Create a user with the given permissions, and write its login file to USER.login
     Create(CreateArgs),
     /// Grant permissions to a user
@@ -35,7 +35,7 @@ pub enum UserVerb {
 
 /// Permissions. A pattern is a name, or a prefix followed by `*`.
 #[derive(clap::Args, Debug)]
-struct Rights {
+struct Permissions {
     /// Permission to read these topics: a name, or a prefix like 'orders*'; can be repeated
     #[arg(long, value_name = "PATTERN", value_delimiter = ',')]
     read: Vec<String>,
@@ -67,7 +67,7 @@ enum Role {
 #[group(skip)]
 pub struct CreateArgs {
     #[command(flatten)]
-    rights: Rights,
+    permissions: Permissions,
     #[command(flatten)]
     token: token::CreateArgs,
 }
@@ -77,7 +77,7 @@ pub struct GrantArgs {
     /// Name of the user, or '*' for all users
     user: String,
     #[command(flatten)]
-    rights: Rights,
+    permissions: Permissions,
     #[command(flatten)]
     change: ChangeArgs,
 }
@@ -119,7 +119,7 @@ fn byte_rate(text: &str) -> Result<u64, String> {
     units::size(text.trim_end_matches("/s"))
 }
 
-impl Rights {
+impl Permissions {
     fn grants(&self, user: &str) -> Vec<Grant> {
         let grant = |operation: Operation, resource: Resource, pattern: &str| Grant {
             user: user.to_owned(),
@@ -143,32 +143,32 @@ impl Rights {
 
 impl GrantArgs {
     fn grants(&self) -> anyhow::Result<Vec<Grant>> {
-        let grants = Some(self.rights.grants(&self.user)).filter(|grants| !grants.is_empty());
+        let grants = Some(self.permissions.grants(&self.user)).filter(|grants| !grants.is_empty());
         grants.ok_or_else(|| ExitError::usage("specify a permission: --read, --write, --admin, --group or --role"))
     }
 }
 
-pub fn run(verb: UserVerb) -> anyhow::Result<Exit> {
+pub fn run(command: UserCommand) -> anyhow::Result<Exit> {
     let none = ChangeAccessRequest::default();
-    let (change, args) = match verb {
-        UserVerb::List(args) => return runtime::run_until_interrupted(list(args)),
-        UserVerb::Describe(args) => return runtime::run_until_interrupted(describe(args)),
-        UserVerb::Delete(args) => return runtime::run_change(LOOK, delete(args)),
-        UserVerb::Create(CreateArgs { rights, token }) => {
+    let (change, args) = match command {
+        UserCommand::List(args) => return runtime::run_until_interrupted(list(args)),
+        UserCommand::Describe(args) => return runtime::run_until_interrupted(describe(args)),
+        UserCommand::Delete(args) => return runtime::run_change(CHECK_COMMAND, delete(args)),
+        UserCommand::Create(CreateArgs { permissions, token }) => {
             let change = ChangeAccessRequest {
                 create_users: vec![token.user.clone()],
-                create_grants: rights.grants(&token.user),
+                create_grants: permissions.grants(&token.user),
                 ..none
             };
-            return runtime::run_change(LOOK, token::create(&token, change));
+            return runtime::run_change(CHECK_COMMAND, token::create(&token, change));
         }
-        UserVerb::Grant(args) => (ChangeAccessRequest { create_grants: args.grants()?, ..none }, args.change),
-        UserVerb::Revoke(args) => (ChangeAccessRequest { revoke_grants: args.grants()?, ..none }, args.change),
-        UserVerb::Quota(QuotaArgs { user, produce, consume, change }) => {
+        UserCommand::Grant(args) => (ChangeAccessRequest { create_grants: args.grants()?, ..none }, args.change),
+        UserCommand::Revoke(args) => (ChangeAccessRequest { revoke_grants: args.grants()?, ..none }, args.change),
+        UserCommand::Quota(QuotaArgs { user, produce, consume, change }) => {
             (ChangeAccessRequest { set_quotas: vec![Quota { user, produce, consume }], ..none }, change)
         }
     };
-    runtime::run_change(LOOK, args.apply(change))
+    runtime::run_change(CHECK_COMMAND, args.apply(change))
 }
 
 /// Asks only on a terminal: no records are lost, and a script that locks someone out must not fail.

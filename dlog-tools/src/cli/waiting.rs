@@ -19,11 +19,11 @@ const CHECKS_DONE: u32 = 2;
 
 /// What is left to do.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Left {
+pub struct Remaining {
     /// Bytes that are still to be copied, as far as known.
     pub bytes: u64,
     /// A short description of the state.
-    pub told: String,
+    pub summary: String,
 }
 
 /// Polls until no work remains, and returns how long that took. A failed check is reported and
@@ -33,15 +33,15 @@ pub struct Left {
 /// After 10 minutes or `--timeout`, although the change continues.
 pub async fn wait(
     args: &ClientArgs,
-    mut look: impl AsyncFnMut() -> Result<Option<Left>, String>,
+    mut check: impl AsyncFnMut() -> Result<Option<Remaining>, String>,
 ) -> anyhow::Result<Duration> {
     let timeout = args.timeout.unwrap_or(WAIT_DEFAULT);
     let began = Instant::now();
-    let (mut told, mut done) = (began, 0);
+    let (mut last_report, mut done) = (began, 0);
     let mut bar = None;
     let mut most = 0;
     loop {
-        let state = match look().await {
+        let state = match check().await {
             Ok(None) => {
                 done += 1;
                 if done >= CHECKS_DONE {
@@ -55,7 +55,7 @@ pub async fn wait(
                 if most > 0 && std::io::stderr().is_terminal() {
                     bar.get_or_insert_with(|| Progress::new(most)).at(most - left.bytes);
                 }
-                format!("{}{}", left.told, estimate(began.elapsed(), most, left.bytes))
+                format!("{}{}", left.summary, estimate(began.elapsed(), most, left.bytes))
             }
             Err(why) => why,
         };
@@ -67,8 +67,8 @@ pub async fn wait(
             );
             return Err(ErrorDetail::unknown(ErrorCode::Timeout, Stage::Replication, text).into());
         }
-        if bar.is_none() && told.elapsed() >= REPORT_INTERVAL {
-            told = Instant::now();
+        if bar.is_none() && last_report.elapsed() >= REPORT_INTERVAL {
+            last_report = Instant::now();
             out::note(format!("waiting: {state}"));
         }
         tokio::time::sleep(CHECK_INTERVAL).await;
@@ -99,7 +99,7 @@ mod tests {
     #[tokio::test]
     async fn one_good_look_is_not_enough() {
         let args = ClientArgs { server: None, login: None, timeout: Some(Duration::from_secs(60)) };
-        let mut answers = [None, Some(Left::default()), None, None].into_iter();
+        let mut answers = [None, Some(Remaining::default()), None, None].into_iter();
         wait(&args, async || Ok(answers.next().expect("it stops in time"))).await.expect("done");
         assert!(answers.next().is_none());
         let late = ClientArgs { timeout: Some(Duration::ZERO), ..args };

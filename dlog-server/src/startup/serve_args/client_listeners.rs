@@ -32,10 +32,10 @@ pub(super) fn pair(listen: Option<&[String]>, advertise: Option<&[String]>) -> a
         "--listen has {} addresses; a node has at most {CLIENT_LISTENERS_MAX} listeners for clients",
         listen.len()
     );
-    let mut told = advertise.into_iter();
+    let mut advertised_addresses = advertise.into_iter();
     let pair = |listen| {
         let listen = ListenOn::resolve("--listen", listen)?;
-        let advertise = advertised("--advertise", told.next(), &listen)?;
+        let advertise = advertised("--advertise", advertised_addresses.next(), &listen)?;
         Ok(ClientListener { listen, advertise })
     };
     listen.into_iter().map(pair).collect()
@@ -60,7 +60,10 @@ mod tests {
     #[test]
     fn each_listener_has_its_address() {
         let pairs = |pairs: &[(&str, &str)]| -> Vec<(String, String)> {
-            pairs.iter().map(|(listen, told)| (listen.to_string(), told.to_string())).collect()
+            pairs
+                .iter()
+                .map(|(listen, advertised_addresses)| (listen.to_string(), advertised_addresses.to_string()))
+                .collect()
         };
         let both = pairs(&[("127.0.0.1:1", "n1:1"), ("0.0.0.0:2", "localhost:9")]);
         assert_eq!(paired(&["127.0.0.1:1", "0.0.0.0:2"], &["n1:1", "localhost:9"]).expect("flags"), both);

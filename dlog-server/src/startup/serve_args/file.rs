@@ -13,15 +13,15 @@ use std::path::Path;
 
 /// The source of each setting, by key: its flag, its environment variable, or its key and file.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Places(pub BTreeMap<String, String>);
+pub struct Sources(pub BTreeMap<String, String>);
 
-impl Places {
+impl Sources {
     /// Replaces the flags in an error message with their sources, and keeps the exit code.
     pub fn name(&self, error: anyhow::Error) -> anyhow::Error {
-        let told = format!("{error:#}");
+        let text = format!("{error:#}");
         let flag = |key: &str| format!("--{}", key.replace('_', "-"));
-        let message = self.0.iter().fold(told.clone(), |told, (key, place)| told.replace(&flag(key), place));
-        match message == told {
+        let message = self.0.iter().fold(text.clone(), |text, (key, place)| text.replace(&flag(key), place));
+        match message == text {
             true => error,
             false => ExitError { exit: Exit::of_error(&error), message }.into(),
         }
@@ -33,7 +33,7 @@ impl ServeArgs {
     ///
     /// # Errors
     /// If the file can't be read, or has an unknown key or an invalid value.
-    pub fn with_file(self) -> anyhow::Result<(ServeArgs, Places)> {
+    pub fn with_file(self) -> anyhow::Result<(ServeArgs, Sources)> {
         let mut places = self.places.clone();
         let Some(path) = &self.config else { return Ok((self, places)) };
         let shown = path.display();
@@ -66,7 +66,7 @@ impl ServeArgs {
             disk_reserve: self.disk_reserve.or(file.disk_reserve),
             disk_stuck_after: self.disk_stuck_after.or(file.disk_stuck_after),
             disk_exit_after: self.disk_exit_after.or(file.disk_exit_after),
-            places: Places::default(),
+            places: Sources::default(),
         };
         Ok((merged, places))
     }
@@ -140,12 +140,12 @@ fn parse(values: &BTreeMap<String, String>) -> anyhow::Result<ServeArgs> {
 mod tests {
     use super::*;
 
-    fn read(text: &str) -> anyhow::Result<(ServeArgs, Places)> {
+    fn read(text: &str) -> anyhow::Result<(ServeArgs, Sources)> {
         let dir = tempfile::tempdir().expect("a folder");
         let path = dir.path().join("dlog.toml");
         std::fs::write(&path, text).expect("a file");
         let typed = ServeArgs { rack: Some("typed".into()), config: Some(path), ..ServeArgs::default() };
-        ServeArgs { places: Places([("rack".to_owned(), "--rack".to_owned())].into()), ..typed }.with_file()
+        ServeArgs { places: Sources([("rack".to_owned(), "--rack".to_owned())].into()), ..typed }.with_file()
     }
 
     #[test]
@@ -162,8 +162,8 @@ mod tests {
         assert_eq!(args.listen, Some(vec!["a:1,b:1".to_owned()]));
         assert_eq!(args.rack.as_deref(), Some("typed"), "a flag goes before the file");
         let error = anyhow!("--rack and --name").context("bad");
-        let told = places.name(error).to_string();
-        assert!(told.starts_with("bad: --rack and name in /") && told.ends_with("dlog.toml"), "{told}");
+        let text = places.name(error).to_string();
+        assert!(text.starts_with("bad: --rack and name in /") && text.ends_with("dlog.toml"), "{text}");
     }
 
     #[test]
@@ -185,7 +185,7 @@ mod tests {
 
     #[test]
     fn a_named_error_keeps_its_exit_code() {
-        let places = Places([("data_dir".to_owned(), "DLOG_DATA_DIR".to_owned())].into());
+        let places = Sources([("data_dir".to_owned(), "DLOG_DATA_DIR".to_owned())].into());
         let named = places
             .name(ExitError { exit: Exit::NeedsOperator, message: "--data-dir is another cluster's".into() }.into());
         assert_eq!(

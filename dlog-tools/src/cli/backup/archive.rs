@@ -18,7 +18,7 @@ pub mod users;
 
 use crate::format::out;
 use anyhow::{Context, bail};
-use batches::{Batches, Extent};
+use batches::{BatchReader, Extent};
 use contents::Contents;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
@@ -186,13 +186,13 @@ impl Archive {
     /// from. A restore gives the record at that offset this number as its offset.
     ///
     /// # Errors
-    /// As [`Batches::records_before`].
+    /// As [`BatchReader::records_before`].
     pub fn records_before(&self, topic: &str, has: Extent, offset: u64) -> anyhow::Result<u64> {
         if has.missed() == 0 || offset <= has.first_offset {
             return Ok(offset.saturating_sub(has.first_offset).min(has.records));
         }
         let path = self.partition_path(topic, has.partition);
-        Batches::open(&path, Extent::empty(has.partition), has.bytes)?.records_before(offset)
+        BatchReader::open(&path, Extent::empty(has.partition), has.bytes)?.records_before(offset)
     }
 
     pub fn topic_path(&self, topic: &str) -> PathBuf {

@@ -1,12 +1,12 @@
 //! `dlog cluster backup`: copies topics with their records and settings into a directory. A later
 //! run copies only new records.
 
-use super::archive::batches::{Extent, Growing};
+use super::archive::batches::{BatchWriter, Extent};
 use super::archive::{Archive, TopicFile, groups};
 use super::meter::Meter;
 use super::replicas::Replicas;
-use super::topics::{self, Shape};
-use super::{choice, side_by_side};
+use super::topics::{self, TopicShape};
+use super::{concurrent, selection};
 use crate::cli::{ClientArgs, Output, runtime};
 use crate::format::exit::Exit;
 use crate::format::{out, units};
@@ -43,21 +43,21 @@ struct Backup {
 /// The results for the selected topics.
 #[derive(Default)]
 struct Results {
-    done: Vec<BackedUp>,
+    done: Vec<TopicResult>,
     failed: Vec<String>,
     /// Topics that were deleted while the backup ran.
     deleted: Vec<String>,
 }
 
 /// The result for one topic.
-struct BackedUp {
+struct TopicResult {
     topic: TopicFile,
     /// Records that weren't in the directory before.
     new: u64,
 }
 
 /// The result for one partition.
-struct Copied {
+struct PartitionResult {
     has: Extent,
     new: u64,
     /// Records that were trimmed or expired before a backup could save them.
@@ -81,14 +81,15 @@ pub async fn backup(args: BackupArgs) -> anyhow::Result<Exit> {
 impl Backup {
     async fn run(mut self) -> anyhow::Result<Exit> {
         let (before, sees_all) = (topics::current(&self.client).await?, sees_all(&self.client).await?);
-        let (chosen, mut left_out) = choice::choose(before.keys().cloned().collect(), &self.args.topic, "the cluster")?;
+        let (chosen, mut left_out) =
+            selection::choose(before.keys().cloned().collect(), &self.args.topic, "the cluster")?;
         let is_deleted = |name: &str| sees_all && !before.contains_key(name);
-        self.archive.drop_stale_positions()?;
+        self.archive.drop_stale_offsets()?;
         let removed = self.archive.begin(&chosen, is_deleted)?;
         if !removed.is_empty() {
             out::note(format!(
                 "warning: the directories of these topics are missing from the backup: {}",
-                choice::list(&removed)
+                selection::list(&removed)
             ));
         }
         // Committed offsets refer to topics by name. They are saved only for topics that have the
@@ -106,9 +107,9 @@ impl Backup {
         self.archive.finish(&saved, &results.deleted)?;
 
         let gone = Vec::from_iter(self.archive.topic_names()?.into_iter().filter(|name| is_deleted(name)));
-        choice::print_left_out(&left_out, "because they were not selected with --topic");
-        choice::print_left_out(&results.deleted, "because they were deleted during the backup");
-        choice::print_left_out(&gone, "because they no longer exist in the cluster (their existing backup is kept)");
+        selection::print_left_out(&left_out, "because they were not selected with --topic");
+        selection::print_left_out(&results.deleted, "because they were deleted during the backup");
+        selection::print_left_out(&gone, "because they no longer exist in the cluster (their existing backup is kept)");
         if !sees_all {
             out::note("left out, because this login has no role: the topics and groups that it may not see");
         }
@@ -117,13 +118,13 @@ impl Backup {
         if !results.failed.is_empty() {
             bail!(
                 "topics that aren't backed up: {}; run the same command again to retry",
-                choice::list(&results.failed)
+                selection::list(&results.failed)
             );
         }
         Ok(Exit::Done)
     }
 
-    async fn all_topics(&self, chosen: Vec<String>, shapes: &BTreeMap<String, Shape>) -> anyhow::Result<Results> {
+    async fn all_topics(&self, chosen: Vec<String>, shapes: &BTreeMap<String, TopicShape>) -> anyhow::Result<Results> {
         let summaries = self.client.admin().list_topics().await.context("can't list the topics")?;
         let summaries: BTreeMap<&String, &TopicSummary> = summaries.iter().map(|topic| (&topic.name, topic)).collect();
         let meter = Arc::new(Meter::new(chosen.iter().filter_map(|name| Some(summaries.get(name)?.bytes)).sum()));
@@ -166,10 +167,10 @@ impl Backup {
     async fn one_topic(
         &self,
         name: &str,
-        shape: Shape,
+        shape: TopicShape,
         summary: Option<&TopicSummary>,
         meter: &Arc<Meter>,
-    ) -> anyhow::Result<BackedUp> {
+    ) -> anyhow::Result<TopicResult> {
         let known = self.saved_part(name, shape.id)?;
         let described = self.client.admin().describe_topic(name).await?;
         ensure!(described.id == shape.id.0, "a node still knows an earlier topic of this name");
@@ -193,9 +194,9 @@ impl Backup {
             let replicas = Replicas { client, topic: name.to_owned(), id: shape.id, partition, timeout };
             one_partition(replicas, self.archive.partition_path(name, partition), *known, Arc::clone(meter))
         });
-        let mut copied = side_by_side::run(jobs.collect::<Vec<_>>()).await?;
+        let mut copied = concurrent::run(jobs.collect::<Vec<_>>()).await?;
         copied.sort_by_key(|one| one.has.partition);
-        for Copied { has, missed, .. } in copied.iter().filter(|one| one.missed > 0) {
+        for PartitionResult { has, missed, .. } in copied.iter().filter(|one| one.missed > 0) {
             let partition = has.partition;
             out::note(format!(
                 "{name}/{partition}: retention or a trim deleted {missed} records before they could be backed up"
@@ -204,7 +205,7 @@ impl Backup {
         (topic.partitions, topic.log_starts) = copied.iter().map(|one| (one.has, one.log_start)).unzip();
         topic.backed_up_at = Some(Timestamp::now().to_string());
         self.archive.write_topic(&topic)?;
-        Ok(BackedUp { topic, new: copied.iter().map(|one| one.new).sum() })
+        Ok(TopicResult { topic, new: copied.iter().map(|one| one.new).sum() })
     }
 
     /// What earlier backups saved of this topic. Fails if the directory may hold a different topic.
@@ -237,7 +238,7 @@ impl Backup {
         out::note(format!(
             "backed up {} into {}: {records} records ({bytes}), {new} of them new; each partition is saved \
              up to the end it had when its copy began",
-            choice::topics(done.len()),
+            selection::topics(done.len()),
             self.args.dir.display(),
         ));
         Ok(())
@@ -253,17 +254,22 @@ async fn sees_all(client: &Client) -> anyhow::Result<bool> {
     }
 }
 
-fn topic_json(one: &BackedUp) -> Value {
-    let BackedUp { topic, new } = one;
+fn topic_json(one: &TopicResult) -> Value {
+    let TopicResult { topic, new } = one;
     json!({
         "name": topic.name, "partitions": topic.partitions.len(), "records": topic.records(), "new_records": new,
         "bytes": topic.bytes(),
     })
 }
 
-async fn one_partition(replicas: Replicas, path: PathBuf, known: Extent, meter: Arc<Meter>) -> anyhow::Result<Copied> {
+async fn one_partition(
+    replicas: Replicas,
+    path: PathBuf,
+    known: Extent,
+    meter: Arc<Meter>,
+) -> anyhow::Result<PartitionResult> {
     let (topic, partition) = (&replicas.topic, replicas.partition);
-    let mut file = tokio::task::block_in_place(|| Growing::open(&path, known))?;
+    let mut file = tokio::task::block_in_place(|| BatchWriter::open(&path, known))?;
     meter.add(file.has.bytes);
     let (mut until, mut tried) = (None, None);
     let log_start = loop {
@@ -284,14 +290,14 @@ async fn one_partition(replicas: Replicas, path: PathBuf, known: Extent, meter: 
         tokio::task::block_in_place(|| file.sync())?;
     }
     let (new, missed) = (file.has.records - known.records, file.has.missed().saturating_sub(known.missed()));
-    Ok(Copied { has: file.has, new, missed, log_start })
+    Ok(PartitionResult { has: file.has, new, missed, log_start })
 }
 
 fn has_code(error: &anyhow::Error, code: ErrorCode) -> bool {
     error.downcast_ref::<Error>().is_some_and(|error| error.code() == code)
 }
 
-async fn copy(replicas: &Replicas, file: &mut Growing, from: u64, until: u64, meter: &Meter) -> anyhow::Result<()> {
+async fn copy(replicas: &Replicas, file: &mut BatchWriter, from: u64, until: u64, meter: &Meter) -> anyhow::Result<()> {
     let mut reading = replicas.read(from, until);
     while let Some(mut batches) = reading.next().await? {
         if let Some((header, bytes)) = batches.first().filter(|(header, _)| header.base_offset.0 < from) {

@@ -32,19 +32,19 @@ pub struct Replicas {
 }
 
 /// Retries until a failure has lasted too long.
-struct Patience {
+struct Retry {
     timeout: Duration,
     failing_since: Option<Instant>,
 }
 
-impl Patience {
+impl Retry {
     /// Waits before the next attempt, or returns the error if there is none.
-    async fn again(&mut self, error: Error) -> Result<(), Error> {
+    async fn wait(&mut self, error: Error) -> Result<(), Error> {
         let since = *self.failing_since.get_or_insert_with(Instant::now);
         // Another replica may have an intact copy, and a node may not know an added partition yet.
-        let may_pass =
+        let is_transient =
             error.is_retryable() || matches!(error.code(), ErrorCode::CorruptData | ErrorCode::UnknownPartition);
-        if !may_pass || since.elapsed() >= self.timeout {
+        if !is_transient || since.elapsed() >= self.timeout {
             return Err(error);
         }
         tokio::time::sleep(PAUSE).await;
@@ -54,9 +54,9 @@ impl Patience {
 
 impl Replicas {
     /// Batches from the one with the offset `next` on, up to the offset `until`.
-    pub fn read(&self, next: u64, until: u64) -> Reading {
-        let patience = Patience { timeout: self.timeout, failing_since: None };
-        Reading { replicas: self.clone(), next, until, turn: 0, stream: None, patience }
+    pub fn read(&self, next: u64, until: u64) -> BatchStream {
+        let retry = Retry { timeout: self.timeout, failing_since: None };
+        BatchStream { replicas: self.clone(), next, until, turn: 0, stream: None, retry }
     }
 
     /// Sends batches to the partition's present leader. A node gets none before it knows that the
@@ -70,7 +70,7 @@ impl Replicas {
     /// # Errors
     /// `unknown_topic` if it was deleted; `timeout`.
     pub async fn offsets(&self) -> Result<v1::PartitionOffsets, Error> {
-        let mut patience = Patience { timeout: self.timeout, failing_since: None };
+        let mut retry = Retry { timeout: self.timeout, failing_since: None };
         let admin = self.client.admin();
         loop {
             // The client finds topics by name in its cache, which may be older or newer than `id`.
@@ -84,7 +84,7 @@ impl Replicas {
             }
             self.locate().await?;
             let text = format!("not every node knows {}/{} yet", self.topic, self.partition);
-            patience.again(rejected(ErrorCode::NotYetAvailable, text)).await?;
+            retry.wait(rejected(ErrorCode::NotYetAvailable, text)).await?;
         }
     }
 
@@ -135,7 +135,7 @@ fn rejected(code: ErrorCode, text: String) -> Error {
 }
 
 /// Runs one call with a timeout.
-async fn bounded<T>(call: impl Future<Output = Result<T, tonic::Status>>) -> Result<T, Error> {
+async fn with_timeout<T>(call: impl Future<Output = Result<T, tonic::Status>>) -> Result<T, Error> {
     match tokio::time::timeout(ATTEMPT, call).await {
         Ok(answer) => answer.map_err(|failure| status::from_status(&failure).into()),
         Err(_) => {
@@ -145,16 +145,16 @@ async fn bounded<T>(call: impl Future<Output = Result<T, tonic::Status>>) -> Res
 }
 
 /// Streams a partition's batches from its replicas.
-pub struct Reading {
+pub struct BatchStream {
     replicas: Replicas,
     next: u64,
     until: u64,
     turn: usize,
     stream: Option<Streaming<v1::ConsumeResponse>>,
-    patience: Patience,
+    retry: Retry,
 }
 
-impl Reading {
+impl BatchStream {
     /// The next batches, in order; `None` at the end.
     ///
     /// # Errors
@@ -163,7 +163,7 @@ impl Reading {
         while self.next < self.until {
             match self.answer().await {
                 Ok(batches) => {
-                    self.patience.failing_since = None;
+                    self.retry.failing_since = None;
                     if !batches.is_empty() {
                         return Ok(Some(batches));
                     }
@@ -171,7 +171,7 @@ impl Reading {
                 Err(error) => {
                     self.stream = None;
                     self.turn += 1;
-                    self.patience.again(error).await?;
+                    self.retry.wait(error).await?;
                 }
             }
         }
@@ -183,7 +183,7 @@ impl Reading {
             Some(stream) => stream,
             none => none.insert(open(&self.replicas, self.turn, self.next, self.until).await?),
         };
-        let Some(answer) = bounded(stream.message()).await? else {
+        let Some(answer) = with_timeout(stream.message()).await? else {
             let text = "the node ended the stream too early";
             return Err(ErrorDetail::rejected(ErrorCode::Unavailable, Stage::Connection, text).into());
         };
@@ -220,7 +220,7 @@ async fn open(
         max_bytes: CONSUME_ANSWER_BYTES_MAX as u32,
         ..v1::ConsumeRequest::default()
     };
-    Ok(bounded(node.consume(replicas.request(request))).await?.into_inner())
+    Ok(with_timeout(node.consume(replicas.request(request))).await?.into_inner())
 }
 
 /// Appends batches to a partition, one at a time.
@@ -237,13 +237,13 @@ impl Appender {
     /// # Errors
     /// What the leader refuses, and what lasts for longer than the timeout.
     pub async fn append(&mut self, batch: Bytes) -> Result<u64, Error> {
-        let mut patience = Patience { timeout: self.replicas.timeout, failing_since: None };
+        let mut retry = Retry { timeout: self.replicas.timeout, failing_since: None };
         loop {
             match self.try_append(batch.clone()).await {
                 Ok(offset) => return Ok(offset),
                 Err(error) => {
                     self.leader = None;
-                    patience.again(error).await?;
+                    retry.wait(error).await?;
                 }
             }
         }
@@ -253,7 +253,7 @@ impl Appender {
         let replicas = &self.replicas;
         let leader = match &mut self.leader {
             Some(leader) => leader,
-            none => none.insert(settled(replicas, &self.config).await?),
+            none => none.insert(leader_with_settings(replicas, &self.config).await?),
         };
         let request = v1::ProduceOnceRequest {
             topic: replicas.selector(),
@@ -262,15 +262,18 @@ impl Appender {
             acks: Acks::Quorum.to_message(),
             ..v1::ProduceOnceRequest::default()
         };
-        Ok(bounded(leader.produce_once(replicas.request(request))).await?.into_inner().base_offset)
+        Ok(with_timeout(leader.produce_once(replicas.request(request))).await?.into_inner().base_offset)
     }
 }
 
 /// Connects to the leader. Fails until the leader knows that the topic has these settings.
-async fn settled(replicas: &Replicas, config: &BTreeMap<String, String>) -> Result<LogClient<Channel>, Error> {
+async fn leader_with_settings(
+    replicas: &Replicas,
+    config: &BTreeMap<String, String>,
+) -> Result<LogClient<Channel>, Error> {
     let channel = replicas.connect(0).await?;
     let request = replicas.request(v1::DescribeTopicRequest { topic: replicas.selector() });
-    let answer = bounded(services::admin_client(channel.clone()).describe_topic(request)).await?.into_inner();
+    let answer = with_timeout(services::admin_client(channel.clone()).describe_topic(request)).await?.into_inner();
     let has = answer.topic.unwrap_or_default().config;
     if config.iter().any(|(key, value)| has.get(key) != Some(value)) {
         let text = "the leader hasn't received the topic's new settings yet";

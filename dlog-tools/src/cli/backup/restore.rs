@@ -12,18 +12,18 @@ use super::archive::batches::{Damage, Extent};
 use super::archive::{Archive, TopicFile, users};
 use super::meter::Meter;
 use super::replicas::Replicas;
-use super::{side_by_side, topics};
+use super::{concurrent, topics};
 use crate::cli::{ClientArgs, Output, runtime};
 use crate::format::exit::{Exit, ExitError};
 use crate::format::out;
 use anyhow::{Context, bail, ensure};
 use dlog_client::{Client, ErrorCode};
 use dlog_core::{TopicId, TopicName};
-use filling::Filling;
-use plan::{Planner, TopicPlan, meanwhile};
+use filling::PartitionRestore;
+use plan::{Planner, TopicPlan, restore_settings};
 use std::path::PathBuf;
 use std::sync::Arc;
-use survey::Survey;
+use survey::Inventory;
 
 #[derive(clap::Args, Debug)]
 pub struct RestoreArgs {
@@ -63,14 +63,14 @@ pub async fn restore(args: RestoreArgs) -> anyhow::Result<Exit> {
 
 impl Restore {
     async fn run(self) -> anyhow::Result<Exit> {
-        let mut survey = Survey::of(&self.archive, &self.args.topic)?;
+        let mut survey = Inventory::of(&self.archive, &self.args.topic)?;
         let plans = self.plans(std::mem::take(&mut survey.topics)).await?;
         report::warn(&plans);
         if self.args.dry_run {
             let topics = Vec::from_iter(plans.iter().map(|plan| &plan.topic));
             survey.damaged = tokio::task::block_in_place(|| survey::check_records(&self.archive, &topics))?;
         } else {
-            let complete = self.carry_out(&plans, &mut survey.damaged).await?;
+            let complete = self.execute(&plans, &mut survey.damaged).await?;
             let moved = committed_offsets::restore(&self.client, &self.archive, &survey.groups, &complete).await?;
             if moved > 0 {
                 out::note(format!("consumer groups whose committed offsets were restored: {moved}"));
@@ -117,7 +117,7 @@ impl Restore {
     }
 
     /// Restores the records. Returns the topics that have all of theirs now.
-    async fn carry_out<'a>(
+    async fn execute<'a>(
         &self,
         plans: &'a [TopicPlan],
         damaged: &mut Vec<Damage>,
@@ -161,7 +161,7 @@ impl Restore {
         let Some(id) = plan.there else { return Ok(TopicId(admin.create_topic(plan.new_topic()).await?.topic_id)) };
         if !plan.is_done() {
             self.check_ids(&[(plan, id)]).await?;
-            admin.alter_topic(&topic.name, meanwhile(&topic.config), false).await?;
+            admin.alter_topic(&topic.name, restore_settings(&topic.config), false).await?;
         }
         if plan.new_partitions > 0 {
             admin.add_partitions(&topic.name, topic.partitions.len() as u32, false).await?;
@@ -171,15 +171,15 @@ impl Restore {
 
     async fn fill(&self, plan: &TopicPlan, id: TopicId, meter: &Arc<Meter>) -> anyhow::Result<Vec<Damage>> {
         let (admin, topic) = (self.client.admin(), &plan.topic);
-        let config = meanwhile(&topic.config);
+        let config = restore_settings(&topic.config);
         let lacking = topic.partitions.iter().zip(&plan.missing).filter(|(_, missing)| **missing > 0);
         let jobs = lacking.map(|(has, _)| {
             let (client, timeout) = (self.client.clone(), self.args.client.timeout());
             let replicas = Replicas { client, topic: topic.name.clone(), id, partition: has.partition, timeout };
             let path = self.archive.partition_path(&topic.name, has.partition);
-            Filling { replicas, config: config.clone(), path, has: *has, meter: Arc::clone(meter) }.run()
+            PartitionRestore { replicas, config: config.clone(), path, has: *has, meter: Arc::clone(meter) }.run()
         });
-        let filled = side_by_side::run(jobs.collect::<Vec<_>>()).await?;
+        let filled = concurrent::run(jobs.collect::<Vec<_>>()).await?;
         let damaged: Vec<Damage> = filled.into_iter().flatten().collect();
         if damaged.is_empty() {
             // The real settings come last: the restored records are old, and retention could delete

@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 
 /// What a topic's name stands for at one moment.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Shape {
+pub struct TopicShape {
     /// A topic that is deleted and created again gets a greater id.
     pub id: TopicId,
     /// The number of partitions, which only grows.
@@ -17,11 +17,11 @@ pub struct Shape {
 
 /// The topics that this login may see, by name. Unlike a list from one node, it includes every
 /// change that was acknowledged before the call.
-pub async fn current(client: &Client) -> anyhow::Result<BTreeMap<String, Shape>> {
+pub async fn current(client: &Client) -> anyhow::Result<BTreeMap<String, TopicShape>> {
     let request = MetadataRequest { all_topics: true, fresh: true, ..MetadataRequest::default() };
     let topics = client.direct().metadata(request).await.context("can't list the topics")?.topics;
     let topics = topics.into_iter().filter(|topic| TopicName::new(&topic.name).is_ok_and(|name| !name.is_reserved()));
     Ok(topics
-        .map(|topic| (topic.name, Shape { id: TopicId(topic.id), partitions: topic.partitions.len() as u32 }))
+        .map(|topic| (topic.name, TopicShape { id: TopicId(topic.id), partitions: topic.partitions.len() as u32 }))
         .collect())
 }

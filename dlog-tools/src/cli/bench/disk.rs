@@ -52,7 +52,7 @@ struct Measured {
 }
 
 pub fn run(args: DiskArgs) -> anyhow::Result<Exit> {
-    runtime::run_here(true, move |stop| measure_all(&args, stop))
+    runtime::run_local(true, move |stop| measure_all(&args, stop))
 }
 
 fn measure_all(args: &DiskArgs, stop: &AtomicBool) -> anyhow::Result<Exit> {

@@ -3,8 +3,8 @@
 
 use super::PARTITIONS_DEFAULT;
 use super::figures::{Figures, NodeSync};
-use super::own_topic::OwnTopic;
 use super::sending::{self, Order, Pace, Sender, Span, Spread};
+use super::temporary_topic::TemporaryTopic;
 use crate::cli::progress::Rate;
 use crate::cli::similar;
 use crate::format::out;
@@ -63,7 +63,7 @@ impl Load {
         if let Some(topic) = &self.topic {
             return self.run_on(client, topic, stop).await;
         }
-        let own = OwnTopic::make(client, self.partitions.unwrap_or(PARTITIONS_DEFAULT)).await?;
+        let own = TemporaryTopic::create(client, self.partitions.unwrap_or(PARTITIONS_DEFAULT)).await?;
         let result = self.run_on(client, &own.name, stop).await;
         own.delete().await;
         result

@@ -4,7 +4,7 @@
 use super::PARTITIONS_DEFAULT;
 use super::figures::{Figures, NodeSync};
 use super::load::{LATENCY_US_MAX, node_stats};
-use super::own_topic::OwnTopic;
+use super::temporary_topic::TemporaryTopic;
 use crate::cli::similar;
 use anyhow::{Context, bail};
 use bytes::Bytes;
@@ -18,7 +18,7 @@ use tokio_util::sync::CancellationToken;
 const FILL_BYTES: usize = 128 << 20;
 
 #[derive(Clone, Debug)]
-pub struct Reading {
+pub struct ReadLoad {
     /// An existing topic, or `None` for a temporary one, which is filled first.
     pub topic: Option<String>,
     /// The number of partitions to create or to read.
@@ -46,7 +46,7 @@ struct Read {
     waits: Histogram<u64>,
 }
 
-impl Reading {
+impl ReadLoad {
     /// Runs the benchmark. A temporary topic is deleted afterwards, even after an error.
     ///
     /// # Errors
@@ -55,7 +55,7 @@ impl Reading {
         if let Some(topic) = &self.topic {
             return self.run_on(client, topic, stop).await;
         }
-        let own = OwnTopic::make(client, self.partitions.unwrap_or(PARTITIONS_DEFAULT)).await?;
+        let own = TemporaryTopic::create(client, self.partitions.unwrap_or(PARTITIONS_DEFAULT)).await?;
         let result = async {
             self.fill(client, &own.name, stop).await?;
             self.run_on(client, &own.name, stop).await

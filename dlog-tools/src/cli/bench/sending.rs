@@ -210,11 +210,11 @@ async fn send_closed(
     stop: &CancellationToken,
 ) {
     let next = Arc::new(AtomicU64::new(0));
-    let mut places = JoinSet::new();
+    let mut slots = JoinSet::new();
     for _ in 0..u64::from(window) / sender.order.together {
         let (sender, next) = (Arc::clone(&sender), Arc::clone(&next));
         let (measured, stop) = (Arc::clone(measured), stop.clone());
-        places.spawn(async move {
+        slots.spawn(async move {
             loop {
                 let from = Instant::now();
                 if from >= span.ends || stop.is_cancelled() {
@@ -224,7 +224,7 @@ async fn send_closed(
             }
         });
     }
-    while places.join_next().await.is_some() {}
+    while slots.join_next().await.is_some() {}
 }
 
 /// Sends a record at each due time. In an open loop late records are still sent, within a limit:
@@ -237,12 +237,12 @@ async fn send_due(
     measured: &Arc<Mutex<Measured>>,
     stop: &CancellationToken,
 ) {
-    let places = Arc::new(Semaphore::new(window as usize));
+    let slots = Arc::new(Semaphore::new(window as usize));
     let mut due = start_clock(rate, span.ends.saturating_duration_since(Instant::now()));
     let ends = tokio::time::Instant::from_std(span.ends + open.unwrap_or_default());
     let mut number = 0;
     loop {
-        let next = async { Some((due.recv().await?, Arc::clone(&places).acquire_owned().await.ok()?)) };
+        let next = async { Some((due.recv().await?, Arc::clone(&slots).acquire_owned().await.ok()?)) };
         let (due_at, place) = tokio::select! {
             biased;
             () = stop.cancelled() => break,
@@ -261,7 +261,7 @@ async fn send_due(
         number += 1;
     }
     // Once all slots are free, every record has its ack or its error.
-    drop(places.acquire_many(window).await);
+    drop(slots.acquire_many(window).await);
     if open.is_some() && !stop.is_cancelled() {
         measured.lock().expect("no holder panics").errors += count_left(&mut due);
     }

@@ -1,6 +1,6 @@
 //! [`Folder`]: what `dlog cert new` writes: a CA, logins of admins, and a directory for each node.
 
-use super::make::{Authority, Issued};
+use super::issue::{Authority, Issued};
 use crate::cli::login;
 use crate::cli::new_file::NewFile;
 use anyhow::{Context, ensure};
@@ -32,7 +32,7 @@ impl Folder {
     /// If the directory has a CA or can't be written, or a name can't stand in a certificate.
     pub fn create(dir: &Path, nodes: &BTreeMap<String, String>, hosts: &[(String, String)]) -> anyhow::Result<Folder> {
         ensure!(!dir.join(CA_KEY).exists(), "{} has a CA already; use `dlog cert node` to add a node", dir.display());
-        let folder = Folder { dir: dir.to_owned(), authority: Authority::make()? };
+        let folder = Folder { dir: dir.to_owned(), authority: Authority::create()? };
         let list = Vec::from_iter(nodes.iter().map(|(name, address)| format!("{name}={address}"))).join(",");
         // A mistake in one node must leave no half-made directory.
         let planned = nodes.iter().map(|(name, address)| {

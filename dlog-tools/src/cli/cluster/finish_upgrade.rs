@@ -32,15 +32,15 @@ pub async fn finish_upgrade(args: FinishUpgradeArgs) -> anyhow::Result<Exit> {
     }
     match args.dry_run {
         true => {
-            out::line(&told(&answer, true))?;
+            out::line(&summary(&answer, true))?;
             out::note("nothing was changed");
         }
-        false => out::note(told(&answer, false)),
+        false => out::note(summary(&answer, false)),
     }
     Ok(Exit::Done)
 }
 
-fn told(answer: &FinishUpgradeResponse, dry_run: bool) -> String {
+fn summary(answer: &FinishUpgradeResponse, dry_run: bool) -> String {
     let FinishUpgradeResponse { before, level, versions } = answer;
     let versions = versions.join(" and ");
     match (level > before, dry_run) {
@@ -68,8 +68,8 @@ mod tests {
     #[test]
     fn it_says_what_changed_or_that_nothing_did() {
         let answer = |before, level| FinishUpgradeResponse { before, level, versions: vec!["0.2.0".into()] };
-        assert!(told(&answer(2, 3), true).contains("would go from feature level 2 to 3"));
-        assert!(told(&answer(2, 3), false).contains("is finished"));
-        assert!(told(&answer(3, 3), false).contains("no upgrade to finish"));
+        assert!(summary(&answer(2, 3), true).contains("would go from feature level 2 to 3"));
+        assert!(summary(&answer(2, 3), false).contains("is finished"));
+        assert!(summary(&answer(3, 3), false).contains("no upgrade to finish"));
     }
 }

@@ -47,7 +47,7 @@ impl<W: Write> Sink<W> {
 /// Returns when the reader of standard output has closed it. An idle `--follow` would not notice
 /// that otherwise. Never returns for a file.
 pub async fn reader_gone() {
-    let (gone, told) = oneshot::channel();
+    let (gone, closed) = oneshot::channel();
     // Blocks while the reader exists. The thread ends with the process.
     let watch = move || {
         let out = io::stdout();
@@ -58,7 +58,7 @@ pub async fn reader_gone() {
         }
     };
     let watches = std::thread::Builder::new().name("stdout".into()).spawn(watch).is_ok();
-    if !watches || told.await.is_err() {
+    if !watches || closed.await.is_err() {
         // If standard output can't be watched, the next write detects that it is closed.
         std::future::pending().await
     }

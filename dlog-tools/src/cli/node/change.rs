@@ -62,7 +62,7 @@ pub async fn change(args: LongArgs, change: NodeChange) -> anyhow::Result<Exit> 
     let LongArgs { change: ChangeArgs { name, dry_run, client: client_args }, wait } = args;
     let client = client_args.connect().await?;
     let answer = client.admin().change_node(&name, change, dry_run).await;
-    let answer = answer.with_context(|| format!("can't {} node {name}", verb(change)))?;
+    let answer = answer.with_context(|| format!("can't {} node {name}", action(change)))?;
     if dry_run {
         let lines: Vec<String> = answer.steps.iter().map(planned).collect();
         match lines.is_empty() {
@@ -72,7 +72,7 @@ pub async fn change(args: LongArgs, change: NodeChange) -> anyhow::Result<Exit> 
         out::note("nothing was changed");
         return Ok(Exit::Done);
     }
-    out::note(told(&name, change, &answer));
+    out::note(summary(&name, change, &answer));
     if change == NodeChange::Remove && client_args.login.is_some() {
         out::note(format!(
             "its certificate stays valid; if someone else may have access to the machine, run: dlog cert \
@@ -80,12 +80,12 @@ pub async fn change(args: LongArgs, change: NodeChange) -> anyhow::Result<Exit> 
         ));
     }
     if wait {
-        watch::until_through(&client, &client_args, &name, change, &answer.steps).await?;
+        watch::until_complete(&client, &client_args, &name, change, &answer.steps).await?;
     }
     Ok(Exit::Done)
 }
 
-const fn verb(change: NodeChange) -> &'static str {
+const fn action(change: NodeChange) -> &'static str {
     match change {
         NodeChange::Unspecified => "change",
         NodeChange::Drain => "drain",
@@ -117,7 +117,7 @@ fn planned(step: &NodeChangeStep) -> String {
 }
 
 /// Summarizes the accepted change in one line.
-fn told(name: &str, change: NodeChange, answer: &ChangeNodeResponse) -> String {
+fn summary(name: &str, change: NodeChange, answer: &ChangeNodeResponse) -> String {
     if answer.before == answer.state {
         return format!("{name} is {} already", answer.state);
     }
@@ -173,9 +173,9 @@ mod tests {
         let answer =
             |before: &str, state: &str, steps| ChangeNodeResponse { before: before.into(), state: state.into(), steps };
         let drained = answer("active", "draining", vec![step("n2", true), step("", true)]);
-        assert!(told("n1", NodeChange::Drain, &drained).contains("1 leaderships go to other nodes, 1 stay"));
+        assert!(summary("n1", NodeChange::Drain, &drained).contains("1 leaderships go to other nodes, 1 stay"));
         let leaving = answer("active", "decommissioning", vec![step("n2", false)]);
-        assert!(told("n1", NodeChange::Decommission, &leaving).contains("1 replicas (2.0 KiB) go to other nodes"));
-        assert_eq!(told("n1", NodeChange::Drain, &answer("draining", "draining", vec![])), "n1 is draining already");
+        assert!(summary("n1", NodeChange::Decommission, &leaving).contains("1 replicas (2.0 KiB) go to other nodes"));
+        assert_eq!(summary("n1", NodeChange::Drain, &answer("draining", "draining", vec![])), "n1 is draining already");
     }
 }

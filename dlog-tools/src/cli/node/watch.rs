@@ -1,7 +1,7 @@
 //! Waits for a change of a node's state to complete.
 
 use crate::cli::ClientArgs;
-use crate::cli::waiting::{Left, wait};
+use crate::cli::waiting::{Remaining, wait};
 use crate::format::{out, units};
 use dlog_client::Client;
 use dlog_client::v1::{NodeChange, NodeChangeStep, NodeStatus, PartitionDescription, PartitionMove, TopicDescription};
@@ -11,7 +11,7 @@ use std::collections::BTreeSet;
 ///
 /// # Errors
 /// If it times out, or another command has undone the change.
-pub async fn until_through(
+pub async fn until_complete(
     client: &Client,
     args: &ClientArgs,
     name: &str,
@@ -19,7 +19,7 @@ pub async fn until_through(
     steps: &[NodeChangeStep],
 ) -> anyhow::Result<()> {
     let partitions: BTreeSet<(String, u32)> = steps.iter().map(|step| (step.topic.clone(), step.partition)).collect();
-    let (mut begun, mut taken_back) = (false, None);
+    let (mut begun, mut undone) = (false, None);
     let took = wait(args, async || {
         if change == NodeChange::Remove {
             let topics = client.admin().list_partitions(None).await.map_err(|error| error.to_string())?;
@@ -30,13 +30,13 @@ pub async fn until_through(
         match left(status.as_ref(), name, change, &mut begun) {
             Ok(left) => Ok(left),
             Err(why) => {
-                taken_back = Some(why);
+                undone = Some(why);
                 Ok(None)
             }
         }
     })
     .await?;
-    if let Some(why) = taken_back {
+    if let Some(why) = undone {
         anyhow::bail!(why);
     }
     let end = match change {
@@ -57,7 +57,12 @@ pub async fn until_through(
 ///
 /// # Errors
 /// If the change was undone.
-fn left(status: Option<&NodeStatus>, name: &str, change: NodeChange, begun: &mut bool) -> Result<Option<Left>, String> {
+fn left(
+    status: Option<&NodeStatus>,
+    name: &str,
+    change: NodeChange,
+    begun: &mut bool,
+) -> Result<Option<Remaining>, String> {
     let Some(status) = status else {
         return if change == NodeChange::Decommission { Ok(None) } else { Err(format!("node {name} was removed")) };
     };
@@ -69,14 +74,14 @@ fn left(status: Option<&NodeStatus>, name: &str, change: NodeChange, begun: &mut
     if status.state != wanted {
         return match begun {
             true => Err(format!("node {name} is {} now: its state was changed by another command", status.state)),
-            false => Ok(Some(Left { bytes: 0, told: format!("{name} is still {}", status.state) })),
+            false => Ok(Some(Remaining { bytes: 0, summary: format!("{name} is still {}", status.state) })),
         };
     }
     *begun = true;
     if count == 0 {
         return Ok(None);
     }
-    let told = match change {
+    let summary = match change {
         NodeChange::Decommission if status.replicas_to_move == 0 => format!("{name} holds only the cluster's metadata"),
         NodeChange::Decommission => {
             let bytes = units::show_bytes(status.bytes_to_move);
@@ -84,11 +89,11 @@ fn left(status: Option<&NodeStatus>, name: &str, change: NodeChange, begun: &mut
         }
         _ => format!("{count} leadership transfers are still in progress"),
     };
-    Ok(Some(Left { bytes: status.bytes_to_move, told }))
+    Ok(Some(Remaining { bytes: status.bytes_to_move, summary }))
 }
 
 /// What is left until all replicas of these partitions are in sync. `None`: nothing.
-fn rebuilding(topics: &[TopicDescription], partitions: &BTreeSet<(String, u32)>) -> Option<Left> {
+fn rebuilding(topics: &[TopicDescription], partitions: &BTreeSet<(String, u32)>) -> Option<Remaining> {
     let mut open = Vec::new();
     for topic in topics {
         let awaited = |entry: &&PartitionDescription| partitions.contains(&(topic.name.clone(), entry.partition));
@@ -98,9 +103,9 @@ fn rebuilding(topics: &[TopicDescription], partitions: &BTreeSet<(String, u32)>)
         open.extend(topic.partitions.iter().filter(awaited).filter(is_open));
     }
     let bytes = |moving: &PartitionMove| moving.bytes_total.saturating_sub(moving.bytes_done);
-    (!open.is_empty()).then(|| Left {
+    (!open.is_empty()).then(|| Remaining {
         bytes: open.iter().filter_map(|entry| entry.moving.as_ref()).map(bytes).sum(),
-        told: format!("{} partitions are still missing a replica", open.len()),
+        summary: format!("{} partitions are still missing a replica", open.len()),
     })
 }
 

@@ -1,7 +1,7 @@
 //! `dlog partition move`: moves the replicas of a partition to the nodes that are named.
 
 use super::transfer::place;
-use crate::cli::waiting::{Left, wait};
+use crate::cli::waiting::{Remaining, wait};
 use crate::cli::{ClientArgs, similar};
 use crate::format::exit::Exit;
 use crate::format::{out, units};
@@ -69,7 +69,7 @@ fn set(names: &[String]) -> BTreeSet<String> {
 }
 
 /// What is left until a partition is on these nodes, all in sync. `None`: nothing.
-fn left(topics: &[TopicDescription], partition: u32, to: &BTreeSet<String>) -> Option<Left> {
+fn left(topics: &[TopicDescription], partition: u32, to: &BTreeSet<String>) -> Option<Remaining> {
     let mut entries = topics.iter().flat_map(|topic| &topic.partitions);
     let entry = entries.find(|entry| entry.partition == partition)?;
     let is_there = entry.moving.is_none() && set(&entry.replicas) == *to && set(&entry.in_sync) == *to;
@@ -77,9 +77,9 @@ fn left(topics: &[TopicDescription], partition: u32, to: &BTreeSet<String>) -> O
         return None;
     }
     let Some(moving) = &entry.moving else {
-        return Some(Left { bytes: 0, told: "not all of its replicas are in sync".to_owned() });
+        return Some(Remaining { bytes: 0, summary: "not all of its replicas are in sync".to_owned() });
     };
-    let told = format!(
+    let summary = format!(
         "{} of {} are copied{}",
         units::show_bytes(moving.bytes_done),
         units::show_bytes(moving.bytes_total),
@@ -88,7 +88,7 @@ fn left(topics: &[TopicDescription], partition: u32, to: &BTreeSet<String>) -> O
             false => format!(", waiting for {}", moving.waits_for.join(", ")),
         }
     );
-    Some(Left { bytes: moving.bytes_total.saturating_sub(moving.bytes_done), told })
+    Some(Remaining { bytes: moving.bytes_total.saturating_sub(moving.bytes_done), summary })
 }
 
 #[cfg(test)]
@@ -108,7 +108,7 @@ mod tests {
         let moving =
             PartitionMove { waits_for: names(&["n4"]), bytes_done: 1024, bytes_total: 3072, ..Default::default() };
         let state = left(&["n1", "n4"], &["n1", "n2"], Some(moving)).expect("on its way");
-        assert_eq!((state.bytes, state.told.as_str()), (2048, "1.0 KiB of 3.0 KiB are copied, waiting for n4"));
+        assert_eq!((state.bytes, state.summary.as_str()), (2048, "1.0 KiB of 3.0 KiB are copied, waiting for n4"));
         assert!(left(&["n1", "n2"], &["n1", "n2"], None).is_some(), "not heard of yet");
         assert!(left(&["n1", "n4"], &["n1"], None).is_some());
         assert_eq!(left(&["n1", "n4"], &["n4", "n1"], None), None);

@@ -72,7 +72,7 @@ pub async fn transfer(args: TransferArgs) -> anyhow::Result<Exit> {
 /// Returns once `to` leads.
 async fn wait(client: &Client, topic: &str, partition: u32, to: &str, timeout: Duration) -> anyhow::Result<()> {
     let began = Instant::now();
-    let mut told = began;
+    let mut last_report = began;
     loop {
         let leader = leader(client, topic, partition).await;
         if leader.as_deref() == Ok(to) {
@@ -90,8 +90,8 @@ async fn wait(client: &Client, topic: &str, partition: u32, to: &str, timeout: D
             );
             return Err(ErrorDetail::unknown(ErrorCode::Timeout, Stage::Replication, text).into());
         }
-        if told.elapsed() >= REPORT_INTERVAL {
-            told = Instant::now();
+        if last_report.elapsed() >= REPORT_INTERVAL {
+            last_report = Instant::now();
             out::note(format!("waiting for {to}: {state}"));
         }
         tokio::time::sleep(CHECK_INTERVAL).await;

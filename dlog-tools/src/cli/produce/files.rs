@@ -1,6 +1,6 @@
 //! The input: standard input, or several files with continuous line numbers.
 
-use super::again::shell_line;
+use super::advice::shell_line;
 use crate::format::out;
 use anyhow::{Context, anyhow};
 use std::collections::VecDeque;
@@ -58,19 +58,19 @@ fn open(path: &Path) -> anyhow::Result<(Box<dyn Read + Send>, Option<u64>)> {
         return Err(anyhow!("it is a directory, not a file"));
     }
     if metadata.is_file() {
-        return Ok((Box::new(Later { path: path.to_owned(), file: None }), Some(metadata.len())));
+        return Ok((Box::new(LazyFile { path: path.to_owned(), file: None }), Some(metadata.len())));
     }
     Ok((Box::new(file), None))
 }
 
 /// A regular file that is opened on its first read, because there may be more files than file
 /// descriptors.
-struct Later {
+struct LazyFile {
     path: PathBuf,
     file: Option<File>,
 }
 
-impl Read for Later {
+impl Read for LazyFile {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
         let file = match &mut self.file {
             Some(file) => file,
@@ -92,9 +92,9 @@ fn as_text(words: &[PathBuf], piped: &str) -> String {
 
 /// The number of each file's first line, as far as the files were begun.
 #[derive(Clone, Default)]
-pub struct Starts(Arc<Mutex<Vec<u64>>>);
+pub struct FileStarts(Arc<Mutex<Vec<u64>>>);
 
-impl Starts {
+impl FileStarts {
     /// The next file begins with this line.
     pub fn begin(&self, line: u64) {
         self.0.lock().unwrap_or_else(PoisonError::into_inner).push(line);
@@ -148,7 +148,7 @@ mod tests {
 
     #[test]
     fn lines_are_numbered_through() {
-        let starts = Starts::default();
+        let starts = FileStarts::default();
         assert_eq!(starts.place(1), None);
         [1, 4, 4].into_iter().for_each(|line| starts.begin(line));
         assert_eq!(

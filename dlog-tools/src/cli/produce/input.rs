@@ -24,7 +24,7 @@ pub struct Chunk {
 
 /// Options for splitting the input into lines.
 #[derive(Clone, Copy, Debug, Default)]
-pub struct Reading {
+pub struct InputOptions {
     /// Strip and reject nothing: every byte except a newline belongs to a line.
     pub any_bytes: bool,
     /// A carriage return before a newline belongs to the line.
@@ -61,7 +61,7 @@ impl Encoded {
 
 /// Magic bytes of input that isn't plain text. `None` is the UTF-8 byte-order mark, which is
 /// stripped.
-const BEGINNINGS: [(&[u8], Option<Encoded>); 9] = [
+const MAGIC_BYTES: [(&[u8], Option<Encoded>); 9] = [
     (b"\xef\xbb\xbf", None),
     (b"\xff\xfe", Some(Encoded::Utf16)),
     (b"\xfe\xff", Some(Encoded::Utf16)),
@@ -101,7 +101,7 @@ pub enum InputError {
 /// Invariant: `buffer` holds no newline before `searched`.
 pub struct Lines<R> {
     input: R,
-    reading: Reading,
+    reading: InputOptions,
     /// Whether the first bytes were checked.
     begun: bool,
     buffer: BytesMut,
@@ -117,7 +117,7 @@ pub struct Lines<R> {
 
 impl<R: Read> Lines<R> {
     /// The lines of `input`, the first of which has the number `next_line`.
-    pub fn new(input: R, reading: Reading, next_line: u64) -> Lines<R> {
+    pub fn new(input: R, reading: InputOptions, next_line: u64) -> Lines<R> {
         let begun = reading.any_bytes;
         Lines {
             input,
@@ -206,10 +206,10 @@ impl<R: Read> Lines<R> {
         if self.begun {
             return Ok(true);
         }
-        match BEGINNINGS.into_iter().find(|(bytes, _)| self.buffer.starts_with(bytes)) {
+        match MAGIC_BYTES.into_iter().find(|(bytes, _)| self.buffer.starts_with(bytes)) {
             Some((_, Some(what))) => return Err(InputError::Encoded { what }),
             Some((mark, None)) => drop(self.buffer.split_to(mark.len())),
-            None if !self.ended && BEGINNINGS.iter().any(|(bytes, _)| bytes.starts_with(&self.buffer)) => {
+            None if !self.ended && MAGIC_BYTES.iter().any(|(bytes, _)| bytes.starts_with(&self.buffer)) => {
                 return Ok(false);
             }
             None => {}
@@ -276,13 +276,13 @@ mod tests {
         }
     }
 
-    const AS_IT_IS: Reading = Reading { any_bytes: true, keep_cr: false };
+    const AS_IT_IS: InputOptions = InputOptions { any_bytes: true, keep_cr: false };
 
     fn all(text: &[u8], step: usize) -> Vec<Vec<u8>> {
         all_as(text, step, AS_IT_IS)
     }
 
-    fn all_as(text: &[u8], step: usize, reading: Reading) -> Vec<Vec<u8>> {
+    fn all_as(text: &[u8], step: usize, reading: InputOptions) -> Vec<Vec<u8>> {
         let mut lines = Lines::new(Drip(text, step), reading, 1);
         let mut found: Vec<Vec<u8>> = Vec::new();
         while let Some(chunk) = lines.next_chunk().expect("good input") {
@@ -305,12 +305,12 @@ mod tests {
     fn a_file_as_people_save_it() {
         let text = b"\xef\xbb\xbfa\r\n\r\nb\rc\n\xef\xbb\xbf\r";
         for step in [1, 99] {
-            let clean = all_as(text, step, Reading::default());
+            let clean = all_as(text, step, InputOptions::default());
             assert_eq!(clean, [&b"a"[..], b"", b"b\rc", b"\xef\xbb\xbf\r"]);
-            let kept = all_as(text, step, Reading { keep_cr: true, ..Reading::default() });
+            let kept = all_as(text, step, InputOptions { keep_cr: true, ..InputOptions::default() });
             assert_eq!(kept[..2], [&b"a\r"[..], b"\r"]);
             assert_eq!(all(text, step)[0], b"\xef\xbb\xbfa\r");
-            assert_eq!(all_as(b"PK", step, Reading::default()), [b"PK"], "only the beginning of a beginning");
+            assert_eq!(all_as(b"PK", step, InputOptions::default()), [b"PK"], "only the beginning of a beginning");
         }
         for (bytes, expected) in [
             (&b"\xff\xfe{\0"[..], Encoded::Utf16),
@@ -321,7 +321,7 @@ mod tests {
             (b"\x04\x22\x4d\x18", Encoded::Lz4),
             (b"PK\x03\x04", Encoded::Zip),
         ] {
-            let error = Lines::new(Drip(bytes, 1), Reading::default(), 1).next_chunk().expect_err("no text");
+            let error = Lines::new(Drip(bytes, 1), InputOptions::default(), 1).next_chunk().expect_err("no text");
             assert!(matches!(error, InputError::Encoded { what } if what == expected), "{error}");
             assert_eq!(all(bytes, 1).len(), 1);
         }

@@ -52,14 +52,14 @@ impl Target {
 }
 
 /// A record that was sent.
-struct Waiting {
+struct InFlight {
     line: u64,
     bytes: u64,
     delivery: Delivery,
 }
 
 /// The result of a record.
-struct Settled {
+struct Completed {
     line: u64,
     bytes: u64,
     result: Result<Delivered, Error>,
@@ -68,11 +68,11 @@ struct Settled {
 /// An event for the caller.
 enum Event {
     /// The results of some records.
-    Settled(Vec<Settled>),
+    Completed(Vec<Completed>),
     /// The caller gave up waiting for these lines.
     GivenUp(Vec<u64>),
     /// A record was rejected before it was sent.
-    Refused { line: u64, error: Error },
+    Rejected { line: u64, error: Error },
     /// The input is wrong; nothing after this is sent.
     BadInput(BadInput),
     /// Sending ended early, before the line `first`. `more` says whether further lines were already
@@ -81,7 +81,7 @@ enum Event {
 }
 
 /// The progress of reading, and its display.
-pub struct Reading {
+pub struct ReadProgress {
     pub progress: Progress,
     /// Bytes read.
     pub read: Arc<AtomicU64>,
@@ -103,7 +103,7 @@ pub struct Pipeline {
 ///
 /// Invariant: every requested line is in the tally.
 #[derive(Default)]
-pub struct Ended {
+pub struct RunResult {
     /// The results of the records.
     pub tally: Tally,
     /// The error of the earliest failed line, with its number. Line 0 stands for standard output.
@@ -114,7 +114,7 @@ pub struct Ended {
     pub interrupted: bool,
 }
 
-impl Ended {
+impl RunResult {
     pub fn exit(&self) -> Exit {
         match &self.error {
             _ if self.interrupted => Exit::Interrupted,
@@ -129,7 +129,7 @@ impl Ended {
     }
 }
 
-impl Ended {
+impl RunResult {
     /// Whether standard output was closed. That is no failure, and nothing is printed.
     pub fn is_unread(&self) -> bool {
         self.error.as_ref().is_some_and(|(_, error)| error.is::<out::Closed>())
@@ -152,14 +152,14 @@ impl Pipeline {
         std::thread::spawn(move || plan.read(input, chunks, last_line_to));
         let (events_to, events) = mpsc::unbounded_channel();
         let (stop, give_up) = (CancellationToken::new(), CancellationToken::new());
-        tokio::spawn(Sending { to, events: events_to, stop: stop.clone(), give_up: give_up.clone() }.run(parsed));
+        tokio::spawn(SendTask { to, events: events_to, stop: stop.clone(), give_up: give_up.clone() }.run(parsed));
         Pipeline { events, stop, give_up, last_line, asked }
     }
 
     /// Counts until everything is settled. The first Ctrl-C or error stops the sending, a second
     /// Ctrl-C the waiting.
-    pub async fn run(mut self, verbose: bool, mut reading: Reading) -> Ended {
-        let mut ended = Ended::default();
+    pub async fn run(mut self, verbose: bool, mut reading: ReadProgress) -> RunResult {
+        let mut ended = RunResult::default();
         let mut sink = Sink::new(std::io::stdout());
         let mut unsent = None;
         let mut interrupt = Box::pin(runtime::interrupted());
@@ -206,9 +206,9 @@ impl Pipeline {
     }
 
     /// Counts what an event says; `true` if something went wrong.
-    fn take(&self, ended: &mut Ended, mut sink: Option<&mut Sink<std::io::Stdout>>, event: Event) -> bool {
+    fn take(&self, ended: &mut RunResult, mut sink: Option<&mut Sink<std::io::Stdout>>, event: Event) -> bool {
         match event {
-            Event::Settled(settled) => {
+            Event::Completed(settled) => {
                 let mut wrong = false;
                 for one in settled {
                     if let Err((line, error)) = count(&mut ended.tally, sink.as_deref_mut(), one) {
@@ -219,7 +219,7 @@ impl Pipeline {
                 return wrong;
             }
             Event::GivenUp(lines) => lines.into_iter().for_each(|line| ended.tally.unknown(line)),
-            Event::Refused { line, error } => {
+            Event::Rejected { line, error } => {
                 ended.tally.rejected(line);
                 ended.note(line, anyhow::Error::new(error).context(format!("line {line} was not sent")));
             }
@@ -240,7 +240,7 @@ impl Pipeline {
 fn count(
     tally: &mut Tally,
     sink: Option<&mut Sink<std::io::Stdout>>,
-    Settled { line, bytes, result }: Settled,
+    Completed { line, bytes, result }: Completed,
 ) -> Result<(), (u64, anyhow::Error)> {
     let error = match result {
         Ok(Delivered { partition, offset }) => {
@@ -269,8 +269,8 @@ fn count(
 async fn end_of_input(last: &mut oneshot::Receiver<u64>, read: &AtomicU64, patient: bool) -> Option<u64> {
     let mut before = read.load(Ordering::Relaxed);
     for _ in 0..if patient { COUNT_SECONDS } else { 1 } {
-        if let Ok(told) = tokio::time::timeout(Duration::from_secs(1), &mut *last).await {
-            return told.ok();
+        if let Ok(last) = tokio::time::timeout(Duration::from_secs(1), &mut *last).await {
+            return last.ok();
         }
         let so_far = read.load(Ordering::Relaxed);
         if so_far == before {
@@ -281,14 +281,14 @@ async fn end_of_input(last: &mut oneshot::Receiver<u64>, read: &AtomicU64, patie
     None
 }
 
-struct Sending {
+struct SendTask {
     to: Target,
     events: mpsc::UnboundedSender<Event>,
     stop: CancellationToken,
     give_up: CancellationToken,
 }
 
-impl Sending {
+impl SendTask {
     /// Ends with the last line, with a refusal, or when it is stopped.
     async fn run(mut self, mut parsed: mpsc::Receiver<Result<Records, BadInput>>) {
         let mut next = 1;
@@ -309,13 +309,13 @@ impl Sending {
                     }
                 }
                 Some(Err(bad)) => {
-                    self.tell(Event::BadInput(bad));
+                    self.emit(Event::BadInput(bad));
                     break true;
                 }
             }
         };
         if ended_early {
-            self.tell(Event::Unsent { first: next, more: parsed.try_recv().is_ok() });
+            self.emit(Event::Unsent { first: next, more: parsed.try_recv().is_ok() });
         }
         // The reader then only counts.
         drop(parsed);
@@ -326,7 +326,7 @@ impl Sending {
         }
     }
 
-    fn tell(&self, event: Event) {
+    fn emit(&self, event: Event) {
         self.events.send(event).unwrap_or(());
     }
 
@@ -349,10 +349,10 @@ impl Sending {
                 () = self.stop.cancelled() => None,
             };
             match sent {
-                Some(Ok(delivery)) => waiting.push(Waiting { line, bytes, delivery }),
+                Some(Ok(delivery)) => waiting.push(InFlight { line, bytes, delivery }),
                 Some(Err(error)) => {
                     let error = self.to.limit.explain(error).await;
-                    self.tell(Event::Refused { line, error });
+                    self.emit(Event::Rejected { line, error });
                     unsent = Some(line);
                     break;
                 }
@@ -368,11 +368,11 @@ impl Sending {
 }
 
 /// Waits for the acks of one chunk, and passes them on as they arrive, in any order of partitions.
-async fn settle(mut waiting: Vec<Waiting>, events: mpsc::UnboundedSender<Event>, give_up: CancellationToken) {
+async fn settle(mut waiting: Vec<InFlight>, events: mpsc::UnboundedSender<Event>, give_up: CancellationToken) {
     while !waiting.is_empty() {
         let settled = tokio::select! {
             biased;
-            settled = poll_fn(|context| poll_some(&mut waiting, context)) => Event::Settled(settled),
+            settled = poll_fn(|context| poll_some(&mut waiting, context)) => Event::Completed(settled),
             () = give_up.cancelled() => Event::GivenUp(waiting.drain(..).map(|one| one.line).collect()),
         };
         events.send(settled).unwrap_or(());
@@ -381,12 +381,12 @@ async fn settle(mut waiting: Vec<Waiting>, events: mpsc::UnboundedSender<Event>,
 
 /// Removes the settled ones; pending if there are none. Acks arrive for whole batches, so few polls
 /// settle many.
-fn poll_some(waiting: &mut Vec<Waiting>, context: &mut Context<'_>) -> Poll<Vec<Settled>> {
+fn poll_some(waiting: &mut Vec<InFlight>, context: &mut Context<'_>) -> Poll<Vec<Completed>> {
     let mut settled = Vec::new();
     waiting.retain_mut(|one| match Pin::new(&mut one.delivery).poll(context) {
         Poll::Pending => true,
         Poll::Ready(result) => {
-            settled.push(Settled { line: one.line, bytes: one.bytes, result });
+            settled.push(Completed { line: one.line, bytes: one.bytes, result });
             false
         }
     });
@@ -400,7 +400,7 @@ mod tests {
     #[test]
     fn exit_codes() {
         let end = |unknown: bool, missing: bool, bad: bool, interrupted| {
-            let mut ended = Ended { interrupted, ..Ended::default() };
+            let mut ended = RunResult { interrupted, ..RunResult::default() };
             (0..u64::from(unknown)).for_each(|_| ended.tally.unknown(1));
             (0..u64::from(missing)).for_each(|_| ended.tally.rejected(2));
             (0..u64::from(bad)).for_each(|_| ended.note(3, anyhow::anyhow!("bad line")));
@@ -415,7 +415,7 @@ mod tests {
 
     #[test]
     fn the_first_line_with_a_fault_is_told() {
-        let mut ended = Ended::default();
+        let mut ended = RunResult::default();
         for line in [7, 3, 5] {
             ended.note(line, anyhow::anyhow!("line {line}"));
         }

@@ -1,8 +1,8 @@
 //! The thread that reads the input: splits it into lines, takes those that were requested, and
 //! makes records of them.
 
-use super::files::Starts;
-use super::input::{Chunk, Lines, Reading};
+use super::files::FileStarts;
+use super::input::{Chunk, InputOptions, Lines};
 use super::line::{Line, LineFormat};
 use crate::format::records::ranges::Ranges;
 use std::io::Read;
@@ -23,13 +23,13 @@ pub struct BadInput {
 pub struct Plan {
     pub format: LineFormat,
     /// How the text is split into lines.
-    pub reading: Reading,
+    pub reading: InputOptions,
     /// Which lines.
     pub asked: Ranges,
     /// How many files the input has.
     pub files: usize,
     /// The first line of each file, set as they are read.
-    pub starts: Starts,
+    pub starts: FileStarts,
 }
 
 impl Plan {
@@ -128,8 +128,8 @@ mod tests {
         let (chunks, mut parsed) = mpsc::channel(8);
         let (told, mut end) = oneshot::channel();
         let format = LineFormat { key, ..LineFormat::default() };
-        let (asked, starts) = (Ranges::parse(asked).expect("ranges"), Starts::default());
-        Plan { format, reading: Reading::default(), asked, files: 1, starts }.read(input, chunks, told);
+        let (asked, starts) = (Ranges::parse(asked).expect("ranges"), FileStarts::default());
+        Plan { format, reading: InputOptions::default(), asked, files: 1, starts }.read(input, chunks, told);
         let (mut good, mut bad) = (Vec::new(), None);
         while let Some(chunk) = parsed.blocking_recv() {
             match chunk {

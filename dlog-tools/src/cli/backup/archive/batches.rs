@@ -51,18 +51,18 @@ impl Extent {
 #[derive(Debug, thiserror::Error)]
 #[error(
     "{path} is damaged at byte {} ({why}); intact before it: records {}, next_offset {}",
-    whole.bytes, whole.records, whole.next_offset
+    intact.bytes, intact.records, intact.next_offset
 )]
 pub struct Damage {
     pub path: String,
     /// The intact part before the damage.
-    pub whole: Extent,
+    pub intact: Extent,
     pub why: String,
 }
 
 /// Reads a file's batches in order.
 #[derive(Debug)]
-pub struct Batches {
+pub struct BatchReader {
     path: PathBuf,
     file: BufReader<File>,
     /// The part that was read or skipped.
@@ -71,22 +71,22 @@ pub struct Batches {
     end: u64,
 }
 
-impl Batches {
+impl BatchReader {
     /// Reads the batches after `passed`, up to the byte `end`.
     ///
     /// # Errors
     /// [`Damage`] if the file is missing, or an I/O error.
-    pub fn open(path: &Path, passed: Extent, end: u64) -> anyhow::Result<Batches> {
+    pub fn open(path: &Path, passed: Extent, end: u64) -> anyhow::Result<BatchReader> {
         let cannot = || format!("can't read {}", path.display());
         let mut file = match File::open(path) {
             Err(error) if error.kind() == ErrorKind::NotFound => {
                 let (path, why) = (path.display().to_string(), "the file is missing".to_owned());
-                return Err(Damage { path, whole: Extent::empty(passed.partition), why }.into());
+                return Err(Damage { path, intact: Extent::empty(passed.partition), why }.into());
             }
             file => file.with_context(cannot)?,
         };
         file.seek(SeekFrom::Start(passed.bytes)).with_context(cannot)?;
-        Ok(Batches { path: path.to_owned(), file: BufReader::with_capacity(READ_BYTES, file), passed, end })
+        Ok(BatchReader { path: path.to_owned(), file: BufReader::with_capacity(READ_BYTES, file), passed, end })
     }
 
     /// The part that was read or skipped so far.
@@ -111,7 +111,7 @@ impl Batches {
     /// this number (from 0), or is the first after it.
     ///
     /// # Errors
-    /// As [`Batches::next`].
+    /// As [`BatchReader::next`].
     pub fn skip_to(&mut self, record: u64) -> anyhow::Result<()> {
         while let Some(header) = self.peek()?
             && self.passed.records + u64::from(header.record_count) <= record
@@ -124,7 +124,7 @@ impl Batches {
     /// How many records come before this offset of the cluster that they came from. Call it first.
     ///
     /// # Errors
-    /// As [`Batches::next`].
+    /// As [`BatchReader::next`].
     pub fn records_before(&mut self, offset: u64) -> anyhow::Result<u64> {
         while let Some(header) = self.peek()? {
             if header.next_offset().0 > offset {
@@ -174,26 +174,26 @@ impl Batches {
     }
 
     fn damage(&self, why: impl ToString) -> Damage {
-        Damage { path: self.path.display().to_string(), whole: self.passed, why: why.to_string() }
+        Damage { path: self.path.display().to_string(), intact: self.passed, why: why.to_string() }
     }
 }
 
 /// Appends batches to a partition's file.
 #[derive(Debug)]
-pub struct Growing {
+pub struct BatchWriter {
     path: PathBuf,
     file: File,
     /// The file's content, in whole batches.
     pub has: Extent,
 }
 
-impl Growing {
+impl BatchWriter {
     /// Opens the file to continue it after its last intact batch. `known` is the part that an
     /// earlier backup has synced.
     ///
     /// # Errors
     /// [`Damage`] if the file is shorter than that, or an I/O error.
-    pub fn open(path: &Path, known: Extent) -> anyhow::Result<Growing> {
+    pub fn open(path: &Path, known: Extent) -> anyhow::Result<BatchWriter> {
         let cannot = || format!("can't write {}", path.display());
         let mut options = OpenOptions::new();
         let mut file =
@@ -201,10 +201,10 @@ impl Growing {
         let end = file.metadata().with_context(cannot)?.len();
         if end < known.bytes {
             // Reading the file finds the damaged place.
-            let mut all = Batches::open(path, Extent::empty(known.partition), known.bytes)?;
+            let mut all = BatchReader::open(path, Extent::empty(known.partition), known.bytes)?;
             while all.next()?.is_some() {}
         }
-        let mut batches = Batches::open(path, known, end)?;
+        let mut batches = BatchReader::open(path, known, end)?;
         loop {
             match batches.next() {
                 Ok(Some(_)) => {}
@@ -217,7 +217,7 @@ impl Growing {
         let has = batches.passed();
         file.set_len(has.bytes).with_context(cannot)?;
         file.seek(SeekFrom::End(0)).with_context(cannot)?;
-        Ok(Growing { path: path.to_owned(), file, has })
+        Ok(BatchWriter { path: path.to_owned(), file, has })
     }
 
     /// Appends batches, without syncing them.
@@ -255,7 +255,7 @@ mod tests {
         (0..count).map(batch).collect()
     }
 
-    fn offsets(mut batches: Batches) -> Result<Vec<u64>, String> {
+    fn offsets(mut batches: BatchReader) -> Result<Vec<u64>, String> {
         let mut found = Vec::new();
         loop {
             match batches.next() {
@@ -270,7 +270,7 @@ mod tests {
     fn it_goes_on_behind_what_is_whole() {
         let dir = tempfile::tempdir().expect("a folder");
         let path = dir.path().join("0.batches");
-        let mut file = Growing::open(&path, Extent::empty(0)).expect("a new file");
+        let mut file = BatchWriter::open(&path, Extent::empty(0)).expect("a new file");
         file.append(&batches(10, 2)).expect("written");
         let known = file.has;
         assert_eq!((known.records, known.first_offset, known.next_offset), (4, 10, 14));
@@ -278,14 +278,14 @@ mod tests {
         file.append(&batches(14, 2)).expect("written");
         let cut = file.has.bytes - 3;
         file.file.set_len(cut).expect("our own file");
-        let mut again = Growing::open(&path, known).expect("the same file");
+        let mut again = BatchWriter::open(&path, known).expect("the same file");
         assert_eq!((again.has.records, again.has.next_offset), (6, 16));
         // Retention took some in between.
         again.append(&batches(30, 1)).expect("written");
-        let all = |from, end| offsets(Batches::open(&path, from, end).expect("readable"));
+        let all = |from, end| offsets(BatchReader::open(&path, from, end).expect("readable"));
         assert_eq!(all(Extent::empty(0), again.has.bytes), Ok(vec![10, 12, 14, 30]));
         assert_eq!(all(Extent::empty(0), known.bytes), Ok(vec![10, 12]));
-        let mut some = Batches::open(&path, Extent::empty(0), again.has.bytes).expect("readable");
+        let mut some = BatchReader::open(&path, Extent::empty(0), again.has.bytes).expect("readable");
         some.skip_to(5).expect("whole");
         assert_eq!((some.passed().records, offsets(some)), (4, Ok(vec![14, 30])), "record 5 is in the batch at 14");
     }
@@ -294,12 +294,12 @@ mod tests {
     fn damage_is_named_with_its_place() {
         let dir = tempfile::tempdir().expect("a folder");
         let path = dir.path().join("0.batches");
-        let mut file = Growing::open(&path, Extent::empty(0)).expect("a new file");
+        let mut file = BatchWriter::open(&path, Extent::empty(0)).expect("a new file");
         file.append(&batches(0, 3)).expect("written");
-        let (whole, one) = (fs::read(&path).expect("readable"), file.has.bytes / 3);
-        let read = || offsets(Batches::open(&path, Extent::empty(0), file.has.bytes).expect("readable"));
+        let (intact, one) = (fs::read(&path).expect("readable"), file.has.bytes / 3);
+        let read = || offsets(BatchReader::open(&path, Extent::empty(0), file.has.bytes).expect("readable"));
         for at in 0..one as usize {
-            let mut damaged = whole.clone();
+            let mut damaged = intact.clone();
             damaged[one as usize + at] ^= 0x10;
             fs::write(&path, &damaged).expect("our own file");
             // The leader's term and the offset aren't covered by the CRC, and no restored record
@@ -310,15 +310,15 @@ mod tests {
             let said = read().expect_err("damaged");
             assert!(said.contains(&format!("0.batches is damaged at byte {one} (")), "{at}: {said}");
         }
-        fs::write(&path, &whole[..whole.len() - 1]).expect("our own file");
+        fs::write(&path, &intact[..intact.len() - 1]).expect("our own file");
         let said = read().expect_err("short");
         assert!(
             said.contains(&format!("at byte {} (", 2 * one)) && said.contains("records 4, next_offset 4"),
             "{said}"
         );
-        assert!(Growing::open(&path, file.has).expect_err("short").is::<Damage>());
+        assert!(BatchWriter::open(&path, file.has).expect_err("short").is::<Damage>());
         fs::remove_file(&path).expect("our own file");
-        let missing = Batches::open(&path, Extent::empty(0), 1).expect_err("no file");
+        let missing = BatchReader::open(&path, Extent::empty(0), 1).expect_err("no file");
         assert!(format!("{missing:#}").contains("the file is missing"));
     }
 }

@@ -13,12 +13,12 @@ const FILE: &str = "groups.json";
 #[derive(Serialize, Deserialize, Clone, Debug, PartialEq, Eq)]
 pub struct GroupFile {
     pub group: String,
-    pub positions: Vec<PositionFile>,
+    pub positions: Vec<CommittedOffset>,
 }
 
 /// A committed offset in one partition.
 #[derive(Serialize, Deserialize, Clone, Debug, PartialEq, Eq)]
-pub struct PositionFile {
+pub struct CommittedOffset {
     pub topic: String,
     /// The topic's id; `None` in files of version 0.2.
     pub topic_id: Option<u64>,
@@ -29,7 +29,7 @@ pub struct PositionFile {
     pub metadata: String,
 }
 
-impl PositionFile {
+impl CommittedOffset {
     /// Whether it belongs to this topic, and not to another one that had its name.
     pub fn is_in(&self, topic: &TopicFile) -> bool {
         self.topic == topic.name && self.topic_id.is_none_or(|id| id == topic.id)
@@ -54,7 +54,7 @@ pub async fn of_cluster(client: &Client) -> anyhow::Result<Vec<GroupFile>> {
             }
         };
         let positions = described.positions.into_iter().filter_map(|lag| lag.position);
-        let positions = positions.map(|at| PositionFile {
+        let positions = positions.map(|at| CommittedOffset {
             topic: at.topic,
             topic_id: None,
             partition: at.partition,
@@ -88,7 +88,7 @@ impl Archive {
     ///
     /// # Errors
     /// If it can't be read or written.
-    pub fn drop_stale_positions(&self) -> anyhow::Result<()> {
+    pub fn drop_stale_offsets(&self) -> anyhow::Result<()> {
         let known = self.groups_so_far()?;
         let mut groups = known.clone();
         groups.iter_mut().for_each(|group| group.positions.retain(|at| self.topic_dir(&at.topic).exists()));
@@ -108,13 +108,14 @@ impl Archive {
 
 /// The committed offsets in the topics of `ids` as they are now, all others as they were.
 fn merged(known: Vec<GroupFile>, now: &[GroupFile], are_all: bool, ids: &BTreeMap<&str, u64>) -> Vec<GroupFile> {
-    let mut merged: BTreeMap<String, Vec<PositionFile>> =
+    let mut merged: BTreeMap<String, Vec<CommittedOffset>> =
         known.into_iter().map(|group| (group.group, group.positions)).collect();
-    let is_other = |at: &PositionFile| !ids.contains_key(at.topic.as_str());
+    let is_other = |at: &CommittedOffset| !ids.contains_key(at.topic.as_str());
     if are_all {
         merged.values_mut().for_each(|positions| positions.retain(is_other));
     }
-    let with_id = |at: &PositionFile| Some(PositionFile { topic_id: Some(*ids.get(at.topic.as_str())?), ..at.clone() });
+    let with_id =
+        |at: &CommittedOffset| Some(CommittedOffset { topic_id: Some(*ids.get(at.topic.as_str())?), ..at.clone() });
     for group in now {
         let positions = merged.entry(group.group.clone()).or_default();
         positions.retain(is_other);
@@ -128,11 +129,11 @@ fn merged(known: Vec<GroupFile>, now: &[GroupFile], are_all: bool, ids: &BTreeMa
 mod tests {
     use super::*;
 
-    fn at(topic: &str, topic_id: Option<u64>, offset: u64) -> PositionFile {
-        PositionFile { topic: topic.into(), topic_id, partition: 0, offset, metadata: String::new() }
+    fn at(topic: &str, topic_id: Option<u64>, offset: u64) -> CommittedOffset {
+        CommittedOffset { topic: topic.into(), topic_id, partition: 0, offset, metadata: String::new() }
     }
 
-    fn of(group: &str, positions: &[PositionFile]) -> GroupFile {
+    fn of(group: &str, positions: &[CommittedOffset]) -> GroupFile {
         GroupFile { group: group.into(), positions: positions.into() }
     }
 
@@ -155,7 +156,7 @@ mod tests {
         let archive = Archive::for_backup(dir.path(), "c").expect("an empty folder");
         archive.write_topic(&topic).expect("written");
         write_json(&dir.path().join(FILE), &[of("g", &[at("kept", None, 1), at("moved", None, 1)])]).expect("written");
-        archive.drop_stale_positions().expect("written");
+        archive.drop_stale_offsets().expect("written");
         assert_eq!(archive.groups().expect("readable"), [of("g", &[at("kept", None, 1)])]);
     }
 }

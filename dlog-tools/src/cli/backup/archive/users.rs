@@ -1,7 +1,7 @@
 //! `users.json`: users with their grants and quotas. It has no token and no hash of one.
 
 use super::{Archive, BadFile, read_json, write_json};
-use crate::cli::backup::choice;
+use crate::cli::backup::selection;
 use crate::cli::user::show::User;
 use crate::format::out;
 use anyhow::Context;
@@ -61,32 +61,34 @@ impl UserFile {
 }
 
 /// What the current login may see of a cluster's users.
-enum Seen {
+enum UserVisibility {
     All(DescribeAccessResponse),
     /// It has a login, but not an admin's.
     NoAdmin,
     NoLogin,
 }
 
-async fn look(client: &Client) -> anyhow::Result<Seen> {
+async fn visible_users(client: &Client) -> anyhow::Result<UserVisibility> {
     match client.security().who_am_i().await {
         // A version that had no users.
-        Err(error) if error.code() == ErrorCode::Unsupported => Ok(Seen::NoLogin),
-        Ok(own) if own.user.is_empty() => Ok(Seen::NoLogin),
-        Ok(own) if own.role != "admin" => Ok(Seen::NoAdmin),
-        _ => Ok(Seen::All(client.security().describe().await.context("can't list the users")?)),
+        Err(error) if error.code() == ErrorCode::Unsupported => Ok(UserVisibility::NoLogin),
+        Ok(own) if own.user.is_empty() => Ok(UserVisibility::NoLogin),
+        Ok(own) if own.role != "admin" => Ok(UserVisibility::NoAdmin),
+        _ => Ok(UserVisibility::All(client.security().describe().await.context("can't list the users")?)),
     }
 }
 
 impl Archive {
     /// Saves the cluster's users, if the caller is an admin.
     pub async fn back_up_users(&self, client: &Client) -> anyhow::Result<()> {
-        match look(client).await? {
-            Seen::All(all) => {
+        match visible_users(client).await? {
+            UserVisibility::All(all) => {
                 write_json(&self.dir.join(FILE), &Vec::from_iter(User::all(&all).into_iter().map(UserFile::of)))?
             }
-            Seen::NoAdmin => out::note("left out, because this is not an admin login: users and their permissions"),
-            Seen::NoLogin => {}
+            UserVisibility::NoAdmin => {
+                out::note("left out, because this is not an admin login: users and their permissions")
+            }
+            UserVisibility::NoLogin => {}
         }
         Ok(())
     }
@@ -113,22 +115,25 @@ pub async fn restore(client: &Client, mut users: Vec<UserFile>, dry_run: bool) -
         return Ok(());
     }
     let names = |users: &[UserFile]| Vec::from_iter(users.iter().map(|user| user.name.clone()));
-    let Seen::All(there) = look(client).await? else {
-        choice::print_left_out(&names(&users), "because restoring users requires an admin login");
+    let UserVisibility::All(there) = visible_users(client).await? else {
+        selection::print_left_out(&names(&users), "because restoring users requires an admin login");
         return Ok(());
     };
     let exists = |user: &mut UserFile| {
         there.users.binary_search(&user.name).is_ok() || (user.name == EVERY_USER && !there.users.is_empty())
     };
-    choice::print_left_out(&names(&Vec::from_iter(users.extract_if(.., exists))), "because these users already exist");
+    selection::print_left_out(
+        &names(&Vec::from_iter(users.extract_if(.., exists))),
+        "because these users already exist",
+    );
     for some in users.chunks(USERS_AT_ONCE) {
         let mut change = ChangeAccessRequest { dry_run, ..ChangeAccessRequest::default() };
         some.iter().for_each(|user| user.add_to(&mut change));
         client.security().change(change).await.context("can't restore the users")?;
     }
     if !users.is_empty() {
-        let (verb, list) = (if dry_run { "would be" } else { "are" }, choice::list(&names(&users)));
-        out::note(format!("users that {verb} restored: {list}; each needs a new login: dlog token create USER"));
+        let (tense, list) = (if dry_run { "would be" } else { "are" }, selection::list(&names(&users)));
+        out::note(format!("users that {tense} restored: {list}; each needs a new login: dlog token create USER"));
     }
     Ok(())
 }

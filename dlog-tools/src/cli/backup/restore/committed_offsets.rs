@@ -2,7 +2,7 @@
 
 use super::plan::TopicPlan;
 use crate::cli::backup::archive::Archive;
-use crate::cli::backup::archive::groups::{GroupFile, PositionFile};
+use crate::cli::backup::archive::groups::{CommittedOffset, GroupFile};
 use crate::format::out;
 use anyhow::Context;
 use dlog_client::v1::GroupPosition;
@@ -56,7 +56,7 @@ pub async fn restore(
 }
 
 /// The committed offset after a restore; `None` if the backup lacks its partition.
-fn restored(archive: &Archive, plan: &TopicPlan, at: &PositionFile) -> anyhow::Result<Option<GroupPosition>> {
+fn restored(archive: &Archive, plan: &TopicPlan, at: &CommittedOffset) -> anyhow::Result<Option<GroupPosition>> {
     let Some(has) = plan.topic.partitions.get(at.partition as usize) else { return Ok(None) };
     let offset = if plan.is_original { at.offset } else { archive.records_before(&at.topic, *has, at.offset)? };
     Ok(Some(GroupPosition { topic: at.topic.clone(), partition: at.partition, offset, metadata: at.metadata.clone() }))

@@ -5,7 +5,7 @@
 //! therefore carries a producer sequence derived from the previous batch in the log, so the leader
 //! accepts only one of two batches for the same offset.
 
-use super::packing::{Packed, Packing};
+use super::packing::{Packed, Repacker};
 use crate::cli::backup::archive::batches::{Damage, Extent};
 use crate::cli::backup::meter::Meter;
 use crate::cli::backup::replicas::Replicas;
@@ -26,7 +26,7 @@ const AHEAD: usize = 2;
 const PAUSE: Duration = Duration::from_millis(50);
 
 /// A partition that lacks records.
-pub struct Filling {
+pub struct PartitionRestore {
     pub replicas: Replicas,
     /// The topic's settings during the restore.
     pub config: BTreeMap<String, String>,
@@ -50,7 +50,7 @@ pub fn after(last: &BatchHeader) -> Option<ProducerSequence> {
     Some(ProducerSequence { base_sequence, ..producer })
 }
 
-impl Filling {
+impl PartitionRestore {
     /// Writes all missing records, up to the first damage, which it returns.
     pub async fn run(self) -> anyhow::Result<Option<Damage>> {
         let mut stuck = (0, Instant::now());
@@ -116,7 +116,7 @@ impl Filling {
         let (sender, receiver) = mpsc::channel(AHEAD);
         let (path, has) = (self.path.clone(), self.has);
         tokio::task::spawn_blocking(move || {
-            let mut packing = match Packing::open(&path, has, from) {
+            let mut packing = match Repacker::open(&path, has, from) {
                 Ok(packing) => packing,
                 Err(error) => return drop(sender.blocking_send(Err(error))),
             };

@@ -1,8 +1,8 @@
-//! [`Packing`]: prepares a partition's batches for sending. Large ones are sent unchanged. Small
+//! [`Repacker`]: prepares a partition's batches for sending. Large ones are sent unchanged. Small
 //! ones are joined, since each batch that is sent waits for a sync. A batch whose records are
 //! malformed or above a limit can't be built again, so it is sent unchanged too.
 
-use crate::cli::backup::archive::batches::{Batches, Extent};
+use crate::cli::backup::archive::batches::{BatchReader, Extent};
 use anyhow::Context;
 use bytes::Bytes;
 use dlog_core::batch::{BATCH_HEADER_BYTES, BatchHeader, TimestampType, check_records, decode_records};
@@ -23,8 +23,8 @@ pub struct Packed {
     pub records: u32,
 }
 
-pub struct Packing {
-    batches: Batches,
+pub struct Repacker {
+    batches: BatchReader,
     /// The number of the first record that is wanted, counted from 0.
     from: u64,
     open: Option<(Codec, BatchBuilder)>,
@@ -33,21 +33,21 @@ pub struct Packing {
     failed: Option<anyhow::Error>,
 }
 
-impl Packing {
+impl Repacker {
     /// Starts at the record with the number `from`.
     ///
     /// # Errors
-    /// As [`Batches::open`].
-    pub fn open(path: &Path, has: Extent, from: u64) -> anyhow::Result<Packing> {
-        let mut batches = Batches::open(path, Extent::empty(has.partition), has.bytes)?;
+    /// As [`BatchReader::open`].
+    pub fn open(path: &Path, has: Extent, from: u64) -> anyhow::Result<Repacker> {
+        let mut batches = BatchReader::open(path, Extent::empty(has.partition), has.bytes)?;
         batches.skip_to(from)?;
-        Ok(Packing { batches, from, open: None, ready: VecDeque::new(), failed: None })
+        Ok(Repacker { batches, from, open: None, ready: VecDeque::new(), failed: None })
     }
 
     /// The next batch. Nothing follows an error.
     ///
     /// # Errors
-    /// As [`Batches::next`], after all intact batches were returned.
+    /// As [`BatchReader::next`], after all intact batches were returned.
     pub fn next(&mut self) -> anyhow::Result<Option<Packed>> {
         while self.ready.is_empty() {
             if let Some(error) = self.failed.take() {
@@ -114,13 +114,13 @@ impl Packing {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::cli::backup::archive::batches::Growing;
+    use crate::cli::backup::archive::batches::BatchWriter;
     use dlog_core::batch::stamp;
     use dlog_core::{Offset, Term, TimestampMs};
 
     /// A file with a batch for each list of value sizes; with `appended`, with the leader's time.
     fn file(dir: &Path, codec: Codec, batches: &[&[usize]], appended: bool) -> Extent {
-        let mut file = Growing::open(&dir.join("0.batches"), Extent::empty(0)).expect("a new file");
+        let mut file = BatchWriter::open(&dir.join("0.batches"), Extent::empty(0)).expect("a new file");
         let mut number = 0;
         for sizes in batches {
             let first = number;
@@ -138,7 +138,7 @@ mod tests {
 
     /// Records a batch, and the time of every record.
     fn packed(dir: &Path, has: Extent, from: u64) -> (Vec<u32>, Vec<i64>) {
-        let mut packing = Packing::open(&dir.join("0.batches"), has, from).expect("readable");
+        let mut packing = Repacker::open(&dir.join("0.batches"), has, from).expect("readable");
         let (mut counts, mut times) = (Vec::new(), Vec::new());
         while let Some(packed) = packing.next().expect("whole") {
             counts.push(packed.records);

@@ -1,7 +1,7 @@
 //! Plans what a restore does to each topic, before anything is written.
 
 use super::filling;
-use crate::cli::backup::archive::batches::{Batches, Damage, Extent};
+use crate::cli::backup::archive::batches::{BatchReader, Damage, Extent};
 use crate::cli::backup::archive::{Archive, TopicFile};
 use crate::cli::backup::replicas::Replicas;
 use crate::format::out;
@@ -21,7 +21,7 @@ const UNFINISHED_MS: &str = "3153600000000";
 
 /// A topic's settings during a restore: no retention, original timestamps, and the largest batch
 /// size.
-pub fn meanwhile(config: &BTreeMap<String, String>) -> BTreeMap<String, String> {
+pub fn restore_settings(config: &BTreeMap<String, String>) -> BTreeMap<String, String> {
     let mut config = config.clone();
     let max_batch_bytes = BATCH_BYTES_MAX.to_string();
     for (key, value) in [
@@ -148,7 +148,7 @@ impl Planner<'_> {
             let before = match self.archive.records_before(name, *has, *log_start) {
                 Ok(before) => before,
                 // Nothing after the damage is restored. It is reported when the file is read.
-                Err(error) => error.downcast::<Damage>()?.whole.records,
+                Err(error) => error.downcast::<Damage>()?.intact.records,
             };
             deleted += before.saturating_sub(has.records - missing);
         }
@@ -234,7 +234,7 @@ impl Planner<'_> {
         for number in [marks.log_start, common - 1] {
             let (header, bytes) = self.batch_at(name, id, has.partition, number).await?;
             let skipped = number.saturating_sub(header.base_offset.0);
-            let mut ours = Batches::open(&path, Extent::empty(has.partition), has.bytes)?;
+            let mut ours = BatchReader::open(&path, Extent::empty(has.partition), has.bytes)?;
             ours.skip_to(number)?;
             let before = ours.passed().records;
             let (_, in_backup) = ours.next()?.with_context(|| format!("{} ends too early", path.display()))?;
@@ -262,7 +262,7 @@ impl TopicPlan {
             name: self.topic.name.clone(),
             partitions: self.topic.partitions.len() as u32,
             replicas: self.replicas,
-            config: meanwhile(&self.topic.config),
+            config: restore_settings(&self.topic.config),
             ..NewTopic::default()
         }
     }

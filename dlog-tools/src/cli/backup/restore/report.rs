@@ -2,9 +2,9 @@
 
 use super::RestoreArgs;
 use super::plan::TopicPlan;
-use super::survey::Survey;
+use super::survey::Inventory;
 use crate::cli::backup::archive::batches::Extent;
-use crate::cli::backup::choice;
+use crate::cli::backup::selection;
 use crate::format::show::table;
 use crate::format::{out, units};
 use serde_json::{Value, json};
@@ -18,7 +18,7 @@ pub fn warn(plans: &[TopicPlan]) {
     if !fewer.is_empty() {
         out::note(format!(
             "these topics get fewer replicas than before, because the cluster has too few nodes: {}",
-            choice::list(&fewer)
+            selection::list(&fewer)
         ));
     }
     for plan in plans {
@@ -35,14 +35,14 @@ pub fn warn(plans: &[TopicPlan]) {
         out::note(format!(
             "trimmed or expired records may come back, because the backup doesn't have the start offsets of \
              these topics: {}",
-            choice::list(&unknown)
+            selection::list(&unknown)
         ));
     }
 }
 
-pub fn print(args: &RestoreArgs, plans: &[TopicPlan], survey: &Survey) -> anyhow::Result<()> {
+pub fn print(args: &RestoreArgs, plans: &[TopicPlan], survey: &Inventory) -> anyhow::Result<()> {
     if args.output.is_json() {
-        let batches = survey.damaged.iter().map(|damage| damage_json(&damage.path, damage.whole, &damage.why));
+        let batches = survey.damaged.iter().map(|damage| damage_json(&damage.path, damage.intact, &damage.why));
         let files = survey.bad_files.iter().map(|file| damage_json(&file.path, Extent::default(), &file.why));
         return out::json(&json!({
             "topics": Value::from_iter(plans.iter().map(topic_json)), "left_out": survey.left_out,
@@ -63,8 +63,8 @@ pub fn print(args: &RestoreArgs, plans: &[TopicPlan], survey: &Survey) -> anyhow
     } else if survey.problems() == 0 {
         let missing: u64 = plans.iter().map(TopicPlan::missing_records).sum();
         let there = plans.iter().filter(|plan| plan.is_done()).count();
-        let restored = choice::topics(plans.len() - there);
-        let there = if there > 0 { format!("; already present: {}", choice::topics(there)) } else { String::new() };
+        let restored = selection::topics(plans.len() - there);
+        let there = if there > 0 { format!("; already present: {}", selection::topics(there)) } else { String::new() };
         out::note(format!("restored {missing} records of {restored}{there}"));
     }
     Ok(())
@@ -78,8 +78,8 @@ fn topic_json(plan: &TopicPlan) -> Value {
     })
 }
 
-fn damage_json(path: &str, whole: Extent, why: &str) -> Value {
+fn damage_json(path: &str, intact: Extent, why: &str) -> Value {
     json!({
-        "file": path, "byte": whole.bytes, "records": whole.records, "next_offset": whole.next_offset, "why": why,
+        "file": path, "byte": intact.bytes, "records": intact.records, "next_offset": intact.next_offset, "why": why,
     })
 }

@@ -1,18 +1,18 @@
 //! Reads a backup for a restore, and collects what is damaged or missing in it.
 
-use super::packing::Packing;
-use crate::cli::backup::archive::batches::{Batches, Damage, Extent};
+use super::packing::Repacker;
+use crate::cli::backup::archive::batches::{BatchReader, Damage, Extent};
 use crate::cli::backup::archive::groups::GroupFile;
 use crate::cli::backup::archive::users::UserFile;
 use crate::cli::backup::archive::{Archive, BadFile, TopicFile};
-use crate::cli::backup::choice;
 use crate::cli::backup::meter::Meter;
+use crate::cli::backup::selection;
 use dlog_core::TopicName;
 use std::path::Path;
 
 /// What a backup has for a restore, except the records.
 #[derive(Default)]
-pub struct Survey {
+pub struct Inventory {
     /// The chosen topics that have a description.
     pub topics: Vec<TopicFile>,
     /// The names of all other topics.
@@ -27,15 +27,15 @@ pub struct Survey {
     pub damaged: Vec<Damage>,
 }
 
-impl Survey {
+impl Inventory {
     /// Reads the JSON files for these topics; for all if none is named.
     ///
     /// # Errors
     /// If a named topic isn't in the backup, or a file can't be read.
-    pub fn of(archive: &Archive, named: &[TopicName]) -> anyhow::Result<Survey> {
-        let (chosen, left_out) = choice::choose(archive.topic_names()?, named, "the backup")?;
-        choice::print_left_out(&left_out, "because they were not selected with --topic");
-        let (mut survey, mut deleted) = (Survey { left_out, ..Survey::default() }, Vec::new());
+    pub fn of(archive: &Archive, named: &[TopicName]) -> anyhow::Result<Inventory> {
+        let (chosen, left_out) = selection::choose(archive.topic_names()?, named, "the backup")?;
+        selection::print_left_out(&left_out, "because they were not selected with --topic");
+        let (mut survey, mut deleted) = (Inventory { left_out, ..Inventory::default() }, Vec::new());
         for name in chosen {
             match survey.intact(archive.finished_topic(&name))? {
                 Some(Some(topic)) => survey.topics.push(topic),
@@ -43,7 +43,7 @@ impl Survey {
                 None => survey.left_out.push(name),
             }
         }
-        choice::print_left_out(&deleted, "because they were deleted before their first backup was finished");
+        selection::print_left_out(&deleted, "because they were deleted before their first backup was finished");
         survey.left_out.extend(deleted);
         survey.groups = survey.intact(archive.groups())?.unwrap_or_default();
         if named.is_empty() {
@@ -102,16 +102,16 @@ pub fn check_records(archive: &Archive, topics: &[&TopicFile]) -> anyhow::Result
 }
 
 fn check_file(path: &Path, has: Extent, meter: &Meter) -> anyhow::Result<()> {
-    let mut packing = Packing::open(path, has, 0)?;
+    let mut packing = Repacker::open(path, has, 0)?;
     while let Some(packed) = packing.next()? {
         meter.add(packed.bytes.len() as u64);
     }
-    let mut headers = Batches::open(path, Extent::empty(has.partition), has.bytes)?;
+    let mut headers = BatchReader::open(path, Extent::empty(has.partition), has.bytes)?;
     headers.skip_to(u64::MAX)?;
-    let whole = headers.passed();
-    if (whole.records, whole.next_offset) != (has.records, has.next_offset) {
+    let intact = headers.passed();
+    if (intact.records, intact.next_offset) != (has.records, has.next_offset) {
         let why = format!("topic.json says records {}, next_offset {}", has.records, has.next_offset);
-        return Err(Damage { path: path.display().to_string(), whole, why }.into());
+        return Err(Damage { path: path.display().to_string(), intact, why }.into());
     }
     Ok(())
 }

@@ -7,7 +7,7 @@ use std::ffi::OsString;
 
 /// What the user typed, and the hint. A flag without a command applies to every command that
 /// doesn't have that flag.
-const MEANT: &[(&[&str], &str)] = &[
+const HINTS: &[(&[&str], &str)] = &[
     (&["status", "info", "overview", "endpoint", "cluster info", "cluster metadata", "-L"], "`dlog cluster status`"),
     (&["health", "check"], "`dlog cluster health`"),
     (&["list", "ls", "topics", "stream", "streams"], "`dlog topic list`"),
@@ -49,11 +49,11 @@ pub fn explain(mut error: Error, tree: &Command, args: &[OsString]) -> Error {
         command = deeper;
         typed = format!("{typed}{} ", deeper.get_name());
     }
-    let is_meant = |row: &str| row == format!("{typed}{word}") || (word.starts_with('-') && row == word);
-    if let Some((_, meant)) = MEANT.iter().find(|(rows, _)| rows.iter().any(|row| is_meant(row))) {
+    let matches_typed = |row: &str| row == format!("{typed}{word}") || (word.starts_with('-') && row == word);
+    if let Some((_, hint)) = HINTS.iter().find(|(rows, _)| rows.iter().any(|row| matches_typed(row))) {
         error.remove(ContextKind::SuggestedSubcommand);
         error.remove(ContextKind::SuggestedArg);
-        let tip = StyledStr::from(format!("you may mean {meant}"));
+        let tip = StyledStr::from(format!("you may mean {hint}"));
         error.insert(ContextKind::Suggested, ContextValue::StyledStrs(vec![tip]));
     }
     error
@@ -70,23 +70,23 @@ mod tests {
 
     #[test]
     fn each_row_is_refused_and_answered() {
-        for (rows, meant) in MEANT {
+        for (rows, hint) in HINTS {
             for row in *rows {
                 let line = match row.split_once(" -") {
-                    Some((verb, flag)) => format!("dlog {verb} t -{flag}"),
+                    Some((command, flag)) => format!("dlog {command} t -{flag}"),
                     None if row.starts_with('-') => format!("dlog partition list {row}"),
                     None => format!("dlog {row}"),
                 };
                 let error = read(&line).expect_err(&line).to_string();
-                assert!(error.contains(&format!("tip: you may mean {meant}")), "{line}: {error}");
+                assert!(error.contains(&format!("tip: you may mean {hint}")), "{line}: {error}");
             }
         }
     }
 
     #[test]
     fn each_command_that_is_named_works() {
-        for (_, meant) in MEANT {
-            for command in meant.split('`').skip(1).step_by(2).filter(|quoted| quoted.starts_with("dlog ")) {
+        for (_, hint) in HINTS {
+            for command in hint.split('`').skip(1).step_by(2).filter(|quoted| quoted.starts_with("dlog ")) {
                 let line = command.replace("NAME", "t").replace("TOPIC", "t").replace("KEY=VALUE", "a=b");
                 let needs_more = line == "dlog serve";
                 assert!(read(&line).is_ok() || needs_more, "{line}");

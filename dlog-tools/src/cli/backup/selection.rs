@@ -5,7 +5,7 @@ use anyhow::bail;
 use dlog_core::TopicName;
 
 /// The most names that a message lists. The rest are only counted.
-const TOLD: usize = 10;
+const LISTED_MAX: usize = 10;
 
 /// Splits `all` into the selected topics and the others.
 ///
@@ -34,7 +34,7 @@ pub fn topics(count: usize) -> String {
 pub fn list(names: &[String]) -> String {
     match names.len() {
         0 => "none".to_owned(),
-        count if count > TOLD => format!("{} and {} more", names[..TOLD].join(", "), count - TOLD),
+        count if count > LISTED_MAX => format!("{} and {} more", names[..LISTED_MAX].join(", "), count - LISTED_MAX),
         _ => names.join(", "),
     }
 }

@@ -4,20 +4,20 @@ use crate::format::out;
 use anyhow::Context;
 use dlog_client::{Admin, Client, NewTopic};
 
-/// The caller must call [`OwnTopic::delete`], even after an error.
-pub struct OwnTopic {
+/// The caller must call [`TemporaryTopic::delete`], even after an error.
+pub struct TemporaryTopic {
     admin: Admin,
     pub name: String,
 }
 
-impl OwnTopic {
+impl TemporaryTopic {
     /// Creates the topic with the cluster's default replication factor.
-    pub async fn make(client: &Client, partitions: u32) -> anyhow::Result<OwnTopic> {
+    pub async fn create(client: &Client, partitions: u32) -> anyhow::Result<TemporaryTopic> {
         let name = format!("bench-{}-{:08x}", std::process::id(), crate::cli::runtime::random().u32(..));
         let topic = NewTopic { name: name.clone(), partitions, if_not_exists: true, ..NewTopic::default() };
         let admin = client.admin();
         admin.create_topic(topic).await.with_context(|| format!("can't create topic {name}"))?;
-        Ok(OwnTopic { admin, name })
+        Ok(TemporaryTopic { admin, name })
     }
 
     /// Deletes the topic, or reports that it is left after.

@@ -14,7 +14,7 @@ const INLINE_BYTES_MAX: usize = 2000;
 const LOOK_BACK_MAX: u64 = 1000;
 
 /// How `dlog produce` was invoked.
-pub struct Call<'a> {
+pub struct Invocation<'a> {
     /// The arguments, starting with the program's name.
     pub args: Vec<String>,
     pub topic: &'a str,
@@ -26,7 +26,7 @@ pub struct Call<'a> {
     pub bad_line: Option<u64>,
 }
 
-impl Call<'_> {
+impl Invocation<'_> {
     /// Lists the missing and the uncertain lines, and the command to run next. Empty if everything
     /// or nothing was sent.
     pub fn advice(&self, tally: &Tally) -> String {
@@ -126,9 +126,9 @@ pub fn shell_line(args: &[String]) -> String {
 mod tests {
     use super::*;
 
-    fn call(line: &str, piped: bool) -> Call<'static> {
+    fn call(line: &str, piped: bool) -> Invocation<'static> {
         let args = line.split(' ').map(str::to_owned).collect();
-        Call { args, topic: "t", servers: None, piped, bad_line: None }
+        Invocation { args, topic: "t", servers: None, piped, bad_line: None }
     }
 
     #[test]
@@ -144,7 +144,7 @@ mod tests {
             "\nlines that are missing: 7,9-12\nnext, with the same input again:\n  \
              dlog produce t -H 'a='\\''b' --lines 7,9-12"
         );
-        let text = Call { bad_line: Some(9), ..call("dlog produce -- t f", false) }.advice(&tally);
+        let text = Invocation { bad_line: Some(9), ..call("dlog produce -- t f", false) }.advice(&tally);
         assert!(text.ends_with("next, once line 9 is corrected:\n  dlog produce --lines 7,9-12 -- t f"), "{text}");
     }
 
@@ -159,7 +159,7 @@ mod tests {
         let mut tally = Tally::default();
         tally.unknown(3);
         tally.unknown(4);
-        let text = Call { servers: Some("h:1".into()), ..call("./dlog produce t", true) }.advice(&tally);
+        let text = Invocation { servers: Some("h:1".into()), ..call("./dlog produce t", true) }.advice(&tally);
         assert!(text.contains("topic: 3-4;") && text.ends_with("\n  ./dlog consume t --from=-2 -s h:1"), "{text}");
     }
 

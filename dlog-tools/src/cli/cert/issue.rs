@@ -65,7 +65,7 @@ fn named(name: &str) -> DistinguishedName {
 }
 
 impl Authority {
-    pub fn make() -> anyhow::Result<Authority> {
+    pub fn create() -> anyhow::Result<Authority> {
         let key = KeyPair::generate()?;
         let params = authority(&key);
         let certificate = params.self_signed(&key)?;

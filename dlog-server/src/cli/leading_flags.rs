@@ -7,7 +7,7 @@ use std::ffi::{OsStr, OsString};
 /// Moves `-s`, `--server`, `--login` and `--timeout` to after the last word of the command.
 pub fn reorder(root: &Command, args: impl IntoIterator<Item = OsString>) -> Vec<OsString> {
     let mut rest = args.into_iter().peekable();
-    let mut verb: Vec<OsString> = rest.next().into_iter().collect();
+    let mut words: Vec<OsString> = rest.next().into_iter().collect();
     let mut moved = Vec::new();
     let mut command = root;
     while let Some(arg) = rest.peek() {
@@ -17,17 +17,17 @@ pub fn reorder(root: &Command, args: impl IntoIterator<Item = OsString>) -> Vec<
             (Some(values), _) => moved.extend(rest.by_ref().take(1 + values)),
             (None, Some(deeper)) => {
                 command = deeper;
-                verb.extend(rest.next());
+                words.extend(rest.next());
             }
             (None, None) => break,
         }
     }
     // Without a command they aren't moved, and the error names the missing or misspelt command.
-    if verb.len() > 1 {
-        verb.extend(moved);
+    if words.len() > 1 {
+        words.extend(moved);
     }
-    verb.extend(rest);
-    verb
+    words.extend(rest);
+    words
 }
 
 /// If this is one of those flags, the number of following arguments that are its value.
@@ -52,7 +52,7 @@ mod tests {
     }
 
     #[test]
-    fn flags_before_the_verb_go_behind_it() {
+    fn flags_before_the_command_go_behind_it() {
         for (line, expected) in [
             ("dlog -s a:1 topic list -o json", "dlog topic list -s a:1 -o json"),
             ("dlog --server=a:1,b:2 --timeout 3s consume t -n 1", "dlog consume --server=a:1,b:2 --timeout 3s t -n 1"),
@@ -68,7 +68,7 @@ mod tests {
     }
 
     #[test]
-    fn a_verb_without_a_cluster_refuses_them_there_too() {
+    fn a_command_without_a_cluster_refuses_them_there_too() {
         for line in ["dlog -s a:1 verify --data-dir d", "dlog --timeout 1s dev", "dlog -s a:1 completions bash"] {
             assert!(Cli::try_parse_from(reordered(line).split_whitespace()).is_err(), "{line}");
         }
