@@ -1,5 +1,5 @@
-//! `dlog cluster backup` and `dlog cluster restore`: every record comes back as it was, however
-//! often either is cut off; damage and other content are refused in words.
+//! `dlog cluster backup` and `dlog cluster restore`: every record is restored unchanged, however
+//! often either is interrupted. Damage and conflicting content give clear errors.
 
 mod changes;
 mod files;
@@ -14,9 +14,9 @@ use std::time::{Duration, Instant};
 
 /// Records of all kinds, in three partitions.
 const MIXED: &str = "mixed";
-/// The leader stamps their times.
+/// The leader sets the timestamps.
 const STAMPED: &str = "stamped";
-/// Retention took the oldest.
+/// Retention has deleted the oldest records.
 const TRIMMED: &str = "trimmed";
 const EMPTY: &str = "empty.topic";
 
@@ -86,11 +86,11 @@ fn fill(cluster: &Cluster, random: &mut Random, count: usize) {
     wait::until("retention takes some", wait::LONG, || {
         partitions(&cluster.describe(TRIMMED)).iter().all(|partition| partition["log_start"] != 0).then_some(())
     });
-    // What is left stays.
+    // Stop retention, so that the remaining records stay.
     cluster.dlog(["topic", "alter", TRIMMED, "--config", "retention.bytes="]).ok();
 }
 
-/// All records, sorted; without their offsets where these are given anew.
+/// All records, sorted. Offsets are omitted where a restore changes them.
 #[track_caller]
 fn records(cluster: &Cluster, topic: &str) -> Vec<String> {
     let ran = cluster.dlog(["consume", topic, "-f", "json"]).bound(Duration::from_secs(600)).ok();
@@ -121,8 +121,8 @@ fn dlog(cluster: &Cluster, line: &str) -> Verb {
 }
 
 #[track_caller]
-fn run(cluster: &Cluster, verb: &str, dir: &Path, flags: &[&str]) -> Ran {
-    let ran = cluster.dlog(["cluster", verb]).args([dir]).args(flags).bound(Duration::from_secs(600)).run();
+fn run(cluster: &Cluster, subcommand: &str, dir: &Path, flags: &[&str]) -> Ran {
+    let ran = cluster.dlog(["cluster", subcommand]).args([dir]).args(flags).bound(Duration::from_secs(600)).run();
     eprintln!("{ran}");
     ran
 }
@@ -158,7 +158,7 @@ fn a_cluster_comes_back_in_another_and_later_records_follow() {
     assert_equal(&source, &target);
     assert_eq!(target.dlog(["consume", "other"]).ok().text(), "stays\n");
 
-    // What comes later follows, also into a topic whose times the leader stamps.
+    // Later records are restored too, even into a topic whose timestamps the leader sets.
     let more = lines(&mut random, 500);
     produce(&source, MIXED, &more, &["--keep-partitions"]);
     produce(&source, STAMPED, &more, &[]);
@@ -167,7 +167,7 @@ fn a_cluster_comes_back_in_another_and_later_records_follow() {
     run(&target, "restore", &dir, &[]).expect_code(0).expect_says(&["restored 1000 records of 2 topics"]);
     assert_equal(&source, &target);
 
-    // Who writes there ends that, for good.
+    // Once another producer has written to the topic, it can't be restored incrementally.
     run(&target, "restore", &dir, &[])
         .expect_code(0)
         .expect_says(&["restored 0 records of 0 topics; already present: 4 topics"]);
@@ -180,14 +180,14 @@ fn a_cluster_comes_back_in_another_and_later_records_follow() {
     target.finish();
 }
 
-/// Runs the verb until it ends by itself, and ends it at drawn moments before: by `kill -9` and by
-/// Ctrl-C in turn.
+/// Runs the command until it completes, interrupting it at random times, alternately with `kill -9`
+/// and Ctrl-C.
 #[track_caller]
-fn cut_off(cluster: &Cluster, verb: &str, dir: &Path, random: &mut Random) {
-    let said = dir.with_extension(verb);
+fn cut_off(cluster: &Cluster, subcommand: &str, dir: &Path, random: &mut Random) {
+    let said = dir.with_extension(subcommand);
     for turn in 1.. {
         let mut command = crate::cli_verbs::command(cluster);
-        let mut process = Process::start(command.args(["cluster", verb]).arg(dir), &said);
+        let mut process = Process::start(command.args(["cluster", subcommand]).arg(dir), &said);
         let (start, after) = (Instant::now(), Duration::from_millis(random.below(100 * turn) as u64));
         let ended = wait::until("its moment comes, or its end", wait::LONG, || {
             let ended = process.ended();
@@ -195,13 +195,13 @@ fn cut_off(cluster: &Cluster, verb: &str, dir: &Path, random: &mut Random) {
         });
         match ended {
             Some(status) => {
-                assert!(status.success(), "{verb} {status}: {}", process.stderr());
-                eprintln!("{verb} was cut off {} times", turn - 1);
+                assert!(status.success(), "{subcommand} {status}: {}", process.stderr());
+                eprintln!("{subcommand} was cut off {} times", turn - 1);
                 return;
             }
             None if turn % 3 == 0 => {
                 process.signal(Signal::INT);
-                let code = process.wait(verb, wait::LONG).code();
+                let code = process.wait(subcommand, wait::LONG).code();
                 assert!(matches!(code, None | Some(0 | 130)), "{code:?}: {}", process.stderr());
             }
             None => process.kill(),
@@ -241,7 +241,7 @@ fn damage_and_other_content_are_refused_in_words() {
     run(&cluster, "backup", &dir, &[]).expect_code(0);
     let all = records(&cluster, MIXED);
 
-    // Whatever is damaged in it can be had again as long as the topic is there.
+    // A damaged file can be backed up again while the topic exists.
     let file = dir.join("topics").join(MIXED).join("1.batches");
     let whole = std::fs::read(&file).expect("our own file");
     damage(&file, &whole);
@@ -257,7 +257,7 @@ fn damage_and_other_content_are_refused_in_words() {
 
     // The cluster has what the backup has: nothing is to be done.
     run(&cluster, "restore", &dir, &[]).expect_code(0).expect_says(&["already present: 4 topics"]);
-    // Another topic under a known name: none is touched.
+    // A different topic has the same name, so no topic is changed.
     for topic in [MIXED, STAMPED] {
         cluster.dlog(["topic", "delete", topic, "--yes"]).ok();
     }

@@ -1,6 +1,5 @@
-//! The verbs of the command line on a cluster of three: each does what it says, and its JSON has
-//! the keys that scripts use. Most tests run on a closed cluster, since what works there also works
-//! on an open one.
+//! The commands on a three-node cluster: each does what it says, and its JSON has the keys that
+//! scripts use. Most tests run with authentication on, because what works there also works without.
 
 mod logins;
 
@@ -52,7 +51,7 @@ fn alter_changes_settings_and_says_what_would() {
     assert_eq!(after["retention.ms"], "unlimited", "an empty value is the default");
     assert_eq!(after["max.batch.bytes"], "2097152");
     assert_eq!(after["segment.bytes"], before["segment.bytes"], "what isn't named stays");
-    // The new bound holds for producers at once.
+    // The new limit applies to producers immediately.
     cluster.dlog(["produce", "orders"]).stdin("x".repeat(1_500_000) + "\n").ok();
 
     alter(&["--config", "nonsense=1"]).run().expect_code(1).expect_says(&["nonsense", "retention.ms"]);
@@ -289,7 +288,7 @@ fn produce_sends_what_its_flags_say() {
     assert!(keyed.contains("a|b=c\n"), "{keyed}");
     keyed.retain(|letter| letter == '|');
     assert!(keyed.len() >= 2);
-    // At an error that keeps it from beginning there is a report, too.
+    // There is a report even if an error prevents the command from starting.
     let none = cluster.dlog(["produce", "t", "no/such/file", "-o", "json"]).run().expect_code(1);
     assert_eq!((&none.json()["records"], &none.json()["rejected"]), (&Value::from(0), &Value::from(0)));
     assert_eq!(none.json()["missing"], serde_json::json!([[1, null]]), "nobody knows how many lines it has");

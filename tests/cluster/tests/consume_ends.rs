@@ -8,7 +8,7 @@ use std::process::{Child, Stdio};
 use std::time::Duration;
 
 const TOPIC: &str = "ends";
-/// A verb that doesn't end within this hangs.
+/// A command that takes longer than this is considered hung.
 const BOUND: Duration = Duration::from_secs(60);
 
 fn start(cluster: &Cluster, args: &[&str]) -> Child {
@@ -85,13 +85,13 @@ fn at_a_count_a_time_a_signal_and_a_closed_pipe() {
         assert_eq!(std::fs::read_to_string(&stderr).expect("a file"), "", "silently: {args:?}");
     }
 
-    // Who reads nothing more keeps a Ctrl-C from writing what was read: the second one doesn't wait
-    // for it.
+    // If the reader stops reading, the first Ctrl-C can't flush the output. The second one exits
+    // without waiting.
     let mut stuck = start(&cluster, &[]);
     let mut out = BufReader::new(stuck.stdout.take().expect("piped"));
     out.read_line(&mut String::new()).expect("text");
     let ended = wait::until("it ends though nobody reads", BOUND, || {
-        // Gone already is what is waited for.
+        // The process may have exited already, which is the expected result.
         let _ = kill_process(Pid::from_child(&stuck), Signal::INT);
         stuck.try_wait().expect("a child")
     });

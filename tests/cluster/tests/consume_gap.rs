@@ -1,5 +1,5 @@
-//! `dlog consume --on-gap` where retention took the beginning: an error by default, never a silent
-//! jump.
+//! `dlog consume --on-gap` after retention has deleted the start: an error by default, and never a
+//! silent jump.
 
 use dlog_cluster_tests::{Cluster, Input, Turn, wait};
 

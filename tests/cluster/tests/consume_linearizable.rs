@@ -1,6 +1,6 @@
-//! `dlog consume --read linearizable`: everything acked before is there, from any replica, also
-//! from one that has just slept through it; and without a quorum it is an error, where a committed
-//! read of a node goes by what that node knows.
+//! `dlog consume --read linearizable` returns everything acknowledged before, from any replica,
+//! even one that was paused. Without a quorum it fails, whereas a committed read returns what the
+//! node knows.
 
 use dlog_cluster_tests::{Cluster, Ran, Turn};
 use std::time::Duration;
@@ -8,8 +8,7 @@ use std::time::Duration;
 const TOPIC: &str = "acked";
 const NODES: [&str; 3] = ["n1", "n2", "n3"];
 const TIMEOUT: Duration = Duration::from_secs(6);
-/// What a process needs beside its deadline, on a loaded machine: this asks for "within", not for a
-/// speed.
+/// Extra time for a process on a loaded machine. The test checks that it ends, not how fast.
 const SLACK: Duration = Duration::from_secs(10);
 /// Records that are written while a follower sleeps.
 const BATCH: usize = 200;
@@ -45,8 +44,8 @@ fn sees_all_that_was_acked_from_any_replica() {
         acked += 1;
         assert_all(consume(&cluster, &[]), acked);
     }
-    // Who leads nothing sleeps while others go on; what it says when it wakes is no older than what
-    // was acked.
+    // Pause a node that leads nothing while the others continue. After it resumes, it must return
+    // everything that was acknowledged.
     let leaders = cluster.leaders(TOPIC);
     let asleep = NODES.iter().position(|node| !leaders.contains_key(*node)).expect("two partitions, three nodes");
     cluster.nodes[asleep].pause();
@@ -93,7 +92,8 @@ fn without_a_quorum_it_is_an_error_and_a_committed_read_is_not() {
     cluster.finish();
 }
 
-/// A leader dies and its followers are asked at once: each answer comes within the timeout, whole.
+/// A leader dies and its followers are asked at once: each answer is complete and within the
+/// timeout.
 #[test]
 fn right_after_a_leaders_death_a_node_answers_within_the_timeout() {
     let turn = Turn::take("consume-after-death");

@@ -16,7 +16,7 @@ fn mistake<'a>(line: &'a str, code: i32, says: &[&'a str]) -> Mistake<'a> {
     Mistake { args: line.split(' ').collect(), code, says: says.to_vec() }
 }
 
-/// What every refusal says.
+/// Part of every error for a rejected request.
 const NOT_APPLIED: &str = "not applied";
 /// What no error may show to a user.
 const NEVER: &[&str] = &["panicked", "ErrorDetail", "tonic::", "Status {", "Some(", "Os {"];
@@ -58,8 +58,8 @@ fn of_names() -> Vec<Mistake<'static>> {
     ]
 }
 
-/// What can't be made.
-fn of_what_is_made() -> Vec<Mistake<'static>> {
+/// Topics that can't be created or deleted.
+fn of_topics() -> Vec<Mistake<'static>> {
     vec![
         mistake(
             "topic create orders",
@@ -80,7 +80,7 @@ fn of_what_is_made() -> Vec<Mistake<'static>> {
     ]
 }
 
-/// Verbs, flags and units.
+/// Commands, flags and units.
 fn of_flags() -> Vec<Mistake<'static>> {
     vec![
         mistake("tpoic list", 2, &["tpoic", "topic"]),
@@ -119,7 +119,7 @@ fn at_a_node_that_runs() {
         mistake(&no_log, 1, &["can't inspect", "DATA/shard-N/logs/LOG/REPLICA"]),
         mistake("inspect segment no/such.segment", 1, &["can't inspect no/such.segment"]),
     ];
-    let mistakes = [of_names(), of_what_is_made(), of_flags(), of_files].into_iter().flatten();
+    let mistakes = [of_names(), of_topics(), of_flags(), of_files].into_iter().flatten();
     for mut mistake in mistakes {
         if mistake.args[0] == "produce" && mistake.code == 1 {
             mistake.says.push("0 records acked");
@@ -134,7 +134,7 @@ fn at_a_node_that_runs() {
 }
 
 #[test]
-fn a_line_too_long_names_itself_and_both_bounds() {
+fn a_line_too_long_names_itself_and_both_sizes() {
     let turn = Turn::take("errors-long");
     let cluster = Cluster::start(&turn, 1);
     cluster.create_topic("small", 1, &["--config", "max.batch.bytes=4KiB"]);

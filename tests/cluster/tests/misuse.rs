@@ -8,7 +8,6 @@ pub struct Guard {
     rows: Vec<Row>,
 }
 
-/// The guarded topic.
 pub const GUARDED: &str = "guarded";
 const RECORDS: usize = 200;
 const PARTITIONS: u32 = 3;
@@ -133,7 +132,7 @@ fn of_lines() {
         ran.expect_code(1).expect_says(&["line 3"]).expect_says(says);
         assert_eq!(values().len(), expected, "after {flags:?} {shown:?}");
     }
-    // What is too long may be told by the node only, when the next line is on its way already.
+    // Only the node may notice that a line is too long, when the next line is already in flight.
     for (wrong, says) in [(&long, "max.batch.bytes"), (&very_long, "bytes")] {
         let ran = cluster.dlog(["produce", "lines"]).stdin(format!("{good}\n{good}\n{wrong}\n{good}\n")).run();
         eprintln!("{} bytes: {}", wrong.len(), ran.stderr.trim());

@@ -88,8 +88,7 @@ fn comes_out_of_each_node_as_it_went_in() {
     assert!(assert_equal_digests(&cluster) >= input.len() as u64);
     let dirs = cluster.log_dirs();
     cluster.finish();
-    // After a stop of all at once the last commit may be known to one node only; but all that is
-    // there is whole.
+    // After all nodes stop at once, only one may know the last commit, but all data is intact.
     for dir in dirs.into_values().flatten() {
         let args = ["inspect", "log", &dir.display().to_string(), "-o", "json"];
         let json = Verb::new("", args).ok().json();

@@ -1,4 +1,5 @@
-//! Backups of topics that change: they get partitions, are trimmed, or are deleted and made again.
+//! Backups of topics that change: they get partitions, are trimmed, or are deleted and created
+//! again.
 
 use super::{dlog, run};
 use dlog_cluster_tests::process::Process;
