@@ -9,7 +9,7 @@ use std::sync::LazyLock;
 use tokio::runtime::{Builder, Handle, Runtime};
 use tokio::task::JoinSet;
 
-/// The most elements of a request that isn't heavy. Handling so many takes about a millisecond.
+/// The most elements of a request that isn't heavy. Handling this many takes about a millisecond.
 pub const LIGHT_ELEMENTS_MAX: usize = 2000;
 /// The same in decoded bytes.
 pub const LIGHT_BYTES_MAX: usize = LIGHT_ELEMENTS_MAX * ELEMENT_BYTES;
@@ -20,7 +20,7 @@ static THREADS: LazyLock<io::Result<Runtime>> = LazyLock::new(|| {
     Builder::new_multi_thread().worker_threads(threads).thread_name("dlog-heavy").build()
 });
 
-/// Whether a request is heavy that takes so many bytes more when it is decoded.
+/// Whether a request that needs this much additional memory when decoded is heavy.
 pub fn is_heavy(decoded_bytes: usize) -> bool {
     decoded_bytes > LIGHT_BYTES_MAX
 }

@@ -39,8 +39,8 @@ const READS_PER_SHARD: usize = 4;
 
 const _: () = assert!(limits::KAFKA_REQUEST_BYTES_MAX < RESERVATION_BYTES_MAX);
 
-/// The pools of a node. Whoever holds memory of one pool waits only for the pools listed after it,
-/// so the waits can't form a cycle.
+/// The pools of a node. A task that holds memory of one pool waits only for the pools listed after
+/// it, so the waits can't form a cycle.
 #[derive(Debug)]
 pub struct Memory {
     /// Bodies of HTTP requests and their records. The gateway passes them on as gRPC requests.
@@ -56,7 +56,7 @@ pub struct Memory {
 }
 
 impl Memory {
-    /// The pools of a node with so many shards.
+    /// The pools of a node with this many shards.
     pub fn new(shards: usize) -> Memory {
         let bytes = shards * POOL_BYTES_PER_SHARD;
         let answers = bytes.min(limits::KAFKA_ANSWERS_BYTES_MAX);

@@ -38,7 +38,7 @@ pub struct Sender {
     pool: Pool,
     permits: Arc<Semaphore>,
     parts: mpsc::UnboundedSender<Bytes>,
-    /// How far the client may fall behind while nobody lacks memory.
+    /// How far the client may fall behind while no other request is short of memory.
     patience: Duration,
 }
 

@@ -1,4 +1,4 @@
-//! [`Pool`]: counts reserved bytes, and decides who gets more.
+//! [`Pool`]: counts reserved bytes, and decides which reservations may grow.
 
 use super::{Deadlines, RESERVATION_BYTES_MAX, Reservation};
 use dlog_core::limits::{KIB, MIB};
@@ -12,7 +12,7 @@ use tokio::time::Instant;
 const LANES: [(usize, usize); 4] = [(16 * KIB, 1), (256 * KIB, 1), (2 * MIB, 2), (RESERVATION_BYTES_MAX, 4)];
 /// The number of the lane above the limit, which has one reservation of any size.
 const OVERDRAFT: usize = LANES.len();
-/// How long memory counts as short after somebody who can't wait was refused.
+/// How long memory counts as short after a request that can't wait was refused.
 const SHORT_AFTER_REFUSAL: Duration = Duration::from_secs(1);
 
 /// A limited amount of memory. Clones share it.
@@ -169,15 +169,15 @@ impl State {
         self.refused[wanted.lane] = Some(Instant::now());
     }
 
-    /// Whether somebody lacks memory who could use this lane.
+    /// Whether a request that could use this lane is short of memory.
     pub(super) fn is_short(&self, lane: usize) -> bool {
         let mut refusals = self.refused.iter().take(lane + 1).flatten();
         refusals.any(|at| at.elapsed() < SHORT_AFTER_REFUSAL)
             || self.waiters.values().any(|waiter| waiter.notify.is_some() && waiter.wanted.lane <= lane)
     }
 
-    /// The size to which a reservation may grow that could do with less: a quarter of what is
-    /// available. So such reservations get smaller as the pool fills, and never fill it.
+    /// The size to which a flexible reservation may grow: a quarter of the available memory. Such
+    /// reservations get smaller as the pool fills, and never fill it.
     pub(super) fn spare(&self, held: Held) -> usize {
         let of_lane = |(lane, (largest, _)): (usize, &(usize, usize))| (self.available(lane, held) / 4).min(*largest);
         LANES.iter().enumerate().map(of_lane).max().unwrap_or_default()

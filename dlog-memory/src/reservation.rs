@@ -178,7 +178,7 @@ impl Reservation {
         };
         let waited = begun.elapsed();
         self.behind += waited;
-        // Capped, so that a client which has become faster is soon in good standing again.
+        // Capped, so that a client that has become faster soon stops counting as slow.
         self.behind_if_short = (self.behind_if_short + waited).min(self.pool.deadlines.client_if_short);
         Ok(done)
     }

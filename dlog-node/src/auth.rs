@@ -1,10 +1,10 @@
-//! [`Auth`]: decides who gets in, and what they may do. The node that is asked judges, by its own
-//! catalogue and certificates.
+//! Authentication and authorization. The node that receives a request decides, using its own
+//! catalogue and certificates. Authentication is off in an *open* cluster and on in a *closed* one.
 //!
-//! A listener learns a connection's [`Transport`]. For a client, [`Auth::log_in`] makes a
-//! [`Caller`] of it, which services ask before each deed. For another node, [`Auth::admit_node`]
-//! checks its certificate. No decision is kept, so a revocation holds from the next request on, and
-//! streams wait for it with [`Auth::until`].
+//! A listener determines a connection's [`Transport`]. For a client, [`Auth::log_in`] then returns
+//! a [`Caller`], whose permissions are checked before each operation. For another node,
+//! [`Auth::admit_node`] checks the certificate. Decisions aren't cached, so a revocation applies
+//! from the next request on, and streams watch for it with [`Auth::until`].
 
 mod caller;
 mod permission;
@@ -33,13 +33,13 @@ use std::time::Duration;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
-/// Whether callers need a login.
+/// Whether authentication is required.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Mode {
     Open,
     Closed,
-    /// The node has certificates, and hasn't learned yet whether its cluster is closed. It lets in
-    /// whom a closed one would, and tells others to try again.
+    /// The node has certificates, and doesn't know yet whether authentication is on. It accepts the
+    /// callers that a closed cluster would, and tells others to retry.
     Unknown,
 }
 
@@ -58,7 +58,7 @@ struct Rules {
     while_open: CancellationToken,
 }
 
-/// The gate of one node. It exists before the node's ports do.
+/// The authentication state of one node. It exists before the listeners start.
 #[derive(Debug)]
 pub struct Auth {
     rules: watch::Sender<Rules>,
@@ -68,16 +68,16 @@ pub struct Auth {
     token_uses: Mutex<BTreeMap<String, TokenUse>>,
     /// Why the folder's present certificates aren't used.
     certificate_problem: Mutex<Option<String>>,
-    /// Calls of gRPC and connections of Kafka whose login was accepted.
+    /// gRPC calls and Kafka connections that authenticated successfully.
     pub logins_accepted: Count,
-    /// The same that were refused.
+    /// Those that failed to authenticate.
     pub logins_refused: Count,
-    /// Requests that lacked a right.
+    /// Requests that lacked a permission.
     pub denied: BTreeMap<Operation, Count>,
 }
 
 impl Auth {
-    /// The gate of a node that hasn't read its catalogue yet.
+    /// The state of a node that hasn't read its catalogue yet.
     pub fn new(certificates: Option<Certificates>) -> Arc<Auth> {
         let rules = Rules {
             mode: if certificates.is_some() { Mode::Unknown } else { Mode::Open },
@@ -99,7 +99,7 @@ impl Auth {
         })
     }
 
-    /// Whether callers get in without a login.
+    /// Whether authentication is off.
     pub fn is_open(&self) -> bool {
         self.rules.borrow().mode == Mode::Open
     }
@@ -147,7 +147,8 @@ impl Auth {
         async move { drop(changes.changed().await) }
     }
 
-    /// What this node enforces, and with `with_callers` whom it has seen.
+    /// The version of the rules that this node enforces, and with `with_callers` its recent
+    /// callers.
     pub fn report(&self, node_id: u32, with_callers: bool) -> AccessReportResponse {
         let Rules { access, certificates, .. } = self.rules.borrow().clone();
         let fingerprint = certificates.map(|own| own.chain.fingerprint().0.to_vec()).unwrap_or_default().into();

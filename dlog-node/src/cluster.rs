@@ -1,5 +1,5 @@
-//! The tasks that keep a node in its cluster and the cluster in order, and the reports of all nodes
-//! that they work from.
+//! The background tasks of a node: membership, placement, leadership and upgrades. They work from
+//! the reports of all nodes, which are gathered here too.
 
 pub mod admission;
 pub mod audit;
@@ -29,7 +29,7 @@ use crate::state::context::NodeContext;
 use dlog_consensus::Role;
 use dlog_core::LogId;
 
-/// Does this node lead group 0?
+/// Whether this node leads the metadata group.
 fn leads_here(context: &NodeContext) -> bool {
     context.replicas.get(LogId::GROUP_ZERO).is_some_and(|handle| handle.progress().role == Role::Leader)
 }

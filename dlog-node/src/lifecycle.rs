@@ -1,5 +1,5 @@
-//! A node from start to stop: lock, identity, cluster, shards, peers and tasks, in that order, and
-//! back. Its caller runs the listeners.
+//! Starts and stops a node. A start sets up the lock, identity, cluster, shards, peers and tasks in
+//! that order, and a stop reverses it. The caller runs the listeners.
 
 mod engine;
 mod exposure;
@@ -41,19 +41,17 @@ use std::time::Duration;
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
 
-/// Longest time that a stop waits for leadership to be taken over: some milliseconds are usual, and
-/// nobody takes it while the other nodes stop too.
+/// How long a stop waits for leadership transfers. They usually take milliseconds, but never
+/// complete if the other nodes stop too.
 const HAND_OVER_TIMEOUT: Duration = Duration::from_secs(2);
 /// Longest time that a stop waits for requests in flight.
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(5);
 /// How often a stop checks whether it can go on.
 const STOP_CHECK_INTERVAL: Duration = Duration::from_millis(20);
 
-/// File handles with which a node has room for all clients that it may take, and some thousand
-/// files.
+/// Enough file descriptors for the maximum number of clients and a few thousand files.
 const HANDLES_WANTED: u64 = limits::CONNECTIONS_MAX as u64 + 4096;
 
-/// A running node.
 pub struct Node {
     context: Arc<NodeContext>,
     registered: watch::Receiver<bool>,
@@ -178,19 +176,18 @@ impl Starting {
 }
 
 impl Node {
-    /// The state that the services share.
     pub fn context(&self) -> &Arc<NodeContext> {
         &self.context
     }
 
-    /// Waits until writes can be taken: group 0 has a leader and has this node registered. `false`
-    /// if that never happens.
+    /// Waits until the node accepts writes: the metadata group has a leader and has registered it.
+    /// Returns `false` if that can no longer happen.
     pub async fn ready(&self) -> bool {
         self.registered.clone().wait_for(|registered| *registered).await.is_ok()
     }
 
-    /// Waits until a peer refuses this start for good, if one ever does, with its words: the
-    /// directory has forgotten what the node had said, and the node must not go on.
+    /// Waits until a peer permanently refuses this start, and returns the reason. The directory has
+    /// then lost data that the node had reported, so the node must stop.
     pub async fn refused(&self) -> String {
         self.hello.refused().await
     }
@@ -199,7 +196,7 @@ impl Node {
     /// closed. Call [`Node::hand_over`] before, unless all other nodes stop too.
     ///
     /// # Errors
-    /// A thread that ended badly; the data is safe either way.
+    /// If a thread failed. The data is safe either way.
     pub async fn stop(self, close_listeners: impl Future<Output = ()>) -> anyhow::Result<()> {
         self.context.stopping.store(true, Ordering::Release);
         let drained = tokio::time::Instant::now() + DRAIN_TIMEOUT;
@@ -244,7 +241,7 @@ impl Node {
     }
 }
 
-/// The node's background tasks: they look after leaders, voters, replicas, the clock and the log.
+/// Starts the background tasks for leaders, voters, replicas, the clock and the log.
 fn keepers(context: &Arc<NodeContext>) -> [JoinHandle<()>; 11] {
     [
         tokio::spawn(auth_rules::follow_catalogue(Arc::clone(context))),
@@ -261,7 +258,7 @@ fn keepers(context: &Arc<NodeContext>) -> [JoinHandle<()>; 11] {
     ]
 }
 
-/// Readies what a node needs before anything of it runs: its directory, and the lock on it.
+/// Creates and locks the data directory.
 fn prepare(config: &NodeConfig) -> anyhow::Result<DirectoryLock> {
     let (max, handles) = (config.file_handles, config.handles()?);
     if max < HANDLES_WANTED {
@@ -269,8 +266,7 @@ fn prepare(config: &NodeConfig) -> anyhow::Result<DirectoryLock> {
         let advice = "few file handles, so few connections and open files: raise the hard limit (ulimit -Hn)";
         tracing::warn!(max, wanted = HANDLES_WANTED, connections, files, "{advice}");
     }
-    // Records are nobody else's business; a directory that is there already keeps the mode that it
-    // was given.
+    // Only the owner may read the records. An existing directory keeps its mode.
     std::fs::DirBuilder::new()
         .recursive(true)
         .mode(0o700)
@@ -329,7 +325,7 @@ fn address_book(config: &NodeConfig, identity: &Identity) -> AddressBook {
     book
 }
 
-/// Takes a peer's word of where it answers if nothing else is known, and meets it there.
+/// Uses the address that a peer advertises if no other is known, and connects to it.
 fn greeter(book: &Arc<AddressBook>, meet: &Arc<impl Fn(NodeId) + Send + Sync + 'static>) -> Greeter {
     let (book, meet) = (Arc::clone(book), Arc::clone(meet));
     Box::new(move |node, address| {

@@ -1,9 +1,9 @@
-//! What a node counts of its own work: [`Metrics`], written by the threads that do the work, read
-//! by `/metrics`.
+//! [`Metrics`]: a node's counters and histograms. The threads that do the work write them, and
+//! `/metrics` reads them.
 //!
 //! Writing is a few relaxed atomic additions for each batch, journal group or connection, never for
-//! a record, and never a lock. States (leaders, offsets, queues, sizes) are not counted here:
-//! the page reads them when it is requested.
+//! a record, and never a lock. States (leaders, offsets, queues, sizes) are not counted here: the
+//! page reads them when it is requested.
 
 pub mod connections;
 pub mod families;
@@ -31,12 +31,10 @@ use tokio::sync::Semaphore;
 pub struct Count(AtomicU64);
 
 impl Count {
-    /// Adds to it.
     pub fn add(&self, more: u64) {
         self.0.fetch_add(more, Ordering::Relaxed);
     }
 
-    /// The present count.
     pub fn get(&self) -> u64 {
         self.0.load(Ordering::Relaxed)
     }
@@ -46,7 +44,6 @@ impl Count {
 #[derive(Debug, Default)]
 pub struct Traffic {
     pub batches: Count,
-    /// Records in them.
     pub records: Count,
     /// Bytes of the batches, as sent.
     pub bytes: Count,
@@ -64,15 +61,12 @@ impl Traffic {
 /// The connections of each listener.
 #[derive(Debug, Default)]
 pub struct ConnectionCounts {
-    /// Clients'.
     pub client: Arc<ConnectionStats>,
-    /// Other nodes'.
     pub peer: Arc<ConnectionStats>,
-    /// HTTP.
     pub ops: Arc<ConnectionStats>,
 }
 
-/// What was under way during a stall, as the labels of its metric.
+/// What was in progress during a stall, as the labels of its metric.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Stall {
     /// The committer's work; `processor` if it had none, so that its thread didn't run.
@@ -96,7 +90,7 @@ pub struct Metrics {
     pub group_writes: Histogram,
     /// Acked batches.
     pub produced: Traffic,
-    /// Acked batches that were there before.
+    /// Acked batches that were retries of batches in the log.
     pub duplicates: Count,
     /// Batches sent to readers.
     pub consumed: Traffic,
@@ -106,7 +100,7 @@ pub struct Metrics {
     pub elections_won: Count,
     /// Times that a replica here saw another leader than before.
     pub leader_changes: Count,
-    /// Runs of frames that were found damaged.
+    /// Ranges of frames that were found damaged.
     pub faults_found: Count,
     /// Those that were repaired with other replicas' frames.
     pub faults_repaired: Count,
@@ -182,7 +176,6 @@ impl Metrics {
         &self.ack[ACKS.iter().position(|(known, _)| *known == acks).unwrap_or(0)]
     }
 
-    /// Counts a stall.
     pub fn stalled(&self, stall: Stall) {
         *self.stalls.lock().expect("no holder panics").entry(stall).or_default() += 1;
     }

@@ -1,4 +1,4 @@
-//! A shard of a node, and the handle with which the rest of the server uses it.
+//! A shard of a node, and the handle with which the rest of the node uses it.
 //!
 //! The three loops are implemented in [`dlog_shard`]. Each file named `…_thread` is a thread.
 //! [`replicator`] is a state that a thread and a task share, and [`inbox`] has its messages.
@@ -43,7 +43,6 @@ const CHECK_TIMEOUT: Duration = Duration::from_millis(300);
 /// The handle of one shard, for services.
 #[derive(Clone)]
 pub struct ShardHandle {
-    /// The queue of its replicator.
     pub inbox: Inbox,
     /// The status of its replicas, at most a second old. [`ShardHandle::refresh_status`] updates it.
     pub status: ShardStatus,

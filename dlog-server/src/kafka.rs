@@ -1,8 +1,8 @@
 //! The server side of Kafka's protocol.
 //!
 //! A `connection` reads one request at a time, and `shape` checks it before memory is allocated for
-//! it. `apis` lists the supported requests, and each has a file of its own. They use the same
-//! shards, log readers and catalogue as dlog's own protocol.
+//! it. `apis` lists the supported requests, and each has a file of its own. They reach the node
+//! through [`dlog_node::api`] and the handles of its replicas, like dlog's own protocol.
 
 mod acls;
 mod alter_configs;
@@ -110,7 +110,7 @@ impl Broker {
         }
     }
 
-    /// Checks a right of the caller.
+    /// Checks a permission of the caller.
     ///
     /// # Errors
     /// Kafka's error for this kind of resource, and the reason.

@@ -1,4 +1,5 @@
-//! Starts a node with its listeners, and routes each connection to its protocol.
+//! The server process: starts a node with its listeners, and routes each connection to its
+//! protocol.
 
 mod authenticator;
 pub mod listeners;

@@ -151,8 +151,8 @@ pub(super) fn request_id(given: Option<&[u8]>) -> Result<Option<CommandId>, Erro
     id.map(|id| Some(CommandId(id))).ok_or_else(refused)
 }
 
-/// Executes a command, and notes in the audit who asked. A command with the same `id` as an earlier
-/// one isn't applied again. Without an id, the command gets a new one.
+/// Executes a command, and records the caller in the audit log. A command with the same `id` as an
+/// earlier one isn't applied again. Without an id, the command gets a new one.
 ///
 /// # Errors
 /// As [`crate::state::group_zero::GroupZero::execute`].

@@ -11,7 +11,7 @@ use dlog_replication::catalogue::TopicInfo;
 use lanes::LANES;
 use tokio::time::Instant;
 
-/// Who has made a batch.
+/// The source of a batch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Origin {
     Producer,

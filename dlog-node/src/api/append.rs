@@ -75,9 +75,7 @@ pub struct Checked {
 /// The result of an acked batch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Acked {
-    /// Offset of its first record.
     pub base_offset: Offset,
-    /// Offset of its last record.
     pub last_offset: Offset,
     /// Whether the log already had the batch.
     pub duplicate: bool,
@@ -91,7 +89,6 @@ pub struct Acked {
 /// partition doesn't exist.
 pub struct AppendError {
     pub log: Option<LogId>,
-    /// The reason.
     pub error: ErrorDetail,
 }
 
@@ -120,7 +117,7 @@ pub async fn submit(
     hand_over(context, submission, checked, Some(in_flight)).map_err(refused)
 }
 
-/// Checks the caller's right and the batch's header, and finds its log. The batch then counts
+/// Checks the caller's permission and the batch's header, and finds its log. The batch then counts
 /// against the caller's quota. [`admission::check_records`] must follow.
 ///
 /// # Errors
@@ -157,7 +154,7 @@ pub fn hand_over(
 ) -> Result<Submitted, ErrorDetail> {
     let arrived = Instant::now();
     let acks = submission.acks;
-    // Look up the leader again, since the batch may have waited for room after the check.
+    // Look up the leader again, since the batch may have waited for capacity after the check.
     let (handle, _) = context.leading_replica(log)?;
     let permit = handle.inbox.admit(submission.batch.len().max(REQUEST_BYTES_MIN))?;
     let (reply, answer) = oneshot::channel();
@@ -188,7 +185,8 @@ fn going_down(context: &NodeContext, log: LogId) -> ErrorDetail {
     ErrorDetail::rejected(ErrorCode::NotLeader, Stage::Service, text).with_leader(leader, None).with_retry_after_ms(50)
 }
 
-/// Waits until the connection may have more bytes in flight. Its stream isn't read meanwhile.
+/// Waits until the connection's in-flight bytes are below the limit. Its stream isn't read
+/// meanwhile.
 async fn take_room(
     connection: &InFlight,
     bytes: usize,
@@ -204,7 +202,6 @@ async fn take_room(
 }
 
 impl Submitted {
-    /// The log that the batch goes to.
     pub fn log(&self) -> LogId {
         self.handle.log
     }

@@ -14,7 +14,7 @@ use crate::state::context::NodeContext;
 use dlog_protocol::v1;
 use std::sync::Arc;
 
-/// What is wrong with the cluster, and what may go wrong soon.
+/// The cluster's problems and warnings.
 pub async fn health(context: &Arc<NodeContext>, max_age_ms: u32) -> v1::HealthResponse {
     let (snapshot, unreachable) = tokio::join!(snapshots::take(context, max_age_ms), reach::unreachable(context));
     let (view, mut health) = (&snapshot.view, snapshot.health().clone());

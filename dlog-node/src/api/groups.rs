@@ -73,13 +73,13 @@ impl GroupApi {
     async fn is_unused(&self) -> Result<bool, ErrorDetail> {
         let has_none = || self.context.catalogue().topic_by_name(COORDINATOR_TOPIC).is_none();
         if has_none() {
-            // This node may be behind, and a backup would then lack all positions.
+            // This node may be behind, and a backup would then lack all committed offsets.
             self.metadata.catch_up(tokio::time::Instant::now()).await?;
         }
         Ok(has_none())
     }
 
-    /// Checks a right on a group, and the right to read each of these topics.
+    /// Checks a permission on a group, and the permission to read each of these topics.
     fn check<'a>(
         &self,
         caller: &Caller,
@@ -113,7 +113,6 @@ fn refusal(error: &GroupError) -> ErrorDetail {
     ErrorDetail::rejected(code, Stage::Service, error.to_string())
 }
 
-/// The error for an answer that doesn't match the request.
 fn unexpected() -> ErrorDetail {
     ErrorDetail::unknown(
         ErrorCode::Internal,
@@ -122,7 +121,6 @@ fn unexpected() -> ErrorDetail {
     )
 }
 
-/// The error for an unknown group.
 fn unknown_group(group: &str) -> ErrorDetail {
     ErrorDetail::rejected(ErrorCode::UnknownGroup, Stage::Service, format!("there is no group {group}"))
 }

@@ -21,7 +21,8 @@ pub fn topic<'a>(catalogue: &'a Catalogue, topic: &TopicRef) -> Result<&'a Topic
         }),
         TopicRef::Id(id) => match catalogue.topic(*id) {
             Some(info) => Ok(info),
-            // Ids only rise, so one that this catalogue hasn't given out belongs to a newer topic.
+            // Ids only increase, so one that this catalogue hasn't assigned belongs to a newer
+            // topic.
             None if !catalogue.was_topic_deleted(*id) => Err(ErrorDetail::rejected(
                 ErrorCode::NotLeader,
                 Stage::Service,
@@ -46,8 +47,8 @@ pub fn topic_for<'a>(
     topic(catalogue, wanted)
 }
 
-/// Checks a right on a topic. A name is judged without a lookup, so the answer doesn't say whether
-/// the topic exists. For an id, it doesn't name a topic that the caller may not see.
+/// Checks a permission on a topic. A name is checked without a lookup, so the answer doesn't say
+/// whether the topic exists. For an id, it doesn't name a topic that the caller may not see.
 ///
 /// # Errors
 /// Those of [`Caller::may`]; for an id also those of [`topic`].

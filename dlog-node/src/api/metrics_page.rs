@@ -22,16 +22,13 @@ use std::sync::Arc;
 /// The topic in the labels of the metadata group.
 const GROUP_ZERO_TOPIC: &str = "__catalogue";
 
-/// The page of one node, ready to be made. While the node starts there is only what its process and
-/// its ports know.
+/// The sources of one node's metrics. While the node starts, only the process and the listeners
+/// have metrics.
 pub struct Page {
     /// The node, once it runs, and whether it takes writes.
     pub readiness: Arc<Readiness>,
-    /// Started with the node.
     pub clock: Clock,
-    /// What it counts.
     pub metrics: Arc<Metrics>,
-    /// Its data directory.
     pub data_dir: PathBuf,
     /// Whether clients on other machines can reach it.
     pub beyond_loopback: bool,
@@ -58,7 +55,6 @@ impl Samples {
 }
 
 impl Page {
-    /// The text.
     pub fn text(&self, format: Format) -> String {
         let mut samples = Samples::default();
         self.process(&mut samples);
@@ -165,7 +161,7 @@ fn replicas(samples: &mut Samples, context: &NodeContext) {
         let progress = handle.progress();
         led += u64::from(progress.role == Role::Leader);
         leaderless += u64::from(progress.leader.is_none());
-        // Another term's view of its followers is of the past.
+        // A status from another term has outdated information about the followers.
         let status = statuses
             .get(&handle.replica)
             .filter(|s| s.progress.role == Role::Leader && s.progress.term == progress.term);
@@ -182,14 +178,13 @@ fn replicas(samples: &mut Samples, context: &NodeContext) {
     samples.whole(families::UNLISTED, all.len().saturating_sub(PARTITIONS_MAX) as u64);
 }
 
-/// Voters (those on their way out apart), and how many of them are in sync, as their leader sees
-/// it.
+/// The number of voters that aren't leaving, and how many of them the leader considers in sync.
 fn members(status: &Status) -> (u64, u64) {
     let voters = status.peers.iter().filter(|peer| peer.standing == Standing::Voter);
     (voters.clone().count() as u64, voters.filter(|peer| peer.in_sync).count() as u64)
 }
 
-/// The series of one replica; with its status if it leads.
+/// The series of one replica. `leads` is its status if it is the leader.
 fn partition(samples: &mut Samples, catalogue: &Catalogue, handle: &ReplicaHandle, leads: Option<&Status>) {
     let labels = labels_of(catalogue, handle.log);
     let (progress, reader) = (handle.progress(), handle.reader());
@@ -222,8 +217,7 @@ fn partition(samples: &mut Samples, catalogue: &Catalogue, handle: &ReplicaHandl
     }
 }
 
-/// Topic and partition of a log; the log's own number where the catalogue here doesn't know it (any
-/// more).
+/// The topic and partition of a log, or the log's id if the catalogue doesn't know it.
 fn labels_of(catalogue: &Catalogue, log: LogId) -> Labels {
     if log == LogId::GROUP_ZERO {
         return vec![("topic", GROUP_ZERO_TOPIC.to_string()), ("partition", "0".to_string())];

@@ -1,4 +1,4 @@
-//! Answers the calls of other nodes: forwarded catalogue commands, reports, bootstrap and joining.
+//! Handles the calls of other nodes: forwarded commands, reports, bootstrap and joining.
 
 pub mod incoming;
 
@@ -18,15 +18,14 @@ use dlog_protocol::wire::Wire;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-/// Longest wait for a forwarded command, whatever the caller says.
+/// Longest wait for a forwarded command, whatever timeout the caller requests.
 const FORWARD_TIMEOUT_MAX: Duration = Duration::from_secs(60);
 
-/// Called with every node that was let in, and where it says that it answers.
+/// Called with the id and the advertised address of each admitted peer.
 pub type Greeter = Box<dyn Fn(NodeId, &str) + Send + Sync>;
 
 /// The state that the peer service needs once the cluster is formed.
 pub(crate) struct Formed {
-    /// The node.
     pub context: Arc<NodeContext>,
     /// Decides which peers are admitted.
     pub hello: Arc<HelloCheck>,
@@ -37,7 +36,6 @@ pub(crate) struct Formed {
 }
 
 impl Formed {
-    /// The state of a node that belongs to a cluster.
     pub fn new(context: Arc<NodeContext>, hello: Arc<HelloCheck>, greet: Greeter) -> Formed {
         let groups = GroupApi::for_peers(Arc::clone(&context));
         Formed { context, hello, greet, groups }
@@ -90,7 +88,7 @@ impl PeerApi {
         self.formed.get().ok_or_else(Formed::not_yet)
     }
 
-    /// Checks the sender of a command. A node that this one doesn't know yet asks again.
+    /// Checks the sender of a command. A node that this one doesn't know yet retries.
     fn check_sender(&self, formed: &Formed, transport: &Transport, from: NodeId) -> Result<(), ErrorDetail> {
         if self.auth.is_open() {
             return Ok(());

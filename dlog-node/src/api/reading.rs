@@ -25,7 +25,7 @@ pub struct Reading<'a> {
 pub enum Read {
     /// There are none if the records are committed, but not written to their segment yet.
     Batches(BatchRead),
-    /// The next batch has so many bytes, and there is no memory for it now.
+    /// The next batch has this size, and there is no memory for it now.
     Lacks(usize),
     /// The log begins at this later offset.
     BeforeStart(Offset),

@@ -1,5 +1,5 @@
-//! [`Caller`]: who makes a request. Services ask it for each right, and it answers by the gate's
-//! present rules.
+//! [`Caller`]: the authenticated sender of a request. Its permissions are always checked against
+//! the current rules of [`Auth`].
 
 use super::refusals::{Kind, Reason};
 use super::transport::Shown;
@@ -15,21 +15,21 @@ use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-/// The longest wait before a stream looks at the wall clock again, which may be set meanwhile.
+/// The longest wait before a stream reads the wall clock again, since the clock may be adjusted.
 const CLOCK_INTERVAL_MS: i64 = 60_000;
 
-/// What a caller has proved.
+/// How a caller has authenticated.
 #[derive(Clone, Debug)]
 enum Login {
     None,
     Admin(Arc<Shown>),
     /// The token as it was at the login.
     User(Arc<TokenInfo>),
-    /// Another node, which has judged the request that it passes on.
+    /// Another node, which has authorized the request that it forwards.
     Node,
 }
 
-/// The caller of one call of gRPC, or of one connection of Kafka. Cheap to clone.
+/// The caller of one gRPC call or one Kafka connection. Cheap to clone.
 #[derive(Clone, Debug)]
 pub struct Caller {
     auth: Arc<Auth>,
@@ -39,8 +39,8 @@ pub struct Caller {
 }
 
 impl Auth {
-    /// Finds out who calls. A token wins over a certificate, so that a gateway with an admin's
-    /// login lends it to nobody.
+    /// Authenticates a caller. A token takes precedence over a certificate, so that the users of a
+    /// gateway don't get the permissions of its admin certificate.
     ///
     /// # Errors
     /// `unauthenticated` for a wrong login, and on a closed cluster for none; `unavailable` while
@@ -71,12 +71,12 @@ fn invalid_token(id: &str) -> String {
 }
 
 impl Caller {
-    /// A caller without a login. On a closed cluster it may do nothing.
+    /// A caller without a login. It has no permissions if authentication is on.
     pub fn anonymous(auth: &Arc<Auth>) -> Caller {
         Caller { auth: Arc::clone(auth), login: Login::None, is_plain: true, address: None }
     }
 
-    /// A node that [`Auth::admit_node`] has let in. It may do everything.
+    /// A node that [`Auth::admit_node`] has accepted. It has all permissions.
     pub fn node(auth: &Arc<Auth>) -> Caller {
         Caller { login: Login::Node, ..Caller::anonymous(auth) }
     }
@@ -90,7 +90,7 @@ impl Caller {
         }
     }
 
-    /// What revokes its login: a token's id, or a certificate's fingerprint.
+    /// The token id or certificate fingerprint by which its login can be revoked.
     pub fn login_id(&self) -> String {
         match &self.login {
             Login::User(token) => token.id.clone(),
@@ -112,7 +112,7 @@ impl Caller {
         matches!(self.login, Login::None)
     }
 
-    /// Checks a right, and notes a refusal.
+    /// Checks a permission, and records a denial.
     ///
     /// # Errors
     /// `permission_denied`; those of [`Auth::log_in`] if the login has ended.
@@ -139,22 +139,22 @@ impl Caller {
         Err(ErrorDetail::rejected(ErrorCode::PermissionDenied, Stage::Service, permission.refusal(self.name())))
     }
 
-    /// Whether its login has a right, be the cluster open or closed. Nothing is noted.
+    /// Whether its login has a permission, even if authentication is off. Nothing is recorded.
     pub fn has(&self, permission: Permission<'_>) -> bool {
         self.is_granted(&self.auth.rules.borrow(), permission)
     }
 
-    /// Whether a list for this caller has this topic.
+    /// Whether this caller may see the topic in a list.
     pub fn sees_topic(&self, name: &str) -> bool {
         self.auth.is_open() || self.has(Permission::topic(Operation::Describe, name))
     }
 
-    /// Whether a list for this caller has this group.
+    /// Whether this caller may see the group in a list.
     pub fn sees_group(&self, name: &str) -> bool {
         self.auth.is_open() || self.has(Permission::group(Operation::Describe, name))
     }
 
-    /// Waits until the login ends, or loses a right. A stream ends with the error.
+    /// Waits until the login ends, or loses a permission. A stream ends with the error.
     pub async fn loses(&self, permission: Option<Permission<'_>>) -> ErrorDetail {
         let check = || {
             permission.map_or(Ok(()), |permission| self.may(permission))?;
@@ -192,7 +192,7 @@ impl Caller {
         Some(if direction == Direction::Produce { quota.produce } else { quota.consume }).filter(|rate| *rate > 0)
     }
 
-    /// Checks that the login still holds.
+    /// Checks that the login is still valid.
     ///
     /// # Errors
     /// Those of [`Auth::log_in`].
@@ -200,7 +200,7 @@ impl Caller {
         self.login_end(&self.auth.rules.borrow()).map(drop)
     }
 
-    /// Notes a refused login, and makes its error.
+    /// Records a failed authentication, and returns its error.
     pub fn refuse_login(&self, text: String) -> ErrorDetail {
         self.auth.logins_refused.add(1);
         self.note(Reason::Login(text.clone()), true);
@@ -231,7 +231,7 @@ impl Caller {
         }
     }
 
-    /// Checks the login. Returns when it ends by itself, in milliseconds since the epoch.
+    /// Checks the login. Returns when it expires, in milliseconds since the epoch.
     fn login_end(&self, rules: &Rules) -> Result<Option<i64>, ErrorDetail> {
         match &self.login {
             Login::Node => Ok(None),
@@ -253,7 +253,8 @@ impl Caller {
     fn check_anonymous(&self, rules: &Rules) -> Result<(), ErrorDetail> {
         let how = if self.is_plain { "no login, and no TLS" } else { "no login" };
         match rules.mode {
-            // A node without certificates can't be closed, so no dry run asks for its callers.
+            // Authentication can't be turned on without certificates, so no dry run needs these
+            // callers.
             Mode::Open if rules.certificates.is_none() => {}
             Mode::Open => self.note(Reason::Login(how.to_owned()), false),
             Mode::Unknown => return Err(not_yet()),

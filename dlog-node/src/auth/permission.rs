@@ -1,4 +1,4 @@
-//! [`Permission`]: the right that a deed needs, and the words for its refusal.
+//! [`Permission`]: what an operation requires of its caller, and the error message if it is denied.
 
 use dlog_core::text;
 use dlog_replication::access::{Grant, Operation, Resource};
@@ -17,8 +17,8 @@ impl<'a> Permission<'a> {
         Permission { operation: Operation::Describe, resource: Resource::Cluster, name: "" };
     /// To change nodes and partitions.
     pub const OPERATOR: Permission<'static> = Permission { operation: Operation::Alter, ..Permission::VIEWER };
-    /// To see and change users. Open clusters enforce this too: else a stranger could make himself
-    /// an admin before the cluster is closed.
+    /// To see and change users. This is enforced even if authentication is off. Otherwise an
+    /// anonymous caller could become an admin before it is turned on.
     pub const ADMIN: Permission<'static> = Permission { operation: Operation::All, ..Permission::VIEWER };
 
     pub fn topic(operation: Operation, name: &'a str) -> Permission<'a> {
@@ -32,7 +32,7 @@ impl<'a> Permission<'a> {
     /// Says what a user may not do, and the command that allows it.
     pub(super) fn refusal(self, user: &str) -> String {
         use Operation::{Alter, Create, Delete, Describe, DescribeConfigs, Read, Write};
-        // In quotes, a name can't pass for the advice that follows it.
+        // Quote unusual names, so that a name can't be mistaken for the advice after it.
         let name = if text::quote(self.name) == self.name { self.name.to_owned() } else { format!("{:?}", self.name) };
         let grant = |flags: &str| text::command("dlog user grant", &[user], flags);
         let right = |flag: &str| self.is_grantable().then(|| grant(&text::flag(flag, self.name)));

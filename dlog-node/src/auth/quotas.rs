@@ -22,7 +22,7 @@ impl Quotas {
     /// wait.
     pub(super) fn charge(&mut self, key: (String, Direction), rate: u64, bytes: usize, now: Instant) -> Duration {
         let (old_rate, paid_at) = self.0.entry(key).or_insert((rate, now));
-        // A debt from a quota that was far too low must not outlive it.
+        // A debt from a quota that was far too low is dropped when the quota changes.
         let from = if std::mem::replace(old_rate, rate) == rate { now.max(*paid_at) } else { now };
         *paid_at = from + Duration::from_secs_f64(bytes as f64 / rate as f64);
         paid_at.duration_since(now).saturating_sub(BURST)

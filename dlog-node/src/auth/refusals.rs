@@ -1,4 +1,5 @@
-//! Counts refused logins and rights: for the log, and for the dry run of `dlog cluster close`.
+//! Counts failed logins and denied permissions, for the log and for the dry run of `dlog cluster
+//! close`.
 
 use super::Permission;
 use dlog_protocol::v1;
@@ -6,7 +7,7 @@ use dlog_replication::access::{Access, Operation, Resource};
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 
-/// Kinds that are told apart. Further ones are counted together.
+/// The most kinds that are counted separately. Further ones are counted together.
 const KINDS_MAX: usize = 1000;
 /// The least time between two lines in the log for one kind, in milliseconds.
 const LOG_INTERVAL_MS: i64 = 60_000;
@@ -85,7 +86,7 @@ impl Refusals {
         }
     }
 
-    /// All kinds, without rights that were granted since.
+    /// All kinds, except permissions that have been granted since.
     pub(super) fn list(&self, access: &Access) -> Vec<v1::Refusal> {
         let stands = |kind: &Kind| match &kind.reason {
             Reason::Login(_) => true,

@@ -1,5 +1,5 @@
-//! [`Transport`]: what a connection proves by itself; and the check of other nodes, which need no
-//! more than that.
+//! [`Transport`]: the encryption and the certificate of a connection. Other nodes are authenticated
+//! by these alone.
 
 use super::{Auth, Mode, Rules, not_yet, unauthenticated};
 use crate::base::clock::wall_clock;
@@ -10,7 +10,7 @@ use dlog_protocol::wire::Wire;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-/// How the other side of a connection has come.
+/// How a connection is secured.
 #[derive(Clone, Debug, Default)]
 pub enum Transport {
     #[default]
@@ -28,7 +28,7 @@ pub struct Shown {
     /// The admin's name, if it is an admin's.
     pub(super) admin: Option<String>,
     is_node: bool,
-    /// Its end, in milliseconds since the epoch.
+    /// Its expiry time, in milliseconds since the epoch.
     pub(super) until_ms: i64,
     /// [`Rules::ca_changes`] when it was last verified. The handshake counts for 0.
     verified_at: AtomicU64,
@@ -74,7 +74,7 @@ impl Shown {
 }
 
 impl Auth {
-    /// Checks that the other side may act as a node, and as the node `name` if it says a name.
+    /// Checks that the other side may act as a node, and as the node `name` if that is given.
     ///
     /// # Errors
     /// `unauthenticated`; `unavailable` while this node doesn't know whether it needs a
@@ -106,7 +106,7 @@ impl Auth {
         }
     }
 
-    /// Whether a client gets in without a token: as an admin, or because the cluster is open.
+    /// Whether a client is accepted without a token: as an admin, or because authentication is off.
     pub fn needs_no_token(&self, transport: &Transport) -> bool {
         let rules = self.rules.borrow();
         rules.mode == Mode::Open

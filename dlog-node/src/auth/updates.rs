@@ -1,4 +1,4 @@
-//! Changes a gate's rules when the catalogue or the node's certificates change.
+//! Updates the rules of [`Auth`] when the catalogue or the node's certificates change.
 
 use super::{Auth, Mode, lock};
 use crate::base::certificates::Certificates;

@@ -9,9 +9,8 @@ use sha2::{Digest, Sha256};
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
-/// A certificate of a CA that browsers know, for other names of the node. It may be missing.
+/// An optional certificate from a CA that browsers trust, for other names of the node.
 const WEB_CERTIFICATE: &str = "web.crt";
-/// Its key.
 const WEB_KEY: &str = "web.key";
 
 /// A node's certificate, and the CA that it trusts.
@@ -21,15 +20,14 @@ pub struct Certificates {
     pub clients: TlsServer,
     /// For other nodes.
     pub peers: TlsServer,
-    /// How it connects to them.
+    /// For connections to other nodes.
     pub connect: TlsClient,
     /// The CA's certificates in PEM form.
     pub ca: String,
-    /// What the node shows.
+    /// The node's certificate chain.
     pub chain: Chain,
-    /// When the node's certificate ends, or its CA if that is sooner.
+    /// When the node's certificate expires, or its CA if that is sooner.
     pub until: Timestamp,
-    /// The folder.
     pub dir: PathBuf,
     /// The hash of the files, by which a change is noticed.
     digest: [u8; 32],
@@ -39,8 +37,8 @@ impl Certificates {
     /// Reads the folder of the node with this name.
     ///
     /// # Errors
-    /// What is missing, unreadable, past its date or another node's; a key that every user can
-    /// read.
+    /// If a file is missing, unreadable, expired or for another node, or if a key is
+    /// world-readable.
     pub fn read(dir: &Path, node: &str) -> anyhow::Result<Certificates> {
         Files::read(dir)?.check(dir, node)
     }

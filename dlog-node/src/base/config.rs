@@ -21,13 +21,14 @@ pub struct NodeConfig {
     pub data_dir: PathBuf,
     /// Clients' listeners, at least one.
     pub clients: Vec<ClientListener>,
-    /// Peers' listener.
+    /// The listener for other nodes.
     pub peer_listen: ListenOn,
     /// The address for peers.
     pub peer_advertise: String,
     /// HTTP for operators; `None` in tests that don't want one.
     pub ops_listen: Option<ListenOn>,
-    /// Name to peer address; empty: a cluster of one, unless it joins one.
+    /// Peer addresses by node name. If empty, the node is a single-node cluster, unless it joins
+    /// one.
     pub initial_cluster: BTreeMap<String, String>,
     /// Peer addresses of nodes whose cluster it joins.
     pub join: Vec<String>,
@@ -37,42 +38,41 @@ pub struct NodeConfig {
     pub cluster_name: String,
     /// Only for a new data directory.
     pub shards: u16,
-    /// Topics come into being on first use, with so many partitions (`dlog dev` alone).
+    /// If set, topics are created on first use with this many partitions. Only `dlog dev` sets it.
     pub auto_create_topics: Option<u32>,
-    /// What encrypts connections; `None`: all are plain.
+    /// `None` turns TLS off.
     pub certificates: Option<Certificates>,
-    /// Listening beyond loopback was asked for.
+    /// Allows listening on non-loopback addresses without certificates.
     pub insecure: bool,
-    /// A cluster of one takes writes beyond loopback.
+    /// Allows a single-node cluster to accept writes on non-loopback addresses.
     pub single: bool,
-    /// Bytes that stay free on the disk; `None`: a part of it.
+    /// Bytes that stay free on the disk. The default is a fraction of its size.
     pub disk_reserve: Option<u64>,
     /// How long the disk may take for one operation.
     pub disk_stall: StallBounds,
-    /// File handles that this node may have: those of the process, or its part of them.
+    /// The node's limit on file descriptors: that of the process, or its share of it.
     pub file_handles: u64,
 }
 
 /// One listener for clients.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ClientListener {
-    /// Where it listens.
     pub listen: ListenOn,
     /// The address at which its clients can reach the node.
     pub advertise: String,
 }
 
-/// Bounds of `--shards`: more than this many journals on one disk only compete for its syncs.
+/// The limit of `--shards`. More journals on one disk would only compete for its syncs.
 pub const SHARDS_MAX: u16 = 64;
-/// How long the disk may take where nobody says otherwise: longer than a cloud's disk pauses for,
-/// shorter than people wait.
+/// The default disk timeouts. They are longer than the usual pauses of cloud disks, but short
+/// enough for clients.
 pub const DISK_STALL: StallBounds =
     StallBounds { stuck_after: Duration::from_secs(10), hopeless_after: Duration::from_secs(60) };
-/// The shortest of these bounds: some ticks of the thread that looks.
+/// The shortest disk timeout: several ticks of the thread that checks it.
 const DISK_STALL_MIN: Duration = Duration::from_millis(500);
 
 impl NodeConfig {
-    /// Who gets how many of its file handles.
+    /// Divides the node's file descriptors among their uses.
     ///
     /// # Errors
     /// If they are too few to run a node.
@@ -80,7 +80,7 @@ impl NodeConfig {
         Handles::of(self.file_handles, self.shards)
     }
 
-    /// Refuses what can't work, by name.
+    /// Validates the settings.
     ///
     /// # Errors
     /// The setting, its value and the allowed range.

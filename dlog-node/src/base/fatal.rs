@@ -1,11 +1,11 @@
-//! Ends the process after a failure from which it can't recover.
+//! Exits the process after an unrecoverable failure.
 
 use dlog_core::text::escape_lines;
 use std::io::Write;
 
-/// Says why and ends the process at once: for failures after which nothing this process believes
-/// can be trusted (an fdatasync that failed, a broken invariant). What was acked is on a majority's
-/// disks and is found again at the next start.
+/// Prints the reason and ends the process at once. This is for failures after which its state can't
+/// be trusted, such as a failed fdatasync or a broken invariant. Acked records are on the disks of
+/// a majority, and are recovered at the next start.
 pub fn fatal(reason: &str) -> ! {
     tracing::error!(reason, "fatal");
     note(format!("fatal: {reason}"));
@@ -13,8 +13,8 @@ pub fn fatal(reason: &str) -> ! {
     std::process::abort();
 }
 
-/// Says why and ends the process with exit code 1: for a cause outside of it that leaves it of no
-/// use. Where the end itself hangs, as it may on a disk that doesn't answer, it is aborted.
+/// Prints the reason and exits with code 1. This is for external causes that make the process
+/// useless. If exiting hangs, as it may on an unresponsive disk, the process is aborted.
 pub fn give_up(reason: &str) -> ! {
     tracing::error!(reason, "giving up");
     note(format!("fatal: {reason}"));

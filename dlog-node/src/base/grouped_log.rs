@@ -11,9 +11,9 @@ const QUIET: Duration = Duration::from_secs(5);
 const REPORT_INTERVAL: Duration = Duration::from_secs(60);
 /// How often groups are checked for being due.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
-/// Partitions that a line names.
+/// The most partitions that a line names.
 const NAMED: usize = 3;
-/// Warnings that are remembered: what others say must not fill the memory.
+/// The most warnings that are remembered, so that remote input can't exhaust the memory.
 const WARNINGS_MAX: usize = 256;
 
 /// Events that aren't logged yet, and warnings that were logged lately.
@@ -36,8 +36,8 @@ struct Warning {
 }
 
 impl GroupedLog {
-    /// Something happened to a partition: `what` in the words of the log, such as "leadership is
-    /// handed to n2".
+    /// Records an event of a partition. `what` is the log message, such as "transferring leadership
+    /// to n2".
     pub fn note(&self, what: &str, partition: String) {
         tracing::debug!(partition, "{what}");
         let now = Instant::now();
@@ -71,7 +71,7 @@ impl GroupedLog {
         Some(1)
     }
 
-    /// Tells each group when it is due, for ever.
+    /// Logs each group when it is due. Never returns.
     pub async fn run(self: Arc<GroupedLog>) {
         loop {
             tokio::time::sleep(CHECK_INTERVAL).await;
@@ -79,7 +79,7 @@ impl GroupedLog {
         }
     }
 
-    /// Tells all that is left: the node stops.
+    /// Logs all remaining groups, at shutdown.
     pub fn flush(&self) {
         self.write_due(Instant::now() + REPORT_INTERVAL);
     }
@@ -99,7 +99,7 @@ impl GroupedLog {
     }
 }
 
-/// The first of many names: a line has an end.
+/// The first few names, to keep the line short.
 pub fn some_of(names: &BTreeSet<String>) -> String {
     let first: Vec<&str> = names.iter().take(NAMED).map(String::as_str).collect();
     let more = if names.len() > NAMED { ", …" } else { "" };

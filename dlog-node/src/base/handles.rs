@@ -1,7 +1,7 @@
-//! File handles: how many a node may have, and how it shares them out.
+//! Divides a node's file descriptors among their uses.
 //!
-//! Files, connections and RocksDB all take handles of the process. What runs out of them can't go
-//! on, so everything that grows with clients or partitions has a bound that leaves the rest enough.
+//! Files, connections and RocksDB all need descriptors, and fail without them. So everything that
+//! grows with clients or partitions has a limit that leaves enough for the rest.
 
 use anyhow::ensure;
 use dlog_core::limits;
@@ -11,19 +11,19 @@ use dlog_core::limits;
 const RESERVED: u64 = 80;
 /// Handles that the threads of a shard open for a moment.
 const RESERVED_PER_SHARD: u64 = 8;
-/// Files of a shard that never close: its journal's, and its ballast.
+/// Files of a shard that are always open: those of its journal, and its ballast.
 const FILES_PER_SHARD: u64 = 4;
-/// A node with fewer to share out would serve nobody.
+/// The minimum to divide. With fewer, a node couldn't serve clients.
 const SHARED_MIN: u64 = 20;
-/// Connections of other nodes: a few for each, with room for those that are being replaced.
+/// Connections of other nodes: a few for each, plus those that are being replaced.
 const PEERS_MAX: usize = 4 * limits::NODES_MAX;
-/// Connections of probes and people.
+/// Connections to the listener for metrics and probes.
 const OPERATORS_MAX: usize = 64;
 /// The most connections of Kafka's clients, beside those of any kind. A consumer has up to three,
 /// and each costs only some KiB.
 const KAFKA_MAX: usize = 16_384;
 
-/// How many handles each may have.
+/// The number of descriptors for each use.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Handles {
     /// Connections of clients.

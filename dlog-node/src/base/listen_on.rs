@@ -1,4 +1,4 @@
-//! [`ListenOn`]: where a listener listens: on every address that its host has.
+//! [`ListenOn`]: the addresses of a listener, which are all that its host name resolves to.
 //!
 //! `localhost` is `::1` and `127.0.0.1` on most machines, and a client may try only one of them.
 
@@ -8,8 +8,7 @@ use std::io;
 use std::net::{SocketAddr, ToSocketAddrs};
 use tokio::net::TcpListener;
 
-/// How often another free port is tried where the first one that the system gave is taken on
-/// another address.
+/// With port 0, how often to retry if the port that the system chose is in use on another address.
 const FREE_PORT_TRIES: usize = 16;
 
 /// The addresses of one listener.
@@ -53,7 +52,7 @@ impl ListenOn {
         Ok(ListenOn(addresses))
     }
 
-    /// The addresses, the one that the machine prefers first.
+    /// The addresses, in the resolver's order of preference.
     pub fn addresses(&self) -> &[SocketAddr] {
         &self.0
     }
@@ -96,7 +95,7 @@ impl ListenOn {
         }
     }
 
-    /// Or the address that is taken or, if none can be listened on, one of them.
+    /// On failure, returns the address that is in use or, if none can be bound, one of them.
     async fn try_bind(&self, flag: &str) -> Result<Vec<TcpListener>, (SocketAddr, io::Error)> {
         let (mut listeners, mut refused) = (Vec::new(), None);
         let mut port = self.0[0].port();

@@ -1,17 +1,15 @@
-//! `Names`: what operators call nodes and partitions, for the node's log.
+//! [`Names`]: the names of nodes and partitions in log messages.
 
 use dlog_core::{LogId, NodeId};
 use dlog_replication::Catalogue;
 use std::sync::Arc;
 use tokio::sync::watch;
 
-/// Names as the catalogue on this node has them just now. Without a catalogue everything is called
-/// by its number.
+/// Looks names up in this node's current catalogue. Without a catalogue, it returns ids.
 #[derive(Clone)]
 pub struct Names(watch::Receiver<Arc<Catalogue>>);
 
 impl Names {
-    /// Of this catalogue.
     pub fn new(catalogue: watch::Receiver<Arc<Catalogue>>) -> Names {
         Names(catalogue)
     }
@@ -21,7 +19,6 @@ impl Names {
         name_of_log(&self.0.borrow(), log)
     }
 
-    /// A node.
     pub fn of_node(&self, node: NodeId) -> String {
         self.0.borrow().node_name(node)
     }
@@ -33,8 +30,7 @@ impl Default for Names {
     }
 }
 
-/// What people call a log: `flights/3`, or its number where the catalogue doesn't know it (any
-/// more).
+/// The name of a log, such as `flights/3`, or its id if the catalogue doesn't know it.
 pub fn name_of_log(catalogue: &Catalogue, log: LogId) -> String {
     if log == LogId::GROUP_ZERO {
         return "the metadata group".into();

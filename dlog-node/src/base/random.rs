@@ -1,6 +1,6 @@
-//! The process's randomness: the one place where the server draws a seed.
+//! Random seeds and generators.
 
-/// A seed that no other process and no other call draws.
+/// A seed that differs between processes and between calls.
 pub fn random_seed() -> u64 {
     use std::hash::{BuildHasher, Hasher};
     // The standard library seeds its hashers from the operating system's generator.

@@ -29,8 +29,8 @@ pub struct Trash {
 }
 
 impl Trash {
-    /// Makes an empty trash. Files go at once while the disk has fewer than `scarce_below` free
-    /// bytes, or if the trash can't be made.
+    /// Creates an empty trash. Files are deleted at once while the disk has fewer than
+    /// `scarce_below` free bytes, or if the trash can't be created.
     pub fn open(disk: OsDisk, scarce_below: u64) -> Trash {
         let trash = Trash { folder: disk.root().join(TRASH), disk, scarce_below };
         trash.remove();
@@ -55,7 +55,7 @@ impl Trash {
     }
 
     fn remove(&self) {
-        // A pass reports what stays.
+        // The next pass reports any files that remain.
         let _ = fs::remove_dir_all(&self.folder);
     }
 

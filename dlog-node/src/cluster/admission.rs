@@ -1,5 +1,5 @@
-//! Letting new nodes in (`--join`): the node that is asked first tries the newcomer's address, then
-//! has the catalogue take it.
+//! Admits new nodes (`--join`). The node that is asked first checks that it can reach the new node,
+//! then adds it to the catalogue.
 
 use super::registration::command;
 use crate::auth::Caller;
@@ -14,16 +14,16 @@ use dlog_protocol::v1::{BootstrapRequest, JoinRequest, JoinResponse};
 use dlog_replication::{AdmitNode, Command, CommandBody, CommandOutcome};
 use std::time::Duration;
 
-/// The newcomer waits for its answer and has nothing else to do.
+/// This can be short, since the new node is idle while it waits.
 const TRY_ADDRESS_TIMEOUT: Duration = Duration::from_secs(2);
-/// How long the catalogue may take: an election, and some.
+/// Long enough for an election.
 const COMMAND_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Admits a node. One that is a member already gets its id again.
 ///
 /// # Errors
-/// Retryable: it can't be reached, an upgrade is under way, or the catalogue takes no command just
-/// now. For good: the catalogue's refusal.
+/// Retryable if the node is unreachable, an upgrade is in progress or the metadata group is
+/// unavailable. Permanent if the catalogue rejects the node.
 pub async fn admit(context: &NodeContext, request: JoinRequest) -> Result<JoinResponse, ErrorDetail> {
     let catalogue = context.catalogue();
     if request.level < catalogue.level() {
@@ -38,7 +38,7 @@ pub async fn admit(context: &NodeContext, request: JoinRequest) -> Result<JoinRe
     let JoinRequest { name, directory_id, peer_address, .. } = request;
     let pending = name.clone();
     let admit = CommandBody::AdmitNode(AdmitNode { name, directory: directory_id.into(), peer_address });
-    // It asks again, until the upgrade is finished.
+    // The new node retries until the upgrade is finished.
     check_level(&catalogue, &admit).map_err(|error| unavailable(error.message))?;
     let audit = audit::entry(context, &Caller::node(&context.auth), &audit::describe(&catalogue, &admit));
     let outcome = context.group_zero.execute(&Command { audit, ..command(admit) }, COMMAND_TIMEOUT).await?;

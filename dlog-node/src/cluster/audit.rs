@@ -1,4 +1,4 @@
-//! Says who changes what: in the command, for `dlog audit`, and in this node's log.
+//! Records who changes what: in the command itself, for `dlog audit`, and in this node's log.
 
 use crate::auth::Caller;
 use crate::base::clock::wall_clock;
@@ -25,7 +25,7 @@ pub fn entry(context: &NodeContext, caller: &Caller, what: &str) -> Option<Audit
 }
 
 /// The line in the log for one change. It is written when this is dropped, so a caller can't avoid
-/// it by hanging up.
+/// it by disconnecting.
 pub struct Line {
     caller: Caller,
     what: String,
@@ -60,7 +60,7 @@ impl Drop for Line {
     }
 }
 
-/// A client's command in words.
+/// Describes a client's command for the audit log.
 pub fn describe(catalogue: &Catalogue, body: &CommandBody) -> String {
     let topic = |id| catalogue.topic(TopicId(id)).map_or_else(|| id.to_string(), |info| info.name.to_string());
     let node = |id: &u32| catalogue.node_name(NodeId(*id));

@@ -1,11 +1,12 @@
-//! Keeps a gate's rules up to date: with the catalogue, and with the folder of `--certs`.
+//! Keeps the rules of [`Auth`](crate::auth::Auth) up to date with the catalogue and with the folder
+//! of `--certs`.
 
 use crate::state::context::NodeContext;
 use std::sync::Arc;
 use std::time::Duration;
 
 /// How often the folder is read. Watching its files would miss a renewal on Kubernetes, which
-/// exchanges a link to the folder.
+/// replaces a symbolic link to the folder.
 const READ_INTERVAL: Duration = Duration::from_secs(2);
 
 /// Runs until the node stops.

@@ -18,9 +18,9 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-/// Pause between rounds of asking.
+/// The interval between two rounds of requests.
 const ASK_EVERY: Duration = Duration::from_millis(100);
-/// One answer must come within this.
+/// The timeout of one request.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// What this node answers to others that form a cluster, before and after it is formed.
@@ -61,7 +61,7 @@ impl BootstrapState {
         }
     }
 
-    /// Whether it is this very node that answers.
+    /// Whether the answer comes from this node itself.
     pub fn is_own(&self, answer: &BootstrapResponse) -> bool {
         answer.directory_id[..] == self.directory.0[..]
     }
@@ -110,8 +110,8 @@ pub async fn form(state: &Arc<BootstrapState>, identity: &mut Identity, readines
                 }
             }
         }
-        // A full round of answers, not answers gathered over time: a node that was wiped meanwhile
-        // must not be in the set.
+        // Require answers from all nodes in the same round, so that a node that was wiped meanwhile
+        // isn't in the set.
         if silent.is_empty() && heard.len() == state.list.len().max(1) {
             return adopt(identity, heard.into_iter().collect());
         }
@@ -187,10 +187,10 @@ fn judge(state: &BootstrapState, name: &str, address: &str, answer: &BootstrapRe
     Ok(Verdict::Member(directory))
 }
 
-/// A directory id as it came over the wire.
+/// Decodes a directory id.
 ///
 /// # Errors
-/// If it doesn't have its length.
+/// If its length is wrong.
 pub fn directory(bytes: &[u8]) -> anyhow::Result<DirectoryId> {
     Ok(DirectoryId(bytes.try_into().context("a directory id has 16 bytes")?))
 }
@@ -205,10 +205,10 @@ fn adopt(identity: &mut Identity, members: Vec<(String, DirectoryId)>) -> anyhow
     Ok(())
 }
 
-/// The set of a formed cluster again, for group 0's first members.
+/// Rebuilds the bootstrap set of a formed cluster, for the first members of the metadata group.
 ///
 /// # Errors
-/// If the identity's set is no valid one: the directory is damaged.
+/// If the set is invalid, which means that the directory is damaged.
 pub fn set_of(identity: &Identity) -> anyhow::Result<BootstrapSet> {
     let members = identity.bootstrap.iter().map(|m| (m.name.clone(), m.directory.0));
     Ok(BootstrapSet::new(members)?)

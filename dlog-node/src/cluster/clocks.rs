@@ -49,7 +49,7 @@ pub async fn compare(context: Arc<NodeContext>) {
     }
 }
 
-/// Judges this node's clock, which showed `asked` before the requests to the other nodes and
+/// Checks this node's clock, which showed `asked` before the requests to the other nodes and
 /// `answered` after them. `others` has the clock of each other node in between, or `None` if a node
 /// didn't answer.
 fn judge((asked, answered): (TimestampMs, TimestampMs), others: &[Option<TimestampMs>]) -> Verdict {

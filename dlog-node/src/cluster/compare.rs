@@ -17,13 +17,13 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// Places in one question: each costs the other node one read.
+/// The most indexes in one request. Each costs the other node one read.
 pub const INDEXES_MAX: usize = 64;
 /// Time from a start to the first comparison, so that the start's own work comes first.
 const FIRST_AFTER: Duration = Duration::from_secs(30);
-/// Time between two comparisons of everything: as long as between two scrubs.
+/// The interval between two full comparisons, the same as between two scrubs.
 const EVERY: Duration = Duration::from_secs(SCRUB_EVERY_SECONDS);
-/// Pause between two questions, so that a node with thousands of partitions doesn't ask for all of
+/// Pause between two requests, so that a node with thousands of partitions doesn't ask for all of
 /// them at once.
 const PAUSE: Duration = Duration::from_millis(20);
 /// A node that doesn't answer within this time is asked again in the next round.
@@ -72,10 +72,10 @@ fn places_of(reader: &LogReader<OsDisk>, commit: LogIndex) -> Vec<LogPoint> {
     places
 }
 
-/// Nobody knows whether there is a difference.
+/// The other node didn't answer, so the result is unknown.
 struct Unanswered;
 
-/// Asks one node for its CRCs at these places.
+/// Asks one node for its CRCs at these points.
 async fn compare_with(
     context: &NodeContext,
     handle: &ReplicaHandle,
@@ -98,8 +98,8 @@ async fn compare_with(
     Ok(None)
 }
 
-/// The first place that the two don't have alike; `same` becomes the last one before it that they
-/// do.
+/// The first index at which the replicas differ. Sets `same` to the last index before it at which
+/// they agree.
 fn first_difference(same: &mut LogIndex, ours: &[LogPoint], theirs: &[LogDigest]) -> Option<LogIndex> {
     let theirs: BTreeMap<LogIndex, u32> = theirs.iter().map(|digest| (LogIndex(digest.index), digest.crc)).collect();
     for place in ours {
@@ -122,7 +122,7 @@ pub fn answer(handle: &ReplicaHandle, request: &DigestsRequest) -> DigestsRespon
         if start.index == index {
             return Some(LogDigest { index: index.0, crc: start.crc });
         }
-        // What can't be read is the scrub's business.
+        // Unreadable frames are left to the scrub.
         let frames = reader.read_frames(index, index.next(), 1).ok()?;
         frames.first().map(|frame| LogDigest { index: frame.index.0, crc: frame.crc })
     };

@@ -1,5 +1,5 @@
-//! What leaders here say of their logs' members goes to the catalogue, which then knows that a
-//! change is done.
+//! Proposes the confirmations of local leaders to the catalogue, which then knows that a membership
+//! change is complete.
 
 use super::registration::command;
 use crate::shard::confirmation::Confirmation;
@@ -12,11 +12,13 @@ use std::time::Duration;
 use tokio::sync::mpsc;
 use tokio::task::JoinSet;
 
-/// Confirmations that may wait: what doesn't fit is said again soon. A few dozen bytes each.
+/// The capacity of the queue. Leaders repeat the confirmations that don't fit. Each has a few dozen
+/// bytes.
 pub const QUEUE_MAX: usize = 4096;
-/// Proposed at once: a node that leads thousands of moving partitions must not crowd group 0.
+/// The most concurrent proposals, so that thousands of moving partitions don't overload the
+/// metadata group.
 const IN_FLIGHT_MAX: usize = 16;
-/// How long one is tried; the leader says it again if it didn't get through.
+/// The timeout of one proposal. The leader repeats a confirmation that fails.
 const TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Proposes the confirmations until the shards are gone.

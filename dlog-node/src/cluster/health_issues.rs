@@ -19,7 +19,7 @@ use jiff::{SignedDuration, Timestamp};
 use std::sync::Arc;
 use std::time::Duration;
 
-/// How long before the end of a node's certificate the cluster is unhealthy.
+/// How long before a node's certificate expires the cluster is unhealthy.
 const UNHEALTHY_AHEAD: SignedDuration = SignedDuration::from_hours(3 * 24);
 /// A disk is nearly full while less than this many reserves are free. So an operator has time to
 /// act before records are refused.
@@ -64,7 +64,7 @@ fn bad_certificate(context: &NodeContext) -> Option<NodeTrouble> {
     })
 }
 
-/// Tokens that end soon. Only the leader of group 0 reports them, so each is listed once.
+/// Tokens that expire soon. Only the leader of group 0 reports them, so each is listed once.
 fn tokens_end(context: &NodeContext) -> Vec<NodeTrouble> {
     if context.replicas.get(LogId::GROUP_ZERO).is_none_or(|replica| replica.progress().role != Role::Leader) {
         return Vec::new();

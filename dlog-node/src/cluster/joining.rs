@@ -1,10 +1,10 @@
-//! Joining a cluster that exists: a node with an empty directory asks the nodes of `--join` until
-//! one lets it in.
+//! Joins an existing cluster: a node with an empty directory asks the nodes of `--join` until one
+//! admits it.
 //!
-//! Only its directory id is durable before it asks, and name and directory are all that it is known
-//! by: killed at any moment, the next start asks again and is given the same id. Once the answer is
-//! saved, the directory belongs to the cluster, and `--join` only checks that it is still the same
-//! one.
+//! The node is identified by its name and its directory id, which is durable before it asks. So if
+//! it is killed at any moment, the next start asks again and gets the same node id. Once the answer
+//! is saved, the directory belongs to the cluster, and `--join` only checks that it is still the
+//! same cluster.
 
 use crate::base::config::NodeConfig;
 use crate::base::errors::StartError;
@@ -25,7 +25,7 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::task::JoinSet;
 
-/// Pause between rounds of asking.
+/// The interval between two rounds of requests.
 const ASK_EVERY: Duration = Duration::from_millis(250);
 /// The asked node first connects to this node's address, and the catalogue has to accept the new
 /// node.
@@ -91,7 +91,7 @@ pub async fn join(
         for address in clusters.values().flatten() {
             match ask_to_join(config, identity, address).await {
                 Ok(answer) => return adopt(identity, &answer),
-                // Without a clear refusal it may have been let in, and asks again.
+                // Without a definite rejection, the node may have been admitted. So it asks again.
                 Err(error) if error.is_retryable() || error.outcome == Outcome::Unknown => {
                     waits.push(format!("{address} ({})", error.message))
                 }
@@ -119,7 +119,7 @@ async fn ask_to_join(config: &NodeConfig, identity: &Identity, address: &str) ->
     }
 }
 
-/// Another try wouldn't change what the cluster knows of this name or directory.
+/// A permanent rejection: retrying with this name and directory can't succeed.
 fn refused(config: &NodeConfig, address: &str, error: &ErrorDetail) -> anyhow::Error {
     let message = format!("the cluster at {address} doesn't let node {} in: {}", config.name, error.message);
     match error.code {

@@ -63,7 +63,7 @@ fn committed(positions: impl Iterator<Item = (String, Partition, Position)>) -> 
     committed
 }
 
-/// The places whose unread records [`sum`] needs. A partition that a group hasn't begun is unread
+/// The offsets whose unread records [`sum`] needs. A partition that a group hasn't begun is unread
 /// from offset 0.
 fn places(catalogue: &Catalogue, committed: &Committed) -> BTreeSet<Place> {
     let (mut places, mut with_unstarted) = (BTreeSet::new(), BTreeSet::new());
@@ -80,7 +80,7 @@ fn places(catalogue: &Catalogue, committed: &Committed) -> BTreeSet<Place> {
     places
 }
 
-/// Deleted topics are skipped. Their positions expire soon.
+/// Deleted topics are skipped. Their committed offsets expire soon.
 fn sum(catalogue: &Catalogue, committed: Committed, found: &BTreeMap<Place, UnreadRecords>) -> Vec<TopicLag> {
     let mut lags = Vec::new();
     for ((group, topic), offsets) in committed {

@@ -1,5 +1,5 @@
-//! Tells the log how many partitions this node leads, once that has settled, and which have had no
-//! leader for long.
+//! Logs how many partitions this node leads once that number is stable, and which have had no
+//! leader for a long time.
 
 use crate::base::grouped_log::some_of;
 use crate::state::context::NodeContext;

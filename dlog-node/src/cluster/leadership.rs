@@ -1,6 +1,6 @@
-//! Leads leadership to where the catalogue prefers it: back after a restart, which hands everything
-//! over, so that the load doesn't stay on the others for ever; and at once where an operator has
-//! just chosen another leader, or drains a node.
+//! Transfers leadership to the preferred replicas. This restores the balance after a restart, in
+//! which a node gives up all leaderships. It acts at once if an operator chooses another leader or
+//! drains a node.
 
 use crate::shard::inbox::ShardMessage;
 use crate::state::context::NodeContext;
@@ -52,7 +52,7 @@ impl Preferred {
         Preferred(catalogue.partitions().map(|partition| (partition.log, wanted(catalogue, partition))).collect())
     }
 
-    /// The logs that were there before and for which another replica was chosen.
+    /// The existing logs whose preferred replica has changed.
     fn changed(&self, now: &Preferred) -> BTreeSet<LogId> {
         let other = |(log, replica): &(&LogId, &ReplicaId)| self.0.get(log).is_some_and(|before| before != *replica);
         now.0.iter().filter(other).map(|(log, _)| *log).collect()

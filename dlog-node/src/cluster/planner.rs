@@ -21,10 +21,10 @@ use tokio::time::MissedTickBehavior;
 const CHECK_INTERVAL: Duration = Duration::from_secs(5);
 /// Pause after a change. Changes often come together, and each check asks every node.
 const SETTLE: Duration = Duration::from_millis(200);
-/// A node that has been silent for this time no longer gets the replicas that are moving to it. A
-/// restart takes less.
+/// A node that has been unreachable for this time no longer gets the replicas that are moving to
+/// it. A restart takes less.
 const AWAY_AFTER: Duration = Duration::from_secs(60);
-/// How long a step is tried. The next check tries again.
+/// The timeout of one attempt. The next check retries.
 const TIMEOUT: Duration = Duration::from_secs(5);
 const _: () = assert!(CHECK_INTERVAL.as_secs() * 5 < AWAY_AFTER.as_secs());
 
@@ -56,14 +56,14 @@ pub async fn keep_placed(context: Arc<NodeContext>) {
         let view = ClusterView::new(reports, &catalogue);
         let away = silences.look(&catalogue, &view.alive(), Instant::now());
         let steps = planner::next_steps(&catalogue, &view.seen(away));
-        // During an upgrade the placement rests.
+        // The placement doesn't change during an upgrade.
         for step in steps.into_iter().filter(|step| check_level(&catalogue, step).is_ok()) {
             take(&context, step).await;
         }
     }
 }
 
-/// Would nothing be done even if all nodes and partitions were well? Then nobody need be asked.
+/// Whether the planner would do nothing even in a healthy cluster. Then no reports are needed.
 fn is_settled(catalogue: &Catalogue) -> bool {
     let is_idle = catalogue.partitions().all(|partition| partition.is_confirmed());
     is_idle && planner::next_steps(catalogue, &Seen::well(catalogue)).is_empty()
@@ -93,12 +93,12 @@ async fn take(context: &NodeContext, step: CommandBody) {
     }
 }
 
-/// Since when each node doesn't answer, as one leadership has seen it.
+/// Since when each node has been unreachable, as observed by the current leader.
 #[derive(Default)]
 struct Silences(BTreeMap<NodeId, Instant>);
 
 impl Silences {
-    /// The nodes that are away.
+    /// Updates the times, and returns the nodes that have been unreachable for too long.
     fn look(&mut self, catalogue: &Catalogue, alive: &BTreeSet<NodeId>, now: Instant) -> BTreeSet<NodeId> {
         self.0.retain(|node, _| !alive.contains(node));
         let silent = catalogue.nodes().map(|info| info.node).filter(|node| !alive.contains(node));

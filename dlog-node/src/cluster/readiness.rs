@@ -10,14 +10,13 @@ use std::sync::{Arc, Mutex, OnceLock};
 use std::time::{Duration, Instant};
 use tokio::sync::watch;
 
-/// How often a node that starts says on standard error what it waits for.
+/// How often a starting node prints what it waits for.
 const REPORT_INTERVAL: Duration = Duration::from_secs(5);
 
 /// A node whose shards run.
 pub(crate) struct Running {
-    /// What its services share.
     pub context: Arc<NodeContext>,
-    /// What waits for its peers.
+    /// The outgoing queues to other nodes.
     pub outboxes: Arc<Outboxes>,
     /// True once the node is part of its cluster.
     pub registered: watch::Receiver<bool>,
@@ -37,8 +36,8 @@ impl Default for Readiness {
 }
 
 impl Readiness {
-    /// The node waits for this: "waiting for n2 to form the cluster". It is also said on standard
-    /// error now and then.
+    /// Records what the node waits for, such as "waiting for n2 to form the cluster". It is also
+    /// printed periodically.
     pub(crate) fn waits(&self, what: String) {
         let mut waits = self.waits.lock().expect("no holder panics");
         if waits.1.elapsed() >= REPORT_INTERVAL {
@@ -62,10 +61,10 @@ impl Readiness {
         self.running.get()
     }
 
-    /// Whether the node takes writes.
+    /// Whether the node accepts writes.
     ///
     /// # Errors
-    /// Why it doesn't.
+    /// The reason if it doesn't.
     pub fn check(&self) -> Result<(), String> {
         let Some(Running { context, registered, .. }) = self.running() else {
             return Err(self.waits.lock().expect("no holder panics").0.clone());

@@ -14,18 +14,17 @@ use dlog_replication::{Catalogue, LocalReplicas};
 use std::sync::Arc;
 use tokio::sync::watch;
 
-/// The local side of the catalogue.
 pub struct Reconciler {
     pub shards: Vec<ShardHandle>,
-    /// The replicas that are here, and those that must never start again.
+    /// The local replicas, and the deleted ones that must never start again.
     pub local: LocalReplicas,
-    /// Where peers are: kept as the catalogue says.
+    /// The peers' addresses, updated from the catalogue.
     pub book: Arc<AddressBook>,
     /// Called with every node of the catalogue, to open streams to it.
     pub meet: Box<dyn Fn(NodeId) + Send>,
-    /// The queues to other nodes: closed where one was removed.
+    /// The queues to other nodes. Those of removed nodes are closed.
     pub outboxes: Arc<Outboxes>,
-    /// Which partitions come and go.
+    /// Logs the creation and deletion of replicas.
     pub grouped_log: Arc<GroupedLog>,
 }
 

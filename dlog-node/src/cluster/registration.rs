@@ -1,5 +1,5 @@
-//! Makes this node known: a founder founds the catalogue if nobody has; then each registers its
-//! addresses, once each start.
+//! Registers this node's addresses in the catalogue at each start. A founding node first
+//! initializes the catalogue, unless another one has.
 
 use super::upgrade;
 use crate::base::random::random;
@@ -12,7 +12,8 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::watch;
 
-/// One try; the task goes on trying, so that a node can wait hours for a majority.
+/// The timeout of one attempt. The task retries without limit, so a node can wait hours for a
+/// majority.
 const TRY_FOR: Duration = Duration::from_secs(5);
 
 /// A command with a fresh random id.
@@ -49,7 +50,7 @@ pub async fn register(context: &Arc<NodeContext>, registered: &watch::Sender<boo
         && let Some(founders) = founders
     {
         let level = upgrade::founding_level(context, founders.members().map(|member| member.node)).await;
-        // Founders with certificates have spoken TLS to each other, so none is of an older version.
+        // Founders with certificates have connected with TLS, so none runs an older version.
         let closed = context.config.certificates.is_some();
         let level = if closed { level.max(LEVEL_OF_ACCESS) } else { level };
         let found = FoundCluster { level, closed, ..founders.found_command() };

@@ -13,7 +13,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// How often they are noted. Part of the protocol: readers count with it.
+/// The sampling interval. It is part of the protocol: clients compute rates with it.
 const EVERY: Duration = Duration::from_secs(10);
 
 /// Counts since the start.
@@ -55,7 +55,7 @@ impl Counts {
     }
 }
 
-/// The bound below which 99 of 100 durations between two readings were.
+/// The 99th percentile of the durations between two readings, as a bucket's upper bound.
 fn p99_us(before: &Reading, after: &Reading) -> Option<u64> {
     let counts = after.buckets.iter().zip(&before.buckets).map(|((bound, now), (_, then))| (*bound, now - then));
     let all: u64 = counts.clone().map(|(_, count)| count).sum();
@@ -91,7 +91,8 @@ impl Marks {
             let end = progress.high_watermark.0;
             self.replicas.insert(handle.replica, (progress.leader.map(|_| end), read));
             let (end_before, read_before) = before.get(&handle.replica).copied().unwrap_or_default();
-            // What a replica has when it is first seen may be of any age, unless its topic is new.
+            // The records of a replica that is seen for the first time may be old, unless its topic
+            // is new.
             let end_before = end_before.or(self.newest.filter(|newest| partition.topic.0 > *newest).map(|_| 0));
             let led = end_before.filter(|_| progress.role == Role::Leader).map_or(0, |then| end.saturating_sub(then));
             let sum = topics.entry(partition.topic).or_default();
@@ -112,7 +113,7 @@ fn lags(of_topics: &[TopicLag]) -> BTreeMap<String, i64> {
     sums
 }
 
-/// Notes figures as long as the node runs.
+/// Takes samples until the node stops.
 pub async fn keep(context: Arc<NodeContext>) {
     let mut tick = tokio::time::interval(EVERY);
     tick.tick().await;

@@ -1,5 +1,5 @@
-//! Takes a [`ClusterSnapshot`] at the cluster. Callers that allow an age share one, so a thousand viewers cost
-//! one round of reports. While nobody asks, none is taken.
+//! Takes a [`ClusterSnapshot`]. Callers that accept an older snapshot share one, so a thousand
+//! viewers cost one round of reports. Snapshots are taken only on demand.
 
 use super::report;
 use crate::state::context::NodeContext;
@@ -11,8 +11,8 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
 
-/// A look whose reports are at most `max_age_ms` old. Its catalogue is never older than the call,
-/// so a change shows at once.
+/// A snapshot whose reports are at most `max_age_ms` old. Its catalogue is never older than the
+/// call, so a change shows at once.
 pub async fn take(context: &Arc<NodeContext>, max_age_ms: u32) -> Arc<ClusterSnapshot> {
     if max_age_ms == 0 {
         return Arc::new(gather(context, Vec::new()).await);
@@ -31,8 +31,8 @@ pub async fn take(context: &Arc<NodeContext>, max_age_ms: u32) -> Arc<ClusterSna
     snapshot
 }
 
-/// As [`take`], for a list of topics or partitions: the look has every change of the catalogue that
-/// a node has reported.
+/// As [`take`], for a list of topics or partitions: the snapshot has every change of the catalogue
+/// that a node has reported.
 ///
 /// # Errors
 /// `not_yet_available` if this node doesn't catch up in time. The client then asks another one.
@@ -55,7 +55,7 @@ async fn catch_up(context: &NodeContext, index: LogIndex) -> Result<(), ErrorDet
     Err(ErrorDetail::rejected(ErrorCode::NotYetAvailable, Stage::Service, text))
 }
 
-/// A new look that has only the reports about one topic.
+/// A new snapshot that has only the reports about one topic.
 pub async fn at_topic(context: &Arc<NodeContext>, topic: TopicId) -> ClusterSnapshot {
     let logs = context.catalogue().partitions_of(topic).map(|partition| partition.log.0).collect();
     gather(context, logs).await

@@ -1,5 +1,5 @@
-//! Upgrades: the cluster keeps to what the version before understands until an operator finishes
-//! the upgrade. Then older versions are refused.
+//! Feature levels. The cluster uses only what the previous version supports until an operator
+//! finishes the upgrade. After that, older versions are refused.
 
 use crate::base::version;
 use crate::cluster::report;
@@ -17,13 +17,13 @@ use std::time::{Duration, Instant};
 /// How long to wait for the founders' levels. All founders answered a moment ago, and start at the
 /// same time as this node.
 const FOUNDERS_ANSWER_WITHIN: Duration = Duration::from_secs(30);
-/// Pause before they are asked again.
+/// The interval between two attempts.
 const ASK_AGAIN: Duration = Duration::from_millis(50);
 
-/// What every node said that it understands of the catalogue; `None` from those that didn't answer.
+/// The feature level that each node supports; `None` if it didn't answer.
 pub type Levels = BTreeMap<NodeId, Option<u32>>;
 
-/// Runs until the node stops: holds itself and its peers to the cluster's level.
+/// Enforces the cluster's feature level on this node and its peers, until the node stops.
 pub async fn keep_level(context: Arc<NodeContext>, hello: Arc<HelloCheck>) {
     let mut changes = context.catalogue.clone();
     loop {
@@ -39,13 +39,13 @@ pub async fn keep_level(context: Arc<NodeContext>, hello: Arc<HelloCheck>) {
     }
 }
 
-/// What all nodes of the cluster say that they understand.
+/// Asks all nodes for their feature levels.
 pub async fn levels(context: &Arc<NodeContext>) -> Levels {
     levels_of(&report::gather(context, &question()).await)
 }
 
-/// The level at which a new cluster begins: what its oldest founder understands. One that doesn't
-/// answer may be of the version before.
+/// The feature level of a new cluster: the lowest among its founders. A founder that doesn't answer
+/// is assumed to run the previous version.
 pub async fn founding_level(context: &Arc<NodeContext>, founders: impl Iterator<Item = NodeId>) -> u32 {
     let founders: Vec<NodeId> = founders.collect();
     let asked = Instant::now();
@@ -70,8 +70,7 @@ fn levels_of(reports: &BTreeMap<NodeId, Option<NodeReportResponse>>) -> Levels {
     reports.iter().map(|(node, report)| (*node, report.as_ref().map(|report| report.level))).collect()
 }
 
-/// The level that the cluster comes to when its upgrade is finished; the one that it has, if there
-/// is nothing to finish.
+/// The feature level after the upgrade is finished; the current one if there is nothing to finish.
 ///
 /// # Errors
 /// `unsafe_refused`: a node is older than others, or doesn't answer and may be.

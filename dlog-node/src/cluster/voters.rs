@@ -17,7 +17,7 @@ const CHECK_INTERVAL: Duration = Duration::from_secs(5);
 /// A voter that was out of sync for this time is lost. It is far longer than the restart of a
 /// machine, so a short absence never changes the voters.
 const LOST_AFTER: Duration = Duration::from_secs(300);
-/// How long a change is tried. The next check tries again.
+/// The timeout of one attempt. The next check retries.
 const TIMEOUT: Duration = Duration::from_secs(5);
 const _: () = assert!(CHECK_INTERVAL.as_secs() * 10 < LOST_AFTER.as_secs());
 
@@ -30,7 +30,7 @@ pub async fn keep_healthy(context: Arc<NodeContext>) {
     while !context.is_stopping() {
         tokio::select! {
             _ = looks.tick() => {}
-            // The last step may be confirmed, or a node be on its way out.
+            // The last change may have been confirmed, or a node may be leaving.
             changed = changes.changed() => {
                 if changed.is_err() {
                     return;
@@ -65,7 +65,7 @@ fn led_here(context: &NodeContext) -> Option<Status> {
     })
 }
 
-/// Since when each node is out of sync, as one leadership has seen it.
+/// Since when each node has been out of sync, as observed by the current leader.
 #[derive(Default)]
 struct Absences(BTreeMap<NodeId, Instant>);
 

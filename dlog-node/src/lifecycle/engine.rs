@@ -37,27 +37,25 @@ use tokio::sync::watch;
 
 /// The running threads, and what the rest of the node needs of them.
 pub struct Engine {
-    /// Whether the wall clock may decide.
+    /// Whether retention by age may use the wall clock.
     pub clock_agreement: Arc<ClockAgreement>,
-    /// This node's replicas.
     pub replicas: Arc<Replicas>,
     /// Queues to peers.
     pub outboxes: Arc<Outboxes>,
     /// The catalogue as applied here.
     pub catalogue: watch::Receiver<Arc<Catalogue>>,
-    /// How far that is.
+    /// The index up to which the catalogue is applied.
     pub applied: AppliedWatch,
     /// The states of the coordinators' logs here.
     pub coordinators: States,
-    /// What leaders here say of their logs' members.
+    /// Confirmations of membership changes from local leaders.
     pub confirmed: tokio::sync::mpsc::Receiver<Confirmation>,
-    /// The replicas that are here, and those that must never start again.
+    /// The local replicas, and the deleted ones that must never start again.
     pub local: LocalReplicas,
     /// The threads, which must be stopped at the end.
     pub threads: EngineThreads,
 }
 
-/// The threads of a node.
 pub struct EngineThreads {
     shards: Vec<ShardThreads>,
     synced: Arc<SyncedGroups>,
@@ -96,7 +94,7 @@ impl EngineThreads {
     /// Ends all threads once everything queued is done. Blocks.
     ///
     /// # Errors
-    /// A thread that ended badly.
+    /// If a thread failed.
     pub fn stop(self) -> anyhow::Result<()> {
         self.scrub.stop().map_err(|_| anyhow::anyhow!("the scrub ended badly"))?;
         for threads in self.shards {
@@ -234,7 +232,7 @@ fn start_group_zero(identity: &Identity, replica: ReplicaId, inboxes: &[Inbox]) 
         preferred,
         segment_bytes: limits::GROUP_ZERO_SEGMENT_BYTES,
         batch_bytes_max: limits::BATCH_BYTES_DEFAULT,
-        // Its log is shortened by what its state has synced.
+        // Its log is truncated up to the index that its state store has synced.
         retention_bytes: None,
         retention_ms: None,
     }));

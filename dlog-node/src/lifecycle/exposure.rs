@@ -1,4 +1,5 @@
-//! Gives the gate its first rules, and tells the operator at the start who will get in.
+//! Initializes authentication, and warns at the start about settings that expose the node or keep
+//! clients out.
 
 use crate::auth::Auth;
 use crate::base::config::NodeConfig;

@@ -1,5 +1,5 @@
-//! Turns a data directory into a node of a cluster: loads or draws the identity, forms the cluster
-//! if it is new, and numbers this start.
+//! Turns a data directory into a node of a cluster: loads or generates the identity, forms the
+//! cluster if it is new, and numbers this start.
 
 use crate::base::config::NodeConfig;
 use crate::base::errors::StartError;
@@ -15,14 +15,14 @@ use dlog_storage::space_keeper::with_room;
 use dlog_storage::{ClusterId, DirectoryId, Disk, Identity, OsDisk, identity};
 use std::sync::Arc;
 
-/// A node between its directory and its cluster.
+/// A node that has an identity, but may not belong to a cluster yet.
 pub struct Formation {
     identity: Identity,
     state: Arc<BootstrapState>,
 }
 
 impl Formation {
-    /// Loads or draws the identity.
+    /// Loads or generates the identity.
     ///
     /// # Errors
     /// A directory of another node or cluster, a damaged one, or one that is not empty but has no
@@ -64,7 +64,8 @@ impl Formation {
                 joining::join(&self.state, config, &mut self.identity, readiness).await?;
                 tracing::info!(cluster = %self.identity.cluster, node = %self.identity.node, "the cluster lets this node in");
             }
-            // So a service's settings can keep the flag.
+            // The flag is allowed after the first start, so that a service's configuration can keep
+            // it.
             (false, false) => joining::check_cluster(&self.state, config, &self.identity).await?,
             (false, true) => {}
         }

@@ -16,7 +16,6 @@ pub enum RejectReason {
 }
 
 impl RejectReason {
-    /// Every reason.
     pub const ALL: [RejectReason; 4] =
         [RejectReason::Full, RejectReason::AddressFull, RejectReason::MadeRoom, RejectReason::Silent];
 

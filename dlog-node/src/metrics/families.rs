@@ -1,8 +1,9 @@
 //! Every metric of a node, in one table: its name, its type and its help. docs/reference/metrics.md
 //! lists the same; a test compares.
 //!
-//! Labels are bounded: listeners, reasons, acks and codes are closed lists; peers are at most the
-//! cluster's nodes; and of the replicas here at most [`PARTITIONS_MAX`] have series of their own.
+//! Label values are limited: listeners, reasons, acks and codes are fixed lists; peers are at most
+//! the cluster's nodes; and of the replicas here at most [`PARTITIONS_MAX`] have series of their
+//! own.
 
 use prometheus_client::metrics::MetricType;
 
@@ -24,9 +25,8 @@ pub const GROUP_WRITES_BOUNDS: &[f64] = &[1.0, 2.0, 4.0, 8.0, 16.0, 32.0, 64.0, 
 pub struct Family {
     /// Without the `_total` that a counter's series carry.
     pub name: &'static str,
-    /// What it is.
     pub kind: MetricType,
-    /// One sentence for people.
+    /// The help text.
     pub help: &'static str,
 }
 

@@ -29,14 +29,13 @@ pub struct Histogram {
 pub struct Reading {
     /// The sum of all values.
     pub sum: f64,
-    /// How many values.
     pub count: u64,
     /// Upper bounds (the last is infinite), each with the values above the bound before it.
     pub buckets: Vec<(f64, u64)>,
 }
 
 impl Histogram {
-    /// A histogram of whole numbers, with these rising upper bounds.
+    /// A histogram of integers, with these increasing upper bounds.
     pub fn new(bounds: &'static [f64]) -> Histogram {
         Histogram::with_unit(bounds, 1.0)
     }
@@ -51,12 +50,10 @@ impl Histogram {
         Histogram { bounds, counts, sum: AtomicU64::new(0), unit }
     }
 
-    /// Counts a number.
     pub fn observe(&self, value: u64) {
         self.add(value as f64, value);
     }
 
-    /// Counts a duration.
     pub fn observe_duration(&self, took: Duration) {
         self.add(took.as_secs_f64(), u64::try_from(took.as_nanos()).unwrap_or(u64::MAX));
     }

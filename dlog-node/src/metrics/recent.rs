@@ -1,4 +1,4 @@
-//! The last hour of a node, of its topics and of its groups: a few figures, noted every ten
+//! The last hour of a node, of its topics and of its groups: a few metrics, sampled every ten
 //! seconds. They take at most 6 MB.
 
 use dlog_core::TopicId;

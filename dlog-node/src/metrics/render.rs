@@ -9,7 +9,6 @@ use prometheus_client::metrics::MetricType;
 use prometheus_client::registry::Registry;
 use std::fmt;
 
-/// The two formats.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Format {
     /// OpenMetrics 1.0.
@@ -36,12 +35,9 @@ impl Format {
 /// Names and values of labels.
 pub type Labels = Vec<(&'static str, String)>;
 
-/// One value.
 #[derive(Debug, Clone, PartialEq)]
 pub enum Value {
-    /// A whole number.
     Whole(u64),
-    /// Any number.
     Real(f64),
     Histogram(Reading),
 }

@@ -1,5 +1,5 @@
-//! Where every node answers its peers: first from `--initial-cluster`, or as the node itself says,
-//! then from the catalogue, which wins.
+//! The peer address of every node. It first comes from `--initial-cluster` or from the node itself.
+//! The catalogue's address replaces both.
 
 use dlog_core::NodeId;
 use dlog_core::limits::{ADDRESS_BYTES_MAX, NODES_MAX};
@@ -25,11 +25,12 @@ impl AddressBook {
         }
     }
 
-    /// Takes a node's own word where nothing else is known, as a node that joins has to: its first
-    /// messages come from nodes that its catalogue doesn't know yet. `true`: it is news.
+    /// Stores the address that a node advertises, if no other is known. A joining node needs this,
+    /// since its first messages come from nodes that aren't in its catalogue yet. Returns whether
+    /// the address is new.
     pub fn learn(&self, node: NodeId, address: &str) -> bool {
         let mut by_node = self.by_node.write().expect("no holder panics");
-        // What anybody says must not fill the memory.
+        // Remote input must not exhaust the memory.
         let possible = (1..=ADDRESS_BYTES_MAX).contains(&address.len()) && by_node.len() < NODES_MAX;
         let is_new = possible && !by_node.contains_key(&node);
         if is_new {

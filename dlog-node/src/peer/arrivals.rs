@@ -12,12 +12,12 @@ use dlog_protocol::v1;
 use dlog_storage::Arrival;
 use std::sync::Arc;
 
-/// Knows when entries came here.
+/// The source of arrival times.
 #[derive(Clone)]
 pub struct Arrivals {
     /// The replicas whose segments know the times.
     pub replicas: Arc<Replicas>,
-    /// While it is wrong, so may the times be.
+    /// While the clock is wrong, the times may be wrong too.
     pub clock: Arc<ClockAgreement>,
 }
 

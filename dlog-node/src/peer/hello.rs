@@ -1,6 +1,7 @@
-//! Checks the node at the other end of a peer stream. Nodes aren't authenticated, so the network
-//! must be trusted. But a node is refused if it belongs to another cluster or directory, if it is
-//! an earlier boot of the same node, or if it has less than it had reported.
+//! Checks the node at the other end of a peer stream. Its certificate, if authentication is on, is
+//! checked by [`crate::auth`]. In addition, a node is refused if it belongs to another cluster or
+//! directory, if it is an earlier boot of the same node, or if it has lost data that it had
+//! reported as synced.
 
 use crate::base::version;
 use crate::shard::ShardHandle;
@@ -39,7 +40,7 @@ pub struct HelloCheck {
     /// Their threads keep the disk's ballast.
     shards: Vec<ShardHandle>,
     refused: watch::Sender<Option<String>>,
-    /// What every peer must understand of the catalogue.
+    /// The feature level that every peer must support.
     level: AtomicU32,
 }
 
@@ -47,7 +48,6 @@ pub struct HelloCheck {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Admitted {
     pub node: NodeId,
-    /// Its start.
     pub boot: Boot,
 }
 
@@ -56,7 +56,7 @@ pub struct Admitted {
 pub struct HelloRefusal {
     /// The error for the peer.
     pub error: Box<ErrorDetail>,
-    /// The start of the other node that is refused for good.
+    /// The start of the other node that is permanently refused.
     pub start: Option<v1::RefusedStart>,
 }
 
@@ -101,8 +101,8 @@ impl HelloCheck {
         &self.synced
     }
 
-    /// Checks the other side's hello and, for a boot not seen before, makes the memory of it
-    /// durable before anything the peer says is believed.
+    /// Checks the peer's hello. A new boot of the peer is recorded durably before any of its
+    /// messages is accepted.
     ///
     /// # Errors
     /// What doesn't match, and which command helps.
@@ -164,8 +164,8 @@ impl HelloCheck {
         Ok(verdict.map(drop))
     }
 
-    /// Takes note of what an admitted peer says to be synced there. Numbers of shards that no node
-    /// has are nothing.
+    /// Records the journal groups that an admitted peer reports as synced. Impossible shard numbers
+    /// are ignored.
     pub fn told(&self, peer: Admitted, synced: &[v1::SyncedGroup]) {
         if synced.is_empty() {
             return;
@@ -203,8 +203,7 @@ impl HelloCheck {
                 crate::base::fatal::fatal(&format!("sync of {path}: {source}"))
             }
             Err(error @ StorageError::Full { .. }) => {
-                // The ballast is given back; the peer comes again, and so does the next time to
-                // save.
+                // Release the ballast. The peer will reconnect, and the next periodic save retries.
                 for shard in &self.shards {
                     let _ = shard.disk.send(CommitterMessage::NoRoom(error.clone()));
                 }
@@ -214,7 +213,7 @@ impl HelloCheck {
         }
     }
 
-    /// Saves the peers' reports from time to time, for ever.
+    /// Saves the peers' reports periodically. Never returns.
     pub async fn keep_told(self: Arc<Self>) {
         loop {
             tokio::time::sleep(SAVE_INTERVAL).await;
@@ -223,8 +222,8 @@ impl HelloCheck {
         }
     }
 
-    /// Refuses peers with a lower catalogue level from now on: their catalogue would differ from
-    /// the others'.
+    /// Refuses peers with a lower feature level from now on: their catalogue would differ from the
+    /// others'.
     pub fn require(&self, level: u32) {
         self.level.store(level, Ordering::Relaxed);
     }
@@ -234,8 +233,8 @@ impl HelloCheck {
         self.refused.send_replace(Some(why));
     }
 
-    /// A peer refuses a start for good. If it is the present one, this node must end: it may have
-    /// lost something that was acked.
+    /// A peer permanently refuses a start. If it is the present one, this node must end: it may
+    /// have lost something that was acked.
     pub fn note_refused(&self, peer: &str, start: &v1::RefusedStart, text: &str) {
         let Identity { node, boot, .. } = &self.identity;
         if (start.node_id, start.boot_number, start.boot_value) != (node.0, boot.number, boot.random) {
@@ -253,7 +252,7 @@ impl HelloCheck {
         self.refused.send_replace(Some(told));
     }
 
-    /// Resolves once a peer has refused this start for good, with its words.
+    /// Waits until a peer permanently refuses this start, and returns the reason.
     pub async fn refused(&self) -> String {
         let mut seen = self.refused.subscribe();
         let refused = seen.wait_for(Option::is_some).await;

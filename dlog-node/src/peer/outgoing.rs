@@ -32,15 +32,14 @@ const BACKOFF_FIRST: Duration = Duration::from_millis(10);
 const BACKOFF_LONGEST: Duration = Duration::from_millis(400);
 /// The peer must answer the hello within this.
 const HELLO_TIMEOUT: Duration = Duration::from_secs(3);
-/// How soon an idle stream reports what was synced here, so that every peer knows it. A copy of
-/// this directory that is older by no more than this may still be admitted by a peer.
+/// How soon an idle stream reports what was synced here, so that all peers know it. A copy of this
+/// directory that is older by no more than this may still be admitted by a peer.
 const REPORT_SYNCED_INTERVAL: Duration = BEAT_INTERVAL;
-/// A node that is away for longer is missed: a restart takes less.
+/// A node that is unreachable for longer is logged with a warning. A restart takes less.
 const MISSED_AFTER: Duration = Duration::from_secs(60);
 
 /// One stream to one peer.
 pub struct Outgoing {
-    /// The peer.
     pub node: NodeId,
     /// Says how to connect, and checks the peer's certificate.
     pub auth: Arc<Auth>,
@@ -54,7 +53,7 @@ pub struct Outgoing {
     pub presence: Arc<Presence>,
     /// All shards, which are informed when the stream breaks.
     pub inboxes: Vec<Inbox>,
-    /// When entries came that are sent later.
+    /// The arrival times of old entries.
     pub arrivals: Arrivals,
     /// The nodes' names, for the log.
     pub names: Names,
@@ -73,9 +72,9 @@ struct Link {
 #[derive(Debug)]
 struct Down {
     text: String,
-    /// The peer's machine answers, and says that nobody listens.
+    /// The connection was refused: the host is up, but no process listens.
     unheard: bool,
-    /// One of the two won't have the other: no wait helps.
+    /// One node has rejected the other, so waiting doesn't help.
     refused: bool,
 }
 
@@ -102,7 +101,7 @@ impl Outgoing {
             };
             self.log_down(&mut link, &down);
             let unheard = down.unheard;
-            // All that it had sent was handed over before its own streams count as closed.
+            // All its messages were delivered before its streams count as closed.
             let ended = unheard && self.priority == Priority::Consensus && !self.presence.has(self.node);
             for inbox in &self.inboxes {
                 inbox.send(ShardMessage::Unreachable { node: self.node });
@@ -110,7 +109,8 @@ impl Outgoing {
                     inbox.send(ShardMessage::Ended { node: self.node });
                 }
             }
-            // What queues while nobody listens is stale by the time someone does: Raft sends again.
+            // Drop the messages that are queued while disconnected. They become stale, and Raft
+            // sends them again.
             let pause = tokio::time::sleep(backoff);
             tokio::pin!(pause);
             loop {
@@ -215,7 +215,7 @@ impl Outgoing {
         }
     }
 
-    /// Hears what the peer says until the stream ends, and says why it did.
+    /// Receives the peer's notices until the stream ends, and returns why it ended.
     async fn hear(&self, notices: &mut MessageReader<ReadHalf>) -> String {
         loop {
             match notices.next::<PeerNotice>().await {
@@ -254,7 +254,7 @@ fn ended(error: &io::Error) -> String {
     format!("the stream broke: {error}")
 }
 
-/// A bundle of `first` and what else is queued, up to the bound.
+/// A bundle of `first` and further queued messages, up to the size limit.
 fn bundle(first: OutboxItem, queue: &mut OutboxEnd, arrivals: &Arrivals) -> PeerBundle {
     let mut bundle = PeerBundle::default();
     let mut bytes = 0;

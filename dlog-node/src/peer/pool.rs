@@ -53,7 +53,6 @@ pub fn endpoint(address: &str) -> Result<Endpoint, String> {
 }
 
 impl PeerPool {
-    /// A pool without connections.
     pub fn new(cluster: ClusterId, node: NodeId, book: Arc<AddressBook>, auth: Arc<Auth>) -> PeerPool {
         PeerPool { cluster, node, book, auth, channels: Mutex::default() }
     }
@@ -65,7 +64,7 @@ impl PeerPool {
     /// The coordinators of consumer groups at `node`.
     ///
     /// # Errors
-    /// `unavailable` if nobody knows where it answers.
+    /// `unavailable` if its address is unknown.
     pub fn groups(&self, node: NodeId) -> Result<GroupsClient<Channel>, ErrorDetail> {
         self.channel(node).map(services::groups_client)
     }
@@ -124,7 +123,7 @@ impl PeerPool {
     /// Asks `node` for digests of a log.
     ///
     /// # Errors
-    /// As [`PeerPool::report`]; a node of an older version doesn't know the question.
+    /// As [`PeerPool::report`]; a node of an older version doesn't support the call.
     pub async fn digests(
         &self,
         node: NodeId,
@@ -136,7 +135,7 @@ impl PeerPool {
         answered(node, timeout, client.digests(tonic::Request::new(request))).await
     }
 
-    /// Asks `node` what there is to read behind some places.
+    /// Asks `node` for the number of records after some offsets.
     ///
     /// # Errors
     /// As [`PeerPool::report`].

@@ -1,5 +1,5 @@
-//! `Presence`: which nodes have a stream of messages open to here. One to which no connection can
-//! be made is gone only if it has none.
+//! [`Presence`]: the nodes that have a stream open to this one. A node that refuses connections
+//! counts as stopped only if it has no such stream.
 
 use dlog_core::NodeId;
 use std::collections::BTreeMap;
@@ -23,7 +23,7 @@ impl Presence {
         Present { presence: self, node }
     }
 
-    /// Whether any is.
+    /// Whether the node has an open stream.
     pub fn has(&self, node: NodeId) -> bool {
         self.0.lock().unwrap_or_else(PoisonError::into_inner).get(&node).is_some_and(|streams| *streams > 0)
     }

@@ -8,8 +8,8 @@ use dlog_replication::Catalogue;
 use std::sync::Arc;
 use tokio::sync::watch;
 
-/// Accepts a peer unless it was removed. The refusal is for good: the peer's process ends, so that
-/// it doesn't wait for a cluster that will never have it back.
+/// Accepts a peer unless it was removed. The refusal is permanent: the peer's process ends, so that
+/// it doesn't wait for a cluster that will never accept it.
 ///
 /// # Errors
 /// The error for the node, with the command that brings the machine back.
@@ -35,7 +35,7 @@ pub fn refuse(catalogue: &Catalogue, peer: Admitted) -> Result<Admitted, HelloRe
 /// Resolves once the catalogue says that a node was removed.
 pub async fn seen(mut catalogue: watch::Receiver<Arc<Catalogue>>, node: NodeId) {
     if catalogue.wait_for(|now| now.was_removed(node)).await.is_err() {
-        // The node goes down, and with it the stream.
+        // This node is shutting down, which ends the stream.
         std::future::pending::<()>().await;
     }
 }

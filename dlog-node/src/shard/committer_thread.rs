@@ -18,9 +18,7 @@ use std::time::Instant;
 
 /// The receivers of a committer's outputs.
 pub struct CommitterChannels {
-    /// The replicas.
     pub inbox: Inbox,
-    /// The flusher.
     pub segments: mpsc::Sender<FlusherMessage>,
     /// The state of the disk.
     pub health: Arc<DiskHealth>,
@@ -28,7 +26,6 @@ pub struct CommitterChannels {
     pub stats: Arc<SyncTimes>,
     /// Names what holds up the writes.
     pub stalls: StallWatch,
-    /// The node's counters.
     pub metrics: Arc<Metrics>,
     /// The synced journal groups that the node reports to its peers.
     pub synced: (ShardId, Arc<SyncedGroups>),

@@ -1,4 +1,4 @@
-//! What a shard tells the catalogue once a change of a log's members is complete.
+//! [`Confirmation`]: tells the catalogue that a membership change is complete.
 
 use dlog_consensus::Membership;
 use dlog_core::{LogId, LogIndex};

@@ -1,11 +1,11 @@
-//! Consensus messages to their protobuf form and back. Form only: what a message says is checked by
-//! dlog-consensus.
+//! Converts consensus messages to and from protobuf. Their content is validated by
+//! `dlog-consensus`.
 
 use dlog_consensus::{MessageKind, PeerMessage, WireEntry, WireSnapshot};
 use dlog_core::{FrameKind, LogId, LogIndex, ReplicaId, Term};
 use dlog_protocol::v1;
 
-/// The form that travels.
+/// Converts a message to protobuf.
 pub fn to_wire(message: PeerMessage) -> v1::RaftMessage {
     v1::RaftMessage {
         log: message.log.0,
@@ -44,10 +44,10 @@ fn entry_to_wire(entry: WireEntry) -> v1::RaftEntry {
     }
 }
 
-/// Back from the wire.
+/// Converts a message from protobuf.
 ///
 /// # Errors
-/// A text that says which field is of no known kind.
+/// If a field has an unknown kind.
 pub fn from_wire(message: v1::RaftMessage) -> Result<PeerMessage, String> {
     let kind = u8::try_from(message.kind).ok().and_then(MessageKind::from_number);
     Ok(PeerMessage {
@@ -90,7 +90,7 @@ fn entry_from_wire(entry: v1::RaftEntry) -> Result<WireEntry, String> {
     })
 }
 
-/// Bytes that a message weighs in a queue: its payloads and something for the rest.
+/// The size of a message in a queue: its payloads and a fixed overhead.
 pub fn weight(message: &PeerMessage) -> usize {
     128 + message.snapshot.as_ref().map_or(0, |snapshot| snapshot.bytes())
         + message.entries.iter().map(|e| 64 + e.payload.len()).sum::<usize>()

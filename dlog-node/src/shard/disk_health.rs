@@ -100,7 +100,6 @@ pub struct DiskWatch {
 }
 
 impl DiskWatch {
-    /// A watch that begins with a healthy disk.
     pub fn new(health: std::sync::Arc<DiskHealth>, bounds: StallBounds) -> DiskWatch {
         DiskWatch { health, stall: StallWatch::new(bounds), told: DiskState::default() }
     }

@@ -20,9 +20,7 @@ const MEASURE_EVERY: Duration = Duration::from_secs(1);
 
 /// The receivers of a flusher's outputs.
 pub struct FlusherChannels {
-    /// The replicas.
     pub inbox: Inbox,
-    /// The committer.
     pub disk: mpsc::Sender<CommitterMessage>,
     /// The replicas, whose readers need the segments.
     pub replicas: Arc<Replicas>,

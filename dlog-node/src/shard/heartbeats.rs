@@ -18,7 +18,7 @@ pub struct Heartbeat {
 }
 
 impl Heartbeat {
-    /// Bytes that one weighs in a queue.
+    /// The size of a heartbeat in a queue, in bytes.
     pub const WEIGHT: usize = size_of::<Heartbeat>();
 
     /// Converts a message, if it has nothing but what a heartbeat can carry.
@@ -33,7 +33,7 @@ impl Heartbeat {
         (PeerMessage::from(heartbeat) == *message).then_some(heartbeat)
     }
 
-    /// The replica that is meant.
+    /// The receiving replica.
     pub fn to(&self) -> ReplicaId {
         self.to
     }

@@ -1,8 +1,8 @@
-//! The message queue of a shard's replicator. Its senders bound the bytes in it.
+//! The message queue of a shard's replicator. Its senders limit the bytes in it.
 //!
 //! There are two counters. *Admitted* bytes are those of producers' batches, from admission to the
-//! reply. Above the bound, producers get `overloaded`. *Received* bytes are those of entries from
-//! peers, from the socket until they are durable. Above the bound, the node stops reading from its
+//! reply. Above the limit, producers get `overloaded`. *Received* bytes are those of entries from
+//! peers, from the socket until they are durable. Above the limit, the node stops reading from its
 //! peers, so that their leaders slow down.
 
 use super::repair::RepairMessage;
@@ -74,8 +74,8 @@ pub enum ShardMessage {
     },
     /// The membership that the catalogue wants for a replica's log.
     Intend { replica: ReplicaId, intent: Intent },
-    /// Delete a replica for good. The catalogue at the group 0 index `ended` says that it is out of
-    /// use.
+    /// Delete a replica permanently. The catalogue at the group 0 index `ended` says that it is out
+    /// of use.
     Delete { replica: ReplicaId, ended: LogIndex },
     /// Transfer the leadership from one replica to another.
     Transfer { replica: ReplicaId, to: ReplicaId },
@@ -107,7 +107,6 @@ pub struct FromPeers {
 
 /// The catalogue's data for the start of a replica.
 pub struct NewReplica {
-    /// Its id.
     pub replica: ReplicaId,
     pub log: LogId,
     /// The encoded membership with which the partition was created.

@@ -1,5 +1,5 @@
-//! What waits to be sent to each peer, bounded in bytes. The replicator puts messages in and never
-//! waits: what doesn't fit is dropped and reported, and Raft sends it again.
+//! The outgoing queues to each peer, limited in bytes. The replicator never waits for them: a
+//! message that doesn't fit is dropped and reported, and Raft sends it again.
 
 use super::convert::weight;
 use super::heartbeats::Heartbeat;
@@ -23,7 +23,6 @@ pub enum Priority {
 }
 
 impl Priority {
-    /// Both.
     pub const ALL: [Priority; 2] = [Priority::Consensus, Priority::Bulk];
 
     /// The stream that a message belongs to.
@@ -35,17 +34,15 @@ impl Priority {
     }
 }
 
-/// One item of the queue.
 #[derive(Debug)]
 pub enum OutboxItem {
     /// All heartbeats of a turn.
     Heartbeats(Vec<Heartbeat>),
-    /// One other message.
     Message(PeerMessage),
 }
 
 impl OutboxItem {
-    /// Bytes that it weighs in a queue.
+    /// Its size in a queue, in bytes.
     pub fn weight(&self) -> usize {
         match self {
             OutboxItem::Heartbeats(heartbeats) => heartbeats.len() * Heartbeat::WEIGHT,
@@ -54,7 +51,7 @@ impl OutboxItem {
     }
 }
 
-/// What one turn of a replicator says to each peer.
+/// The messages of one replicator turn, by peer.
 #[derive(Default)]
 pub struct TurnMessages(BTreeMap<(NodeId, Priority), Turn>);
 
@@ -65,7 +62,6 @@ struct Turn {
 }
 
 impl TurnMessages {
-    /// Adds a message.
     pub fn push(&mut self, message: PeerMessage) {
         let turn = self.0.entry((message.to.node(), Priority::of(&message))).or_default();
         match Heartbeat::of(&message) {
@@ -86,13 +82,13 @@ impl Turn {
     }
 }
 
-/// The queue of one stream: what each turn of a replicator said to it, together.
+/// The queue of one stream. The messages of a turn are queued together.
 pub struct Outbox {
     sender: mpsc::UnboundedSender<Vec<OutboxItem>>,
     queued: Arc<AtomicUsize>,
 }
 
-/// The other end: taking an item gives its bytes back.
+/// The receiving end of a queue. Taking an item releases its bytes.
 pub struct OutboxEnd {
     receiver: mpsc::UnboundedReceiver<Vec<OutboxItem>>,
     /// The rest of the turn that is being sent.
@@ -184,7 +180,7 @@ impl Outboxes {
             if turn.len() < messages {
                 lost.insert(stream.0);
             }
-            // Before the other end can take them.
+            // Count the bytes before the receiver can subtract them.
             outbox.queued.fetch_add(bytes, Ordering::Relaxed);
             if outbox.sender.send(turn).is_err() {
                 outbox.queued.fetch_sub(bytes, Ordering::Relaxed);

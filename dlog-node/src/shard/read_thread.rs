@@ -24,7 +24,6 @@ pub enum ReadRequest {
     Examine {
         replica: ReplicaId,
         log: LogId,
-        /// The segment.
         segment: SegmentName,
     },
     /// Load a repaired replica, so that it can start.

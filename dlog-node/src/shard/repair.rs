@@ -8,32 +8,25 @@ use dlog_storage::SegmentName;
 pub enum RepairMessage {
     /// A reader found damage in this segment.
     Met {
-        /// The replica with the damaged log.
         replica: ReplicaId,
-        /// The segment.
         segment: SegmentName,
     },
     /// A segment was examined.
     Found {
-        /// The replica with the damaged log.
         replica: ReplicaId,
-        /// The segment.
         segment: SegmentName,
         /// The damaged ranges; empty if there are none.
         faults: Vec<Fault>,
     },
     /// Frames of a fault were written, or couldn't be.
     Repaired {
-        /// The replica with the damaged log.
         replica: ReplicaId,
-        /// The fault.
         fault: Fault,
         /// The result of the write.
         result: Result<Repaired, String>,
     },
     /// A replica was loaded after its repair.
     Loaded {
-        /// The replica.
         replica: ReplicaId,
         /// The replica, which runs or needs further repairs.
         loaded: Loaded,

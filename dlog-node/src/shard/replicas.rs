@@ -15,14 +15,14 @@ use std::collections::btree_map::Entry;
 use std::sync::{Arc, Mutex, OnceLock, RwLock};
 use tokio::sync::watch;
 
-/// Entries that two replicas have differently.
+/// A range of entries in which two replicas differ.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Difference {
     /// The other replica's node.
     pub node: NodeId,
-    /// Up to here both have the same.
+    /// The last index at which they are known to agree.
     pub same: LogIndex,
-    /// Up to here they don't.
+    /// The first index at which they are known to differ.
     pub differs: LogIndex,
 }
 
@@ -116,7 +116,6 @@ pub struct Replicas {
 }
 
 impl Replicas {
-    /// An empty registry.
     pub fn new(names: Names) -> Replicas {
         Replicas { names, ..Replicas::default() }
     }
@@ -131,7 +130,6 @@ impl Replicas {
         self.by_log.read().expect("no holder panics").values().cloned().collect()
     }
 
-    /// Adds a replica.
     pub fn insert(&self, handle: Arc<ReplicaHandle>) {
         if handle.reader().is_none() {
             self.unread.lock().expect("no holder panics").insert(handle.replica, Arc::clone(&handle));

@@ -1,4 +1,4 @@
-//! The server's side of a shard's [`Replicator`]. It passes inputs and ticks to the replicator, and
+//! The node's side of a shard's [`Replicator`]. It passes inputs and ticks to the replicator, and
 //! carries out its outputs. It has no thread of its own: [`shared`] says which task and which
 //! thread run its turns. It never waits for the disk, for a peer or for a client.
 
@@ -48,9 +48,7 @@ pub type ShardStatus = Arc<Mutex<BTreeMap<ReplicaId, Status>>>;
 
 /// The receivers of a replicator's outputs.
 pub struct ReplicatorChannels {
-    /// The committer.
     pub disk: mpsc::Sender<CommitterMessage>,
-    /// The read thread.
     pub reads: mpsc::Sender<ReadRequest>,
     /// The apply threads of the logs with a state machine.
     pub apply: ApplySenders,
@@ -58,7 +56,6 @@ pub struct ReplicatorChannels {
     pub confirmations: tokio::sync::mpsc::Sender<Confirmation>,
     /// The queues to other nodes.
     pub outboxes: Arc<Outboxes>,
-    /// The node's counters.
     pub metrics: Arc<Metrics>,
     /// Says whether retention by age may use the wall clock.
     pub clock_agreement: Arc<ClockAgreement>,
@@ -71,7 +68,7 @@ struct PendingReply {
     _permit: Option<AdmissionPermit>,
 }
 
-/// A replicator with its queue, its clock and the server's further state for it.
+/// A replicator with its queue, its clock and the node's further state for it.
 pub struct ReplicatorShell {
     replicator: Replicator<PendingReply>,
     clock: Clock,

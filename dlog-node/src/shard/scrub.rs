@@ -1,5 +1,5 @@
-//! The scrub: reads all segments of the node again and again, slowly, so that damage is found while
-//! other replicas are whole.
+//! The scrub: slowly and repeatedly reads all segments of the node, so that damage is found while
+//! other replicas are still intact.
 
 use crate::metrics::Metrics;
 use crate::shard::inbox::ShardMessage;
@@ -10,18 +10,16 @@ use std::sync::Arc;
 use std::sync::mpsc::{Receiver, RecvTimeoutError};
 use std::time::{Duration, Instant};
 
-/// The scrub's thread.
 pub struct Scrub {
     replicas: Arc<Replicas>,
     metrics: Arc<Metrics>,
-    /// Its sender goes when the node stops.
+    /// Disconnected when the node stops.
     stop: Receiver<()>,
     bytes_per_second: u64,
     every: Duration,
 }
 
 impl Scrub {
-    /// A scrub at the usual rate.
     pub fn new(replicas: Arc<Replicas>, metrics: Arc<Metrics>, stop: Receiver<()>) -> Scrub {
         let every = Duration::from_secs(SCRUB_EVERY_SECONDS);
         Scrub { replicas, metrics, stop, bytes_per_second: SCRUB_BYTES_PER_SECOND, every }
@@ -72,7 +70,7 @@ impl Scrub {
         true
     }
 
-    /// Waits, but not beyond the node's end; `true` then.
+    /// Sleeps. Returns `true`, possibly early, if the node stops.
     fn stopped(&self, wait: Duration) -> bool {
         matches!(self.stop.recv_timeout(wait), Ok(()) | Err(RecvTimeoutError::Disconnected))
     }

@@ -1,5 +1,5 @@
-//! [`StallWatch`]: notices when a shard's writes stand still, and names the work that was under
-//! way.
+//! [`StallWatch`]: notices when a shard's writes make no progress, and names the work that was in
+//! progress.
 //!
 //! A stall is a time in which writes wait and no group becomes durable. A long queue that moves is
 //! load, not a stall.
@@ -11,7 +11,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-/// Writes that stand still for this long are a stall.
+/// Writes that make no progress for this long are a stall.
 const STALL: Duration = Duration::from_millis(100);
 /// Shorter work explains no pause, and isn't kept.
 const SPAN_MIN: Duration = Duration::from_millis(1);

@@ -40,7 +40,6 @@ use tokio::sync::mpsc::UnboundedReceiver;
 
 /// The inputs for the start of a node's shards.
 pub struct Plan<'a> {
-    /// The node's identity.
     pub identity: &'a Identity,
     /// The data directory.
     pub disk: &'a OsDisk,
@@ -52,11 +51,9 @@ pub struct Plan<'a> {
     pub replicas: &'a Arc<Replicas>,
     /// Queues to peers.
     pub outboxes: &'a Arc<Outboxes>,
-    /// The apply threads.
     pub apply: &'a ApplySenders,
     /// Confirmations of memberships by leaders, for the catalogue.
     pub confirmations: &'a tokio::sync::mpsc::Sender<Confirmation>,
-    /// The node's counters.
     pub metrics: &'a Arc<Metrics>,
     /// The synced journal groups that the node reports to its peers.
     pub synced: &'a Arc<SyncedGroups>,
@@ -79,7 +76,6 @@ pub struct Started {
 
 /// The threads of a shard.
 pub struct ShardThreads {
-    /// The shard's handle.
     pub handle: ShardHandle,
     ticks: JoinHandle<()>,
     committer: JoinHandle<()>,

@@ -1,9 +1,9 @@
-//! `SyncedGroups`: how far the journals of this node's shards are synced, for its peers to
-//! remember: one that comes back with less is a copy that was put back.
+//! [`SyncedGroups`]: how far the journals of this node are synced. Peers remember this, and so
+//! detect a node that restarts from an older copy of its directory.
 //!
-//! A committer notes a group before it says that the group is durable, and a stream reads the
-//! numbers after it took the messages that it sends: what rests on a group never leaves before the
-//! group's number.
+//! A committer records a group here before it reports the group as durable, and a stream reads the
+//! numbers after it has taken the messages to send. So a message that depends on a group is never
+//! sent before that group's number.
 
 use dlog_core::ShardId;
 use dlog_protocol::v1;
@@ -41,7 +41,7 @@ impl SyncedGroups {
         self.now[usize::from(shard.0)].store(group.0, Ordering::Release);
     }
 
-    /// What this start recovered, as a hello says it.
+    /// The groups that this start recovered, for the hello.
     pub fn recovered(&self) -> Vec<v1::SyncedGroup> {
         let numbered = (0u32..).zip(&self.recovered);
         numbered.map(|(shard, group)| v1::SyncedGroup { shard, group: group.load(Ordering::Acquire) }).collect()

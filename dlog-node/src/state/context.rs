@@ -46,7 +46,7 @@ pub struct NodeContext {
     pub(crate) catalogue: watch::Receiver<Arc<Catalogue>>,
     /// Applies commands to the catalogue, from any node.
     pub(crate) group_zero: GroupZero,
-    /// Decides who gets in, and what they may do.
+    /// Authentication and authorization.
     pub(crate) auth: Arc<Auth>,
     /// The coordinators of consumer groups on this node.
     pub(crate) groups: Arc<Groups>,
@@ -58,7 +58,6 @@ pub struct NodeContext {
     pub(crate) presence: Arc<Presence>,
     /// The memory that clients may use.
     pub(crate) memory: Arc<Memory>,
-    /// The node's counters.
     pub(crate) metrics: Arc<Metrics>,
     /// The reports of all nodes that callers share.
     pub(crate) shared_snapshot: Arc<SharedSnapshot>,
@@ -77,7 +76,6 @@ impl NodeContext {
         NodeContext { listener, ..self.clone() }
     }
 
-    /// This node's id.
     pub fn node_id(&self) -> NodeId {
         self.identity.node
     }

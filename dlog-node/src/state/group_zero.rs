@@ -147,8 +147,8 @@ fn gave_up(may_be_applied: bool, timeout: Duration) -> ErrorDetail {
     }
 }
 
-/// Whether the cluster may say such a command: an older node would have another catalogue from then
-/// on.
+/// Checks that the cluster's feature level allows a command. An older node would apply it
+/// differently, and its catalogue would diverge.
 ///
 /// # Errors
 /// `unsupported`, with what to do.

@@ -15,7 +15,7 @@ use dlog_storage::{StateStore, StorageError};
 use std::sync::{Arc, mpsc};
 use tokio::sync::watch;
 
-/// Tells how far the catalogue here has come.
+/// Watches the index up to which the catalogue is applied.
 pub type AppliedWatch = watch::Receiver<LogIndex>;
 
 /// The catalogue, as its apply thread has it.
@@ -62,7 +62,7 @@ impl<S: StateStore> StateMachine for CatalogueMachine<S> {
         Ok(())
     }
 
-    /// Group 0's replica never goes.
+    /// The metadata group's replica is never deleted.
     fn forget(&mut self, _: ReplicaId) -> Result<(), StorageError> {
         Ok(())
     }
@@ -109,7 +109,7 @@ impl<S: StateStore> StateMachine for CatalogueMachine<S> {
         if let Some((last, changes)) = next.apply_frames(before, frames) {
             self.store.write(changes, last)?;
             if next.access().version() != self.catalogue.access().version() {
-                // A crash must not open a node again that has confirmed a revocation.
+                // A node that has confirmed a revocation must still enforce it after a crash.
                 self.sync()?;
             }
             self.catalogue = Arc::new(next);

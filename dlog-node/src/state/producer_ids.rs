@@ -24,8 +24,8 @@ struct Block {
 }
 
 impl ProducerIds {
-    /// Gives `count` ids in a row that nobody was or will be given. `take_block` asks the
-    /// catalogue; it is called only if there aren't enough left, by one caller at a time.
+    /// Returns `count` consecutive unique ids. `take_block` asks the catalogue; it is called only
+    /// if there aren't enough left, by one caller at a time.
     ///
     /// # Errors
     /// `invalid_argument` for a count of 0 or more than [`PRODUCER_ID_BLOCK`]; those of

@@ -1,4 +1,5 @@
-//! [`ClusterSnapshot`]: one round of reports from all nodes, and what follows from it.
+//! [`ClusterSnapshot`]: one round of reports from all nodes, and the health and topic summaries
+//! derived from it.
 
 use super::view::ClusterView;
 use dlog_core::{LogIndex, NodeId, TopicName};
@@ -11,7 +12,7 @@ use std::sync::{Arc, OnceLock};
 use tokio::sync::Mutex;
 use tokio::time::Instant;
 
-/// The cluster at one moment. It has all topics, whoever asked for it.
+/// The cluster at one moment. It includes all topics, regardless of the caller's permissions.
 pub struct ClusterSnapshot {
     pub catalogue: Arc<Catalogue>,
     pub view: ClusterView,
@@ -21,7 +22,7 @@ pub struct ClusterSnapshot {
     topics: OnceLock<BTreeMap<TopicName, TopicSummary>>,
 }
 
-/// The shared look, and when its round ended. The lock is held during a round.
+/// The shared snapshot, and when its round ended. The lock is held during a round.
 #[derive(Default)]
 pub struct SharedSnapshot(pub Mutex<Option<(Instant, Arc<ClusterSnapshot>)>>);
 
@@ -35,7 +36,6 @@ impl ClusterSnapshot {
         ClusterSnapshot { catalogue, view, reported, health: OnceLock::new(), topics: OnceLock::new() }
     }
 
-    /// The cluster's health.
     pub fn health(&self) -> &Health {
         self.health.get_or_init(|| self.view.health(&self.catalogue))
     }

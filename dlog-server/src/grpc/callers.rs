@@ -1,8 +1,8 @@
-//! Finds who makes a call.
+//! Gets the authenticated caller of a request.
 
 use dlog_node::auth::Caller;
 
-/// Who makes a call. Both listeners add the caller to every call that they let in.
+/// Both listeners add the caller to every call that they accept.
 pub fn caller<T>(request: &tonic::Request<T>) -> Caller {
     request.extensions().get::<Caller>().expect("the listener has asked the gate").clone()
 }

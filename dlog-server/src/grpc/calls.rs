@@ -1,4 +1,4 @@
-//! [`Services`]: runs the gRPC calls that were let in, within the memory that clients may use.
+//! [`Services`]: runs the gRPC calls that were accepted, within the memory that clients may use.
 
 use super::fields::{decoded_bytes, fields};
 use super::messages::{Messages, decode, prefix};

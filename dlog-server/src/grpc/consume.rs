@@ -1,10 +1,10 @@
-//! The consume streams. They return whole batches that are committed and readable on this node's
+//! The consume streams. They return complete batches that are committed and readable on this node's
 //! replica.
 //!
 //! Each stream is a task that reads a chunk, sends it, and reads the next. At the end of the log it
 //! waits for the replica's progress. It does so only if it has read everything up to the last bound
-//! that it saw, so it misses no record. The task ends when the client disconnects, loses its right
-//! or leaves a chunk unread for too long, the node stops, or the replica is deleted.
+//! that it saw, so it misses no record. The task ends when the client disconnects, loses its
+//! permission or leaves a chunk unread for too long, the node stops, or the replica is deleted.
 
 mod encoding;
 mod start;
@@ -193,7 +193,7 @@ impl Consumer {
         }
     }
 
-    /// Sends an answer without batches, which tells the client that the stream lives.
+    /// Sends an answer without batches, which tells the client that the stream is alive.
     async fn send_marks(&self, next: Offset, progress: &ReplicaProgress, answers: &Sender) -> Result<(), Ended> {
         let pieces = encoding::pieces(self.answer(Vec::new(), next, progress));
         answers.send(pieces, &mut self.context.memory().answers.reservation()).await.map_err(Ended::Unsent)

@@ -1,4 +1,4 @@
-//! Looks at the fields of a protobuf message without decoding it, to learn what decoding costs. An
+//! Scans the fields of a protobuf message without decoding it, to learn what decoding costs. An
 //! empty element of a list has two bytes in a message, and a hundred when it is decoded.
 
 use bytes::Bytes;
@@ -13,7 +13,7 @@ pub struct Field<'a> {
     pub number: u32,
     /// Its content if it has a length; else empty.
     content: &'a [u8],
-    /// The number of bytes behind it.
+    /// The number of bytes after it.
     pub behind: usize,
 }
 

@@ -16,7 +16,6 @@ use tonic_health::pb::{HealthCheckRequest, HealthCheckResponse};
 /// How often the state is checked for watchers.
 const CHECK_INTERVAL: Duration = Duration::from_millis(250);
 
-/// The service.
 pub struct HealthService {
     readiness: Arc<Readiness>,
     /// Cancelled when the listener closes.

@@ -10,7 +10,6 @@ use tokio_util::sync::CancellationToken;
 /// The service. Clones share everything.
 #[derive(Clone)]
 pub struct LogService {
-    /// The node.
     pub context: Arc<NodeContext>,
     /// Permits for open consume streams.
     pub consumers: Arc<Semaphore>,
@@ -19,7 +18,6 @@ pub struct LogService {
 }
 
 impl LogService {
-    /// A service without open streams.
     pub fn new(context: Arc<NodeContext>, closing: CancellationToken) -> LogService {
         let consumers = Arc::new(Semaphore::new(limits::CONSUME_STREAMS_MAX));
         // A node has one log service. If there are several, the metrics show the first.

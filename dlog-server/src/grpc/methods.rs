@@ -1,5 +1,5 @@
-//! What each method of gRPC needs before its request is read. A method that isn't listed is not
-//! served, so a new one can't be forgotten.
+//! The permission that each gRPC method requires before its request is read. A method that isn't
+//! listed is not served, so a new one can't be left unprotected.
 
 use dlog_node::auth::Permission;
 use dlog_protocol::v1;
@@ -7,7 +7,7 @@ use dlog_protocol::v1;
 /// What the caller of a method needs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Entry {
-    /// A login. The service asks for the rights on the topics and groups that the request names.
+    /// A login. The service checks the permissions on the topics and groups that the request names.
     Login,
     /// A login with this role.
     Role(Permission<'static>),
@@ -40,7 +40,7 @@ pub(crate) fn entry(path: &str) -> Option<Entry> {
 }
 
 impl Entry {
-    /// The right that is needed beyond a login.
+    /// The permission that is required in addition to a login.
     pub(crate) fn permission(self) -> Option<Permission<'static>> {
         match self {
             Entry::Login => None,

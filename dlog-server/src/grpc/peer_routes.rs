@@ -1,4 +1,4 @@
-//! Routes the requests of other nodes to their services, once the gate has admitted them.
+//! Routes the requests of other nodes to their services, once they are authenticated.
 
 use super::methods::service_of;
 use crate::grpc::groups::GroupsService;

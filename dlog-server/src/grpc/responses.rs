@@ -20,8 +20,8 @@ use tonic::Status;
 use tonic::body::Body;
 use tonic::codegen::http::{HeaderMap, HeaderValue, Response, header};
 
-/// How far the reader of a stream may fall behind while nobody lacks memory. Consumers pause for as
-/// long as their programs work.
+/// How far the reader of a stream may fall behind while no other request is short of memory.
+/// Consumers pause for as long as their programs work.
 pub const STREAM_PATIENCE: Duration = Duration::from_secs(3600);
 /// The same for the answer of a unary call.
 const UNARY_PATIENCE: Duration = Duration::from_secs(30);
@@ -174,7 +174,7 @@ impl Sender {
         self.parts.closed().await;
     }
 
-    /// Ends the stream behind what was sent.
+    /// Ends the stream after the messages that were sent.
     pub fn end(self, status: Result<(), Status>) {
         // Sending fails only if the client has disconnected.
         let _ = self.end.send(status);

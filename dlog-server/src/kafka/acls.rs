@@ -25,7 +25,7 @@ const ANY: i8 = 1;
 const MATCH: i8 = 2;
 /// A pattern that is one name, or `*`.
 const LITERAL: i8 = 3;
-/// A pattern that is a beginning of names.
+/// A pattern that is a prefix of names.
 const PREFIXED: i8 = 4;
 /// The permission of every grant.
 const ALLOW: i8 = 3;

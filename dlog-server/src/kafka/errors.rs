@@ -9,7 +9,7 @@ use kafka_protocol::ResponseError;
 pub type KafkaError = (i16, String);
 
 /// Returns Kafka's code for an error. A temporary error never becomes "unknown server error",
-/// because that ends a transactional producer for good.
+/// because that ends a transactional producer permanently.
 pub fn number(error: &ErrorDetail) -> i16 {
     let kafka = match error.code {
         ErrorCode::NotLeader | ErrorCode::NoLeader | ErrorCode::ShuttingDown => ResponseError::NotLeaderOrFollower,
@@ -37,7 +37,7 @@ pub fn number(error: &ErrorDetail) -> i16 {
     kafka.code()
 }
 
-/// The error for a missing right.
+/// The error for a missing permission.
 pub fn denied(resource: Resource) -> ResponseError {
     match resource {
         Resource::Topic => ResponseError::TopicAuthorizationFailed,

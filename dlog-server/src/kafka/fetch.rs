@@ -98,7 +98,7 @@ pub async fn answer(
         }
         tokio::select! {
             biased;
-            // The client asks again, and is judged again.
+            // The client repeats the request, and its permissions are checked again.
             () = &mut rights_changed => break None,
             () = &mut memory_needed => deadline = Instant::now(),
             () = any_change(&mut parts) => {}

@@ -79,7 +79,7 @@ pub async fn answer(
     reply.map(Some)
 }
 
-/// Checks the right on a group that a kind of request needs.
+/// Checks the permission on a group that a kind of request needs.
 fn check_right(broker: &Broker, key: ApiKey, group: &str) -> Result<(), ResponseError> {
     let operation = match key {
         ApiKey::FindCoordinator | ApiKey::DescribeGroups | ApiKey::OffsetFetch => Operation::Describe,

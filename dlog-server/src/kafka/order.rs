@@ -44,7 +44,7 @@ impl Order {
         self.refused.entry((log, batch.id.0, batch.epoch)).or_insert(refused);
     }
 
-    /// Notes that a batch was appended, or was refused for good.
+    /// Notes that a batch was appended, or was refused permanently.
     pub fn settled(&mut self, log: LogId, batch: ProducerSequence) {
         self.refused.remove(&(log, batch.id.0, batch.epoch));
     }

@@ -32,7 +32,7 @@ const CHECK_WAIT_MIN: Duration = Duration::from_secs(1);
 const TEXTS_SINCE: i16 = 8;
 /// From this version on, the answer names the new leader.
 const LEADERS_SINCE: i16 = 10;
-/// The pause before a batch is sent again to a shard that had no room for it.
+/// The pause before a batch is sent again to a shard that had no capacity for it.
 const ROOM_PAUSE: Duration = Duration::from_millis(5);
 
 /// The batch of one partition, while it is being appended.
@@ -51,7 +51,7 @@ enum State {
     Sent(Submission, Checked, Result<Submitted, ErrorDetail>),
 }
 
-/// Why a batch wasn't appended, as the client is told.
+/// Why a batch wasn't appended, as it is returned to the client.
 struct Refusal {
     error: i16,
     text: String,
@@ -231,8 +231,8 @@ impl Part {
     }
 }
 
-/// Waits for the shard's answer. If the shard has no room, the batch is sent again until its time
-/// is up. No later batch of this connection can overtake it.
+/// Waits for the shard's answer. If the shard has no capacity, the batch is sent again until its
+/// time is up. No later batch of this connection can overtake it.
 async fn acked(
     broker: &Broker,
     submission: Submission,

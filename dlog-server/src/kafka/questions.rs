@@ -1,4 +1,4 @@
-//! Calls the handler of each request that needs nothing but the node's own state.
+//! Dispatches the requests that don't need the state of the connection to their handlers.
 
 use super::repeats::Distinct;
 use super::request::{EncodedResponse, Fault, Request};

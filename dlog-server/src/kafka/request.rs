@@ -25,7 +25,7 @@ pub enum Fault {
     /// The client has to ask another node, or try again later.
     #[error("{0}")]
     Later(&'static str),
-    /// The gate has refused the client, and has logged why.
+    /// Authentication has failed, and the reason is logged.
     #[error("the client has no valid login")]
     NoLogin,
     #[error(transparent)]

@@ -17,7 +17,7 @@ use std::sync::Arc;
 /// The only mechanism.
 const PLAIN: &str = "PLAIN";
 
-/// How far a connection's login is.
+/// The state of a connection's authentication.
 #[derive(Debug, Default)]
 pub(super) enum Login {
     #[default]
@@ -33,10 +33,10 @@ pub(super) enum Login {
 }
 
 impl Login {
-    /// The caller of an ordinary request. One that hasn't begun SASL is who its connection says.
+    /// The caller of an ordinary request. Without SASL, the connection's transport identifies it.
     ///
     /// # Errors
-    /// If it isn't let in. Kafka's protocol has no answer for that, so the connection ends.
+    /// If it isn't authenticated. Kafka's protocol has no answer for that, so the connection ends.
     pub(super) async fn caller(&mut self, auth: &Arc<Auth>, connection: &ConnectionInfo) -> Result<Caller, Fault> {
         if let Login::NotBegun = self
             && let Ok(caller) = auth.log_in(&connection.transport, connection.address(), None)
@@ -118,7 +118,8 @@ impl Login {
     }
 }
 
-/// Checks a message of PLAIN: whom to act for, the user and the password, parted by zeros.
+/// Checks a PLAIN message: the authorization identity, the user and the password, separated by zero
+/// bytes.
 fn check(auth: &Arc<Auth>, connection: &ConnectionInfo, message: &[u8]) -> Result<Caller, ErrorDetail> {
     let mut parts = str::from_utf8(message).unwrap_or_default().splitn(3, '\0');
     let [acts_for, user, password] = std::array::from_fn(|_| parts.next().unwrap_or_default());

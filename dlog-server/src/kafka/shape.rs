@@ -1,9 +1,9 @@
 //! Checks a request's lengths before it is decoded. A request is refused if it claims more elements
 //! than it has bytes.
 //!
-//! `kafka-protocol` allocates lists with the length in the request. So eight bytes from a stranger
-//! could make it allocate gigabytes and end the process. This check compares every list's length
-//! with the remaining bytes first.
+//! `kafka-protocol` allocates lists with the length in the request. So eight bytes from an
+//! anonymous client could make it allocate gigabytes and end the process. This check compares every
+//! list's length with the remaining bytes first.
 
 use dlog_core::limits;
 use dlog_memory::{ELEMENT_BYTES, RESERVATION_BYTES_MAX};

@@ -1,7 +1,7 @@
 //! Runs the TLS handshakes of clients on a thread of their own.
 //!
-//! A handshake computes for about as long as an ack takes. When a crowd connects at once, hundreds
-//! of them would queue before the acks of the clients that are already there.
+//! A handshake computes for about as long as an ack takes. When many clients connect at once,
+//! hundreds of them would queue before the acks of the clients that are already there.
 
 use dlog_protocol::wire::Wire;
 use std::io;
@@ -13,7 +13,7 @@ use tokio::task::JoinSet;
 static HANDSHAKES: LazyLock<io::Result<Runtime>> =
     LazyLock::new(|| Builder::new_multi_thread().worker_threads(1).thread_name("dlog-handshake").build());
 
-/// Runs `handshake` on that thread, or here if the system gave none. Dropping the future ends it.
+/// Runs `handshake` on that thread, or here if it couldn't be started. Dropping the future ends it.
 pub(super) async fn aside(handshake: impl Future<Output = io::Result<Wire>> + Send + 'static) -> io::Result<Wire> {
     let Ok(runtime) = &*HANDSHAKES else { return handshake.await };
     let mut task = JoinSet::new();

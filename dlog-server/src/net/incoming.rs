@@ -56,7 +56,7 @@ impl ListenerLimits {
         }
     }
 
-    /// The bounds for refused connections that get the reason.
+    /// The limits for refused connections that get the reason.
     fn of_refused(self) -> ListenerLimits {
         ListenerLimits { connections: REFUSED_MAX, per_address: usize::MAX, pending_max: REFUSED_MAX, ..self }
     }
@@ -84,12 +84,11 @@ impl ConnectionInfo {
         extensions.get().cloned().unwrap_or_default()
     }
 
-    /// The IP address of the client.
     pub fn address(&self) -> Option<IpAddr> {
         self.remote.map(|remote| remote.ip().to_canonical())
     }
 
-    /// Notes that the gate has let a request of the connection in.
+    /// Records that a request of the connection was authenticated.
     pub fn settle(&self) {
         if let Some(pending) = &self.pending {
             pending.settle();
@@ -121,7 +120,7 @@ pub struct Connection {
     /// The first bytes, which were already read.
     first: Vec<u8>,
     leave: Option<Pin<Box<WaitForCancellationFutureOwned>>>,
-    /// Ends a plain connection when the cluster is closed.
+    /// Ends an unencrypted connection when authentication is turned on.
     cut: Option<Pin<Box<WaitForCancellationFutureOwned>>>,
     slot: ConnectionSlot,
     pacing: Pacing,
@@ -137,7 +136,7 @@ pub fn accept(
     limiter: Arc<ConnectionLimiter>,
     tls: Option<Tls>,
 ) -> ReceiverStream<io::Result<Connection>> {
-    // Room for one connection is enough, since the server takes each at once.
+    // A capacity of one is enough, since the server takes each at once.
     let (sender, receiver) = mpsc::channel(1);
     let sockets =
         |(number, sockets): (usize, Vec<TcpListener>)| sockets.into_iter().map(move |socket| (number, socket));
@@ -223,7 +222,7 @@ async fn greet(
         let mut stream = match tls.as_ref().and_then(|(auth, callers)| Some((auth.certificates()?, *callers))) {
             Some((certificates, callers)) if begins_with_tls(&stream).await? => {
                 let encrypted = if callers == Callers::Nodes {
-                    // A node doesn't wait behind a crowd of clients.
+                    // Other nodes don't wait in the clients' queue of handshakes.
                     certificates.peers.accept(stream).await
                 } else {
                     handshake::aside(async move { certificates.clients.accept(stream).await }).await

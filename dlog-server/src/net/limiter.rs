@@ -64,8 +64,9 @@ struct Inside {
 }
 
 impl Inside {
-    /// Takes the pending connection that must make room. The older half may stay for `patience`.
-    /// Otherwise a crowd would replace each of its handshakes before that ends, and none get in.
+    /// Takes the pending connection that must give up its slot. The older half may stay for
+    /// `patience`. Otherwise many simultaneous clients would evict each other before any handshake
+    /// completes.
     fn take_pending(&mut self, patience: Duration) -> Option<(IpAddr, CancellationToken)> {
         let (_, (oldest, ..)) = self.pending.first_key_value()?;
         let spared = if oldest.elapsed() < patience { (self.pending.len() - 1) / 2 } else { 0 };
@@ -94,17 +95,14 @@ pub struct ConnectionLimiter {
 }
 
 impl ConnectionLimiter {
-    /// A limiter without connections.
     pub fn new(limits: ListenerLimits, stats: Arc<ConnectionStats>) -> Arc<ConnectionLimiter> {
         Arc::new(ConnectionLimiter { limits, stats, inside: Mutex::default() })
     }
 
-    /// Its bounds.
     pub fn limits(&self) -> ListenerLimits {
         self.limits
     }
 
-    /// Its counters.
     pub fn stats(&self) -> &ConnectionStats {
         &self.stats
     }

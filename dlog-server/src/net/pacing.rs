@@ -13,7 +13,6 @@ const TURN_BYTES: usize = 256 * KIB;
 /// How long a client may accept no bytes at all before its connection is closed.
 const WRITE_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// The state of one connection.
 #[derive(Default)]
 pub(super) struct Pacing {
     /// The bytes that were read since the connection last gave up its turn.

@@ -1,5 +1,5 @@
-//! HTTP for operators and supervisors: `/livez` (the process answers), `/readyz` (it takes writes)
-//! and `/metrics`, from the moment that the port is bound.
+//! HTTP for operators and supervisors: `/livez` (the process answers), `/readyz` (it accepts
+//! writes) and `/metrics`, from the moment that the port is bound.
 
 use crate::net::incoming;
 use crate::net::limiter::{ConnectionLimiter, ListenerLimits};
@@ -18,7 +18,7 @@ use tonic::codegen::Service;
 use tonic::codegen::http::{Method, Request, Response, StatusCode, header};
 use tonic::transport::Server;
 
-/// Connections from one address: on a machine with several scrapers and people.
+/// The most connections from one address, enough for several scrapers and operators.
 const CONNECTIONS_PER_ADDRESS_MAX: usize = 48;
 /// Connections that have made no request yet.
 const NEWCOMERS_MAX: usize = 16;
@@ -79,7 +79,6 @@ fn limits(connections: usize) -> ListenerLimits {
     }
 }
 
-/// The pages.
 #[derive(Clone)]
 struct Pages {
     ready: Arc<dyn Fn() -> Result<(), String> + Send + Sync>,

@@ -48,7 +48,7 @@ struct Listener {
     services: Arc<Services>,
 }
 
-/// dlog's own services, which are available once the node runs.
+/// The services for clients, which are available once the node runs.
 pub(super) struct ClientServices {
     readiness: Arc<Readiness>,
     auth: Arc<Auth>,
@@ -120,7 +120,6 @@ impl ClientServices {
     }
 }
 
-/// The name of the health service.
 pub(super) const HEALTH: &str = <HealthServer<HealthService> as NamedService>::NAME;
 
 /// Whether a request is for the services. All others over HTTP/2 are for the gateway.
@@ -183,7 +182,8 @@ where
             return refuse(&ErrorDetail::rejected(ErrorCode::Unavailable, Stage::Connection, why));
         }
         if service_of(request.uri().path()) == HEALTH {
-            // Probes need no login, but without one they keep no place on a closed cluster.
+            // Probes need no login. But if authentication is on, their connections stay pending and
+            // may be closed for newer ones.
             if self.client_services.auth.is_open() {
                 connection.settle();
             }

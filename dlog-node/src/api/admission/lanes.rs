@@ -1,4 +1,4 @@
-//! [`Lanes`]: checks the records of batches off the threads that ack, with bounded memory.
+//! [`Lanes`]: validates the records of batches on separate threads, with bounded memory.
 //!
 //! A lane is a limit on the decompressed size, and a number of checks that may run at once. A batch
 //! begins in the lane of its expected size, and moves to the next one if it turns out larger. So a
@@ -22,7 +22,7 @@ const SMALL_BYTES: usize = MIB;
 /// The compression ratio that is assumed if a batch declares no size.
 const USUAL_RATIO: usize = 4;
 
-/// The lanes of this process, whose cores and memory they share out.
+/// The lanes are global, because all nodes of a process share its cores and memory.
 pub static LANES: LazyLock<Lanes> =
     LazyLock::new(|| Lanes::new(std::thread::available_parallelism().map_or(1, NonZero::get)));
 

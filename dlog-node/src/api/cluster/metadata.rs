@@ -39,7 +39,6 @@ pub struct Metadata {
 }
 
 impl Metadata {
-    /// Metadata without any reports yet.
     pub fn new(context: Arc<NodeContext>) -> Metadata {
         Metadata { context, reports: Mutex::default(), barrier: Mutex::default() }
     }

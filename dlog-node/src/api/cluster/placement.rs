@@ -4,7 +4,6 @@ use dlog_protocol::v1::{NodeScatter, PlacementResponse};
 use dlog_replication::Catalogue;
 use dlog_replication::risk::risk;
 
-/// The answer for this catalogue.
 pub fn placement(catalogue: &Catalogue) -> PlacementResponse {
     let risk = risk(catalogue);
     // The catalogue's limits are much lower than `u32::MAX`.

@@ -13,7 +13,6 @@ const BUCKETS_PER_DOUBLING: u32 = 16;
 /// minute.
 const LONGEST_US: f64 = 60_000_000.0;
 
-/// This node's statistics.
 pub fn node_stats(context: &NodeContext, request: &v1::NodeStatsRequest) -> NodeStatsResponse {
     let sizes = context.shards.iter().map(|shard| shard.sync_times.sizes());
     let (data_bytes, journal_bytes) = sizes.fold((0, 0), |(d, j), s| (d + s.segments.data_bytes, j + s.journal_bytes));

@@ -1,5 +1,5 @@
-//! Commits and deletes positions. Clients send topic names, but groups store topic ids. So if a
-//! topic is deleted and created again, it begins without positions.
+//! Commits and deletes offsets. Clients send topic names, but groups store topic ids. So if a topic
+//! is deleted and created again, it has no committed offsets.
 
 use super::{GroupApi, refusal, unexpected};
 use crate::api::groups::finding::catalogue_for;
@@ -44,18 +44,18 @@ pub(super) async fn confirm_ids(service: &GroupApi, group: &str, ids: &TopicIds)
     check_ids(&catalogue, ids)
 }
 
-/// Converts a position to the coordinator's form.
+/// Converts a committed offset to the coordinator's form.
 fn position(said: &GroupPosition) -> Result<Position, ErrorDetail> {
     let offset = i64::try_from(said.offset).map_err(|_| errors::invalid_argument("an offset is above the greatest"))?;
-    // The coordinator would refuse only this position, and store the others.
+    // The coordinator would refuse only this offset, and store the others.
     if said.metadata.len() > METADATA_BYTES_MAX {
         return Err(refusal(&GroupError::Metadata));
     }
     Ok(Position { offset, epoch: -1, metadata: said.metadata.clone(), at_ms: 0 })
 }
 
-/// Converts positions to the form for clients, by topic and partition. Positions without an offset
-/// and those of deleted topics are left out.
+/// Converts committed offsets to the form for clients, by topic and partition. Empty ones and those
+/// of deleted topics are left out.
 fn named(catalogue: &Catalogue, known: Vec<(Partition, Position)>) -> Vec<(GroupPosition, Partition, i64)> {
     let mut named: Vec<_> = known
         .into_iter()
@@ -73,7 +73,6 @@ fn named(catalogue: &Catalogue, known: Vec<(Partition, Position)>) -> Vec<(Group
     named
 }
 
-/// Commits positions.
 pub(super) async fn commit(
     service: &GroupApi,
     request: v1::CommitPositionsRequest,
@@ -114,7 +113,7 @@ async fn stored(service: &GroupApi, group: &str) -> Result<(Arc<Catalogue>, Vec<
     }
 }
 
-/// All positions of a group, each with its partition and the time of its commit.
+/// All committed offsets of a group, each with its partition and the time of its commit.
 pub(super) async fn of_group(
     service: &GroupApi,
     group: &str,
@@ -122,7 +121,7 @@ pub(super) async fn of_group(
     stored(service, group).await.map(|(catalogue, known)| named(&catalogue, known))
 }
 
-/// Deletes a group, or its positions in some topics.
+/// Deletes a group, or its committed offsets in some topics.
 pub(super) async fn delete(
     service: &GroupApi,
     request: v1::DeleteGroupRequest,

@@ -50,8 +50,8 @@ pub async fn node_of(context: &Arc<NodeContext>, metadata: &Metadata, coordinato
 /// The catalogue by which a group's coordinator translates between names and ids of topics.
 ///
 /// A new coordinator may know less than the one before, above all just after its start. It would
-/// miss the positions of new topics, or take a deleted topic for its successor. So it catches up
-/// once in each term, and again if `is_enough` misses something.
+/// miss the committed offsets of new topics, or take a deleted topic for its successor. So it
+/// catches up once in each term, and again if `is_enough` misses something.
 ///
 /// # Errors
 /// As [`NodeContext::ask_group`], and `no_leader` if group 0 doesn't answer.
@@ -91,7 +91,8 @@ async fn prepare(context: &Arc<NodeContext>) -> Result<(), ErrorDetail> {
 }
 
 /// The groups that this node coordinates, and whether all other groups have a coordinator on
-/// another node. A client joins the lists of all nodes, and can't see for itself what none has.
+/// another node. A client joins the lists of all nodes, and can't tell by itself that some groups
+/// are missing.
 pub async fn own_groups(context: &Arc<NodeContext>) -> (Vec<Listed>, bool) {
     let Some(topic) = context.catalogue().topic_by_name(COORDINATOR_TOPIC).map(|info| info.topic) else {
         return (Vec::new(), true);

@@ -131,7 +131,7 @@ pub(super) async fn describe(
     Ok(v1::DescribeGroupResponse { summary: Some(summary), members, positions, unstarted })
 }
 
-/// The lag in each partition of a group's topics: those with a position, and those without.
+/// The lag in each partition of a group's topics: those with a committed offset, and those without.
 async fn lags(service: &GroupApi, known: Vec<(GroupPosition, Partition, i64)>) -> (Vec<GroupLag>, Vec<GroupLag>) {
     let catalogue = service.context.catalogue();
     let started: BTreeSet<Partition> = known.iter().map(|(_, partition, _)| *partition).collect();

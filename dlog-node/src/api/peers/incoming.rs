@@ -1,4 +1,5 @@
-//! One incoming stream of Raft messages: its hello is judged, then each message goes to its shard.
+//! One incoming stream of Raft messages. Its hello is checked, then each message is passed to its
+//! shard.
 
 use super::Formed;
 use crate::auth::Transport;
@@ -21,9 +22,9 @@ use std::time::Duration;
 use tokio::sync::mpsc;
 use tokio::time::timeout;
 
-/// Notices that may wait for a peer that doesn't read them; more are dropped.
+/// The most notices that are queued for a peer that doesn't read them. Further ones are dropped.
 const NOTICES_QUEUED: usize = 16;
-/// The first bundle must come within this.
+/// The timeout for the first bundle of a stream.
 const FIRST_BUNDLE_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// What the listener knows of the other end of a stream.
@@ -35,7 +36,7 @@ pub struct PeerConnection {
 /// Serves a connection that has sent the preface, until either side ends it.
 pub(crate) async fn serve(formed: &OnceLock<Formed>, stream: Wire, connection: PeerConnection, settle: impl FnOnce()) {
     let (mut bundles, mut notices) = peer_stream::halves(stream);
-    // A stranger is refused before any of its bytes are kept.
+    // An unauthenticated peer is refused before any of its bytes are buffered.
     let (first, admitted) = match certified(formed, &connection, None) {
         Err(refused) => (PeerBundle::default(), Err(refused)),
         Ok(_) => {
@@ -54,7 +55,8 @@ pub(crate) async fn serve(formed: &OnceLock<Formed>, stream: Wire, connection: P
         Err(refused) => {
             log_refused(formed.get(), &connection, &first, &refused);
             let HelloRefusal { error, start } = refused;
-            // It learns which start is meant, if one is, and that it is no error of the connection.
+            // Tell the peer which of its starts is refused, if any, so that it doesn't assume a
+            // network error.
             let notice = PeerNotice { error: Some(to_message(&error)), refused: start, ..PeerNotice::default() };
             if notices.send(&notice).await.is_ok() {
                 notices.finish(bundles).await;
@@ -63,8 +65,8 @@ pub(crate) async fn serve(formed: &OnceLock<Formed>, stream: Wire, connection: P
     }
 }
 
-/// A refused node tries again and again. In normal operation only a node that joins, or one that
-/// was removed, is refused.
+/// A refused node retries continuously. In normal operation only a node that joins, or one that was
+/// removed, is refused.
 fn log_refused(formed: Option<&Formed>, connection: &PeerConnection, first: &PeerBundle, refused: &HelloRefusal) {
     let node = first.hello.as_ref().map(|hello| hello.name.as_str());
     let error = &refused.error.message;
@@ -83,7 +85,8 @@ fn log_refused(formed: Option<&Formed>, connection: &PeerConnection, first: &Pee
     }
 }
 
-/// Checks that this node runs, and that the connection may be a node's, and that of `name`.
+/// Checks that this node runs, and that the connection is authenticated as a node, and as `name` if
+/// given.
 fn certified<'a>(
     formed: &'a OnceLock<Formed>,
     connection: &PeerConnection,
@@ -104,7 +107,7 @@ fn admitted<'a>(
     if let Some(hello) = &first.hello
         && let Some(known) = formed.context.catalogue().node(NodeId(hello.node_id))
     {
-        // The certificate must fit the id too, since messages are believed by it.
+        // The certificate must match the node id too, since messages are trusted by that id.
         let error = formed.context.auth.admit_node(&connection.transport, Some(&known.name));
         error.map_err(|error| HelloRefusal { error: Box::new(error), start: None })?;
     }
@@ -148,7 +151,7 @@ async fn carry(formed: &Formed, peer: Admitted, first: PeerBundle, (mut bundles,
     }
 }
 
-/// Hands a bundle's messages to their shards. `false` once this node goes down.
+/// Passes a bundle's messages to their shards. Returns `false` if this node is shutting down.
 async fn deliver(
     context: &NodeContext,
     peer: NodeId,
@@ -191,7 +194,7 @@ async fn deliver(
     true
 }
 
-/// Tells a peer why something of it was dropped.
+/// Tells a peer why one of its messages was dropped.
 fn refuse(context: &NodeContext, peer: NodeId, log: Option<LogId>, text: String, refusals: &mpsc::Sender<PeerNotice>) {
     if let Some(times) = context.grouped_log.warns(&text) {
         let names = &context.replicas.names;

@@ -18,14 +18,14 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
 
-/// Pause before the nodes are asked again.
+/// The interval at which the nodes are polled.
 const ASK_AGAIN: Duration = Duration::from_millis(10);
 
 /// Applies a change, or with `dry_run` only checks it.
 ///
 /// # Errors
 /// `permission_denied`; `unsafe_refused` for a change that would lock its caller out or leave a
-/// node open; the rejection by the catalogue; errors of group 0.
+/// node without authentication; the rejection by the catalogue; errors of group 0.
 pub async fn change(
     context: &Arc<NodeContext>,
     caller: &Caller,
@@ -47,8 +47,7 @@ pub async fn change(
             behind(context, version, deadline, |node, _| !shut_out.contains(&node)).await
         }
         CommandOutcome::AccessChanged { version } => {
-            // A new login should work on every node that answers, but no harm comes from the
-            // others.
+            // Wait until a new login works on every node that is up. The others can catch up later.
             behind(context, version, deadline.min(Instant::now() + REPORT_TIMEOUT), |_, answers| answers).await;
             BTreeSet::new()
         }
@@ -91,7 +90,8 @@ async fn check_nodes(
     let shut_out = reports.values().flatten().filter(|report| revokes(&report.fingerprint));
     let shut_out: BTreeSet<NodeId> = shut_out.map(|report| NodeId(report.node_id)).collect();
     if shut_out.contains(&context.node_id()) {
-        // The others would cut this node off before it learns the outcome. Clients go on to them.
+        // The other nodes would disconnect this one before it learns the outcome. The client
+        // retries at another node.
         let text =
             "a node can't revoke the certificate that it uses: ask another one, or give it a new certificate first";
         return Err(ErrorDetail::rejected(ErrorCode::Unavailable, Stage::Service, text));

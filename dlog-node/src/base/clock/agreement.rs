@@ -9,7 +9,6 @@ use super::wall_clock;
 use dlog_core::TimestampMs;
 use std::sync::{Mutex, PoisonError};
 
-/// The result of the last comparison.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Default)]
 pub enum Verdict {
     /// Too few nodes answered.

@@ -28,7 +28,7 @@ struct PartitionAnswers {
     waiting: Arc<AtomicUsize>,
 }
 
-/// The queues of one stream. The limit on the connection's bytes in flight also bounds the number
+/// The queues of one stream. The limit on the connection's bytes in flight also limits the number
 /// of queued answers.
 ///
 /// Invariant: a queue is dropped only while it is empty, so a partition never has answers in two
@@ -41,7 +41,6 @@ pub struct AnswerOrder {
 }
 
 impl AnswerOrder {
-    /// An empty set of queues that send to `answers`.
     pub fn new(answers: mpsc::Sender<Result<ProduceResponse, Status>>) -> AnswerOrder {
         AnswerOrder { by_log: BTreeMap::new(), answers, tasks: JoinSet::new(), sweep_at: IDLE_QUEUES_KEPT }
     }

@@ -1,5 +1,6 @@
-//! OffsetCommit, OffsetFetch and OffsetDelete: the positions of groups. Kafka names topics, but
-//! dlog stores their ids. So a topic that is created again under an old name has no positions.
+//! OffsetCommit, OffsetFetch and OffsetDelete: the committed offsets of groups. Kafka names topics,
+//! but dlog stores their ids. So a topic that is created again under an old name has no committed
+//! offsets.
 
 use super::ask;
 use crate::kafka::Broker;
@@ -37,7 +38,6 @@ fn partition_of(catalogue: &Catalogue, topic: &str, index: i32) -> Option<Partit
     Some((info.topic, PartitionIndex(index)))
 }
 
-/// Commits positions.
 pub async fn commit(broker: &Broker, request: OffsetCommitRequest) -> OffsetCommitResponse {
     let group = request.group_id.to_string();
     let from = Membership {
@@ -103,12 +103,11 @@ fn position(said: &OffsetCommitRequestPartition) -> Position {
     }
 }
 
-/// The requested partitions by topic; `None` means all with a position.
+/// The requested partitions by topic; `None` means all with a committed offset.
 type Wanted = Option<Vec<(TopicName, Vec<i32>)>>;
-/// The position of each partition by topic; `None` if there is none.
+/// The committed offset of each partition by topic; `None` if there is none.
 type Found = Vec<(TopicName, Vec<(i32, Option<Position>)>)>;
 
-/// Returns positions.
 pub async fn fetch(broker: &Broker, request: OffsetFetchRequest, version: i16) -> OffsetFetchResponse {
     if version < SEVERAL_SINCE {
         let wanted: Wanted =
@@ -164,16 +163,17 @@ fn topic_response((name, partitions): (TopicName, Vec<(i32, Option<Position>)>))
     OffsetFetchResponseTopics::default().with_partitions(partitions.collect()).with_name(name)
 }
 
-/// Converts a position to Kafka's offset, epoch and metadata. Without a position the offset and the
-/// epoch are -1.
+/// Converts a committed offset to Kafka's offset, epoch and metadata. If there is none, the offset
+/// and the epoch are -1.
 fn told(position: Option<Position>) -> (i64, i32, StrBytes) {
     let Position { offset, epoch, metadata, .. } =
         position.unwrap_or_else(|| Position { offset: -1, epoch: -1, ..Position::default() });
     (offset, epoch, StrBytes::from_string(metadata))
 }
 
-/// Like [`catalogue_for`], with Kafka's error code. It first checks the rights on the group and on
-/// `topics`. One missing right fails the whole request, so no client takes it for "no position".
+/// Like [`catalogue_for`], with Kafka's error code. It first checks the permissions on the group
+/// and on `topics`. One missing permission fails the whole request, so no client takes it for "no
+/// committed offset".
 async fn catalogue(
     broker: &Broker,
     key: ApiKey,
@@ -224,7 +224,7 @@ fn by_topic(catalogue: &Catalogue, known: Vec<(Partition, Position)>) -> Found {
     for ((topic, index), position) in known {
         topics.entry(topic).or_default().push((index.0 as i32, Some(position)));
     }
-    // Positions of deleted topics are left out.
+    // Committed offsets of deleted topics are left out.
     let named = topics.into_iter().filter_map(|(topic, partitions)| {
         let name = catalogue.topic(topic)?.name.to_string();
         Some((StrBytes::from_string(name).into(), partitions))
@@ -232,7 +232,6 @@ fn by_topic(catalogue: &Catalogue, known: Vec<(Partition, Position)>) -> Found {
     named.collect()
 }
 
-/// Deletes positions.
 pub async fn delete(broker: &Broker, request: OffsetDeleteRequest) -> OffsetDeleteResponse {
     let group = request.group_id.to_string();
     let names = request.topics.iter().map(|topic| &topic.name).collect();

@@ -79,7 +79,7 @@ fn describe_one(response: DescribedGroup, group: Described) -> DescribedGroup {
         .with_members(group.members.into_iter().map(member).collect())
 }
 
-/// Deletes groups without members, and their positions.
+/// Deletes groups without members, and their committed offsets.
 pub async fn delete(broker: &Broker, request: DeleteGroupsRequest) -> DeleteGroupsResponse {
     let mut results = Vec::new();
     for group in request.groups_names {
