@@ -21,7 +21,8 @@ pub enum LoadError {
     },
     /// The indexes that storage gave contradict each other.
     #[error(
-        "replica {replica} has first {first}, last {last}, commit {commit}, applied {applied}: that can't be; retire this replica and add another"
+        "replica {replica} has first {first}, last {last}, commit {commit}, applied {applied}: these are \
+         inconsistent; retire this replica and add another"
     )]
     Indexes {
         replica: ReplicaId,
@@ -38,7 +39,7 @@ pub enum LoadError {
     #[error("the term starts of replica {replica} don't match its log; run `dlog verify` on the data directory")]
     TermStarts { replica: ReplicaId },
     /// A replayed frame isn't the next one.
-    #[error("replica {replica} was given frame {found} for replay where {expected} was due: {reason}")]
+    #[error("replica {replica} was given frame {found} for replay where {expected} was expected: {reason}")]
     Frame {
         replica: ReplicaId,
         /// The expected index.
@@ -101,7 +102,7 @@ pub enum Refusal {
         reason: String,
     },
     /// A batch would leave a gap in the offsets, or overlap another one.
-    #[error("entry {index} has base offset {found} where {expected} is due")]
+    #[error("entry {index} has base offset {found} where {expected} is expected")]
     BaseOffset {
         /// The entry.
         index: LogIndex,
@@ -128,7 +129,7 @@ pub enum Refusal {
     #[error("this replica does not lead")]
     NotLeader,
     /// The message answers no pending request.
-    #[error("nobody waits for this answer")]
+    #[error("no request is waiting for this response")]
     Unasked,
     /// Frames are not durable yet, and the message would need them durable.
     #[error("frames are not durable yet")]

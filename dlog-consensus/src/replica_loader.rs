@@ -336,7 +336,7 @@ fn restart(
     tracing::info!(
         replica = replica.0,
         index = point.index.0,
-        "the log goes on from the snapshot that its state came with"
+        "the log continues from the snapshot that its state was installed from"
     );
     Ok(Some(Box::new(origin)))
 }

@@ -6,7 +6,7 @@ use crate::{CodecError, ErrorCode, ErrorDetail, Offset, RecordError, Stage, Time
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum BatchError {
     /// The bytes are fewer than a header.
-    #[error("a batch needs at least {needed} bytes, {have} are there")]
+    #[error("a batch needs at least {needed} bytes, but only {have} are present")]
     Short {
         /// The number of bytes needed.
         needed: usize,
@@ -14,7 +14,7 @@ pub enum BatchError {
         have: usize,
     },
     /// The length in the header differs from the number of bytes.
-    #[error("the batch says it has {said} bytes, {have} are there")]
+    #[error("the batch declares {said} bytes, but {have} are present")]
     Length {
         /// The batch's length according to its header.
         said: usize,
@@ -22,10 +22,10 @@ pub enum BatchError {
         have: usize,
     },
     /// The batch has another version of the format.
-    #[error("the batch has magic {0}, only 2 is taken (Kafka 0.11 and later write it)")]
+    #[error("the batch has magic {0}, but only 2 is supported (Kafka 0.11 and later write it)")]
     Magic(i8),
     /// The bytes don't match their checksum.
-    #[error("batch checksum is {found:#010x}, the header says {stored:#010x}; it was damaged on its way")]
+    #[error("batch checksum is {found:#010x}, the header says {stored:#010x}; it was damaged in transit")]
     Checksum {
         /// Computed from the bytes.
         found: u32,

@@ -116,7 +116,7 @@ pub struct FrameHeader {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum FrameError {
     /// The bytes are fewer than a header, or fewer than the length in the header.
-    #[error("the frame needs {needed} bytes, {have} are there")]
+    #[error("the frame needs {needed} bytes, but only {have} are present")]
     Short {
         /// The number of bytes that the frame needs.
         needed: usize,
@@ -130,7 +130,7 @@ pub enum FrameError {
     #[error("reserved bytes of the frame header are not zero")]
     Reserved,
     /// The index or an offset is greater than allowed, so the frame is damaged.
-    #[error("index {index} or base offset {base_offset} of the frame is greater than any")]
+    #[error("index {index} or base offset {base_offset} of the frame is out of range")]
     Range {
         /// The frame's index.
         index: LogIndex,

@@ -65,7 +65,7 @@ fn each_block(input: &[u8], mut take: impl FnMut(&[u8]) -> Result<(), CodecError
         let (length, behind) = rest.split_first_chunk().ok_or_else(|| damaged(&"it ends inside a block's length"))?;
         let length = u32::from_be_bytes(*length) as usize;
         let Some((block, behind)) = behind.split_at_checked(length) else {
-            return Err(damaged(&format_args!("a block says {length} bytes, {} are there", behind.len())));
+            return Err(damaged(&format_args!("a block declares {length} bytes, but {} are present", behind.len())));
         };
         take(block)?;
         rest = behind;

@@ -171,6 +171,6 @@ fn unauthenticated(text: impl Into<String>) -> ErrorDetail {
 
 /// The error of a node that may not know the newest users and revocations. Clients try again.
 fn not_yet() -> ErrorDetail {
-    let text = "this node has just started, and lets only admins in until a majority of the nodes has answered it";
+    let text = "this node has just started, and accepts only admins until it has reached a majority of the nodes";
     ErrorDetail::rejected(ErrorCode::Unavailable, Stage::Service, text)
 }

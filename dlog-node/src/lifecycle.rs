@@ -117,7 +117,7 @@ impl Starting {
         serve_peers(PeerApi::new(formation.bootstrap(), Arc::clone(&formed), Arc::clone(&auth)));
         let identity = formation.finish(&config, &disk, &readiness).await?;
         let book = Arc::new(address_book(&config, &identity));
-        readiness.waits("the node recovers what its disk holds".to_string());
+        readiness.waits("the node is recovering its data directory".to_string());
         let engine = {
             let (config, identity, disk) = (config.clone(), identity.clone(), disk.clone());
             let metrics = Arc::clone(&metrics);
@@ -263,7 +263,8 @@ fn prepare(config: &NodeConfig) -> anyhow::Result<DirectoryLock> {
     let (max, handles) = (config.file_handles, config.handles()?);
     if max < HANDLES_WANTED {
         let (connections, files) = (handles.clients, handles.files);
-        let advice = "few file handles, so few connections and open files: raise the hard limit (ulimit -Hn)";
+        let advice = "the node has few file handles, which limits connections and open files: raise the hard limit (ulimit \
+             -Hn)";
         tracing::warn!(max, wanted = HANDLES_WANTED, connections, files, "{advice}");
     }
     // Only the owner may read the records. An existing directory keeps its mode.
@@ -274,7 +275,7 @@ fn prepare(config: &NodeConfig) -> anyhow::Result<DirectoryLock> {
         .with_context(|| format!("can't make the data directory {}", config.data_dir.display()))?;
     let lock = DirectoryLock::acquire(&config.data_dir)?;
     if config.insecure && config.certificates.is_none() {
-        tracing::warn!("--insecure: there are no logins; anyone who reaches the ports can read and write");
+        tracing::warn!("--insecure: authentication is off; anyone who reaches the ports can read and write");
     }
     Ok(lock)
 }

@@ -234,9 +234,9 @@ fn check_node(info: &NodeInfo, report: Option<&NodeReport>, reasons: &mut Reason
     let name = info.name.as_str();
     let Some(report) = report else {
         if info.is_awaited {
-            let detail = "the node was let into the cluster and hasn't come yet";
+            let detail = "the node was admitted to the cluster but hasn't connected yet";
             let next = format!(
-                "wait, or start it again as it was (dlog serve {} --join …); if it never will come: {}",
+                "wait, or start it again with the same flags (dlog serve {} --join …); if it will never join: {}",
                 text::flag("--name", name),
                 text::command("dlog node remove", &[name], "--force")
             );
@@ -245,15 +245,15 @@ fn check_node(info: &NodeInfo, report: Option<&NodeReport>, reasons: &mut Reason
         }
         let detail = match info.is_registered() {
             true => format!("the node does not answer at {}", info.peer_address),
-            false => "the node is part of the cluster but was never heard of".to_owned(),
+            false => "the node is part of the cluster but has never registered".to_owned(),
         };
         let named = text::flag("--name", name);
-        let next = format!("start it again (dlog serve {named} with its data directory), or look at its log");
+        let next = format!("start it again (dlog serve {named} with its data directory), or check its log");
         reasons.add(Reason::new("node_down", name, detail, next));
         return;
     };
     if !info.is_registered() {
-        let next = "wait a moment; if it stays, look at the log of the node";
+        let next = "wait a moment; if it persists, check the node's log";
         reasons.add(Reason::new("node_not_registered", name, "the node answers but has not registered yet", next));
     }
     report.problems.iter().for_each(|problem| reasons.add(problem.clone()));
@@ -297,14 +297,14 @@ fn without_quorum(catalogue: &Catalogue, reports: &BTreeMap<NodeId, NodeReport>,
     let is_down = |node: &&NodeId| !reports.get(node).is_some_and(|report| report.alive);
     let down: Vec<String> = voters.iter().filter(is_down).map(|node| catalogue.node_name(*node)).collect();
     let up = voters.len() - down.len();
-    let mut detail = "the metadata group has no leader: topics can't be made or changed".to_owned();
+    let mut detail = "the metadata group has no leader: topics can't be created or changed".to_owned();
     // A node that never had the catalogue doesn't know the voters.
     if !voters.is_empty() {
         detail += &format!("; {up} of its {} voters answer", voters.len());
     }
     let next = match down.is_empty() || up >= majority(voters.len()) {
         true => {
-            "wait for an election (dlog cluster health --wait); if it stays, look at the logs of its nodes".to_owned()
+            "wait for an election (dlog cluster health --wait); if it persists, check the logs of its nodes".to_owned()
         }
         false => format!("start {} again: a majority of the voters must be up", down.join(", ")),
     };
@@ -321,13 +321,14 @@ fn warnings(catalogue: &Catalogue, nodes: &[NodeHealth], reports: &BTreeMap<Node
             "versions_differ",
             "cluster",
             detail,
-            "go on with the upgrade: start the same version on every node",
+            "continue the upgrade: start the same version on every node",
         ));
     }
     let newest = reports.values().map(|report| report.level).max().unwrap_or_default();
     if !nodes.is_empty() && newest > catalogue.level() {
-        let detail = "the version before can still come back, and what needs new formats is refused";
-        let next = "once every node runs the new version and it is to stay: dlog cluster finish-upgrade";
+        let detail =
+            "a rollback to the previous version is still possible, and features that need new formats are refused";
+        let next = "once every node runs the new version and you don't plan to roll back: dlog cluster finish-upgrade";
         warnings.push(Reason::new("upgrade_unfinished", "cluster", detail, next));
     }
     warnings.extend(alive().filter_map(|node| reports.get(&node.node)).flat_map(|report| report.warnings.clone()));

@@ -1,6 +1,6 @@
 //! Decides which starts of other nodes are admitted.
 //!
-//! Peers aren't authenticated, so the network must be trusted. But a node is refused if it
+//! Certificates are checked before this, if authentication is on. Here a node is refused if it
 //! contradicts what is known: if it belongs to another cluster or another directory, if it is an
 //! earlier start of the same directory, or if a new start has less than the node had reported as
 //! synced. A new start must be durable in the [`PeerTable`] before anything else from its node is
@@ -53,7 +53,8 @@ pub enum PeerRefused {
     Cluster(String),
     /// The node has the same identity as this node.
     #[error(
-        "node {theirs} says it is this node ({ours}): is its address in --initial-cluster this node's own, or its directory a copy?"
+        "node {theirs} claims to be this node ({ours}): is its address in --initial-cluster this node's own, or its \
+         directory a copy?"
     )]
     Myself {
         /// Its name.
@@ -68,7 +69,8 @@ pub enum PeerRefused {
     Directory(String),
     /// The start is earlier than one that was seen.
     #[error(
-        "node {node} comes with boot {number}, but boot {seen} was seen: an old copy of its directory was put back"
+        "node {node} reports boot {number}, but boot {seen} was already seen: an old copy of its directory was \
+         restored"
     )]
     OldCopy {
         /// Its number.
@@ -80,14 +82,15 @@ pub enum PeerRefused {
     },
     /// The start has the number of one that was seen, but another random value.
     #[error(
-        "node {0} comes with another start of a boot that was seen: a second copy of its directory runs, or an old one was put back"
+        "node {0} reports a boot number that another process has already used: a second copy of its directory is \
+         running, or an old copy was restored"
     )]
     Twin(NodeId),
     /// The start is later than one that was seen, but doesn't follow from it, or it follows from a
     /// refused one.
     #[error(
-        "node {node} comes with boot {number}, which doesn't come from the start of it that is known here: an old copy of its \
-         directory was put back and started; replace the node as a new one"
+        "node {node} reports boot {number}, which does not follow its last known boot: an old copy of its directory \
+         was restored and started; replace the node with a new one"
     )]
     OtherLine {
         /// Its number.
@@ -97,8 +100,9 @@ pub enum PeerRefused {
     },
     /// The new start recovered less than an earlier one had reported as synced.
     #[error(
-        "node {node} comes back with shard {shard} up to group {}, but had told that group {} is synced: it lost what it had \
-         synced. A copy of its directory was put back, or its disk lost writes; replace the node as a new one",
+        "node {node} restarted with shard {shard} at journal group {}, but had reported group {} as synced: it lost \
+         what it had synced. An old copy of its directory was restored, or its disk lost writes; replace the node \
+         with a new one",
         recovered.0,
         told.0
     )]

@@ -101,7 +101,7 @@ fn a_start_with_less_than_was_told_is_refused() {
             panic!("{refused}");
         };
         assert_eq!(recovered.0, groups[1]);
-        assert!(refused.to_string().contains("replace the node as a new one"), "{refused}");
+        assert!(refused.to_string().contains("replace the node with a new one"), "{refused}");
     }
     // A shard that was recovered when the boot was admitted counts as told, and none may be
     // missing.

@@ -21,7 +21,8 @@ pub enum StorageError {
     },
     /// No space is left. The caller may retry when there is space.
     #[error(
-        "{op} {path}: the disk is full ({source}); free some space or shorten retention, writes go on by themselves"
+        "{op} {path}: the disk is full ({source}); free some space or shorten retention, then writes resume \
+         automatically"
     )]
     Full {
         /// The operation that failed.
@@ -33,7 +34,7 @@ pub enum StorageError {
     },
     /// A sync failed. It is unknown which unsynced bytes of the file are on the disk, and a second
     /// sync may succeed although they are lost.
-    #[error("sync of {path} failed: {source}; the process must end now, and recovery decides at the next start")]
+    #[error("sync of {path} failed: {source}; the process must exit, and the data will be recovered at the next start")]
     SyncFailed {
         /// The file or folder.
         path: String,
@@ -55,7 +56,10 @@ pub enum StorageError {
         detail: String,
     },
     /// The offset isn't readable on this replica.
-    #[error("the offset is out of range: readable are {log_start} up to, not with, {end}; start at one of these two")]
+    #[error(
+        "the offset is out of range: readable are {log_start} up to but not including {end}; start at one of these \
+         two"
+    )]
     OutOfRange {
         /// The first readable offset.
         log_start: Offset,
@@ -63,7 +67,7 @@ pub enum StorageError {
         end: Offset,
     },
     /// The Raft index isn't in this replica's log.
-    #[error("the index is out of range: kept are {first} to {last}; what is older comes with a snapshot")]
+    #[error("the index is out of range: the log has {first} to {last}; older entries come from a snapshot")]
     IndexOutOfRange {
         /// The first index of this log.
         first: LogIndex,
@@ -72,7 +76,7 @@ pub enum StorageError {
     },
     /// The caller broke a rule, such as the order of operations: a fault in the program, not in the
     /// data.
-    #[error("invalid operation: {detail}; this is a fault in dlog, please report it")]
+    #[error("invalid operation: {detail}; this is a bug in dlog, please report it")]
     Invalid {
         /// What was expected.
         detail: String,
@@ -114,7 +118,7 @@ fn cure(source: &io::Error) -> &'static str {
     if lacks_handles(source) {
         "raise the hard limit of file handles (`ulimit -Hn`, LimitNOFILE= for systemd)"
     } else {
-        "check the disk and the rights on the folder"
+        "check the disk and the folder's permissions"
     }
 }
 

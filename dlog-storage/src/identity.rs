@@ -43,8 +43,9 @@ pub fn load<D: Disk>(disk: &D, root: &str) -> Result<Option<Identity>, StorageEr
     decode(&bytes).map(Some).map_err(|what| StorageError::NeedsOperator {
         path,
         detail: format!(
-            "{what}; without it the node can't tell whose data this is. Move the directory away and replace the node as a new \
-             one. Only a single node may take the file back from a backup: peers refuse an older one"
+            "{what}; without it the node can't tell whose data this is. Move the directory away and replace the node \
+             with a new one. Only a single-node cluster may restore the file from a backup: peers refuse an older \
+             one"
         ),
     })
 }

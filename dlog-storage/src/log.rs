@@ -465,7 +465,7 @@ impl<D: Disk> Live<D> {
 /// Writes an index. An error is only traced, because a missing index is rebuilt from the segment.
 fn save_index<D: Disk>(disk: &D, open: &OpenSegment<D>) {
     if let Err(error) = open.save_index(disk) {
-        tracing::debug!(%error, "an index was not written; it will be made anew when it is needed");
+        tracing::debug!(%error, "an index was not written; it will be rebuilt when it is needed");
     }
 }
 

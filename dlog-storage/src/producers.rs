@@ -117,7 +117,7 @@ pub fn load<D: Disk>(
                 return Ok(Some((index, table)));
             }
         }
-        tracing::warn!(%replica, %index, "a producer file is missing or damaged, and passed over");
+        tracing::warn!(%replica, %index, "skipping a missing or damaged producer file");
     }
     Ok(None)
 }

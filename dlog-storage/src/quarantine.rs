@@ -53,7 +53,7 @@ pub(crate) fn set_aside<D: Disk>(
             let from = format!("{dir}/{name}");
             let free = (0u64..).map(|n| format!("{name}.{n}")).find(|to| !taken.contains(to));
             let to = format!("{quarantine}/{}", free.expect("some number is free"));
-            tracing::info!(file = %from, %to, "set aside a file that no checkpoint names");
+            tracing::info!(file = %from, %to, "quarantined a file that no checkpoint refers to");
             disk.rename(&from, &to).map_err(|e| StorageError::io("rename", &from, e))?;
         }
         for dir in [&quarantine, dir] {

@@ -283,8 +283,8 @@ fn look<D: Disk>(disk: &D, paths: &ShardPaths, identity: (ClusterId, ShardId)) -
             });
             let why: Vec<String> = why.collect();
             let detail = format!(
-                "no checkpoint can be read ({}): this directory is not empty and is not started as if it were; restore \
-                 it, or replace this node by a new one",
+                "no checkpoint can be read ({}): the directory has data, so the node won't start as if it were \
+                 empty; restore it, or replace this node by a new one",
                 why.join("; ")
             );
             Err(StorageError::NeedsOperator { path: paths.dir.clone(), detail })
@@ -301,8 +301,8 @@ fn refuse_used<D: Disk>(disk: &D, paths: &ShardPaths, files: &[u64]) -> Result<(
         used |= bytes.iter().skip(FIRST_GROUP_AT as usize).any(|byte| *byte != 0);
     }
     if used {
-        let detail = "there is data but no checkpoint: it is not taken for empty; restore the files checkpoint-a and \
-                      checkpoint-b, or replace this node by a new one";
+        let detail = "there is data but no checkpoint: the node won't start as if the directory were empty; restore the files \
+             checkpoint-a and checkpoint-b, or replace this node by a new one";
         return Err(StorageError::NeedsOperator { path: paths.dir.clone(), detail: detail.to_string() });
     }
     Ok(())
@@ -347,7 +347,7 @@ pub(crate) fn recover<D: Disk>(
     let mut net_effects = NetEffects::new(&found.checkpoint);
     let scan = scan(disk, paths, identity, &found, &mut |_, writes| net_effects.take(writes))?;
     if scan.torn {
-        tracing::info!(dir = %paths.dir, group = scan.end.number + 1, "a torn group was dropped, it was never acknowledged");
+        tracing::info!(dir = %paths.dir, group = scan.end.number + 1, "a torn group was dropped from the journal; it was never acknowledged");
     }
     // After a crash of the process alone, the last group may exist only in the system's page cache.
     // If the crash came from a failed sync, no later sync would write the group. So it is written

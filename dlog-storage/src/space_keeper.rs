@@ -35,7 +35,7 @@ pub fn with_room<D: Disk, T>(
     if !given {
         return Err(error);
     }
-    tracing::warn!(%error, "the ballast was given back, so that the node can start");
+    tracing::warn!(%error, "released the reserved disk space (ballast) so that the node can start");
     write()
 }
 
@@ -115,7 +115,10 @@ impl<D: Disk> SpaceKeeper<D> {
         let bytes = self.ballast.bytes();
         let given = self.ballast.give_back()?;
         if given {
-            tracing::warn!(bytes, "the disk is full: the ballast was given back for what is acked already");
+            tracing::warn!(
+                bytes,
+                "the disk is full: released the reserved space (ballast) for writes that are already acknowledged"
+            );
         }
         Ok(given)
     }

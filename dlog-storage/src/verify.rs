@@ -40,7 +40,8 @@ pub fn data_directory<D: Disk>(disk: &D, root: &str, good: &mut dyn FnMut(u64)) 
     let identity = match identity::load(disk, root) {
         Ok(Some(identity)) => identity,
         Ok(None) => {
-            let detail = "there is no file `identity` here, so this is no data directory; check --data-dir".to_string();
+            let detail =
+                "there is no file `identity` here, so this is not a data directory; check --data-dir".to_string();
             return Err(StorageError::NeedsOperator { path: root.to_string(), detail });
         }
         Err(error) => {
@@ -105,7 +106,7 @@ impl VerifyReport {
                 && let Err(error) = SparseIndex::decode(&bytes, 1)
             {
                 let damage = told(error)?;
-                let detail = format!("{} (nothing is lost: an index is made anew when it is needed)", damage.detail);
+                let detail = format!("{} (nothing is lost: an index is rebuilt when it is needed)", damage.detail);
                 self.damage.push(Damage { path, bytes: bytes.len() as u64, detail, ..damage });
             }
         }

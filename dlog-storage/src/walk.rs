@@ -167,7 +167,7 @@ impl<'a, F: DiskFile> Walk<'a, F> {
         let header = FrameHeader::decode(&self.buffer[at..]).map_err(|e| self.damaged(e.to_string()))?;
         let payload = header.payload_bytes as usize;
         if payload > FRAME_PAYLOAD_BYTES_MAX {
-            return Err(self.damaged(format!("a frame of {payload} bytes is larger than any")));
+            return Err(self.damaged(format!("a frame of {payload} bytes exceeds the maximum size")));
         }
         let bytes = header.encoded_bytes();
         let at = self.have(bytes)?;
@@ -191,10 +191,10 @@ impl<'a, F: DiskFile> Walk<'a, F> {
     #[cold]
     fn misplaced(&self, found: FrameHeader) -> StorageError {
         if found.index != self.index {
-            return self.damaged(format!("a frame with index {} stands here", found.index));
+            return self.damaged(format!("found a frame with index {} here", found.index));
         }
         if found.base_offset != self.offset {
-            return self.damaged(format!("a frame with base offset {} stands here", found.base_offset));
+            return self.damaged(format!("found a frame with base offset {} here", found.base_offset));
         }
         let (follows, crc) = (found.previous_crc, self.crc);
         self.damaged(format!("it follows a frame with CRC {follows:#010x}, the one before has {crc:#010x}"))

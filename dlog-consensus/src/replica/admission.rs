@@ -125,7 +125,7 @@ impl Replica {
         self.check_leading()?;
         self.check_room(batch.len(), step)?;
         if self.log.has_state() {
-            let text = "the topic is dlog's own and takes no records";
+            let text = "the topic is internal to dlog and accepts no records";
             return Err(ErrorDetail::rejected(ErrorCode::InvalidArgument, Stage::Admission, text));
         }
         let header = BatchHeader::decode(&batch).map_err(|error| error.to_detail(Stage::Admission))?;
@@ -187,7 +187,7 @@ impl Replica {
     ) -> Result<Option<KnownBatch>, ErrorDetail> {
         let Some(sequence) = header.producer() else { return Ok(None) };
         if !self.driver.raft().apply_to_current_term() && !mutants::is(Mutant::EarlyProducers) {
-            let text = "the new leader has not yet applied what its predecessors left; send again in a moment";
+            let text = "the new leader has not yet applied the entries of earlier terms; retry in a moment";
             let error = ErrorDetail::rejected(ErrorCode::NotYetAvailable, Stage::Admission, text);
             return Err(error.with_retry_after_ms(RETRY_SOON_MS));
         }
@@ -205,7 +205,7 @@ impl Replica {
             return Err(self.not_leader(false));
         }
         if self.is_handing_over() {
-            let text = "leadership is being handed over; ask for the partition's leader again";
+            let text = "leadership is being transferred; ask for the partition's leader again";
             let error = ErrorDetail::rejected(ErrorCode::NoLeader, Stage::Admission, text);
             return Err(error.with_retry_after_ms(RETRY_SOON_MS));
         }
@@ -226,7 +226,7 @@ impl Replica {
         } else {
             return Ok(());
         };
-        let text = format!("the partition has as many {full} as it may; send again in a moment");
+        let text = format!("the partition has reached its limit of {full}; retry in a moment");
         let error = ErrorDetail::rejected(ErrorCode::Overloaded, Stage::Admission, text);
         Err(error.with_retry_after_ms(RETRY_SOON_MS))
     }
@@ -236,9 +236,10 @@ impl Replica {
     pub(super) fn not_leader(&self, unknown: bool) -> ErrorDetail {
         let leader = self.leader().filter(|leader| *leader != self.replica).map(|leader| leader.node());
         let (code, text) = match (unknown, leader) {
-            (true, _) => {
-                (ErrorCode::NotLeader, "leadership was lost before the records were safe; they may or may not survive")
-            }
+            (true, _) => (
+                ErrorCode::NotLeader,
+                "leadership was lost before the records were committed; they may or may not have been appended",
+            ),
             (false, Some(_)) => (ErrorCode::NotLeader, "another replica leads this partition"),
             (false, None) => {
                 (ErrorCode::NoLeader, "no leader is known; an election is under way or a majority is missing")

@@ -74,7 +74,7 @@ impl Replica {
                 self.producers.expire(&expired);
             }
             FrameKind::Records | FrameKind::ProducerExpiry => {}
-            kind => return Err(format!("this version knows nothing of {kind:?} here")),
+            kind => return Err(format!("this version does not support {kind:?} here")),
         }
         Ok(())
     }

@@ -106,7 +106,7 @@ impl Replica {
                     replica = self.replica.0,
                     version,
                     reason,
-                    "an intent is not followed"
+                    "a requested membership change is ignored"
                 );
             }
         }

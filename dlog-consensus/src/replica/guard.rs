@@ -139,7 +139,7 @@ pub(crate) fn check_entry(log: LogId, entry: &WireEntry, next_offset: Offset) ->
         FrameKind::LogStart if !log.has_state() => {
             let to = payload::decode_log_start(&entry.payload).map_err(|error| wrong(error.to_string()))?;
             if to > next_offset {
-                return Err(wrong(format!("the log would start at {to}, behind its end {next_offset}")));
+                return Err(wrong(format!("the log would start at {to}, after its end {next_offset}")));
             }
             Ok(next_offset)
         }
@@ -147,7 +147,7 @@ pub(crate) fn check_entry(log: LogId, entry: &WireEntry, next_offset: Offset) ->
             payload::decode_expiry(&entry.payload).map_err(|error| wrong(error.to_string()))?;
             Ok(next_offset)
         }
-        kind => Err(wrong(format!("{kind:?} can't stand in this log, or not like this"))),
+        kind => Err(wrong(format!("{kind:?} is not valid in this log, or is malformed"))),
     }
 }
 

@@ -46,7 +46,7 @@ impl Replica {
 
     pub(super) fn on_repaired(&mut self, fault: &Fault, result: Result<Repaired, String>) {
         if let Err(reason) = &result {
-            tracing::warn!(log = self.log.0, replica = self.replica.0, reason, "damage can't be mended now");
+            tracing::warn!(log = self.log.0, replica = self.replica.0, reason, "can't repair the damage at the moment");
         }
         self.repair.wrote(fault, result);
     }

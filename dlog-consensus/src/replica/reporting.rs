@@ -139,7 +139,7 @@ impl Replica {
 
 /// Answers the requests in an input to a stopped replica.
 pub(super) fn refuse_halted(input: &Input, out: &mut Vec<Output>) {
-    let text = "the replica has stopped after a fault; the node's trace says why";
+    let text = "the replica has stopped after a fault; the node's log has the reason";
     let error = ErrorDetail::rejected(ErrorCode::Internal, Stage::Replication, text);
     input.refuse(&error, out);
 }

@@ -179,7 +179,7 @@ impl Replica {
             replica = self.replica.0,
             index = snapshot.point.index.0,
             as_of = snapshot.as_of.0,
-            "a snapshot is installed; the records behind it follow"
+            "installed a snapshot; the records after it follow"
         );
         self.installed_snapshots += 1;
         debug_assert!(snapshot.as_of >= self.as_of, "checked when it came");

@@ -82,7 +82,10 @@ impl Replica {
                 match incoming.assembly.finish() {
                     Some(state) => out.push(Output::InstallState { index, state, origin }),
                     None => {
-                        tracing::warn!(index = index.0, "a state was damaged on its way; it is sent again");
+                        tracing::warn!(
+                            index = index.0,
+                            "a snapshot's state was damaged in transit; it will be sent again"
+                        );
                         self.refuse_state(out);
                         return;
                     }
@@ -114,7 +117,7 @@ impl Replica {
             return;
         }
         if let Err(reason) = result {
-            tracing::error!(index = index.0, reason, "a state can't be installed; it is sent again");
+            tracing::error!(index = index.0, reason, "a snapshot's state can't be installed; it will be sent again");
             self.refuse_state(out);
             return;
         }

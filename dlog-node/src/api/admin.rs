@@ -48,7 +48,8 @@ pub(super) fn rejection(rejection: &Rejection) -> ErrorDetail {
 
 /// The error for an outcome that doesn't match the command.
 pub(super) fn unexpected(outcome: &CommandOutcome) -> ErrorDetail {
-    let text = format!("the catalogue answered with {outcome:?}; do all nodes run the same version?");
+    let text =
+        format!("unexpected response from the metadata group: {outcome:?}; check that all nodes run the same version");
     ErrorDetail::unknown(ErrorCode::Internal, Stage::Apply, text)
 }
 
@@ -147,7 +148,7 @@ async fn take_block(context: &NodeContext) -> Result<(ProducerId, u32), ErrorDet
 pub(super) fn request_id(given: Option<&[u8]>) -> Result<Option<CommandId>, ErrorDetail> {
     let Some(bytes) = given else { return Ok(None) };
     let id = <[u8; 16]>::try_from(bytes).map(u128::from_be_bytes).ok().filter(|id| *id != 0);
-    let refused = || invalid_argument("request_id must be 16 bytes, drawn at random and not all 0");
+    let refused = || invalid_argument("request_id must be 16 random bytes, and not all zero");
     id.map(|id| Some(CommandId(id))).ok_or_else(refused)
 }
 
@@ -171,7 +172,9 @@ pub(crate) async fn execute(
     line.answered(!matches!(outcome, CommandOutcome::Rejected(_)));
     match outcome.answers(&body) {
         true => Ok(outcome),
-        false => Err(invalid_argument("the request id belongs to an earlier request of another kind; draw a new one")),
+        false => {
+            Err(invalid_argument("the request id was already used for a request of another kind; generate a new one"))
+        }
     }
 }
 

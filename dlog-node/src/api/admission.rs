@@ -87,8 +87,8 @@ pub fn single_node_rule(config: &NodeConfig, nodes: usize) -> Result<(), ErrorDe
     Err(ErrorDetail::rejected(
         ErrorCode::SingleNotAllowed,
         Stage::Admission,
-        "this node is a cluster of one: each record would have one copy; form a cluster with --initial-cluster, or start it \
-         with --single if one copy is enough",
+        "this node is a single-node cluster: each record would have one copy; form a cluster with --initial-cluster, \
+         or start it with --single if one copy is enough",
     ))
 }
 

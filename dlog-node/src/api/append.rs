@@ -181,7 +181,7 @@ pub fn hand_over(
 /// so that clients search for the new one instead of waiting for this node.
 fn going_down(context: &NodeContext, log: LogId) -> ErrorDetail {
     let leader = context.replica(log).ok().and_then(|handle| handle.progress().other_leader(context.node_id()));
-    let text = "this node is going down and hands its leaderships over; ask for the partition's leader again";
+    let text = "this node is shutting down and transferring its leaderships; look up the partition's leader again";
     ErrorDetail::rejected(ErrorCode::NotLeader, Stage::Service, text).with_leader(leader, None).with_retry_after_ms(50)
 }
 
@@ -195,7 +195,8 @@ async fn take_room(
     let permits = u32::try_from(bytes).map_err(|_| invalid_argument("the batch is too large to be counted"))?;
     let wait = Arc::clone(&connection.0).acquire_many_owned(permits);
     let own = tokio::time::timeout_at(deadline, wait).await.map_err(|_| {
-        let text = "the connection had too much in flight until the deadline; read the answers, or send less at once";
+        let text = "the connection had too many bytes in flight until the deadline; read the responses, or send less at \
+             once";
         ErrorDetail::rejected(ErrorCode::Timeout, Stage::Admission, text)
     })?;
     own.map_err(|_| shutting_down())
@@ -214,12 +215,12 @@ impl Submitted {
         let reply = match tokio::time::timeout_at(self.deadline, self.reply).await {
             Ok(Ok(reply)) => reply?,
             Ok(Err(_)) => {
-                let text = "the node stopped before it could say whether the batch was appended";
+                let text = "the node stopped before it could confirm whether the batch was appended";
                 return Err(ErrorDetail::unknown(ErrorCode::ShuttingDown, Stage::Replication, text));
             }
             Err(_) => {
-                let text = "no quorum confirmed the batch in time; it may still be appended. \
-                            `dlog cluster health` says whether replicas are missing";
+                let text = "no quorum confirmed the batch in time; it may still be appended. `dlog cluster health` shows \
+                     whether replicas are missing";
                 return Err(ErrorDetail::unknown(ErrorCode::Timeout, Stage::Replication, text));
             }
         };
@@ -237,8 +238,10 @@ impl Submitted {
                 })
             }
             other => {
-                let text =
-                    format!("the shard answered a batch with {other:?}; this is a fault in dlog, please report it");
+                let text = format!(
+                    "unexpected reply from the shard to a batch: {other:?}; this is a bug in dlog, please report \
+                         it"
+                );
                 Err(ErrorDetail::unknown(ErrorCode::Internal, Stage::Replication, text))
             }
         }

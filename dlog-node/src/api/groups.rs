@@ -117,7 +117,7 @@ fn unexpected() -> ErrorDetail {
     ErrorDetail::unknown(
         ErrorCode::Internal,
         Stage::Service,
-        "the coordinator answered something else; a fault in dlog",
+        "unexpected response from the group coordinator; this is a bug in dlog",
     )
 }
 

@@ -17,7 +17,7 @@ pub fn topic<'a>(catalogue: &'a Catalogue, topic: &TopicRef) -> Result<&'a Topic
     match topic {
         TopicRef::Name(name) => catalogue.topic_by_name(name.as_str()).ok_or_else(|| {
             let create = dlog_core::text::command("dlog topic create", &[name.as_str()], "");
-            unknown(format!("there is no topic {name}; `{create}` makes it"))
+            unknown(format!("there is no topic {name}; `{create}` creates it"))
         }),
         TopicRef::Id(id) => match catalogue.topic(*id) {
             Some(info) => Ok(info),
@@ -83,8 +83,10 @@ pub fn partition<'a>(
     number: PartitionIndex,
 ) -> Result<&'a PartitionInfo, ErrorDetail> {
     catalogue.partition(topic.topic, number).ok_or_else(|| {
-        let text =
-            format!("topic {} has {} partitions (from 0), not a partition {number}", topic.name, topic.partitions);
+        let text = format!(
+            "topic {} has {} partitions (numbered from 0), so there is no partition {number}",
+            topic.name, topic.partitions
+        );
         ErrorDetail::rejected(ErrorCode::UnknownPartition, Stage::Service, text)
     })
 }

@@ -43,7 +43,7 @@ impl Formed {
 
     /// The error until the cluster is formed.
     pub fn not_yet() -> ErrorDetail {
-        let text = "the node is still starting: it waits for others, or recovers what its disk holds";
+        let text = "the node is still starting: it is waiting for other nodes, or recovering its data directory";
         ErrorDetail::rejected(ErrorCode::Unavailable, Stage::Connection, text)
     }
 }

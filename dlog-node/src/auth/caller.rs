@@ -67,7 +67,7 @@ impl Auth {
 }
 
 fn invalid_token(id: &str) -> String {
-    format!("token {id} isn't valid (any more): ask for a new one")
+    format!("token {id} is not valid, or has expired or been revoked: ask an admin for a new one")
 }
 
 impl Caller {
@@ -124,7 +124,8 @@ impl Caller {
         }
         let is_enforced = rules.mode != Mode::Open || permission == Permission::ADMIN;
         if self.is_anonymous() {
-            let text = "this is for admins, on open clusters too: use --login with an admin's login, as `dlog cert new` writes it";
+            let text = "this is for admins only, even if authentication is off: use --login with an admin's login file, \
+                 which `dlog cert new` creates";
             return if is_enforced { Err(self.refuse_login(text.to_owned())) } else { Ok(()) };
         }
         let permission = Permission {
@@ -259,9 +260,10 @@ impl Caller {
             Mode::Open => self.note(Reason::Login(how.to_owned()), false),
             Mode::Unknown => return Err(not_yet()),
             Mode::Closed => {
-                let tls = if self.is_plain { " (this port wants TLS and a login: use --login)" } else { "" };
+                let tls = if self.is_plain { " (this port requires TLS and a login: use --login)" } else { "" };
                 let message = format!(
-                    "this cluster wants a login: set DLOG_LOGIN to a login file{tls}. An admin makes one: dlog user create NAME"
+                    "this cluster requires authentication: set DLOG_LOGIN to a login file{tls}. An admin can create \
+                     one: dlog user create NAME"
                 );
                 return Err(ErrorDetail { message, ..self.refuse_login(how.to_owned()) });
             }

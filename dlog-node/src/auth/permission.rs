@@ -48,7 +48,10 @@ impl<'a> Permission<'a> {
             (Resource::Topic, Delete) => (format!("delete topic {name} or its records"), right("--admin")),
             (Resource::Topic, _) => (format!("alter topic {name}"), right("--admin")),
             (Resource::Group, Delete) => {
-                return format!("{user} may delete the groups {user} and {user}.…, not {name}. An admin can");
+                return format!(
+                    "{user} may delete the groups {user} and {user}.…, not {name}. Only an admin can delete other \
+                     groups"
+                );
             }
             (Resource::Group | Resource::TransactionalId, _) => {
                 let or_grant = right("--group").map(|command| format!(", or: {command}")).unwrap_or_default();
@@ -56,11 +59,11 @@ impl<'a> Permission<'a> {
             }
             (_, Describe | DescribeConfigs) => ("see the cluster".to_owned(), Some(grant("--role viewer"))),
             (_, Alter) => ("change nodes and partitions".to_owned(), Some(grant("--role operator"))),
-            _ => ("see or change users and their rights".to_owned(), Some(grant("--role admin"))),
+            _ => ("see or change users and their permissions".to_owned(), Some(grant("--role admin"))),
         };
         match command {
-            Some(command) => format!("{user} may not {deed}. An admin allows it: {command}"),
-            None => format!("{user} may not {deed}, which is no valid name"),
+            Some(command) => format!("{user} may not {deed}. An admin can allow it: {command}"),
+            None => format!("{user} may not {deed}, which is not a valid name"),
         }
     }
 

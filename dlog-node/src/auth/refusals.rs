@@ -76,13 +76,7 @@ impl Refusals {
         if is_real && (now_ms - counted.logged_ms).abs() >= LOG_INTERVAL_MS {
             counted.logged_ms = now_ms;
             let times = std::mem::take(&mut counted.unlogged);
-            tracing::warn!(
-                user = kind.user,
-                address = kind.address(),
-                reason = kind.text(),
-                times,
-                "a caller was refused"
-            );
+            tracing::warn!(user = kind.user, address = kind.address(), reason = kind.text(), times, "denied a request");
         }
     }
 

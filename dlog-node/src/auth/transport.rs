@@ -65,7 +65,7 @@ impl Shown {
         }
         if self.verified_at.load(Ordering::Relaxed) != rules.ca_changes {
             if rules.certificates.as_ref().is_none_or(|own| own.peers.verify(&self.chain).is_err()) {
-                return refused("is from a CA that the cluster doesn't trust any more");
+                return refused("is from a CA that the cluster no longer trusts");
             }
             self.verified_at.store(rules.ca_changes, Ordering::Relaxed);
         }
@@ -85,10 +85,12 @@ impl Auth {
             return match rules.mode {
                 Mode::Open => Ok(()),
                 Mode::Closed => Err(unauthenticated(
-                    "this is the port for nodes (--peer-listen) of a closed cluster: a node needs --certs, and clients connect to --listen",
+                    "this is the port for nodes (--peer-listen) of a cluster with authentication: a node needs \
+                     --certs, and clients connect to --listen",
                 )),
                 Mode::Unknown => Err(ErrorDetail {
-                    message: "that node starts with --certs, and takes no node without them yet".to_owned(),
+                    message: "that node was started with --certs, and doesn't accept nodes without certificates yet"
+                        .to_owned(),
                     ..not_yet()
                 }),
             };
@@ -99,7 +101,7 @@ impl Auth {
                 "this is the port for nodes (--peer-listen), and the certificate isn't that of one node; clients connect to --listen",
             )),
             Some(name) if !shown.chain.is_for(&name_of(name)) => Err(unauthenticated(format!(
-                "a node says it is {}, its certificate says otherwise",
+                "a node claims to be {}, but its certificate says otherwise",
                 name.escape_debug()
             ))),
             _ => Ok(()),

@@ -94,7 +94,8 @@ impl Files {
         let (Fields { from, until, names }, now) = (Fields::of(&chain)?, Timestamp::now());
         ensure!(
             (from..until).contains(&now),
-            "the certificate is valid from {from} to {until}, here it is {now:.0}: compare date -u"
+            "the certificate is valid from {from} to {until}, but the time here is {now:.0}: check the clock (date \
+             -u)"
         );
         tls::check(ca, certificate, NODE_NAME)?;
         if !chain.is_for(&name_of(node)) {
@@ -102,7 +103,7 @@ impl Files {
             bail!("it is for {other}, and this node is {node} (--name)");
         }
         let peers = TlsServer::new(ca, certificate, key, Callers::Nodes)?;
-        peers.verify(&chain).context("a node shows its certificate as a client too")?;
+        peers.verify(&chain).context("a node's certificate must also be valid for client authentication")?;
         let text = String::from_utf8_lossy(ca).into_owned();
         let mut clients = TlsServer::new(ca, certificate, key, Callers::Clients)?;
         if let Some([certificate, key]) = web {

@@ -93,7 +93,7 @@ impl NodeConfig {
         }
         ensure!(
             (1..=SHARDS_MAX).contains(&self.shards),
-            "--shards is {}; it must lie between 1 and {SHARDS_MAX}",
+            "--shards is {}; it must be between 1 and {SHARDS_MAX}",
             self.shards
         );
         let StallBounds { stuck_after, hopeless_after } = self.disk_stall;
@@ -115,18 +115,19 @@ impl NodeConfig {
             && let Some(open) = listeners.iter().find_map(|listener| listener.beyond_loopback())
         {
             bail!(
-                "{open} can be reached from other machines, and whoever reaches it may do everything: \
-                 listen on 127.0.0.1, give --certs (`dlog cert new`), or say --insecure if the network itself is trusted"
+                "{open} can be reached from other machines, and without authentication anyone who reaches it has \
+                 full access: listen on 127.0.0.1, use --certs (`dlog cert new`), or use --insecure if the network \
+                 itself is trusted"
             );
         }
         if !self.initial_cluster.is_empty() {
             ensure!(
                 self.join.is_empty(),
-                "--initial-cluster forms a new cluster and --join joins one that exists: give only one of them"
+                "--initial-cluster forms a new cluster and --join joins an existing one: give only one of them"
             );
             ensure!(
                 self.initial_cluster.contains_key(&self.name),
-                "--initial-cluster doesn't list this node ({}): the list names every first node, this one included",
+                "--initial-cluster doesn't list this node ({}): it must list all initial nodes, including this one",
                 self.name
             );
             ensure!(

@@ -32,18 +32,18 @@ pub fn invalid_argument(message: impl Into<String>) -> ErrorDetail {
 
 /// The error of a node that is shutting down. The client may send the same request to another node.
 pub fn shutting_down() -> ErrorDetail {
-    ErrorDetail::rejected(ErrorCode::ShuttingDown, Stage::Service, "the node is going down; go on at another one")
+    ErrorDetail::rejected(ErrorCode::ShuttingDown, Stage::Service, "the node is shutting down; retry at another node")
 }
 
 /// The error for a request or an answer for which the node has no memory now.
 pub fn no_memory() -> ErrorDetail {
-    let text = "the node has too many bytes of requests and answers in memory; try again in a moment";
+    let text = "the node's memory for requests and responses is full; try again in a moment";
     ErrorDetail::rejected(ErrorCode::Overloaded, Stage::Admission, text).with_retry_after_ms(20)
 }
 
 /// The error for a client that has stopped in the middle of a request or an answer.
 pub fn too_slow() -> ErrorDetail {
-    let text = "the client sent its request or read its answer too slowly, and the node gave it up; try again";
+    let text = "the client sent its request or read the response too slowly, so the node cancelled it; try again";
     ErrorDetail::unknown(ErrorCode::Unavailable, Stage::Connection, text)
 }
 
@@ -56,7 +56,7 @@ pub fn not_leader(own: NodeId, progress: &ReplicaProgress) -> ErrorDetail {
             ErrorDetail::rejected(ErrorCode::NotLeader, Stage::Service, text).with_leader(Some(leader), None)
         }
         None => {
-            let text = "nobody is known to lead the partition just now; ask again in a moment";
+            let text = "the partition has no known leader at the moment; try again shortly";
             ErrorDetail::rejected(ErrorCode::NoLeader, Stage::Service, text).with_retry_after_ms(ELECTION_RETRY_MS)
         }
     }

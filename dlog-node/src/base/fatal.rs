@@ -9,7 +9,7 @@ use std::io::Write;
 pub fn fatal(reason: &str) -> ! {
     tracing::error!(reason, "fatal");
     note(format!("fatal: {reason}"));
-    note("This process ends at once so that nothing wrong is acked; restart it once the cause is gone.");
+    note("The process exits immediately so that it acknowledges nothing incorrectly; fix the cause, then restart it.");
     std::process::abort();
 }
 

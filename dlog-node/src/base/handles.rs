@@ -49,8 +49,8 @@ impl Handles {
         let least = reserved + FILES_PER_SHARD * shards + SHARED_MIN;
         ensure!(
             limit >= least,
-            "a node may have {limit} file handles here and needs {least}: raise the hard limit \
-             (`ulimit -Hn`, LimitNOFILE= for systemd); 8192 or more is right"
+            "a node may have {limit} file handles here and needs {least}: raise the hard limit (`ulimit -Hn`, \
+             LimitNOFILE= for systemd) to 8192 or more"
         );
         let shared = limit - reserved;
         let part = |of_sixteen: u64| usize::try_from(shared / 16 * of_sixteen).unwrap_or(usize::MAX);

@@ -113,7 +113,7 @@ impl ListenOn {
         match refused {
             Some(refused) if listeners.is_empty() => Err(refused),
             Some((address, error)) => {
-                tracing::warn!(flag, %address, %error, "one address of the host can't be listened on; the others are");
+                tracing::warn!(flag, %address, %error, "can't listen on one of the host's addresses; using the others");
                 Ok(listeners)
             }
             None => Ok(listeners),

@@ -35,7 +35,7 @@ impl Trash {
         let trash = Trash { folder: disk.root().join(TRASH), disk, scarce_below };
         trash.remove();
         if let Err(error) = fs::create_dir_all(&trash.folder) {
-            tracing::warn!(%error, "no trash until the next start: acks wait while large files are removed");
+            tracing::warn!(%error, "can't create the trash folder: until the next start, deleting large files will delay acks");
         }
         trash
     }
@@ -47,7 +47,7 @@ impl Trash {
         while pause(PASS_PAUSE) {
             let passed = self.pass(&mut || pause(STEP_PAUSE));
             if let (Err(error), false) = (&passed, failed) {
-                tracing::warn!(%error, folder = %self.folder.display(), "the trash can't be emptied");
+                tracing::warn!(%error, folder = %self.folder.display(), "can't empty the trash folder");
             }
             failed = passed.is_err();
         }
@@ -68,7 +68,7 @@ impl Trash {
         let mut passed = Ok(());
         for file in files {
             if moves_are_durable && let Err(error) = self.shorten(&file, bytes / STEPS_MAX, pause) {
-                tracing::debug!(%error, "a file of the trash goes at once");
+                tracing::debug!(%error, "deleting a file in the trash in one step");
             }
             passed = passed.and(fs::remove_file(file.path()));
         }

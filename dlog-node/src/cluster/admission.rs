@@ -28,7 +28,8 @@ pub async fn admit(context: &NodeContext, request: JoinRequest) -> Result<JoinRe
     let catalogue = context.catalogue();
     if request.level < catalogue.level() {
         let text = format!(
-            "the cluster's nodes understand level {} of the catalogue, this one's version only level {}: start it with their version",
+            "the cluster is at feature level {}, but this node's version supports only level {}: start it with the \
+             version that the others run",
             catalogue.level(),
             request.level
         );
@@ -44,12 +45,12 @@ pub async fn admit(context: &NodeContext, request: JoinRequest) -> Result<JoinRe
     let outcome = context.group_zero.execute(&Command { audit, ..command(admit) }, COMMAND_TIMEOUT).await?;
     match outcome {
         CommandOutcome::NodeRegistered { node } => {
-            tracing::info!(node = pending, "a node is let into the cluster");
+            tracing::info!(node = pending, "admitted a node to the cluster");
             Ok(JoinResponse { founders: Some(bootstrap::to_wire(&context.identity)), node_id: node.0 })
         }
         CommandOutcome::Rejected(why) => Err(ErrorDetail::rejected(why.code.error_code(), Stage::Apply, why.message)),
         other => {
-            let text = format!("the metadata group answered a node that wants to join with {other:?}");
+            let text = format!("unexpected response from the metadata group to a join request: {other:?}");
             Err(ErrorDetail::unknown(ErrorCode::Internal, Stage::Apply, text))
         }
     }
@@ -72,7 +73,8 @@ async fn try_address(context: &NodeContext, request: &JoinRequest) -> Result<(),
     match tried {
         Ok(answer) if answer.directory_id == request.directory_id => Ok(()),
         Ok(answer) => Err(unavailable(format!(
-            "at {address}, {asked} finds node {} instead of this one: give --peer-advertise an address of its own",
+            "at {address}, {asked} finds node {} instead of this one: set --peer-advertise to this node's own \
+             address",
             answer.name
         ))),
         Err(why) => Err(unavailable(format!(

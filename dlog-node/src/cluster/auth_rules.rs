@@ -31,10 +31,12 @@ pub async fn follow_folder(context: Arc<NodeContext>) {
         let before = context.auth.note_certificate_problem(problem.clone());
         match renewed {
             Ok(Some(renewed)) => {
-                tracing::info!(fingerprint = %renewed.chain.fingerprint(), until = %renewed.until, "the node uses new certificates");
+                tracing::info!(fingerprint = %renewed.chain.fingerprint(), until = %renewed.until, "loaded new certificates");
                 context.auth.take_certificates(renewed);
             }
-            Err(_) if before.is_none() => tracing::warn!(error = problem, "the node keeps its old certificates"),
+            Err(_) if before.is_none() => {
+                tracing::warn!(error = problem, "can't load the new certificates; keeping the old ones")
+            }
             Ok(None) | Err(_) => {}
         }
     }

@@ -162,9 +162,9 @@ fn judge(state: &BootstrapState, name: &str, address: &str, answer: &BootstrapRe
         }
         let message = if members.iter().any(|(member, _)| *member == state.name) {
             format!(
-                "the cluster that {name} belongs to was formed with another data directory of {0}: this one is wiped or new. \
-                 Put the old directory back; or, if it is lost, forget it with `{1}`, and start this one \
-                 with --join {address} instead of --initial-cluster",
+                "the cluster that {name} belongs to was formed with another data directory of {0}: this one is wiped \
+                 or new. Put the old directory back; or, if it is lost, remove the node with `{1}`, and start this \
+                 one with --join {address} instead of --initial-cluster",
                 state.name,
                 text::command("dlog node remove", &[&state.name], "--force")
             )
@@ -201,7 +201,7 @@ fn adopt(identity: &mut Identity, members: Vec<(String, DirectoryId)>) -> anyhow
     identity.node = set.node_of(&identity.name).unwrap_or(NodeId(0));
     identity.bootstrap =
         set.members().map(|m| BootstrapMember { name: m.name, directory: DirectoryId(m.directory) }).collect();
-    anyhow::ensure!(identity.node != NodeId(0), "the set doesn't name this node ({})", identity.name);
+    anyhow::ensure!(identity.node != NodeId(0), "the bootstrap set doesn't include this node ({})", identity.name);
     Ok(())
 }
 

@@ -42,9 +42,9 @@ fn certificate_ends(context: &NodeContext) -> Option<NodeTrouble> {
     (left < WARN_AHEAD).then(|| NodeTrouble {
         code: "certificate_expires".into(),
         subject: name.clone(),
-        detail: format!("its certificate or its CA ends at {until}; then nobody can connect to it"),
+        detail: format!("its certificate or its CA expires at {until}; after that, connections to it will fail"),
         next: format!(
-            "copy a new one into its folder ({}); if the CA ends, make a new CA",
+            "copy a new certificate into its folder ({}); if the CA is expiring, create a new CA",
             text::command("dlog cert node DIR", &[name], "")
         ),
         warning: left >= UNHEALTHY_AHEAD,
@@ -56,7 +56,7 @@ fn bad_certificate(context: &NodeContext) -> Option<NodeTrouble> {
         code: "certificate_bad".into(),
         subject: context.config.name.clone(),
         detail: format!(
-            "it keeps its old certificates, and couldn't start again: {}",
+            "it can't load the new certificates, so it keeps its old ones and would fail to restart: {}",
             context.auth.certificate_problem()?
         ),
         next: "copy ca.crt, tls.crt and tls.key into its folder again; it needs no restart".into(),
@@ -76,9 +76,9 @@ fn tokens_end(context: &NodeContext) -> Vec<NodeTrouble> {
         Some(NodeTrouble {
             code: "token_expires".into(),
             subject: format!("token {}", token.id),
-            detail: format!("this token of {} ends at {}", token.user, show_time(end)),
+            detail: format!("this token of {} expires at {}", token.user, show_time(end)),
             next: format!(
-                "{}, hand the new login out, then dlog token revoke {}",
+                "{}, distribute the new login, then dlog token revoke {}",
                 text::command("dlog token create", &[&token.user], ""),
                 token.id
             ),
@@ -96,10 +96,10 @@ fn lost(context: &NodeContext) -> Vec<NodeTrouble> {
     let issue = |TopicLag { group, topic, lost, .. }: &TopicLag| NodeTrouble {
         code: "group_lost_records".into(),
         subject: format!("group {}", text::escape(group)),
-        detail: format!("retention took {lost} records of topic {topic} before the group read them"),
+        detail: format!("retention deleted {lost} records of topic {topic} before the group read them"),
         next: format!(
-            "start its readers, or more of them, or keep records for longer; without readers \
-             `{}` goes on with what is left",
+            "start its consumers, add more of them, or increase the retention; while it has no consumers, `{}` skips \
+             to the oldest remaining record",
             text::command(
                 "dlog group seek",
                 &[group],
@@ -115,8 +115,10 @@ fn insecure(context: &NodeContext) -> Option<NodeTrouble> {
     (context.config.beyond_loopback() && context.auth.is_open()).then(|| NodeTrouble {
         code: INSECURE.into(),
         subject: context.config.name.clone(),
-        detail: "the node listens beyond loopback, and whoever reaches it may do everything (--insecure)".into(),
-        next: "keep its ports inside a network that you trust, or close the cluster (dlog cluster close --help)".into(),
+        detail: "the node listens on a non-loopback address without authentication, so anyone who reaches it has full \
+             access (--insecure)"
+            .into(),
+        next: "keep its ports inside a trusted network, or turn authentication on (dlog cluster close --help)".into(),
         warning: true,
     })
 }
@@ -127,7 +129,8 @@ fn clock(context: &NodeContext) -> Option<NodeTrouble> {
         code: "clocks_differ".into(),
         subject: context.config.name.clone(),
         detail: format!(
-            "its wall clock and those of other nodes differ by up to {} s; nothing that it leads is dropped by age",
+            "its wall clock and those of other nodes differ by up to {} s; retention by age is suspended for the \
+             partitions that it leads",
             by_ms / 1000
         ),
         next: "compare `date -u` on all nodes and set the clock that is wrong".into(),
@@ -157,7 +160,7 @@ fn nearly_full(context: &NodeContext) -> Option<NodeTrouble> {
     is_nearly_full(space).then(|| NodeTrouble {
         code: "disk_nearly_full".into(),
         subject: context.config.name.clone(),
-        detail: format!("its disk is nearly full: {space}; then it takes no more records"),
+        detail: format!("its disk is nearly full: {space}; a full disk accepts no more records"),
         next: "free some space on that disk, shorten retention or delete topics before it is full".into(),
         warning: true,
     })
@@ -172,8 +175,8 @@ fn slow_disk(context: &NodeContext) -> Option<NodeTrouble> {
     (usual >= SLOW_SYNC).then(|| NodeTrouble {
         code: "disk_slow".into(),
         subject: context.config.name.clone(),
-        detail: format!("a sync of its journal usually takes {} ms of late; acks may wait for it", usual.as_millis()),
-        next: "look at what else uses that disk; dlog bench disk --dir DIR says what it can do".into(),
+        detail: format!("recent syncs of its journal typically take {} ms, which may delay acks", usual.as_millis()),
+        next: "check what else uses that disk; dlog bench disk --dir DIR measures its speed".into(),
         warning: true,
     })
 }
@@ -194,14 +197,15 @@ fn damaged(context: &NodeContext) -> Vec<NodeTrouble> {
                     "the entries {} to {} are damaged here, and no other replica has them",
                     fault.first, fault.last
                 ),
-                "start the nodes that are down; what none of them has is lost, and readers are told corrupt_data there",
+                "start the nodes that are down; entries that none of them has are lost, and reading them returns \
+                 corrupt_data",
             ),
             (None, Some(fault)) => (
                 format!(
-                    "the entries {} to {} are damaged here; they are asked of the other replicas",
+                    "the entries {} to {} are damaged here; they are being fetched from the other replicas",
                     fault.first, fault.last
                 ),
-                "wait; if it stays, start the nodes that are down, and check the disk",
+                "wait; if it persists, start the nodes that are down, and check the disk",
             ),
             (None, None) => return None,
         };
@@ -221,11 +225,11 @@ fn different(context: &NodeContext) -> Vec<NodeTrouble> {
             code: "replicas_differ".into(),
             subject: name_of_log(&catalogue, handle.log),
             detail: format!(
-                "{} and {other} have other entries between {same} and {differs}, though each is sound in itself",
+                "{} and {other} have different entries between {same} and {differs}, although both pass their \
+                 checksums",
                 context.config.name
             ),
-            next: "compare `dlog inspect log` on all replicas, then move the one that stands alone to another node"
-                .into(),
+            next: "compare `dlog inspect log` on all replicas, then move the one that differs to another node".into(),
             warning: false,
         })
     };

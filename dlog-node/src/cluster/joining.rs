@@ -86,7 +86,7 @@ pub async fn join(
             bail!("--join lists nodes of {} clusters ({}): name only those of one", clusters.len(), of_each.join(", "));
         }
         if clusters.is_empty() && waits.is_empty() {
-            bail!("--join lists no other node than this one: name nodes of the cluster that it is to join");
+            bail!("--join lists no other node than this one: list nodes of the cluster that it should join");
         }
         for address in clusters.values().flatten() {
             match ask_to_join(config, identity, address).await {
@@ -121,7 +121,7 @@ async fn ask_to_join(config: &NodeConfig, identity: &Identity, address: &str) ->
 
 /// A permanent rejection: retrying with this name and directory can't succeed.
 fn refused(config: &NodeConfig, address: &str, error: &ErrorDetail) -> anyhow::Error {
-    let message = format!("the cluster at {address} doesn't let node {} in: {}", config.name, error.message);
+    let message = format!("the cluster at {address} refuses to admit node {}: {}", config.name, error.message);
     match error.code {
         ErrorCode::UnsafeRefused => StartError::needs_operator(message),
         _ => anyhow::anyhow!(message),
@@ -137,7 +137,7 @@ fn adopt(identity: &mut Identity, answer: &JoinResponse) -> anyhow::Result<()> {
     let set = BootstrapSet::new(members)?;
     ensure!(
         set.cluster_id()[..] == founders.cluster_id[..] && answer.node_id != 0,
-        "the cluster's answer contradicts itself: do all nodes run the same version?"
+        "the cluster's response is inconsistent: check that all nodes run the same version"
     );
     identity.cluster = ClusterId(set.cluster_id());
     identity.node = NodeId(answer.node_id);
@@ -166,8 +166,8 @@ pub async fn check_cluster(
         _ => "",
     };
     Err(StartError::needs_operator(format!(
-        "the data directory {} belongs to cluster {}{alone}; {} belongs to cluster {other}. Use an empty directory to join that \
-         one, or leave --join out to go on in the old one",
+        "the data directory {} belongs to cluster {}{alone}; {} belongs to cluster {other}. Use an empty directory \
+         to join that one, or leave --join out to stay in the old one",
         config.data_dir.display(),
         identity.cluster,
         nodes[0],

@@ -77,7 +77,11 @@ impl Leaders {
         let missed: BTreeSet<String> = missed.map(|(log, _)| name(*log)).collect();
         if !missed.is_empty() && !self.missed {
             let (count, partitions) = (missed.len(), some_of(&missed));
-            tracing::warn!(count, partitions, "no leader for a minute, so no writes: dlog cluster health says why");
+            tracing::warn!(
+                count,
+                partitions,
+                "no leader for a minute, so writes are failing: dlog cluster health shows why"
+            );
         } else if self.leaderless.is_empty() && self.missed {
             tracing::info!("every partition of this node has a leader again");
         }

@@ -66,7 +66,7 @@ fn look(context: &NodeContext, balancer: &mut Balancer, chosen: &BTreeSet<LogId>
     for WantedTransfer { log, replica, preferred } in balancer.look(&wanted_transfers(context), chosen, counts) {
         let shard = crate::shard::shard_of(replica, context.shards.len());
         let names = &context.replicas.names;
-        let what = format!("leadership is handed to {}", names.of_node(preferred.node()));
+        let what = format!("transferring leadership to {}", names.of_node(preferred.node()));
         context.grouped_log.note(&what, names.of_log(log));
         context.shards[shard].inbox.send(ShardMessage::Transfer { replica, to: preferred });
     }

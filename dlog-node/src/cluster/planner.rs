@@ -78,18 +78,21 @@ async fn take(context: &NodeContext, step: CommandBody) {
             if let Some(partition) = context.catalogue().partition(topic, index) {
                 context
                     .grouped_log
-                    .note("partitions get replicas on other nodes, or another leader", names.of_log(partition.log));
+                    .note("moving replicas or leadership of partitions to other nodes", names.of_log(partition.log));
             }
         }
         CommandBody::SetNodeState(step) => {
-            tracing::info!(node = names.of_node(NodeId(step.node)), "a node has handed everything over: it is let go");
+            tracing::info!(
+                node = names.of_node(NodeId(step.node)),
+                "removed a decommissioned node, which has no replicas left"
+            );
         }
         _ => {}
     }
     match context.group_zero.execute(&command(step), TIMEOUT).await {
-        Ok(CommandOutcome::Rejected(rejection)) => tracing::debug!(%rejection, "the placement stays as it is"),
+        Ok(CommandOutcome::Rejected(rejection)) => tracing::debug!(%rejection, "a placement change was rejected"),
         Ok(_) => {}
-        Err(error) => tracing::debug!(%error, "a change of the placement did not get through; it is tried again"),
+        Err(error) => tracing::debug!(%error, "a placement change failed; it will be retried"),
     }
 }
 

@@ -40,8 +40,11 @@ async fn connect(address: &str) -> Result<(), String> {
 
 /// This is only a warning: clients on other machines may reach the node.
 fn warning(asked: &str, name: &str, address: &str, why: &str) -> Reason {
-    let detail = format!("clients are told to reach it at {address}, where {asked} can't: {why}");
-    let next = format!("if clients can't either, restart {name} with --advertise HOST:PORT as they reach it");
+    let detail = format!("it advertises the address {address} to clients, but {asked} can't connect to it: {why}");
+    let next = format!(
+        "if clients can't connect either, restart {name} with --advertise HOST:PORT set to an address that they can \
+         reach"
+    );
     Reason::new("address_unreachable", name, detail, next)
 }
 

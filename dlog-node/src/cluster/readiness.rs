@@ -70,7 +70,7 @@ impl Readiness {
             return Err(self.waits.lock().expect("no holder panics").0.clone());
         };
         if context.is_stopping() {
-            return Err("the node is going down".into());
+            return Err("the node is shutting down".into());
         }
         if !*registered.borrow() {
             return Err("the node isn't registered yet: is a majority of the metadata group's nodes up?".into());
@@ -80,9 +80,7 @@ impl Readiness {
         }
         let leader = context.replicas.get(LogId::GROUP_ZERO).and_then(|replica| replica.progress().leader);
         if leader.is_none() {
-            return Err(
-                "the metadata group has no leader that this node knows of: is a majority of its nodes up?".into()
-            );
+            return Err("this node knows no leader of the metadata group: is a majority of its nodes up?".into());
         }
         Ok(())
     }

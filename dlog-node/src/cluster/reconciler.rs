@@ -61,10 +61,10 @@ impl Reconciler {
     fn note(&self, action: &LocalAction, before: &Catalogue, now: &Catalogue) {
         match action {
             LocalAction::Start(start) => {
-                self.grouped_log.note("this node gets replicas of partitions", name_of_log(now, start.log));
+                self.grouped_log.note("creating replicas of partitions on this node", name_of_log(now, start.log));
             }
             LocalAction::Delete { log, .. } => {
-                self.grouped_log.note("this node deletes its replicas of partitions", name_of_log(before, *log));
+                self.grouped_log.note("deleting replicas of partitions on this node", name_of_log(before, *log));
             }
             LocalAction::Configure { .. } | LocalAction::Intend { .. } => {}
         }

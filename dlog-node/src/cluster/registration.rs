@@ -86,6 +86,6 @@ async fn insist(context: &Arc<NodeContext>, command: &Command) -> Result<(), Rej
 
 fn log_once(told: &mut bool, error: &ErrorDetail) {
     if !std::mem::replace(told, true) {
-        tracing::info!(error = error.message, "this node waits for a majority of the metadata group");
+        tracing::info!(error = error.message, "waiting for a majority of the metadata group");
     }
 }

@@ -126,13 +126,13 @@ pub async fn gather_of(
                 let name = |node| context.replicas.names.of_node(node);
                 let (node, answered) = (name(node), name(NodeId(report.node_id)));
                 if let Some(times) = context.grouped_log.warns(&format!("{answered} answers for {node}")) {
-                    tracing::warn!(node, answered, times, "another node answers at a node's address");
+                    tracing::warn!(node, answered, times, "a different node answers at this node's address");
                 }
             }
             Ok((node, Err(error))) => {
                 tracing::debug!(node = context.replicas.names.of_node(node), error = error.message, "no report")
             }
-            Err(error) => tracing::warn!(%error, "a report was given up"),
+            Err(error) => tracing::warn!(%error, "a request for a node report failed"),
         }
     }
     reports

@@ -91,8 +91,8 @@ pub fn finished_level(catalogue: &Catalogue, levels: &Levels) -> Result<u32, Err
             info.name, info.version
         )),
         Some((info, None)) => refused(format!(
-            "node {0} doesn't answer, and may run the older version: start it with the new one first; if it is lost for good, \
-             `{1}`",
+            "node {0} doesn't answer, and may run the older version: start it with the new one first; if it is lost \
+             permanently, run `{1}`",
             info.name,
             text::command("dlog node remove", &[&info.name], "--force")
         )),

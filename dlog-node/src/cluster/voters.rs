@@ -46,12 +46,12 @@ pub async fn keep_healthy(context: Arc<NodeContext>) {
         let name = |node| context.replicas.names.of_node(node);
         let voters = set.nodes.iter().map(|node| name(NodeId(*node))).collect::<Vec<_>>().join(", ");
         let lost = observed.lost.iter().map(|node| name(*node)).collect::<Vec<_>>().join(", ");
-        tracing::info!(voters, lost, "the metadata group gets other voters");
+        tracing::info!(voters, lost, "changing the voters of the metadata group");
         let command = command(CommandBody::SetMetadataVoters(set));
         match context.group_zero.execute(&command, TIMEOUT).await {
-            Ok(CommandOutcome::Rejected(rejection)) => tracing::debug!(%rejection, "the voters stay as they are"),
+            Ok(CommandOutcome::Rejected(rejection)) => tracing::debug!(%rejection, "a change of voters was rejected"),
             Ok(_) => {}
-            Err(error) => tracing::debug!(%error, "the change of voters did not get through; it is tried again"),
+            Err(error) => tracing::debug!(%error, "a change of voters failed; it will be retried"),
         }
     }
 }

@@ -96,15 +96,15 @@ impl EngineThreads {
     /// # Errors
     /// If a thread failed.
     pub fn stop(self) -> anyhow::Result<()> {
-        self.scrub.stop().map_err(|_| anyhow::anyhow!("the scrub ended badly"))?;
+        self.scrub.stop().map_err(|_| anyhow::anyhow!("the scrub thread panicked"))?;
         for threads in self.shards {
             threads.stop()?;
         }
         self.apply.stop();
         for handle in self.apply_handles {
-            handle.join().map_err(|_| anyhow::anyhow!("an apply thread ended badly"))?;
+            handle.join().map_err(|_| anyhow::anyhow!("an apply thread panicked"))?;
         }
-        self.trash.stop().map_err(|_| anyhow::anyhow!("the trash ended badly"))
+        self.trash.stop().map_err(|_| anyhow::anyhow!("the trash thread panicked"))
     }
 }
 
@@ -191,7 +191,7 @@ fn check_catalogue(config: &NodeConfig, catalogue: &Catalogue) -> anyhow::Result
     if catalogue.access().is_closed() && config.certificates.is_none() {
         let dir = config.data_dir.display();
         return Err(StartError::Settings(format!(
-            "{dir} belongs to a closed cluster: start the node with --certs DIR"
+            "{dir} belongs to a closed cluster (authentication is on): start the node with --certs DIR"
         ))
         .into());
     }

@@ -62,7 +62,7 @@ impl Formation {
             }
             (true, false) => {
                 joining::join(&self.state, config, &mut self.identity, readiness).await?;
-                tracing::info!(cluster = %self.identity.cluster, node = %self.identity.node, "the cluster lets this node in");
+                tracing::info!(cluster = %self.identity.cluster, node = %self.identity.node, "joined the cluster");
             }
             // The flag is allowed after the first start, so that a service's configuration can keep
             // it.
@@ -113,8 +113,8 @@ fn draw(config: &NodeConfig, disk: &OsDisk) -> anyhow::Result<Identity> {
     let foreign: Vec<&str> = entries.iter().map(String::as_str).filter(|name| !expected(name)).collect();
     if !foreign.is_empty() {
         bail!(StartError::needs_operator(format!(
-            "the data directory {} isn't empty ({}) but has no identity file: it is no directory of dlog, or a part of one. \
-             Use an empty directory, or put the missing file back",
+            "the data directory {} isn't empty ({}) but has no identity file: it is not a dlog data directory, or it \
+             is incomplete. Use an empty directory, or restore the missing file",
             config.data_dir.display(),
             foreign.join(", ")
         )));

@@ -56,28 +56,28 @@ macro_rules! families {
 families! {
     BUILD_INFO = Gauge "dlog_build_info", "Always 1; the label says which version runs.";
     UPTIME = Gauge "dlog_uptime_seconds", "Seconds since the node started.";
-    READY = Gauge "dlog_ready", "1 if the node takes writes, as /readyz says.";
-    INSECURE = Gauge "dlog_insecure", "1 if the node listens beyond loopback, where whoever reaches it may do everything.";
-    CLOCK_AGREES = Gauge "dlog_wall_clock_agrees", "1 if a majority of the nodes has this node's time; else nothing is dropped by age.";
-    RESIDENT = Gauge "dlog_process_resident_memory_bytes", "Memory of the process.";
+    READY = Gauge "dlog_ready", "1 if the node accepts writes, as reported by /readyz.";
+    INSECURE = Gauge "dlog_insecure", "1 if the node listens on a non-loopback address without authentication.";
+    CLOCK_AGREES = Gauge "dlog_wall_clock_agrees", "1 if this node's clock agrees with a majority of the nodes; otherwise retention by age is suspended.";
+    RESIDENT = Gauge "dlog_process_resident_memory_bytes", "Resident memory of the process.";
     OPEN_FDS = Gauge "dlog_process_open_fds", "File descriptors that the process has open.";
-    MAX_FDS = Gauge "dlog_process_max_fds", "File descriptors that the process may have open.";
+    MAX_FDS = Gauge "dlog_process_max_fds", "The process's limit on open file descriptors.";
     CPU = Counter "dlog_process_cpu_seconds", "Processor time that the process has used.";
 
     CONNECTIONS = Gauge "dlog_connections", "Connections open now.";
-    ACCEPTED = Counter "dlog_connections_accepted", "Connections that were let in.";
+    ACCEPTED = Counter "dlog_connections_accepted", "Accepted connections.";
     PLAIN = Gauge "dlog_connections_plain", "Open connections without TLS.";
     HANDSHAKES = Counter "dlog_tls_handshakes", "TLS handshakes, by whether they succeeded.";
-    CERTIFICATE_EXPIRES = Gauge "dlog_certificate_expires_timestamp_seconds", "When the certificate that the node serves ends, or its CA if that is sooner.";
-    LOGINS = Counter "dlog_logins", "Logins of gRPC calls and Kafka connections, by whether they were accepted.";
-    DENIED = Counter "dlog_denied", "Requests that lacked a right, by operation.";
-    REJECTED = Counter "dlog_connections_turned_away", "Connections that were refused or closed to keep a bound, by reason.";
+    CERTIFICATE_EXPIRES = Gauge "dlog_certificate_expires_timestamp_seconds", "When the node's certificate expires, or its CA if that is sooner.";
+    LOGINS = Counter "dlog_logins", "Authentication attempts of gRPC calls and Kafka connections, by result.";
+    DENIED = Counter "dlog_denied", "Requests denied for lack of a permission, by operation.";
+    REJECTED = Counter "dlog_connections_turned_away", "Connections that were refused or closed because of a limit, by reason.";
 
     PRODUCE_BATCHES = Counter "dlog_produce_batches", "Batches acked to producers.";
     PRODUCE_RECORDS = Counter "dlog_produce_records", "Records acked to producers.";
     PRODUCE_BYTES = Counter "dlog_produce_bytes", "Bytes of batches acked to producers, as sent.";
-    PRODUCE_DUPLICATES = Counter "dlog_produce_duplicates", "Acked batches that were there before: retries.";
-    ACK = Histogram "dlog_produce_ack_duration_seconds", "From a batch's arrival to its ack.";
+    PRODUCE_DUPLICATES = Counter "dlog_produce_duplicates", "Acked batches that were duplicates, because the producer retried.";
+    ACK = Histogram "dlog_produce_ack_duration_seconds", "Time from a batch's arrival to its ack.";
     CONSUME_BATCHES = Counter "dlog_consume_batches", "Batches sent to readers.";
     CONSUME_RECORDS = Counter "dlog_consume_records", "Records sent to readers.";
     CONSUME_BYTES = Counter "dlog_consume_bytes", "Bytes of batches sent to readers, as stored.";
@@ -85,10 +85,10 @@ families! {
     GROUP_LAG_RECORDS = Gauge "dlog_group_lag_records", "Records that a consumer group has yet to read in a topic, as its coordinator last measured.";
     GROUP_LAG_SECONDS = Gauge "dlog_group_lag_seconds", "Age of the oldest batch that a consumer group has yet to read in a topic.";
     GROUP_LOST = Gauge "dlog_group_lost_records", "Records of a topic that were deleted before a consumer group read them.";
-    ERRORS = Counter "dlog_errors", "Errors told to clients, by code; not_leader and the like are part of ordinary life.";
+    ERRORS = Counter "dlog_errors", "Errors returned to clients, by code; some, such as not_leader, occur in normal operation.";
 
     KAFKA_REQUESTS = Counter "dlog_kafka_requests", "Requests of Kafka's clients, by kind.";
-    KAFKA_ERRORS = Counter "dlog_kafka_errors", "Errors told to Kafka's clients, by kind of request and Kafka's name of the error.";
+    KAFKA_ERRORS = Counter "dlog_kafka_errors", "Errors returned to Kafka clients, by request type and Kafka error name.";
 
     IN_FLIGHT = Gauge "dlog_produce_in_flight_bytes", "Bytes of produce requests that wait for their acks.";
     CLIENT_MEMORY = Gauge "dlog_client_memory_bytes", "Memory that is reserved for the requests and answers of clients, by pool.";
@@ -97,34 +97,34 @@ families! {
     RECEIVED = Gauge "dlog_shard_received_bytes", "Bytes of peers' entries that are not durable here yet.";
     PEER_QUEUE = Gauge "dlog_peer_queue_bytes", "Bytes that wait to be sent to another node.";
 
-    APPEND = Histogram "dlog_append_duration_seconds", "From when a shard says what is to be written until it is durable on this node, waiting included.";
-    SYNC = Histogram "dlog_journal_sync_duration_seconds", "Write and fdatasync of one journal group.";
-    STALLS = Counter "dlog_stalls", "Times that a shard's writes stood still for 100 ms or more, by what was under way.";
+    APPEND = Histogram "dlog_append_duration_seconds", "Time from a shard's write request until the write is durable on this node, including queueing.";
+    SYNC = Histogram "dlog_journal_sync_duration_seconds", "Time to write and fdatasync one journal group.";
+    STALLS = Counter "dlog_stalls", "Times that a shard's writes made no progress for 100 ms or more, by the work in progress.";
     GROUP_BYTES = Histogram "dlog_journal_group_bytes", "Bytes that one fdatasync made durable.";
     GROUP_WRITES = Histogram "dlog_journal_group_writes", "Replicas' writes that one fdatasync made durable.";
     JOURNAL_BYTES = Gauge "dlog_journal_bytes", "Bytes of a shard's journal files, spare ones included.";
     JOURNAL_FILES = Gauge "dlog_journal_files", "Files of a shard's journal, spare ones included.";
     DATA_BYTES = Gauge "dlog_data_bytes", "Bytes of all segments of a shard.";
-    DISK_FREE = Gauge "dlog_disk_free_bytes", "Bytes that the data directory's file system has left for this node.";
+    DISK_FREE = Gauge "dlog_disk_free_bytes", "Bytes available to this node on the data directory's file system.";
     DISK_SIZE = Gauge "dlog_disk_capacity_bytes", "Size of the data directory's file system.";
 
-    FAULTS_FOUND = Counter "dlog_faults_found", "Runs of frames that were found damaged on this node's disk.";
-    FAULTS_MENDED = Counter "dlog_faults_mended", "Runs of damaged frames that were mended with other replicas' frames.";
+    FAULTS_FOUND = Counter "dlog_faults_found", "Ranges of damaged frames found on this node's disk.";
+    FAULTS_MENDED = Counter "dlog_faults_mended", "Ranges of damaged frames repaired from other replicas.";
     SCRUB_BYTES = Counter "dlog_scrub_bytes", "Bytes of segments that the scrub has read.";
     SCRUB_PASSES = Counter "dlog_scrub_passes", "Times that the scrub has read every segment of this node.";
     COMPARED_RANGES = Counter "dlog_compared_ranges", "Ranges of logs led here that were compared with another replica.";
-    DISK_FULL = Gauge "dlog_disk_full", "0: records are taken; 1: none from producers, for want of room; 2: none at all.";
-    DISK_STUCK = Gauge "dlog_disk_stuck", "1 while the disk doesn't answer: nothing is led here then.";
-    DISK_RESERVE = Gauge "dlog_disk_reserve_bytes", "Bytes of the disk that are to stay free.";
+    DISK_FULL = Gauge "dlog_disk_full", "0: records are accepted; 1: the disk is full and producers are refused; 2: replication is refused too.";
+    DISK_STUCK = Gauge "dlog_disk_stuck", "1 while the disk is unresponsive; the node then gives up its leaderships.";
+    DISK_RESERVE = Gauge "dlog_disk_reserve_bytes", "Bytes of the disk that are kept free.";
 
     ELECTIONS_STARTED = Counter "dlog_elections_started", "Elections that replicas of this node began.";
     ELECTIONS_WON = Counter "dlog_elections_won", "Elections that replicas of this node won.";
-    LEADER_CHANGES = Counter "dlog_leader_changes", "Times that a replica of this node saw another leader than before.";
+    LEADER_CHANGES = Counter "dlog_leader_changes", "Leader changes seen by replicas on this node.";
     REPLICAS = Gauge "dlog_replicas", "Replicas on this node, the metadata group's included.";
     LED = Gauge "dlog_replicas_led", "Replicas on this node that lead.";
     LEADERLESS = Gauge "dlog_replicas_without_leader", "Replicas on this node that know of no leader.";
     UNDER_REPLICATED = Gauge "dlog_partitions_under_replicated", "Partitions led here of which some replica is not in sync.";
-    UNLISTED = Gauge "dlog_partitions_unlisted", "Replicas on this node for which the page has no series of their own.";
+    UNLISTED = Gauge "dlog_partitions_unlisted", "Replicas on this node that have no per-partition series, because of the limit on series.";
 
     LEADER = Gauge "dlog_partition_leader", "1 if the replica here leads.";
     TERM = Gauge "dlog_partition_term", "The partition's term, as known here.";
@@ -135,9 +135,9 @@ families! {
     SIZE = Gauge "dlog_partition_size_bytes", "Bytes of the replica's segments.";
     READ_RECORDS = Counter "dlog_partition_read_records", "Records sent to readers from here.";
     READ_BYTES = Counter "dlog_partition_read_bytes", "Bytes of batches sent to readers from here.";
-    MEMBERS = Gauge "dlog_partition_replicas", "Voting replicas; told by the leader alone.";
-    IN_SYNC = Gauge "dlog_partition_in_sync_replicas", "Voting replicas in sync, the leader included; told by the leader alone.";
-    FOLLOWER_LAG = Gauge "dlog_partition_follower_lag_entries", "Entries that another node's replica has not confirmed; told by the leader alone.";
+    MEMBERS = Gauge "dlog_partition_replicas", "Voting replicas; reported only by the leader.";
+    IN_SYNC = Gauge "dlog_partition_in_sync_replicas", "In-sync voting replicas, including the leader; reported only by the leader.";
+    FOLLOWER_LAG = Gauge "dlog_partition_follower_lag_entries", "Entries that another node's replica has not confirmed; reported only by the leader.";
 }
 
 #[cfg(test)]

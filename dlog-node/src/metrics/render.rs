@@ -162,7 +162,7 @@ mod tests {
         for line in ["# TYPE dlog_errors_total counter", "dlog_errors_total{code=\"timeout\"} 0"] {
             assert!(page.lines().any(|l| l == line), "no {line:?} in:\n{page}");
         }
-        assert!(page.lines().any(|l| l.starts_with("# HELP dlog_errors_total Errors told")), "{page}");
+        assert!(page.lines().any(|l| l.starts_with("# HELP dlog_errors_total Errors returned")), "{page}");
         assert!(!page.contains("EOF") && !page.contains("# TYPE dlog_errors counter"), "{page}");
     }
 

@@ -118,14 +118,15 @@ impl HelloCheck {
         let level = self.level.load(Ordering::Relaxed);
         if hello.level < level {
             let text = format!(
-                "node {} runs dlog {}, which is too old: the cluster's nodes understand level {level} of the catalogue, it only level {}",
+                "node {} runs dlog {}, which is too old: the cluster is at feature level {level}, but that version \
+                 supports only level {}",
                 hello.name, hello.version, hello.level
             );
             return Err(refuse(text, None));
         }
         let verdict = self
             .admit(&peer)
-            .map_err(|error| refuse(format!("the start of node {} can't be noted: {error}", peer.node), None))?;
+            .map_err(|error| refuse(format!("can't record the start of node {}: {error}", peer.node), None))?;
         verdict.map_err(|refused| {
             let start = v1::RefusedStart {
                 node_id: hello.node_id,
@@ -191,7 +192,7 @@ impl HelloCheck {
             self.unsaved.store(true, Ordering::Release);
             // A full disk is reported elsewhere.
             if !matches!(error, StorageError::Full { .. }) {
-                tracing::warn!(%error, "what the peers told can't be saved; it is tried again");
+                tracing::warn!(%error, "can't save the peers' sync reports; it will be retried");
             }
         }
     }
@@ -238,15 +239,15 @@ impl HelloCheck {
     pub fn note_refused(&self, peer: &str, start: &v1::RefusedStart, text: &str) {
         let Identity { node, boot, .. } = &self.identity;
         if (start.node_id, start.boot_number, start.boot_value) != (node.0, boot.number, boot.random) {
-            tracing::warn!(node = peer, ?start, "a peer refuses a start that isn't this one");
+            tracing::warn!(node = peer, ?start, "a peer refused a different start of this node");
             return;
         }
         let told = match start.removed {
-            true => format!("{text}. This process ends; nobody needs its data directory any more"),
+            true => format!("{text}. This process exits; its data directory is no longer needed"),
             false => format!(
-                "{peer} refuses this start of the data directory: {text}. This process ends so that nothing acked is lost; \
-                 don't start this directory again. If the directory is still there as the node left it, put that back; else \
-                 replace the node as a new one"
+                "{peer} refuses this start of the data directory: {text}. This process exits so that no acknowledged \
+                 record is lost; don't start this directory again. If the original directory still exists as the \
+                 node left it, restore that; otherwise replace the node with a new one"
             ),
         };
         self.refused.send_replace(Some(told));
@@ -263,7 +264,7 @@ impl HelloCheck {
 /// Reads a hello, if its ids have the right lengths.
 fn peer_of(hello: &v1::Hello) -> Result<PeerIdentity, String> {
     let id = |bytes: &[u8], what: &str| -> Result<[u8; 16], String> {
-        bytes.try_into().map_err(|_| format!("node {} says a {what} id that doesn't have 16 bytes", hello.name))
+        bytes.try_into().map_err(|_| format!("node {} sent a {what} id that is not 16 bytes long", hello.name))
     };
     Ok(PeerIdentity {
         cluster: ClusterId(id(&hello.cluster_id, "cluster")?),

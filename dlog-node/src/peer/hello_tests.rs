@@ -39,7 +39,7 @@ async fn a_copy_of_the_same_boot_is_refused_and_learns_it() {
     let restarted = node(&dir, 2, 7, [10, 23]);
     let copy = node(&dir, 2, 6, [10, 22]);
     let HelloRefusal { error, start } = judge.check(Some(&hello(&copy))).expect_err("it has less than it told");
-    assert!(error.message.contains("had told that group 23 is synced"), "{error}");
+    assert!(error.message.contains("had reported group 23 as synced"), "{error}");
     // It is told which start is meant, and ends only for its own.
     let start = start.expect("it is refused for good");
     copy.note_refused("n1", &v1::RefusedStart { boot_value: 99, ..start }, "another one");

@@ -131,13 +131,13 @@ impl Outgoing {
         if std::mem::take(&mut link.is_up) {
             (link.down_since, link.missed) = (Instant::now(), false);
             if speaks {
-                tracing::info!(node, error, "the connection to a node has ended; it is made again");
+                tracing::info!(node, error, "lost the connection to a node; reconnecting");
             }
         }
         let is_missed = down.refused || link.down_since.elapsed() >= MISSED_AFTER;
         if is_missed && !link.missed && (speaks || self.presence.has(self.node)) {
             link.missed = true;
-            tracing::warn!(node, error, "a node can't be reached; it is tried again and again");
+            tracing::warn!(node, error, "a node can't be reached; still retrying");
         }
     }
 
@@ -222,7 +222,7 @@ impl Outgoing {
                 Ok(Some(PeerNotice { error: Some(error), .. })) => {
                     if let Some(times) = self.grouped_log.warns(&error.message) {
                         let node = self.names.of_node(self.node);
-                        tracing::warn!(node, error = error.message, times, "a node refused a message of this one");
+                        tracing::warn!(node, error = error.message, times, "a node rejected a message from this one");
                     }
                 }
                 Ok(Some(_)) => {}
@@ -242,7 +242,7 @@ async fn connect(address: &str, tls: Option<&TlsClient>) -> Result<(Transport, H
         };
         io::Result::Ok((Transport::of(&wire), peer_stream::begin(wire).await?))
     };
-    let begun = timeout(CONNECT_TIMEOUT, begun).await.map_err(|_| format!("{address} takes no connection"))?;
+    let begun = timeout(CONNECT_TIMEOUT, begun).await.map_err(|_| format!("the connection to {address} timed out"))?;
     begun.map_err(|error| Down {
         text: format!("{address}: {error}"),
         unheard: error.kind() == io::ErrorKind::ConnectionRefused,

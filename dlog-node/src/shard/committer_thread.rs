@@ -116,13 +116,13 @@ impl CommitterPort for Port {
             }
             CommitterOutput::NoRoom(error) => {
                 if !std::mem::replace(&mut self.waits_for_room, true) {
-                    tracing::error!(%error, "the journal can't be written; it waits for space");
+                    tracing::error!(%error, "can't write the journal; waiting for disk space");
                 }
             }
             CommitterOutput::CheckpointMade => self.checkpoint_failed = false,
             CommitterOutput::NoCheckpoint(error) => {
                 if !std::mem::replace(&mut self.checkpoint_failed, true) {
-                    tracing::warn!(%error, "no checkpoint for want of space; it is tried again");
+                    tracing::warn!(%error, "not enough disk space for a checkpoint; it will be retried");
                 }
             }
         }
@@ -159,8 +159,10 @@ impl Port {
 fn log_level(before: SpaceLevel, space: Space) {
     match space.level {
         same if same == before => {}
-        SpaceLevel::Ample => tracing::info!(%space, "the disk has room again: records are taken"),
-        SpaceLevel::Full => tracing::error!(%space, "the disk is full: no records are taken from producers"),
-        SpaceLevel::Exhausted => tracing::error!(%space, "the disk is exhausted: no records are taken at all"),
+        SpaceLevel::Ample => tracing::info!(%space, "the disk has free space again: accepting records"),
+        SpaceLevel::Full => tracing::error!(%space, "the disk is full: refusing records from producers"),
+        SpaceLevel::Exhausted => {
+            tracing::error!(%space, "the disk is exhausted: refusing all records, including replicated ones")
+        }
     }
 }

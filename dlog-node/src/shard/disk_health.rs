@@ -58,21 +58,23 @@ impl DiskHealth {
             return Some(HealthIssue {
                 code: "disk_stuck",
                 detail: format!(
-                    "its disk doesn't answer: a write has waited for {} s, and nothing is led there until it does",
+                    "its disk doesn't answer: a write has waited for {} s, and the node leads no partitions until \
+                     the disk recovers",
                     stuck_for.as_secs()
                 ),
-                next: "look at the kernel's log and the disk's health on that machine; if it doesn't come back, replace the disk or the node",
+                next: "check the kernel log and the disk's health on that machine; if it doesn't recover, replace the \
+                     disk or the node",
             });
         }
         let refused = match state.space.level {
             SpaceLevel::Ample => return None,
-            SpaceLevel::Full => "it takes no records from producers",
-            SpaceLevel::Exhausted => "it takes no records, from leaders neither",
+            SpaceLevel::Full => "it accepts no records from producers",
+            SpaceLevel::Exhausted => "it accepts no records, not even from leaders",
         };
         Some(HealthIssue {
             code: "disk_full",
             detail: format!("its disk is full: {}; {refused}", state.space),
-            next: "free some space on that disk, shorten retention or delete topics; writes then go on by themselves",
+            next: "free some space on that disk, shorten retention or delete topics; writes then resume automatically",
         })
     }
 
@@ -118,7 +120,8 @@ impl DiskWatch {
             Stall::Well => None,
             Stall::Stuck(busy) => Some(busy),
             Stall::Hopeless(busy) => crate::base::fatal::give_up(&format!(
-                "the disk of the data directory hasn't answered a write for {} s; look at the kernel's log and the disk's health",
+                "the disk of the data directory hasn't answered a write for {} s; check the kernel log and the \
+                 disk's health",
                 busy.as_secs()
             )),
         };
@@ -127,7 +130,7 @@ impl DiskWatch {
             self.health.set(self.told, busy.unwrap_or_default());
         }
         match (before, self.told.stuck) {
-            (false, true) => tracing::error!("the disk doesn't answer: what is led here is handed over"),
+            (false, true) => tracing::error!("the disk doesn't answer: transferring this node's leaderships"),
             (true, false) => tracing::info!("the disk answers again"),
             _ => return None,
         }

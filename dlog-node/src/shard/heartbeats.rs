@@ -75,7 +75,7 @@ pub fn unpack(peer: NodeId, own: NodeId, bundle: &v1::PeerBundle) -> Result<Vec<
         let count = columns.logs.len();
         let others = [columns.from.len(), columns.to.len(), columns.terms.len(), columns.commits.len()];
         if others != [count; 4] {
-            return Err(format!("{count} heartbeats have columns of {others:?}"));
+            return Err(format!("a bundle of {count} heartbeats has columns of the lengths {others:?}"));
         }
         heartbeats.reserve(count);
         heartbeats.extend((0..count).map(|at| Heartbeat {

@@ -226,7 +226,7 @@ impl Inbox {
                 ErrorCode::Overloaded,
                 Stage::Admission,
                 Outcome::Rejected,
-                format!("{before} bytes are waiting for the disk or for other replicas; send again in a moment"),
+                format!("{before} bytes are waiting for the disk or for other replicas; retry in a moment"),
             )
             .with_retry_after_ms(20));
         }

@@ -21,11 +21,7 @@ pub enum ReadRequest {
     /// Frames for a peer.
     Fetch(FetchRequest),
     /// Read all of a segment in which a reader found damage.
-    Examine {
-        replica: ReplicaId,
-        log: LogId,
-        segment: SegmentName,
-    },
+    Examine { replica: ReplicaId, log: LogId, segment: SegmentName },
     /// Load a repaired replica, so that it can start.
     Load {
         /// The replica as storage has restored it.
@@ -70,7 +66,7 @@ pub fn run(
             ReadRequest::Examine { replica, log, segment } => {
                 let found = replicas.reader(log).map(|reader| reader.faults_in(segment, &mut |_| true));
                 let faults = found.unwrap_or_else(|| Ok(Vec::new())).unwrap_or_else(|error| {
-                    tracing::error!(partition = replicas.names.of_log(log), %error, "a segment with damage can't be examined");
+                    tracing::error!(partition = replicas.names.of_log(log), %error, "can't examine a damaged segment");
                     Vec::new()
                 });
                 inbox.send(ShardMessage::Repair(RepairMessage::Found { replica, segment, faults }));
@@ -114,7 +110,7 @@ fn load(restored: RestoredReplica, seed: u64, replicas: &Arc<Replicas>, states: 
     match restore(reader.as_ref(), restored.clone(), states, seed, &replicas.names) {
         Ok(loaded) => Some(loaded),
         Err(error) => {
-            tracing::error!(partition = replicas.names.of_log(log), %error, "a replica can't go on");
+            tracing::error!(partition = replicas.names.of_log(log), %error, "a replica can't be loaded after its repair");
             // This can only fail if the membership can't be decoded, and that succeeded before.
             DamagedReplica::stuck(restored, error.to_string()).ok().map(|stuck| Loaded::Waits(Box::new(stuck)))
         }

@@ -7,10 +7,7 @@ use dlog_storage::SegmentName;
 /// One step of the repair of damaged segments.
 pub enum RepairMessage {
     /// A reader found damage in this segment.
-    Met {
-        replica: ReplicaId,
-        segment: SegmentName,
-    },
+    Met { replica: ReplicaId, segment: SegmentName },
     /// A segment was examined.
     Found {
         replica: ReplicaId,

@@ -77,7 +77,7 @@ impl Retention {
             tracing::warn!(
                 by_ms,
                 settle_s = SETTLE_MS / 1000,
-                "the wall clock jumped: nothing is dropped by age until it has been steady again; check the clock"
+                "the wall clock jumped: retention by age is suspended until it is stable again; check the clock"
             );
         }
         self.wall = wall.filter(|_| verdict == Some(ClockVerdict::Steady));

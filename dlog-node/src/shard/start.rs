@@ -88,8 +88,8 @@ impl ShardThreads {
     /// A thread that panicked.
     pub fn stop(self) -> anyhow::Result<()> {
         self.handle.inbox.send(ShardMessage::Stop);
-        self.ticks.join().map_err(|_| anyhow::anyhow!("a replicator ended badly"))?;
-        self.committer.join().map_err(|_| anyhow::anyhow!("a committer ended badly"))
+        self.ticks.join().map_err(|_| anyhow::anyhow!("a replicator thread panicked"))?;
+        self.committer.join().map_err(|_| anyhow::anyhow!("a committer thread panicked"))
     }
 }
 
@@ -242,19 +242,20 @@ fn take_in(
     } else {
         restore(reader.as_ref(), restored, &plan.states, host.draw_seed(), &plan.replicas.names)
     };
-    let progress =
-        match loaded.with_context(|| format!("the replica of {} can't go on", plan.replicas.names.of_log(log)))? {
-            Loaded::Running(machine) => {
-                let progress = machine.progress();
-                host.add(*machine);
-                progress
-            }
-            Loaded::Waits(damaged) => {
-                plan.metrics.faults_found.add(damaged.faults().len() as u64);
-                host.add_damaged(*damaged);
-                ReplicaProgress::default()
-            }
-        };
+    let progress = match loaded
+        .with_context(|| format!("the replica of {} can't be restored", plan.replicas.names.of_log(log)))?
+    {
+        Loaded::Running(machine) => {
+            let progress = machine.progress();
+            host.add(*machine);
+            progress
+        }
+        Loaded::Waits(damaged) => {
+            plan.metrics.faults_found.add(damaged.faults().len() as u64);
+            host.add_damaged(*damaged);
+            ReplicaProgress::default()
+        }
+    };
     Ok((log, id, progress, reader))
 }
 

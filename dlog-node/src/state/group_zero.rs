@@ -82,7 +82,7 @@ impl GroupZero {
             return Err(no_leader("this node has no replica of the metadata group yet"));
         };
         match handle.progress().leader.map(dlog_core::ReplicaId::node) {
-            None => Err(no_leader("the metadata group has no leader that this node knows of")),
+            None => Err(no_leader("this node knows no leader of the metadata group")),
             Some(leader) if leader == self.node => self.execute_here(command).await,
             Some(leader) => self.peers.forward(leader, command, left).await,
         }
@@ -104,19 +104,20 @@ impl GroupZero {
         let (reply, answer) = oneshot::channel();
         handle.inbox.send(ShardMessage::Command { replica: handle.replica, command, term: None, reply });
         let stopped = || {
-            let text = "the node stopped before it could say whether the command was applied";
+            let text = "the node stopped before it could confirm whether the command was applied";
             ErrorDetail::unknown(ErrorCode::ShuttingDown, Stage::Service, text)
         };
         let index = match answer.await.map_err(|_| stopped())?? {
             Reply::Command { index } => index,
             other => {
-                let text = format!("the metadata group answered a command with {other:?}");
+                let text = format!("unexpected response from the metadata group to a command: {other:?}");
                 return Err(ErrorDetail::unknown(ErrorCode::Internal, Stage::Service, text));
             }
         };
         self.applied.clone().wait_for(|a| *a >= index).await.map_err(|_| stopped())?;
         let outcome = self.catalogue.borrow().outcome(id).cloned().ok_or_else(|| {
-            let text = "the command was applied, but its outcome is no longer known; look at the topic or node itself";
+            let text =
+                "the command was applied, but its outcome is no longer known; check the state of the topic or node";
             ErrorDetail::unknown(ErrorCode::Internal, Stage::Service, text)
         })?;
         Ok((index, outcome))
@@ -139,7 +140,7 @@ fn no_leader(message: &str) -> ErrorDetail {
 
 fn gave_up(may_be_applied: bool, timeout: Duration) -> ErrorDetail {
     let text =
-        format!("the metadata group did not answer within {timeout:?}; `dlog cluster health` says what is wrong");
+        format!("the metadata group did not answer within {timeout:?}; `dlog cluster health` shows what is wrong");
     if may_be_applied {
         ErrorDetail::unknown(ErrorCode::Timeout, Stage::Service, text)
     } else {
@@ -158,8 +159,8 @@ pub fn check_level(catalogue: &Catalogue, body: &CommandBody) -> Result<(), Erro
     }
     let versions: BTreeSet<&str> = catalogue.nodes().map(|info| info.version.as_str()).collect();
     let text = format!(
-        "this needs formats that older versions don't know, and the upgrade isn't finished (the nodes run {}): once every node has \
-         the new version, `dlog cluster finish-upgrade` allows it",
+        "this needs formats that older versions don't support, and the upgrade isn't finished (the nodes run {}): \
+         once every node has the new version, run `dlog cluster finish-upgrade`",
         Vec::from_iter(versions).join(" and ")
     );
     Err(ErrorDetail::rejected(ErrorCode::Unsupported, Stage::Service, text))

@@ -69,7 +69,7 @@ impl<S: StateStore> StateMachine for CatalogueMachine<S> {
 
     fn take(&mut self, replica: ReplicaId) -> Result<(), StorageError> {
         let (index, state) = (self.store.applied(), StateImage::of_entries(self.store.scan(b"")?));
-        tracing::debug!(%index, bytes = state.len(), "the metadata group's state is taken for a snapshot");
+        tracing::debug!(%index, bytes = state.len(), "took a snapshot of the cluster metadata");
         self.inbox.send(ShardMessage::StateTaken { replica, index, state });
         Ok(())
     }
@@ -88,7 +88,7 @@ impl<S: StateStore> StateMachine for CatalogueMachine<S> {
             match state.catalogue(index) {
                 Ok((catalogue, entries)) => {
                     self.store.replace(entries, index, origin)?;
-                    tracing::info!(%index, bytes = state.len(), "the metadata group's state came with a snapshot");
+                    tracing::info!(%index, bytes = state.len(), "installed a snapshot of the cluster metadata");
                     self.catalogue = Arc::new(catalogue);
                 }
                 Err(reason) => result = Err(reason),

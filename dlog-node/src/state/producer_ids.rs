@@ -35,7 +35,7 @@ impl ProducerIds {
         F: Future<Output = Result<(ProducerId, u32), ErrorDetail>>,
     {
         if !(1..=PRODUCER_ID_BLOCK).contains(&count) {
-            let text = format!("{count} producer ids were asked for; allowed are 1 to {PRODUCER_ID_BLOCK}");
+            let text = format!("{count} producer ids were requested; the allowed range is 1 to {PRODUCER_ID_BLOCK}");
             return Err(ErrorDetail::rejected(ErrorCode::InvalidArgument, Stage::Service, text));
         }
         let mut left = self.left.lock().await;

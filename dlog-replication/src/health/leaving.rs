@@ -15,14 +15,14 @@ pub(super) fn check(catalogue: &Catalogue, reports: &BTreeMap<NodeId, NodeReport
     for info in leaving {
         let held: Vec<&PartitionInfo> = catalogue.replicas_on(info.node).map(|(_, partition)| partition).collect();
         let detail = match held.len() {
-            0 => "it is being decommissioned and holds nothing any more but the cluster's metadata".to_owned(),
+            0 => "it is being decommissioned and holds only the cluster's metadata".to_owned(),
             count => format!(
                 "it is being decommissioned and still holds {count} replicas{}",
                 stuck(catalogue, reports, &held)
             ),
         };
         let keep = text::command("dlog node recommission", &[&info.name], "");
-        let next = format!("wait until it is let go; `{keep}` keeps it");
+        let next = format!("wait until it is removed; `{keep}` cancels the decommissioning");
         reasons.add(Reason::new("node_decommissioning", info.name.as_str(), detail, next));
     }
     for info in catalogue.removed_nodes() {
@@ -50,7 +50,7 @@ fn stuck(catalogue: &Catalogue, reports: &BTreeMap<NodeId, NodeReport>, held: &[
     };
     match held.len() - held.iter().filter(has_place).count() {
         0 => String::new(),
-        count => format!("; no node that answers can take {count} of them"),
+        count => format!("; no available node can take {count} of them"),
     }
 }
 
@@ -59,7 +59,7 @@ pub(super) fn drained(catalogue: &Catalogue) -> Vec<Reason> {
     let drained = catalogue.nodes().filter(|info| info.state == NodeState::Draining);
     let warning = |info: &NodeInfo| {
         let next = format!("when the maintenance is over: {}", text::command("dlog node undrain", &[&info.name], ""));
-        Reason::new("node_drained", info.name.as_str(), "it is drained: it should lead nothing", next)
+        Reason::new("node_drained", info.name.as_str(), "it is drained: it should not lead any partitions", next)
     };
     drained.map(warning).collect()
 }

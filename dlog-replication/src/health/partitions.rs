@@ -51,10 +51,11 @@ fn without_leader(
     let is_up = |replica: &&ReplicaId| reports.get(&replica.node()).is_some_and(|report| report.alive);
     let up = partition.intended.iter().filter(is_up).count();
     let down: BTreeSet<ReplicaId> = partition.intended.iter().copied().filter(|replica| !is_up(&replica)).collect();
-    let detail = format!("nobody leads it; {up} of its {} replicas are on nodes that answer", partition.intended.len());
+    let detail =
+        format!("it has no leader; {up} of its {} replicas are on nodes that answer", partition.intended.len());
     let next = match down.is_empty() {
         true => {
-            "wait for an election (dlog cluster health --wait); if it stays, look at the logs of its nodes".to_owned()
+            "wait for an election (dlog cluster health --wait); if it persists, check the logs of its nodes".to_owned()
         }
         false => format!("start {} again", names(catalogue, &down)),
     };

@@ -14,13 +14,14 @@ pub(super) fn not_compacted(catalogue: &Catalogue) -> Vec<Reason> {
         let policy = info.settings.cleanup_policy();
         let detail = format!("cleanup.policy is {policy}, but nothing is compacted yet");
         let (detail, next) = match policy.deletes() {
-            true => {
-                (detail + ": records go by retention alone", "none is needed if retention bounds its size".to_owned())
-            }
+            true => (
+                detail + ": records are deleted by retention alone",
+                "no action is needed if retention limits its size".to_owned(),
+            ),
             false => (
                 detail + ": every record is kept",
                 format!(
-                    "watch its size (dlog topic list); if old records may go: {}",
+                    "watch its size (dlog topic list); if old records may be deleted: {}",
                     text::command("dlog topic alter", &[name], "--config cleanup.policy=delete")
                 ),
             ),

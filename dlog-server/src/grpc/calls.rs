@@ -111,7 +111,9 @@ impl Services {
         // Decoding copies the texts in a message.
         let bytes = decoded + 2 * message.len();
         if bytes > RESERVATION_BYTES_MAX {
-            return Err(self.status(invalid_argument("the request has too many list elements; send several")));
+            return Err(
+                self.status(invalid_argument("the request has too many list elements; split it into several requests"))
+            );
         }
         memory.resize(bytes).await.map_err(|_| self.status(no_memory()))?;
         if let Some(rest) = rest {

@@ -138,7 +138,7 @@ impl Consumer {
             && let Some(times) = self.context.warns(&error.message)
         {
             let partition = self.context.name_of_log(self.handle.log);
-            tracing::error!(partition, error = error.message, times, "damaged data was not served");
+            tracing::error!(partition, error = error.message, times, "refused to serve damaged data");
         }
         to_status(&self.context, error)
     }
@@ -267,7 +267,8 @@ impl Consumer {
 
     fn not_yet(&self, next: Offset, read_bound: Offset) -> ErrorDetail {
         let text = format!(
-            "offset {next} is not readable at this replica yet (it has {read_bound}); ask again, or the partition's leader"
+            "offset {next} is not readable at this replica yet (it has {read_bound}); try again, or ask the \
+             partition's leader"
         );
         let leader = self.handle.progress().leader.map(dlog_core::ReplicaId::node);
         ErrorDetail::rejected(ErrorCode::NotYetAvailable, Stage::Service, text)
@@ -282,7 +283,7 @@ impl Consumer {
         if self.context.catalogue().was_deleted(self.handle.log) {
             return ErrorDetail::rejected(ErrorCode::UnknownTopic, Stage::Service, "the topic was deleted");
         }
-        let text = "the replica has left this node; go on at another one";
+        let text = "the replica has moved off this node; continue at another node";
         ErrorDetail::rejected(ErrorCode::NotLeader, Stage::Service, text)
     }
 }

@@ -100,7 +100,7 @@ fn check_admin(broker: &Broker) -> Result<(), KafkaError> {
     if broker.caller.is_anonymous() {
         return Err((
             ResponseError::SecurityDisabled.code(),
-            "the cluster is open; only an admin's login shows its grants".into(),
+            "authentication is off; listing grants requires an admin's login".into(),
         ));
     }
     broker.may(Permission::ADMIN)
@@ -160,19 +160,20 @@ fn grant(acl: &AclCreation) -> Result<Grant, KafkaError> {
         return Err(refused("dlog has no DENY: what isn't allowed is refused"));
     }
     if acl.host.as_str() != "*" {
-        return Err(refused("dlog's grants hold for every host: use the host *"));
+        return Err(refused("dlog's grants apply to every host: use the host *"));
     }
     let user = acl.principal.strip_prefix("User:").ok_or_else(|| refused("a principal is User:NAME or User:*"))?;
     let operation = Operation::try_from(i32::from(acl.operation));
-    let operation = operation.map_err(|_| refused("dlog doesn't have this operation; nodes need no ClusterAction"))?;
+    let operation =
+        operation.map_err(|_| refused("dlog doesn't support this operation; nodes don't need ClusterAction"))?;
     let resource = Resource::try_from(i32::from(acl.resource_type));
-    let resource =
-        resource.map_err(|_| refused("dlog has rights on topics, groups, transactional ids and the cluster"))?;
+    let resource = resource
+        .map_err(|_| refused("dlog has permissions only on topics, groups, transactional ids and the cluster"))?;
     let pattern = match (acl.resource_pattern_type, acl.resource_name.as_str()) {
         (LITERAL, CLUSTER) if resource == Resource::Cluster => String::new(),
         (LITERAL, "*") => "*".to_owned(),
         (_, name) if name.is_empty() || name.contains('*') => {
-            return Err(refused("a resource's name is * or has none; for a beginning of names use PREFIXED"));
+            return Err(refused("a resource name must be * or contain no *; to match a prefix, use PREFIXED"));
         }
         (LITERAL, name) => name.to_owned(),
         (PREFIXED, name) => format!("{name}*"),

@@ -37,7 +37,7 @@ impl Alteration {
                 Some(info) => Ok(Alteration { info, named: BTreeSet::new(), config: BTreeMap::new() }),
                 None => refused(ResponseError::UnknownTopicOrPartition, "there is no such topic"),
             },
-            configs::NODE => refused(ResponseError::InvalidRequest, "a node's settings are given when it starts"),
+            configs::NODE => refused(ResponseError::InvalidRequest, "a node's settings can only be set when it starts"),
             _ => refused(ResponseError::InvalidRequest, "only topics have settings that can be changed"),
         }
     }

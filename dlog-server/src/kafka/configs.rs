@@ -71,13 +71,18 @@ const FIXED: [(&str, &str, Kind, &str); 12] = [
     ("flush.ms", "0", Kind::Long, SYNCED),
     ("max.compaction.lag.ms", ENDLESS, Kind::Long, "nothing is compacted yet"),
     ("message.format.version", "3.0-IV1", Kind::Text, "there is no other format"),
-    ("message.timestamp.after.max.ms", ENDLESS, Kind::Long, "every time stamp is taken"),
-    ("message.timestamp.before.max.ms", ENDLESS, Kind::Long, "every time stamp is taken"),
-    ("message.timestamp.difference.max.ms", ENDLESS, Kind::Long, "every time stamp is taken"),
+    ("message.timestamp.after.max.ms", ENDLESS, Kind::Long, "every timestamp is accepted"),
+    ("message.timestamp.before.max.ms", ENDLESS, Kind::Long, "every timestamp is accepted"),
+    ("message.timestamp.difference.max.ms", ENDLESS, Kind::Long, "every timestamp is accepted"),
     ("min.cleanable.dirty.ratio", "0.5", Kind::Double, "nothing is compacted yet"),
     ("preallocate", "false", Kind::Boolean, "segments grow as records come"),
     ("segment.ms", ENDLESS, Kind::Long, "a segment ends by its size, or when retention.ms needs it"),
-    ("unclean.leader.election.enable", "false", Kind::Boolean, "who lacks records never leads"),
+    (
+        "unclean.leader.election.enable",
+        "false",
+        Kind::Boolean,
+        "a replica that lacks committed records never becomes the leader",
+    ),
 ];
 const SYNCED: &str = "every record is synced before it is acknowledged";
 /// Also fixed: the number of replicas decides it.
@@ -136,7 +141,7 @@ pub fn name_in_dlog(name: &str) -> Result<Option<&'static str>, String> {
     let shared = SHARED.iter().find(|(known, ..)| *known == name);
     shared.map(|(_, ours, ..)| Some(*ours)).ok_or_else(|| {
         let known = SHARED.iter().map(|(name, ..)| *name).chain(FIXED.iter().map(|(name, ..)| *name));
-        format!("there is no topic setting {name:?}; known are {MAJORITY}, {}", Vec::from_iter(known).join(", "))
+        format!("there is no topic setting {name:?}; the settings are {MAJORITY}, {}", Vec::from_iter(known).join(", "))
     })
 }
 

@@ -142,7 +142,7 @@ impl Connection {
             Some(length) => length,
             None => {
                 let next = closing.run_until_cancelled(tokio::time::timeout(IDLE_TIMEOUT, self.stream.read_u32()));
-                next.await.ok_or(Fault::Later("the node stops"))?.map_err(|_| idle())??.to_be_bytes()
+                next.await.ok_or(Fault::Later("the node is shutting down"))?.map_err(|_| idle())??.to_be_bytes()
             }
         };
         let running = broker();
@@ -179,7 +179,7 @@ impl Connection {
         let is_produce = *key == (ApiKey::Produce as i16).to_be_bytes();
         let max = if is_produce { limits::KAFKA_REQUEST_BYTES_MAX } else { limits::KAFKA_QUESTION_BYTES_MAX };
         if length > max {
-            return Err(Fault::Refused(format!("a request of {length} bytes, and {max} are allowed")));
+            return Err(Fault::Refused(format!("a request of {length} bytes, but the limit is {max}")));
         }
         if length > ANONYMOUS_BYTES_MAX && !is_let_in {
             return Err(Fault::NoLogin);
@@ -215,18 +215,20 @@ impl Connection {
             }
         };
         if let Some(why) = self.info.refused.as_deref() {
-            return Err(Fault::Refused(format!("a place: {why}")));
+            return Err(Fault::Refused(format!("a connection slot: {why}")));
         }
         let decoded = memory.bytes() + request.decoded_bytes();
         if decoded > RESERVATION_BYTES_MAX {
             let (key, elements) = (request.key(), request.elements());
-            return Err(Fault::Refused(format!("{key:?} with {elements} list elements, which is too much at once")));
+            return Err(Fault::Refused(format!(
+                "{key:?} with {elements} list elements, which exceeds the memory limit for one request"
+            )));
         }
         memory.resize(decoded).await?;
         if request.key() == ApiKey::ApiVersions {
             return Ok(Some((self.api_versions(request, broker.as_ref())?, memory)));
         }
-        let mut broker = broker.ok_or(Fault::Later("the node doesn't run yet"))?;
+        let mut broker = broker.ok_or(Fault::Later("the node isn't running yet"))?;
         stats::count_request(&broker.context().metrics().kafka, request.key());
         let auth = broker.context().auth();
         broker.caller = match request.key() {

@@ -34,13 +34,19 @@ async fn add(broker: &Broker, topic: &CreatePartitionsTopic, validate_only: bool
     let context = broker.context();
     let refused = |error: ResponseError, text: String| Err((error.code(), text));
     if topic.assignments.as_ref().is_some_and(|assignments| !assignments.is_empty()) {
-        return refused(ResponseError::InvalidReplicaAssignment, "dlog chooses the nodes itself".into());
+        return refused(
+            ResponseError::InvalidReplicaAssignment,
+            "manual replica assignment is not supported: dlog chooses the nodes itself".into(),
+        );
     }
     let Ok(name) = topic.name.parse::<TopicName>() else {
-        return refused(ResponseError::UnknownTopicOrPartition, "no topic can have this name".into());
+        return refused(ResponseError::UnknownTopicOrPartition, "the topic name is not valid".into());
     };
     let Ok(partitions @ 1..) = u32::try_from(topic.count) else {
-        return refused(ResponseError::InvalidPartitions, format!("{} is no number of partitions", topic.count));
+        return refused(
+            ResponseError::InvalidPartitions,
+            format!("{} is not a valid number of partitions", topic.count),
+        );
     };
     let topic = Some((&TopicRef::Name(name)).into());
     let request = AddPartitionsRequest { topic, partitions, dry_run: validate_only, ..AddPartitionsRequest::default() };

@@ -39,7 +39,10 @@ async fn make(broker: &Broker, topic: &CreatableTopic, validate_only: bool) -> R
     let context = broker.context();
     let refused = |error: ResponseError, text: String| Err((error.code(), text));
     if !topic.assignments.is_empty() {
-        return refused(ResponseError::InvalidReplicaAssignment, "dlog chooses the nodes itself".into());
+        return refused(
+            ResponseError::InvalidReplicaAssignment,
+            "manual replica assignment is not supported: dlog chooses the nodes itself".into(),
+        );
     }
     let partitions = match topic.num_partitions {
         -1 => 0,

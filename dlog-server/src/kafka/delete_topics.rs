@@ -40,7 +40,7 @@ async fn remove(broker: &Broker, topic: &DeleteTopicState) -> Result<(), KafkaEr
         Some(name) => name
             .parse()
             .map(TopicRef::Name)
-            .map_err(|_| refused(ResponseError::UnknownTopicOrPartition, "no topic can have this name")),
+            .map_err(|_| refused(ResponseError::UnknownTopicOrPartition, "the topic name is not valid")),
         None => topic_ids::topic_of(context.cluster_id(), topic.topic_id)
             .map(TopicRef::Id)
             .ok_or_else(|| refused(ResponseError::UnknownTopicId, "this cluster has no topic with this id")),

@@ -14,7 +14,7 @@ pub fn answer(broker: &Broker, request: &DescribeClusterRequest) -> DescribeClus
     if request.endpoint_type != BROKERS {
         let error = ResponseError::MismatchedEndpointType.code();
         broker.count_error(ApiKey::DescribeCluster, error);
-        let text = StrBytes::from_static_str("every node serves clients: there are no controllers apart");
+        let text = StrBytes::from_static_str("every node serves clients: there are no separate controllers");
         return DescribeClusterResponse::default().with_error_code(error).with_error_message(Some(text));
     }
     let context = broker.context();

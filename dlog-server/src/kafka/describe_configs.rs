@@ -62,7 +62,9 @@ fn describe(broker: &Broker, resource: &DescribeConfigsResource) -> Result<Vec<C
         configs::NODE if resource.resource_name.as_str() == broker.context().node_id().0.to_string() => {
             Ok(configs::of_node(broker.context()))
         }
-        configs::NODE => Err((ResponseError::InvalidRequest, "each node tells its own settings: ask that one")),
+        configs::NODE => {
+            Err((ResponseError::InvalidRequest, "a node reports only its own settings: send the request to that node"))
+        }
         _ => Err((ResponseError::InvalidRequest, "only topics and nodes have settings")),
     }
 }

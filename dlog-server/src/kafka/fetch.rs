@@ -58,7 +58,7 @@ pub async fn answer(
     asked: FetchRequest,
 ) -> Result<(EncodedResponse, Reservation), Fault> {
     if asked.replica_id.0 >= 0 {
-        return Err(Fault::Refused("a copy of a log for a broker of Kafka".into()));
+        return Err(Fault::Refused("replication to a Kafka broker".into()));
     }
     let mut deadline = Instant::now() + Duration::from_millis(asked.max_wait_ms.max(0) as u64).min(WAIT_MAX);
     let bytes_min = usize::try_from(asked.min_bytes).unwrap_or_default();

@@ -48,10 +48,10 @@ fn change(alteration: &mut Alteration, config: &AlterableConfig) -> Result<(), K
             let held = configs::of_topic(alteration.topic()).into_iter().find(|held| held.name == name);
             match held.filter(|held| held.kind == configs::Kind::List) {
                 Some(held) => alteration.set(name, &changed_list(&held.value, words, operation == APPEND)),
-                None => Err(invalid(format!("{name} is no list: nothing can be appended or subtracted"))),
+                None => Err(invalid(format!("{name} is not a list: nothing can be appended or subtracted"))),
             }
         }
-        (SET | APPEND | SUBTRACT, None) => refused(format!("{name} is to change, and no value was given")),
+        (SET | APPEND | SUBTRACT, None) => refused(format!("no value was given for {name}")),
         (other, _) => refused(format!("there is no operation {other} on settings")),
     }
 }

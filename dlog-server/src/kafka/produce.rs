@@ -141,8 +141,8 @@ pub async fn answer(
             if let Err(refusal) = &answer {
                 broker.count_error(ApiKey::Produce, refusal.error);
                 if request.acks == 0 {
-                    tracing::debug!(refusal.text, "a batch was refused whose client wants no answer");
-                    return Err(Fault::Later("a batch was refused whose client wants no answer"));
+                    tracing::debug!(refusal.text, "refused a batch that was sent with acks=0");
+                    return Err(Fault::Later("refused a batch that was sent with acks=0"));
                 }
                 leaders.extend(refusal.leader.map(|(node, _)| node));
             }

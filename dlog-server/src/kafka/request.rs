@@ -36,7 +36,7 @@ pub enum Fault {
 
 impl Fault {
     pub(super) fn answer_too_large(bytes: usize) -> Fault {
-        Fault::Refused(format!("an answer of {bytes} bytes, and {RESERVATION_BYTES_MAX} are allowed"))
+        Fault::Refused(format!("a response of {bytes} bytes, but the limit is {RESERVATION_BYTES_MAX}"))
     }
 }
 
@@ -95,7 +95,10 @@ impl Request {
                 return Ok(Parsed::NewerVersions { correlation });
             }
             let (from, to) = (api.versions.start(), api.versions.end());
-            return Err(Fault::Refused(format!("{:?} in version {version}, and dlog has {from} to {to}", api.key)));
+            return Err(Fault::Refused(format!(
+                "{:?} in version {version}, but dlog supports {from} to {to}",
+                api.key
+            )));
         }
         let malformed =
             |why: String| Fault::Refused(format!("{:?} in version {version} that is malformed: {why}", api.key));
@@ -178,7 +181,7 @@ impl Request {
 
 fn unknown_api(key: i16, version: i16) -> String {
     match ApiKey::try_from(key) {
-        Ok(known) => format!("{known:?} in version {version}, which dlog doesn't have"),
+        Ok(known) => format!("{known:?} in version {version}, which dlog doesn't support"),
         Err(()) => format!("request {key} in version {version}, which dlog doesn't know"),
     }
 }

@@ -126,9 +126,7 @@ fn check(auth: &Arc<Auth>, connection: &ConnectionInfo, message: &[u8]) -> Resul
     let caller = auth.log_in(&connection.transport, connection.address(), Some(password.parse()))?;
     if user != caller.name() || !(acts_for.is_empty() || acts_for == user) {
         let (id, owner) = (caller.login_id(), caller.name());
-        return Err(
-            caller.refuse_login(format!("token {id} logs in as {owner} and nobody else: give that as the user's name"))
-        );
+        return Err(caller.refuse_login(format!("token {id} belongs to user {owner}: use that as the user name")));
     }
     Ok(caller)
 }

@@ -165,7 +165,7 @@ async fn run(
             Ok(accepted) => accepted,
             Err(error) => {
                 if !std::mem::replace(&mut failing, true) {
-                    tracing::warn!(%error, "connections can't be accepted for now");
+                    tracing::warn!(%error, "can't accept connections at the moment");
                 }
                 tokio::time::sleep(ACCEPT_PAUSE).await;
                 continue;
@@ -177,7 +177,7 @@ async fn run(
             Err(why) => {
                 let refusal = limiter.limits().refusal(why, remote.ip());
                 if !std::mem::replace(&mut full, true) {
-                    tracing::warn!(%remote, reason = why.name(), "connections are refused until some end: {refusal}");
+                    tracing::warn!(%remote, reason = why.name(), "refusing connections until some are closed: {refusal}");
                 }
                 if !limiter.limits().tells_why {
                     continue;
@@ -189,7 +189,7 @@ async fn run(
         full &= refused.is_some();
         if let Err(error) = stream.set_nodelay(true) {
             // The client has already disconnected.
-            tracing::debug!(%error, "a connection was given up");
+            tracing::debug!(%error, "dropped a connection");
             continue;
         }
         // A refused connection always stays pending, so that the next one can replace it.
@@ -303,12 +303,12 @@ impl AsyncRead for Connection {
             if this.slot.pending().is_settled() {
                 this.leave = None;
             } else if leave.as_mut().poll(cx).is_ready() {
-                let text = "the connection made no request, and another one needed its place";
+                let text = "the connection made no request, and another one needed its slot";
                 return Poll::Ready(Err(io::Error::new(io::ErrorKind::ConnectionAborted, text)));
             }
         }
         if this.cut.as_mut().is_some_and(|cut| cut.as_mut().poll(cx).is_ready()) {
-            return Poll::Ready(Err(io::Error::new(io::ErrorKind::ConnectionAborted, "the cluster was closed")));
+            return Poll::Ready(Err(io::Error::new(io::ErrorKind::ConnectionAborted, "authentication was turned on")));
         }
         if !this.pacing.may_read(cx) {
             return Poll::Pending;

@@ -44,10 +44,10 @@ impl ListenerLimits {
         let whose = if why == RejectReason::AddressFull { format!(" from {address}") } else { String::new() };
         let places = if why == RejectReason::AddressFull { self.per_address } else { self.connections };
         let cure = match self.few_handles.filter(|_| why == RejectReason::Full) {
-            Some(limit) => format!("it may have {limit} file handles: raise the hard limit (`ulimit -Hn`)"),
-            None => "end some".to_string(),
+            Some(limit) => format!("it is limited to {limit} file handles: raise the hard limit (`ulimit -Hn`)"),
+            None => "close some of them".to_string(),
         };
-        format!("all {places} places of the node for connections{whose} are taken; {cure}, or ask another node")
+        format!("the node has reached its limit of {places} connections{whose}; {cure}, or use another node")
     }
 }
 

@@ -64,8 +64,11 @@ impl Authenticator for NodeAuthenticator {
             }
             (Err(error), None) if error.code == ErrorCode::Unauthenticated => {
                 Err(unauthenticated(match self.connection.transport.is_plain() {
-                    true => "this cluster wants TLS and a login: use `https://` at this port, or `dlog console`",
-                    false => "this cluster wants a login: send the header Authorization: Bearer TOKEN",
+                    true => {
+                        "this cluster requires TLS and authentication: use `https://` at this port, or `dlog \
+                         console`"
+                    }
+                    false => "this cluster requires authentication: send the header Authorization: Bearer TOKEN",
                 }))
             }
             (Err(error), _) => Err(error),

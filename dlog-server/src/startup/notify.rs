@@ -13,6 +13,6 @@ pub fn ready() {
         && let Ok(socket) = UnixDatagram::unbound()
         && let Err(error) = socket.send_to(b"READY=1", &path)
     {
-        tracing::warn!(%error, "the service manager could not be told");
+        tracing::warn!(%error, "can't notify the service manager");
     }
 }

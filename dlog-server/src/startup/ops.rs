@@ -93,7 +93,7 @@ impl Pages {
     fn answer(&self, method: &Method, path: &str, accept: &str) -> OpsResponse {
         let plain = |status, text: &str| (status, PLAIN, format!("{text}\n"));
         if !matches!(*method, Method::GET | Method::HEAD) {
-            return plain(StatusCode::METHOD_NOT_ALLOWED, "only GET and HEAD are answered here");
+            return plain(StatusCode::METHOD_NOT_ALLOWED, "only GET and HEAD are allowed");
         }
         match path {
             "/livez" => plain(StatusCode::OK, "ok"),
@@ -105,10 +105,11 @@ impl Pages {
                 let format = Format::wanted(accept);
                 (StatusCode::OK, format.content_type(), (self.metrics)(format))
             }
-            "/" if let Some(console) = &self.console => {
-                plain(StatusCode::OK, &format!("the console is at {console}; here are /livez, /readyz and /metrics"))
-            }
-            _ => plain(StatusCode::NOT_FOUND, "there are /livez, /readyz and /metrics"),
+            "/" if let Some(console) = &self.console => plain(
+                StatusCode::OK,
+                &format!("the console is at {console}; this port serves /livez, /readyz and /metrics"),
+            ),
+            _ => plain(StatusCode::NOT_FOUND, "not found; this port serves /livez, /readyz and /metrics"),
         }
     }
 }

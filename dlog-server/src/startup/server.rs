@@ -74,8 +74,8 @@ impl Server {
             for listener in listeners {
                 match tokio::time::timeout(CLOSE_TIMEOUT, listener).await {
                     Ok(Ok(Ok(()))) | Err(_) => {}
-                    Ok(Ok(Err(error))) => tracing::warn!(%error, "a listener ended badly"),
-                    Ok(Err(error)) => tracing::warn!(%error, "a listener ended badly"),
+                    Ok(Ok(Err(error))) => tracing::warn!(%error, "a listener failed"),
+                    Ok(Err(error)) => tracing::warn!(%error, "a listener failed"),
                 }
             }
         };

@@ -55,7 +55,7 @@ pub fn journal<D: Disk>(
         HeaderRead::OtherVersion(_) | HeaderRead::Bad => None,
     };
     let Some(cluster) = cluster.or(in_header) else {
-        report.damage.push(damage(path, 0, FIRST_GROUP_AT, "the header is none of a journal file".to_string()));
+        report.damage.push(damage(path, 0, FIRST_GROUP_AT, "the header is not that of a journal file".to_string()));
         return Ok(report);
     };
     let context = GroupContext { cluster, shard, generation };
@@ -87,7 +87,7 @@ impl JournalReport {
         let header = copy.header;
         // Groups are contiguous, so a gap before this one is a damaged group that was synced.
         if header.position > self.end {
-            let detail = format!("no whole group stands here, but group {} follows", header.number);
+            let detail = format!("there is no intact group here, but group {} follows", header.number);
             self.damage.push(damage(path, self.end, header.position - self.end, detail));
         }
         (self.end, self.sealed) = (copy.end(), false);

@@ -318,7 +318,7 @@ fn read_direct<D: Disk>(
     let read = file.read_vec(bytes, position).map_err(|e| StorageError::io("read", path, e))?;
     let frame = match Frame::decode(log, &Bytes::from(read)) {
         Err(error) => Err(error.to_string()),
-        Ok(frame) if frame.header() != *header => Err("another frame stands here".to_string()),
+        Ok(frame) if frame.header() != *header => Err("a different frame is stored here".to_string()),
         Ok(frame) => check_batch(&frame).map(|()| frame),
     };
     Ok(frame.map_err(damaged))

@@ -139,7 +139,7 @@ impl<D: Disk> Scanner<'_, D> {
             || blocks(FIRST_GROUP_AT, bytes)
                 .any(|at| self.copies_in(generation, bytes, at).iter().any(Option::is_some));
         if have < FIRST_GROUP_AT + GROUP_ALIGN || (named && !is_it && !mutants::is(Mutant::BadGroupDropped)) {
-            let what = format!("neither a header nor a group says that this is the file of this name: {ADVICE}");
+            let what = format!("neither the header nor any group matches the file's name: {ADVICE}");
             return Err(StorageError::corrupt(&path, 0, what));
         }
         Ok(())
@@ -160,8 +160,8 @@ impl<D: Disk> Scanner<'_, D> {
             let Some(copy) = self.expected(generation, bytes, position) else {
                 if let Some(version) = GroupCopy::other_version_at(self.context(generation), bytes, position) {
                     let detail = format!(
-                        "at byte {position} stands a group of version {version}, which this dlog doesn't know; nothing was \
-                         changed: use the dlog that wrote it"
+                        "at byte {position} there is a group of version {version}, which this dlog doesn't know; \
+                         nothing was changed: use the dlog that wrote it"
                     );
                     return Err(StorageError::NeedsOperator { path: self.path(generation), detail });
                 }
@@ -294,7 +294,7 @@ impl<D: Disk> Scanner<'_, D> {
         };
         let damage = stop.damage.as_deref().unwrap_or("no copy of its header is good");
         let what = format!(
-            "group {} can't be read ({damage}), yet {kind} {} behind it proves that it was synced: {ADVICE}",
+            "group {} can't be read ({damage}), yet {kind} {} after it proves that it was synced: {ADVICE}",
             self.scan.end.number + 1,
             proof.header.number
         );

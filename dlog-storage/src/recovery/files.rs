@@ -114,7 +114,7 @@ fn move_to_quarantine<D: Disk>(
     let taken = list(disk, &quarantine)?;
     let free = (0u64..).map(|n| format!("{as_name}.{n}")).find(|name| !taken.contains(name));
     let (from, to) = (format!("{dir}/{name}"), format!("{quarantine}/{}", free.expect("some number is free")));
-    tracing::warn!(%from, %to, "set aside what nothing names");
+    tracing::warn!(%from, %to, "quarantined files that nothing refers to");
     disk.rename(&from, &to).map_err(|error| StorageError::io("rename", &from, error))?;
     for dir in [quarantine.as_str(), &paths.dir, dir] {
         disk.sync_dir(dir).map_err(|error| StorageError::sync(dir, error))?;

@@ -91,7 +91,7 @@ fn that_fails_a_sync_aborts_the_process_at_once() {
     assert_eq!(status.signal(), Some(6), "aborted: {status}");
     let said = cluster.nodes[0].stderr();
     assert!(said.contains("fatal: shard 0's disk: sync of shard-0/journal/"), "{said}");
-    assert!(said.contains("the process must end now"), "{said}");
+    assert!(said.contains("the process must exit"), "{said}");
     drop(tracer);
     cluster.restart(0);
     let back = cluster.dlog(["consume", TOPIC]).ok();

@@ -89,7 +89,7 @@ fn a_shortened_log_and_a_node_that_comes_back_behind_it() {
     cluster.nodes[2].start();
     wait::until_ok("the state has come", wait::LONG, || {
         let said = cluster.nodes[2].stderr();
-        if said.contains("the metadata group's state came with a snapshot") { Ok(()) } else { Err(said) }
+        if said.contains("installed a snapshot of the cluster metadata") { Ok(()) } else { Err(said) }
     });
     cluster.nodes[2].kill();
     cluster.restart(2);
@@ -115,7 +115,7 @@ fn a_shortened_log_and_a_node_that_comes_back_behind_it() {
     // A new node joins a cluster whose log begins long after its founding.
     let fourth = cluster.add(turn.dir());
     cluster.nodes[fourth].wait_ready();
-    assert!(cluster.nodes[fourth].stderr().contains("the metadata group's state came with a snapshot"));
+    assert!(cluster.nodes[fourth].stderr().contains("installed a snapshot of the cluster metadata"));
     cluster.create_topic("wide", 1, &["--replicas", "4"]);
     cluster.finish();
 }

@@ -23,7 +23,7 @@ fn a_healthy_cluster_forms_restarts_and_stops_without_a_warning() {
     assert_eq!(cluster.nodes[1].terminate(), 0);
     cluster.restart(1);
     cluster.wait_in_sync("many");
-    let names = "this node gets replicas of partitions count=200";
+    let names = "creating replicas of partitions on this node count=200";
     wait::until("the log counts the partitions", wait::LONG, || {
         cluster.nodes[0].stderr().contains(names).then_some(())
     });

@@ -80,10 +80,10 @@ pub async fn change(
 fn target(node: &NodeInfo, change: NodeChange) -> Result<NodeState, ErrorDetail> {
     let (name, now) = (&node.name, node.state);
     match (change, now) {
-        (NodeChange::Unspecified, _) => Err(invalid_argument("say what is to be done with the node")),
+        (NodeChange::Unspecified, _) => Err(invalid_argument("the request does not specify a change for the node")),
         (NodeChange::Drain, _) => Ok(NodeState::Draining),
         (NodeChange::Undrain, NodeState::Decommissioning) => Err(invalid_argument(format!(
-            "node {name} is not drained but being decommissioned; `{}` keeps it",
+            "node {name} is not drained but being decommissioned; `{}` cancels that",
             text::command("dlog node recommission", &[name], "")
         ))),
         (NodeChange::Recommission, NodeState::Draining) => Err(invalid_argument(format!(

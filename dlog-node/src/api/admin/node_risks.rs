@@ -46,7 +46,8 @@ pub(super) fn check_stop(catalogue: &Catalogue, view: &ClusterView, node: &NodeI
     match stopped.is_empty() {
         true => Ok(()),
         false => Err(refuse(format!(
-            "node {} can't be spared now: without it {} would take no writes, since other nodes are missing; start them first",
+            "node {} can't be spared now: without it {} could not accept writes, because other nodes are down; start \
+             them first",
             node.name,
             listed(stopped)
         ))),
@@ -61,7 +62,8 @@ pub(super) fn check_places(catalogue: &Catalogue, forecast: &Forecast, node: &No
     match stuck.is_empty() {
         true => Ok(()),
         false => Err(refuse(format!(
-            "no node that answers can take what node {} holds of {}, or nobody leads it; start the nodes that are down, or a new one",
+            "no available node can take the replicas that node {} holds of {}, or those partitions have no leader; \
+             start the nodes that are down, or add a new one",
             node.name,
             listed(stuck)
         ))),
@@ -78,7 +80,7 @@ pub(super) fn check_dead(catalogue: &Catalogue, view: &ClusterView, node: &NodeI
     let mut held = catalogue.replicas_on(node.node).map(|(_, partition)| partition);
     if view.node(node.node).is_some() || held.any(is_heard) {
         return Err(refuse(format!(
-            "node {name} is alive; `{}` moves everything off it and then lets it go",
+            "node {name} is alive; `{}` moves its replicas to other nodes and then removes it",
             text::command("dlog node decommission", &[name], "")
         )));
     }
@@ -88,8 +90,8 @@ pub(super) fn check_dead(catalogue: &Catalogue, view: &ClusterView, node: &NodeI
     match without.is_empty() {
         true => Ok(()),
         false => Err(refuse(format!(
-            "nobody leads {} without node {name}: records may be lost for good if it is forgotten. Start it or the other nodes that \
-             are down again; or delete the topic, if its records may go",
+            "without node {name} there is no leader for {}: records may be lost permanently if it is removed. \
+             Restart it or the other nodes that are down; or delete the topic, if you don't need its records",
             listed(without)
         ))),
     }

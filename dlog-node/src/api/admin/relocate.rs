@@ -61,7 +61,7 @@ fn nodes(catalogue: &Catalogue, topic: &TopicInfo, names: &[String]) -> Result<V
         names.iter().map(|name| Ok(lookup::node(catalogue, name)?.node)).collect::<Result<_, ErrorDetail>>()?;
     if nodes.len() != topic.replicas as usize {
         return Err(invalid_argument(format!(
-            "topic {} has {} replicas, so name as many nodes, not {}",
+            "topic {} has {} replicas, so list that many nodes, not {}",
             topic.name,
             topic.replicas,
             nodes.len()
@@ -80,7 +80,7 @@ fn check_alive(
     nodes: &[NodeId],
 ) -> Result<u64, ErrorDetail> {
     let Some(leader) = view.leader(info.log) else {
-        let text = format!("nobody leads {place} just now, so nobody can move it");
+        let text = format!("{place} has no leader at the moment, so it can't be moved");
         return Err(ErrorDetail::rejected(ErrorCode::NoLeader, Stage::Service, text).with_retry_after_ms(200));
     };
     let alive = view.alive();
@@ -88,11 +88,12 @@ fn check_alive(
     let mut pending_max = nodes.iter().filter(|node| info.replica_on(**node).is_none());
     if let Some(dead) = pending_max.find(|node| !alive.contains(node)) {
         let name = catalogue.node_name(*dead);
-        return refuse(format!("node {name} does not answer, so {place} can't go there; start it first"));
+        return refuse(format!("node {name} does not answer, so {place} can't be moved there; start it first"));
     }
     let answer = nodes.iter().filter(|node| alive.contains(node)).count();
     if answer < dlog_replication::quorum::majority(nodes.len()) {
-        let text = format!("only {answer} of these {} nodes answer: {place} would take no writes there", nodes.len());
+        let text =
+            format!("only {answer} of these {} nodes are up: {place} could not accept writes there", nodes.len());
         return refuse(text);
     }
     Ok(leader.bytes)

@@ -67,7 +67,7 @@ fn target(catalogue: &Catalogue, info: &PartitionInfo, place: &str, name: &str) 
     match node.may_lead() {
         true => Ok(target),
         false => {
-            let text = format!("node {name} is to lead nothing: it is {}", node.state);
+            let text = format!("node {name} can't be a leader: it is {}", node.state);
             Err(ErrorDetail::rejected(ErrorCode::UnsafeRefused, Stage::Service, text))
         }
     }
@@ -82,15 +82,15 @@ fn check_in_sync(
     target: ReplicaId,
 ) -> Result<ReplicaId, ErrorDetail> {
     let Some(leader) = view.leader(info.log) else {
-        let text = format!("nobody leads {place} just now, so there is nobody to hand over");
+        let text = format!("{place} has no leader at the moment, so its leadership can't be transferred");
         return Err(ErrorDetail::rejected(ErrorCode::NoLeader, Stage::Service, text).with_retry_after_ms(200));
     };
     if !leader.in_sync.contains(&target.0) {
         let in_sync: Vec<String> =
             leader.in_sync.iter().map(|replica| catalogue.node_name(ReplicaId(*replica).node())).collect();
         let text = format!(
-            "the replica of {place} on node {} is not in sync: leadership there would stop writes until it has caught up; \
-             in sync are {}",
+            "the replica of {place} on node {} is not in sync: as the leader it would block writes until it has \
+             caught up; the in-sync replicas are on {}",
             catalogue.node_name(target.node()),
             in_sync.join(", ")
         );
@@ -101,7 +101,7 @@ fn check_in_sync(
         troubles.iter().find(|issue| crate::shard::disk_health::ISSUE_CODES.contains(&issue.code.as_str()))
     {
         let node = catalogue.node_name(target.node());
-        let text = format!("node {node} would not lead {place}: {}; {}", issue.detail, issue.next);
+        let text = format!("node {node} can't lead {place}: {}; {}", issue.detail, issue.next);
         return Err(ErrorDetail::rejected(ErrorCode::UnsafeRefused, Stage::Service, text));
     }
     Ok(ReplicaId(leader.replica))

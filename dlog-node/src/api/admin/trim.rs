@@ -80,8 +80,7 @@ impl Trimming {
                 Ok(log_start)
             }
             Ok(Ok(Ok(other))) => {
-                let text =
-                    format!("the shard answered a move of the log start with {other:?}; this is a fault in dlog");
+                let text = format!("unexpected reply from the shard to a trim: {other:?}; this is a bug in dlog");
                 Err(ErrorDetail::rejected(ErrorCode::Internal, Stage::Replication, text))
             }
             Ok(Ok(Err(error))) => {
@@ -90,8 +89,8 @@ impl Trimming {
             }
             Ok(Err(_)) => Err(ErrorDetail { outcome: Outcome::Unknown, ..shutting_down() }),
             Err(_) => {
-                let text =
-                    "no majority took the new log start in time; `dlog cluster health` says which replicas are missing";
+                let text = "no majority confirmed the new log start in time; `dlog cluster health` shows which replicas are \
+                     missing";
                 Err(ErrorDetail::unknown(ErrorCode::Timeout, Stage::Replication, text))
             }
         }

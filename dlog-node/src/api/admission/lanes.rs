@@ -74,7 +74,8 @@ impl Lanes {
 impl Lane {
     async fn check(&self, header: BatchHeader, batch: Bytes, deadline: Instant) -> Result<TimestampMs, NotAdmitted> {
         let Ok(permit) = tokio::time::timeout_at(deadline, Arc::clone(&self.running).acquire_owned()).await else {
-            let text = "the node was busy with other compressed batches until the deadline; send again, or send smaller batches";
+            let text =
+                "the node was busy with other compressed batches until the deadline; retry, or send smaller batches";
             return Err(NotAdmitted::Unchecked(ErrorDetail::rejected(ErrorCode::Timeout, Stage::Admission, text)));
         };
         let bytes_max = self.bytes_max;

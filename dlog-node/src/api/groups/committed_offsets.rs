@@ -33,7 +33,8 @@ fn partition_of(catalogue: &Catalogue, topic: &str, index: u32) -> Result<Partit
 fn check_ids(catalogue: &Catalogue, ids: &TopicIds) -> Result<(), ErrorDetail> {
     let is_gone = |(name, id): &(&String, &u64)| catalogue.topic_by_name(name).is_none_or(|info| info.topic.0 != **id);
     let Some((name, _)) = ids.iter().find(is_gone) else { return Ok(()) };
-    let text = format!("topic {} was deleted since it was opened, and its positions with it", topic_name(name)?);
+    let text =
+        format!("topic {} was deleted since it was opened, together with its committed offsets", topic_name(name)?);
     Err(ErrorDetail::rejected(ErrorCode::UnknownTopic, Stage::Service, text))
 }
 
@@ -46,7 +47,7 @@ pub(super) async fn confirm_ids(service: &GroupApi, group: &str, ids: &TopicIds)
 
 /// Converts a committed offset to the coordinator's form.
 fn position(said: &GroupPosition) -> Result<Position, ErrorDetail> {
-    let offset = i64::try_from(said.offset).map_err(|_| errors::invalid_argument("an offset is above the greatest"))?;
+    let offset = i64::try_from(said.offset).map_err(|_| errors::invalid_argument("an offset is too large"))?;
     // The coordinator would refuse only this offset, and store the others.
     if said.metadata.len() > METADATA_BYTES_MAX {
         return Err(refusal(&GroupError::Metadata));

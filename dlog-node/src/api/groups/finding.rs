@@ -40,7 +40,8 @@ pub async fn node_of(context: &Arc<NodeContext>, metadata: &Metadata, coordinato
             return Ok(node);
         }
         if Instant::now() >= deadline {
-            let text = "nobody coordinates the group just now; `dlog cluster health` says which nodes are missing";
+            let text =
+                "the group has no coordinator at the moment; `dlog cluster health` shows which nodes are missing";
             return Err(ErrorDetail::rejected(ErrorCode::NoLeader, Stage::Service, text));
         }
         tokio::time::sleep(LOOK_EVERY).await;

@@ -36,7 +36,9 @@ pub(super) async fn join(
     requests: impl Stream<Item = v1::JoinGroupRequest> + Send + Unpin + 'static,
 ) -> Result<Joined, ErrorDetail> {
     if !(1..=READER_BYTES_MAX).contains(&first.reader.len()) {
-        return Err(invalid_argument(format!("`reader` has 1 to {READER_BYTES_MAX} bytes, drawn by the client")));
+        return Err(invalid_argument(format!(
+            "`reader` must be an id of 1 to {READER_BYTES_MAX} bytes, chosen by the client"
+        )));
     }
     // A repeated topic would repeat all its partitions in the assignment.
     first.topics.sort_unstable();

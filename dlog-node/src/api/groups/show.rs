@@ -83,7 +83,7 @@ pub(super) async fn list_all(service: &GroupApi) -> Result<v1::ListGroupsRespons
         }
         if Instant::now() >= deadline {
             let missing = COORDINATORS as usize - coordinators.len();
-            let text = format!("{missing} of the {COORDINATORS} coordinators of groups have no leader just now");
+            let text = format!("{missing} of the {COORDINATORS} group coordinators have no leader at the moment");
             return Err(ErrorDetail::rejected(ErrorCode::NoLeader, Stage::Service, text));
         }
         tokio::time::sleep(ASK_EVERY).await;

@@ -70,17 +70,17 @@ pub(crate) async fn serve(formed: &OnceLock<Formed>, stream: Wire, connection: P
 fn log_refused(formed: Option<&Formed>, connection: &PeerConnection, first: &PeerBundle, refused: &HelloRefusal) {
     let node = first.hello.as_ref().map(|hello| hello.name.as_str());
     let error = &refused.error.message;
-    let Some(formed) = formed else { return tracing::debug!(node, error, "a node was refused") };
+    let Some(formed) = formed else { return tracing::debug!(node, error, "rejected a connection from a node") };
     let Some(times) = formed.context.grouped_log.warns(error) else { return };
     if refused.start.as_ref().is_some_and(|start| start.removed) {
-        tracing::info!(node, error, times, "a removed node was refused");
+        tracing::info!(node, error, times, "rejected a connection from a removed node");
     } else {
         tracing::warn!(
             node,
             address = connection.address.map(tracing::field::display),
             error,
             times,
-            "a node was refused"
+            "rejected a connection from a node"
         );
     }
 }
@@ -199,7 +199,7 @@ fn refuse(context: &NodeContext, peer: NodeId, log: Option<LogId>, text: String,
     if let Some(times) = context.grouped_log.warns(&text) {
         let names = &context.replicas.names;
         let (node, partition) = (names.of_node(peer), log.map(|log| names.of_log(log)));
-        tracing::warn!(node, partition, error = text, times, "a node's message was refused");
+        tracing::warn!(node, partition, error = text, times, "rejected a message from a node");
     }
     let error = ErrorDetail::rejected(ErrorCode::InvalidArgument, Stage::Connection, text);
     let notice = PeerNotice { error: Some(to_message(&error)), log: log.map(|log| log.0), ..PeerNotice::default() };
@@ -211,10 +211,10 @@ fn refuse(context: &NodeContext, peer: NodeId, log: Option<LogId>, text: String,
 fn admit(own: NodeId, peer: NodeId, message: v1::RaftMessage) -> Result<PeerMessage, String> {
     let message = convert::from_wire(message)?;
     if message.from.node() != peer {
-        return Err(format!("replica {} isn't node {peer}'s", message.from));
+        return Err(format!("replica {} does not belong to node {peer}", message.from));
     }
     if message.to.node() != own {
-        return Err(format!("replica {} isn't this node's", message.to));
+        return Err(format!("replica {} does not belong to this node", message.to));
     }
     Ok(message)
 }

@@ -75,7 +75,11 @@ async fn check_nodes(
     }
     let revokes = |fingerprint: &[u8]| change.revoke_certificates.iter().any(|revoked| revoked == fingerprint);
     match caller.fingerprint() {
-        None if closes => return Err(refused("closing needs an admin's certificate, so that nobody is locked out")),
+        None if closes => {
+            return Err(refused(
+                "turning authentication on requires an admin's certificate, so that you can't lock yourself out",
+            ));
+        }
         Some(own) if revokes(&own.0) => {
             return Err(refused(
                 "this is the certificate that you are using; revoke it as another admin: dlog cert admin DIR NAME",
@@ -92,8 +96,8 @@ async fn check_nodes(
     if shut_out.contains(&context.node_id()) {
         // The other nodes would disconnect this one before it learns the outcome. The client
         // retries at another node.
-        let text =
-            "a node can't revoke the certificate that it uses: ask another one, or give it a new certificate first";
+        let text = "a node can't revoke the certificate that it uses: send the request to another node, or give it a new \
+             certificate first";
         return Err(ErrorDetail::rejected(ErrorCode::Unavailable, Stage::Service, text));
     }
     Ok(shut_out)
@@ -102,7 +106,7 @@ async fn check_nodes(
 fn check_all_can_close(context: &NodeContext, reports: &Reports) -> Result<(), ErrorDetail> {
     for (node, report) in reports {
         let why = match report {
-            None => "doesn't answer, and would stay open: start it, or remove it",
+            None => "doesn't answer, and would keep accepting anonymous clients: start it, or remove it",
             Some(report) if report.fingerprint.is_empty() => "has no certificates: restart it with --certs",
             Some(_) => continue,
         };

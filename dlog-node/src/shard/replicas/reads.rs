@@ -42,14 +42,14 @@ impl EndAsked {
         match tokio::time::timeout_at(deadline, self.0).await {
             Ok(Ok(Ok(Reply::ReadIndex { high_watermark, .. }))) => Ok(high_watermark),
             Ok(Ok(Ok(other))) => {
-                let text = format!("the shard answered a read index with {other:?}; this is a fault in dlog");
+                let text = format!("unexpected reply from the shard to a read index: {other:?}; this is a bug in dlog");
                 Err(ErrorDetail::rejected(ErrorCode::Internal, Stage::Replication, text))
             }
             Ok(Ok(Err(error))) => Err(error),
             Ok(Err(_)) => Err(shutting_down()),
             Err(_) => {
-                let text =
-                    "no majority confirmed the leader in time; `dlog cluster health` says which replicas are missing";
+                let text = "no majority confirmed the leader in time; `dlog cluster health` shows which replicas are \
+                     missing";
                 Err(ErrorDetail::rejected(ErrorCode::Timeout, Stage::Replication, text))
             }
         }
@@ -92,7 +92,8 @@ impl ReplicaHandle {
         }
         let has = self.progress().read_bound;
         let text = format!(
-            "the partition ends at {end}, and this replica has {has} so far; ask again in a moment, or the partition's leader"
+            "the partition ends at {end}, but this replica has only reached {has}; try again in a moment, or ask the \
+             partition's leader"
         );
         Err(ErrorDetail::rejected(ErrorCode::NotYetAvailable, Stage::Storage, text))
     }

@@ -122,11 +122,11 @@ impl Port {
             // heartbeat.
             Output::Refused { from, refusal } if is_usual(&refusal) => {
                 let (partition, peer) = (self.name(replica), self.replicas.names.of_node(from.node()));
-                tracing::debug!(partition, peer, %refusal, "a peer's message came too early, or too late");
+                tracing::debug!(partition, peer, %refusal, "a peer's message came too early or too late");
             }
             Output::Refused { from, refusal } => {
                 let (partition, peer) = (self.name(replica), self.replicas.names.of_node(from.node()));
-                tracing::warn!(partition, peer, %refusal, "a peer's message was refused");
+                tracing::warn!(partition, peer, %refusal, "rejected a message from a peer");
             }
             Output::Fatal { reason } => crate::base::fatal::fatal(&format!("{}: {reason}", self.name(replica))),
         }

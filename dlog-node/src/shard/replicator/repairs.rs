@@ -33,7 +33,7 @@ impl ReplicatorShell {
                             partition,
                             segment,
                             faults,
-                            "frames are damaged here; other replicas are asked for them"
+                            "found damaged frames; fetching them from other replicas"
                         );
                     }
                     let known = self.replicator.host().faults(replica).len();
@@ -49,7 +49,7 @@ impl ReplicatorShell {
                     self.repairs.known.remove(&(replica, SegmentName::from(&fault)));
                 }
                 if result == Ok(dlog_core::Repaired::Intact) {
-                    tracing::info!(partition = self.port.name(replica), %first, last = %fault.last, "damaged frames are whole again");
+                    tracing::info!(partition = self.port.name(replica), %first, last = %fault.last, "repaired damaged frames");
                     self.port.channels.metrics.faults_repaired.add(1);
                 }
                 self.step(replica, Input::Repaired { fault, result });
@@ -70,7 +70,7 @@ impl ReplicatorShell {
         match &loaded {
             Loaded::Running(machine) => {
                 self.port.publish(replica, machine.progress());
-                tracing::info!(partition = self.port.name(replica), "a replica starts, mended");
+                tracing::info!(partition = self.port.name(replica), "starting a repaired replica");
             }
             Loaded::Waits(damaged) => self.port.channels.metrics.faults_found.add(damaged.faults().len() as u64),
         }

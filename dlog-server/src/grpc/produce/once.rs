@@ -48,7 +48,7 @@ async fn produce(
     check_quota(caller)?;
     let (partition, batch) = match body {
         OnceBody::Batch(batch) => {
-            let partition = partition.ok_or_else(|| invalid_argument("a batch needs its partition given"))?;
+            let partition = partition.ok_or_else(|| invalid_argument("a batch needs a partition number"))?;
             (partition, batch)
         }
         OnceBody::Records(records, codec) => {
@@ -83,7 +83,7 @@ fn check_quota(caller: &Caller) -> Result<(), ErrorDetail> {
     match u32::try_from(caller.charge(Direction::Produce, 0).as_millis()).unwrap_or(u32::MAX) {
         0 => Ok(()),
         wait_ms => {
-            let text = format!("{} has used up its quota; send again in {wait_ms} ms", caller.name());
+            let text = format!("{} has used up its quota; retry in {wait_ms} ms", caller.name());
             Err(ErrorDetail::rejected(ErrorCode::Overloaded, Stage::Admission, text).with_retry_after_ms(wait_ms))
         }
     }
@@ -110,8 +110,8 @@ fn partition_of_keys(records: &[Record], partitions: u32) -> Result<Option<u32>,
             None => found = Some(partition),
             Some(first) if first != partition => {
                 return Err(invalid_argument(format!(
-                    "the key of record {number} belongs to partition {partition}, an earlier one's to partition {first}; \
-                     send them in a request each, or name the partition"
+                    "the key of record {number} belongs to partition {partition}, but an earlier key to partition \
+                     {first}; send them in separate requests, or specify the partition"
                 )));
             }
             Some(_) => {}

@@ -62,4 +62,3 @@ fn record_of(row: &Row) -> Record {
         Record { key: row.key.clone().map(Bytes::from), ..Record::new(TimestampMs(row.timestamp), row.value.clone()) };
     row.headers.iter().fold(record, |record, (key, value)| record.with_header(key, Some(value.clone().into())))
 }
-

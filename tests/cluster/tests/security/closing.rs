@@ -20,7 +20,7 @@ fn an_open_cluster_is_closed_without_an_error_for_who_has_a_login() {
             as_admin(&secured, "cluster close --yes").expect_code(11).expect_says(&["n3 has no certificates"]);
         }
     }
-    secured.dlog("user grant * --role admin").run().expect_code(1).expect_says(&["for admins, on open clusters too"]);
+    secured.dlog("user grant * --role admin").run().expect_code(1).expect_says(&["for admins only"]);
     secured.cluster.login = Some(secured.path("certs/admin.login").into());
     secured.user("shop", "--write t");
     secured.user("boss", "--role admin");
@@ -46,7 +46,7 @@ fn an_open_cluster_is_closed_without_an_error_for_who_has_a_login() {
 
     secured.dlog("cluster close --yes").ok();
     let ended = stranger.finish(wait::LONG);
-    assert!(ended.code != Some(0) && ended.stderr.contains("wants a login"), "{}", ended.stderr);
+    assert!(ended.code != Some(0) && ended.stderr.contains("requires authentication"), "{}", ended.stderr);
     shop.allow(600);
     shop.wait_acked(600);
     shop.finish(wait::LONG).assert_all_acked(600);

@@ -30,7 +30,9 @@ fn wait_served(secured: &Secured) {
 /// Lets all nodes trust these CAs, and waits until they do.
 fn trust(secured: &Secured, cas: &str) {
     let loads = || {
-        Vec::from_iter(secured.cluster.nodes.iter().map(|node| node.stderr().matches("uses new certificates").count()))
+        Vec::from_iter(
+            secured.cluster.nodes.iter().map(|node| node.stderr().matches("loaded new certificates").count()),
+        )
     };
     let before = loads();
     NODES
@@ -76,7 +78,7 @@ fn programs_notice_neither_new_certificates_nor_a_new_ca() {
     wait::until("both consumers follow", wait::LONG, || (streams() >= 6.0).then_some(()));
     producer.wait_acked(3 * count / 5);
     trust(&secured, &next);
-    old_admin.join().expect("it ends").expect_code(1).expect_says(&["doesn't trust any more"]);
+    old_admin.join().expect("it ends").expect_code(1).expect_says(&["no longer trusts"]);
 
     producer.allow(count);
     producer.finish(10 * wait::LONG).assert_all_acked(count);
@@ -121,7 +123,7 @@ fn a_bad_folder_leaves_the_old_certificates_in_use() {
         return skip("dates of certificates", "openssl 3 is missing");
     }
     for (days, code, says) in [
-        ("0", 10, "compare date -u"),
+        ("0", 10, "check the clock"),
         ("2", 10, "REASON certificate_expires"),
         ("20", 0, "WARNING certificate_expires"),
     ] {

@@ -50,7 +50,7 @@ fn streams_end_with_their_token_certificate_or_right() {
     let writer = secured.producing("stolen", "w", 100_000);
 
     ends_streams(&secured, &stolen, &format!("token revoke {}", id(&stolen)), ErrorCode::Unauthenticated);
-    assert!(writer.finish(wait::LONG).stderr.contains("isn't valid (any more)"));
+    assert!(writer.finish(wait::LONG).stderr.contains("is not valid"));
     ends_streams(&secured, &late, &format!("token revoke {} --after 500ms", id(&late)), ErrorCode::Unauthenticated);
     ends_streams(&secured, &reader, "user revoke reader --read t", ErrorCode::PermissionDenied);
     ends_streams(&secured, &gone, "user delete gone", ErrorCode::Unauthenticated);
@@ -88,7 +88,7 @@ fn streams_end_with_their_token_certificate_or_right() {
     secured.cluster.nodes[2].wait_ready();
     read_at(&secured, 2, "good").expect_code(0);
     for login in ["stolen", "unheard"] {
-        read_at(&secured, 2, login).expect_code(1).expect_says(&["isn't valid"]);
+        read_at(&secured, 2, login).expect_code(1).expect_says(&["is not valid"]);
     }
     secured.finish();
 }

@@ -23,7 +23,7 @@ fn strangers_and_wrong_folders_are_told_what_is_wrong() {
             .env("DLOG_LOGIN", "")
             .run()
             .expect_code(1)
-            .expect_says(&["this cluster wants a login", "--login"]);
+            .expect_says(&["this cluster requires authentication", "--login"]);
     }
     assert!(Scrape::of(&secured.cluster.nodes[0]).sum("dlog_logins_total", "refused") >= 2.0);
 

@@ -116,7 +116,7 @@ fn nodes_are_drained_decommissioned_and_removed_under_load() {
         let health = cluster.dlog(["cluster", "health"]).run();
         if health.text().contains("node_down n5") { Ok(()) } else { Err(health.to_string()) }
     });
-    cluster.dlog(["node", "drain", &beside]).run().expect_code(UNSAFE).expect_says(&["would take no writes"]);
+    cluster.dlog(["node", "drain", &beside]).run().expect_code(UNSAFE).expect_says(&["could not accept writes"]);
     wait::until_ok("a dead node can be removed", wait::LONG, || {
         let ran = cluster.dlog(["node", "remove", "n5", "--force", "--dry-run"]).run();
         if ran.code == Some(0) { Ok(()) } else { Err(ran.to_string()) }
