@@ -10,11 +10,11 @@ use crate::api::peers::{Formed, Greeter, PeerApi};
 use crate::auth::Auth;
 use crate::base::clock::Clock;
 use crate::base::config::NodeConfig;
-use crate::cluster::leaders;
 use crate::cluster::readiness::{Readiness, Running};
 use crate::cluster::reconciler::Reconciler;
 use crate::cluster::{
-    auth_rules, clocks, compare, confirmations, lag, leadership, planner, registration, sampling, upgrade, voters,
+    auth_rules, clocks, compare, confirmations, lag, leaders, leadership, planner, registration, sampling, upgrade,
+    voters,
 };
 use crate::metrics::Metrics;
 use crate::peer::address_book::AddressBook;
@@ -163,11 +163,11 @@ impl Starting {
         let mut tasks = vec![
             tokio::spawn(reconciler.run(catalogue)),
             tokio::spawn(confirmations::propose(Arc::clone(&context), confirmed)),
-            tokio::spawn(Arc::clone(&hello).keep_told()),
+            tokio::spawn(Arc::clone(&hello).save_reports_periodically()),
             tokio::spawn(register(Arc::clone(&context), registered_sender)),
             tokio::spawn(upgrade::keep_level(Arc::clone(&context), Arc::clone(&hello))),
         ];
-        tasks.extend(keepers(&context));
+        tasks.extend(background_tasks(&context));
         let running =
             Running { context: Arc::clone(&context), outboxes: Arc::clone(&outboxes), registered: registered.clone() };
         readiness.set_running(running);
@@ -211,7 +211,7 @@ impl Node {
         self.outboxes.close();
         let (threads, hello) = (self.threads, self.hello);
         tokio::task::spawn_blocking(move || {
-            hello.save_told();
+            hello.save_reports();
             threads.stop()
         })
         .await??;
@@ -242,12 +242,12 @@ impl Node {
 }
 
 /// Starts the background tasks for leaders, voters, replicas, the clock and the log.
-fn keepers(context: &Arc<NodeContext>) -> [JoinHandle<()>; 11] {
+fn background_tasks(context: &Arc<NodeContext>) -> [JoinHandle<()>; 11] {
     [
         tokio::spawn(auth_rules::follow_catalogue(Arc::clone(context))),
         tokio::spawn(auth_rules::follow_folder(Arc::clone(context))),
         tokio::spawn(Arc::clone(&context.grouped_log).run()),
-        tokio::spawn(leaders::tell(Arc::clone(context))),
+        tokio::spawn(leaders::log_changes(Arc::clone(context))),
         tokio::spawn(compare::keep_comparing(Arc::clone(context))),
         tokio::spawn(leadership::balance(Arc::clone(context))),
         tokio::spawn(voters::keep_healthy(Arc::clone(context))),

@@ -130,7 +130,7 @@ impl Broker {
     }
 
     /// Returns the error code and text for the result of a request, and counts the error.
-    fn told(&self, key: ApiKey, done: Result<(), KafkaError>) -> (i16, Option<StrBytes>) {
+    fn code_and_text(&self, key: ApiKey, done: Result<(), KafkaError>) -> (i16, Option<StrBytes>) {
         let Err((error, text)) = done else { return (0, None) };
         self.count_error(key, error);
         (error, Some(StrBytes::from_string(text)))

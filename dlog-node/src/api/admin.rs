@@ -73,7 +73,7 @@ pub async fn delete(
     let wanted = TopicRef::try_from(request.topic)?;
     let mut catalogue = context.catalogue();
     if matches!(wanted, TopicRef::Name(_)) {
-        lookup::check_right(caller, Operation::Delete, &catalogue, &wanted)?;
+        lookup::check_permission(caller, Operation::Delete, &catalogue, &wanted)?;
     }
     if !request.dry_run && lookup::topic(&catalogue, &wanted).is_err() {
         // A node that lags may not know the topic yet, and so can't ask its replicas for their

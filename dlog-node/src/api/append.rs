@@ -111,7 +111,7 @@ pub async fn submit(
     let checked = check(context, caller, &submission)?;
     let refused = |error| AppendError { log: Some(checked.log), error };
     let bytes = submission.batch.len().max(REQUEST_BYTES_MIN);
-    let in_flight = take_room(connection, bytes, submission.deadline).await.map_err(refused)?;
+    let in_flight = reserve_in_flight(connection, bytes, submission.deadline).await.map_err(refused)?;
     let admitted = admission::check_records(submission.batch, checked.origin, submission.deadline).await;
     submission.batch = admitted.map_err(|error| refused(error.into()))?;
     hand_over(context, submission, checked, Some(in_flight)).map_err(refused)
@@ -128,7 +128,7 @@ pub fn check(context: &NodeContext, caller: &Caller, submission: &Submission) ->
     let log = lookup::partition(&catalogue, topic, submission.partition)?.log;
     let refused = |error| AppendError { log: Some(log), error };
     if context.is_stopping() {
-        return Err(refused(going_down(context, log)));
+        return Err(refused(transferring_leadership(context, log)));
     }
     admission::single_node_rule(&context.config, catalogue.nodes().len()).map_err(refused)?;
     // This comes before the batch is hashed, so that a request to the wrong node costs little.
@@ -179,7 +179,7 @@ pub fn hand_over(
 
 /// The error of a node that hands its leaderships over. It is the same as for any change of leader,
 /// so that clients search for the new one instead of waiting for this node.
-fn going_down(context: &NodeContext, log: LogId) -> ErrorDetail {
+fn transferring_leadership(context: &NodeContext, log: LogId) -> ErrorDetail {
     let leader = context.replica(log).ok().and_then(|handle| handle.progress().other_leader(context.node_id()));
     let text = "this node is shutting down and transferring its leaderships; look up the partition's leader again";
     ErrorDetail::rejected(ErrorCode::NotLeader, Stage::Service, text).with_leader(leader, None).with_retry_after_ms(50)
@@ -187,7 +187,7 @@ fn going_down(context: &NodeContext, log: LogId) -> ErrorDetail {
 
 /// Waits until the connection's in-flight bytes are below the limit. Its stream isn't read
 /// meanwhile.
-async fn take_room(
+async fn reserve_in_flight(
     connection: &InFlight,
     bytes: usize,
     deadline: Instant,

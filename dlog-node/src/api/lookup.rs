@@ -36,14 +36,14 @@ pub fn topic<'a>(catalogue: &'a Catalogue, topic: &TopicRef) -> Result<&'a Topic
 /// The topic that a request names, if the caller may do `operation` on it.
 ///
 /// # Errors
-/// Those of [`check_right`] and [`topic`].
+/// Those of [`check_permission`] and [`topic`].
 pub fn topic_for<'a>(
     caller: &Caller,
     operation: Operation,
     catalogue: &'a Catalogue,
     wanted: &TopicRef,
 ) -> Result<&'a TopicInfo, ErrorDetail> {
-    check_right(caller, operation, catalogue, wanted)?;
+    check_permission(caller, operation, catalogue, wanted)?;
     topic(catalogue, wanted)
 }
 
@@ -52,7 +52,7 @@ pub fn topic_for<'a>(
 ///
 /// # Errors
 /// Those of [`Caller::may`]; for an id also those of [`topic`].
-pub fn check_right(
+pub fn check_permission(
     caller: &Caller,
     operation: Operation,
     catalogue: &Catalogue,

@@ -261,7 +261,7 @@ fn traffic(samples: &mut Samples, metrics: &Metrics) {
         (families::CONSUME_BYTES, &consumed.bytes),
         (families::ELECTIONS_STARTED, &metrics.elections_started),
         (families::FAULTS_FOUND, &metrics.faults_found),
-        (families::FAULTS_MENDED, &metrics.faults_repaired),
+        (families::FAULTS_REPAIRED, &metrics.faults_repaired),
         (families::SCRUB_BYTES, &metrics.scrub_bytes),
         (families::SCRUB_PASSES, &metrics.scrub_passes),
         (families::COMPARED_RANGES, &metrics.compared_ranges),

@@ -2,7 +2,7 @@
 //! the current rules of [`Auth`].
 
 use super::refusals::{Kind, Reason};
-use super::transport::Shown;
+use super::transport::PeerCertificate;
 use super::{Auth, Direction, Mode, Operation, Permission, Rules, Transport, lock, not_yet, unauthenticated};
 use crate::base::clock::wall_clock;
 use dlog_core::error::{ErrorCode, ErrorDetail, Stage};
@@ -22,7 +22,7 @@ const CLOCK_INTERVAL_MS: i64 = 60_000;
 #[derive(Clone, Debug)]
 enum Login {
     None,
-    Admin(Arc<Shown>),
+    Admin(Arc<PeerCertificate>),
     /// The token as it was at the login.
     User(Arc<TokenInfo>),
     /// Another node, which has authorized the request that it forwards.
@@ -132,7 +132,10 @@ impl Caller {
             name: &permission.name[..permission.name.floor_char_boundary(GRANT_NAME_BYTES_MAX)],
             ..permission
         };
-        self.note(Reason::Right(permission.operation, permission.resource, permission.name.to_owned()), is_enforced);
+        self.note(
+            Reason::Permission(permission.operation, permission.resource, permission.name.to_owned()),
+            is_enforced,
+        );
         if !is_enforced {
             return Ok(());
         }

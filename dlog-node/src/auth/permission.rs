@@ -35,18 +35,18 @@ impl<'a> Permission<'a> {
         // Quote unusual names, so that a name can't be mistaken for the advice after it.
         let name = if text::quote(self.name) == self.name { self.name.to_owned() } else { format!("{:?}", self.name) };
         let grant = |flags: &str| text::command("dlog user grant", &[user], flags);
-        let right = |flag: &str| self.is_grantable().then(|| grant(&text::flag(flag, self.name)));
-        let (deed, command) = match (self.resource, self.operation) {
-            (Resource::Topic, Read) => (format!("read topic {name}"), right("--read")),
-            (Resource::Topic, Write) => (format!("write to topic {name}"), right("--write")),
+        let grant_with = |flag: &str| self.is_grantable().then(|| grant(&text::flag(flag, self.name)));
+        let (action, command) = match (self.resource, self.operation) {
+            (Resource::Topic, Read) => (format!("read topic {name}"), grant_with("--read")),
+            (Resource::Topic, Write) => (format!("write to topic {name}"), grant_with("--write")),
             // Producers and consumers both ask for a topic's description first.
             (Resource::Topic, Describe | DescribeConfigs) => {
                 let or_read = |write| format!("{write} (or {})", text::flag("--read", self.name));
-                (format!("write to topic {name}, nor read it"), right("--write").map(or_read))
+                (format!("write to topic {name}, nor read it"), grant_with("--write").map(or_read))
             }
-            (Resource::Topic, Create) => (format!("create topic {name}"), right("--admin")),
-            (Resource::Topic, Delete) => (format!("delete topic {name} or its records"), right("--admin")),
-            (Resource::Topic, _) => (format!("alter topic {name}"), right("--admin")),
+            (Resource::Topic, Create) => (format!("create topic {name}"), grant_with("--admin")),
+            (Resource::Topic, Delete) => (format!("delete topic {name} or its records"), grant_with("--admin")),
+            (Resource::Topic, _) => (format!("alter topic {name}"), grant_with("--admin")),
             (Resource::Group, Delete) => {
                 return format!(
                     "{user} may delete the groups {user} and {user}.…, not {name}. Only an admin can delete other \
@@ -54,7 +54,7 @@ impl<'a> Permission<'a> {
                 );
             }
             (Resource::Group | Resource::TransactionalId, _) => {
-                let or_grant = right("--group").map(|command| format!(", or: {command}")).unwrap_or_default();
+                let or_grant = grant_with("--group").map(|command| format!(", or: {command}")).unwrap_or_default();
                 return format!("{user} may use the groups {user} and {user}.…, not {name}. Rename it{or_grant}");
             }
             (_, Describe | DescribeConfigs) => ("see the cluster".to_owned(), Some(grant("--role viewer"))),
@@ -62,8 +62,8 @@ impl<'a> Permission<'a> {
             _ => ("see or change users and their permissions".to_owned(), Some(grant("--role admin"))),
         };
         match command {
-            Some(command) => format!("{user} may not {deed}. An admin can allow it: {command}"),
-            None => format!("{user} may not {deed}, which is not a valid name"),
+            Some(command) => format!("{user} may not {action}. An admin can allow it: {command}"),
+            None => format!("{user} may not {action}, which is not a valid name"),
         }
     }
 

@@ -18,7 +18,7 @@ const STALE_AFTER_MS: i64 = 3_600_000;
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Reason {
     Login(String),
-    Right(Operation, Resource, String),
+    Permission(Operation, Resource, String),
 }
 
 /// Refusals that count together.
@@ -48,7 +48,7 @@ impl Kind {
     fn text(&self) -> String {
         match &self.reason {
             Reason::Login(text) => text.clone(),
-            &Reason::Right(operation, resource, ref name) => {
+            &Reason::Permission(operation, resource, ref name) => {
                 Permission { operation, resource, name }.refusal(&self.user)
             }
         }
@@ -84,7 +84,7 @@ impl Refusals {
     pub(super) fn list(&self, access: &Access) -> Vec<v1::Refusal> {
         let stands = |kind: &Kind| match &kind.reason {
             Reason::Login(_) => true,
-            Reason::Right(operation, resource, name) => !access.allows(&kind.user, *operation, *resource, name),
+            Reason::Permission(operation, resource, name) => !access.allows(&kind.user, *operation, *resource, name),
         };
         let message = |(kind, counted): (&Kind, &Counted)| v1::Refusal {
             node: String::new(),

@@ -18,12 +18,12 @@ pub enum Transport {
     /// Over TLS, without a certificate.
     Encrypted,
     /// Over TLS, with a certificate of the cluster's CA.
-    Certified(Arc<Shown>),
+    Certified(Arc<PeerCertificate>),
 }
 
 /// The certificate of the other side.
 #[derive(Debug)]
-pub struct Shown {
+pub struct PeerCertificate {
     pub(super) chain: Chain,
     /// The admin's name, if it is an admin's.
     pub(super) admin: Option<String>,
@@ -44,7 +44,13 @@ impl Transport {
         let name = fields.names.iter().find_map(|name| name.strip_suffix(ADMIN_NAME)?.strip_suffix('.'));
         let admin = (chain.is_for(ADMIN_NAME) && !chain.covers(NODE_NAME)).then(|| name.unwrap_or("admin").to_owned());
         let until_ms = fields.until.as_millisecond();
-        Transport::Certified(Arc::new(Shown { chain, admin, is_node, until_ms, verified_at: AtomicU64::new(0) }))
+        Transport::Certified(Arc::new(PeerCertificate {
+            chain,
+            admin,
+            is_node,
+            until_ms,
+            verified_at: AtomicU64::new(0),
+        }))
     }
 
     /// Whether others can read what is sent.
@@ -53,7 +59,7 @@ impl Transport {
     }
 }
 
-impl Shown {
+impl PeerCertificate {
     /// Checks what may have changed since the handshake.
     pub(super) fn check(&self, rules: &Rules) -> Result<(), ErrorDetail> {
         let refused = |why| Err(unauthenticated(format!("the certificate {} {why}", self.chain.fingerprint())));

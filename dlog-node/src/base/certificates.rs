@@ -1,9 +1,8 @@
 //! A node's certificates: the folder of `--certs`.
 
 use anyhow::{Context, bail, ensure};
-use dlog_protocol::tls::certificates;
 use dlog_protocol::tls::certificates::{CA, CERTIFICATE, Fields, KEY, name_of};
-use dlog_protocol::tls::{self, Callers, Chain, NODE_NAME, TlsClient, TlsServer};
+use dlog_protocol::tls::{self, Callers, Chain, NODE_NAME, TlsClient, TlsServer, certificates};
 use jiff::Timestamp;
 use sha2::{Digest, Sha256};
 use std::os::unix::fs::MetadataExt;

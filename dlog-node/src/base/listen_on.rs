@@ -3,9 +3,8 @@
 //! `localhost` is `::1` and `127.0.0.1` on most machines, and a client may try only one of them.
 
 use anyhow::{Context, bail};
-use std::fmt;
-use std::io;
 use std::net::{SocketAddr, ToSocketAddrs};
+use std::{fmt, io};
 use tokio::net::TcpListener;
 
 /// With port 0, how often to retry if the port that the system chose is in use on another address.

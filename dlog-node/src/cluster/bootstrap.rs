@@ -6,8 +6,7 @@ use crate::base::errors::StartError;
 use crate::cluster::readiness::Readiness;
 use crate::peer::pool::{chain, endpoint};
 use anyhow::{Context, bail};
-use dlog_core::text;
-use dlog_core::{BootstrapMember, NodeId};
+use dlog_core::{BootstrapMember, NodeId, text};
 use dlog_protocol::tls::{self, TlsClient};
 use dlog_protocol::v1::peer_client::PeerClient;
 use dlog_protocol::v1::{self, BootstrapRequest, BootstrapResponse};
@@ -98,7 +97,7 @@ pub async fn form(state: &Arc<BootstrapState>, identity: &mut Identity, readines
         silent.clear();
         for (name, address) in others() {
             match ask(state, address).await {
-                Ok(answer) => match judge(state, name, address, &answer)? {
+                Ok(answer) => match check_answer(state, name, address, &answer)? {
                     Verdict::Member(directory) => {
                         heard.insert(name.clone(), directory);
                     }
@@ -143,7 +142,12 @@ pub async fn ask(state: &BootstrapState, address: &str) -> Result<BootstrapRespo
     tokio::time::timeout(ANSWER_TIMEOUT, call).await.unwrap_or_else(|_| Err("no answer in time".to_string()))
 }
 
-fn judge(state: &BootstrapState, name: &str, address: &str, answer: &BootstrapResponse) -> anyhow::Result<Verdict> {
+fn check_answer(
+    state: &BootstrapState,
+    name: &str,
+    address: &str,
+    answer: &BootstrapResponse,
+) -> anyhow::Result<Verdict> {
     if answer.name != name {
         bail!(
             "the node at {address} calls itself {}, not {name}: give each node the name that --initial-cluster gives its address",
@@ -229,7 +233,7 @@ mod tests {
     #[test]
     fn answers_are_judged() {
         let a = state("a", 1, LIST);
-        let judge_b = |b: &BootstrapState| judge(&a, "b", "h:2", &b.answer(&BootstrapRequest::default()));
+        let judge_b = |b: &BootstrapState| check_answer(&a, "b", "h:2", &b.answer(&BootstrapRequest::default()));
         assert!(matches!(judge_b(&state("b", 2, LIST)), Ok(Verdict::Member(DirectoryId([2, ..])))));
         let refused = |b: &BootstrapState, says: &str| {
             let error = format!("{:#}", judge_b(b).err().expect("refused"));
@@ -250,7 +254,7 @@ mod tests {
                 vec![("a".to_string(), DirectoryId([directory_of_a; 16])), ("b".to_string(), DirectoryId([2; 16]))];
             adopt(&mut identity, members).expect("a good set");
             b.set_formed(&identity);
-            judge(&a, "b", "h:2", &b.answer(&BootstrapRequest::default()))
+            check_answer(&a, "b", "h:2", &b.answer(&BootstrapRequest::default()))
         };
         assert!(matches!(formed(1), Ok(Verdict::Formed(members)) if members.len() == 2));
         let error = formed(9).err().expect("a wiped directory");

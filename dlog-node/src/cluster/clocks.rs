@@ -33,7 +33,7 @@ pub async fn compare(context: Arc<NodeContext>) {
             .filter(|(node, _)| counts(*node))
             .map(|(_, report)| report.and_then(|report| report.wall_clock_ms).map(TimestampMs))
             .collect();
-        let verdict = judge((asked, answered), &others);
+        let verdict = verdict_of((asked, answered), &others);
         let before = context.clock_agreement.note(verdict);
         if let (Verdict::Differs(by_ms), Verdict::Unknown | Verdict::Agrees) = (verdict, before) {
             tracing::warn!(
@@ -52,7 +52,7 @@ pub async fn compare(context: Arc<NodeContext>) {
 /// Checks this node's clock, which showed `asked` before the requests to the other nodes and
 /// `answered` after them. `others` has the clock of each other node in between, or `None` if a node
 /// didn't answer.
-fn judge((asked, answered): (TimestampMs, TimestampMs), others: &[Option<TimestampMs>]) -> Verdict {
+fn verdict_of((asked, answered): (TimestampMs, TimestampMs), others: &[Option<TimestampMs>]) -> Verdict {
     let away = |other: &TimestampMs| match *other {
         early if early < asked => early.0.abs_diff(asked.0),
         late if late > answered => late.0.abs_diff(answered.0),
@@ -77,7 +77,7 @@ mod tests {
 
     fn judged(others: &[Option<i64>]) -> Verdict {
         let others: Vec<_> = others.iter().map(|away| away.map(|ms| TimestampMs(NOW + ms))).collect();
-        judge((TimestampMs(NOW), TimestampMs(NOW + 500)), &others)
+        verdict_of((TimestampMs(NOW), TimestampMs(NOW + 500)), &others)
     }
 
     #[test]

@@ -45,7 +45,7 @@ pub async fn keep_comparing(context: Arc<NodeContext>) {
 async fn compare(context: &NodeContext, handle: &ReplicaHandle) {
     let progress = handle.progress();
     let Some(reader) = handle.reader().filter(|_| progress.role == Role::Leader) else { return };
-    let places = places_of(reader, progress.commit);
+    let points = comparison_points(reader, progress.commit);
     let catalogue = context.catalogue();
     let others = match catalogue.partition_of_log(handle.log) {
         Some(partition) => partition.intended.iter().map(|replica| replica.node()).collect::<Vec<_>>(),
@@ -54,7 +54,7 @@ async fn compare(context: &NodeContext, handle: &ReplicaHandle) {
     let before = handle.difference();
     let mut found = None;
     for node in others.into_iter().filter(|node| *node != context.node_id()) {
-        found = match compare_with(context, handle, node, &places).await {
+        found = match compare_with(context, handle, node, &points).await {
             Ok(difference) => difference.or(found),
             // A known difference stays if the node doesn't answer.
             Err(Unanswered) => found.or(before.filter(|known| known.node == node)),
@@ -64,12 +64,12 @@ async fn compare(context: &NodeContext, handle: &ReplicaHandle) {
 }
 
 /// Where a log is compared: at the beginning of each segment, and at its end.
-fn places_of(reader: &LogReader<OsDisk>, commit: LogIndex) -> Vec<LogPoint> {
-    let mut places = reader.segment_starts();
-    places.push(reader.last());
-    places.retain(|place| place.index > LogIndex::ZERO && place.index <= commit);
-    places.dedup();
-    places
+fn comparison_points(reader: &LogReader<OsDisk>, commit: LogIndex) -> Vec<LogPoint> {
+    let mut points = reader.segment_starts();
+    points.push(reader.last());
+    points.retain(|point| point.index > LogIndex::ZERO && point.index <= commit);
+    points.dedup();
+    points
 }
 
 /// The other node didn't answer, so the result is unknown.
@@ -80,15 +80,15 @@ async fn compare_with(
     context: &NodeContext,
     handle: &ReplicaHandle,
     node: NodeId,
-    places: &[LogPoint],
+    points: &[LogPoint],
 ) -> Result<Option<Difference>, Unanswered> {
     let mut same = LogIndex::ZERO;
-    for places in places.chunks(INDEXES_MAX) {
-        let indexes = places.iter().map(|place| place.index.0).collect();
+    for points in points.chunks(INDEXES_MAX) {
+        let indexes = points.iter().map(|point| point.index.0).collect();
         let request = DigestsRequest { log: handle.log.0, indexes, ..DigestsRequest::default() };
         let answer = context.peers.digests(node, request, TIMEOUT).await.map_err(|_| Unanswered)?;
         context.metrics.compared_ranges.add(answer.digests.len() as u64);
-        if let Some(differs) = first_difference(&mut same, places, &answer.digests) {
+        if let Some(differs) = first_difference(&mut same, points, &answer.digests) {
             let names = &context.replicas.names;
             let (partition, node_name) = (names.of_log(handle.log), names.of_node(node));
             tracing::error!(partition, node = node_name, %same, %differs, "this node's replica and that of another node differ");
@@ -102,10 +102,10 @@ async fn compare_with(
 /// they agree.
 fn first_difference(same: &mut LogIndex, ours: &[LogPoint], theirs: &[LogDigest]) -> Option<LogIndex> {
     let theirs: BTreeMap<LogIndex, u32> = theirs.iter().map(|digest| (LogIndex(digest.index), digest.crc)).collect();
-    for place in ours {
-        match theirs.get(&place.index) {
-            Some(crc) if *crc != place.crc => return Some(place.index),
-            Some(_) => *same = place.index,
+    for point in ours {
+        match theirs.get(&point.index) {
+            Some(crc) if *crc != point.crc => return Some(point.index),
+            Some(_) => *same = point.index,
             None => {}
         }
     }
@@ -168,15 +168,15 @@ mod tests {
     fn two_logs_on_disk_that_differ_are_told_apart() {
         let dir = tempfile::tempdir().expect("a folder");
         let ours = replica(dir.path(), 1, 0);
-        let places = places_of(ours.reader().expect("given"), ours.progress().commit);
-        assert!(places.len() > 3, "{places:?}");
-        let indexes: Vec<u64> = places.iter().map(|place| place.index.0).collect();
+        let points = comparison_points(ours.reader().expect("given"), ours.progress().commit);
+        assert!(points.len() > 3, "{points:?}");
+        let indexes: Vec<u64> = points.iter().map(|point| point.index.0).collect();
         let request = DigestsRequest { log: 1, indexes: indexes.clone(), ..DigestsRequest::default() };
         for (node, other) in [(2, 0), (3, 1), (4, 11), (5, ENTRIES)] {
             let answer = answer(&replica(dir.path(), node, other), &request);
-            assert_eq!(answer.digests.len(), places.len());
+            assert_eq!(answer.digests.len(), points.len());
             let mut same = LogIndex::ZERO;
-            let differs = first_difference(&mut same, &places, &answer.digests);
+            let differs = first_difference(&mut same, &points, &answer.digests);
             assert_eq!(differs.map(|index| index.0), indexes.iter().copied().find(|at| other > 0 && *at >= other));
             assert!(other == 0 || same.0 < other);
         }
@@ -184,9 +184,9 @@ mod tests {
 
     #[test]
     fn the_first_range_that_differs_is_named() {
-        let place = |index, crc| LogPoint { index: LogIndex(index), crc, ..LogPoint::default() };
+        let point = |index, crc| LogPoint { index: LogIndex(index), crc, ..LogPoint::default() };
         let digest = |index, crc| LogDigest { index, crc };
-        let ours = [place(10, 1), place(20, 2), place(30, 3)];
+        let ours = [point(10, 1), point(20, 2), point(30, 3)];
         let differs = |theirs: &[LogDigest]| {
             // The places of an earlier question agreed up to here.
             let mut same = LogIndex(5);

@@ -22,7 +22,7 @@ const IN_FLIGHT_MAX: usize = 16;
 const TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Proposes the confirmations until the shards are gone.
-pub async fn propose(context: Arc<NodeContext>, mut said: mpsc::Receiver<Confirmation>) {
+pub async fn propose(context: Arc<NodeContext>, mut confirmations: mpsc::Receiver<Confirmation>) {
     let mut in_flight: JoinSet<LogId> = JoinSet::new();
     let mut logs: BTreeSet<LogId> = BTreeSet::new();
     loop {
@@ -32,7 +32,7 @@ pub async fn propose(context: Arc<NodeContext>, mut said: mpsc::Receiver<Confirm
                     logs.remove(&log);
                 }
             }
-            next = said.recv(), if in_flight.len() < IN_FLIGHT_MAX => {
+            next = confirmations.recv(), if in_flight.len() < IN_FLIGHT_MAX => {
                 let Some(confirmation) = next else { return };
                 let newest = Intent::of(&context.catalogue(), confirmation.log);
                 let is_news = newest.is_some_and(|now| now.version == confirmation.intent && !now.confirmed);

@@ -10,8 +10,7 @@ use crate::state::context::NodeContext;
 use crate::state::groups::TopicLag;
 use crate::state::view::INSECURE;
 use dlog_consensus::{Role, Status};
-use dlog_core::text;
-use dlog_core::{LogId, Space};
+use dlog_core::{LogId, Space, text};
 use dlog_protocol::tls::certificates::WARN_AHEAD;
 use dlog_protocol::v1::NodeTrouble;
 use dlog_replication::health::REASONS_PER_CODE_MAX;
@@ -171,7 +170,7 @@ fn is_nearly_full(space: Space) -> bool {
 }
 
 fn slow_disk(context: &NodeContext) -> Option<NodeTrouble> {
-    let usual = context.shards.iter().filter_map(|shard| shard.sync_times.usual_of_late()).max()?;
+    let usual = context.shards.iter().filter_map(|shard| shard.sync_times.recent_median()).max()?;
     (usual >= SLOW_SYNC).then(|| NodeTrouble {
         code: "disk_slow".into(),
         subject: context.config.name.clone(),

@@ -15,7 +15,7 @@ const CHECK_INTERVAL: Duration = Duration::from_secs(5);
 const MISSED_AFTER: Duration = Duration::from_secs(60);
 
 /// Runs until the node stops.
-pub async fn tell(context: Arc<NodeContext>) {
+pub async fn log_changes(context: Arc<NodeContext>) {
     let (mut leaders, mut before) = (Leaders::default(), LeaderCount::default());
     loop {
         tokio::time::sleep(CHECK_INTERVAL).await;

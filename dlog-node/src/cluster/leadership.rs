@@ -21,11 +21,11 @@ pub async fn balance(context: Arc<NodeContext>) {
     let mut changes = context.catalogue.clone();
     let mut preferred = Preferred::of(&changes.borrow_and_update());
     let mut balancer = Balancer::default();
-    let mut looks = tokio::time::interval(CHECK_INTERVAL);
-    looks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    let mut checks = tokio::time::interval(CHECK_INTERVAL);
+    checks.set_missed_tick_behavior(MissedTickBehavior::Delay);
     while !context.is_stopping() {
         tokio::select! {
-            _ = looks.tick() => look(&context, &mut balancer, &BTreeSet::new(), 1),
+            _ = checks.tick() => transfer_due(&context, &mut balancer, &BTreeSet::new(), 1),
             changed = changes.changed() => {
                 if changed.is_err() {
                     return;
@@ -37,7 +37,7 @@ pub async fn balance(context: Arc<NodeContext>) {
                     for shard in &context.shards {
                         shard.refresh_status().await;
                     }
-                    look(&context, &mut balancer, &chosen, 0);
+                    transfer_due(&context, &mut balancer, &chosen, 0);
                 }
             }
         }
@@ -62,7 +62,7 @@ impl Preferred {
 /// Hands over logs that another node should lead: at once if an operator has `chosen` the leader,
 /// otherwise once the other replica has been in sync for long enough. `counts` says how many checks
 /// this one counts for.
-fn look(context: &NodeContext, balancer: &mut Balancer, chosen: &BTreeSet<LogId>, counts: u32) {
+fn transfer_due(context: &NodeContext, balancer: &mut Balancer, chosen: &BTreeSet<LogId>, counts: u32) {
     for WantedTransfer { log, replica, preferred } in balancer.look(&wanted_transfers(context), chosen, counts) {
         let shard = crate::shard::shard_of(replica, context.shards.len());
         let names = &context.replicas.names;

@@ -31,12 +31,12 @@ const _: () = assert!(CHECK_INTERVAL.as_secs() * 5 < AWAY_AFTER.as_secs());
 /// Runs until the node stops.
 pub async fn keep_placed(context: Arc<NodeContext>) {
     let mut changes = context.catalogue.clone();
-    let mut looks = tokio::time::interval(CHECK_INTERVAL);
-    looks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    let mut checks = tokio::time::interval(CHECK_INTERVAL);
+    checks.set_missed_tick_behavior(MissedTickBehavior::Delay);
     let mut silences = Silences::default();
     while !context.is_stopping() {
         tokio::select! {
-            _ = looks.tick() => {}
+            _ = checks.tick() => {}
             changed = changes.changed() => {
                 if changed.is_err() {
                     return;
@@ -54,7 +54,7 @@ pub async fn keep_placed(context: Arc<NodeContext>) {
         }
         let reports = report::gather(&context, &NodeReportRequest::default()).await;
         let view = ClusterView::new(reports, &catalogue);
-        let away = silences.look(&catalogue, &view.alive(), Instant::now());
+        let away = silences.update(&catalogue, &view.alive(), Instant::now());
         let steps = planner::next_steps(&catalogue, &view.seen(away));
         // The placement doesn't change during an upgrade.
         for step in steps.into_iter().filter(|step| check_level(&catalogue, step).is_ok()) {
@@ -102,7 +102,7 @@ struct Silences(BTreeMap<NodeId, Instant>);
 
 impl Silences {
     /// Updates the times, and returns the nodes that have been unreachable for too long.
-    fn look(&mut self, catalogue: &Catalogue, alive: &BTreeSet<NodeId>, now: Instant) -> BTreeSet<NodeId> {
+    fn update(&mut self, catalogue: &Catalogue, alive: &BTreeSet<NodeId>, now: Instant) -> BTreeSet<NodeId> {
         self.0.retain(|node, _| !alive.contains(node));
         let silent = catalogue.nodes().map(|info| info.node).filter(|node| !alive.contains(node));
         let since = |node: &NodeId, silences: &mut BTreeMap<NodeId, Instant>| *silences.entry(*node).or_insert(now);
@@ -121,10 +121,10 @@ mod tests {
         let (catalogue, began) = (catalogue(), Instant::now());
         let mut silences = Silences::default();
         let alive = |nodes: &[u32]| nodes.iter().copied().map(NodeId).collect::<BTreeSet<_>>();
-        assert!(silences.look(&catalogue, &alive(&[1, 2]), began).is_empty());
-        assert!(silences.look(&catalogue, &alive(&[1, 2, 3]), began + AWAY_AFTER / 2).is_empty());
-        assert!(silences.look(&catalogue, &alive(&[1, 2]), began + AWAY_AFTER).is_empty(), "it begins anew");
-        assert_eq!(silences.look(&catalogue, &alive(&[1, 2]), began + AWAY_AFTER * 2), alive(&[3]));
+        assert!(silences.update(&catalogue, &alive(&[1, 2]), began).is_empty());
+        assert!(silences.update(&catalogue, &alive(&[1, 2, 3]), began + AWAY_AFTER / 2).is_empty());
+        assert!(silences.update(&catalogue, &alive(&[1, 2]), began + AWAY_AFTER).is_empty(), "it begins anew");
+        assert_eq!(silences.update(&catalogue, &alive(&[1, 2]), began + AWAY_AFTER * 2), alive(&[3]));
     }
 
     #[test]

@@ -54,29 +54,29 @@ pub async fn register(context: &Arc<NodeContext>, registered: &watch::Sender<boo
         let closed = context.config.certificates.is_some();
         let level = if closed { level.max(LEVEL_OF_ACCESS) } else { level };
         let found = FoundCluster { level, closed, ..founders.found_command() };
-        insist(context, &command(CommandBody::FoundCluster(found))).await?;
+        execute_until_applied(context, &command(CommandBody::FoundCluster(found))).await?;
     }
     let whole = CommandBody::RegisterNode(register.clone());
     if context.catalogue().level() < whole.level() {
         let known_to_all = RegisterNode { further_client_addresses: Vec::new(), ..register };
-        insist(context, &command(CommandBody::RegisterNode(known_to_all))).await?;
+        execute_until_applied(context, &command(CommandBody::RegisterNode(known_to_all))).await?;
         registered.send_replace(true);
         if context.catalogue.clone().wait_for(|catalogue| catalogue.level() >= whole.level()).await.is_err() {
             return Ok(());
         }
     }
-    insist(context, &command(whole)).await?;
+    execute_until_applied(context, &command(whole)).await?;
     registered.send_replace(true);
     Ok(())
 }
 
-async fn insist(context: &Arc<NodeContext>, command: &Command) -> Result<(), Rejection> {
-    let mut told = false;
+async fn execute_until_applied(context: &Arc<NodeContext>, command: &Command) -> Result<(), Rejection> {
+    let mut is_logged = false;
     loop {
         match context.group_zero.execute(command, TRY_FOR).await {
             Ok(CommandOutcome::Rejected(rejection)) => return Err(rejection),
             Ok(_) => return Ok(()),
-            Err(error) => log_once(&mut told, &error),
+            Err(error) => log_once(&mut is_logged, &error),
         }
         if context.is_stopping() {
             return Ok(());
@@ -84,8 +84,8 @@ async fn insist(context: &Arc<NodeContext>, command: &Command) -> Result<(), Rej
     }
 }
 
-fn log_once(told: &mut bool, error: &ErrorDetail) {
-    if !std::mem::replace(told, true) {
+fn log_once(is_logged: &mut bool, error: &ErrorDetail) {
+    if !std::mem::replace(is_logged, true) {
         tracing::info!(error = error.message, "waiting for a majority of the metadata group");
     }
 }

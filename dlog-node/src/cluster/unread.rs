@@ -16,9 +16,9 @@ pub type Place = (LogId, Offset);
 pub async fn here(context: &NodeContext, places: Vec<LogPlace>) -> Vec<UnreadRecords> {
     let led = |place: LogPlace| Some((context.leading_replica(LogId(place.log)).ok()?.0, place));
     let led: Vec<_> = places.into_iter().filter_map(led).collect();
-    let look = move || led.into_iter().map(|(handle, place)| behind(&handle, place)).collect();
+    let read = move || led.into_iter().map(|(handle, place)| behind(&handle, place)).collect();
     // Reading the time stamps from disk would block the runtime.
-    tokio::task::spawn_blocking(look).await.unwrap_or_default()
+    tokio::task::spawn_blocking(read).await.unwrap_or_default()
 }
 
 fn behind(handle: &ReplicaHandle, place: LogPlace) -> UnreadRecords {

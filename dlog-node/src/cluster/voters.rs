@@ -23,13 +23,13 @@ const _: () = assert!(CHECK_INTERVAL.as_secs() * 10 < LOST_AFTER.as_secs());
 
 /// Runs until the node stops.
 pub async fn keep_healthy(context: Arc<NodeContext>) {
-    let mut looks = tokio::time::interval(CHECK_INTERVAL);
-    looks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    let mut checks = tokio::time::interval(CHECK_INTERVAL);
+    checks.set_missed_tick_behavior(MissedTickBehavior::Delay);
     let mut absences = Absences::default();
     let mut changes = context.catalogue.clone();
     while !context.is_stopping() {
         tokio::select! {
-            _ = looks.tick() => {}
+            _ = checks.tick() => {}
             // The last change may have been confirmed, or a node may be leaving.
             changed = changes.changed() => {
                 if changed.is_err() {
@@ -41,7 +41,7 @@ pub async fn keep_healthy(context: Arc<NodeContext>) {
             absences.forget();
             continue;
         };
-        let observed = absences.look(&status, Instant::now());
+        let observed = absences.update(&status, Instant::now());
         let Some(set) = improve(&context.catalogue(), &observed) else { continue };
         let name = |node| context.replicas.names.of_node(node);
         let voters = set.nodes.iter().map(|node| name(NodeId(*node))).collect::<Vec<_>>().join(", ");
@@ -74,7 +74,7 @@ impl Absences {
         self.0.clear();
     }
 
-    fn look(&mut self, status: &Status, now: Instant) -> Observed {
+    fn update(&mut self, status: &Status, now: Instant) -> Observed {
         let mut observed = Observed::default();
         for peer in &status.peers {
             let node = peer.replica.node();

@@ -10,21 +10,21 @@ pub enum RejectReason {
     /// The address has reached its limit.
     AddressFull,
     /// The connection had made no request, and was closed for a newer one.
-    MadeRoom,
+    Evicted,
     /// The connection did not send its first bytes in time.
     Silent,
 }
 
 impl RejectReason {
     pub const ALL: [RejectReason; 4] =
-        [RejectReason::Full, RejectReason::AddressFull, RejectReason::MadeRoom, RejectReason::Silent];
+        [RejectReason::Full, RejectReason::AddressFull, RejectReason::Evicted, RejectReason::Silent];
 
     /// The name in metrics.
     pub const fn name(self) -> &'static str {
         match self {
             RejectReason::Full => "full",
             RejectReason::AddressFull => "address_full",
-            RejectReason::MadeRoom => "made_room",
+            RejectReason::Evicted => "made_room",
             RejectReason::Silent => "silent",
         }
     }
@@ -90,7 +90,7 @@ impl ConnectionStats {
     }
 
     /// Counts a connection that was refused or closed.
-    pub fn turn(&self, why: RejectReason) {
+    pub fn count_rejected(&self, why: RejectReason) {
         self.rejected[why as usize].fetch_add(1, Ordering::Relaxed);
     }
 }

@@ -109,7 +109,7 @@ families! {
     DISK_SIZE = Gauge "dlog_disk_capacity_bytes", "Size of the data directory's file system.";
 
     FAULTS_FOUND = Counter "dlog_faults_found", "Ranges of damaged frames found on this node's disk.";
-    FAULTS_MENDED = Counter "dlog_faults_mended", "Ranges of damaged frames repaired from other replicas.";
+    FAULTS_REPAIRED = Counter "dlog_faults_mended", "Ranges of damaged frames repaired from other replicas.";
     SCRUB_BYTES = Counter "dlog_scrub_bytes", "Bytes of segments that the scrub has read.";
     SCRUB_PASSES = Counter "dlog_scrub_passes", "Times that the scrub has read every segment of this node.";
     COMPARED_RANGES = Counter "dlog_compared_ranges", "Ranges of logs led here that were compared with another replica.";

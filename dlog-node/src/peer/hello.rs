@@ -167,7 +167,7 @@ impl HelloCheck {
 
     /// Records the journal groups that an admitted peer reports as synced. Impossible shard numbers
     /// are ignored.
-    pub fn told(&self, peer: Admitted, synced: &[v1::SyncedGroup]) {
+    pub fn note_synced(&self, peer: Admitted, synced: &[v1::SyncedGroup]) {
         if synced.is_empty() {
             return;
         }
@@ -182,7 +182,7 @@ impl HelloCheck {
     }
 
     /// Saves the peers' reports, if they changed. Blocks.
-    pub fn save_told(&self) {
+    pub fn save_reports(&self) {
         if !self.unsaved.swap(false, Ordering::AcqRel) {
             return;
         }
@@ -215,11 +215,11 @@ impl HelloCheck {
     }
 
     /// Saves the peers' reports periodically. Never returns.
-    pub async fn keep_told(self: Arc<Self>) {
+    pub async fn save_reports_periodically(self: Arc<Self>) {
         loop {
             tokio::time::sleep(SAVE_INTERVAL).await;
             let check = Arc::clone(&self);
-            let _ = tokio::task::spawn_blocking(move || check.save_told()).await;
+            let _ = tokio::task::spawn_blocking(move || check.save_reports()).await;
         }
     }
 
@@ -242,7 +242,7 @@ impl HelloCheck {
             tracing::warn!(node = peer, ?start, "a peer refused a different start of this node");
             return;
         }
-        let told = match start.removed {
+        let reason = match start.removed {
             true => format!("{text}. This process exits; its data directory is no longer needed"),
             false => format!(
                 "{peer} refuses this start of the data directory: {text}. This process exits so that no acknowledged \
@@ -250,7 +250,7 @@ impl HelloCheck {
                  node left it, restore that; otherwise replace the node with a new one"
             ),
         };
-        self.refused.send_replace(Some(told));
+        self.refused.send_replace(Some(reason));
     }
 
     /// Waits until a peer permanently refuses this start, and returns the reason.

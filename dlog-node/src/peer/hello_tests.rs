@@ -35,7 +35,7 @@ async fn a_copy_of_the_same_boot_is_refused_and_learns_it() {
     let dir = tempfile::tempdir().expect("a folder");
     let (judge, before) = (node(&dir, 1, 1, [0, 0]), node(&dir, 2, 5, [10, 20]));
     let peer = judge.check(Some(&hello(&before))).expect("a first boot");
-    judge.told(peer, &[v1::SyncedGroup { shard: 1, group: 23 }, v1::SyncedGroup { shard: 70_000, group: 1 }]);
+    judge.note_synced(peer, &[v1::SyncedGroup { shard: 1, group: 23 }, v1::SyncedGroup { shard: 70_000, group: 1 }]);
     let restarted = node(&dir, 2, 7, [10, 23]);
     let copy = node(&dir, 2, 6, [10, 22]);
     let HelloRefusal { error, start } = judge.check(Some(&hello(&copy))).expect_err("it has less than it told");
@@ -54,8 +54,8 @@ fn what_was_told_outlives_the_process_once_saved() {
     let dir = tempfile::tempdir().expect("a folder");
     let (judge, before) = (node(&dir, 1, 1, [0, 0]), node(&dir, 2, 5, [10, 20]));
     let peer = judge.check(Some(&hello(&before))).expect("a first boot");
-    judge.told(peer, &[v1::SyncedGroup { shard: 0, group: 11 }]);
-    judge.save_told();
+    judge.note_synced(peer, &[v1::SyncedGroup { shard: 0, group: 11 }]);
+    judge.save_reports();
     drop(judge);
     let judge = node(&dir, 1, 2, [0, 0]);
     judge.check(Some(&hello(&node(&dir, 2, 6, [10, 20])))).expect_err("it has less than it told");

@@ -73,7 +73,7 @@ struct Link {
 struct Down {
     text: String,
     /// The connection was refused: the host is up, but no process listens.
-    unheard: bool,
+    no_listener: bool,
     /// One node has rejected the other, so waiting doesn't help.
     refused: bool,
 }
@@ -86,7 +86,7 @@ impl Down {
 
 impl<T: Into<String>> From<T> for Down {
     fn from(text: T) -> Down {
-        Down { text: text.into(), unheard: false, refused: false }
+        Down { text: text.into(), no_listener: false, refused: false }
     }
 }
 
@@ -100,9 +100,9 @@ impl Outgoing {
                 return;
             };
             self.log_down(&mut link, &down);
-            let unheard = down.unheard;
+            let no_listener = down.no_listener;
             // All its messages were delivered before its streams count as closed.
-            let ended = unheard && self.priority == Priority::Consensus && !self.presence.has(self.node);
+            let ended = no_listener && self.priority == Priority::Consensus && !self.presence.has(self.node);
             for inbox in &self.inboxes {
                 inbox.send(ShardMessage::Unreachable { node: self.node });
                 if ended {
@@ -182,7 +182,7 @@ impl Outgoing {
         // and only its silence shows it.
         tokio::select! {
             sent = self.send(queue, &mut bundles) => sent?,
-            why = self.hear(&mut notices) => return Err(why.into()),
+            why = self.receive_notices(&mut notices) => return Err(why.into()),
             error = self.auth.node_refused(&transport) => return Err(error.message.into()),
         }
         bundles.finish(notices).await;
@@ -191,7 +191,7 @@ impl Outgoing {
 
     /// Sends the queued messages until the queue is closed.
     async fn send(&self, queue: &mut OutboxEnd, bundles: &mut MessageWriter<WriteHalf>) -> Result<(), String> {
-        let mut told = Reported::default();
+        let mut reported = Reported::default();
         let mut beat = tokio::time::interval(REPORT_SYNCED_INTERVAL);
         beat.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
         loop {
@@ -200,14 +200,14 @@ impl Outgoing {
                     Some(item) => {
                         let bundle = bundle(item, queue, &self.arrivals);
                         // Read after the last message was taken: see `synced`.
-                        PeerBundle { synced: self.hello.synced().take_risen(&mut told), ..bundle }
+                        PeerBundle { synced: self.hello.synced().take_risen(&mut reported), ..bundle }
                     }
                     None => return Ok(()),
                 },
                 _ = beat.tick() => {
                     // One of the two streams is enough.
-                    let tells = self.priority == Priority::Consensus;
-                    let synced = if tells { self.hello.synced().take_risen(&mut told) } else { Vec::new() };
+                    let reports_synced = self.priority == Priority::Consensus;
+                    let synced = if reports_synced { self.hello.synced().take_risen(&mut reported) } else { Vec::new() };
                     PeerBundle { synced, ..PeerBundle::default() }
                 }
             };
@@ -216,7 +216,7 @@ impl Outgoing {
     }
 
     /// Receives the peer's notices until the stream ends, and returns why it ended.
-    async fn hear(&self, notices: &mut MessageReader<ReadHalf>) -> String {
+    async fn receive_notices(&self, notices: &mut MessageReader<ReadHalf>) -> String {
         loop {
             match notices.next::<PeerNotice>().await {
                 Ok(Some(PeerNotice { error: Some(error), .. })) => {
@@ -245,7 +245,7 @@ async fn connect(address: &str, tls: Option<&TlsClient>) -> Result<(Transport, H
     let begun = timeout(CONNECT_TIMEOUT, begun).await.map_err(|_| format!("the connection to {address} timed out"))?;
     begun.map_err(|error| Down {
         text: format!("{address}: {error}"),
-        unheard: error.kind() == io::ErrorKind::ConnectionRefused,
+        no_listener: error.kind() == io::ErrorKind::ConnectionRefused,
         refused: false,
     })
 }

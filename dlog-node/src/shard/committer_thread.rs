@@ -12,8 +12,7 @@ use crate::shard::synced::SyncedGroups;
 use dlog_core::{ShardId, Space, SpaceLevel};
 use dlog_shard::{Committed, Committer, CommitterMessage, CommitterOutput, CommitterPort, FlusherMessage};
 use dlog_storage::{OsDisk, StorageError};
-use std::sync::Arc;
-use std::sync::mpsc;
+use std::sync::{Arc, mpsc};
 use std::time::Instant;
 
 /// The receivers of a committer's outputs.
@@ -40,7 +39,7 @@ struct Port {
     began: Instant,
     level: SpaceLevel,
     /// Whether the last write of a group failed for lack of space.
-    waits_for_room: bool,
+    waits_for_space: bool,
     /// Whether the last checkpoint failed for lack of space.
     checkpoint_failed: bool,
 }
@@ -59,7 +58,7 @@ pub fn run(
         channels,
         began: Instant::now(),
         level: SpaceLevel::Ample,
-        waits_for_room: false,
+        waits_for_space: false,
         checkpoint_failed: false,
     };
     loop {
@@ -91,8 +90,8 @@ impl CommitterPort for Port {
             CommitterOutput::Waits(work) => channels.stalls.committer.set(Some(work), channels.clock.now()),
             CommitterOutput::Committed(committed) => {
                 channels.stalls.committed(channels.clock.now());
-                self.waits_for_room = false;
-                self.tell(committed);
+                self.waits_for_space = false;
+                self.report_committed(committed);
             }
             CommitterOutput::Finished { received, since, synced } => {
                 channels.inbox.received().release(received);
@@ -115,7 +114,7 @@ impl CommitterPort for Port {
                 channels.inbox.send(ShardMessage::Space(space));
             }
             CommitterOutput::NoRoom(error) => {
-                if !std::mem::replace(&mut self.waits_for_room, true) {
+                if !std::mem::replace(&mut self.waits_for_space, true) {
                     tracing::error!(%error, "can't write the journal; waiting for disk space");
                 }
             }
@@ -140,7 +139,7 @@ impl CommitterPort for Port {
 }
 
 impl Port {
-    fn tell(&self, committed: Committed) {
+    fn report_committed(&self, committed: Committed) {
         let Committed { group, writes, truncated, count, bytes, synced } = committed;
         let channels = &self.channels;
         // Note the group before any message depends on it.

@@ -107,7 +107,7 @@ impl DiskWatch {
     }
 
     /// Takes the free space that the committer has measured. Returns the state for the replicas.
-    pub fn room(&mut self, space: Space) -> DiskState {
+    pub fn set_space(&mut self, space: Space) -> DiskState {
         self.told.space = space;
         self.health.set(self.told, Duration::ZERO);
         self.told
@@ -115,7 +115,7 @@ impl DiskWatch {
 
     /// Call it with every tick. Returns the state for the replicas, if it has changed. Ends the
     /// process if the disk hasn't answered for too long.
-    pub fn look(&mut self, now: MonotonicTime) -> Option<DiskState> {
+    pub fn check(&mut self, now: MonotonicTime) -> Option<DiskState> {
         let busy = match self.stall.look(now, self.health.operation()) {
             Stall::Well => None,
             Stall::Stuck(busy) => Some(busy),
@@ -165,7 +165,7 @@ mod tests {
         let mut watch = DiskWatch::new(Arc::clone(&health), BOUNDS);
         health.begin();
         let looks = |watch: &mut DiskWatch, seconds: std::ops::Range<u64>| -> Vec<DiskState> {
-            seconds.filter_map(|second| watch.look(MonotonicTime(second * 1_000_000_000))).collect()
+            seconds.filter_map(|second| watch.check(MonotonicTime(second * 1_000_000_000))).collect()
         };
         let told = looks(&mut watch, 0..10);
         assert_eq!(told.iter().map(|state| state.stuck).collect::<Vec<_>>(), [true]);
@@ -182,12 +182,12 @@ mod tests {
         let health = Arc::new(DiskHealth::default());
         let mut watch = DiskWatch::new(Arc::clone(&health), BOUNDS);
         let space = Space { level: SpaceLevel::Full, free_bytes: 96 << 20, reserve_bytes: 512 << 20 };
-        assert_eq!(watch.room(space).space, space);
+        assert_eq!(watch.set_space(space).space, space);
         let issue = health.issue().expect("a trouble");
         assert!(issue.code == "disk_full" && issue.detail.contains("96 MiB are free, 512 MiB"), "{issue:?}");
-        assert!(watch.look(MonotonicTime(1)).is_none(), "it isn't stuck");
+        assert!(watch.check(MonotonicTime(1)).is_none(), "it isn't stuck");
         assert!(health.state().space.is_full());
-        watch.room(Space { level: SpaceLevel::Ample, ..space });
+        watch.set_space(Space { level: SpaceLevel::Ample, ..space });
         assert_eq!(health.issue(), None);
     }
 }

@@ -10,8 +10,7 @@ use crate::shard::replicas::Replicas;
 use dlog_core::ReplicaId;
 use dlog_shard::{CommitterMessage, Flusher, FlusherMessage, FlusherOutput, FlusherPort, FlusherReport};
 use dlog_storage::{LogReader, OsDisk, StorageError, WrittenOut};
-use std::sync::Arc;
-use std::sync::mpsc;
+use std::sync::{Arc, mpsc};
 use std::time::{Duration, Instant};
 
 /// Time between two measurements of all logs' sizes, since each costs more than a busy thread's

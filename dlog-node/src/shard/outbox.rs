@@ -7,9 +7,8 @@ use crate::shard::inbox::{Inbox, ShardMessage};
 use dlog_consensus::{MessageKind, PeerMessage};
 use dlog_core::{NodeId, limits};
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Arc;
-use std::sync::RwLock;
 use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::{Arc, RwLock};
 use tokio::sync::mpsc;
 
 /// There are two streams to each peer, so that a heartbeat never waits behind a megabyte of
@@ -97,7 +96,7 @@ pub struct OutboxEnd {
 }
 
 impl OutboxEnd {
-    /// The next item; `None` once the node goes down.
+    /// The next item; `None` once the node shuts down.
     pub async fn next(&mut self) -> Option<OutboxItem> {
         loop {
             if let Some(item) = self.turn.next() {

@@ -12,8 +12,7 @@ use dlog_core::write::RestoredReplica;
 use dlog_core::{Frame, LogId, LogIndex, ReplicaId};
 use dlog_shard::{Loaded, StatesFound};
 use dlog_storage::SegmentName;
-use std::sync::Arc;
-use std::sync::mpsc;
+use std::sync::{Arc, mpsc};
 use std::time::Instant;
 
 /// A request to the read thread.

@@ -25,8 +25,7 @@ use dlog_storage::retention::RetentionLimits;
 use outputs::Port;
 use repairs::Repairs;
 use std::collections::BTreeMap;
-use std::sync::mpsc;
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, Mutex, mpsc};
 use std::time::Duration;
 use tokio::sync::mpsc::UnboundedReceiver;
 use tokio::sync::{oneshot, watch};
@@ -40,7 +39,7 @@ const PROPOSED_BYTES_PER_STEP: usize = 4 << 20;
 
 /// Ticks between two updates of all replicas' status. With thousands of replicas an update costs
 /// more than the tick itself. [`ShardMessage::RefreshStatus`] requests one at once.
-const LOOK_TICKS: u32 = 20;
+const STATUS_TICKS: u32 = 20;
 
 /// The status of every replica of a shard, at most a second old: for metrics and other frequent
 /// readers.
@@ -79,7 +78,7 @@ pub struct ReplicatorShell {
     repairs: Repairs,
     disk: DiskWatch,
     /// Ticks until the next update of all replicas' status.
-    look_in: u32,
+    ticks_until_status: u32,
     next_tick: MonotonicTime,
     /// Whether [`ShardMessage::Stop`] was received.
     stopping: bool,
@@ -105,7 +104,7 @@ impl ReplicatorShell {
             retention: Retention::default(),
             repairs: Repairs::default(),
             disk,
-            look_in: 0,
+            ticks_until_status: 0,
             next_tick: clock.now().plus(TICK),
             stopping: false,
         }
@@ -164,15 +163,15 @@ impl ReplicatorShell {
         // an election timer would expire for a time in which the replica couldn't receive
         // heartbeats.
         self.next_tick = now.plus(TICK);
-        if let Some(disk) = self.disk.look(now) {
+        if let Some(disk) = self.disk.check(now) {
             self.replicator.set_disk(now, disk);
         }
         self.replicator.tick(now);
         self.retain(now);
-        if self.look_in == 0 {
+        if self.ticks_until_status == 0 {
             self.publish_status();
         }
-        self.look_in -= 1;
+        self.ticks_until_status -= 1;
     }
 
     fn take(&mut self, message: ShardMessage) {
@@ -191,7 +190,7 @@ impl ReplicatorShell {
                 self.ask(replica, reply, |request| Input::MoveLogStart { request, to });
             }
             ShardMessage::Peers(messages) => self.hear(messages),
-            ShardMessage::Space(space) => self.replicator.set_disk(now, self.disk.room(space)),
+            ShardMessage::Space(space) => self.replicator.set_disk(now, self.disk.set_space(space)),
             ShardMessage::Committed { group, writes, truncated } => {
                 self.replicator.committed(now, group, writes, truncated);
             }
@@ -310,7 +309,7 @@ impl ReplicatorShell {
     }
 
     fn publish_status(&mut self) {
-        self.look_in = LOOK_TICKS;
+        self.ticks_until_status = STATUS_TICKS;
         self.replicator.host_mut().collect_statuses(&mut self.status.lock().expect("no holder panics"));
     }
 }

@@ -11,9 +11,9 @@ use std::time::{Duration, Instant};
 const LONGEST_US: u64 = 60_000_000;
 /// Number of the latest syncs whose median is the usual duration. On a slow disk they take some
 /// seconds, so that a short delay doesn't change the median.
-const LATE_SYNCS: usize = 33;
+const RECENT_SYNCS: usize = 33;
 /// After this time without a sync, the latest syncs have no meaning.
-const LATE_FOR: Duration = Duration::from_secs(60);
+const RECENT_FOR: Duration = Duration::from_secs(60);
 
 /// A histogram of journal groups' write + fdatasync times since the start of the process.
 /// With it, the shard's sizes on disk as of the last group.
@@ -32,19 +32,19 @@ struct Late {
 
 impl Late {
     fn push(&mut self, us: u64, now: Instant) {
-        self.took_us.truncate(LATE_SYNCS - 1);
+        self.took_us.truncate(RECENT_SYNCS - 1);
         self.took_us.push_front(us);
         self.at = Some(now);
     }
 
     fn median(&self, now: Instant) -> Option<Duration> {
-        let is_late = self.at.is_some_and(|at| now.duration_since(at) < LATE_FOR);
-        if !is_late || self.took_us.len() < LATE_SYNCS {
+        let is_late = self.at.is_some_and(|at| now.duration_since(at) < RECENT_FOR);
+        if !is_late || self.took_us.len() < RECENT_SYNCS {
             return None;
         }
         let mut sorted: Vec<u64> = self.took_us.iter().copied().collect();
         sorted.sort_unstable();
-        Some(Duration::from_micros(sorted[LATE_SYNCS / 2]))
+        Some(Duration::from_micros(sorted[RECENT_SYNCS / 2]))
     }
 }
 
@@ -66,7 +66,7 @@ impl SyncTimes {
     }
 
     /// The median duration of the latest syncs; `None` if there were too few.
-    pub fn usual_of_late(&self) -> Option<Duration> {
+    pub fn recent_median(&self) -> Option<Duration> {
         self.late.lock().expect("no holder panics").median(Instant::now())
     }
 
@@ -99,16 +99,16 @@ mod tests {
     #[test]
     fn the_usual_time_is_of_late_and_no_single_moment() {
         let (mut late, now) = (Late::default(), Instant::now());
-        for _ in 1..LATE_SYNCS {
+        for _ in 1..RECENT_SYNCS {
             late.push(1_000, now);
         }
         assert_eq!(late.median(now), None, "too few");
         late.push(900_000, now);
         assert_eq!(late.median(now), Some(Duration::from_millis(1)), "one slow moment");
-        for _ in 0..LATE_SYNCS / 2 {
+        for _ in 0..RECENT_SYNCS / 2 {
             late.push(300_000, now);
         }
         assert_eq!(late.median(now), Some(Duration::from_millis(300)));
-        assert_eq!(late.median(now + LATE_FOR), None, "nothing was synced since");
+        assert_eq!(late.median(now + RECENT_FOR), None, "nothing was synced since");
     }
 }

@@ -3,9 +3,8 @@
 
 use super::*;
 use crate::shard::apply::ApplyMessage;
-use dlog_core::FrameKind;
 use dlog_core::limits::STATE_BYTES_MAX;
-use dlog_core::{LogId, NodeId, Term};
+use dlog_core::{FrameKind, LogId, NodeId, Term};
 use dlog_replication::command::{Command, CommandBody, CommandId, RegisterNode};
 use dlog_shard::{CommitterMessage, SegmentCommand};
 use dlog_storage::state_store::StateChange;

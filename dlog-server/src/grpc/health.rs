@@ -55,14 +55,14 @@ impl Health for HealthService {
         let (readiness, closing) = (Arc::clone(&self.readiness), self.closing.clone());
         let (sender, receiver) = mpsc::channel(1);
         tokio::spawn(async move {
-            let mut told = None;
+            let mut last_sent = None;
             loop {
                 let status = match known {
                     true if closing.is_cancelled() => ServingStatus::NotServing,
                     true => status(&readiness),
                     false => ServingStatus::ServiceUnknown,
                 };
-                let changed = told.replace(status) != Some(status);
+                let changed = last_sent.replace(status) != Some(status);
                 if changed && sender.send(Ok(HealthCheckResponse { status: status.into() })).await.is_err() {
                     return;
                 }

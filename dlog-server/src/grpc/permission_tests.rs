@@ -1,4 +1,4 @@
-//! The table of rights against the published `.proto` files, on a real closed node. With
+//! The table of permissions against the published `.proto` files, on a real closed node. With
 //! `--nocapture` it prints what each method said.
 
 use crate::testing::closed::{ADMIN, ClosedNode, OPERATOR, Right, VIEWER, group, near_misses, topic};
@@ -27,7 +27,7 @@ fn produce(name: &str) -> v1::ProduceRequest {
     v1::ProduceRequest { topic: named(name), batch: batch_of(1, 1), timeout_ms: 60_000, ..Default::default() }
 }
 
-/// Makes a row: a method, the rights that it needs, and a request with these fields.
+/// Makes a row: a method, the permissions that it needs, and a request with these fields.
 macro_rules! row {
     ($method:literal, $rights:expr) => {
         ($method, $rights.to_vec(), Vec::new())

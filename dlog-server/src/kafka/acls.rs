@@ -53,7 +53,7 @@ pub fn describe(broker: &Broker, request: DescribeAclsRequest) -> DescribeAclsRe
     };
     let found = find(broker, &filter);
     let resources = found.iter().flatten().map(acl).map(resource).collect();
-    let (error, text) = broker.told(ApiKey::DescribeAcls, found.map(drop));
+    let (error, text) = broker.code_and_text(ApiKey::DescribeAcls, found.map(drop));
     DescribeAclsResponse::default().with_error_code(error).with_error_message(text).with_resources(resources)
 }
 
@@ -65,7 +65,7 @@ pub async fn create(broker: &Broker, request: CreateAclsRequest) -> CreateAclsRe
             let create_grants = vec![v1::Grant::from(grant(creation)?)];
             apply(broker, ChangeAccessRequest { create_grants, ..ChangeAccessRequest::default() }).await
         };
-        let (error, text) = broker.told(ApiKey::CreateAcls, creating.await);
+        let (error, text) = broker.code_and_text(ApiKey::CreateAcls, creating.await);
         results.push(AclCreationResult::default().with_error_code(error).with_error_message(text));
     }
     CreateAclsResponse::default().with_results(results)
@@ -84,7 +84,7 @@ pub async fn delete(broker: &Broker, request: DeleteAclsRequest) -> DeleteAclsRe
             deleted.extend(found.iter().map(acl));
             Ok(())
         };
-        let (error, text) = broker.told(ApiKey::DeleteAcls, deleting.await);
+        let (error, text) = broker.code_and_text(ApiKey::DeleteAcls, deleting.await);
         results.push(
             DeleteAclsFilterResult::default()
                 .with_error_code(error)

@@ -11,11 +11,11 @@ use kafka_protocol::messages::{AlterConfigsRequest, AlterConfigsResponse, ApiKey
 /// Alters topics one by one. If one fails, the others are still altered.
 pub async fn answer(broker: &Broker, request: AlterConfigsRequest) -> AlterConfigsResponse {
     let topics = request.resources.iter().filter(|resource| resource.resource_type == configs::TOPIC);
-    metadata::look_for(broker, topics.map(|resource| resource.resource_name.as_str())).await;
+    metadata::catch_up_if_missing(broker, topics.map(|resource| resource.resource_name.as_str())).await;
     let mut responses = Vec::with_capacity(request.resources.len());
     for resource in request.resources {
         let done = replace(broker, &resource, request.validate_only).await;
-        let (error, text) = broker.told(ApiKey::AlterConfigs, done);
+        let (error, text) = broker.code_and_text(ApiKey::AlterConfigs, done);
         let response = AlterConfigsResourceResponse::default().with_error_code(error).with_error_message(text);
         let response = response.with_resource_type(resource.resource_type);
         responses.push(response.with_resource_name(resource.resource_name));

@@ -91,14 +91,14 @@ impl Alteration {
             dry_run: validate_only,
             ..AlterTopicRequest::default()
         };
-        let told = |error: ErrorDetail| {
+        let to_kafka = |error: ErrorDetail| {
             broker.context().metrics().error(error.code);
             match error.code {
                 ErrorCode::InvalidArgument => invalid(error.message),
                 _ => (errors::number(&error), error.message),
             }
         };
-        admin::alter(broker.context(), &broker.caller, request).await.map(drop).map_err(told)
+        admin::alter(broker.context(), &broker.caller, request).await.map(drop).map_err(to_kafka)
     }
 }
 

@@ -22,20 +22,20 @@ pub fn newer() -> ApiVersionsResponse {
 }
 
 fn versions(which: impl Fn(ApiKey) -> bool) -> Vec<ApiVersion> {
-    let told = APIS.iter().filter(|api| which(api.key)).map(|api| {
+    let listed = APIS.iter().filter(|api| which(api.key)).map(|api| {
         ApiVersion::default()
             .with_api_key(api.key as i16)
             .with_min_version(api.announced_from)
             .with_max_version(*api.versions.end())
     });
-    told.collect()
+    listed.collect()
 }
 
 /// The client's description of itself: its library and version, otherwise its id.
-pub fn client(said: &ApiVersionsRequest, id: Option<&str>) -> String {
-    let client = match said.client_software_name.as_str() {
+pub fn client(request: &ApiVersionsRequest, id: Option<&str>) -> String {
+    let client = match request.client_software_name.as_str() {
         "" => id.unwrap_or_default().to_string(),
-        name => format!("{name} {}", said.client_software_version.as_str()),
+        name => format!("{name} {}", request.client_software_version.as_str()),
     };
     client.trim().chars().filter(|item| !item.is_control()).take(CLIENT_MAX).collect()
 }

@@ -107,9 +107,9 @@ impl Connection {
             if let Login::Done(caller) = &self.login {
                 break caller.clone();
             }
-            let is_let_in = self.is_let_in(broker().as_ref());
+            let is_authenticated = self.is_authenticated(broker().as_ref());
             let exchange = self.exchange(first.take(), broker, closing);
-            if is_let_in {
+            if is_authenticated {
                 exchange.await?
             } else {
                 timeout_at(deadline, exchange).await.map_err(|_| Fault::NoLogin)??
@@ -126,7 +126,7 @@ impl Connection {
     }
 
     /// Whether the client has logged in, or needs no SASL.
-    fn is_let_in(&self, broker: Option<&Broker>) -> bool {
+    fn is_authenticated(&self, broker: Option<&Broker>) -> bool {
         matches!(self.login, Login::Done(_))
             || broker.is_some_and(|broker| broker.context().auth().needs_no_token(&self.info.transport))
     }
@@ -149,11 +149,11 @@ impl Connection {
         // Requests without a login are small and have a short deadline. They must not take the
         // memory of users, so each has a pool of its own.
         let own = || Pool::new(0).reservation();
-        let counted = running.as_ref().filter(|broker| self.is_let_in(Some(broker)));
+        let counted = running.as_ref().filter(|broker| self.is_authenticated(Some(broker)));
         let memory = counted.map_or_else(own, |broker| broker.context().memory().requests.reservation());
         let (bytes, memory) = self.read_request(length, counted.is_some(), memory).await?;
         let answer = self.answer(bytes, memory, running).await?;
-        if self.is_let_in(broker().as_ref()) {
+        if self.is_authenticated(broker().as_ref()) {
             self.info.settle();
             self.slot.count_as_kafka();
         }
@@ -170,7 +170,7 @@ impl Connection {
     async fn read_request(
         &mut self,
         length: [u8; 4],
-        is_let_in: bool,
+        is_authenticated: bool,
         mut memory: Reservation,
     ) -> Result<(Bytes, Reservation), Fault> {
         let length = u32::from_be_bytes(length) as usize;
@@ -181,7 +181,7 @@ impl Connection {
         if length > max {
             return Err(Fault::Refused(format!("a request of {length} bytes, but the limit is {max}")));
         }
-        if length > ANONYMOUS_BYTES_MAX && !is_let_in {
+        if length > ANONYMOUS_BYTES_MAX && !is_authenticated {
             return Err(Fault::NoLogin);
         }
         let is_fetch = *key == (ApiKey::Fetch as i16).to_be_bytes();
@@ -246,8 +246,8 @@ impl Connection {
     }
 
     fn api_versions(&mut self, mut request: Request, broker: Option<&Broker>) -> Result<EncodedResponse, Fault> {
-        let said: ApiVersionsRequest = request.decode()?;
-        self.session.client = api_versions::client(&said, request.client_id());
+        let decoded: ApiVersionsRequest = request.decode()?;
+        self.session.client = api_versions::client(&decoded, request.client_id());
         if let Some(broker) = broker {
             let program = Program { name: self.session.client.clone(), address: self.info.address() };
             let stats = &broker.context().metrics().kafka;

@@ -50,7 +50,7 @@ async fn add(broker: &Broker, topic: &CreatePartitionsTopic, validate_only: bool
     };
     let topic = Some((&TopicRef::Name(name)).into());
     let request = AddPartitionsRequest { topic, partitions, dry_run: validate_only, ..AddPartitionsRequest::default() };
-    let told = |error: ErrorDetail| {
+    let to_kafka = |error: ErrorDetail| {
         context.metrics().error(error.code);
         let number = match error.code {
             ErrorCode::InvalidArgument => ResponseError::InvalidPartitions.code(),
@@ -58,7 +58,7 @@ async fn add(broker: &Broker, topic: &CreatePartitionsTopic, validate_only: bool
         };
         (number, error.message)
     };
-    match add_partitions(context, &broker.caller, request).await.map_err(told)?.before {
+    match add_partitions(context, &broker.caller, request).await.map_err(to_kafka)?.before {
         before if before == partitions => {
             refused(ResponseError::InvalidPartitions, format!("the topic has {partitions} partitions already"))
         }

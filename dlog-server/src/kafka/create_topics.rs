@@ -82,7 +82,7 @@ async fn make(broker: &Broker, topic: &CreatableTopic, validate_only: bool) -> R
         dry_run: validate_only,
         ..CreateTopicRequest::default()
     };
-    let told = |error: ErrorDetail| {
+    let to_kafka = |error: ErrorDetail| {
         context.metrics().error(error.code);
         let number = match error.code {
             ErrorCode::InvalidArgument if has_config => ResponseError::InvalidConfig.code(),
@@ -90,7 +90,7 @@ async fn make(broker: &Broker, topic: &CreatableTopic, validate_only: bool) -> R
         };
         (number, error.message)
     };
-    create(context, &broker.caller, request).await.map(drop).map_err(told)
+    create(context, &broker.caller, request).await.map(drop).map_err(to_kafka)
 }
 
 fn details(

@@ -17,7 +17,7 @@ const KINDS_SINCE: i16 = 3;
 
 pub async fn answer(broker: &Broker, request: DescribeConfigsRequest, version: i16) -> DescribeConfigsResponse {
     let topics = request.resources.iter().filter(|resource| resource.resource_type == configs::TOPIC);
-    metadata::look_for(broker, topics.map(|resource| resource.resource_name.as_str())).await;
+    metadata::catch_up_if_missing(broker, topics.map(|resource| resource.resource_name.as_str())).await;
     let mut results = Vec::with_capacity(request.resources.len());
     for resource in request.resources {
         let described = describe(broker, &resource);
@@ -29,8 +29,8 @@ pub async fn answer(broker: &Broker, request: DescribeConfigsRequest, version: i
                     let keys = resource.configuration_keys.as_ref();
                     keys.is_none_or(|keys| keys.iter().any(|key| key.as_str() == config.name))
                 };
-                let told = configs.into_iter().filter(wanted);
-                result.with_configs(told.map(|config| message(config, request.include_synonyms, version)).collect())
+                let selected = configs.into_iter().filter(wanted);
+                result.with_configs(selected.map(|config| message(config, request.include_synonyms, version)).collect())
             }
             Err((error, text)) => {
                 broker.count_error(ApiKey::DescribeConfigs, error.code());

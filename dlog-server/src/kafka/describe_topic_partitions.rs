@@ -28,7 +28,7 @@ struct Part<'a> {
 
 pub async fn answer(broker: &Broker, request: DescribeTopicPartitionsRequest) -> DescribeTopicPartitionsResponse {
     let context = broker.context();
-    metadata::look_for(broker, request.topics.iter().map(|topic| topic.name.as_str())).await;
+    metadata::catch_up_if_missing(broker, request.topics.iter().map(|topic| topic.name.as_str())).await;
     let catalogue = context.catalogue();
     let mut names: BTreeSet<&str> = request.topics.iter().map(|topic| topic.name.as_str()).collect();
     if names.is_empty() {
@@ -47,7 +47,7 @@ pub async fn answer(broker: &Broker, request: DescribeTopicPartitionsRequest) ->
     let infos: Vec<&TopicInfo> = parts.iter().filter_map(|part| part.info).collect();
     let leaders = broker.metadata.leaders(&catalogue, &infos).await;
     let topics = parts.iter().map(|part| match part.info {
-        Some(info) => told(metadata::topic_message(context, &catalogue, info, &leaders), part),
+        Some(info) => page_of(metadata::topic_message(context, &catalogue, info, &leaders), part),
         None => refused(part.name, ResponseError::UnknownTopicOrPartition),
     });
     let topics = topics.chain(denied.iter().map(|topic| refused(topic, ResponseError::TopicAuthorizationFailed)));
@@ -85,7 +85,7 @@ fn choose<'a>(
     (parts, None)
 }
 
-fn told(whole: MetadataResponseTopic, part: &Part<'_>) -> DescribeTopicPartitionsResponseTopic {
+fn page_of(whole: MetadataResponseTopic, part: &Part<'_>) -> DescribeTopicPartitionsResponseTopic {
     let partition = |partition: MetadataResponsePartition| {
         DescribeTopicPartitionsResponsePartition::default()
             .with_error_code(partition.error_code)

@@ -65,14 +65,14 @@ pub async fn answer(
     let bytes_max = usize::try_from(asked.max_bytes).unwrap_or_default().min(limits::KAFKA_ANSWER_BYTES_MAX);
     // An answer has the bytes of one second at most, so that the client's pauses stay short.
     let bytes_max = broker.caller.quota(Direction::Consume).map_or(bytes_max, |rate| bytes_max.min(rate as usize));
-    let mut rights_changed = std::pin::pin!(broker.context().auth().changed());
+    let mut permissions_changed = std::pin::pin!(broker.context().auth().changed());
     let mut memory_needed = std::pin::pin!(broker.budget.needed_by_others());
     let mut parts = find(broker, request.version(), &asked);
     let _awaiting: Vec<_> = parts.iter().filter_map(|part| Some(part.replica.as_ref()?.0.await_news())).collect();
     let memory = loop {
         let (mut is_refused, mut has_more) = (false, false);
         for part in &mut parts {
-            part.look(broker, deadline).await;
+            part.refresh(broker, deadline).await;
             is_refused |= part.answer.error != 0 || part.answer.diverging.is_some();
             has_more |= part.has_more();
         }
@@ -99,7 +99,7 @@ pub async fn answer(
         tokio::select! {
             biased;
             // The client repeats the request, and its permissions are checked again.
-            () = &mut rights_changed => break None,
+            () = &mut permissions_changed => break None,
             () = &mut memory_needed => deadline = Instant::now(),
             () = any_change(&mut parts) => {}
             () = tokio::time::sleep_until(deadline) => {}
@@ -194,7 +194,7 @@ impl Part {
     }
 
     /// Updates the partition's high watermark, and checks that the client may read at its offset.
-    async fn look(&mut self, broker: &Broker, deadline: Instant) {
+    async fn refresh(&mut self, broker: &Broker, deadline: Instant) {
         if self.answer.error != 0 {
             return;
         }

@@ -80,7 +80,7 @@ pub async fn answer(
 }
 
 /// Checks the permission on a group that a kind of request needs.
-fn check_right(broker: &Broker, key: ApiKey, group: &str) -> Result<(), ResponseError> {
+fn check_permission(broker: &Broker, key: ApiKey, group: &str) -> Result<(), ResponseError> {
     let operation = match key {
         ApiKey::FindCoordinator | ApiKey::DescribeGroups | ApiKey::OffsetFetch => Operation::Describe,
         ApiKey::DeleteGroups | ApiKey::OffsetDelete => Operation::Delete,
@@ -99,7 +99,7 @@ async fn ask(
     group: &str,
     request: dlog_groups::Request,
 ) -> Result<Answer, ResponseError> {
-    check_right(broker, key, group).inspect_err(|error| broker.count_error(key, error.code()))?;
+    check_permission(broker, key, group).inspect_err(|error| broker.count_error(key, error.code()))?;
     let context = broker.context();
     let answer = match context.ask_group(group, request).await {
         Ok(Ok(answer)) => match broker.budget.add(description_bytes(&answer)).await {

@@ -18,11 +18,11 @@ const SUBTRACT: i8 = 3;
 /// Alters topics one by one. If one fails, the others are still altered.
 pub async fn answer(broker: &Broker, request: IncrementalAlterConfigsRequest) -> IncrementalAlterConfigsResponse {
     let topics = request.resources.iter().filter(|resource| resource.resource_type == configs::TOPIC);
-    metadata::look_for(broker, topics.map(|resource| resource.resource_name.as_str())).await;
+    metadata::catch_up_if_missing(broker, topics.map(|resource| resource.resource_name.as_str())).await;
     let mut responses = Vec::with_capacity(request.resources.len());
     for resource in request.resources {
         let done = alter(broker, &resource, request.validate_only).await;
-        let (error, text) = broker.told(ApiKey::IncrementalAlterConfigs, done);
+        let (error, text) = broker.code_and_text(ApiKey::IncrementalAlterConfigs, done);
         let response = AlterConfigsResourceResponse::default().with_error_code(error).with_error_message(text);
         let response = response.with_resource_type(resource.resource_type);
         responses.push(response.with_resource_name(resource.resource_name));

@@ -44,14 +44,14 @@ async fn end_of(
     deadline: Instant,
 ) -> Result<Option<(Term, Offset)>, i16> {
     let (replica, current) = broker.leading(Operation::Describe, topic, asked.partition, asked.current_leader_epoch)?;
-    let told = |error| broker.number(&error);
+    let to_kafka = |error| broker.number(&error);
     let Some(wanted) = u64::try_from(asked.leader_epoch).ok().map(Term).filter(|term| *term <= current) else {
         return Ok(None);
     };
     // The answer must not be below what the client has read. The last entries may not be in their
     // segment yet.
-    let end = replica.read_index(deadline).await.map_err(told)?;
-    replica.readable(end, deadline).await.map_err(told)?;
+    let end = replica.read_index(deadline).await.map_err(to_kafka)?;
+    replica.readable(end, deadline).await.map_err(to_kafka)?;
     // The first entry of the current term may not be in a segment yet.
     let found = replica.term_end(wanted).filter(|_| wanted < current);
     let (term, next) = found.unwrap_or((wanted, None));

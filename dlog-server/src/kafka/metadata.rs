@@ -107,7 +107,7 @@ async fn find_missing(broker: &Broker, wanted: &[(MetadataRequestTopic, Wanted)]
 }
 
 /// Updates the catalogue if it lacks one of these topics. Another node may just have created it.
-pub async fn look_for<'a>(broker: &Broker, mut names: impl Iterator<Item = &'a str>) {
+pub async fn catch_up_if_missing<'a>(broker: &Broker, mut names: impl Iterator<Item = &'a str>) {
     let catalogue = broker.context().catalogue();
     if names.any(|name| catalogue.topic_by_name(name).is_none() && name.parse::<TopicName>().is_ok()) {
         catch_up(broker).await;

@@ -33,7 +33,7 @@ const TEXTS_SINCE: i16 = 8;
 /// From this version on, the answer names the new leader.
 const LEADERS_SINCE: i16 = 10;
 /// The pause before a batch is sent again to a shard that had no capacity for it.
-const ROOM_PAUSE: Duration = Duration::from_millis(5);
+const OVERLOAD_PAUSE: Duration = Duration::from_millis(5);
 
 /// The batch of one partition, while it is being appended.
 struct Part {
@@ -89,7 +89,7 @@ impl Refusal {
     }
 
     /// Whether the client will send the same batch again.
-    fn is_for_now(&self) -> bool {
+    fn is_retryable(&self) -> bool {
         ResponseError::try_from_code(self.error).is_some_and(|error| error.is_retriable())
     }
 }
@@ -223,7 +223,7 @@ impl Part {
         }
         if let (Some(log), Some(producer)) = (log, producer) {
             match &answer {
-                Err(refusal) if refusal.is_for_now() => session.order.refused(log, producer, refusal.error),
+                Err(refusal) if refusal.is_retryable() => session.order.refused(log, producer, refusal.error),
                 _ => session.order.settled(log, producer),
             }
         }
@@ -249,12 +249,12 @@ async fn acked(
             Ok(acked) => return Ok(acked),
             Err(error) => error,
         };
-        let has_no_room = error.code == ErrorCode::Overloaded && error.outcome == Outcome::Rejected;
-        if !has_no_room || Instant::now() >= submission.deadline {
+        let is_overloaded = error.code == ErrorCode::Overloaded && error.outcome == Outcome::Rejected;
+        if !is_overloaded || Instant::now() >= submission.deadline {
             let error = successor::named(context, checked.log, error).await;
             return Err(Refusal::of(broker, Some(checked.log), &error));
         }
-        tokio::time::sleep(ROOM_PAUSE).await;
+        tokio::time::sleep(OVERLOAD_PAUSE).await;
         sent = hand_over(context, submission.clone(), checked, None);
     }
 }
@@ -268,7 +268,7 @@ fn message(
 ) -> PartitionProduceResponse {
     let response = PartitionProduceResponse::default().with_index(index);
     // If the producer is unknown and the log start is missing, Kafka's Java client repeats the
-    // request for ever.
+    // request forever.
     let log_start =
         log.and_then(|log| broker.context().find_replica(log)).map_or(-1, |replica| replica.log_start().0 as i64);
     let response = response.with_log_start_offset(log_start).with_log_append_time_ms(-1);

@@ -9,7 +9,7 @@ pub async fn answer(broker: &Broker, request: InitProducerIdRequest) -> InitProd
     let response = InitProducerIdResponse::default().with_producer_id(ProducerId(-1)).with_producer_epoch(-1);
     if request.transactional_id.is_some() {
         // A permanent error is needed here: after a temporary one, clients would repeat the request
-        // for ever.
+        // forever.
         return response.with_error_code(ResponseError::InvalidRequest.code());
     }
     match allocate_producer_ids(broker.context(), 1).await {

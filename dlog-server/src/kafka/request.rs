@@ -168,13 +168,13 @@ impl Request {
     /// # Errors
     /// If the answer is too large, or if this version can't express it, which is an error in dlog.
     pub fn answer(&self, body: &impl Encodable) -> Result<EncodedResponse, Fault> {
-        let size = body.compute_size(self.version).map_err(|error| unsayable(&error))?;
+        let size = body.compute_size(self.version).map_err(|error| encoding_failed(&error))?;
         if size > RESERVATION_BYTES_MAX {
             return Err(Fault::answer_too_large(size));
         }
         let mut bytes = self.begin_answer()?;
         bytes.reserve(size);
-        body.encode(&mut bytes, self.version).map_err(|error| unsayable(&error))?;
+        body.encode(&mut bytes, self.version).map_err(|error| encoding_failed(&error))?;
         EncodedResponse::whole(bytes)
     }
 }
@@ -186,7 +186,7 @@ fn unknown_api(key: i16, version: i16) -> String {
     }
 }
 
-fn unsayable(error: &dyn std::fmt::Display) -> Fault {
+fn encoding_failed(error: &dyn std::fmt::Display) -> Fault {
     Fault::Refused(format!("something that dlog failed to answer ({error}); please report it"))
 }
 
@@ -195,7 +195,7 @@ fn begin_answer(correlation: i32, header_version: i16) -> Result<BytesMut, Fault
     let mut bytes = BytesMut::new();
     bytes.put_u32(0);
     let header = ResponseHeader::default().with_correlation_id(correlation);
-    header.encode(&mut bytes, header_version).map_err(|error| unsayable(&error))?;
+    header.encode(&mut bytes, header_version).map_err(|error| encoding_failed(&error))?;
     Ok(bytes)
 }
 
@@ -205,7 +205,7 @@ fn begin_answer(correlation: i32, header_version: i16) -> Result<BytesMut, Fault
 /// Only after a programming error.
 pub fn answer_in_first_version(correlation: i32, body: &impl Encodable) -> Result<EncodedResponse, Fault> {
     let mut bytes = begin_answer(correlation, 0)?;
-    body.encode(&mut bytes, 0).map_err(|error| unsayable(&error))?;
+    body.encode(&mut bytes, 0).map_err(|error| encoding_failed(&error))?;
     EncodedResponse::whole(bytes)
 }
 

@@ -63,7 +63,7 @@ pub const fn between(from: i16, to: i16, kind: Kind) -> Field {
 /// Why a request is malformed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Malformed {
-    #[error("it ends too early, or says that something is longer than it is")]
+    #[error("it is truncated, or a length in it exceeds its size")]
     Short,
     /// A length below zero that doesn't mean "absent".
     #[error("a length in it is negative")]

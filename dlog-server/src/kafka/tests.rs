@@ -16,7 +16,6 @@ use kafka_protocol::messages::describe_configs_request::DescribeConfigsResource;
 use kafka_protocol::messages::describe_log_dirs_request::DescribableLogDirTopic;
 use kafka_protocol::messages::describe_topic_partitions_request::{Cursor, TopicRequest};
 use kafka_protocol::messages::fetch_request::{FetchPartition, FetchTopic, ForgottenTopic};
-use kafka_protocol::messages::incremental_alter_configs_request as incremental;
 use kafka_protocol::messages::list_offsets_request::{ListOffsetsPartition, ListOffsetsTopic};
 use kafka_protocol::messages::metadata_request::MetadataRequestTopic;
 use kafka_protocol::messages::offset_for_leader_epoch_request::{OffsetForLeaderPartition, OffsetForLeaderTopic};
@@ -28,7 +27,7 @@ use kafka_protocol::messages::{
     DescribeTopicPartitionsResponse, FetchRequest, FetchResponse, IncrementalAlterConfigsRequest,
     IncrementalAlterConfigsResponse, InitProducerIdRequest, ListOffsetsRequest, ListOffsetsResponse, MetadataRequest,
     MetadataResponse, OffsetForLeaderEpochRequest, OffsetForLeaderEpochResponse, ProduceRequest, ProduceResponse,
-    RequestHeader, ResponseHeader, TopicName,
+    RequestHeader, ResponseHeader, TopicName, incremental_alter_configs_request as incremental,
 };
 use kafka_protocol::protocol::{Decodable, Encodable, StrBytes};
 use std::ops::RangeInclusive;
@@ -100,7 +99,7 @@ fn configs_of_a() -> DescribeConfigsRequest {
 
 mod groups;
 mod memory;
-mod rights;
+mod permissions;
 mod topics;
 
 fn alter_a(name: &str, value: Option<&str>) -> AlterConfigsRequest {

@@ -51,7 +51,7 @@ impl ListenerLimits {
             first_bytes: PREFACE_BYTES,
             is_short_start: None,
             handshake_timeout: HANDSHAKE_TIMEOUT,
-            tells_why: false,
+            sends_reason: false,
             few_handles: None,
         }
     }
@@ -179,7 +179,7 @@ async fn run(
                 if !std::mem::replace(&mut full, true) {
                     tracing::warn!(%remote, reason = why.name(), "refusing connections until some are closed: {refusal}");
                 }
-                if !limiter.limits().tells_why {
+                if !limiter.limits().sends_reason {
                     continue;
                 }
                 (&lobby, lobby.enter(remote), Some(Arc::from(refusal)))
@@ -245,7 +245,7 @@ async fn greet(
     let stream = match tokio::time::timeout(limits.handshake_timeout, reading).await {
         Ok(Ok(Some(stream))) => stream,
         Ok(_) => return,
-        Err(_) => return limiter.stats().turn(RejectReason::Silent),
+        Err(_) => return limiter.stats().count_rejected(RejectReason::Silent),
     };
     let leave = Some(Box::pin(slot.leave().clone().cancelled_owned()));
     info.transport = Transport::of(&stream);

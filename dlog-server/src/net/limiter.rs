@@ -33,7 +33,7 @@ pub struct ListenerLimits {
     /// The longest time until these bytes must have arrived.
     pub handshake_timeout: Duration,
     /// Whether some refused clients get the reason, as the answer to their first request.
-    pub tells_why: bool,
+    pub sends_reason: bool,
     /// The limit on file handles, if it reduces the number of connections.
     pub few_handles: Option<u64>,
 }
@@ -42,12 +42,12 @@ impl ListenerLimits {
     /// The text for a refused client from this address.
     pub fn refusal(&self, why: RejectReason, address: IpAddr) -> String {
         let whose = if why == RejectReason::AddressFull { format!(" from {address}") } else { String::new() };
-        let places = if why == RejectReason::AddressFull { self.per_address } else { self.connections };
-        let cure = match self.few_handles.filter(|_| why == RejectReason::Full) {
+        let slots = if why == RejectReason::AddressFull { self.per_address } else { self.connections };
+        let advice = match self.few_handles.filter(|_| why == RejectReason::Full) {
             Some(limit) => format!("it is limited to {limit} file handles: raise the hard limit (`ulimit -Hn`)"),
             None => "close some of them".to_string(),
         };
-        format!("the node has reached its limit of {places} connections{whose}; {cure}, or use another node")
+        format!("the node has reached its limit of {slots} connections{whose}; {advice}, or use another node")
     }
 }
 
@@ -126,7 +126,7 @@ impl ConnectionLimiter {
             () => None,
         };
         if let Some(why) = refused {
-            self.stats.turn(why);
+            self.stats.count_rejected(why);
             return Err(why);
         }
         if (full || inside.pending.len() >= self.limits.pending_max)
@@ -134,7 +134,7 @@ impl ConnectionLimiter {
         {
             // Release its slot now, and not only when the connection has really closed.
             inside.release(address);
-            self.stats.turn(RejectReason::MadeRoom);
+            self.stats.count_rejected(RejectReason::Evicted);
             leave.cancel();
         }
         let (number, leave) = (inside.next, CancellationToken::new());
@@ -218,9 +218,9 @@ impl Drop for ConnectionSlot {
         }
         let mut inside = limiter.inside();
         inside.kafka -= usize::from(self.is_kafka);
-        let was_newcomer = inside.pending.remove(&self.pending.number).is_some();
+        let was_pending = inside.pending.remove(&self.pending.number).is_some();
         // The slot of a connection that was closed for a newer one is already released.
-        if was_newcomer || self.pending.is_settled() {
+        if was_pending || self.pending.is_settled() {
             inside.release(self.address);
         }
         limiter.stats.set_open(inside.open);
@@ -261,7 +261,7 @@ mod tests {
         let fourth = limiter.enter(from(1)).expect("in another one's place");
         assert!(!first.leave().is_cancelled(), "it has made a request");
         assert!(second.leave().is_cancelled() && !third.leave().is_cancelled() && !fourth.leave().is_cancelled());
-        assert_eq!(limiter.stats().rejected(RejectReason::MadeRoom), 1);
+        assert_eq!(limiter.stats().rejected(RejectReason::Evicted), 1);
         second.pending().settle();
         assert!(!second.pending().is_settled(), "too late");
         drop(second);

@@ -178,7 +178,7 @@ pub fn limiter_for_clients(config: &NodeConfig, stats: Arc<ConnectionStats>) -> 
             connections,
             kafka,
             few_handles,
-            tells_why: true,
+            sends_reason: true,
             is_short_start: Some(is_short_start),
             ..ListenerLimits::of_clients()
         },

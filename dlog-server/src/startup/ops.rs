@@ -21,7 +21,7 @@ use tonic::transport::Server;
 /// The most connections from one address, enough for several scrapers and operators.
 const CONNECTIONS_PER_ADDRESS_MAX: usize = 48;
 /// Connections that have made no request yet.
-const NEWCOMERS_MAX: usize = 16;
+const PENDING_MAX: usize = 16;
 /// Longest time that a request may take, idle ones included.
 const CONNECTION_AGE_MAX: Duration = Duration::from_secs(60);
 /// The type of everything but metrics.
@@ -73,7 +73,7 @@ fn limits(connections: usize) -> ListenerLimits {
     ListenerLimits {
         connections,
         per_address: CONNECTIONS_PER_ADDRESS_MAX,
-        pending_max: NEWCOMERS_MAX,
+        pending_max: PENDING_MAX,
         first_bytes: 1,
         ..ListenerLimits::of_clients()
     }

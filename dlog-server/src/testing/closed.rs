@@ -1,4 +1,4 @@
-//! A real, closed cluster of one node in this process, and a check of a row of rights.
+//! A real, closed cluster of one node in this process, and a check of a row of permissions.
 
 use crate::startup::serve_args::ServeArgs;
 use crate::startup::server::Server;
@@ -14,17 +14,17 @@ pub(crate) const VIEWER: Right = (Operation::Describe, Resource::Cluster, "");
 pub(crate) const OPERATOR: Right = (Operation::Alter, Resource::Cluster, "");
 pub(crate) const ADMIN: Right = (Operation::All, Resource::Cluster, "");
 
-/// A right on the topic `a`, which has the id 2.
+/// A permission on the topic `a`, which has the id 2.
 pub(crate) const fn topic(operation: Operation) -> Right {
     (operation, Resource::Topic, "a")
 }
 
-/// A right on all groups.
+/// A permission on all groups.
 pub(crate) const fn group(operation: Operation) -> Right {
     (operation, Resource::Group, "*")
 }
 
-/// For each needed right: all the others, and the most that still isn't that right.
+/// For each needed permission: all the others, and the most that still isn't that permission.
 pub(crate) fn near_misses(needed: &[Right]) -> Vec<Vec<Right>> {
     let nearly = |right: Right| match right {
         ADMIN => vec![OPERATOR],
@@ -81,7 +81,7 @@ impl ClosedNode {
         ClosedNode { node, admin, tls, address, _dir: dir }
     }
 
-    /// Makes a user with these rights. Its name is its token's id.
+    /// Makes a user with these permissions. Its name is its token's id.
     pub(crate) async fn user(&self, rights: &[Right]) -> Token {
         let token = Token::draw();
         let (user, hash) = (token.id().to_owned(), token.hash().to_vec().into());

@@ -28,7 +28,7 @@ pub async fn add_partitions(
     let id = request_id(request.request_id.as_deref())?;
     let catalogue = context.catalogue();
     let topic = TopicRef::try_from(request.topic)?;
-    lookup::check_right(caller, Operation::Alter, &catalogue, &topic)?;
+    lookup::check_permission(caller, Operation::Alter, &catalogue, &topic)?;
     let add = AddPartitions {
         partitions: request.partitions,
         avoid: silent_nodes(context).await,

@@ -23,7 +23,7 @@ pub async fn alter(
 ) -> Result<AlterTopicResponse, ErrorDetail> {
     let id = request_id(request.request_id.as_deref())?;
     let catalogue = context.catalogue();
-    lookup::check_right(caller, Operation::AlterConfigs, &catalogue, &TopicRef::try_from(request.topic.clone())?)?;
+    lookup::check_permission(caller, Operation::AlterConfigs, &catalogue, &TopicRef::try_from(request.topic.clone())?)?;
     let body = CommandBody::AlterTopic(to_command(&catalogue, &request)?);
     if request.dry_run {
         let (outcome, plan) = dry_run(&catalogue, body);

@@ -1,7 +1,7 @@
 //! Changes the state of a node in the cluster, and forecasts the consequences. The planner and the
 //! leaders then move replicas and leaderships.
 
-use super::node_risks::{check_dead, check_places, check_stop};
+use super::node_risks::{check_dead, check_destinations, check_stop};
 use super::{dry_run, execute, invalid_argument, rejection, request_id, unexpected};
 use crate::api::lookup;
 use crate::auth::Caller;
@@ -9,9 +9,8 @@ use crate::cluster::report;
 use crate::state::context::NodeContext;
 use crate::state::group_zero::check_level;
 use crate::state::view::ClusterView;
-use dlog_core::ReplicaId;
 use dlog_core::error::ErrorDetail;
-use dlog_core::text;
+use dlog_core::{ReplicaId, text};
 use dlog_protocol::v1::{ChangeNodeRequest, ChangeNodeResponse, NodeChange, NodeChangeStep, NodeReportRequest};
 use dlog_replication::catalogue::{NodeInfo, PartitionInfo};
 use dlog_replication::leadership::wanted;
@@ -60,7 +59,7 @@ pub async fn change(
     }
     let to_come = forecast(after.clone(), &view.seen(BTreeSet::new()));
     if change == NodeChange::Decommission && node.state != state {
-        check_places(&catalogue, &to_come, node)?;
+        check_destinations(&catalogue, &to_come, node)?;
     }
     if !request.dry_run {
         match execute(context, caller, id, body).await? {

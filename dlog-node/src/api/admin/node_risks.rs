@@ -3,8 +3,7 @@
 
 use crate::state::view::ClusterView;
 use dlog_core::error::{ErrorCode, ErrorDetail, Stage};
-use dlog_core::text;
-use dlog_core::{LogId, ReplicaId};
+use dlog_core::{LogId, ReplicaId, text};
 use dlog_replication::Catalogue;
 use dlog_replication::catalogue::{NodeInfo, PartitionInfo};
 use dlog_replication::planner::{Forecast, Move};
@@ -24,7 +23,7 @@ fn listed(mut names: Vec<String>) -> String {
     if more == 0 { names } else { format!("{names} and {more} more") }
 }
 
-fn place(catalogue: &Catalogue, partition: &PartitionInfo) -> String {
+fn partition_name(catalogue: &Catalogue, partition: &PartitionInfo) -> String {
     let topic = catalogue.topic(partition.topic).map_or_else(|| "?".to_owned(), |topic| topic.name.to_string());
     format!("{topic}/{}", partition.index)
 }
@@ -39,7 +38,7 @@ pub(super) fn check_stop(catalogue: &Catalogue, view: &ClusterView, node: &NodeI
         let in_sync = replicas(&leader.in_sync).into_iter().collect();
         (quorum.voters.len() > 1).then_some(Subject { name, quorum, in_sync })
     };
-    let partitions = catalogue.partitions().filter_map(|info| subject(place(catalogue, info), info.log));
+    let partitions = catalogue.partitions().filter_map(|info| subject(partition_name(catalogue, info), info.log));
     let metadata = subject("the cluster's metadata".to_owned(), LogId::GROUP_ZERO);
     let subjects: Vec<Subject> = metadata.into_iter().chain(partitions).collect();
     let stopped = may_lose(&[node.node], &subjects).remove(0).stopped;
@@ -55,9 +54,13 @@ pub(super) fn check_stop(catalogue: &Catalogue, view: &ClusterView, node: &NodeI
 }
 
 /// Checks that other nodes can take all replicas of a node now.
-pub(super) fn check_places(catalogue: &Catalogue, forecast: &Forecast, node: &NodeInfo) -> Result<(), ErrorDetail> {
+pub(super) fn check_destinations(
+    catalogue: &Catalogue,
+    forecast: &Forecast,
+    node: &NodeInfo,
+) -> Result<(), ErrorDetail> {
     let stays = forecast.moves.iter().filter(|planned| planned.from == node.node && planned.to.is_none());
-    let name = |planned: &Move| Some(place(catalogue, catalogue.partition(planned.topic, planned.partition)?));
+    let name = |planned: &Move| Some(partition_name(catalogue, catalogue.partition(planned.topic, planned.partition)?));
     let stuck: Vec<String> = stays.filter_map(name).collect();
     match stuck.is_empty() {
         true => Ok(()),
@@ -86,7 +89,7 @@ pub(super) fn check_dead(catalogue: &Catalogue, view: &ClusterView, node: &NodeI
     }
     let held = catalogue.replicas_on(node.node).map(|(_, partition)| partition);
     let without: Vec<String> =
-        held.filter(|info| view.leader(info.log).is_none()).map(|info| place(catalogue, info)).collect();
+        held.filter(|info| view.leader(info.log).is_none()).map(|info| partition_name(catalogue, info)).collect();
     match without.is_empty() {
         true => Ok(()),
         false => Err(refuse(format!(

@@ -76,11 +76,11 @@ fn check_alive(
     catalogue: &Catalogue,
     info: &PartitionInfo,
     view: &ClusterView,
-    place: &str,
+    partition_name: &str,
     nodes: &[NodeId],
 ) -> Result<u64, ErrorDetail> {
     let Some(leader) = view.leader(info.log) else {
-        let text = format!("{place} has no leader at the moment, so it can't be moved");
+        let text = format!("{partition_name} has no leader at the moment, so it can't be moved");
         return Err(ErrorDetail::rejected(ErrorCode::NoLeader, Stage::Service, text).with_retry_after_ms(200));
     };
     let alive = view.alive();
@@ -88,12 +88,16 @@ fn check_alive(
     let mut pending_max = nodes.iter().filter(|node| info.replica_on(**node).is_none());
     if let Some(dead) = pending_max.find(|node| !alive.contains(node)) {
         let name = catalogue.node_name(*dead);
-        return refuse(format!("node {name} does not answer, so {place} can't be moved there; start it first"));
+        return refuse(format!(
+            "node {name} does not answer, so {partition_name} can't be moved there; start it first"
+        ));
     }
     let answer = nodes.iter().filter(|node| alive.contains(node)).count();
     if answer < dlog_replication::quorum::majority(nodes.len()) {
-        let text =
-            format!("only {answer} of these {} nodes are up: {place} could not accept writes there", nodes.len());
+        let text = format!(
+            "only {answer} of these {} nodes are up: {partition_name} could not accept writes there",
+            nodes.len()
+        );
         return refuse(text);
     }
     Ok(leader.bytes)

@@ -34,11 +34,11 @@ pub async fn transfer(
     let catalogue = context.catalogue();
     let topic = lookup::topic(&catalogue, &TopicRef::try_from(request.topic)?)?;
     let info = lookup::partition(&catalogue, topic, PartitionIndex(request.partition))?;
-    let place = format!("{}/{}", topic.name, info.index);
-    let target = target(&catalogue, info, &place, &request.to)?;
+    let partition_name = format!("{}/{}", topic.name, info.index);
+    let target = target(&catalogue, info, &partition_name, &request.to)?;
     let asked = NodeReportRequest { logs: vec![info.log.0], ..NodeReportRequest::default() };
     let view = ClusterView::new(report::gather(context, &asked).await, &catalogue);
-    let from = check_in_sync(&catalogue, info, &view, &place, target)?;
+    let from = check_in_sync(&catalogue, info, &view, &partition_name, target)?;
     let prefer = PreferLeader { topic: topic.topic.0, partition: info.index.0, node: target.node().0 };
     let body = CommandBody::PreferLeader(prefer);
     let outcome = match request.dry_run {
@@ -55,14 +55,19 @@ pub async fn transfer(
 }
 
 /// The partition's replica on the node of this name.
-fn target(catalogue: &Catalogue, info: &PartitionInfo, place: &str, name: &str) -> Result<ReplicaId, ErrorDetail> {
+fn target(
+    catalogue: &Catalogue,
+    info: &PartitionInfo,
+    partition_name: &str,
+    name: &str,
+) -> Result<ReplicaId, ErrorDetail> {
     let node = lookup::node(catalogue, name)?;
     let target = info.replica_on(node.node).ok_or_else(|| {
         let mut holders: Vec<String> =
             info.intended.iter().map(|replica| catalogue.node_name(replica.node())).collect();
         holders.sort_unstable();
         let holders = holders.join(", ");
-        invalid_argument(format!("node {name} holds no replica of {place}; its replicas are on {holders}"))
+        invalid_argument(format!("node {name} holds no replica of {partition_name}; its replicas are on {holders}"))
     })?;
     match node.may_lead() {
         true => Ok(target),
@@ -78,18 +83,18 @@ fn check_in_sync(
     catalogue: &Catalogue,
     info: &PartitionInfo,
     view: &ClusterView,
-    place: &str,
+    partition_name: &str,
     target: ReplicaId,
 ) -> Result<ReplicaId, ErrorDetail> {
     let Some(leader) = view.leader(info.log) else {
-        let text = format!("{place} has no leader at the moment, so its leadership can't be transferred");
+        let text = format!("{partition_name} has no leader at the moment, so its leadership can't be transferred");
         return Err(ErrorDetail::rejected(ErrorCode::NoLeader, Stage::Service, text).with_retry_after_ms(200));
     };
     if !leader.in_sync.contains(&target.0) {
         let in_sync: Vec<String> =
             leader.in_sync.iter().map(|replica| catalogue.node_name(ReplicaId(*replica).node())).collect();
         let text = format!(
-            "the replica of {place} on node {} is not in sync: as the leader it would block writes until it has \
+            "the replica of {partition_name} on node {} is not in sync: as the leader it would block writes until it has \
              caught up; the in-sync replicas are on {}",
             catalogue.node_name(target.node()),
             in_sync.join(", ")
@@ -101,7 +106,7 @@ fn check_in_sync(
         troubles.iter().find(|issue| crate::shard::disk_health::ISSUE_CODES.contains(&issue.code.as_str()))
     {
         let node = catalogue.node_name(target.node());
-        let text = format!("node {node} can't lead {place}: {}; {}", issue.detail, issue.next);
+        let text = format!("node {node} can't lead {partition_name}: {}; {}", issue.detail, issue.next);
         return Err(ErrorDetail::rejected(ErrorCode::UnsafeRefused, Stage::Service, text));
     }
     Ok(ReplicaId(leader.replica))

@@ -46,13 +46,13 @@ pub(super) async fn confirm_ids(service: &GroupApi, group: &str, ids: &TopicIds)
 }
 
 /// Converts a committed offset to the coordinator's form.
-fn position(said: &GroupPosition) -> Result<Position, ErrorDetail> {
-    let offset = i64::try_from(said.offset).map_err(|_| errors::invalid_argument("an offset is too large"))?;
+fn position(requested: &GroupPosition) -> Result<Position, ErrorDetail> {
+    let offset = i64::try_from(requested.offset).map_err(|_| errors::invalid_argument("an offset is too large"))?;
     // The coordinator would refuse only this offset, and store the others.
-    if said.metadata.len() > METADATA_BYTES_MAX {
+    if requested.metadata.len() > METADATA_BYTES_MAX {
         return Err(refusal(&GroupError::Metadata));
     }
-    Ok(Position { offset, epoch: -1, metadata: said.metadata.clone(), at_ms: 0 })
+    Ok(Position { offset, epoch: -1, metadata: requested.metadata.clone(), at_ms: 0 })
 }
 
 /// Converts committed offsets to the form for clients, by topic and partition. Empty ones and those
@@ -61,13 +61,13 @@ fn named(catalogue: &Catalogue, known: Vec<(Partition, Position)>) -> Vec<(Group
     let mut named: Vec<_> = known
         .into_iter()
         .filter_map(|(partition, position)| {
-            let said = GroupPosition {
+            let requested = GroupPosition {
                 topic: catalogue.topic(partition.0)?.name.to_string(),
                 partition: partition.1.0,
                 offset: position.next_offset()?.0,
                 metadata: position.metadata,
             };
-            Some((said, partition, position.at_ms))
+            Some((requested, partition, position.at_ms))
         })
         .collect();
     named.sort_by(|(a, ..), (b, ..)| (&a.topic, a.partition).cmp(&(&b.topic, b.partition)));
@@ -80,7 +80,9 @@ pub(super) async fn commit(
 ) -> Result<v1::CommitPositionsResponse, ErrorDetail> {
     let resolve = |catalogue: &Catalogue| -> Result<Vec<(Partition, Position)>, ErrorDetail> {
         check_ids(catalogue, &request.topic_ids)?;
-        let one = |said: &GroupPosition| Ok((partition_of(catalogue, &said.topic, said.partition)?, position(said)?));
+        let one = |requested: &GroupPosition| {
+            Ok((partition_of(catalogue, &requested.topic, requested.partition)?, position(requested)?))
+        };
         request.positions.iter().map(one).collect()
     };
     // A topic may have just been created through another node.

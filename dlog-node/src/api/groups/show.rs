@@ -135,16 +135,18 @@ pub(super) async fn describe(
 async fn lags(service: &GroupApi, known: Vec<(GroupPosition, Partition, i64)>) -> (Vec<GroupLag>, Vec<GroupLag>) {
     let catalogue = service.context.catalogue();
     let started: BTreeSet<Partition> = known.iter().map(|(_, partition, _)| *partition).collect();
-    let topics: BTreeMap<&String, TopicId> = known.iter().map(|(said, (topic, _), _)| (&said.topic, *topic)).collect();
+    let topics: BTreeMap<&String, TopicId> =
+        known.iter().map(|(committed_offset, (topic, _), _)| (&committed_offset.topic, *topic)).collect();
     let mut unstarted = Vec::new();
     for (name, topic) in topics {
         for info in catalogue.partitions_of(topic).filter(|info| !started.contains(&(topic, info.index))) {
-            let said = GroupPosition { topic: name.clone(), partition: info.index.0, ..GroupPosition::default() };
-            unstarted.push((said, (topic, info.index), 0));
+            let committed_offset =
+                GroupPosition { topic: name.clone(), partition: info.index.0, ..GroupPosition::default() };
+            unstarted.push((committed_offset, (topic, info.index), 0));
         }
     }
-    let place = |(said, (topic, index), _): &(GroupPosition, Partition, i64)| {
-        Some((catalogue.partition(*topic, *index)?.log, Offset(said.offset)))
+    let place = |(committed_offset, (topic, index), _): &(GroupPosition, Partition, i64)| {
+        Some((catalogue.partition(*topic, *index)?.log, Offset(committed_offset.offset)))
     };
     let found = unread::find(&service.context, known.iter().chain(&unstarted).filter_map(place).collect()).await;
     let lag = |known: (GroupPosition, Partition, i64)| {

@@ -117,7 +117,7 @@ fn admitted<'a>(
 
 async fn carry(formed: &Formed, peer: Admitted, first: PeerBundle, (mut bundles, mut notices): Halves) {
     let _present = formed.context.presence.enter(peer.node);
-    formed.hello.told(peer, &first.synced);
+    formed.hello.note_synced(peer, &first.synced);
     let hello = first.hello.unwrap_or_default();
     (formed.greet)(peer.node, &hello.peer_address);
     let welcome = PeerNotice { hello: Some(formed.hello.own(hello.priority())), ..PeerNotice::default() };
@@ -129,7 +129,7 @@ async fn carry(formed: &Formed, peer: Admitted, first: PeerBundle, (mut bundles,
     let hear = async {
         while let Ok(Some(bundle)) = bundles.next::<PeerBundle>().await {
             // Record how far the peer has synced before acting on messages that depend on it.
-            formed.hello.told(peer, &bundle.synced);
+            formed.hello.note_synced(peer, &bundle.synced);
             if !deliver(&formed.context, peer.node, bundle, &inboxes, &refusals).await {
                 break;
             }

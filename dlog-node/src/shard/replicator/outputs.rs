@@ -76,11 +76,11 @@ impl Port {
             ReplicatorOutput::StateEnded { replica, log } => {
                 self.channels.apply.send(log, ApplyMessage::Forget { replica });
             }
-            ReplicatorOutput::FromReplica(replica, output) => self.tell(replica, output),
+            ReplicatorOutput::FromReplica(replica, output) => self.route_output(replica, output),
         }
     }
 
-    fn tell(&mut self, replica: ReplicaId, output: Output) {
+    fn route_output(&mut self, replica: ReplicaId, output: Output) {
         match output {
             Output::Send { message } => self.messages.push(message),
             Output::ReadEntries { fetch, from, to, max_bytes, .. } => {

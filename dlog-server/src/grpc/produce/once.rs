@@ -44,7 +44,7 @@ async fn produce(
 ) -> Result<v1::ProduceOnceResponse, ErrorDetail> {
     let deadline = Instant::now() + ONCE_TIMEOUT;
     let ProduceOnceInput { topic, partition, body, acks } = ProduceOnceInput::from_request(request, wall_clock())?;
-    lookup::check_right(caller, Operation::Write, &service.context.catalogue(), &topic)?;
+    lookup::check_permission(caller, Operation::Write, &service.context.catalogue(), &topic)?;
     check_quota(caller)?;
     let (partition, batch) = match body {
         OnceBody::Batch(batch) => {

@@ -65,8 +65,8 @@ pub async fn commit(broker: &Broker, request: OffsetCommitRequest) -> OffsetComm
                 .collect()
         })
         .collect();
-    let said = request.topics.iter().flat_map(|topic| &topic.partitions).zip(known.iter().flatten());
-    let positions = said.filter_map(|(said, partition)| Some(((*partition)?, position(said)))).collect();
+    let requested = request.topics.iter().flat_map(|topic| &topic.partitions).zip(known.iter().flatten());
+    let positions = requested.filter_map(|(requested, partition)| Some(((*partition)?, position(requested)))).collect();
     let answer = match catalogue {
         Ok(_) => ask(broker, ApiKey::OffsetCommit, &group, Request::Commit(Commit { from, positions })).await,
         Err(error) => Err(error),
@@ -85,8 +85,8 @@ pub async fn commit(broker: &Broker, request: OffsetCommitRequest) -> OffsetComm
         },
     };
     let topics = request.topics.into_iter().zip(known).map(|(topic, known)| {
-        let partitions = topic.partitions.iter().zip(known).map(|(said, known)| {
-            let response = OffsetCommitResponsePartition::default().with_partition_index(said.partition_index);
+        let partitions = topic.partitions.iter().zip(known).map(|(requested, known)| {
+            let response = OffsetCommitResponsePartition::default().with_partition_index(requested.partition_index);
             response.with_error_code(code(known))
         });
         OffsetCommitResponseTopic::default().with_partitions(partitions.collect()).with_name(topic.name)
@@ -94,11 +94,11 @@ pub async fn commit(broker: &Broker, request: OffsetCommitRequest) -> OffsetComm
     OffsetCommitResponse::default().with_topics(topics.collect())
 }
 
-fn position(said: &OffsetCommitRequestPartition) -> Position {
+fn position(requested: &OffsetCommitRequestPartition) -> Position {
     Position {
-        offset: said.committed_offset,
-        epoch: said.committed_leader_epoch,
-        metadata: said.committed_metadata.as_ref().map(|text| text.to_string()).unwrap_or_default(),
+        offset: requested.committed_offset,
+        epoch: requested.committed_leader_epoch,
+        metadata: requested.committed_metadata.as_ref().map(|text| text.to_string()).unwrap_or_default(),
         at_ms: 0,
     }
 }
@@ -123,7 +123,7 @@ pub async fn fetch(broker: &Broker, request: OffsetFetchRequest, version: i16) -
             Err(error) => (Vec::new(), error.code()),
         };
         let partition = |(index, position): (i32, Option<Position>)| {
-            let (offset, epoch, metadata) = told(position);
+            let (offset, epoch, metadata) = to_kafka(position);
             OffsetFetchResponsePartition::default()
                 .with_partition_index(index)
                 .with_committed_offset(offset)
@@ -153,7 +153,7 @@ pub async fn fetch(broker: &Broker, request: OffsetFetchRequest, version: i16) -
 
 fn topic_response((name, partitions): (TopicName, Vec<(i32, Option<Position>)>)) -> OffsetFetchResponseTopics {
     let partitions = partitions.into_iter().map(|(index, position)| {
-        let (offset, epoch, metadata) = told(position);
+        let (offset, epoch, metadata) = to_kafka(position);
         OffsetFetchResponsePartitions::default()
             .with_partition_index(index)
             .with_committed_offset(offset)
@@ -165,7 +165,7 @@ fn topic_response((name, partitions): (TopicName, Vec<(i32, Option<Position>)>))
 
 /// Converts a committed offset to Kafka's offset, epoch and metadata. If there is none, the offset
 /// and the epoch are -1.
-fn told(position: Option<Position>) -> (i64, i32, StrBytes) {
+fn to_kafka(position: Option<Position>) -> (i64, i32, StrBytes) {
     let Position { offset, epoch, metadata, .. } =
         position.unwrap_or_else(|| Position { offset: -1, epoch: -1, ..Position::default() });
     (offset, epoch, StrBytes::from_string(metadata))
@@ -185,7 +185,7 @@ async fn catalogue(
     let may_use = |topic: &TopicName| {
         broker.may(Permission::topic(operation, topic)).map_err(|_| ResponseError::TopicAuthorizationFailed)
     };
-    let allowed = super::check_right(broker, key, group).and_then(|()| topics.into_iter().try_for_each(may_use));
+    let allowed = super::check_permission(broker, key, group).and_then(|()| topics.into_iter().try_for_each(may_use));
     allowed.inspect_err(|error| broker.count_error(key, error.code()))?;
     let found = catalogue_for(broker.context(), &broker.metadata, group, is_enough).await;
     found.map_err(|error| super::not_here(&error)).inspect_err(|error| broker.count_error(key, error.code()))
@@ -240,7 +240,7 @@ pub async fn delete(broker: &Broker, request: OffsetDeleteRequest) -> OffsetDele
         Err(error) => return OffsetDeleteResponse::default().with_error_code(error.code()),
     };
     let known = request.topics.iter().flat_map(|topic| {
-        topic.partitions.iter().filter_map(|said| partition_of(&catalogue, &topic.name, said.partition_index))
+        topic.partitions.iter().filter_map(|requested| partition_of(&catalogue, &topic.name, requested.partition_index))
     });
     let topics = request.topics.iter().map(|topic| topic.name.to_string()).collect();
     let wish = Request::DeletePositions { group: group.clone(), partitions: known.collect(), topics };
@@ -252,9 +252,9 @@ pub async fn delete(broker: &Broker, request: OffsetDeleteRequest) -> OffsetDele
         Err(error) => (error.code(), 0),
     };
     let topics = request.topics.into_iter().map(|topic| {
-        let partitions = topic.partitions.iter().map(|said| {
+        let partitions = topic.partitions.iter().map(|requested| {
             OffsetDeleteResponsePartition::default()
-                .with_partition_index(said.partition_index)
+                .with_partition_index(requested.partition_index)
                 .with_error_code(of_partitions)
         });
         OffsetDeleteResponseTopic::default().with_partitions(partitions.collect()).with_name(topic.name)

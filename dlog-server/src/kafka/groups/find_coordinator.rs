@@ -56,7 +56,7 @@ async fn find(broker: &Broker, group: &str, kind: i8) -> Result<(BrokerId, StrBy
 
 /// The node that leads the log of the group's coordinator.
 async fn leader(broker: &Broker, group: &str) -> Result<NodeId, ResponseError> {
-    super::check_right(broker, ApiKey::FindCoordinator, group)?;
+    super::check_permission(broker, ApiKey::FindCoordinator, group)?;
     let found = finding::node_of(broker.context(), &broker.metadata, partition_of(group).0).await;
     found.map_err(|error| {
         tracing::warn!(%error, "a consumer group has no coordinator");

@@ -19,7 +19,7 @@ use kafka_protocol::protocol::StrBytes;
 /// `Dead`.
 const UNKNOWN_SINCE: i16 = 6;
 /// Kafka's value for authorized operations that weren't requested.
-const NO_RIGHTS: i32 = i32::MIN;
+const NO_OPERATIONS: i32 = i32::MIN;
 
 /// Lists the groups that this node coordinates. Clients ask every node. The answer has an error
 /// while some groups have no coordinator, since no node lists those.
@@ -48,7 +48,7 @@ pub async fn describe(broker: &Broker, request: DescribeGroupsRequest, version: 
     let mut groups = Vec::new();
     for group in request.groups {
         let wish = Request::Describe { group: group.to_string() };
-        let response = DescribedGroup::default().with_authorized_operations(NO_RIGHTS);
+        let response = DescribedGroup::default().with_authorized_operations(NO_OPERATIONS);
         let response = match ask(broker, ApiKey::DescribeGroups, &group, wish).await {
             Ok(Answer::Described(described)) => describe_one(response, described),
             Ok(_) => response.with_error_code(ResponseError::UnknownServerError.code()),

@@ -18,7 +18,7 @@ use std::time::Duration;
 use uuid::Uuid;
 
 /// From this version on, a new member first gets an id and has to join again with it. Older clients
-/// would retry for ever.
+/// would retry forever.
 const NAMES_ID_SINCE: i16 = 4;
 /// From this version on, a leader can be told to keep the current assignment.
 const SKIPS_SINCE: i16 = 9;
@@ -63,7 +63,7 @@ pub async fn join(broker: &Broker, client: Client<'_>, request: JoinGroupRequest
             .with_protocol_name(protocol)
             .with_member_id(member)
     };
-    if let Err(error) = super::check_right(broker, ApiKey::JoinGroup, &group) {
+    if let Err(error) = super::check_permission(broker, ApiKey::JoinGroup, &group) {
         return refused(error, member);
     }
     match context.ask_group(&group, Request::Join(join)).await {

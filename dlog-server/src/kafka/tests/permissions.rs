@@ -1,5 +1,5 @@
-//! The table of rights against the list of Kafka's requests, on a real closed node. With
-//! `--nocapture` it prints what each request was told.
+//! The table of permissions against the list of Kafka's requests, on a real closed node. With
+//! `--nocapture` it prints the response to each request.
 
 use super::{APIS, Client, fetch, text, topic_a, versions};
 use crate::testing::closed::{ADMIN, ClosedNode, Right, VIEWER, group, near_misses, topic};
@@ -11,7 +11,7 @@ use kafka_protocol::protocol::Encodable;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 
-/// Kafka's errors for a missing right on a topic, a group and the cluster.
+/// Kafka's errors for a missing permission on a topic, a group and the cluster.
 const DENIED: [i16; 3] = [29, 30, 31];
 /// The last version in which Produce and Fetch have names of topics.
 const WITH_NAMES: i16 = 12;
@@ -40,7 +40,7 @@ pub(super) fn sample(key: ApiKey, version: i16) -> Option<Bytes> {
     })
 }
 
-/// A sample that is valid as far as the check of rights.
+/// A sample that is valid as far as the check of permissions.
 fn request(key: ApiKey, version: i16) -> Bytes {
     match key {
         ApiKey::Fetch => encode(&fetch(version, 0), version),
