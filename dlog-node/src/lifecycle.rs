@@ -263,8 +263,8 @@ fn prepare(config: &NodeConfig) -> anyhow::Result<DirectoryLock> {
     let (max, handles) = (config.file_handles, config.handles()?);
     if max < HANDLES_WANTED {
         let (connections, files) = (handles.clients, handles.files);
-        let advice = "the node has few file handles, which limits connections and open files: raise the hard limit (ulimit \
-             -Hn)";
+        let advice = "the node has few file handles, which limits connections and open files: raise the hard limit \
+            (ulimit -Hn)";
         tracing::warn!(max, wanted = HANDLES_WANTED, connections, files, "{advice}");
     }
     // Only the owner may read the records. An existing directory keeps its mode.

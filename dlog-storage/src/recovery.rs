@@ -301,8 +301,8 @@ fn refuse_used<D: Disk>(disk: &D, paths: &ShardPaths, files: &[u64]) -> Result<(
         used |= bytes.iter().skip(FIRST_GROUP_AT as usize).any(|byte| *byte != 0);
     }
     if used {
-        let detail = "there is data but no checkpoint: the node won't start as if the directory were empty; restore the files \
-             checkpoint-a and checkpoint-b, or replace this node by a new one";
+        let detail = "there is data but no checkpoint: the node won't start as if the directory were empty; restore \
+            the files checkpoint-a and checkpoint-b, or replace this node by a new one";
         return Err(StorageError::NeedsOperator { path: paths.dir.clone(), detail: detail.to_string() });
     }
     Ok(())

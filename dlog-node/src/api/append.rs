@@ -195,8 +195,8 @@ async fn reserve_in_flight(
     let permits = u32::try_from(bytes).map_err(|_| invalid_argument("the batch is too large to be counted"))?;
     let wait = Arc::clone(&connection.0).acquire_many_owned(permits);
     let own = tokio::time::timeout_at(deadline, wait).await.map_err(|_| {
-        let text = "the connection had too many bytes in flight until the deadline; read the responses, or send less at \
-             once";
+        let text = "the connection had too many bytes in flight until the deadline; read the responses, or send less \
+            at once";
         ErrorDetail::rejected(ErrorCode::Timeout, Stage::Admission, text)
     })?;
     own.map_err(|_| shutting_down())
@@ -219,8 +219,8 @@ impl Submitted {
                 return Err(ErrorDetail::unknown(ErrorCode::ShuttingDown, Stage::Replication, text));
             }
             Err(_) => {
-                let text = "no quorum confirmed the batch in time; it may still be appended. `dlog cluster health` shows \
-                     whether replicas are missing";
+                let text = "no quorum confirmed the batch in time; it may still be appended. `dlog cluster health` \
+                    shows whether replicas are missing";
                 return Err(ErrorDetail::unknown(ErrorCode::Timeout, Stage::Replication, text));
             }
         };

@@ -126,7 +126,7 @@ pub async fn gather_of(
                 let name = |node| context.replicas.names.of_node(node);
                 let (node, answered) = (name(node), name(NodeId(report.node_id)));
                 if let Some(times) = context.grouped_log.warns(&format!("{answered} answers for {node}")) {
-                    tracing::warn!(node, answered, times, "a different node answers at this node's address");
+                    tracing::warn!(node, answered, times, "a different node answers at a peer's address");
                 }
             }
             Ok((node, Err(error))) => {

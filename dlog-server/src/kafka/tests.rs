@@ -171,7 +171,7 @@ fn sample(key: ApiKey, version: i16) -> Bytes {
         ApiKey::DescribeTopicPartitions => partitions_of_a(1).encode(&mut bytes, version),
         ApiKey::CreatePartitions => topics::partitions_for_a(3).encode(&mut bytes, version),
         ApiKey::DeleteRecords => topics::records_of_a(1).encode(&mut bytes, version),
-        other => return rights::sample(other, version).unwrap_or_else(|| groups::sample(other, version)),
+        other => return permissions::sample(other, version).unwrap_or_else(|| groups::sample(other, version)),
     };
     encoded.unwrap_or_else(|error| panic!("{key:?} {version}: {error}"));
     bytes.freeze()

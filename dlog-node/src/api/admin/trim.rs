@@ -89,8 +89,8 @@ impl Trimming {
             }
             Ok(Err(_)) => Err(ErrorDetail { outcome: Outcome::Unknown, ..shutting_down() }),
             Err(_) => {
-                let text = "no majority confirmed the new log start in time; `dlog cluster health` shows which replicas are \
-                     missing";
+                let text = "no majority confirmed the new log start in time; `dlog cluster health` shows which \
+                    replicas are missing";
                 Err(ErrorDetail::unknown(ErrorCode::Timeout, Stage::Replication, text))
             }
         }

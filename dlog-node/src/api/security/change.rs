@@ -96,8 +96,8 @@ async fn check_nodes(
     if shut_out.contains(&context.node_id()) {
         // The other nodes would disconnect this one before it learns the outcome. The client
         // retries at another node.
-        let text = "a node can't revoke the certificate that it uses: send the request to another node, or give it a new \
-             certificate first";
+        let text = "a node can't revoke the certificate that it uses: send the request to another node, or give it a \
+            new certificate first";
         return Err(ErrorDetail::rejected(ErrorCode::Unavailable, Stage::Service, text));
     }
     Ok(shut_out)
