@@ -1,5 +1,5 @@
 //! The listeners for clients and for other nodes. Both use the same accept loop ([`incoming`]) and
-//! [`limiter`].
+//! [`ConnectionLimiter`].
 
 use crate::grpc::health::HealthService;
 use crate::grpc::methods;
