@@ -94,6 +94,17 @@ impl ReplicaId {
     }
 }
 
+/// What the entries of a log are.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum LogKind {
+    /// Commands for the catalogue. Only the log of group 0 is of this kind.
+    Metadata,
+    /// Changes of a coordinator's state: a partition of the topic `__coordinator`.
+    Coordinator,
+    /// Batches of records: a partition of a user's topic.
+    Records,
+}
+
 impl LogId {
     /// The log of group 0, the metadata group.
     pub const GROUP_ZERO: LogId = LogId(0);
@@ -101,11 +112,24 @@ impl LogId {
     /// ids.
     pub const FIRST_STATE: LogId = LogId(1 << 48);
 
-    /// Whether the log's entries are commands for a state machine: the catalogue of group 0, or the
-    /// state of a coordinator of consumer groups. All other logs have records. The id decides this,
-    /// because the storage engine needs to know it at a start, before the catalogue is loaded.
+    /// The id decides the kind, because the storage engine needs to know it at a start, before the
+    /// catalogue is loaded.
+    pub const fn kind(self) -> LogKind {
+        if self.0 == LogId::GROUP_ZERO.0 {
+            LogKind::Metadata
+        } else if self.0 >= LogId::FIRST_STATE.0 {
+            LogKind::Coordinator
+        } else {
+            LogKind::Records
+        }
+    }
+
+    /// Whether the log's entries are commands for a state machine, and not records.
     pub const fn has_state(self) -> bool {
-        self.0 == LogId::GROUP_ZERO.0 || self.0 >= LogId::FIRST_STATE.0
+        match self.kind() {
+            LogKind::Metadata | LogKind::Coordinator => true,
+            LogKind::Records => false,
+        }
     }
 }
 
@@ -146,6 +170,13 @@ mod tests {
         assert_eq!(id.node(), NodeId(7));
         assert_eq!(id.number(), 42);
         assert_eq!(id.0, (7 << 32) + 42);
+    }
+
+    #[test]
+    fn a_log_id_decides_the_kind() {
+        let kinds = [0, 1, (1 << 48) - 1, 1 << 48].map(|id| (LogId(id).kind(), LogId(id).has_state()));
+        let records = (LogKind::Records, false);
+        assert_eq!(kinds, [(LogKind::Metadata, true), records, records, (LogKind::Coordinator, true)]);
     }
 
     #[test]

@@ -6,7 +6,7 @@
 //! cancels it.
 
 use crate::catalogue::Catalogue;
-use dlog_core::{LogId, LogIndex, ReplicaId, limits};
+use dlog_core::{LogId, LogIndex, LogKind, ReplicaId, limits};
 use std::collections::BTreeSet;
 
 /// The membership that the catalogue wants for a log.
@@ -51,15 +51,18 @@ impl Intent {
     /// The newest intent for `log`; `None` if this catalogue doesn't have the log, or for group 0
     /// before the cluster is founded.
     pub fn of(catalogue: &Catalogue, log: LogId) -> Option<Intent> {
-        if log != LogId::GROUP_ZERO {
-            let partition = catalogue.partition_of_log(log)?;
-            return Some(Intent {
+        match log.kind() {
+            LogKind::Metadata => Intent::of_group_zero(catalogue),
+            LogKind::Coordinator | LogKind::Records => catalogue.partition_of_log(log).map(|partition| Intent {
                 version: partition.intent,
                 voters: partition.intended.iter().copied().collect(),
                 learners: BTreeSet::new(),
                 confirmed: partition.is_confirmed(),
-            });
+            }),
         }
+    }
+
+    fn of_group_zero(catalogue: &Catalogue) -> Option<Intent> {
         let metadata = catalogue.metadata_voters();
         let voters: BTreeSet<ReplicaId> = metadata.replicas().into_iter().collect();
         let all = catalogue.nodes().map(|info| crate::bootstrap::group_zero_replica(info.node));

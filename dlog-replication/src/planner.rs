@@ -17,7 +17,7 @@ use crate::catalogue::{Catalogue, PartitionInfo, REPLICAS_DEFAULT};
 use crate::command::{CommandBody, Rearrange, SetNodeState};
 use crate::node_state::NodeState;
 use destination::Destinations;
-use dlog_core::{LogId, NodeId, ReplicaId};
+use dlog_core::{LogId, LogKind, NodeId, ReplicaId};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Number of partitions that move at the same time. For each, the leader sends a copy of the data
@@ -129,7 +129,10 @@ impl<'a> Planner<'a> {
                 let Some(leaver) = self.leaver(partition, state) else { continue };
                 if let Some(destination) = self.destinations.best(partition, Some(leaver), &self.load) {
                     self.exchange(partition, leaver, destination);
-                } else if partition.log.has_state() && partition.is_confirmed() && partition.intended.len() > 1 {
+                } else if partition.log.kind() == LogKind::Coordinator
+                    && partition.is_confirmed()
+                    && partition.intended.len() > 1
+                {
                     // The number of a coordinator log's replicas follows the number of nodes, so
                     // the replica can go without a replacement.
                     self.drop_replica(partition, leaver);
@@ -142,7 +145,7 @@ impl<'a> Planner<'a> {
     /// with one node would keep the state of all consumer groups on that node alone.
     fn grow(&mut self) {
         let wanted = self.destinations.nodes().len().min(REPLICAS_DEFAULT as usize);
-        for partition in self.catalogue.partitions().filter(|partition| partition.log.has_state()) {
+        for partition in self.catalogue.partitions().filter(|partition| partition.log.kind() == LogKind::Coordinator) {
             let is_free = partition.is_confirmed() && !partition.chosen && !self.touched.contains(&partition.log);
             let is_small = partition.intended.len() < wanted && self.seen.led.contains_key(&partition.log);
             if self.under_way >= self.at_once || !is_free || !is_small {

@@ -11,7 +11,7 @@ use crate::catalogue::{Catalogue, PartitionInfo, TopicInfo};
 use crate::intent::Intent;
 use crate::settings::TopicSettings;
 use dlog_core::mutants::{self, Mutant};
-use dlog_core::{LogId, LogIndex, NodeId, PartitionIndex, ReplicaId, Term, TopicId};
+use dlog_core::{LogId, LogIndex, LogKind, NodeId, PartitionIndex, ReplicaId, Term, TopicId};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// A replica on this node.
@@ -133,13 +133,14 @@ pub fn plan(
 
 /// The action that gives a replica its log's intent, if it doesn't have it.
 fn tell(catalogue: &Catalogue, local: &LocalReplica) -> Option<LocalAction> {
-    let newest = match local.log {
-        LogId::GROUP_ZERO => {
+    let newest = match local.log.kind() {
+        LogKind::Metadata => {
             let metadata = catalogue.metadata_voters();
             (metadata.intent, metadata.is_confirmed())
         }
-        log => {
-            let partition = catalogue.partition_of_log(log).filter(|known| known.holders.contains(&local.replica))?;
+        LogKind::Coordinator | LogKind::Records => {
+            let partition =
+                catalogue.partition_of_log(local.log).filter(|known| known.holders.contains(&local.replica))?;
             (partition.intent, partition.is_confirmed())
         }
     };

@@ -39,7 +39,7 @@ use dlog_core::limits::{
 };
 use dlog_core::mutants::{self, Mutant};
 use dlog_core::write::{LogPoint, ReplicaWrite};
-use dlog_core::{ClusterId, GroupNumber, LogId, LogIndex, Offset, ReplicaId, ShardId};
+use dlog_core::{ClusterId, GroupNumber, LogId, LogIndex, LogKind, Offset, ReplicaId, ShardId};
 pub use journal_side::{DurableGroup, JournalNeed, JournalSide};
 pub use segment_side::{SegmentSide, SegmentStats};
 use std::collections::VecDeque;
@@ -102,9 +102,13 @@ pub struct StateLogs {
 }
 
 impl StateLogs {
-    /// The settings of `log`.
-    pub fn of(&self, log: LogId) -> StateLogOptions {
-        if log == LogId::GROUP_ZERO { self.group_zero } else { self.coordinators }
+    /// The settings of `log`; `None` if it has no state machine.
+    pub fn of(&self, log: LogId) -> Option<StateLogOptions> {
+        match log.kind() {
+            LogKind::Metadata => Some(self.group_zero),
+            LogKind::Coordinator => Some(self.coordinators),
+            LogKind::Records => None,
+        }
     }
 }
 

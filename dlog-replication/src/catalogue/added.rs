@@ -8,7 +8,7 @@ use crate::changes::Changes;
 use crate::command::AddPartitions;
 use crate::outcome::{CommandOutcome, Rejection, RejectionCode};
 use dlog_core::limits::{PARTITIONS_MAX, PARTITIONS_PER_TOPIC_MAX};
-use dlog_core::{LogIndex, NodeId, PartitionIndex};
+use dlog_core::{LogIndex, LogKind, NodeId, PartitionIndex};
 
 /// Checks that a topic may have `partitions` partitions, of which `new` are new.
 pub(super) fn check_partitions(partitions: u32, new: u32, topics: &Topics) -> Result<(), Rejection> {
@@ -34,7 +34,7 @@ impl Catalogue {
     ) -> Result<CommandOutcome, Rejection> {
         let info = self.topics.find(&add.namespace, &add.name, add.topic)?;
         let (topic, before, replicas) = (info.topic, info.partitions, info.replicas);
-        if info.first_log.has_state() {
+        if info.first_log.kind() == LogKind::Coordinator {
             let message = format!("the topic {} keeps consumer groups: its partitions stay as many", info.name);
             return Err(Rejection::new(RejectionCode::InvalidTopicName, message));
         }

@@ -12,7 +12,7 @@ use crate::outcome::{CommandOutcome, Rejection, RejectionCode, shown};
 use crate::settings::{SettingChanges, SettingError, TopicSettings};
 use dlog_core::limits::{COORDINATOR_SEGMENT_BYTES, COORDINATOR_TOPIC, COORDINATORS, REPLICAS_PER_PARTITION_MAX};
 use dlog_core::topic_name::{RESERVED_PREFIX, TopicName};
-use dlog_core::{LogId, LogIndex, NodeId, PartitionIndex, ReplicaId, Term, TimestampMs, TopicId};
+use dlog_core::{LogId, LogIndex, LogKind, NodeId, PartitionIndex, ReplicaId, Term, TimestampMs, TopicId};
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
@@ -290,7 +290,7 @@ impl Topics {
 
     pub(crate) fn check_delete(&self, delete: &DeleteTopic) -> Result<TopicId, Rejection> {
         let info = self.find(&delete.namespace, &delete.name, delete.topic)?;
-        if info.first_log.has_state() {
+        if info.first_log.kind() == LogKind::Coordinator {
             let message = format!("the topic {} keeps consumer groups and can't be deleted", info.name);
             return Err(Rejection::new(RejectionCode::InvalidTopicName, message));
         }
@@ -499,8 +499,12 @@ impl Topics {
             Some(before) => partition.log > before.log,
             None => partition.log == first_log,
         };
-        let was_given = partition.log.has_state() || partition.log < ids.next_log();
-        if !follows || !was_given || partition.log == LogId::GROUP_ZERO {
+        let was_given = match partition.log.kind() {
+            LogKind::Metadata => false,
+            LogKind::Coordinator => true,
+            LogKind::Records => partition.log < ids.next_log(),
+        };
+        if !follows || !was_given {
             return Err("its log is not possible");
         }
         for set in [&partition.creation, &partition.intended, &partition.confirmed, &partition.holders] {

@@ -63,8 +63,8 @@ impl LogMaker {
     /// whole segments can be removed.
     pub(crate) fn options(&self, log: LogId) -> LogOptions {
         let mut options = self.options;
-        if log.has_state() {
-            options.segment_bytes = options.segment_bytes.min(self.state_logs.of(log).segment_bytes);
+        if let Some(state_log) = self.state_logs.of(log) {
+            options.segment_bytes = options.segment_bytes.min(state_log.segment_bytes);
         }
         options
     }

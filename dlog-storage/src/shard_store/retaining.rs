@@ -114,7 +114,8 @@ impl<D: Disk> SegmentSide<D> {
         let Some(known) = self.replicas.get(&replica) else { return };
         let synced = self.state_synced.entry(replica).or_default();
         *synced = applied.max(*synced);
-        let (through, options) = (known.compactable(*synced), self.make.state_logs.of(known.meta.state.log));
+        let Some(options) = self.make.state_logs.of(known.meta.state.log) else { return };
+        let through = known.compactable(*synced);
         let goes = |log: &Log<D>| log.synced_segments(through, options.kept_entries, options.kept_bytes) > 0;
         self.removal_owed |= known.log.as_ref().is_some_and(goes);
     }
@@ -125,13 +126,10 @@ impl<D: Disk> SegmentSide<D> {
         for (replica, known) in &mut self.replicas {
             let through = known.compactable(self.state_synced.get(replica).copied().unwrap_or_default());
             let Some(log) = known.log.as_mut() else { continue };
-            let retired = match known.meta.producers {
-                _ if known.meta.state.log.has_state() => {
-                    let options = self.make.state_logs.of(known.meta.state.log);
-                    log.retire_synced(through, options.kept_entries, options.kept_bytes)
-                }
-                Some(through) => log.retire_below_log_start(through),
-                None => Ok(false),
+            let retired = match (self.make.state_logs.of(known.meta.state.log), known.meta.producers) {
+                (Some(options), _) => log.retire_synced(through, options.kept_entries, options.kept_bytes),
+                (None, Some(through)) => log.retire_below_log_start(through),
+                (None, None) => Ok(false),
             };
             match retired {
                 Ok(false) => {}

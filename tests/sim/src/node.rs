@@ -7,7 +7,7 @@ use crate::harness::{DiskReport, Shard};
 use crate::world::coordinators::Coordinators;
 use bytes::Bytes;
 use dlog_consensus::{FetchError, FetchId, PeerMessage, Proposal, ReplicaProgress, StateImage};
-use dlog_core::{DiskState, Fault, Frame, LogId, LogIndex, MonotonicTime, NodeId, Repaired, ReplicaId, Term};
+use dlog_core::{DiskState, Fault, Frame, LogId, LogIndex, LogKind, MonotonicTime, NodeId, Repaired, ReplicaId, Term};
 use dlog_replication::leadership::Balancer;
 use dlog_replication::{Catalogue, Intent, LocalReplicas};
 use dlog_shard::{CommitterOutput, Loaded, Next};
@@ -306,7 +306,7 @@ impl Process {
     /// Whether a replica is of a coordinators' log.
     pub fn has_groups(&self, replica: ReplicaId) -> bool {
         let machine = self.shard.replicator.host().get(replica);
-        machine.is_some_and(|machine| machine.log() != LogId::GROUP_ZERO && machine.log().has_state())
+        machine.is_some_and(|machine| machine.log().kind() == LogKind::Coordinator)
     }
 }
 

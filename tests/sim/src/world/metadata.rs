@@ -10,7 +10,7 @@ use crate::schedule::{MICROSECOND, MILLISECOND};
 use bytes::Bytes;
 use dlog_consensus::{Membership, ReplicaOptions, StateImage};
 use dlog_core::write::{Create, LogPoint};
-use dlog_core::{Frame, LogId, LogIndex, MonotonicTime, ReplicaId, Term};
+use dlog_core::{Frame, LogId, LogIndex, LogKind, MonotonicTime, ReplicaId, Term};
 use dlog_replication::Catalogue;
 use dlog_replication::bootstrap::group_zero_replica;
 use dlog_replication::leadership::WantedTransfer;
@@ -23,12 +23,15 @@ use std::rc::Rc;
 impl World {
     /// Work for the apply thread of the replica's log.
     pub(crate) fn queue_for_apply(&mut self, node: usize, replica: ReplicaId, message: ApplyMessage) {
-        if self.directory.log_of(replica).is_some_and(|log| log != LogId::GROUP_ZERO) {
-            return self.queue_for_states(node, replica, message);
-        }
-        if let Some(process) = &mut self.nodes[node].process {
-            process.apply.queue.push_back((replica, message));
-            self.want_apply(node);
+        match self.directory.log_of(replica).map_or(LogKind::Metadata, LogId::kind) {
+            LogKind::Metadata => {
+                if let Some(process) = &mut self.nodes[node].process {
+                    process.apply.queue.push_back((replica, message));
+                    self.want_apply(node);
+                }
+            }
+            LogKind::Coordinator => self.queue_for_states(node, replica, message),
+            LogKind::Records => panic!("replica {replica} has records, and work for an apply thread"),
         }
     }
 
