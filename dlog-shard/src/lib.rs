@@ -7,9 +7,12 @@
 //! Each is a plain state machine. Its caller runs the turns, passes the time, and delivers the
 //! outputs in order. The server does so with threads and channels, the simulator with a schedule.
 //! No loop waits, starts a thread or reads a clock.
+//!
+//! [`coordinator_state`] has the work of the apply thread that serves the coordinators' logs.
 
 pub mod backlog;
 pub mod committer;
+pub mod coordinator_state;
 pub mod fence;
 pub mod flusher;
 pub mod message;
