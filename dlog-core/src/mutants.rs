@@ -72,6 +72,11 @@ mutants! {
     // Commands.
     CommandOfAnyTerm "command-of-any-term" "A command that holds results is taken in any term, not only in the one in which it was decided."
 
+    // The driver of a coordinator.
+    AnswerBeforeCommit "answer-before-commit" "A coordinator answers before its changes are committed."
+    StepBeforeApplied "step-before-applied" "A coordinator reads its state before the committed entries are applied to it."
+    ReadUnconfirmed "read-unconfirmed" "A coordinator answers reads without asking a majority whether it still leads."
+
     // Membership.
     LearnerCounted "learner-counted" "What learners hold counts for acks as if they voted."
     ChangesBelowState "changes-below-state" "Changes of membership are applied once more by who has them already, from a snapshot or a start."

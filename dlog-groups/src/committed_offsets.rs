@@ -1,7 +1,7 @@
 //! The positions of groups. They are only in the state store, and expire after [`KEPT`].
 
 use crate::changes::Change;
-use crate::coordinator::StateView;
+use crate::machine::StateView;
 use crate::request::{Partition, Position};
 use crate::state::{POSITIONS, decode_position, group_of, partition_of, position_key, positions_prefix};
 use dlog_core::TopicId;

@@ -3,12 +3,13 @@
 use crate::changes::Change;
 use crate::error::GroupError;
 use crate::group::{Answers, Caller, Group};
+pub use crate::machine::Now;
+use crate::machine::{self, Machine, StateView};
 use crate::request::{
     Answer, Commit, Join, Listed, METADATA_BYTES_MAX, Membership, NAME_BYTES_MAX, Partition, Position, Request,
 };
 use crate::state::{GROUPS, GroupValue, encode_position, group_key, position_key, positions_prefix};
 use crate::subscription;
-use bytes::Bytes;
 use dlog_core::{MonotonicTime, TopicId};
 use prost::Message as _;
 use std::collections::{BTreeMap, BTreeSet};
@@ -20,36 +21,8 @@ const PAUSE_MIN: Duration = Duration::from_secs(1);
 /// The longest time between two steps while a group has members.
 const STEP_EVERY: Duration = Duration::from_millis(500);
 
-/// The time, by two clocks.
-#[derive(Clone, Copy, Debug)]
-pub struct Now {
-    /// The clock of all timeouts.
-    pub monotonic: MonotonicTime,
-    /// The time that is stored, in milliseconds since the Unix epoch.
-    pub wall_ms: i64,
-}
-
-/// The state that the log's committed entries have produced.
-pub trait StateView {
-    fn get(&self, key: &[u8]) -> Option<Bytes>;
-    fn scan(&self, prefix: &[u8]) -> Vec<(Bytes, Bytes)>;
-}
-
-/// The result of a step. The answers may be sent once the changes are committed and applied.
-pub struct Outcome<C> {
-    /// The changes of the state, in the order in which they apply.
-    pub changes: Vec<Change>,
-    pub answers: Answers<C>,
-    /// Whether positions were read. If so, a majority must first confirm that this node still
-    /// leads.
-    pub reads: bool,
-}
-
-impl<C> Default for Outcome<C> {
-    fn default() -> Outcome<C> {
-        Outcome { changes: Vec::new(), answers: Vec::new(), reads: false }
-    }
-}
+/// The result of a coordinator's step.
+pub type Outcome<C> = machine::Outcome<C, Result<Answer, GroupError>>;
 
 /// The groups of one log, while this node leads it.
 pub struct Coordinator<C> {
@@ -278,6 +251,36 @@ impl<C: Caller> Coordinator<C> {
     /// there.
     pub fn into_callers(self) -> impl Iterator<Item = C> {
         self.groups.into_values().flat_map(Group::into_callers)
+    }
+}
+
+impl<C: Caller> Machine for Coordinator<C> {
+    type Request = Request;
+    type Caller = C;
+    type Answer = Result<Answer, GroupError>;
+
+    fn load(now: MonotonicTime, state: &impl StateView) -> Result<Coordinator<C>, String> {
+        Coordinator::load(now, state)
+    }
+
+    fn take(&mut self, now: Now, state: &impl StateView, request: Request, caller: C, outcome: &mut Outcome<C>) {
+        Coordinator::take(self, now, state, request, caller, outcome);
+    }
+
+    fn expire(&mut self, now: Now, state: &impl StateView, exists: impl Fn(TopicId) -> bool, outcome: &mut Outcome<C>) {
+        Coordinator::expire(self, now, state, exists, outcome);
+    }
+
+    fn finish(&mut self, now: Now, outcome: &mut Outcome<C>) {
+        Coordinator::finish(self, now, outcome);
+    }
+
+    fn next_step(&self) -> Option<MonotonicTime> {
+        Coordinator::next_step(self)
+    }
+
+    fn into_callers(self) -> impl Iterator<Item = C> {
+        Coordinator::into_callers(self)
     }
 }
 

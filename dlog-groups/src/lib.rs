@@ -1,34 +1,37 @@
-//! Consumer groups: their members, the partitions of each member, and the group's positions.
+//! Consumer groups: their members, the partitions of each member, and the committed offsets.
 //!
-//! A [`Coordinator`] has the groups of one log. It is a plain state machine: its caller passes in
-//! the time and the requests, and gets answers and *changes* of keys. The changes must be committed
-//! to the log before the answers may be sent. The log holds results instead of requests, so that
-//! nodes of two versions apply the same changes.
+//! A [`Coordinator`] has the groups of one log. It is a plain state machine: it gets the time and
+//! the requests, and returns answers and *changes* of keys. The [`driver`] runs it while this node
+//! leads the log, and commits the changes before it releases the answers. The log holds results
+//! instead of requests, so that nodes of two versions apply the same changes.
 //!
 //! ```text
 //! request ─► Coordinator ─► changes ─► one entry of the log ─► every replica's state store
-//!                     └───► answers, once the entry is applied here
+//!                     └───► answers, once the entry is committed
 //! ```
 //!
-//! Groups and their members are also held in memory, positions only in the state store. The next
-//! leader of the log loads the groups from its own store, so no member has to join again. Sessions
-//! are only in memory, and start again with each coordinator.
+//! Groups and their members are also held in memory, committed offsets only in the state store. The
+//! next leader of the log loads the groups from its own store, so no member has to join again.
+//! Sessions are only in memory, and start again with each coordinator.
 //!
 //! This crate reads no clock, draws no random numbers and knows no wire format.
 
 pub mod changes;
 pub mod committed_offsets;
 pub mod coordinator;
+pub mod driver;
 pub mod error;
 pub mod group;
+pub mod machine;
 pub mod request;
 mod state;
 mod subscription;
 
 pub use changes::Change;
-pub use coordinator::{Coordinator, Now, Outcome, StateView};
+pub use coordinator::Coordinator;
 pub use error::GroupError;
 pub use group::Caller;
+pub use machine::{Now, StateView};
 pub use request::{Answer, Request};
 
 /// The partition of the topic `__coordinator` that stores the group of this name.

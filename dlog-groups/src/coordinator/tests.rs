@@ -5,6 +5,7 @@ mod sizes;
 use super::*;
 use crate::group::SOLE_READER;
 use crate::request::{Joined, Leaver, PhaseName, Sync};
+use bytes::Bytes;
 use dlog_core::PartitionIndex;
 use std::cell::RefCell;
 use std::rc::Rc;

@@ -16,7 +16,7 @@ pub mod tables;
 
 use acks::Acks;
 use catalogues::Catalogues;
-use committed_offsets::Positions;
+use committed_offsets::CommittedOffsets;
 use dlog_core::{LogId, Offset};
 use leaders::Leaders;
 use log_matching::CommittedLog;
@@ -57,8 +57,8 @@ pub struct Checkers {
     pub leaders: Leaders,
     /// What nodes told each other that they had written.
     pub promises: Promises,
-    /// Positions of consumer groups.
-    pub positions: Positions,
+    /// Committed offsets of consumer groups.
+    pub committed_offsets: CommittedOffsets,
 }
 
 impl Checkers {

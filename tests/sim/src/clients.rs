@@ -69,8 +69,6 @@ pub enum Asker {
         replica: ReplicaId,
         /// The life of its process.
         life: u64,
-        /// Counts its questions.
-        question: u64,
     },
 }
 

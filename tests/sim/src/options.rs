@@ -355,7 +355,7 @@ impl Options {
     /// Coordinators lose the lead all the time, and few keep everybody busy.
     fn change_coordinators(&mut self, random: &mut fastrand::Rng) {
         self.be_small(1, 1);
-        self.faults = vec![(Fault::Transfer, 16), (Fault::Pause, 2), (Fault::Partition, 1), (Fault::Power, 1)];
+        self.faults = vec![(Fault::Transfer, 16), (Fault::Pause, 4), (Fault::Partition, 1), (Fault::Power, 1)];
         self.fault_ms = random.u64(100..=400);
         self.groups = random.u32(1..=2);
     }

@@ -152,10 +152,10 @@ pub struct Counts {
     pub group_states_installed: u64,
     /// Those that went with their replica.
     pub group_states_forgotten: u64,
-    /// Commits of consumer groups that were acked.
-    pub positions_acked: u64,
-    /// Positions that somebody was told.
-    pub positions_read: u64,
+    /// Commits of offsets that were acked.
+    pub offset_commits: u64,
+    /// Fetches of committed offsets that were answered.
+    pub offset_fetches: u64,
     /// Entries that changed a log's members.
     pub changes: u64,
     /// Intents that a log's leader confirmed.
@@ -215,7 +215,7 @@ impl fmt::Display for Report {
         write!(f, " commands={} catalogues={}", c.commands, c.published)?;
         write!(f, " deletions={} changes={} confirmed={}", c.deletions, c.changes, c.confirmed)?;
         write!(f, " states={} copies={} restored={} wiped={}", c.states_installed, c.copies, c.restored, c.wiped)?;
-        write!(f, " positions={} positions_read={}", c.positions_acked, c.positions_read)?;
+        write!(f, " offset_commits={} offset_fetches={}", c.offset_commits, c.offset_fetches)?;
         write!(f, " group_states={} forgotten={}", c.group_states_installed, c.group_states_forgotten)?;
         write!(f, " faults={} repaired={} starts_held={}", c.faults, c.repaired, c.starts_held)?;
         write!(f, " decayed={} lost={} refused_starts={}", c.decayed, c.lost, c.refused_starts)?;

@@ -115,6 +115,16 @@ fn lost_disks_cost_nothing_acked() {
 }
 
 #[test]
+fn changing_coordinators_lose_no_committed_offset() {
+    let reports = run_all(Shape::Groups, 20, 1_000);
+    let happened = [
+        ("offset commits", sum(&reports, |c| c.offset_commits)),
+        ("offset fetches", sum(&reports, |c| c.offset_fetches)),
+    ];
+    assert_happened("groups", &reports, &happened);
+}
+
+#[test]
 fn power_loss_of_all_loses_nothing_acked() {
     let reports = run_all(Shape::PowerLoss, 100, 2_000);
     let (losses, acked) = (sum(&reports, |c| c.all_power_losses), sum(&reports, |c| c.acked));

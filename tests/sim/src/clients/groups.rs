@@ -1,14 +1,15 @@
-//! Clients of consumer groups: of each group one commits positions, and one reads them.
+//! Clients of consumer groups: of each group one commits offsets, and one fetches them.
 
 use crate::checkers::committed_offsets::At;
 use dlog_core::{LogId, PartitionIndex, TopicId, limits};
 use dlog_groups::coordinator::outside;
 use dlog_groups::request::{Commit, Partition, Position, Request};
+use std::collections::BTreeMap;
 
-/// Partitions in which a group has positions. They are committed together, and with as many entries
-/// as that takes.
+/// Partitions in which a group commits offsets. They are committed together, in as many entries as
+/// that takes.
 const PARTITIONS: u32 = 3;
-/// What goes with a position has at most so many bytes: enough for logs to be shortened.
+/// The most bytes of an offset's metadata: enough for logs to be shortened.
 const METADATA_BYTES_MAX: usize = 300;
 
 /// A question that isn't answered.
@@ -16,7 +17,7 @@ const METADATA_BYTES_MAX: usize = 300;
 pub struct Question {
     /// When it was first asked, in nanoseconds.
     pub since: u64,
-    /// The position that it commits, or what it must be told at least.
+    /// The offset that it commits, or the least that its last fetch may return.
     pub at: At,
 }
 
@@ -33,9 +34,11 @@ pub struct GroupClient {
     pub node: usize,
     /// What it waits for.
     pub question: Option<Question>,
-    /// Attempts so far: an answer to an earlier one is void.
+    /// Attempts so far. Only the answer to the last one ends the question.
     pub attempts: u64,
-    /// The last position that it committed, or tried to.
+    /// For each fetch without an answer, by its attempt: the least offset that it may return.
+    pub fetches: BTreeMap<u64, At>,
+    /// The last offset that it committed, or tried to.
     last: At,
 }
 
@@ -44,11 +47,11 @@ impl GroupClient {
     pub fn new(number: u32, commits: bool) -> GroupClient {
         let group = format!("group-{number}");
         let log = LogId(LogId::FIRST_STATE.0 + u64::from(dlog_groups::coordinator_of(&group) % limits::COORDINATORS));
-        GroupClient { group, log, commits, node: 0, question: None, attempts: 0, last: -1 }
+        GroupClient { group, log, commits, node: 0, question: None, attempts: 0, fetches: BTreeMap::new(), last: -1 }
     }
 
-    /// The next position to commit.
-    pub fn next_position(&mut self) -> At {
+    /// The next offset to commit.
+    pub fn next_offset(&mut self) -> At {
         self.last += 1;
         self.last
     }
@@ -59,11 +62,11 @@ impl GroupClient {
         if !self.commits {
             return Request::Positions { group, partitions: None };
         }
-        let mut position = |index| {
+        let mut offset = |index| {
             let metadata = "m".repeat(random.usize(0..=METADATA_BYTES_MAX));
             (partition(index), Position { offset: at, epoch: -1, metadata, at_ms: 0 })
         };
-        let positions = (0..PARTITIONS).map(&mut position).collect();
+        let positions = (0..PARTITIONS).map(&mut offset).collect();
         Request::Commit(Commit { from: outside(&group), positions })
     }
 }
@@ -72,8 +75,8 @@ fn partition(index: u32) -> Partition {
     (TopicId(1), PartitionIndex(index))
 }
 
-/// The oldest of a group's positions; -1 if one is missing.
-pub fn oldest(positions: &[(Partition, Position)]) -> At {
-    let of = |index| positions.iter().find(|(known, _)| *known == partition(index)).map_or(-1, |found| found.1.offset);
+/// The oldest of a group's committed offsets; -1 if one is missing.
+pub fn oldest(offsets: &[(Partition, Position)]) -> At {
+    let of = |index| offsets.iter().find(|(known, _)| *known == partition(index)).map_or(-1, |found| found.1.offset);
     (0..PARTITIONS).map(of).min().unwrap_or(-1)
 }

@@ -22,8 +22,8 @@ pub fn bound(broken: Broken) -> Option<(Place, u64)> {
 
 #[cfg(feature = "mutants")]
 fn bound_of_mutant(mutant: Mutant) -> (Place, u64) {
-    let [mixed, splits, bad_disks, asked, moves] =
-        [Shape::Mixed, Shape::Splits, Shape::BadDisks, Shape::Asked, Shape::Moves].map(Place::Cluster);
+    let [mixed, splits, bad_disks, asked, moves, groups] =
+        [Shape::Mixed, Shape::Splits, Shape::BadDisks, Shape::Asked, Shape::Moves, Shape::Groups].map(Place::Cluster);
     match mutant {
         Mutant::AnswerBeforeSync | Mutant::VoteBeforeSync | Mutant::MustSyncIgnored => (mixed, 60),
         Mutant::OwnCopyBeforeSync => (bad_disks, 60),
@@ -40,6 +40,8 @@ fn bound_of_mutant(mutant: Mutant) -> (Place, u64) {
         Mutant::ReadContextReused => (asked, 20),
         Mutant::EndWithoutReadIndex | Mutant::LeaseRead => (asked, 250),
         Mutant::CommandOfAnyTerm => (Place::Scenario("led_again"), 1),
+        Mutant::AnswerBeforeCommit | Mutant::StepBeforeApplied => (groups, 30),
+        Mutant::ReadUnconfirmed => (groups, 80),
         Mutant::LearnerCounted => (moves, 250),
         Mutant::UsedIdStartedEmpty => (moves, 200),
         Mutant::ChangesBelowState | Mutant::DeletedOnIntent | Mutant::CommitNotCarried => (moves, 60),

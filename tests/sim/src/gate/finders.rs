@@ -14,7 +14,7 @@ const FINDERS: &[(&str, &str)] = &[
     ("answered in term", "promises"),
     ("its producers as of", "tables"),
     ("its state as of", "states"),
-    ("the position of", "positions"),
+    ("the committed offset of", "committed offsets"),
     ("progress went from", "progress"),
     ("was said to end at", "ends of logs"),
     ("was committed as", "log matching"),

@@ -1,10 +1,11 @@
-//! Clients of consumer groups at work: of each group one commits positions, and one asks for them,
+//! Clients of consumer groups at work: of each group one commits offsets, and one fetches them,
 //! each of whomever it takes for the group's coordinator.
 
 use super::{Event, Phase, World};
 use crate::clients::groups::{GroupClient, Question, oldest};
 use crate::clients::{Answer, Asker};
 use crate::node::{Inbound, number_of};
+use crate::options::Shape;
 use crate::report::Failure;
 use crate::schedule::MILLISECOND;
 use dlog_core::LogId;
@@ -66,14 +67,21 @@ impl World {
     /// is given up before a coordinator has taken it: the next one could overtake it.
     fn ask_group(&mut self, client: usize) {
         let one = &mut self.groups[client];
-        let at = if one.commits { one.next_position() } else { self.checkers.positions.told(&one.group) };
+        let at = if one.commits { one.next_offset() } else { self.checkers.committed_offsets.seen(&one.group) };
         if one.commits {
-            self.checkers.positions.sent(&one.group, at);
+            self.checkers.committed_offsets.sent(&one.group, at);
         }
         let Some(question) = &mut one.question else { return };
         question.at = at;
         one.attempts += 1;
-        let (log, node, asker) = (one.log, one.node, Asker::Group { client, attempt: one.attempts });
+        let (log, mut node, asker) = (one.log, one.node, Asker::Group { client, attempt: one.attempts });
+        if !one.commits {
+            one.fetches.insert(one.attempts, at);
+            if self.options.shape == Shape::Groups && self.client_random.u8(0..4) == 0 {
+                // As a client with old metadata does, it may reach a leader that was deposed.
+                node = self.client_random.choice(self.directory.nodes_of(log)).unwrap_or(node);
+            }
+        }
         let request = one.request(&mut self.client_random, at);
         self.ask(node, Inbound::Group { log, asker, request });
     }
@@ -81,17 +89,18 @@ impl World {
     pub(crate) fn on_group_answer(&mut self, client: usize, attempt: u64, answer: Answer) -> Result<(), Failure> {
         let one = &mut self.groups[client];
         let (log, question) = (one.log, one.question.filter(|_| one.attempts == attempt));
+        // An answer that comes too late for the client must be right all the same.
+        if let (Some(least), Answer::OfGroup(Ok(Told::Positions(offsets)))) = (one.fetches.remove(&attempt), &answer) {
+            let read = self.checkers.committed_offsets.read(&one.group, least, oldest(offsets));
+            read.map_err(|what| Failure::correctness(what).about(log))?;
+        }
         let Some(Question { since, at }) = question else { return Ok(()) };
         match answer {
             Answer::OfGroup(Ok(Told::Committed(results))) if results.iter().all(Result::is_ok) => {
-                self.checkers.positions.acked(&one.group, at);
-                self.counts.positions_acked += 1;
+                self.checkers.committed_offsets.acked(&one.group, at);
+                self.counts.offset_commits += 1;
             }
-            Answer::OfGroup(Ok(Told::Positions(positions))) => {
-                let read = self.checkers.positions.read(&one.group, at, oldest(&positions));
-                read.map_err(|what| Failure::correctness(what).about(log))?;
-                self.counts.positions_read += 1;
-            }
+            Answer::OfGroup(Ok(Told::Positions(_))) => self.counts.offset_fetches += 1,
             Answer::OfGroup(other) => {
                 return Err(Failure::correctness(format!("{} was told {other:?}", one.group)).about(log));
             }

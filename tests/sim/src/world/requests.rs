@@ -145,8 +145,8 @@ impl World {
                 Ok(())
             }
             (Asker::Group { client, attempt }, answer) => self.on_group_answer(client, attempt, answer),
-            (Asker::Coordinator { .. }, answer) => {
-                self.on_coordinator_told(asker, answer);
+            (Asker::Coordinator { replica, life }, answer) => {
+                self.on_coordinator_reply(replica, life, answer);
                 Ok(())
             }
             (Asker::End { .. } | Asker::Retention { .. }, _) => Ok(()),

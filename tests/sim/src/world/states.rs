@@ -1,15 +1,15 @@
-//! The apply thread of the coordinators' logs, as the server's `groups/states.rs` has it: entries,
-//! and states that come with snapshots, go to the store of their replica.
+//! The apply thread of the coordinators' logs: a shell around the production
+//! [`coordinator_state`], which writes entries and snapshots to the store of their replica.
 
 use super::metadata::broken_store;
 use super::{Event, World};
 use crate::node::{ApplyMessage, Inbound, Process};
+use crate::options::Shape;
 use crate::report::Failure;
 use crate::schedule::{MICROSECOND, MILLISECOND};
-use dlog_consensus::StateImage;
-use dlog_core::{Frame, FrameKind, LogIndex, ReplicaId};
+use dlog_core::{LogIndex, ReplicaId};
 use dlog_groups::changes;
-use dlog_shard::{CommitterMessage, SegmentCommand};
+use dlog_shard::{CommitterMessage, SegmentCommand, coordinator_state};
 use dlog_storage::{StateStore, StorageError};
 
 impl World {
@@ -25,7 +25,9 @@ impl World {
         let life = self.nodes[node].life;
         let Some(process) = &mut self.nodes[node].process else { return };
         if !std::mem::replace(&mut process.states.due, true) {
-            let delay = self.random.u64(10..3_000) * MICROSECOND;
+            // A slow thread leaves acked commits out of the state for longer than a fetch takes.
+            let is_slow = self.options.shape == Shape::Groups && self.random.u8(0..8) == 0;
+            let delay = self.random.u64(10..if is_slow { 100_000 } else { 3_000 }) * MICROSECOND;
             self.schedule.after(delay, Event::ApplyStates { node, life });
         }
     }
@@ -76,30 +78,23 @@ impl World {
         match message {
             ApplyMessage::Commands(frames) => {
                 let Some(last) = frames.last().map(|frame| frame.index) else { return Ok(()) };
-                self.apply_changes(node, replica, &frames, last)?;
+                let store = self.nodes[node].states.of(replica);
+                if coordinator_state::apply(&store, &frames, changes::decode).map_err(broken)? {
+                    self.check_state(node, replica)?;
+                }
                 process.inbox.push_back(Inbound::Applied(replica, last));
             }
             ApplyMessage::TakeState => {
-                let store = self.nodes[node].states.of(replica);
-                let image = StateImage::of_entries(store.scan(b"").map_err(broken)?);
-                process.inbox.push_back(Inbound::StateTaken(replica, store.applied(), image));
+                let (index, image) = coordinator_state::take(&self.nodes[node].states.of(replica)).map_err(broken)?;
+                process.inbox.push_back(Inbound::StateTaken(replica, index, image));
             }
             ApplyMessage::Install { index, state, origin } => {
                 let store = self.nodes[node].states.of(replica);
-                let mut result = Ok(());
-                if index > store.applied() {
-                    match state.entries() {
-                        Ok(entries) => {
-                            let entries = entries.into_iter().map(|(key, value)| (key.into(), value.into())).collect();
-                            store.replace(entries, index, origin).map_err(broken)?;
-                            self.counts.group_states_installed += 1;
-                        }
-                        Err(error) => result = Err(error.to_string()),
-                    }
-                }
-                let synced = store.sync().map_err(broken)?;
-                process.inbox.push_back(Inbound::StateInstalled(replica, index, result));
-                self.tell_disk(node, process, states_synced(vec![(replica, synced)]));
+                let before = store.applied();
+                let installed = coordinator_state::install(&store, index, &state, origin).map_err(broken)?;
+                self.counts.group_states_installed += u64::from(store.applied() > before);
+                process.inbox.push_back(Inbound::StateInstalled(replica, index, installed.result));
+                self.tell_disk(node, process, states_synced(vec![(replica, installed.synced)]));
                 self.check_state(node, replica)?;
             }
             ApplyMessage::Forget => {
@@ -108,27 +103,6 @@ impl World {
             }
         }
         Ok(())
-    }
-
-    fn apply_changes(
-        &mut self,
-        node: usize,
-        replica: ReplicaId,
-        frames: &[Frame],
-        last: LogIndex,
-    ) -> Result<(), Failure> {
-        let store = self.nodes[node].states.of(replica);
-        let before = store.applied();
-        if last <= before {
-            return Ok(());
-        }
-        let mut all = Vec::new();
-        for frame in frames.iter().filter(|frame| frame.index > before && frame.kind == FrameKind::Command) {
-            let changes = changes::decode(&frame.payload);
-            all.extend(changes.map_err(|error| Failure::correctness(format!("entry {}: {error}", frame.index)))?);
-        }
-        store.write(all, last).map_err(|error| broken_store(node, &error))?;
-        self.check_state(node, replica)
     }
 
     /// Shows the checkers what a replica's state is.

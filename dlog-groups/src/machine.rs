@@ -1,0 +1,85 @@
+//! [`Machine`]: what the leader of a coordinator's log decides, as the
+//! [`Driver`](crate::driver::Driver) calls it.
+
+use crate::changes::Change;
+use bytes::Bytes;
+use dlog_core::{MonotonicTime, TopicId};
+
+/// The time, by two clocks.
+#[derive(Clone, Copy, Debug)]
+pub struct Now {
+    /// The clock of all timeouts.
+    pub monotonic: MonotonicTime,
+    /// The time that is stored, in milliseconds since the Unix epoch.
+    pub wall_ms: i64,
+}
+
+/// The state that the log's committed entries have produced.
+pub trait StateView {
+    fn get(&self, key: &[u8]) -> Option<Bytes>;
+    fn scan(&self, prefix: &[u8]) -> Vec<(Bytes, Bytes)>;
+}
+
+/// The result of a step. The answers may be sent once the changes are committed.
+pub struct Outcome<C, A> {
+    /// The changes of the state, in the order in which they apply.
+    pub changes: Vec<Change>,
+    /// Each answer with the caller that waits for it.
+    pub answers: Vec<(C, A)>,
+    /// Whether an answer must reflect the newest state. If so, a majority must first confirm that
+    /// this node still leads.
+    pub reads: bool,
+}
+
+impl<C, A> Default for Outcome<C, A> {
+    fn default() -> Outcome<C, A> {
+        Outcome { changes: Vec::new(), answers: Vec::new(), reads: false }
+    }
+}
+
+/// Turns requests into answers and changes of the state. It lives for one term at most.
+///
+/// A *step* is any number of calls of [`take`](Machine::take), perhaps one of
+/// [`expire`](Machine::expire), and then one of [`finish`](Machine::finish), all with the same
+/// [`Outcome`]. The state has the changes of all earlier steps, and none of the current one.
+pub trait Machine: Sized {
+    type Request;
+    /// Whoever waits for the answer to a request.
+    type Caller;
+    type Answer;
+
+    /// Continues from the state that earlier leaders have left.
+    ///
+    /// # Errors
+    /// Names what can't be decoded, since another version of dlog wrote it.
+    fn load(now: MonotonicTime, state: &impl StateView) -> Result<Self, String>;
+
+    /// Handles a request. The answer may come with a later request or step.
+    fn take(
+        &mut self,
+        now: Now,
+        state: &impl StateView,
+        request: Self::Request,
+        caller: Self::Caller,
+        outcome: &mut Outcome<Self::Caller, Self::Answer>,
+    );
+
+    /// Deletes what is too old, or belongs to a topic for which `exists` is false. It is called
+    /// only while the wall clock can be trusted.
+    fn expire(
+        &mut self,
+        now: Now,
+        state: &impl StateView,
+        exists: impl Fn(TopicId) -> bool,
+        outcome: &mut Outcome<Self::Caller, Self::Answer>,
+    );
+
+    /// Ends a step: applies the timeouts, and adds the remaining changes to the outcome.
+    fn finish(&mut self, now: Now, outcome: &mut Outcome<Self::Caller, Self::Answer>);
+
+    /// When the next step is due if no request comes before; `None` if no timeout is running.
+    fn next_step(&self) -> Option<MonotonicTime>;
+
+    /// The callers whose requests it has taken and not answered.
+    fn into_callers(self) -> impl Iterator<Item = Self::Caller>;
+}
