@@ -4,7 +4,7 @@
 
 use bytes::Bytes;
 use dlog_consensus::StateImage;
-use dlog_core::{Frame, LogId, LogIndex, ReplicaId};
+use dlog_core::{Frame, LogId, LogIndex, LogKind, ReplicaId};
 use dlog_shard::CommitterMessage;
 use dlog_storage::StorageError;
 use std::collections::VecDeque;
@@ -96,9 +96,13 @@ pub struct ApplySenders {
 }
 
 impl ApplySenders {
-    /// Sends what concerns a log.
+    /// Sends a message to the thread that has the state of `log`.
     pub fn send(&self, log: LogId, message: ApplyMessage) {
-        let thread = if log == LogId::GROUP_ZERO { &self.catalogue } else { &self.coordinators };
+        let thread = match log.kind() {
+            LogKind::Metadata => &self.catalogue,
+            LogKind::Coordinator => &self.coordinators,
+            LogKind::Records => unreachable!("log {log} has records, and no state machine"),
+        };
         let _ = thread.send(message);
     }
 

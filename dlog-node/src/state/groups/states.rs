@@ -6,8 +6,9 @@ use crate::shard::inbox::{Inbox, ShardMessage};
 use crate::shard::shard_of;
 use bytes::Bytes;
 use dlog_consensus::{StateFound, StateImage};
-use dlog_core::{Frame, FrameKind, LogIndex, ReplicaId};
+use dlog_core::{Frame, LogIndex, ReplicaId};
 use dlog_groups::{StateView, changes};
+use dlog_shard::coordinator_state::{self, Installed};
 use dlog_shard::{CommitterMessage, SegmentCommand, StatesFound};
 use dlog_storage::state_store::rocks::{RocksStateStore, StateDatabase};
 use dlog_storage::{StateStore, StorageError};
@@ -22,9 +23,15 @@ pub struct LogState {
 }
 
 impl LogState {
-    /// Waits until the entry at `index` is applied here. Returns `false` if the node stops first.
-    pub async fn wait_applied(&self, index: LogIndex) -> bool {
-        self.applied.subscribe().wait_for(|applied| *applied >= index).await.is_ok()
+    /// The last entry that is applied here.
+    pub fn applied(&self) -> LogIndex {
+        *self.applied.borrow()
+    }
+
+    /// Waits until the entry at `index` is applied here.
+    pub async fn wait_applied(&self, index: LogIndex) {
+        // The wait can't fail, since `self` keeps the sender.
+        let _ = self.applied.subscribe().wait_for(|applied| *applied >= index).await;
     }
 }
 
@@ -127,18 +134,7 @@ impl StateMachine for StatesMachine {
     fn apply(&mut self, replica: ReplicaId, frames: &[Frame]) -> Result<(), StorageError> {
         let Some(last) = frames.last().map(|frame| frame.index) else { return Ok(()) };
         let state = self.states.get(replica)?;
-        let before = state.store.applied();
-        if last > before {
-            let mut all = Vec::new();
-            for frame in frames.iter().filter(|frame| frame.index > before && frame.kind == FrameKind::Command) {
-                // Every replica refuses such an entry. It shows that a newer version wrote it
-                // before the upgrade was finished.
-                all.extend(changes::decode(&frame.payload).map_err(|error| StorageError::NeedsOperator {
-                    path: format!("entry {} of a coordinator's log", frame.index),
-                    detail: error.to_string(),
-                })?);
-            }
-            state.store.write(all, last)?;
+        if coordinator_state::apply(&state.store, frames, changes::decode)? {
             state.applied.send_replace(last);
         }
         self.send(replica, ShardMessage::Applied { replica, index: last });
@@ -146,8 +142,7 @@ impl StateMachine for StatesMachine {
     }
 
     fn take(&mut self, replica: ReplicaId) -> Result<(), StorageError> {
-        let state = self.states.get(replica)?;
-        let (index, image) = (state.store.applied(), StateImage::of_entries(state.store.scan(b"")?));
+        let (index, image) = coordinator_state::take(&self.states.get(replica)?.store)?;
         self.send(replica, ShardMessage::StateTaken { replica, index, state: image });
         Ok(())
     }
@@ -160,17 +155,7 @@ impl StateMachine for StatesMachine {
         origin: Bytes,
     ) -> Result<(), StorageError> {
         let state = self.states.get(replica)?;
-        let mut result = Ok(());
-        if index > state.store.applied() {
-            match image.entries() {
-                Ok(entries) => {
-                    let entries = entries.into_iter().map(|(key, value)| (key.into(), value.into())).collect();
-                    state.store.replace(entries, index, origin)?;
-                }
-                Err(error) => result = Err(error.to_string()),
-            }
-        }
-        let synced = state.store.sync()?;
+        let Installed { result, synced } = coordinator_state::install(&state.store, index, image, origin)?;
         self.send(replica, ShardMessage::StateInstalled { replica, index, result });
         self.tell_synced(&[(replica, synced)]);
         state.applied.send_replace(state.store.applied());
