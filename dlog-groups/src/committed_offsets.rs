@@ -1,44 +1,43 @@
-//! The positions of groups. They are only in the state store, and expire after [`KEPT`].
+//! The committed offsets of groups. They are only in the state store, and expire after [`KEPT`].
 
 use crate::changes::Change;
 use crate::machine::StateView;
 use crate::request::{Partition, Position};
-use crate::state::{POSITIONS, decode_position, group_of, partition_of, position_key, positions_prefix};
+use crate::state::{OFFSETS, decode_offset, group_of, offset_key, offsets_prefix, partition_of};
 use dlog_core::TopicId;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-/// How long a group without members keeps its positions: longer than a holiday weekend.
+/// How long a group without members keeps its committed offsets: longer than a holiday weekend.
 pub const KEPT: Duration = Duration::from_secs(7 * 24 * 3600);
 
-/// Returns the known positions in these partitions, or in all; each of them once.
+/// Returns the known committed offsets in these partitions, or in all; each of them once.
 pub(crate) fn read(state: &impl StateView, group: &str, of: Option<&[Partition]>) -> Vec<(Partition, Position)> {
     match of {
         None => all(state, group),
         Some(partitions) => {
-            let known = |partition: &Partition| {
-                Some((*partition, decode_position(&state.get(&position_key(group, *partition))?)?))
-            };
+            let known =
+                |partition: &Partition| Some((*partition, decode_offset(&state.get(&offset_key(group, *partition))?)?));
             BTreeSet::from_iter(partitions).into_iter().filter_map(known).collect()
         }
     }
 }
 
 fn all(state: &impl StateView, group: &str) -> Vec<(Partition, Position)> {
-    let entries = state.scan(&positions_prefix(group)).into_iter();
-    entries.filter_map(|(key, value)| Some((partition_of(&key)?, decode_position(&value)?))).collect()
+    let entries = state.scan(&offsets_prefix(group)).into_iter();
+    entries.filter_map(|(key, value)| Some((partition_of(&key)?, decode_offset(&value)?))).collect()
 }
 
-/// The positions of all groups, by group.
+/// The committed offsets of all groups, by group.
 pub fn of_all_groups(state: &impl StateView) -> Vec<(String, Partition, Position)> {
     let known = |(key, value): &(bytes::Bytes, bytes::Bytes)| {
-        Some((group_of(key)?.to_owned(), partition_of(key)?, decode_position(value)?))
+        Some((group_of(key)?.to_owned(), partition_of(key)?, decode_offset(value)?))
     };
-    state.scan(POSITIONS).iter().filter_map(known).collect()
+    state.scan(OFFSETS).iter().filter_map(known).collect()
 }
 
-/// Deletes positions of deleted topics, and all that are older than [`KEPT`] in a group that has
-/// been empty since `empty_since_ms`. Returns whether any position is left.
+/// Deletes the committed offsets of deleted topics, and all that are older than [`KEPT`] in a group
+/// that has been empty since `empty_since_ms`. Returns whether any is left.
 pub(crate) fn expire(
     state: &impl StateView,
     group: &str,
@@ -52,7 +51,7 @@ pub(crate) fn expire(
         // Clients outside the group can commit while it is empty.
         let is_old = empty_since_ms.is_some_and(|since| wall_ms - since.max(position.at_ms) >= kept_ms);
         if is_old || !exists(partition.0) {
-            changes.push((position_key(group, partition), None));
+            changes.push((offset_key(group, partition), None));
         } else {
             is_left = true;
         }

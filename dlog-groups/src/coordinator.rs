@@ -3,12 +3,11 @@
 use crate::changes::Change;
 use crate::error::GroupError;
 use crate::group::{Answers, Caller, Group};
-pub use crate::machine::Now;
-use crate::machine::{self, Machine, StateView};
+use crate::machine::{self, Machine, Now, StateView};
 use crate::request::{
     Answer, Commit, Join, Listed, METADATA_BYTES_MAX, Membership, NAME_BYTES_MAX, Partition, Position, Request,
 };
-use crate::state::{GROUPS, GroupValue, encode_position, group_key, position_key, positions_prefix};
+use crate::state::{GROUPS, GroupValue, encode_offset, group_key, offset_key, offsets_prefix};
 use crate::subscription;
 use dlog_core::{MonotonicTime, TopicId};
 use prost::Message as _;
@@ -32,12 +31,12 @@ pub struct Coordinator<C> {
     stepped: MonotonicTime,
 }
 
-impl<C: Caller> Coordinator<C> {
-    /// Loads the groups that the previous coordinator stored.
-    ///
-    /// # Errors
-    /// Names a group that can't be decoded, since another version of dlog wrote it.
-    pub fn load(now: MonotonicTime, state: &impl StateView) -> Result<Coordinator<C>, String> {
+impl<C: Caller> Machine for Coordinator<C> {
+    type Request = Request;
+    type Caller = C;
+    type Answer = Result<Answer, GroupError>;
+
+    fn load(now: MonotonicTime, state: &impl StateView) -> Result<Coordinator<C>, String> {
         let mut groups = BTreeMap::new();
         for (key, value) in state.scan(GROUPS) {
             let name = String::from_utf8_lossy(&key[GROUPS.len()..]).into_owned();
@@ -47,8 +46,7 @@ impl<C: Caller> Coordinator<C> {
         Ok(Coordinator { groups, touched: BTreeSet::new(), stepped: now })
     }
 
-    /// Handles a request. The answer may come with a later request or step.
-    pub fn take(&mut self, now: Now, state: &impl StateView, request: Request, caller: C, outcome: &mut Outcome<C>) {
+    fn take(&mut self, now: Now, state: &impl StateView, request: Request, caller: C, outcome: &mut Outcome<C>) {
         let at = now.monotonic;
         let answers = &mut outcome.answers;
         match request {
@@ -74,8 +72,8 @@ impl<C: Caller> Coordinator<C> {
                 answers.push((caller, answer));
             }
             Request::Positions { group, partitions } => {
-                let positions = crate::committed_offsets::read(state, &group, partitions.as_deref());
-                answers.push((caller, Ok(Answer::Positions(positions))));
+                let offsets = crate::committed_offsets::read(state, &group, partitions.as_deref());
+                answers.push((caller, Ok(Answer::Positions(offsets))));
                 outcome.reads = true;
             }
             Request::List => answers.push((caller, Ok(self.list()))),
@@ -88,12 +86,59 @@ impl<C: Caller> Coordinator<C> {
                 answers.push((caller, deleted.map(|()| Answer::Done)));
             }
             Request::DeletePositions { group, partitions, topics } => {
-                let deleted = self.delete_positions(&group, &partitions, &topics, &mut outcome.changes);
+                let deleted = self.delete_offsets(&group, &partitions, &topics, &mut outcome.changes);
                 answers.push((caller, deleted.map(|()| Answer::Done)));
             }
         }
     }
 
+    fn finish(&mut self, now: Now, outcome: &mut Outcome<C>) {
+        let at = now.monotonic;
+        let pause = at.since(self.stepped);
+        self.stepped = at;
+        for (name, group) in &mut self.groups {
+            if pause >= STEP_EVERY + PAUSE_MIN {
+                group.forgive(pause);
+            }
+            if group.next_tick().is_some_and(|due| due <= at) {
+                group.tick(at, &mut outcome.answers);
+                self.touched.insert(name.clone());
+            }
+        }
+        for name in std::mem::take(&mut self.touched) {
+            let value = self.groups.get_mut(&name).and_then(|group| group.take_changed(now.wall_ms));
+            outcome.changes.extend(value.map(|value| (group_key(&name), Some(value.encode_to_vec()))));
+        }
+    }
+
+    fn expire(&mut self, now: Now, state: &impl StateView, exists: impl Fn(TopicId) -> bool, outcome: &mut Outcome<C>) {
+        let groups: Vec<(String, Option<i64>)> =
+            self.groups.iter().map(|(name, group)| (name.clone(), group.empty_since_ms())).collect();
+        for (name, empty_since_ms) in groups {
+            // The state lacks what this step has committed, so a new commit would look old.
+            if empty_since_ms.is_some() && self.touched.contains(&name) {
+                continue;
+            }
+            let times = (now.wall_ms, empty_since_ms);
+            let is_left = crate::committed_offsets::expire(state, &name, times, &exists, &mut outcome.changes);
+            let kept_ms = crate::committed_offsets::KEPT.as_millis() as i64;
+            if !is_left && empty_since_ms.is_some_and(|since| now.wall_ms - since >= kept_ms) {
+                self.forget(&name, &mut outcome.changes);
+            }
+        }
+    }
+
+    fn next_step(&self) -> Option<MonotonicTime> {
+        let due = self.groups.values().filter_map(Group::next_tick).min()?;
+        Some(due.min(self.stepped.plus(STEP_EVERY)))
+    }
+
+    fn into_callers(self) -> impl Iterator<Item = C> {
+        self.groups.into_values().flat_map(Group::into_callers)
+    }
+}
+
+impl<C: Caller> Coordinator<C> {
     /// Returns a group that the caller may change.
     fn touch(&mut self, name: &str) -> Option<&mut Group<C>> {
         let group = self.groups.get_mut(name)?;
@@ -131,7 +176,7 @@ impl<C: Caller> Coordinator<C> {
         if let Some(group) = self.touch(&from.group) {
             group.check_commit(now.monotonic, &from)?;
         }
-        // A partition that is named many times is stored once, with its last position.
+        // A partition that is named many times is stored once, with its last offset.
         let mut kept = BTreeMap::new();
         let keep = |(partition, position): (Partition, Position)| {
             if position.metadata.len() > METADATA_BYTES_MAX {
@@ -142,7 +187,7 @@ impl<C: Caller> Coordinator<C> {
         };
         let results = positions.into_iter().map(keep).collect();
         for (partition, position) in kept {
-            changes.push((position_key(&from.group, partition), Some(encode_position(&position))));
+            changes.push((offset_key(&from.group, partition), Some(encode_offset(&position))));
         }
         Ok(Answer::Committed(results))
     }
@@ -162,11 +207,10 @@ impl<C: Caller> Coordinator<C> {
         if !group.is_empty() {
             return Err(GroupError::HasMembers);
         }
-        let prefix = positions_prefix(name);
+        let prefix = offsets_prefix(name);
         // Commits of this step aren't in the state yet.
         changes.retain(|(key, _)| !key.starts_with(&prefix));
-        let positions = state.scan(&prefix);
-        changes.extend(positions.into_iter().map(|(key, _)| (key.to_vec(), None)));
+        changes.extend(state.scan(&prefix).into_iter().map(|(key, _)| (key.to_vec(), None)));
         self.forget(name, changes);
         Ok(())
     }
@@ -177,7 +221,7 @@ impl<C: Caller> Coordinator<C> {
         changes.push((group_key(name), None));
     }
 
-    fn delete_positions(
+    fn delete_offsets(
         &mut self,
         name: &str,
         partitions: &[Partition],
@@ -189,98 +233,9 @@ impl<C: Caller> Coordinator<C> {
         if read.any(|topic| topics.contains(&topic)) {
             return Err(GroupError::Subscribed);
         }
-        changes.extend(
-            BTreeSet::from_iter(partitions).into_iter().map(|partition| (position_key(name, *partition), None)),
-        );
+        changes
+            .extend(BTreeSet::from_iter(partitions).into_iter().map(|partition| (offset_key(name, *partition), None)));
         Ok(())
-    }
-
-    /// Ends a step: applies the timeouts, and adds the changed groups to the outcome.
-    pub fn finish(&mut self, now: Now, outcome: &mut Outcome<C>) {
-        let at = now.monotonic;
-        let pause = at.since(self.stepped);
-        self.stepped = at;
-        for (name, group) in &mut self.groups {
-            if pause >= STEP_EVERY + PAUSE_MIN {
-                group.forgive(pause);
-            }
-            if group.next_tick().is_some_and(|due| due <= at) {
-                group.tick(at, &mut outcome.answers);
-                self.touched.insert(name.clone());
-            }
-        }
-        for name in std::mem::take(&mut self.touched) {
-            let value = self.groups.get_mut(&name).and_then(|group| group.take_changed(now.wall_ms));
-            outcome.changes.extend(value.map(|value| (group_key(&name), Some(value.encode_to_vec()))));
-        }
-    }
-
-    /// Deletes expired groups and positions. Call it only while the wall clock can be trusted.
-    /// `exists` says whether there is a topic with this id.
-    pub fn expire(
-        &mut self,
-        now: Now,
-        state: &impl StateView,
-        exists: impl Fn(TopicId) -> bool,
-        outcome: &mut Outcome<C>,
-    ) {
-        let groups: Vec<(String, Option<i64>)> =
-            self.groups.iter().map(|(name, group)| (name.clone(), group.empty_since_ms())).collect();
-        for (name, empty_since_ms) in groups {
-            // The state lacks what this step has committed, so a new position would look old.
-            if empty_since_ms.is_some() && self.touched.contains(&name) {
-                continue;
-            }
-            let times = (now.wall_ms, empty_since_ms);
-            let is_left = crate::committed_offsets::expire(state, &name, times, &exists, &mut outcome.changes);
-            let kept_ms = crate::committed_offsets::KEPT.as_millis() as i64;
-            if !is_left && empty_since_ms.is_some_and(|since| now.wall_ms - since >= kept_ms) {
-                self.forget(&name, &mut outcome.changes);
-            }
-        }
-    }
-
-    /// When the next step is due, if no request comes before; `None` if there is nothing to wait
-    /// for.
-    pub fn next_step(&self) -> Option<MonotonicTime> {
-        let due = self.groups.values().filter_map(Group::next_tick).min()?;
-        Some(due.min(self.stepped.plus(STEP_EVERY)))
-    }
-
-    /// Ends the coordinator when another node leads. Returns the waiting callers, which have to ask
-    /// there.
-    pub fn into_callers(self) -> impl Iterator<Item = C> {
-        self.groups.into_values().flat_map(Group::into_callers)
-    }
-}
-
-impl<C: Caller> Machine for Coordinator<C> {
-    type Request = Request;
-    type Caller = C;
-    type Answer = Result<Answer, GroupError>;
-
-    fn load(now: MonotonicTime, state: &impl StateView) -> Result<Coordinator<C>, String> {
-        Coordinator::load(now, state)
-    }
-
-    fn take(&mut self, now: Now, state: &impl StateView, request: Request, caller: C, outcome: &mut Outcome<C>) {
-        Coordinator::take(self, now, state, request, caller, outcome);
-    }
-
-    fn expire(&mut self, now: Now, state: &impl StateView, exists: impl Fn(TopicId) -> bool, outcome: &mut Outcome<C>) {
-        Coordinator::expire(self, now, state, exists, outcome);
-    }
-
-    fn finish(&mut self, now: Now, outcome: &mut Outcome<C>) {
-        Coordinator::finish(self, now, outcome);
-    }
-
-    fn next_step(&self) -> Option<MonotonicTime> {
-        Coordinator::next_step(self)
-    }
-
-    fn into_callers(self) -> impl Iterator<Item = C> {
-        Coordinator::into_callers(self)
     }
 }
 
@@ -289,7 +244,7 @@ fn is_name(group: &str) -> bool {
 }
 
 /// The sender of a request from outside the group. Only a group without members lets it commit
-/// positions.
+/// offsets.
 pub fn outside(group: &str) -> Membership {
     Membership { group: group.to_owned(), generation: -1, member: String::new(), instance: None }
 }

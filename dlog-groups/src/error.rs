@@ -34,7 +34,7 @@ pub enum GroupError {
     /// The group has members, so it can't be deleted.
     #[error("the group has members; stop them first")]
     HasMembers,
-    /// A member reads the topic, so its positions can't be deleted.
+    /// A member reads the topic, so its committed offsets can't be deleted.
     #[error("a member of the group reads the topic; stop it first")]
     Subscribed,
     /// The group belongs to a reader that takes all partitions itself.

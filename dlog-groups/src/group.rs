@@ -474,7 +474,7 @@ impl<C: Caller> Group<C> {
         if matches!(self.phase, Phase::Preparing { .. }) { Err(GroupError::Rebalancing) } else { Ok(()) }
     }
 
-    /// Checks that the sender may commit positions. A client outside the group may do so only while
+    /// Checks that the sender may commit offsets. A client outside the group may do so only while
     /// the group has no members.
     pub(crate) fn check_commit(&mut self, now: MonotonicTime, from: &Membership) -> Result<(), GroupError> {
         if from.generation < 0 && self.members.is_empty() {

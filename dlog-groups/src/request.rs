@@ -7,7 +7,7 @@ use std::time::Duration;
 
 /// The most bytes of a group's name.
 pub const NAME_BYTES_MAX: usize = 1024;
-/// The most bytes of metadata that a client may store with a position.
+/// The most bytes of metadata that a client may store with a committed offset.
 pub const METADATA_BYTES_MAX: usize = 4096;
 /// The shortest session timeout. With a shorter one, a member would be removed when it is busy for
 /// a moment.
@@ -26,9 +26,9 @@ pub enum Request {
     Heartbeat(Membership),
     /// Removes members from the group.
     Leave { group: String, members: Vec<Leaver> },
-    /// Stores positions.
+    /// Commits offsets.
     Commit(Commit),
-    /// Reads positions.
+    /// Reads committed offsets.
     Positions {
         group: String,
         /// `None` means all partitions.
@@ -38,9 +38,9 @@ pub enum Request {
     List,
     /// Describes a group and its members.
     Describe { group: String },
-    /// Deletes a group without members, and its positions.
+    /// Deletes a group without members, and its committed offsets.
     Delete { group: String },
-    /// Deletes positions.
+    /// Deletes committed offsets.
     DeletePositions {
         group: String,
         partitions: Vec<Partition>,
@@ -111,16 +111,16 @@ pub struct Leaver {
     pub instance: Option<String>,
 }
 
-/// Positions to store.
+/// Offsets to commit.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Commit {
     /// The sender. A client outside the group has no generation and no member id. Only a group
-    /// without members accepts its positions.
+    /// without members accepts its commits.
     pub from: Membership,
     pub positions: Vec<(Partition, Position)>,
 }
 
-/// A group's position in a partition: how far it has read.
+/// A group's committed offset in a partition: how far it has read.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Position {
     /// The next offset to read.
@@ -134,7 +134,7 @@ pub struct Position {
 
 impl Position {
     /// The next offset to read. `None` for a negative one, which Kafka's clients commit to reset a
-    /// partition: it counts as no position.
+    /// partition: it counts as not committed.
     pub fn next_offset(&self) -> Option<Offset> {
         u64::try_from(self.offset).ok().map(Offset)
     }
@@ -157,9 +157,9 @@ pub enum Answer {
     Done,
     /// To [`Request::Leave`]: a result for each member.
     Left(Vec<Result<(), GroupError>>),
-    /// To [`Request::Commit`]: a result for each position.
+    /// To [`Request::Commit`]: a result for each offset.
     Committed(Vec<Result<(), GroupError>>),
-    /// To [`Request::Positions`]. Partitions without a position are left out.
+    /// To [`Request::Positions`]. Partitions without a committed offset are left out.
     Positions(Vec<(Partition, Position)>),
     /// To [`Request::List`].
     Groups(Vec<Listed>),
@@ -199,7 +199,7 @@ pub struct JoinedMember {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Listed {
     pub group: String,
-    /// Its protocol type; empty if the group has only stored positions.
+    /// Its protocol type; empty if the group has only stored committed offsets.
     pub kind: String,
     pub phase: PhaseName,
     pub members: usize,

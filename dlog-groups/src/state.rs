@@ -3,15 +3,15 @@
 //! | key | value |
 //! |---|---|
 //! | `group/` and the group's name | the group: [`GroupValue`] |
-//! | `position/`, the name's length (u16 BE), the name, topic id (u64 BE), partition (u32 BE) | [`PositionValue`] |
+//! | `position/`, the name's length (u16 BE), the name, topic id (u64 BE), partition (u32 BE) | [`OffsetValue`] |
 
 use crate::request::{Partition, Position};
 use dlog_core::{PartitionIndex, TopicId};
 use prost::Message as _;
 
 pub(crate) const GROUPS: &[u8] = b"group/";
-pub(crate) const POSITIONS: &[u8] = b"position/";
-/// Bytes of the topic id and partition at the end of a position's key.
+pub(crate) const OFFSETS: &[u8] = b"position/";
+/// Bytes of the topic id and partition at the end of a committed offset's key.
 const PARTITION_BYTES: usize = 12;
 
 #[derive(Clone, PartialEq, prost::Message)]
@@ -64,7 +64,7 @@ pub(crate) struct ProtocolValue {
 }
 
 #[derive(Clone, PartialEq, prost::Message)]
-struct PositionValue {
+struct OffsetValue {
     #[prost(int64, tag = "1")]
     offset: i64,
     #[prost(sint32, tag = "2")]
@@ -79,39 +79,39 @@ pub(crate) fn group_key(group: &str) -> Vec<u8> {
     [GROUPS, group.as_bytes()].concat()
 }
 
-/// The common prefix of the keys of a group's positions.
-pub(crate) fn positions_prefix(group: &str) -> Vec<u8> {
+/// The common prefix of the keys of a group's committed offsets.
+pub(crate) fn offsets_prefix(group: &str) -> Vec<u8> {
     // The length fits, since a name has at most `NAME_BYTES_MAX` bytes.
-    [POSITIONS, &(group.len() as u16).to_be_bytes(), group.as_bytes()].concat()
+    [OFFSETS, &(group.len() as u16).to_be_bytes(), group.as_bytes()].concat()
 }
 
-pub(crate) fn position_key(group: &str, partition: Partition) -> Vec<u8> {
-    let mut key = positions_prefix(group);
+pub(crate) fn offset_key(group: &str, partition: Partition) -> Vec<u8> {
+    let mut key = offsets_prefix(group);
     key.extend_from_slice(&partition.0.0.to_be_bytes());
     key.extend_from_slice(&partition.1.0.to_be_bytes());
     key
 }
 
-/// The partition that a position's key ends with.
+/// The partition that a committed offset's key ends with.
 pub(crate) fn partition_of(key: &[u8]) -> Option<Partition> {
     let bytes = key.last_chunk::<PARTITION_BYTES>()?;
     let (topic, partition) = (bytes.first_chunk::<8>()?, bytes.last_chunk::<4>()?);
     Some((TopicId(u64::from_be_bytes(*topic)), PartitionIndex(u32::from_be_bytes(*partition))))
 }
 
-/// The group in a position's key.
+/// The group in a committed offset's key.
 pub(crate) fn group_of(key: &[u8]) -> Option<&str> {
-    let (length, rest) = key.strip_prefix(POSITIONS)?.split_first_chunk::<2>()?;
+    let (length, rest) = key.strip_prefix(OFFSETS)?.split_first_chunk::<2>()?;
     str::from_utf8(rest.get(..usize::from(u16::from_be_bytes(*length)))?).ok()
 }
 
-pub(crate) fn encode_position(position: &Position) -> Vec<u8> {
+pub(crate) fn encode_offset(position: &Position) -> Vec<u8> {
     let Position { offset, epoch, metadata, at_ms } = position.clone();
-    PositionValue { offset, epoch, metadata, at_ms }.encode_to_vec()
+    OffsetValue { offset, epoch, metadata, at_ms }.encode_to_vec()
 }
 
-pub(crate) fn decode_position(value: &[u8]) -> Option<Position> {
-    let PositionValue { offset, epoch, metadata, at_ms } = PositionValue::decode(value).ok()?;
+pub(crate) fn decode_offset(value: &[u8]) -> Option<Position> {
+    let OffsetValue { offset, epoch, metadata, at_ms } = OffsetValue::decode(value).ok()?;
     Some(Position { offset, epoch, metadata, at_ms })
 }
 
@@ -122,11 +122,11 @@ mod tests {
     #[test]
     fn a_position_is_found_by_its_group_and_names_its_partition() {
         let partition = (TopicId(7), PartitionIndex(3));
-        let key = position_key("g", partition);
+        let key = offset_key("g", partition);
         assert_eq!((group_of(&key), partition_of(&key)), (Some("g"), Some(partition)));
         assert_eq!(group_of(&key[..11]), None);
-        assert!(key.starts_with(&positions_prefix("g")) && !key.starts_with(&positions_prefix("")));
+        assert!(key.starts_with(&offsets_prefix("g")) && !key.starts_with(&offsets_prefix("")));
         let position = Position { offset: 9, epoch: -1, metadata: "m".to_owned(), at_ms: 5 };
-        assert_eq!(decode_position(&encode_position(&position)), Some(position));
+        assert_eq!(decode_offset(&encode_offset(&position)), Some(position));
     }
 }
