@@ -38,6 +38,7 @@ pub mod sim_disk;
 pub mod space;
 pub mod space_keeper;
 pub mod stall;
+mod state_logs;
 pub mod state_store;
 pub mod tail_cache;
 #[cfg(test)]
@@ -64,11 +65,12 @@ pub use reader::{BatchRead, LogReader};
 pub use recovery::{ShardPicture, inspect_shard};
 pub use shard_store::{
     ClosedSegments, DirectWriteOptions, DurableGroup, JournalNeed, JournalSide, SegmentSide, SegmentStats,
-    ShardIdentity, ShardStore, StateLogOptions, StateLogs, StoreOptions, StoreStats, WrittenOut,
+    ShardIdentity, ShardStore, StoreOptions, StoreStats, WrittenOut,
 };
 pub use sim_disk::{LoseUnsynced, SimDisk, SimDiskOptions};
 pub use space::{DiskSpace, SpaceOptions};
 pub use space_keeper::SpaceKeeper;
 pub use stall::{Stall, StallBounds, StallWatch};
+pub use state_logs::{StateLogOptions, StateLogs};
 pub use state_store::StateStore;
 pub use tail_cache::TailCache;

@@ -13,7 +13,7 @@ use crate::log::Log;
 use crate::log_state::{LogIdentity, LogOptions, LogState};
 use crate::quarantine;
 use crate::replica_meta::ReplicaMeta;
-use crate::shard_store::StateLogs;
+use crate::state_logs::StateLogs;
 use crate::tail_cache::TailCache;
 use bytes::Bytes;
 use dlog_core::write::{DirectFrame, ReplicaWrite, WriteOp};
