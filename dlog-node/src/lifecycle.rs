@@ -10,6 +10,7 @@ use crate::api::peers::{Formed, Greeter, PeerApi};
 use crate::auth::Auth;
 use crate::base::clock::Clock;
 use crate::base::config::NodeConfig;
+use crate::base::handles;
 use crate::cluster::readiness::{Readiness, Running};
 use crate::cluster::reconciler::Reconciler;
 use crate::cluster::{
@@ -28,7 +29,7 @@ use crate::state::context::NodeContext;
 use crate::state::group_zero::GroupZero;
 use crate::state::groups::Groups;
 use anyhow::Context;
-use dlog_core::{NodeId, limits};
+use dlog_core::NodeId;
 use dlog_memory::Memory;
 use dlog_replication::PeerTable;
 use dlog_storage::{DirectoryLock, Identity, OsDisk, boots};
@@ -48,9 +49,6 @@ const HAND_OVER_TIMEOUT: Duration = Duration::from_secs(2);
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(5);
 /// How often a stop checks whether it can go on.
 const STOP_CHECK_INTERVAL: Duration = Duration::from_millis(20);
-
-/// Enough file descriptors for the maximum number of clients and a few thousand files.
-const HANDLES_WANTED: u64 = limits::CONNECTIONS_MAX as u64 + 4096;
 
 pub struct Node {
     context: Arc<NodeContext>,
@@ -260,13 +258,7 @@ fn background_tasks(context: &Arc<NodeContext>) -> [JoinHandle<()>; 11] {
 
 /// Creates and locks the data directory.
 fn prepare(config: &NodeConfig) -> anyhow::Result<DirectoryLock> {
-    let (max, handles) = (config.file_handles, config.handles()?);
-    if max < HANDLES_WANTED {
-        let (connections, files) = (handles.clients, handles.files);
-        let advice = "the node has few file handles, which limits connections and open files: raise the hard limit \
-            (ulimit -Hn)";
-        tracing::warn!(max, wanted = HANDLES_WANTED, connections, files, "{advice}");
-    }
+    handles::warn_if_few(config.file_handles, &config.handles()?);
     // Only the owner may read the records. An existing directory keeps its mode.
     std::fs::DirBuilder::new()
         .recursive(true)

@@ -6,6 +6,8 @@
 use anyhow::ensure;
 use dlog_core::limits;
 
+/// Enough file descriptors for the maximum number of clients and a few thousand files.
+const HANDLES_WANTED: u64 = limits::CONNECTIONS_MAX as u64 + 4096;
 /// Handles for fixed needs: the runtime, listeners, the state store, streams to some peers, and
 /// clients that are being refused.
 const RESERVED: u64 = 80;
@@ -61,6 +63,16 @@ impl Handles {
         // If there are plenty, half stay free. So if an operator sees few free handles, there are
         // too many connections.
         Ok(Handles { clients, kafka, peers, operators, files: rest.min(part(8)) })
+    }
+}
+
+/// Tells the operator if a limit of `max` descriptors reduces what the node can serve.
+pub(crate) fn warn_if_few(max: u64, handles: &Handles) {
+    if max < HANDLES_WANTED {
+        let (connections, files) = (handles.clients, handles.files);
+        let advice = "the node has few file handles, which limits connections and open files: raise the hard limit \
+            (ulimit -Hn)";
+        tracing::warn!(max, wanted = HANDLES_WANTED, connections, files, "{advice}");
     }
 }
 

@@ -78,7 +78,10 @@ impl DevArgs {
 /// If a node can't start.
 pub fn run(args: DevArgs) -> anyhow::Result<Exit> {
     // The nodes start together, so warnings about peers that are briefly unreachable are noise.
-    dlog_tools::cli::runtime::init_tracing("warn,dlog_node::peer=error,dlog_node::api::peers=error");
+    // They also share the file handles of one process, of which a trial needs few.
+    dlog_tools::cli::runtime::init_tracing(
+        "warn,dlog_node::peer=error,dlog_node::api::peers=error,dlog_node::base::handles=error",
+    );
     let last_port = u32::from(args.port_base) + 10 * u32::from(args.nodes - 1) + 3;
     if last_port > u32::from(u16::MAX) {
         return Err(ExitError::usage("--port-base is too high for this number of nodes: the highest port is 65535"));
