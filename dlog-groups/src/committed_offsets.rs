@@ -2,7 +2,7 @@
 
 use crate::changes::Change;
 use crate::machine::StateView;
-use crate::request::{Partition, Position};
+use crate::request::{CommittedOffset, Partition};
 use crate::state::{OFFSETS, decode_offset, group_of, offset_key, offsets_prefix, partition_of};
 use dlog_core::TopicId;
 use std::collections::BTreeSet;
@@ -12,7 +12,7 @@ use std::time::Duration;
 pub const KEPT: Duration = Duration::from_secs(7 * 24 * 3600);
 
 /// Returns the known committed offsets in these partitions, or in all; each of them once.
-pub(crate) fn read(state: &impl StateView, group: &str, of: Option<&[Partition]>) -> Vec<(Partition, Position)> {
+pub(crate) fn read(state: &impl StateView, group: &str, of: Option<&[Partition]>) -> Vec<(Partition, CommittedOffset)> {
     match of {
         None => all(state, group),
         Some(partitions) => {
@@ -23,13 +23,13 @@ pub(crate) fn read(state: &impl StateView, group: &str, of: Option<&[Partition]>
     }
 }
 
-fn all(state: &impl StateView, group: &str) -> Vec<(Partition, Position)> {
+fn all(state: &impl StateView, group: &str) -> Vec<(Partition, CommittedOffset)> {
     let entries = state.scan(&offsets_prefix(group)).into_iter();
     entries.filter_map(|(key, value)| Some((partition_of(&key)?, decode_offset(&value)?))).collect()
 }
 
 /// The committed offsets of all groups, by group.
-pub fn of_all_groups(state: &impl StateView) -> Vec<(String, Partition, Position)> {
+pub fn of_all_groups(state: &impl StateView) -> Vec<(String, Partition, CommittedOffset)> {
     let known = |(key, value): &(bytes::Bytes, bytes::Bytes)| {
         Some((group_of(key)?.to_owned(), partition_of(key)?, decode_offset(value)?))
     };

@@ -5,7 +5,7 @@ use crate::error::GroupError;
 use crate::group::{Answers, Caller, Group};
 use crate::machine::{self, Machine, Now, StateView};
 use crate::request::{
-    Answer, Commit, Join, Listed, METADATA_BYTES_MAX, Membership, NAME_BYTES_MAX, Partition, Position, Request,
+    Answer, Commit, CommittedOffset, Join, Listed, METADATA_BYTES_MAX, Membership, NAME_BYTES_MAX, Partition, Request,
 };
 use crate::state::{GROUPS, GroupValue, encode_offset, group_key, offset_key, offsets_prefix};
 use crate::subscription;
@@ -71,9 +71,9 @@ impl<C: Caller> Machine for Coordinator<C> {
                 let answer = self.commit(now, commit, &mut outcome.changes);
                 answers.push((caller, answer));
             }
-            Request::Positions { group, partitions } => {
+            Request::Offsets { group, partitions } => {
                 let offsets = crate::committed_offsets::read(state, &group, partitions.as_deref());
-                answers.push((caller, Ok(Answer::Positions(offsets))));
+                answers.push((caller, Ok(Answer::Offsets(offsets))));
                 outcome.reads = true;
             }
             Request::List => answers.push((caller, Ok(self.list()))),
@@ -85,7 +85,7 @@ impl<C: Caller> Machine for Coordinator<C> {
                 let deleted = self.delete(state, &group, &mut outcome.changes);
                 answers.push((caller, deleted.map(|()| Answer::Done)));
             }
-            Request::DeletePositions { group, partitions, topics } => {
+            Request::DeleteOffsets { group, partitions, topics } => {
                 let deleted = self.delete_offsets(&group, &partitions, &topics, &mut outcome.changes);
                 answers.push((caller, deleted.map(|()| Answer::Done)));
             }
@@ -178,11 +178,11 @@ impl<C: Caller> Coordinator<C> {
         }
         // A partition that is named many times is stored once, with its last offset.
         let mut kept = BTreeMap::new();
-        let keep = |(partition, position): (Partition, Position)| {
+        let keep = |(partition, position): (Partition, CommittedOffset)| {
             if position.metadata.len() > METADATA_BYTES_MAX {
                 return Err(GroupError::Metadata);
             }
-            kept.insert(partition, Position { at_ms: now.wall_ms, ..position });
+            kept.insert(partition, CommittedOffset { at_ms: now.wall_ms, ..position });
             Ok(())
         };
         let results = positions.into_iter().map(keep).collect();

@@ -29,7 +29,7 @@ pub enum Request {
     /// Commits offsets.
     Commit(Commit),
     /// Reads committed offsets.
-    Positions {
+    Offsets {
         group: String,
         /// `None` means all partitions.
         partitions: Option<Vec<Partition>>,
@@ -41,7 +41,7 @@ pub enum Request {
     /// Deletes a group without members, and its committed offsets.
     Delete { group: String },
     /// Deletes committed offsets.
-    DeletePositions {
+    DeleteOffsets {
         group: String,
         partitions: Vec<Partition>,
         /// The names of their topics. The request is refused if a member reads one of them.
@@ -117,12 +117,12 @@ pub struct Commit {
     /// The sender. A client outside the group has no generation and no member id. Only a group
     /// without members accepts its commits.
     pub from: Membership,
-    pub positions: Vec<(Partition, Position)>,
+    pub positions: Vec<(Partition, CommittedOffset)>,
 }
 
 /// A group's committed offset in a partition: how far it has read.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Position {
+pub struct CommittedOffset {
     /// The next offset to read.
     pub offset: i64,
     /// The leader epoch of the record before it; -1 if the client didn't send it.
@@ -132,7 +132,7 @@ pub struct Position {
     pub at_ms: i64,
 }
 
-impl Position {
+impl CommittedOffset {
     /// The next offset to read. `None` for a negative one, which Kafka's clients commit to reset a
     /// partition: it counts as not committed.
     pub fn next_offset(&self) -> Option<Offset> {
@@ -153,14 +153,14 @@ pub enum Answer {
         /// The member's assignment, in the protocol's own format.
         assignment: Bytes,
     },
-    /// To [`Request::Heartbeat`], [`Request::Delete`] and [`Request::DeletePositions`].
+    /// To [`Request::Heartbeat`], [`Request::Delete`] and [`Request::DeleteOffsets`].
     Done,
     /// To [`Request::Leave`]: a result for each member.
     Left(Vec<Result<(), GroupError>>),
     /// To [`Request::Commit`]: a result for each offset.
     Committed(Vec<Result<(), GroupError>>),
-    /// To [`Request::Positions`]. Partitions without a committed offset are left out.
-    Positions(Vec<(Partition, Position)>),
+    /// To [`Request::Offsets`]. Partitions without a committed offset are left out.
+    Offsets(Vec<(Partition, CommittedOffset)>),
     /// To [`Request::List`].
     Groups(Vec<Listed>),
     /// To [`Request::Describe`].

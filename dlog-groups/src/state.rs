@@ -5,7 +5,7 @@
 //! | `group/` and the group's name | the group: [`GroupValue`] |
 //! | `position/`, the name's length (u16 BE), the name, topic id (u64 BE), partition (u32 BE) | [`OffsetValue`] |
 
-use crate::request::{Partition, Position};
+use crate::request::{CommittedOffset, Partition};
 use dlog_core::{PartitionIndex, TopicId};
 use prost::Message as _;
 
@@ -105,14 +105,14 @@ pub(crate) fn group_of(key: &[u8]) -> Option<&str> {
     str::from_utf8(rest.get(..usize::from(u16::from_be_bytes(*length)))?).ok()
 }
 
-pub(crate) fn encode_offset(position: &Position) -> Vec<u8> {
-    let Position { offset, epoch, metadata, at_ms } = position.clone();
+pub(crate) fn encode_offset(position: &CommittedOffset) -> Vec<u8> {
+    let CommittedOffset { offset, epoch, metadata, at_ms } = position.clone();
     OffsetValue { offset, epoch, metadata, at_ms }.encode_to_vec()
 }
 
-pub(crate) fn decode_offset(value: &[u8]) -> Option<Position> {
+pub(crate) fn decode_offset(value: &[u8]) -> Option<CommittedOffset> {
     let OffsetValue { offset, epoch, metadata, at_ms } = OffsetValue::decode(value).ok()?;
-    Some(Position { offset, epoch, metadata, at_ms })
+    Some(CommittedOffset { offset, epoch, metadata, at_ms })
 }
 
 #[cfg(test)]
@@ -126,7 +126,7 @@ mod tests {
         assert_eq!((group_of(&key), partition_of(&key)), (Some("g"), Some(partition)));
         assert_eq!(group_of(&key[..11]), None);
         assert!(key.starts_with(&offsets_prefix("g")) && !key.starts_with(&offsets_prefix("")));
-        let position = Position { offset: 9, epoch: -1, metadata: "m".to_owned(), at_ms: 5 };
+        let position = CommittedOffset { offset: 9, epoch: -1, metadata: "m".to_owned(), at_ms: 5 };
         assert_eq!(decode_offset(&encode_offset(&position)), Some(position));
     }
 }

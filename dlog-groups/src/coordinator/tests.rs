@@ -152,14 +152,14 @@ impl World {
     }
 
     fn commit(&mut self, from: Membership, offset: i64) -> Result<Answer, GroupError> {
-        let position = Position { offset, ..Position::default() };
+        let position = CommittedOffset { offset, ..CommittedOffset::default() };
         let request = self.send(Request::Commit(Commit { from, positions: vec![(PARTITION, position)] }));
         self.answer(request)
     }
 
     fn position(&mut self) -> Option<i64> {
-        let request = self.send(Request::Positions { group: "g".to_owned(), partitions: None });
-        let Ok(Answer::Positions(known)) = self.answer(request) else { panic!("no positions") };
+        let request = self.send(Request::Offsets { group: "g".to_owned(), partitions: None });
+        let Ok(Answer::Offsets(known)) = self.answer(request) else { panic!("no positions") };
         known.first().map(|(_, position)| position.offset)
     }
 }
@@ -315,7 +315,7 @@ fn positions_go_by_generation_and_member() {
     let request = world.send(Request::Delete { group: "g".to_owned() });
     assert_eq!(world.answer(request), Err(GroupError::HasMembers));
     let (partitions, topics) = (vec![PARTITION], vec!["t".to_owned()]);
-    let delete = Request::DeletePositions { group: "g".to_owned(), partitions, topics };
+    let delete = Request::DeleteOffsets { group: "g".to_owned(), partitions, topics };
     let request = world.send(delete.clone());
     assert_eq!(world.answer(request), Err(GroupError::Subscribed));
     world.pass(11_000);
@@ -391,7 +391,7 @@ fn what_nobody_reads_any_more_is_forgotten() {
 
 /// Begins a step with a commit, which the stored state doesn't have until the step ends.
 fn step_with_commit(world: &mut World) -> Outcome<Waiting> {
-    let positions = vec![((TopicId(9), PartitionIndex(0)), Position::default())];
+    let positions = vec![((TopicId(9), PartitionIndex(0)), CommittedOffset::default())];
     let commit = Request::Commit(Commit { from: outside("g"), positions });
     let mut outcome = Outcome::default();
     world.requests += 1;

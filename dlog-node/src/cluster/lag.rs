@@ -7,7 +7,7 @@ use crate::state::groups::{TopicLag, log_of};
 use dlog_core::limits::COORDINATORS;
 use dlog_core::{Offset, PartitionIndex, TopicId};
 use dlog_groups::committed_offsets;
-use dlog_groups::request::{Partition, Position};
+use dlog_groups::request::{CommittedOffset, Partition};
 use dlog_protocol::v1::UnreadRecords;
 use dlog_replication::Catalogue;
 use std::collections::{BTreeMap, BTreeSet};
@@ -53,7 +53,7 @@ pub async fn measure(context: &Arc<NodeContext>) -> Arc<Vec<TopicLag>> {
     lags
 }
 
-fn committed(positions: impl Iterator<Item = (String, Partition, Position)>) -> Committed {
+fn committed(positions: impl Iterator<Item = (String, Partition, CommittedOffset)>) -> Committed {
     let mut committed = Committed::new();
     for (group, (topic, index), position) in positions {
         if let Some(offset) = position.next_offset() {
@@ -129,7 +129,7 @@ mod tests {
         let catalogue = crate::testing::catalogue();
         let topic = catalogue.topic_by_name("a").expect("two partitions").topic;
         let at = |group: &str, index, offset| {
-            (group.to_owned(), (topic, PartitionIndex(index)), Position { offset, ..Position::default() })
+            (group.to_owned(), (topic, PartitionIndex(index)), CommittedOffset { offset, ..CommittedOffset::default() })
         };
         let known = committed([at("early", 0, 8), at("half", 0, 8), at("half", 1, -1), at("reset", 0, -1)].into_iter());
         let unread = UnreadRecords { place: None, log_start: 3, high_watermark: 10, since_ms: None };

@@ -122,7 +122,7 @@ fn description_bytes(answer: &Answer) -> usize {
             let blobs = group.members.iter().map(|member| member.metadata.len() + member.assignment.len());
             group.members.len() * ELEMENT_BYTES + texts.chain(blobs).sum::<usize>()
         }
-        Answer::Positions(all) => all.iter().map(|(_, position)| OFFSET_BYTES + 2 * position.metadata.len()).sum(),
+        Answer::Offsets(all) => all.iter().map(|(_, position)| OFFSET_BYTES + 2 * position.metadata.len()).sum(),
         _ => 0,
     }
 }

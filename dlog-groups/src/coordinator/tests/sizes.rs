@@ -81,19 +81,19 @@ fn the_oldest_invitations_make_way_for_new_ones() {
 fn a_repeated_partition_counts_once() {
     let mut world = World::new();
     world.commit(outside("g"), 0).expect("committed");
-    let positions = (0..100).map(|offset| (PARTITION, Position { offset, ..Position::default() })).collect();
+    let positions =
+        (0..100).map(|offset| (PARTITION, CommittedOffset { offset, ..CommittedOffset::default() })).collect();
     let (group, partitions) = ("g".to_owned(), vec![PARTITION; 100]);
-    let read = Request::Positions { group: group.clone(), partitions: Some(partitions.clone()) };
+    let read = Request::Offsets { group: group.clone(), partitions: Some(partitions.clone()) };
     let commit = Request::Commit(Commit { from: outside("g"), positions });
-    for (request, left) in
-        [(commit, vec![99]), (Request::DeletePositions { group, partitions, topics: vec![] }, vec![])]
+    for (request, left) in [(commit, vec![99]), (Request::DeleteOffsets { group, partitions, topics: vec![] }, vec![])]
     {
         let mut outcome = Outcome::default();
         world.coordinator.take(world.now, &world.state, request, Waiting(0, Rc::default()), &mut outcome);
         assert_eq!(outcome.changes.len(), 1);
         world.keep(Outcome { answers: Vec::new(), ..outcome });
         let request = world.send(read.clone());
-        let Ok(Answer::Positions(known)) = world.answer(request) else { panic!("no positions") };
+        let Ok(Answer::Offsets(known)) = world.answer(request) else { panic!("no positions") };
         assert_eq!(known.iter().map(|(_, position)| position.offset).collect::<Vec<_>>(), left);
     }
 }

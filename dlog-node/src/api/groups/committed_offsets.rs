@@ -8,7 +8,7 @@ use crate::base::errors;
 use dlog_core::error::{ErrorCode, ErrorDetail, Stage};
 use dlog_core::{PartitionIndex, TopicName};
 use dlog_groups::coordinator::outside;
-use dlog_groups::request::{Commit, METADATA_BYTES_MAX, Membership, Partition, Position};
+use dlog_groups::request::{Commit, CommittedOffset, METADATA_BYTES_MAX, Membership, Partition};
 use dlog_groups::{Answer, GroupError, Request};
 use dlog_protocol::TopicRef;
 use dlog_protocol::v1::{self, GroupPosition};
@@ -46,18 +46,18 @@ pub(super) async fn confirm_ids(service: &GroupApi, group: &str, ids: &TopicIds)
 }
 
 /// Converts a committed offset to the coordinator's form.
-fn position(requested: &GroupPosition) -> Result<Position, ErrorDetail> {
+fn position(requested: &GroupPosition) -> Result<CommittedOffset, ErrorDetail> {
     let offset = i64::try_from(requested.offset).map_err(|_| errors::invalid_argument("an offset is too large"))?;
     // The coordinator would refuse only this offset, and store the others.
     if requested.metadata.len() > METADATA_BYTES_MAX {
         return Err(refusal(&GroupError::Metadata));
     }
-    Ok(Position { offset, epoch: -1, metadata: requested.metadata.clone(), at_ms: 0 })
+    Ok(CommittedOffset { offset, epoch: -1, metadata: requested.metadata.clone(), at_ms: 0 })
 }
 
 /// Converts committed offsets to the form for clients, by topic and partition. Empty ones and those
 /// of deleted topics are left out.
-fn named(catalogue: &Catalogue, known: Vec<(Partition, Position)>) -> Vec<(GroupPosition, Partition, i64)> {
+fn named(catalogue: &Catalogue, known: Vec<(Partition, CommittedOffset)>) -> Vec<(GroupPosition, Partition, i64)> {
     let mut named: Vec<_> = known
         .into_iter()
         .filter_map(|(partition, position)| {
@@ -78,7 +78,7 @@ pub(super) async fn commit(
     service: &GroupApi,
     request: v1::CommitPositionsRequest,
 ) -> Result<v1::CommitPositionsResponse, ErrorDetail> {
-    let resolve = |catalogue: &Catalogue| -> Result<Vec<(Partition, Position)>, ErrorDetail> {
+    let resolve = |catalogue: &Catalogue| -> Result<Vec<(Partition, CommittedOffset)>, ErrorDetail> {
         check_ids(catalogue, &request.topic_ids)?;
         let one = |requested: &GroupPosition| {
             Ok((partition_of(catalogue, &requested.topic, requested.partition)?, position(requested)?))
@@ -107,11 +107,14 @@ pub(super) async fn commit(
 }
 
 /// All that a group has committed, and the catalogue that has the topics' names.
-async fn stored(service: &GroupApi, group: &str) -> Result<(Arc<Catalogue>, Vec<(Partition, Position)>), ErrorDetail> {
+async fn stored(
+    service: &GroupApi,
+    group: &str,
+) -> Result<(Arc<Catalogue>, Vec<(Partition, CommittedOffset)>), ErrorDetail> {
     let catalogue = catalogue_for(&service.context, &service.metadata, group, |_| true).await?;
-    let request = Request::Positions { group: group.to_owned(), partitions: None };
+    let request = Request::Offsets { group: group.to_owned(), partitions: None };
     match service.ask(group, request).await? {
-        Answer::Positions(known) => Ok((catalogue, known)),
+        Answer::Offsets(known) => Ok((catalogue, known)),
         _ => Err(unexpected()),
     }
 }
@@ -138,7 +141,7 @@ pub(super) async fn delete(
     let positions = partitions.len() as u32;
     let wish = match topics.is_empty() {
         true => Request::Delete { group: group.clone() },
-        false => Request::DeletePositions { group: group.clone(), partitions, topics },
+        false => Request::DeleteOffsets { group: group.clone(), partitions, topics },
     };
     service.ask(&group, wish).await?;
     Ok(v1::DeleteGroupResponse { positions })

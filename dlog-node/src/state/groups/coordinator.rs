@@ -173,7 +173,7 @@ mod tests {
         reply.send(Ok(Reply::Command { index: LogIndex::ZERO })).expect("it waits");
         for still_leads in [true, false] {
             let (reply, answer) = oneshot::channel();
-            let question = Request::Positions { group: "g".to_owned(), partitions: None };
+            let question = Request::Offsets { group: "g".to_owned(), partitions: None };
             assert!(ask.send((question, Waiting(reply))).is_ok());
             let Some(ShardMessage::ReadIndex { reply, .. }) = shard.recv().await else { panic!("nothing confirmed") };
             if !still_leads {

@@ -5,7 +5,7 @@
 use super::ask;
 use crate::kafka::Broker;
 use dlog_core::{PartitionIndex, TopicId};
-use dlog_groups::request::{Commit, Membership, Partition, Position};
+use dlog_groups::request::{Commit, CommittedOffset, Membership, Partition};
 use dlog_groups::{Answer, Request};
 use dlog_node::api::groups::finding::catalogue_for;
 use dlog_node::auth::{Operation, Permission};
@@ -94,8 +94,8 @@ pub async fn commit(broker: &Broker, request: OffsetCommitRequest) -> OffsetComm
     OffsetCommitResponse::default().with_topics(topics.collect())
 }
 
-fn position(requested: &OffsetCommitRequestPartition) -> Position {
-    Position {
+fn position(requested: &OffsetCommitRequestPartition) -> CommittedOffset {
+    CommittedOffset {
         offset: requested.committed_offset,
         epoch: requested.committed_leader_epoch,
         metadata: requested.committed_metadata.as_ref().map(|text| text.to_string()).unwrap_or_default(),
@@ -106,7 +106,7 @@ fn position(requested: &OffsetCommitRequestPartition) -> Position {
 /// The requested partitions by topic; `None` means all with a committed offset.
 type Wanted = Option<Vec<(TopicName, Vec<i32>)>>;
 /// The committed offset of each partition by topic; `None` if there is none.
-type Found = Vec<(TopicName, Vec<(i32, Option<Position>)>)>;
+type Found = Vec<(TopicName, Vec<(i32, Option<CommittedOffset>)>)>;
 
 pub async fn fetch(broker: &Broker, request: OffsetFetchRequest, version: i16) -> OffsetFetchResponse {
     if version < SEVERAL_SINCE {
@@ -122,7 +122,7 @@ pub async fn fetch(broker: &Broker, request: OffsetFetchRequest, version: i16) -
             }
             Err(error) => (Vec::new(), error.code()),
         };
-        let partition = |(index, position): (i32, Option<Position>)| {
+        let partition = |(index, position): (i32, Option<CommittedOffset>)| {
             let (offset, epoch, metadata) = to_kafka(position);
             OffsetFetchResponsePartition::default()
                 .with_partition_index(index)
@@ -151,7 +151,7 @@ pub async fn fetch(broker: &Broker, request: OffsetFetchRequest, version: i16) -
     OffsetFetchResponse::default().with_groups(groups)
 }
 
-fn topic_response((name, partitions): (TopicName, Vec<(i32, Option<Position>)>)) -> OffsetFetchResponseTopics {
+fn topic_response((name, partitions): (TopicName, Vec<(i32, Option<CommittedOffset>)>)) -> OffsetFetchResponseTopics {
     let partitions = partitions.into_iter().map(|(index, position)| {
         let (offset, epoch, metadata) = to_kafka(position);
         OffsetFetchResponsePartitions::default()
@@ -165,9 +165,9 @@ fn topic_response((name, partitions): (TopicName, Vec<(i32, Option<Position>)>))
 
 /// Converts a committed offset to Kafka's offset, epoch and metadata. If there is none, the offset
 /// and the epoch are -1.
-fn to_kafka(position: Option<Position>) -> (i64, i32, StrBytes) {
-    let Position { offset, epoch, metadata, .. } =
-        position.unwrap_or_else(|| Position { offset: -1, epoch: -1, ..Position::default() });
+fn to_kafka(position: Option<CommittedOffset>) -> (i64, i32, StrBytes) {
+    let CommittedOffset { offset, epoch, metadata, .. } =
+        position.unwrap_or_else(|| CommittedOffset { offset: -1, epoch: -1, ..CommittedOffset::default() });
     (offset, epoch, StrBytes::from_string(metadata))
 }
 
@@ -200,8 +200,8 @@ async fn find(broker: &Broker, group: &str, wanted: Wanted) -> Result<Found, Res
         };
         topics.iter().flat_map(known).collect()
     });
-    let request = Request::Positions { group: group.to_owned(), partitions };
-    let Answer::Positions(known) = ask(broker, ApiKey::OffsetFetch, group, request).await? else {
+    let request = Request::Offsets { group: group.to_owned(), partitions };
+    let Answer::Offsets(known) = ask(broker, ApiKey::OffsetFetch, group, request).await? else {
         return Err(ResponseError::UnknownServerError);
     };
     let Some(wanted) = wanted else {
@@ -210,7 +210,7 @@ async fn find(broker: &Broker, group: &str, wanted: Wanted) -> Result<Found, Res
             .filter(|(name, _)| broker.caller.sees_topic(name))
             .collect());
     };
-    let known: BTreeMap<Partition, Position> = known.into_iter().collect();
+    let known: BTreeMap<Partition, CommittedOffset> = known.into_iter().collect();
     let find = |(topic, indexes): (TopicName, Vec<i32>)| {
         let position = |index: i32| known.get(&partition_of(&catalogue, &topic, index)?).cloned();
         let found = indexes.into_iter().map(|index| (index, position(index))).collect();
@@ -219,8 +219,8 @@ async fn find(broker: &Broker, group: &str, wanted: Wanted) -> Result<Found, Res
     Ok(wanted.into_iter().map(find).collect())
 }
 
-fn by_topic(catalogue: &Catalogue, known: Vec<(Partition, Position)>) -> Found {
-    let mut topics: BTreeMap<TopicId, Vec<(i32, Option<Position>)>> = BTreeMap::new();
+fn by_topic(catalogue: &Catalogue, known: Vec<(Partition, CommittedOffset)>) -> Found {
+    let mut topics: BTreeMap<TopicId, Vec<(i32, Option<CommittedOffset>)>> = BTreeMap::new();
     for ((topic, index), position) in known {
         topics.entry(topic).or_default().push((index.0 as i32, Some(position)));
     }
@@ -243,7 +243,7 @@ pub async fn delete(broker: &Broker, request: OffsetDeleteRequest) -> OffsetDele
         topic.partitions.iter().filter_map(|requested| partition_of(&catalogue, &topic.name, requested.partition_index))
     });
     let topics = request.topics.iter().map(|topic| topic.name.to_string()).collect();
-    let wish = Request::DeletePositions { group: group.clone(), partitions: known.collect(), topics };
+    let wish = Request::DeleteOffsets { group: group.clone(), partitions: known.collect(), topics };
     // Kafka has an error for each partition if a member reads its topic, and one for the whole
     // group in all other cases.
     let (of_group, of_partitions) = match ask(broker, ApiKey::OffsetDelete, &group, wish).await {

@@ -88,7 +88,7 @@ pub async fn seek(args: SeekArgs) -> anyhow::Result<Exit> {
     let mut positions = Vec::new();
     for marks in &marks {
         let (partition, offset) = (marks.partition, offset(args.to, marks));
-        let was = known.get(&partition).map_or_else(|| "no position".to_owned(), u64::to_string);
+        let was = known.get(&partition).map_or_else(|| "no offset".to_owned(), u64::to_string);
         out::line(&format!("{topic}/{partition}  {was} → {offset}"))?;
         positions.push(GroupPosition { topic: topic.to_string(), partition, offset, metadata: String::new() });
     }

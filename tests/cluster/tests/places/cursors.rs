@@ -89,9 +89,9 @@ fn no_reader_sees_a_record_below_a_log_start_inside_a_batch() {
         assert_eq!(page(&cluster, &format!("from={from}")).0, [6, 7, 8, 9], "{from}");
         assert_eq!(page(&cluster, &format!("from={from}&newest=8")).0, [9, 8, 7, 6], "{from}");
         assert_eq!(numbers(&next_data(&mut follow(&cluster, &format!("from={from}"), ""))), [6, 7, 8, 9], "{from}");
-        assert_eq!(run(&cluster, &format!("group seek g --topic t --to {from} --dry-run")), "t/0  no position → 6\n");
+        assert_eq!(run(&cluster, &format!("group seek g --topic t --to {from} --dry-run")), "t/0  no offset → 6\n");
     }
-    assert_eq!(run(&cluster, "group seek g --topic t --to 2 --dry-run"), "t/0  no position → 6\n");
+    assert_eq!(run(&cluster, "group seek g --topic t --to 2 --dry-run"), "t/0  no offset → 6\n");
     assert_eq!(page(&cluster, &format!("newest=8&to={older}")).0, [7, 6]);
     for search in ["contains=5", "contains=5&newest=8"] {
         let page = get(&cluster, search, "").json(200);

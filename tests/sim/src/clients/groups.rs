@@ -3,7 +3,7 @@
 use crate::checkers::committed_offsets::At;
 use dlog_core::{LogId, PartitionIndex, TopicId, limits};
 use dlog_groups::coordinator::outside;
-use dlog_groups::request::{Commit, Partition, Position, Request};
+use dlog_groups::request::{Commit, CommittedOffset, Partition, Request};
 use std::collections::BTreeMap;
 
 /// Partitions in which a group commits offsets. They are committed together, in as many entries as
@@ -60,11 +60,11 @@ impl GroupClient {
     pub fn request(&self, random: &mut fastrand::Rng, at: At) -> Request {
         let group = self.group.clone();
         if !self.commits {
-            return Request::Positions { group, partitions: None };
+            return Request::Offsets { group, partitions: None };
         }
         let mut offset = |index| {
             let metadata = "m".repeat(random.usize(0..=METADATA_BYTES_MAX));
-            (partition(index), Position { offset: at, epoch: -1, metadata, at_ms: 0 })
+            (partition(index), CommittedOffset { offset: at, epoch: -1, metadata, at_ms: 0 })
         };
         let positions = (0..PARTITIONS).map(&mut offset).collect();
         Request::Commit(Commit { from: outside(&group), positions })
@@ -76,7 +76,7 @@ fn partition(index: u32) -> Partition {
 }
 
 /// The oldest of a group's committed offsets; -1 if one is missing.
-pub fn oldest(offsets: &[(Partition, Position)]) -> At {
+pub fn oldest(offsets: &[(Partition, CommittedOffset)]) -> At {
     let of = |index| offsets.iter().find(|(known, _)| *known == partition(index)).map_or(-1, |found| found.1.offset);
     (0..PARTITIONS).map(of).min().unwrap_or(-1)
 }

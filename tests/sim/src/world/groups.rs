@@ -90,7 +90,7 @@ impl World {
         let one = &mut self.groups[client];
         let (log, question) = (one.log, one.question.filter(|_| one.attempts == attempt));
         // An answer that comes too late for the client must be right all the same.
-        if let (Some(least), Answer::OfGroup(Ok(Told::Positions(offsets)))) = (one.fetches.remove(&attempt), &answer) {
+        if let (Some(least), Answer::OfGroup(Ok(Told::Offsets(offsets)))) = (one.fetches.remove(&attempt), &answer) {
             let read = self.checkers.committed_offsets.read(&one.group, least, oldest(offsets));
             read.map_err(|what| Failure::correctness(what).about(log))?;
         }
@@ -100,7 +100,7 @@ impl World {
                 self.checkers.committed_offsets.acked(&one.group, at);
                 self.counts.offset_commits += 1;
             }
-            Answer::OfGroup(Ok(Told::Positions(_))) => self.counts.offset_fetches += 1,
+            Answer::OfGroup(Ok(Told::Offsets(_))) => self.counts.offset_fetches += 1,
             Answer::OfGroup(other) => {
                 return Err(Failure::correctness(format!("{} was told {other:?}", one.group)).about(log));
             }
