@@ -26,7 +26,7 @@ const PAGES = [
   [/^groups\/([^/]+)$/, group],
   [/^nodes$/, nodes],
 ];
-// The path, name and least role of each part.
+// The path, name and minimum role of each section.
 const PARTS = [["", "Overview", "viewer"], ["topics", "Topics"], ["groups", "Groups"], ["nodes", "Nodes", "viewer"]];
 
 const [top, main, notice] = ["top", "page", "notice"].map((id) => document.getElementById(id));
@@ -108,7 +108,7 @@ async function load() {
   if (turn.isDue) return;
   turn.isLoading = true;
   const slow = setTimeout(() => {
-    // A refresh may take as long as a node that is down, without a word each time.
+    // A refresh may wait for a node that is down; that needs no message each time.
     if (turn === wanted) { trouble ??= [h("p.quiet", {}, `Asking ${location.host}…`)]; drawNotice(); }
   }, turn.page?.at ? 3000 : 1000);
   let pause;

@@ -7,7 +7,7 @@ import { chart, command, empty, figure, finder, heading, pager, plot, state, tab
 
 const phase = (group) => state({ stable: "good", empty: "quiet" }[group.state] ?? "warn", group.state === "empty" ? "no reader" : group.state);
 
-// Where the lag went in the last minute. That of a reader who keeps up goes up and down.
+// The lag's trend in the last minute. It fluctuates even if the consumer keeps up.
 function trend(recent = [], now) {
   const values = [...recent.slice(-6), now].filter((value) => value != null);
   const steps = values.slice(1).map((value, at) => Math.sign(value - values[at]));

@@ -101,7 +101,7 @@ export async function copy(text) {
   }
 }
 
-// Lines break only between words, so that no flag is torn at its dash.
+// Lines break only between words, so that no flag is split at its dash.
 export function command(text) {
   const line = (one) => h("code", {}, one.split(" ").map((word, at) => [at > 0 && " ", h("span", {}, word)]));
   return h("div.command", {}, h("div", {}, text.split("\n").map(line)), button("Copy", () => copy(text), "plain"));
@@ -121,7 +121,7 @@ export function form(content, buttons, act) {
   return h("form.fields", { onsubmit }, content, told, h("div.buttons", {}, buttons));
 }
 
-// Opens a dialog. It stands outside the page, which goes on refreshing behind it.
+// Opens a dialog. It is outside the page, which goes on refreshing behind it.
 export function dialog(title, content, verb, act) {
   const buttons = [button(verb ? "Cancel" : "Close", () => box.close()), verb && h("button.main", {}, verb)];
   const box = h("dialog", { "aria-label": title, onclose: () => box.remove() },

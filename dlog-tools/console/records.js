@@ -69,7 +69,7 @@ export function records(query, topic) {
     const page = await read({ from: end, newest: ROWS }).catch((error) => {
       if (![410, 416].includes(error.status)) throw error;
     });
-    // The topic was made again, or its records were deleted.
+    // The topic was recreated, or its records were deleted.
     if (!page) {
       [shown, last, end] = [[]];
       return readOn();

@@ -47,7 +47,7 @@ export function topics(query) {
   };
 }
 
-// What stands above each of a topic's pages.
+// The header of each of a topic's pages.
 export function topicHead(name, current) {
   const tabs = [may("read", name) && "Records", "Partitions", "Settings"].filter(Boolean);
   const link = (tab) => h("a", { href: `#/topics/${segment(name)}/${tab.toLowerCase()}`, "aria-current": tab === current && "page" }, tab);
@@ -65,7 +65,7 @@ function replicas(one) {
 }
 
 export function partitions(query, name) {
-  // The ends of the last half minute. Figures may be two seconds old, so a shorter time would
+  // The end offsets of the last 30 seconds. Figures may be two seconds old, so a shorter time would
   // give rates that jump.
   let seen = [];
   const speed = (one) => {

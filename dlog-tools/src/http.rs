@@ -3,7 +3,6 @@
 //! [`routes`] finds its call. The answer comes from a dlog client of the caller, so the gateway can
 //! do nothing that the caller can't.
 
-mod answer;
 pub mod authenticator;
 mod body;
 mod callers;
@@ -15,11 +14,13 @@ mod follow;
 mod guard;
 mod input;
 mod lines;
+mod openapi;
 mod page;
 mod problem;
 mod query;
 mod read;
 mod recent;
+mod response;
 mod routes;
 mod search;
 mod session;
@@ -32,7 +33,6 @@ mod write;
 pub use connection::{begins_request, serve};
 
 use crate::http::settings::{HttpConfig, HttpMode};
-use answer::Answered;
 use authenticator::Authenticator;
 use bytes::Bytes;
 use callers::Callers;
@@ -43,6 +43,7 @@ use dlog_memory::Memory;
 use dlog_protocol::token::NotAToken;
 use guard::Guard;
 use problem::Problem;
+use response::HttpResult;
 use routes::Call;
 use session::Cookie;
 use std::sync::Arc;
@@ -54,11 +55,11 @@ use tonic::codegen::StdError;
 use tonic::codegen::http::request::Parts;
 use tonic::codegen::http::{HeaderMap, Request, Response, StatusCode};
 
-/// The most streams of records.
+/// The limit of concurrent record streams.
 const FOLLOWERS_MAX: usize = 256;
-/// The most pages that are put together at once.
+/// The limit of pages that are assembled concurrently.
 const READERS_MAX: usize = 6;
-/// How many more may be put together if they have only a few small records.
+/// How many more may be assembled if they have only a few small records.
 const LIGHT_READERS_MAX: usize = 2;
 /// How many pages may be searches, which take long.
 const SEARCHES_MAX: usize = 2;
@@ -124,7 +125,7 @@ impl Gateway {
     }
 
     fn new(callers: Callers, cookie: Cookie, cluster_name: String) -> Gateway {
-        let bound = |most| Arc::new(Semaphore::new(most));
+        let limit = |most| Arc::new(Semaphore::new(most));
         Gateway {
             mode: HttpMode::On,
             guard: Guard::default(),
@@ -134,15 +135,15 @@ impl Gateway {
             cluster_name,
             closing: CancellationToken::new(),
             memory: Arc::new(Memory::new(1)),
-            followers: bound(FOLLOWERS_MAX),
-            readers: bound(READERS_MAX),
-            light_readers: bound(LIGHT_READERS_MAX),
-            searches: bound(SEARCHES_MAX),
-            unpackers: bound(UNPACKERS_MAX),
+            followers: limit(FOLLOWERS_MAX),
+            readers: limit(READERS_MAX),
+            light_readers: limit(LIGHT_READERS_MAX),
+            searches: limit(SEARCHES_MAX),
+            unpackers: limit(UNPACKERS_MAX),
         }
     }
 
-    async fn handle(self: &Arc<Gateway>, authenticator: &dyn Authenticator, head: &Parts, body: Body) -> Answered {
+    async fn handle(self: &Arc<Gateway>, authenticator: &dyn Authenticator, head: &Parts, body: Body) -> HttpResult {
         let is_open = authenticator.is_open();
         if is_open {
             authenticator.admitted();
@@ -160,7 +161,7 @@ impl Gateway {
         self.guard.check_site(head)?;
         let (route, names) = routes::find(&head.method, head.uri.path())?;
         let mut token = session::bearer(&head.headers);
-        // A page under a stranger's name has no cookie, so its name matters only without logins.
+        // A page under a foreign host name has no cookie, so the name matters only without authentication.
         if is_open {
             self.guard.check_host(head)?;
         } else if matches!(token, None | Some(Err(NotAToken::Other))) {
@@ -193,13 +194,15 @@ where
         (None, None) => Err(Problem::unavailable("the node is still starting")),
         (None, Some(gateway)) => gateway.handle(&*authenticator, &head, body).await,
     };
-    let mut answer = answered.unwrap_or_else(Problem::into_answer);
-    let Some(gateway) = gateway else { return answer.into_response(&head, None).await };
+    let mut answer = answered.unwrap_or_else(Problem::into_response);
+    let Some(gateway) = gateway else { return answer.into_http(&head, None).await };
     answer = match head.method.is_safe() {
-        true => answer.try_counted(&gateway.memory.answers).unwrap_or_else(|error| Problem::from(error).into_answer()),
+        true => {
+            answer.try_counted(&gateway.memory.answers).unwrap_or_else(|error| Problem::from(error).into_response())
+        }
         false => answer.counted(&gateway.memory.answers).await,
     };
-    gateway.guard.share(&head, answer).into_response(&head, Some(&gateway.memory)).await
+    gateway.guard.share(&head, answer).into_http(&head, Some(&gateway.memory)).await
 }
 
 /// A header's value, if it is there and is text.

@@ -1,4 +1,4 @@
-"""The console and HTTP on a closed cluster: who gets in, who sees what, and how a login ends."""
+"""The console and HTTP with authentication on: who may log in, who sees what, and how a login ends."""
 
 import re
 import socket
@@ -71,7 +71,7 @@ class Closed(InBrowser):
             ("nodes/n1/undrain", {}, "operator"),
             ("topics?dry_run", {"name": "new"}, ""),
         ]:
-            # The admin asks first: nothing that is kept for her may serve the others.
+            # The admin asks first: its cached responses must not reach the others.
             found = {user: self.ask(user, path, body)[0] for user in (*reversed(USERS), None)}
             wanted = {user: 200 if user in allowed else 403 for user in USERS}
             self.assertEqual(found, {**wanted, "anna": 200, None: 401}, path)

@@ -1,4 +1,4 @@
-"""openapi.json against other people's tools: one holds every answer against it, another makes a client of it."""
+"""openapi.json and third-party tools: one validates every response against it, another generates a client."""
 
 import base64
 import subprocess

@@ -1,4 +1,4 @@
-"""The console in a real browser: a newcomer, an operator at his worst hour, and records that would like to be code."""
+"""The console in a real browser: a new user, an operator during an outage, and records that contain code."""
 
 import base64
 import http.server
@@ -187,7 +187,7 @@ class OneNode(InBrowser):
     def test_hostile_records_stay_text(self):
         browser, records = self.browser, f"{self.page}v1/topics/hostile/records"
         self.post(f"{self.page}v1/topics", {"name": "hostile", "config": {"max.batch.bytes": "8MiB"}})
-        # Half of a surrogate pair is no UTF-8.
+        # Half of a surrogate pair isn't valid UTF-8.
         binary = {"base64": base64.b64encode(b"\xed\xa0\x80\xff<b>").decode()}
         huge = json.dumps([HOSTILE[0] + "x" * 995] * 8190)
         self.post(records, {"value": "large header", "headers": [{"key": "h", "value": huge}]})

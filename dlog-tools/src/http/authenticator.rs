@@ -27,7 +27,7 @@ pub trait Authenticator: Send + Sync {
     fn admitted(&self) {}
 }
 
-/// As whom the gateway calls the cluster.
+/// The identity with which the gateway calls the cluster.
 pub enum Identity {
     /// With the gateway's own client.
     Gateway,

@@ -106,7 +106,7 @@ impl Upload {
 
 async fn next(body: &mut Mutex<Body>) -> Result<Option<Bytes>, Problem> {
     let Some(frame) = body.get_mut().expect("never locked").frame().await else { return Ok(None) };
-    let frame = frame.map_err(|_| Problem::wrong("the request's body broke off"))?;
+    let frame = frame.map_err(|_| Problem::invalid("the request body is incomplete"))?;
     Ok(Some(frame.into_data().unwrap_or_default()))
 }
 
@@ -121,5 +121,9 @@ impl From<NoMemory> for Problem {
 }
 
 pub fn too_slow() -> Problem {
-    Problem::new(StatusCode::REQUEST_TIMEOUT, ErrorCode::InvalidArgument, "the rest of the body didn't come in time")
+    Problem::new(
+        StatusCode::REQUEST_TIMEOUT,
+        ErrorCode::InvalidArgument,
+        "timed out waiting for the rest of the request body",
+    )
 }

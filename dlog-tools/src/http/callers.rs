@@ -12,24 +12,24 @@ use std::sync::{Arc, Mutex};
 use std::time::Instant;
 use tonic::codegen::http::HeaderMap;
 
-/// The most tokens for which a client is kept. The one that was unused for longest makes room.
+/// The most tokens for which a client is kept. The least recently used one is evicted.
 const USERS_MAX: usize = 256;
 
-/// All that the gateway keeps for one login. Nothing of it serves another.
-pub struct Caller {
+/// All that the gateway keeps for one login. None of it is shared with another.
+pub struct HttpCaller {
     pub client: Client,
     pub producer: Producer,
-    /// Answers about the cluster, by path and query.
+    /// Responses about the cluster, by path and query.
     pub answers: Shared<(HeaderMap, Bytes)>,
     /// Where the partitions that it follows begin and end.
     pub ends: Shared<Arc<[PartitionOffsets]>>,
 }
 
-impl Caller {
-    pub fn new(client: Client) -> Arc<Caller> {
+impl HttpCaller {
+    pub fn new(client: Client) -> Arc<HttpCaller> {
         let options = ProducerOptions { timeout: TIMEOUT, create_missing: true, ..ProducerOptions::default() };
         let producer = client.producer(options).expect("the options are valid");
-        Arc::new(Caller { client, producer, answers: Shared::default(), ends: Shared::default() })
+        Arc::new(HttpCaller { client, producer, answers: Shared::default(), ends: Shared::default() })
     }
 }
 
@@ -37,7 +37,7 @@ impl Caller {
 pub struct Callers {
     /// For [`Identity::Gateway`]. In a node it uses no TLS, which a cluster without authentication
     /// may lack.
-    own: Arc<Caller>,
+    own: Arc<HttpCaller>,
     /// How the clients of users connect; `None` if there are no users.
     options: Option<ClientOptions>,
     users: Mutex<Option<Users>>,
@@ -49,16 +49,16 @@ struct Users {
     /// Has the connections, and no login.
     base: Client,
     /// With the time of the last request, by the token's hash.
-    known: HashMap<[u8; 32], (Instant, Arc<Caller>)>,
+    known: HashMap<[u8; 32], (Instant, Arc<HttpCaller>)>,
 }
 
 impl Callers {
     pub fn new(own: Client, options: Option<ClientOptions>) -> Callers {
-        Callers { own: Caller::new(own), options, users: Mutex::default() }
+        Callers { own: HttpCaller::new(own), options, users: Mutex::default() }
     }
 
     /// The caller for an authenticated request.
-    pub fn find(&self, identity: Identity) -> Result<Arc<Caller>, Error> {
+    pub fn find(&self, identity: Identity) -> Result<Arc<HttpCaller>, Error> {
         let Identity::User { token, ca } = identity else { return Ok(Arc::clone(&self.own)) };
         let no_users =
             || ErrorDetail::rejected(ErrorCode::Unauthenticated, Stage::Service, "this gateway has no users");
@@ -74,7 +74,7 @@ impl Callers {
         let hash = token.hash();
         let caller = match users.known.remove(&hash) {
             Some((_, caller)) => caller,
-            None => Caller::new(users.base.as_caller(token)?),
+            None => HttpCaller::new(users.base.as_caller(token)?),
         };
         if users.known.len() >= USERS_MAX {
             let oldest = users.known.values().map(|(at, _)| *at).min();

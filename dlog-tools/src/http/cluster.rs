@@ -1,67 +1,115 @@
 //! Health, nodes and consumer groups over HTTP. The JSON is that of the command line's `-o json`.
 
-use super::answer::{Answer, Answered};
 use super::problem::Problem;
-use super::recent::{Hour, LIST_SAMPLES};
+use super::recent::{History, LIST_SAMPLES};
+use super::response::{HttpResponse, HttpResult};
 use super::routes::Call;
 use super::topics::{Listing, TOTAL};
-use crate::format::show::node::describe_one;
-use crate::format::show::{self, group};
+use crate::format::show::cluster::{HealthJson, StatusJson};
+use crate::format::show::group::{GroupJson, GroupSummaryJson};
+use crate::format::show::node::{NodeJson, describe_one};
+use crate::format::show::series::SeriesJson;
 use crate::format::units;
 use dlog_client::Error;
 use dlog_client::v1::{ListPartitionsRequest, NodeChange, NodeChangeStep, NodeStatsRequest};
 use dlog_core::error::ErrorDetail;
-use serde_json::json;
+use serde::Serialize;
 use std::cmp::Reverse;
+use utoipa::ToSchema;
 
 /// The most moving partitions in an answer.
 const MOVES_MAX: u32 = 200;
+/// The values of `?sort`.
+pub const GROUP_ORDERS: &[&str] = &["name", "lag"];
 
-pub async fn health(call: Call) -> Answered {
-    call.query.end()?;
-    Ok(Answer::json(&show::cluster::health_json(&call.admin().health().await?)))
+#[derive(Serialize, ToSchema)]
+#[schema(as = NodeChange)]
+pub struct NodeChangeJson<'a> {
+    name: &'a str,
+    before: String,
+    state: String,
+    #[schema(inline)]
+    steps: Vec<StepJson>,
+    dry_run: bool,
 }
 
-pub async fn status(call: Call) -> Answered {
-    call.query.end()?;
-    Ok(Answer::json(&show::cluster::status_json(&call.admin().status().await?)))
+#[derive(Serialize, ToSchema)]
+struct StepJson {
+    topic: String,
+    partition: u32,
+    from: String,
+    to: String,
 }
 
-pub async fn nodes(call: Call) -> Answered {
-    call.query.end()?;
-    Ok(Answer::json(&show::cluster::nodes_json(&call.admin().nodes().await?)))
+#[derive(Serialize, ToSchema)]
+#[schema(as = Moves)]
+pub struct MovesJson<'a> {
+    #[schema(inline)]
+    partitions: Vec<MoveJson<'a>>,
+    total: u32,
+    nodes: Vec<NodeJson>,
 }
 
-pub async fn node(call: Call) -> Answered {
+#[derive(Serialize, ToSchema)]
+struct MoveJson<'a> {
+    topic: &'a str,
+    partition: u32,
+    from: &'a [String],
+    to: &'a [String],
+    waits_for: &'a [String],
+    bytes_done: u64,
+    bytes_total: u64,
+}
+
+pub async fn health(call: Call) -> HttpResult {
+    call.query.end()?;
+    Ok(HttpResponse::json(&HealthJson::new(&call.admin().health().await?)))
+}
+
+pub async fn status(call: Call) -> HttpResult {
+    call.query.end()?;
+    Ok(HttpResponse::json(&StatusJson::new(&call.admin().status().await?)))
+}
+
+pub async fn nodes(call: Call) -> HttpResult {
+    call.query.end()?;
+    Ok(HttpResponse::json(&NodeJson::list(&call.admin().nodes().await?)))
+}
+
+pub async fn node(call: Call) -> HttpResult {
     call.query.end()?;
     let described = describe_one(&call.caller.client, call.name()).await.map_err(|error| {
         let cause = error.downcast::<Error>().or_else(|error| error.downcast::<ErrorDetail>().map(Error::new));
         cause.map_or_else(|other| Problem::unavailable(&format!("{other:#}")), Problem::from)
     })?;
-    Ok(Answer::json(&described.to_json()))
+    Ok(HttpResponse::json(&NodeJson::detailed(&described)))
 }
 
-pub async fn drain(call: Call) -> Answered {
+pub async fn drain(call: Call) -> HttpResult {
     change(call, NodeChange::Drain).await
 }
 
-pub async fn undrain(call: Call) -> Answered {
+pub async fn undrain(call: Call) -> HttpResult {
     change(call, NodeChange::Undrain).await
 }
 
-async fn change(mut call: Call, change: NodeChange) -> Answered {
+async fn change(mut call: Call, change: NodeChange) -> HttpResult {
     let dry_run = call.query.switch("dry_run")?;
     call.query.end()?;
     let changed = call.admin().change_node(call.name(), change, dry_run).await?;
-    let step = |s: &NodeChangeStep| json!({"topic": s.topic, "partition": s.partition, "from": s.from, "to": s.to});
-    let steps: Vec<_> = changed.steps.iter().map(step).collect();
-    Ok(Answer::json(&json!({
-        "name": call.name(), "before": changed.before, "state": changed.state, "steps": steps, "dry_run": dry_run,
-    })))
+    let step = |NodeChangeStep { topic, partition, from, to, .. }| StepJson { topic, partition, from, to };
+    let steps = changed.steps.into_iter().map(step).collect();
+    Ok(HttpResponse::json(&NodeChangeJson {
+        name: call.name(),
+        before: changed.before,
+        state: changed.state,
+        steps,
+        dry_run,
+    }))
 }
 
 /// The partitions that move, and the nodes that still have something to hand over.
-pub async fn moves(call: Call) -> Answered {
+pub async fn moves(call: Call) -> HttpResult {
     call.query.end()?;
     let admin = call.admin();
     let wanted = ListPartitionsRequest { moving: true, limit: MOVES_MAX, ..ListPartitionsRequest::default() };
@@ -71,19 +119,22 @@ pub async fn moves(call: Call) -> Answered {
     for topic in &found.topics {
         partitions.extend(topic.partitions.iter().filter_map(|one| {
             let moving = one.moving.as_ref()?;
-            Some(json!({
-                "topic": topic.name, "partition": one.partition, "from": moving.voters, "to": one.replicas,
-                "waits_for": moving.waits_for, "bytes_done": moving.bytes_done, "bytes_total": moving.bytes_total,
-            }))
+            Some(MoveJson {
+                topic: &topic.name,
+                partition: one.partition,
+                from: &moving.voters,
+                to: &one.replicas,
+                waits_for: &moving.waits_for,
+                bytes_done: moving.bytes_done,
+                bytes_total: moving.bytes_total,
+            })
         }));
     }
-    Ok(Answer::json(
-        &json!({"partitions": partitions, "total": found.total, "nodes": show::cluster::nodes_json(&nodes)}),
-    ))
+    Ok(HttpResponse::json(&MovesJson { partitions, total: found.total, nodes: NodeJson::list(&nodes) }))
 }
 
-pub async fn groups(mut call: Call) -> Answered {
-    let Listing { prefix, after, sort, limit, recent } = Listing::take(&mut call.query, &["name", "lag"])?;
+pub async fn groups(mut call: Call) -> HttpResult {
+    let Listing { prefix, after, sort, limit, recent } = Listing::take(&mut call.query, GROUP_ORDERS)?;
     let mut groups = call.admin().list_groups().await?;
     groups.retain(|group| group.group.starts_with(&prefix));
     let total = groups.len();
@@ -92,17 +143,18 @@ pub async fn groups(mut call: Call) -> Answered {
         groups.sort_by_key(|group| Reverse(group.lag_records));
     }
     groups.truncate(limit as usize);
-    let mut list = group::list_json(&groups);
+    let mut history = None;
     if recent {
         let names = groups.iter().map(|group| group.group.clone()).collect();
         let wanted = NodeStatsRequest { groups: names, topics: Vec::new(), samples_max: LIST_SAMPLES };
-        let hour = Hour::gather(&call.admin(), wanted).await?;
-        groups.iter().enumerate().for_each(|(at, group)| list[at]["recent"] = hour.lag(&group.group).into());
+        history = Some(History::gather(&call.admin(), wanted).await?);
     }
-    Ok(Answer::json(&list).with(TOTAL, total))
+    let lag = |group: &str| history.as_ref().map(|history| SeriesJson::integers(history.lag(group)));
+    let list = Vec::from_iter(groups.iter().map(|group| GroupSummaryJson::new(group, lag(&group.group))));
+    Ok(HttpResponse::json(&list).with(TOTAL, total))
 }
 
-pub async fn group(call: Call) -> Answered {
+pub async fn group(call: Call) -> HttpResult {
     call.query.end()?;
-    Ok(Answer::json(&group::describe_json(&call.admin().describe_group(call.name()).await?, units::now_ms())))
+    Ok(HttpResponse::json(&GroupJson::new(&call.admin().describe_group(call.name()).await?, units::now_ms())))
 }

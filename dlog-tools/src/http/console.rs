@@ -1,7 +1,7 @@
 //! The web console, whose files are part of the binary. It uses the same HTTP calls as any other
 //! client.
 
-use super::answer::Answer;
+use super::response::HttpResponse;
 use bytes::Bytes;
 use sha2::{Digest, Sha256};
 use tonic::codegen::http::{HeaderMap, Method, StatusCode, header};
@@ -25,7 +25,7 @@ const POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self'; i
                       trusted-types 'none'";
 
 /// Returns a file of the console, or `None` if it has none at this path.
-pub fn answer(method: &Method, path: &str, headers: &HeaderMap) -> Option<Answer> {
+pub fn answer(method: &Method, path: &str, headers: &HeaderMap) -> Option<HttpResponse> {
     let wanted = if path == "/" { "index.html" } else { path.strip_prefix('/')? };
     let (name, built_in) = FILES.iter().find(|(name, _)| *name == wanted && method.is_safe())?;
     let kind = match name.rsplit('.').next() {
@@ -39,8 +39,8 @@ pub fn answer(method: &Method, path: &str, headers: &HeaderMap) -> Option<Answer
     // The tag is weak since the file may be sent compressed or not.
     let tag = format!("W/\"{digest}\"");
     let answer = match headers.get(header::IF_NONE_MATCH).is_some_and(|known| *known == tag) {
-        true => Answer::empty().with_status(StatusCode::NOT_MODIFIED),
-        false => Answer::new(kind, contents),
+        true => HttpResponse::empty().with_status(StatusCode::NOT_MODIFIED),
+        false => HttpResponse::new(kind, contents),
     };
     // Browsers must check for a new version each time, so that an upgrade shows at once.
     let answer = answer.with("etag", tag).with("cache-control", "no-cache");

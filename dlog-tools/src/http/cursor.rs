@@ -3,7 +3,7 @@
 
 use super::problem::Problem;
 use super::search::Filter;
-use crate::format::records::format::{Format, RecordView};
+use crate::format::records::format::{RecordJson, RecordView};
 use bytes::Bytes;
 use dlog_client::Admin;
 use dlog_core::Offset;
@@ -25,14 +25,14 @@ pub enum Shape {
     #[default]
     Json,
     /// JSON with at most so many bytes of the value.
-    Cut(usize),
+    Truncated(usize),
     /// The bytes of the value alone.
     Value,
 }
 
 /// Which records a request wants, and how.
 #[derive(Debug, Default)]
-pub struct Wish {
+pub struct ReadOptions {
     pub topic: String,
     pub filter: Option<Filter>,
     pub shape: Shape,
@@ -41,7 +41,7 @@ pub struct Wish {
 
 /// A record in the wanted shape.
 #[derive(Debug)]
-pub struct Found {
+pub struct EncodedRecord {
     offset: u64,
     pub timestamp: i64,
     pub text: Vec<u8>,
@@ -50,10 +50,10 @@ pub struct Found {
 #[derive(Debug, Default)]
 pub struct Cursor {
     pub partition: u32,
-    /// The offsets that weren't looked at yet.
+    /// The offsets that weren't scanned yet.
     unread: Range<u64>,
-    pub found: VecDeque<Found>,
-    /// The time stamp at which the last scan ended.
+    pub found: VecDeque<EncodedRecord>,
+    /// The timestamp at which the last scan ended.
     reached: Option<i64>,
     /// Whether that is the time of a wanted record for which there was no room.
     pub is_stuck: bool,
@@ -72,34 +72,34 @@ impl Cursor {
         self.found.is_empty() && self.unread.is_empty()
     }
 
-    /// The time at which it stands; `None` before it has seen a record.
+    /// The timestamp at its position; `None` before it has seen a record.
     pub fn time(&self) -> Option<i64> {
         self.found.front().map(|found| found.timestamp).or(self.reached)
     }
 
     /// The offsets that the next page has to go through.
-    pub fn rest(&self, wish: &Wish) -> Range<u64> {
+    pub fn rest(&self, options: &ReadOptions) -> Range<u64> {
         match self.found.front() {
             None => self.unread.clone(),
-            Some(next) if wish.newest_first => self.unread.start..next.offset + 1,
+            Some(next) if options.newest_first => self.unread.start..next.offset + 1,
             Some(next) => next.offset..self.unread.end,
         }
     }
 
     /// The next batches, in the order in which they are to be scanned.
-    pub async fn fetch(&mut self, admin: &Admin, wish: &Wish) -> Result<Vec<Bytes>, Problem> {
+    pub async fn fetch(&mut self, admin: &Admin, options: &ReadOptions) -> Result<Vec<Bytes>, Problem> {
         loop {
             let Range { start, end } = self.unread;
             let count = self.window.clamp(1, end - start);
-            let offsets = if wish.newest_first { end - count..end } else { start..start + count };
+            let offsets = if options.newest_first { end - count..end } else { start..start + count };
             let (mut batches, _) =
-                admin.read_stored_batches(&wish.topic, self.partition, offsets.clone(), FETCH_BYTES).await?;
+                admin.read_stored_batches(&options.topic, self.partition, offsets.clone(), FETCH_BYTES).await?;
             let last =
                 BatchHeader::decode(batches.last().map_or(&[], |batch| batch)).map_err(corrupt).map_err(damaged)?;
             let got = last.next_offset().0.saturating_sub(offsets.start);
             let is_small = batches.iter().map(Bytes::len).sum::<usize>() < FETCH_BYTES / 4;
             self.window = if got < count { got / 2 } else { count << u32::from(is_small) };
-            if !wish.newest_first {
+            if !options.newest_first {
                 return Ok(batches);
             }
             // Logs are read forwards only. If the newest records didn't fit, a shorter run does.
@@ -110,18 +110,24 @@ impl Cursor {
         }
     }
 
-    /// Looks at records until it has `count` wanted ones or `room` bytes of them. A cursor that is
-    /// stuck takes its next record whatever the size. Returns the bytes that it has looked at.
+    /// Scans records until it has `count` wanted ones or `room` bytes of them. A cursor that is
+    /// stuck takes its next record whatever the size. Returns the bytes that it has scanned.
     ///
     /// # Errors
     /// If a batch is damaged, or if the cursor is blocked.
-    pub fn scan(&mut self, batches: &[Bytes], wish: &Wish, count: usize, mut room: usize) -> Result<usize, Unreadable> {
+    pub fn scan(
+        &mut self,
+        batches: &[Bytes],
+        options: &ReadOptions,
+        count: usize,
+        mut room: usize,
+    ) -> Result<usize, Unreadable> {
         let mut looked_at = 0;
         for batch in batches {
             let header = validate(batch, BatchLimits::HARD).map_err(corrupt)?;
             let mut records = Vec::new();
-            let decoded = if header.is_control() { Ok(()) } else { self.decode(batch, wish, count, &mut records) };
-            if wish.newest_first {
+            let decoded = if header.is_control() { Ok(()) } else { self.decode(batch, options, count, &mut records) };
+            if options.newest_first {
                 records.reverse();
                 // The records before a bad one come after it.
                 records.retain(|_| decoded.is_ok());
@@ -130,24 +136,24 @@ impl Cursor {
                 let (offset, timestamp) = (one.offset.0, one.record.timestamp.0);
                 self.reached = Some(timestamp);
                 looked_at += one.record.value.as_ref().map_or(0, Bytes::len) + 100;
-                if wish.filter.as_ref().is_none_or(|filter| filter.takes(&one.record)) {
-                    let text = shaped(wish, self.partition, one);
+                if options.filter.as_ref().is_none_or(|filter| filter.takes(&one.record)) {
+                    let text = shaped(options, self.partition, one);
                     self.is_stuck = !self.is_stuck && (text.len() > room || self.found.len() >= count);
                     if self.is_stuck {
                         return Ok(looked_at);
                     }
                     room = room.saturating_sub(text.len());
-                    self.found.push_back(Found { offset, timestamp, text });
+                    self.found.push_back(EncodedRecord { offset, timestamp, text });
                 }
-                self.pass(wish, offset..offset + 1);
+                self.pass(options, offset..offset + 1);
             }
             if let Err(error) = decoded {
                 if std::mem::replace(&mut self.is_blocked, true) {
-                    return Err(self.undecodable(wish, &header, error));
+                    return Err(self.undecodable(options, &header, error));
                 }
                 break;
             }
-            self.pass(wish, header.base_offset.0..header.next_offset().0);
+            self.pass(options, header.base_offset.0..header.next_offset().0);
             if looked_at >= SCAN_BYTES {
                 break;
             }
@@ -159,14 +165,14 @@ impl Cursor {
     fn decode(
         &self,
         batch: &Bytes,
-        wish: &Wish,
+        options: &ReadOptions,
         count: usize,
         records: &mut Vec<OffsetRecord>,
     ) -> Result<(), BatchError> {
         let mut decoded = decode_records(batch)?;
-        let is_all_wanted = wish.filter.is_none();
+        let is_all_wanted = options.filter.is_none();
         let skipped =
-            if wish.newest_first && is_all_wanted { self.unread.end.saturating_sub(count as u64 + 1) } else { 0 };
+            if options.newest_first && is_all_wanted { self.unread.end.saturating_sub(count as u64 + 1) } else { 0 };
         let first = self.unread.start.max(skipped).max(decoded.header().base_offset.0);
         decoded.skip_to(Offset(first))?;
         let unread = usize::try_from(self.unread.end.saturating_sub(first)).unwrap_or(usize::MAX);
@@ -176,9 +182,9 @@ impl Cursor {
         Ok(())
     }
 
-    fn undecodable(&self, wish: &Wish, header: &BatchHeader, error: BatchError) -> Unreadable {
-        let (topic, partition, next) = (&wish.topic, self.partition, header.next_offset());
-        let (offset, way) = match wish.newest_first {
+    fn undecodable(&self, options: &ReadOptions, header: &BatchHeader, error: BatchError) -> Unreadable {
+        let (topic, partition, next) = (&options.topic, self.partition, header.next_offset());
+        let (offset, way) = match options.newest_first {
             true => (self.unread.end.min(next.0) - 1, format!("to={}", header.base_offset)),
             false => (self.unread.start, format!("from={next}")),
         };
@@ -187,10 +193,10 @@ impl Cursor {
         Unreadable(ErrorCode::InvalidBatch, text)
     }
 
-    fn pass(&mut self, wish: &Wish, done: Range<u64>) {
+    fn pass(&mut self, options: &ReadOptions, done: Range<u64>) {
         let Range { start, end } = self.unread;
         self.unread =
-            if wish.newest_first { start..done.start.clamp(start, end) } else { done.end.clamp(start, end)..end };
+            if options.newest_first { start..done.start.clamp(start, end) } else { done.end.clamp(start, end)..end };
     }
 }
 
@@ -207,14 +213,14 @@ pub fn damaged(Unreadable(code, text): Unreadable) -> Problem {
     Problem::new(StatusCode::INTERNAL_SERVER_ERROR, code, text)
 }
 
-fn shaped(wish: &Wish, partition: u32, OffsetRecord { offset, record }: &OffsetRecord) -> Vec<u8> {
-    let value = match wish.shape {
+fn shaped(options: &ReadOptions, partition: u32, OffsetRecord { offset, record }: &OffsetRecord) -> Vec<u8> {
+    let value = match options.shape {
         Shape::Value => return record.value.as_deref().unwrap_or_default().to_vec(),
         Shape::Json => record.value.clone(),
-        Shape::Cut(most) => record.value.as_ref().map(|value| cut(value, most)),
+        Shape::Truncated(most) => record.value.as_ref().map(|value| cut(value, most)),
     };
     let view = RecordView {
-        topic: &wish.topic,
+        topic: &options.topic,
         partition,
         offset: offset.0,
         timestamp_ms: record.timestamp.0,
@@ -222,13 +228,8 @@ fn shaped(wish: &Wish, partition: u32, OffsetRecord { offset, record }: &OffsetR
         value: value.as_ref(),
         headers: &record.headers,
     };
-    let mut text = Vec::new();
-    Format::Json.write(&mut text, &view).expect("memory takes it");
-    text.truncate(text.len() - "}\n".len());
-    if let (Shape::Cut(_), Some(whole)) = (wish.shape, &record.value) {
-        text.extend_from_slice(format!(",\"value_bytes\":{}", whole.len()).as_bytes());
-    }
-    text.push(b'}');
+    let value_bytes = record.value.as_ref().filter(|_| matches!(options.shape, Shape::Truncated(_))).map(Bytes::len);
+    let mut text = serde_json::to_vec(&RecordJson::new(&view, value_bytes)).expect("all keys are strings");
     text.shrink_to_fit();
     text
 }
@@ -261,7 +262,7 @@ mod tests {
         ) {
             let mut query = crate::http::query::Query::parse(is_search.then_some("contains=1")).expect("text");
             let filter = Filter::take(&mut query).expect("a filter");
-            let wish = Wish { filter, shape: Shape::Value, newest_first, ..Wish::default() };
+            let options = ReadOptions { filter, shape: Shape::Value, newest_first, ..ReadOptions::default() };
             let mut batches = [0..7, 7..8, 8..30, 30..40].map(batch_of);
             let mut wanted: Vec<u64> = (start..start + length).collect();
             wanted.retain(|offset| !is_search || offset.to_string().contains('1'));
@@ -271,7 +272,7 @@ mod tests {
             }
             let (mut cursor, mut seen) = (Cursor::new(0, start..start + length, 1), Vec::new());
             while !cursor.is_done() {
-                cursor.scan(&batches, &wish, count, room).expect("intact");
+                cursor.scan(&batches, &options, count, room).expect("intact");
                 prop_assert!(cursor.found.len() <= count);
                 seen.extend(cursor.found.drain(..).map(|found| found.offset));
             }

@@ -1,16 +1,16 @@
 //! Streams of records: all that there are as NDJSON, or all that come as Server-Sent Events. A
 //! stream is one page after the other, and keeps only its positions in between.
 
-use super::answer::{Answer, Answered, EVENTS, LINES, Sink, Text};
-use super::cursor::Wish;
+use super::cursor::ReadOptions;
 use super::header;
 use super::page::{Page, Ranges, left};
 use super::problem::Problem;
+use super::response::{EVENTS, HttpResponse, HttpResult, LINES, Sink, Text, json_line};
 use super::routes::Call;
-use super::span::{Bookmark, POSITIONS_MAX, Source, Span};
+use super::span::{BOOKMARK_PARTITIONS_MAX, Bookmark, Source, Span};
 use crate::format::records::range::From;
 use dlog_client::OffsetsQuery;
-use serde_json::json;
+use serde::Serialize;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
@@ -21,12 +21,12 @@ const EVENT_RECORDS: usize = 100;
 /// The most records that are read at once for NDJSON.
 const LINES_AT_ONCE: usize = 10_000;
 /// How often the followers of a topic ask together for its ends, while nothing comes.
-const ASK_EVERY: Duration = Duration::from_millis(50);
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
 /// How often they ask for partitions that were added.
 const PARTITIONS_AGE: Duration = Duration::from_secs(1);
 /// The longest pause between two messages. Without messages, neither side would notice a broken
 /// connection.
-const BEAT_EVERY: Duration = Duration::from_secs(15);
+const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(15);
 /// The header that announces the number of records in an export.
 const RECORDS: &str = "dlog-records";
 /// The last bytes of a record's line.
@@ -41,9 +41,16 @@ enum Form {
     },
 }
 
+/// The last line of an export with `?summary`.
+#[derive(Serialize)]
+#[serde(rename_all = "lowercase")]
+enum Trailer {
+    Summary { records: usize, next: String },
+}
+
 struct Stream {
     call: Call,
-    wish: Arc<Wish>,
+    options: Arc<ReadOptions>,
     span: Span,
     source: Source,
     ranges: Ranges,
@@ -52,42 +59,44 @@ struct Stream {
 }
 
 /// Streams all records of a span, one a line.
-pub async fn lines(mut call: Call, wish: Wish) -> Answered {
+pub async fn lines(mut call: Call, options: ReadOptions) -> HttpResult {
     let span = Span::take(&mut call.query, From::Earliest)?;
     let with_summary = call.query.switch("summary")?;
-    start(call, wish, span, Form::Lines { with_summary }).await
+    start(call, options, span, Form::Lines { with_summary }).await
 }
 
 /// Streams records until the client disconnects. Each event has the next offsets as its id. So a
 /// browser that reconnects misses no record and gets none twice.
-pub async fn events(mut call: Call, wish: Wish) -> Answered {
+pub async fn events(mut call: Call, options: ReadOptions) -> HttpResult {
     let mut span = Span::take(&mut call.query, From::Latest)?;
     if span.to.is_some() || !span.ends.offsets.is_empty() {
-        return Err(Problem::wrong("events have no end: leave out `to`, or accept application/x-ndjson"));
+        return Err(Problem::invalid("an event stream has no end: leave out `to`, or accept application/x-ndjson"));
     }
     if let Some(last) = header(&call.headers, "last-event-id").filter(|last| !last.is_empty()) {
-        let last = Bookmark::parse(last).ok_or_else(|| Problem::wrong("Last-Event-ID isn't the id of an event"))?;
+        let last = Bookmark::parse(last).ok_or_else(|| Problem::invalid("Last-Event-ID isn't the id of an event"))?;
         // A partition that the id lacks was added since.
         (span.starts, span.from) = (last, From::Earliest);
     }
-    start(call, wish, span, Form::Events).await
+    start(call, options, span, Form::Events).await
 }
 
-async fn start(mut call: Call, wish: Wish, span: Span, form: Form) -> Answered {
+async fn start(mut call: Call, options: ReadOptions, span: Span, form: Form) -> HttpResult {
     let count = call.query.number("count", 1..=usize::MAX)?.unwrap_or(usize::MAX);
     call.query.end()?;
-    let place = Arc::clone(&call.gateway.followers).try_acquire_owned().map_err(|_| Problem::busy("streams"))?;
-    let (source, ranges) = span.find(&call, if form == Form::Events { POSITIONS_MAX } else { usize::MAX }).await?;
-    let (mut answer, sink) = Answer::stream(if form == Form::Events { EVENTS } else { LINES }, &call.gateway.memory);
+    let permit = Arc::clone(&call.gateway.followers).try_acquire_owned().map_err(|_| Problem::busy("streams"))?;
+    let (source, ranges) =
+        span.find(&call, if form == Form::Events { BOOKMARK_PARTITIONS_MAX } else { usize::MAX }).await?;
+    let (mut answer, sink) =
+        HttpResponse::stream(if form == Form::Events { EVENTS } else { LINES }, &call.gateway.memory);
     // HTTP/1.0, which proxies often speak, can't tell the end of an answer from a broken
     // connection. Offsets have no gaps, so the number of records is known unless they are filtered.
-    if form != Form::Events && wish.filter.is_none() {
+    if form != Form::Events && options.filter.is_none() {
         answer = answer.with(RECORDS, left(&ranges).min(count as u64));
     }
     let closing = call.gateway.closing.clone();
-    let mut stream = Stream { call, wish: Arc::new(wish), span, source, ranges, count };
+    let mut stream = Stream { call, options: Arc::new(options), span, source, ranges, count };
     tokio::spawn(async move {
-        let _place = place;
+        let _permit = permit;
         let send = async {
             match form {
                 Form::Events => stream.send_events(&sink).await,
@@ -105,11 +114,11 @@ async fn start(mut call: Call, wish: Wish, span: Span, form: Form) -> Answered {
 
 impl Stream {
     /// The text of the next page of up to `most` records; empty if it has none. `frame` gets the
-    /// ranges behind the page, and returns what [`Page::join`] needs. After an error, the stream
-    /// stands where it stood.
+    /// ranges behind the page, and returns what [`Page::join`] needs. An error leaves the
+    /// stream's position unchanged.
     async fn next(&mut self, most: usize, frame: impl FnOnce(&Self, &Ranges) -> [String; 3]) -> Result<Text, Problem> {
         let mut rest = self.ranges.clone();
-        let page = Page::read(&self.call, &self.wish, &mut rest, most.min(self.count)).await;
+        let page = Page::read(&self.call, &self.options, &mut rest, most.min(self.count)).await;
         let page = self.source.confirm(&self.call, page).await?;
         let count = page.records.len();
         let text = match count {
@@ -138,7 +147,7 @@ impl Stream {
         let (wanted, mut withheld) = (self.count, "");
         while self.count > 0 && left(&self.ranges) > 0 {
             let frame = move |_: &Stream, _: &Ranges| [withheld, "\n", "\n"].map(String::from);
-            // The status is sent already, so only a broken stream can tell of an error.
+            // The status is sent already, so only a broken stream can report an error.
             let Ok(mut text) = self.next(LINES_AT_ONCE, frame).await else { return };
             let Some(length) = text.bytes.strip_suffix(LINE_END.as_bytes()).map(<[u8]>::len) else { continue };
             text.bytes.truncate(length);
@@ -149,8 +158,7 @@ impl Stream {
         }
         let mut end = withheld.to_owned();
         if with_summary {
-            let summary = json!({"summary": {"records": wanted - self.count, "next": self.bookmark(&self.ranges)}});
-            end += &format!("{summary}\n");
+            end += &json_line(&Trailer::Summary { records: wanted - self.count, next: self.bookmark(&self.ranges) });
         }
         if sink.send(end).await {
             sink.finish();
@@ -158,15 +166,15 @@ impl Stream {
     }
 
     /// Waits a moment, and extends the ranges to the present ends of the partitions.
-    async fn look_for_more(&mut self) -> Result<(), Problem> {
-        tokio::time::sleep(ASK_EVERY).await;
+    async fn poll_ends(&mut self) -> Result<(), Problem> {
+        tokio::time::sleep(POLL_INTERVAL).await;
         let (call, span) = (&self.call, &self.span);
         let ask = async {
             let partitions = span.partitions_as_of(call, PARTITIONS_AGE).await?;
             Ok(call.admin().offsets(call.name(), &partitions, OffsetsQuery::default()).await?.into())
         };
         let ends =
-            call.caller.ends.get(&format!("{} {:?}", self.source.topic.0, span.partitions), ASK_EVERY, ask).await;
+            call.caller.ends.get(&format!("{} {:?}", self.source.topic.0, span.partitions), POLL_INTERVAL, ask).await;
         for one in self.source.confirm(call, ends).await?.iter() {
             let range = self.ranges.entry(one.partition).or_insert(one.log_start..one.log_start);
             range.end = range.end.max(one.high_watermark);
@@ -175,26 +183,26 @@ impl Stream {
     }
 
     async fn send_events(&mut self, sink: &Sink) {
-        // The first beat is due at once: a browser needs an id before it loses its connection.
-        let mut beat_at = Instant::now();
+        // The first heartbeat is due at once: a browser needs an id before it loses its connection.
+        let mut heartbeat_at = Instant::now();
         let mut next = self.next_event().await;
         loop {
             let mut text = match next {
                 Ok(text) => text,
                 Err(problem) if problem.status == StatusCode::SERVICE_UNAVAILABLE => {
-                    tokio::time::sleep(ASK_EVERY).await;
+                    tokio::time::sleep(POLL_INTERVAL).await;
                     Text::default()
                 }
                 Err(problem) => {
-                    sink.send(format!("event: problem\ndata: {}\n\n", problem.to_json())).await;
+                    sink.send(format!("event: problem\ndata: {}\n", json_line(&problem.to_json()))).await;
                     break;
                 }
             };
-            if text.bytes.is_empty() && Instant::now() >= beat_at {
+            if text.bytes.is_empty() && Instant::now() >= heartbeat_at {
                 text = (self.id(&self.ranges) + "\n").into();
             }
             if !text.bytes.is_empty() {
-                beat_at = Instant::now() + BEAT_EVERY;
+                heartbeat_at = Instant::now() + HEARTBEAT_INTERVAL;
             }
             if !sink.send(text).await {
                 return;
@@ -202,7 +210,7 @@ impl Stream {
             if self.count == 0 {
                 break;
             }
-            let more = if left(&self.ranges) == 0 { self.look_for_more().await } else { Ok(()) };
+            let more = if left(&self.ranges) == 0 { self.poll_ends().await } else { Ok(()) };
             next = match more {
                 Ok(()) => self.next_event().await,
                 Err(problem) => Err(problem),

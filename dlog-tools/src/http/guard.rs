@@ -1,9 +1,9 @@
 //! Refuses requests from foreign web pages. Any page in a browser can send requests to this
 //! machine. Browsers mark them with headers, which other programs don't send.
 
-use super::answer::Answer;
 use super::header;
 use super::problem::Problem;
+use super::response::HttpResponse;
 use crate::http::settings::Origins;
 use dlog_core::error::ErrorCode;
 use std::net::IpAddr;
@@ -12,7 +12,7 @@ use tonic::codegen::http::{Method, StatusCode};
 
 /// Suffixes of host names that nobody can register on the internet. So no foreign page can be
 /// served under such a name.
-const LOCAL_ENDS: [&str; 3] = [".localhost", ".internal", ".svc"];
+const LOCAL_SUFFIXES: [&str; 3] = [".localhost", ".internal", ".svc"];
 
 #[derive(Default)]
 pub struct Guard {
@@ -67,14 +67,14 @@ impl Guard {
         refused(format!("the request is from a web page of {origin}; `dlog serve --http-origins` allows that"))
     }
 
-    /// A stranger can make his own name lead to this machine. His page then looks like ours, and
-    /// only the name gives it away.
+    /// Protects against DNS rebinding: a foreign host name can resolve to this machine. Its page then
+    /// looks like the console, and only the name differs.
     ///
     /// # Errors
     /// 403 if the request was sent to a name that isn't known to be this node's.
     pub fn check_host(&self, request: &Parts) -> Result<(), Problem> {
         let name = name_of(target(request));
-        let is_local = name == "localhost" || LOCAL_ENDS.iter().any(|end| name.ends_with(end));
+        let is_local = name == "localhost" || LOCAL_SUFFIXES.iter().any(|end| name.ends_with(end));
         // HTTP/1.0 needs no host, and no browser uses it.
         if target(request).is_empty() || is_local || name.parse::<IpAddr>().is_ok() || self.hosts.contains(&name) {
             return Ok(());
@@ -86,16 +86,16 @@ impl Guard {
     }
 
     /// The answer to a browser that asks whether an allowed page may send a request.
-    pub fn preflight(&self, request: &Parts) -> Option<Answer> {
+    pub fn preflight(&self, request: &Parts) -> Option<HttpResponse> {
         self.allowed_origin(request).filter(|_| request.method == Method::OPTIONS)?;
-        let answer = Answer::empty()
+        let answer = HttpResponse::empty()
             .with("access-control-allow-methods", "GET, POST, PATCH, DELETE")
             .with("access-control-allow-headers", "authorization, content-type, last-event-id");
         Some(answer.with("access-control-max-age", 600))
     }
 
     /// Lets an allowed page read the answer, unless it has sent cookies.
-    pub fn share(&self, request: &Parts, answer: Answer) -> Answer {
+    pub fn share(&self, request: &Parts, answer: HttpResponse) -> HttpResponse {
         let Some(origin) = self.allowed_origin(request) else { return answer };
         answer
             .with("access-control-allow-origin", origin)
@@ -130,7 +130,7 @@ mod tests {
     }
 
     #[test]
-    fn programs_pass_and_strange_pages_do_not() {
+    fn programs_pass_and_foreign_pages_do_not() {
         for good in [
             &[][..],
             &[("host", "127.0.0.1:7411")],

@@ -2,7 +2,7 @@
 
 use super::problem::Problem;
 use super::query::Query;
-use crate::format::records::envelope::{Field, NamedField};
+use crate::format::records::envelope::{Field, HeaderJson};
 use bytes::Bytes;
 use dlog_client::{Header, Record, TimestampMs};
 use dlog_core::limits::RECORD_HEADERS_MAX;
@@ -10,6 +10,7 @@ use dlog_memory::{ELEMENT_BYTES, REQUEST_BYTES};
 use serde::de::{IgnoredAny, SeqAccess, Visitor};
 use serde::{Deserialize, Deserializer};
 use serde_json::value::RawValue;
+use utoipa::ToSchema;
 
 /// The most records of a request that gets a result for each.
 pub const RECORDS_MAX: usize = 10_000;
@@ -21,27 +22,37 @@ const HEADER_BYTES: usize = 256;
 const RECORD_TEXT_BYTES_MIN: usize = 11;
 
 /// A record, and its partition if the client chose one.
-pub type Given = (Option<u32>, Record);
+pub type NewRecord = (Option<u32>, Record);
 
-/// A record in JSON. `topic` and `offset` are ignored, so that a client can send records as it has
-/// read them.
-#[derive(Deserialize)]
+/// Has either value or json. topic and offset are ignored, so that records can be sent as they were
+/// read
+#[derive(Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
-struct Input<'a> {
+#[schema(as = NewRecord)]
+pub struct NewRecordJson<'a> {
+    /// Ignored
     #[serde(default, rename = "topic")]
+    #[schema(value_type = Value)]
     _topic: IgnoredAny,
+    /// Ignored
     #[serde(default, rename = "offset")]
+    #[schema(value_type = Value)]
     _offset: IgnoredAny,
+    #[schema(format = Int64, maximum = 4294967295u32)]
     partition: Option<u32>,
+    /// Milliseconds since 1970
     timestamp: Option<i64>,
     #[serde(default)]
     key: Field,
     #[serde(default, deserialize_with = "given")]
+    #[schema(nullable = false)]
     value: Option<Field>,
+    /// Any JSON. Its text is stored unchanged as the value
     #[serde(borrow, default, deserialize_with = "given")]
+    #[schema(value_type = Value)]
     json: Option<&'a RawValue>,
     #[serde(default, deserialize_with = "headers")]
-    headers: Vec<NamedField>,
+    headers: Vec<HeaderJson>,
 }
 
 /// Keeps `null`, which is a value, apart from a missing field.
@@ -50,16 +61,16 @@ fn given<'de, D: Deserializer<'de>, T: Deserialize<'de>>(deserializer: D) -> Res
 }
 
 /// Parses a record's headers. Of too many it keeps only as many as make the record invalid.
-fn headers<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Vec<NamedField>, D::Error> {
+fn headers<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Vec<HeaderJson>, D::Error> {
     struct Headers;
     impl<'de> Visitor<'de> for Headers {
-        type Value = Vec<NamedField>;
+        type Value = Vec<HeaderJson>;
 
         fn expecting(&self, formatter: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
             formatter.write_str("a list of headers")
         }
 
-        fn visit_seq<A: SeqAccess<'de>>(self, mut list: A) -> Result<Vec<NamedField>, A::Error> {
+        fn visit_seq<A: SeqAccess<'de>>(self, mut list: A) -> Result<Vec<HeaderJson>, A::Error> {
             let mut headers = Vec::new();
             while let Some(header) = list.next_element()? {
                 headers.extend((headers.len() <= RECORD_HEADERS_MAX).then_some(header));
@@ -80,18 +91,18 @@ pub fn decoded_bytes(text: &[u8], records_max: usize) -> usize {
 }
 
 /// Parses one record. The error says what is wrong with it.
-pub fn record(text: &[u8]) -> Result<Given, String> {
-    let hint = "a record has value or json, and key, headers, timestamp and partition if you like. To store this \
+pub fn record(text: &[u8]) -> Result<NewRecord, String> {
+    let hint = "a record has value or json, and optionally key, headers, timestamp and partition. To store this \
                 JSON itself, add ?raw";
     // serde would also take a list of the fields' values.
     if !text.trim_ascii_start().starts_with(b"{") {
-        return Err(format!("this is no JSON object; {hint}"));
+        return Err(format!("this is not a JSON object; {hint}"));
     }
-    let input: Input<'_> = serde_json::from_slice(text).map_err(|error| format!("{error}; {hint}"))?;
+    let input: NewRecordJson<'_> = serde_json::from_slice(text).map_err(|error| format!("{error}; {hint}"))?;
     let value = match (input.value, input.json) {
         (Some(Field(value)), None) => value,
         (None, Some(json)) => Some(Bytes::copy_from_slice(json.get().as_bytes())),
-        (None, None) => return Err("a record has value or json; a null value says that a key is gone".into()),
+        (None, None) => return Err("a record has value or json; a null value marks its key as deleted".into()),
         (Some(_), Some(_)) => return Err("a record has value or json, not both".into()),
     };
     let timestamp = input.timestamp.map_or(TimestampMs::NONE, TimestampMs);
@@ -105,11 +116,11 @@ fn check_count(records: usize) -> Result<(), Problem> {
 }
 
 /// Parses one record or a list of them.
-pub fn list(body: &[u8]) -> Result<Vec<Given>, Problem> {
+pub fn list(body: &[u8]) -> Result<Vec<NewRecord>, Problem> {
     if !body.trim_ascii_start().starts_with(b"[") {
-        return Ok(vec![record(body).map_err(Problem::wrong)?]);
+        return Ok(vec![record(body).map_err(Problem::invalid)?]);
     }
-    let wrong = |error: serde_json::Error| Problem::wrong(error.to_string());
+    let wrong = |error: serde_json::Error| Problem::invalid(error.to_string());
     // Counting takes no memory.
     check_count(serde_json::from_slice::<Vec<IgnoredAny>>(body).map_err(wrong)?.len())?;
     let all: Vec<&RawValue> = serde_json::from_slice(body).map_err(wrong)?;
@@ -117,17 +128,17 @@ pub fn list(body: &[u8]) -> Result<Vec<Given>, Problem> {
 }
 
 /// Parses one record a line.
-pub fn lines(body: &[u8]) -> Result<Vec<Given>, Problem> {
+pub fn lines(body: &[u8]) -> Result<Vec<NewRecord>, Problem> {
     let lines = body.split(|byte| *byte == b'\n').filter(|line| !line.trim_ascii().is_empty());
     check_count(lines.clone().count())?;
     numbered(lines)
 }
 
-fn numbered<'a>(texts: impl Iterator<Item = &'a [u8]>) -> Result<Vec<Given>, Problem> {
-    let parse = |(text, number)| record(text).map_err(|why| Problem::wrong(format!("record {number}: {why}")));
+fn numbered<'a>(texts: impl Iterator<Item = &'a [u8]>) -> Result<Vec<NewRecord>, Problem> {
+    let parse = |(text, number)| record(text).map_err(|why| Problem::invalid(format!("record {number}: {why}")));
     let (mut all, mut headers) = (Vec::new(), 0);
     for given in texts.zip(1..).map(parse) {
-        let given: Given = given?;
+        let given: NewRecord = given?;
         headers += given.1.headers.len();
         if headers > HEADERS_MAX {
             return Err(Problem::too_large("the records of a request have at most 200,000 headers; send several"));
@@ -141,7 +152,7 @@ fn numbered<'a>(texts: impl Iterator<Item = &'a [u8]>) -> Result<Vec<Given>, Pro
 pub fn plain(body: Bytes, query: &mut Query) -> Result<Record, Problem> {
     let header = |text: String| match text.split_once(':') {
         Some((key, value)) => Ok(Header { key: key.to_owned(), value: Some(value.trim_start().to_owned().into()) }),
-        None => Err(Problem::wrong(format!("header is {text:?}; write NAME:VALUE"))),
+        None => Err(Problem::invalid(format!("header is {text:?}; write NAME:VALUE"))),
     };
     let headers = query.all("header").into_iter().map(header).collect::<Result<_, _>>()?;
     let timestamp = query.number("timestamp", -1..=i64::MAX)?.map_or(TimestampMs::NONE, TimestampMs);
@@ -151,10 +162,11 @@ pub fn plain(body: Bytes, query: &mut Query) -> Result<Record, Problem> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::format::show::to_value;
 
     #[test]
     fn values_are_stored_as_they_were_meant() {
-        let values = |given: Vec<Given>| given.into_iter().map(|(_, record)| record.value).collect::<Vec<_>>();
+        let values = |given: Vec<NewRecord>| given.into_iter().map(|(_, record)| record.value).collect::<Vec<_>>();
         let some = |text: &'static str| Some(Bytes::from(text));
         let mixed = br#"[{"value":"a"},{"json":{"b": 2}},{"value":null},{"value":{"base64":"Yw=="}},{"json":null}]"#;
         assert_eq!(values(list(mixed).expect("five")), [some("a"), some(r#"{"b": 2}"#), None, some("c"), some("null")]);
@@ -184,10 +196,10 @@ mod tests {
             (r#"{"value":"a","json":1}"#, "not both"),
             (r#"{"vaule":"a"}"#, "unknown field"),
             (r#"[{"value":"a"},7]"#, "?raw"),
-            (r#"[[0,0,0,0,"k","v"]]"#, "no JSON object"),
+            (r#"[[0,0,0,0,"k","v"]]"#, "not a JSON object"),
             ("hello", "?raw"),
         ] {
-            let error = list(body.as_bytes()).expect_err(body).to_json()["detail"].to_string();
+            let error = to_value(list(body.as_bytes()).expect_err(body).to_json())["detail"].to_string();
             assert!(error.contains(says), "{body}: {error}");
         }
     }

@@ -1,8 +1,8 @@
 //! Appends a body of any length with one record a line, while it arrives. It stops at the first
 //! line that fails, and answers with the report of `dlog produce -o json`.
 
-use super::answer::{Answer, Answered};
-use super::problem::Problem;
+use super::problem::{Extension, Problem};
+use super::response::{HttpResponse, HttpResult};
 use super::routes::Call;
 use super::{body, input, write};
 use crate::format::records::ranges::Ranges;
@@ -10,14 +10,13 @@ use crate::format::records::report::Tally;
 use bytes::{Bytes, BytesMut};
 use dlog_core::limits::{KIB, MIB};
 use dlog_memory::heavy;
-use serde_json::json;
 use std::time::Duration;
 use tokio::time::{Instant, timeout_at};
 
 /// The most bytes of one line.
 const LINE_BYTES_MAX: usize = 8 * MIB;
 /// Bytes of lines that are appended together.
-const TOGETHER_BYTES: usize = 512 * KIB;
+const CHUNK_BYTES: usize = 512 * KIB;
 /// How long a line waits for others.
 const LINGER: Duration = Duration::from_millis(10);
 
@@ -26,18 +25,18 @@ struct Progress {
     /// Bytes that have arrived and weren't appended yet.
     waiting: BytesMut,
     has_ended: bool,
-    /// The number of lines that are done with.
+    /// The number of lines that were processed.
     lines: u64,
     tally: Tally,
     has_written: bool,
 }
 
-pub async fn records(mut call: Call, partition: Option<u32>) -> Answered {
+pub async fn records(mut call: Call, partition: Option<u32>) -> HttpResult {
     call.query.end()?;
     let (begun, mut progress) = (Instant::now(), Progress::default());
     let problem = loop {
         if progress.has_ended {
-            return Ok(Answer::json(&json!(progress.tally.report(begun.elapsed()))));
+            return Ok(HttpResponse::json(&progress.tally.report(begun.elapsed())));
         }
         let (text, decoded) = match progress.receive_counted(&mut call).await {
             Ok(received) => received,
@@ -55,7 +54,7 @@ pub async fn records(mut call: Call, partition: Option<u32>) -> Answered {
         }
     };
     progress.tally.unsent(&Ranges::all_from(1), progress.lines + 1, None);
-    Err(problem.after_writing(progress.has_written).with("report", json!(progress.tally.report(begun.elapsed()))))
+    Err(problem.after_writing(progress.has_written).with(Extension::Report(progress.tally.report(begun.elapsed()))))
 }
 
 impl Progress {
@@ -71,11 +70,11 @@ impl Progress {
     /// Waits for the next whole lines.
     async fn receive(&mut self, call: &mut Call) -> Result<BytesMut, Problem> {
         let (mut whole, mut until) = (0, Instant::now() + body::TIME_MAX);
-        while whole == 0 || self.waiting.len() < TOGETHER_BYTES {
+        while whole == 0 || self.waiting.len() < CHUNK_BYTES {
             let part = match timeout_at(until, call.body.part()).await {
                 Ok(part) => part?,
                 Err(_) if whole > 0 => break,
-                // A client that holds little room may pause as long as it likes, as `tail -f` does.
+                // A client that holds little memory may pause as long as it likes, as `tail -f` does.
                 Err(_) if self.waiting.len() < body::UNCOUNTED_BYTES => {
                     until += body::TIME_MAX;
                     continue;
@@ -109,7 +108,7 @@ impl Progress {
                 match input::record(line) {
                     Ok((own, record)) => given.push((partition.or(own), record)),
                     Err(why) => {
-                        wrong = Some(Problem::wrong(format!("line {}: {why}", self.lines + 1)));
+                        wrong = Some(Problem::invalid(format!("line {}: {why}", self.lines + 1)));
                         break;
                     }
                 }

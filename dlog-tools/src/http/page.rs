@@ -1,9 +1,9 @@
-//! [`Page`]: records of several partitions, merged by their time stamps. Within a partition the
-//! order never changes, even if its time stamps go back.
+//! [`Page`]: records of several partitions, merged by their timestamps. Within a partition the
+//! order never changes, even if its timestamps go back.
 
-use super::answer::Text;
-use super::cursor::{Cursor, Found, Wish, damaged};
+use super::cursor::{Cursor, EncodedRecord, ReadOptions, damaged};
 use super::problem::Problem;
+use super::response::Text;
 use super::routes::Call;
 use super::{Gateway, TIMEOUT};
 use bytes::Bytes;
@@ -24,7 +24,7 @@ const BYTES_MAX: usize = 8 * MIB;
 const BYTES_IF_SHORT: usize = 16 * KIB;
 /// The most records of a light page, which doesn't wait behind the others.
 const LIGHT_RECORDS_MAX: u64 = 16;
-/// The most bytes of uncompressed batches that are scanned without waiting for a turn.
+/// The most bytes of uncompressed batches that are scanned without a permit.
 const LIGHT_BYTES_MAX: usize = 16 * KIB;
 /// The most partitions that one page merges.
 pub const PARTITIONS_MAX: usize = 100;
@@ -43,12 +43,12 @@ pub fn left(ranges: &Ranges) -> u64 {
 
 #[derive(Default)]
 pub struct Page {
-    pub records: Vec<Found>,
-    /// The time stamp up to which all partitions were looked at.
+    pub records: Vec<EncodedRecord>,
+    /// The timestamp up to which all partitions were scanned.
     pub reached: Option<i64>,
     /// Held until the page has its reservation among the answers.
-    places: Vec<OwnedSemaphorePermit>,
-    /// Whether its place is one of those for light pages.
+    permits: Vec<OwnedSemaphorePermit>,
+    /// Whether its permit is one of those for light pages.
     must_be_light: bool,
     memory: Option<Reservation>,
 }
@@ -58,37 +58,37 @@ async fn wait_for(all: &Arc<Semaphore>, what: &str) -> Result<OwnedSemaphorePerm
     taken.ok().and_then(Result::ok).ok_or_else(|| Problem::busy(what))
 }
 
-/// Whether batches are so small that scanning them needs neither a thread nor a turn.
+/// Whether batches are so small that scanning them needs neither a thread nor a permit.
 fn is_light(batches: &[Bytes]) -> bool {
     let is_plain =
         |batch: &Bytes| BatchHeader::decode(batch).is_ok_and(|header| header.attributes.codec == Codec::None);
     batches.iter().map(Bytes::len).sum::<usize>() <= LIGHT_BYTES_MAX && batches.iter().all(is_plain)
 }
 
-/// Runs a scan that may take long and much memory, when it is its turn.
+/// Runs a scan that may take long and much memory, once a permit is free.
 async fn unpack<T: Send + 'static>(gateway: &Gateway, scan: impl FnOnce() -> T + Send + 'static) -> Result<T, Problem> {
-    let place = wait_for(&gateway.unpackers, "readers").await?;
+    let permit = wait_for(&gateway.unpackers, "readers").await?;
     let scanning = tokio::task::spawn_blocking(move || {
-        let _place = place;
+        let _permit = permit;
         scan()
     });
-    scanning.await.map_err(|_| Problem::unavailable("the node stops"))
+    scanning.await.map_err(|_| Problem::unavailable("the node is shutting down"))
 }
 
 impl Page {
-    /// Waits until the page may be put together. With `may_be_light` it also takes a place for light
+    /// Waits until the page may be assembled. With `may_be_light` it also takes a permit for light
     /// pages. Returns the most bytes that it may have, which are fewer while memory is short.
     async fn begin(&mut self, gateway: &Gateway, is_search: bool, may_be_light: bool) -> Result<usize, Problem> {
         if is_search {
-            self.places.push(wait_for(&gateway.searches, "searches").await?);
+            self.permits.push(wait_for(&gateway.searches, "searches").await?);
         }
-        let place;
-        (place, self.must_be_light) = tokio::select! {
+        let permit;
+        (permit, self.must_be_light) = tokio::select! {
             biased;
-            place = wait_for(&gateway.readers, "readers") => (place?, false),
-            place = wait_for(&gateway.light_readers, "readers"), if may_be_light => (place?, true),
+            permit = wait_for(&gateway.readers, "readers") => (permit?, false),
+            permit = wait_for(&gateway.light_readers, "readers"), if may_be_light => (permit?, true),
         };
-        self.places.push(place);
+        self.permits.push(permit);
         let memory = self.memory.insert(gateway.memory.answers.reservation());
         memory.grow_if_spare(BYTES_MAX);
         Ok(memory.bytes().max(BYTES_IF_SHORT))
@@ -96,18 +96,23 @@ impl Page {
 
     /// Reads up to `count` records, and takes what it has gone through out of `ranges`. After an
     /// error, `ranges` are as before.
-    pub async fn read(call: &Call, wish: &Arc<Wish>, ranges: &mut Ranges, count: usize) -> Result<Page, Problem> {
-        let may_be_light = wish.filter.is_none() && left(ranges).min(count as u64) <= LIGHT_RECORDS_MAX;
-        if may_be_light && let Some(page) = Page::try_read(call, wish, ranges, count, true).await? {
+    pub async fn read(
+        call: &Call,
+        options: &Arc<ReadOptions>,
+        ranges: &mut Ranges,
+        count: usize,
+    ) -> Result<Page, Problem> {
+        let may_be_light = options.filter.is_none() && left(ranges).min(count as u64) <= LIGHT_RECORDS_MAX;
+        if may_be_light && let Some(page) = Page::try_read(call, options, ranges, count, true).await? {
             return Ok(page);
         }
-        Ok(Page::try_read(call, wish, ranges, count, false).await?.unwrap_or_default())
+        Ok(Page::try_read(call, options, ranges, count, false).await?.unwrap_or_default())
     }
 
-    /// Returns `None` if it got a place for light pages, and then met batches that aren't light.
+    /// Returns `None` if it got a permit for light pages, and then met batches that aren't light.
     async fn try_read(
         call: &Call,
-        wish: &Arc<Wish>,
+        options: &Arc<ReadOptions>,
         ranges: &mut Ranges,
         count: usize,
         may_be_light: bool,
@@ -120,13 +125,14 @@ impl Page {
         // Of too many partitions, those with the most records go first, so each gets its turn.
         open.sort_by_key(|(_, range)| Reverse(range.end - range.start));
         open.truncate(PARTITIONS_MAX);
-        let bytes_max = page.begin(gateway, wish.filter.is_some(), may_be_light).await?;
+        let bytes_max = page.begin(gateway, options.filter.is_some(), may_be_light).await?;
         let (share, room) = (count.min(2 * count / open.len() + 1), bytes_max / open.len());
-        let window = if wish.filter.is_some() { 256 } else { share };
+        let window = if options.filter.is_some() { 256 } else { share };
         let mut cursors: Vec<_> = open.into_iter().map(|(at, range)| Cursor::new(*at, range.clone(), window)).collect();
         let (begun, mut bytes, mut looked_at) = (Instant::now(), 0, 0);
-        let turn =
-            |cursor: &&mut Cursor| (cursor.time().map(|ms| if wish.newest_first { !ms } else { ms }), cursor.partition);
+        let turn = |cursor: &&mut Cursor| {
+            (cursor.time().map(|ms| if options.newest_first { !ms } else { ms }), cursor.partition)
+        };
         while page.records.len() < count {
             let Some(cursor) = cursors.iter_mut().filter(|cursor| !cursor.is_done()).min_by_key(turn) else { break };
             page.reached = cursor.time();
@@ -138,7 +144,7 @@ impl Page {
                 page.records.extend(cursor.found.pop_front());
                 continue;
             }
-            let is_spent = match wish.filter {
+            let is_spent = match options.filter {
                 Some(_) => looked_at >= SEARCH_BYTES || begun.elapsed() >= SEARCH_TIME,
                 None => begun.elapsed() >= TIMEOUT || bytes >= bytes_max - bytes_max / 8,
             };
@@ -151,18 +157,18 @@ impl Page {
                 break;
             }
             let most = if cursor.time().is_some() { count - page.records.len() } else { share };
-            let batches = cursor.fetch(&admin, wish).await?;
+            let batches = cursor.fetch(&admin, options).await?;
             let is_light = is_light(&batches);
             if page.must_be_light && !is_light {
                 return Ok(None);
             }
-            let (mut moved, wish) = (std::mem::take(cursor), Arc::clone(wish));
-            let scan = move || moved.scan(&batches, &wish, most, room).map(|bytes| (moved, bytes));
+            let (mut moved, options) = (std::mem::take(cursor), Arc::clone(options));
+            let scan = move || moved.scan(&batches, &options, most, room).map(|bytes| (moved, bytes));
             let scanned = if is_light { scan() } else { unpack(gateway, scan).await? }.map_err(damaged)?;
             (*cursor, looked_at) = (scanned.0, looked_at + scanned.1);
             page.reached = cursor.time();
         }
-        ranges.extend(cursors.iter().map(|cursor| (cursor.partition, cursor.rest(wish))));
+        ranges.extend(cursors.iter().map(|cursor| (cursor.partition, cursor.rest(options))));
         Ok(Some(page))
     }
 

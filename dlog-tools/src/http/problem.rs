@@ -1,12 +1,15 @@
 //! [`Problem`]: an error in the form of RFC 9457, with all details that dlog has.
 
-use super::answer::Answer;
+use super::response::{HttpResponse, PROBLEM, json_line};
+use crate::format::records::report::Report;
 use crate::format::show::problem::next_command;
-use dlog_client::{Error, Outcome};
+use dlog_client::{Delivered, Error, Outcome};
 use dlog_core::error::{ErrorCode, ErrorDetail, Stage};
-use serde_json::{Value, json};
+use serde::Serialize;
 use std::error::Error as _;
+use std::sync::Arc;
 use tonic::codegen::http::StatusCode;
+use utoipa::ToSchema;
 
 /// How long a client should wait before it asks a busy node again.
 const RETRY_AFTER_SECONDS: &str = "1";
@@ -17,8 +20,93 @@ pub struct Problem {
     detail: Box<ErrorDetail>,
     /// Whether other records of the request were, or may have been, written.
     is_partial: bool,
-    /// One more field of the answer, such as the results of the records that were appended.
-    more: Option<Box<(&'static str, Value)>>,
+    extension: Option<Arc<Extension>>,
+}
+
+/// An additional field of an error response.
+#[derive(Debug)]
+pub enum Extension {
+    Results(Vec<ResultJson>),
+    Report(Report),
+    /// The methods that the path supports.
+    Allow(String),
+}
+
+#[derive(Serialize, ToSchema)]
+#[schema(as = Problem)]
+pub struct ProblemJson<'a> {
+    title: String,
+    status: u16,
+    detail: &'a str,
+    code: &'static str,
+    stage: &'static str,
+    outcome: OutcomeJson,
+    #[schema(required)]
+    next: Option<&'static str>,
+    #[schema(required)]
+    node: Option<&'a str>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    results: Option<&'a [ResultJson]>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    report: Option<&'a Report>,
+    /// With status 405: the methods that the path supports
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    allow: Option<&'a str>,
+}
+
+/// unknown: some of the request was or may have been applied; partial: the same, and the request
+/// itself is invalid
+#[derive(Debug, Serialize, ToSchema)]
+#[serde(rename_all = "lowercase")]
+#[schema(as = Outcome)]
+enum OutcomeJson {
+    Rejected,
+    Unknown,
+    Partial,
+}
+
+/// A record's partition and offset, or its error
+#[derive(Debug, Serialize, ToSchema)]
+#[schema(as = Result)]
+pub struct ResultJson {
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    partition: Option<u32>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    offset: Option<u64>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(inline, nullable = false)]
+    error: Option<RecordErrorJson>,
+}
+
+#[derive(Debug, Serialize, ToSchema)]
+struct RecordErrorJson {
+    code: &'static str,
+    outcome: OutcomeJson,
+    detail: String,
+}
+
+impl From<Outcome> for OutcomeJson {
+    fn from(outcome: Outcome) -> Self {
+        if outcome == Outcome::Rejected { OutcomeJson::Rejected } else { OutcomeJson::Unknown }
+    }
+}
+
+impl ResultJson {
+    pub fn new(result: &Result<Delivered, Problem>) -> Self {
+        match result {
+            Ok(at) => ResultJson { partition: Some(at.partition), offset: Some(at.offset.0), error: None },
+            Err(Problem { detail, .. }) => {
+                let (code, outcome) = (detail.code.name(), detail.outcome.into());
+                let error = RecordErrorJson { code, outcome, detail: detail.message.clone() };
+                ResultJson { partition: None, offset: None, error: Some(error) }
+            }
+        }
+    }
 }
 
 /// The HTTP status of an error. It is never 503 if something may have been written, because proxies
@@ -60,24 +148,22 @@ fn status(code: ErrorCode, outcome: Outcome) -> StatusCode {
 impl From<Error> for Problem {
     fn from(error: Error) -> Problem {
         let mut detail = Box::new(error.detail().clone());
-        // A timeout alone doesn't say what was in the way.
+        // A timeout alone doesn't name its cause.
         if let Some(cause) = error.source().and_then(|cause| cause.downcast_ref::<Error>()) {
             detail.message = format!("{}: {}", detail.message, cause.detail().message);
         }
-        Problem { status: status(error.code(), error.outcome()), detail, is_partial: false, more: None }
+        Problem { status: status(error.code(), error.outcome()), detail, is_partial: false, extension: None }
     }
 }
 
 impl Problem {
-    /// An invalid request.
-    pub fn wrong(text: impl Into<String>) -> Problem {
+    pub fn invalid(text: impl Into<String>) -> Problem {
         Problem::new(StatusCode::BAD_REQUEST, ErrorCode::InvalidArgument, text)
     }
 
-    /// An error with a given status.
     pub fn new(status: StatusCode, code: ErrorCode, text: impl Into<String>) -> Problem {
         let detail = ErrorDetail::rejected(code, Stage::Service, text).into();
-        Problem { status, detail, is_partial: false, more: None }
+        Problem { status, detail, is_partial: false, extension: None }
     }
 
     pub fn too_large(text: &str) -> Problem {
@@ -95,7 +181,7 @@ impl Problem {
     }
 
     /// The error after the request's timeout.
-    pub fn late(outcome: Outcome) -> Problem {
+    pub fn timed_out(outcome: Outcome) -> Problem {
         let text = "the cluster didn't answer within the timeout";
         Error::new(ErrorDetail::new(ErrorCode::Timeout, Stage::Service, outcome, text)).into()
     }
@@ -131,43 +217,42 @@ impl Problem {
         self
     }
 
-    /// The form for one record of many.
-    pub fn brief(&self) -> Value {
-        json!({"code": self.detail.code.name(), "outcome": self.outcome().name(), "detail": self.detail.message})
+    pub fn with(self, extension: Extension) -> Problem {
+        Problem { extension: Some(Arc::new(extension)), ..self }
     }
 
-    /// Adds a field to the answer.
-    pub fn with(mut self, name: &'static str, value: Value) -> Problem {
-        self.more = Some(Box::new((name, value)));
-        self
-    }
-
-    pub fn to_json(&self) -> Value {
+    pub fn to_json(&self) -> ProblemJson<'_> {
         let ErrorDetail { code, stage, outcome, message, node, .. } = &*self.detail;
-        let mut value = json!({
-            "title": code.name().replace('_', " "),
-            "status": self.status.as_u16(),
-            "detail": message,
-            "code": code.name(),
-            "stage": stage.name(),
-            "outcome": if self.is_partial { "partial" } else { outcome.name() },
-            "next": next_command(*code),
-            "node": node,
-        });
-        if let Some((name, more)) = self.more.as_deref() {
-            value[*name] = more.clone();
+        let mut json = ProblemJson {
+            title: code.name().replace('_', " "),
+            status: self.status.as_u16(),
+            detail: message,
+            code: code.name(),
+            stage: stage.name(),
+            outcome: if self.is_partial { OutcomeJson::Partial } else { (*outcome).into() },
+            next: next_command(*code),
+            node: node.as_deref(),
+            results: None,
+            report: None,
+            allow: None,
+        };
+        match self.extension.as_deref() {
+            Some(Extension::Results(results)) => json.results = Some(results),
+            Some(Extension::Report(report)) => json.report = Some(report),
+            Some(Extension::Allow(methods)) => json.allow = Some(methods),
+            None => {}
         }
-        value
+        json
     }
 
-    pub fn into_answer(self) -> Answer {
+    pub fn into_response(self) -> HttpResponse {
         let json = self.to_json();
-        let answer = Answer::new("application/problem+json", format!("{json}\n")).with_status(self.status);
+        let answer = HttpResponse::new(PROBLEM, json_line(&json)).with_status(self.status);
         match self.status {
             StatusCode::SERVICE_UNAVAILABLE | StatusCode::TOO_MANY_REQUESTS => {
                 answer.with("retry-after", RETRY_AFTER_SECONDS)
             }
-            StatusCode::METHOD_NOT_ALLOWED => answer.with("allow", json["allow"].as_str().unwrap_or_default()),
+            StatusCode::METHOD_NOT_ALLOWED => answer.with("allow", json.allow.unwrap_or_default()),
             StatusCode::UNAUTHORIZED => answer.with("www-authenticate", "Bearer"),
             _ => answer,
         }
@@ -177,6 +262,8 @@ impl Problem {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::format::show::to_value;
+    use dlog_client::Offset;
 
     #[test]
     fn what_may_have_been_written_is_never_tried_again_by_a_proxy() {
@@ -184,13 +271,22 @@ mod tests {
             assert_eq!(status(code, Outcome::Unknown), StatusCode::GATEWAY_TIMEOUT);
             assert!(status(code, Outcome::Rejected).as_u16() >= 400);
         }
-        let problem = Problem::from(Error::from(ErrorDetail::rejected(ErrorCode::UnknownTopic, Stage::Client, "none")));
-        let json = problem.with("results", json!([1])).to_json();
-        assert_eq!(
-            (&json["status"], &json["code"], &json["results"]),
-            (&json!(404), &json!("unknown_topic"), &json!([1]))
-        );
-        assert!(json["next"].as_str().is_some_and(|next| next.contains("dlog topic list")));
+    }
+
+    #[test]
+    fn the_keys_of_an_error_with_results_are_the_contract() {
+        let problem = rejected(ErrorCode::UnknownTopic);
+        let results = [Ok(Delivered { partition: 1, offset: Offset(7) }), Err(problem.clone())];
+        let answer = problem.with(Extension::Results(results.iter().map(ResultJson::new).collect())).into_response();
+        let next = next_command(ErrorCode::UnknownTopic).expect("a hint");
+        let expected = [
+            r#"{"title":"unknown topic","status":404,"detail":"no","code":"unknown_topic","stage":"service","#,
+            &format!(r#""outcome":"rejected","next":"{next}","node":null,"results":[{{"partition":1,"offset":7}},"#),
+            r#"{"error":{"code":"unknown_topic","outcome":"rejected","detail":"no"}}]}"#,
+            "\n",
+        ];
+        assert_eq!(answer.bytes, expected.concat());
+        assert!(next.contains("dlog topic list"));
     }
 
     fn rejected(code: ErrorCode) -> Problem {
@@ -200,7 +296,7 @@ mod tests {
     #[test]
     fn after_a_partial_write_only_the_senders_mistakes_are_4xx() {
         let after = |problem: Problem| {
-            let json = problem.after_writing(true).to_json();
+            let json = to_value(problem.after_writing(true).to_json());
             format!("{} {}", json["status"], json["outcome"].as_str().expect("text"))
         };
         for (code, answer) in [
@@ -217,7 +313,10 @@ mod tests {
         for &code in ErrorCode::ALL.iter().filter(|code| code.is_retryable()) {
             assert_eq!(after(rejected(code)), "504 unknown", "{code}");
         }
-        assert_eq!(rejected(ErrorCode::InvalidArgument).after_writing(false).to_json()["outcome"], "rejected");
+        assert_eq!(
+            to_value(rejected(ErrorCode::InvalidArgument).after_writing(false).to_json())["outcome"],
+            "rejected"
+        );
     }
 
     #[test]

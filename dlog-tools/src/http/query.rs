@@ -2,6 +2,7 @@
 //! others remain, the request is refused, so that a typing error is never ignored.
 
 use super::problem::Problem;
+use percent_encoding::percent_decode_str;
 use std::collections::BTreeMap;
 use std::fmt::Display;
 use std::ops::RangeInclusive;
@@ -11,27 +12,21 @@ use std::str::FromStr;
 #[derive(Debug, Default)]
 pub struct Query(BTreeMap<String, Vec<String>>);
 
-/// Decodes `%XX` and `+`.
+/// Decodes `%XX`. Returns `None` if the result isn't UTF-8 or an escape is malformed.
+fn percent_decoded(text: &str) -> Option<String> {
+    let decoded = percent_decode_str(text).decode_utf8().ok()?;
+    // The library leaves a malformed escape as it is. Each valid one turns three bytes into one.
+    (decoded.len() + 2 * text.matches('%').count() == text.len()).then(|| decoded.into_owned())
+}
+
+/// Decodes a name or a value of the query, where `+` is a space.
 fn decoded(text: &str) -> Option<String> {
-    let mut bytes = Vec::with_capacity(text.len());
-    let mut rest = text.bytes();
-    while let Some(byte) = rest.next() {
-        bytes.push(match byte {
-            b'+' => b' ',
-            b'%' => {
-                let digits = [rest.next()?, rest.next()?];
-                u8::from_str_radix(str::from_utf8(&digits).ok()?, 16).ok()?
-            }
-            byte => byte,
-        });
-    }
-    String::from_utf8(bytes).ok()
+    percent_decoded(&text.replace('+', " "))
 }
 
 /// Decodes a segment of a path.
 pub fn segment(text: &str) -> Result<String, Problem> {
-    // In a path, `+` isn't a space.
-    decoded(&text.replace('+', "%2B")).ok_or_else(|| Problem::wrong(format!("{text:?} isn't valid URL encoding")))
+    percent_decoded(text).ok_or_else(|| Problem::invalid(format!("{text:?} isn't valid URL encoding")))
 }
 
 impl Query {
@@ -43,7 +38,7 @@ impl Query {
         let mut all: BTreeMap<String, Vec<String>> = BTreeMap::new();
         for pair in query.unwrap_or_default().split('&').filter(|pair| !pair.is_empty()) {
             let (name, value) = pair.split_once('=').unwrap_or((pair, ""));
-            let wrong = || Problem::wrong(format!("{pair:?} isn't valid URL encoding"));
+            let wrong = || Problem::invalid(format!("{pair:?} isn't valid URL encoding"));
             let (name, value) = decoded(name).zip(decoded(value)).ok_or_else(wrong)?;
             all.entry(name).or_default().push(value);
         }
@@ -63,7 +58,7 @@ impl Query {
         let mut all = self.all(name);
         match all.len() {
             0 | 1 => Ok(all.pop()),
-            _ => Err(Problem::wrong(format!("{name} is given twice"))),
+            _ => Err(Problem::invalid(format!("{name} is given twice"))),
         }
     }
 
@@ -80,7 +75,7 @@ impl Query {
         name: &str,
         allowed: RangeInclusive<T>,
     ) -> Result<Option<T>, Problem> {
-        let wrong = |text: &str| format!("{text:?} is no number from {} to {}", allowed.start(), allowed.end());
+        let wrong = |text: &str| format!("{text:?} is not a number from {} to {}", allowed.start(), allowed.end());
         self.read(name, |text| text.parse().ok().filter(|number| allowed.contains(number)).ok_or_else(|| wrong(text)))
     }
 
@@ -89,7 +84,7 @@ impl Query {
     /// # Errors
     /// If there are several, or another word.
     pub fn choice(&mut self, name: &str, words: &[&'static str]) -> Result<&'static str, Problem> {
-        let wrong = |text: &str| format!("{text:?} is none of {}", words.join(", "));
+        let wrong = |text: &str| format!("{text:?} is not one of {}", words.join(", "));
         let find = |text: &str| words.iter().copied().find(|word| *word == text).ok_or_else(|| wrong(text));
         Ok(self.read(name, find)?.unwrap_or(words[0]))
     }
@@ -100,7 +95,7 @@ impl Query {
     /// If there are several, or the value can't be parsed.
     pub fn read<T>(&mut self, name: &str, read: impl Fn(&str) -> Result<T, String>) -> Result<Option<T>, Problem> {
         let value = self.one(name)?;
-        value.map(|text| read(&text).map_err(|why| Problem::wrong(format!("{name}: {why}")))).transpose()
+        value.map(|text| read(&text).map_err(|why| Problem::invalid(format!("{name}: {why}")))).transpose()
     }
 
     /// Takes a switch: `?dry_run` or `?dry_run=true`.
@@ -119,7 +114,7 @@ impl Query {
     pub fn end(&self) -> Result<(), Problem> {
         match self.0.keys().next() {
             None => Ok(()),
-            Some(name) => Err(Problem::wrong(format!(
+            Some(name) => Err(Problem::invalid(format!(
                 "this call has no parameter {name}; /v1/openapi.json lists those that it has"
             ))),
         }
@@ -131,13 +126,16 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_typed_wrongly_is_refused() {
+    fn malformed_and_unknown_parameters_are_refused() {
         let mut query = Query::parse(Some("from=-10&key=a%20b+c&dry_run&n=x&n=y")).expect("text");
         assert_eq!(query.one("from").expect("once").as_deref(), Some("-10"));
         assert_eq!(query.one("key").expect("once").as_deref(), Some("a b c"));
         assert!(query.switch("dry_run").expect("a switch") && !query.switch("raw").expect("none"));
         assert!(query.one("n").is_err(), "twice");
-        assert!(Query::parse(Some("a=%f")).is_err() && Query::parse(Some("a=%ff")).is_err());
+        for malformed in ["a=%f", "a=%ff", "a=100%", "a=%%41", "%zz=1"] {
+            assert!(Query::parse(Some(malformed)).is_err(), "{malformed}");
+        }
+        assert_eq!(decoded("%2B%2541%C3%BC").as_deref(), Some("+%41ü"));
         assert!(Query::parse(Some("form=1")).expect("text").end().is_err());
         assert_eq!(segment("a+b%2Fc").expect("text"), "a+b/c");
     }

@@ -1,28 +1,92 @@
-//! The last hour of the cluster, put together from what each node remembers. Samples are matched
+//! The last hour of the cluster, assembled from each node's samples. Samples are matched
 //! by their age, so the nodes' clocks don't matter.
 
-use super::answer::{Answer, Answered};
 use super::problem::Problem;
+use super::response::{HttpResponse, HttpResult};
 use super::routes::Call;
+use crate::format::show::series::SeriesJson;
 use dlog_client::Admin;
 use dlog_client::v1::{NodeStatsRequest, NodeStatsResponse, RecentFigures, RecentTopic};
-use serde_json::{Value, json};
+use serde::Serialize;
 use std::time::Duration;
 use tokio::task::JoinSet;
+use utoipa::ToSchema;
 
 /// Samples beside each row of a list: five minutes.
 pub const LIST_SAMPLES: u32 = 30;
 /// A node that takes longer is left out.
 const NODE_TIMEOUT: Duration = Duration::from_secs(2);
 
+#[derive(Default, Serialize, ToSchema)]
+#[schema(as = Recent)]
+pub struct RecentJson {
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    records_in: Option<SeriesJson>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    records_out: Option<SeriesJson>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    bytes_in: Option<SeriesJson>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    bytes_out: Option<SeriesJson>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    errors: Option<SeriesJson>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    ack_p99_ms: Option<SeriesJson>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    sync_p99_ms: Option<SeriesJson>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    memory_bytes: Option<SeriesJson>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    disk_free_bytes: Option<SeriesJson>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(inline, nullable = false)]
+    nodes: Option<Vec<NodeFiguresJson>>,
+    every_seconds: u32,
+    /// The number of newest samples that have the figures of every node
+    complete: usize,
+    // A topic's series have the same keys as the cluster's, but come later in the document.
+    #[serde(rename = "records_in", skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    topic_records_in: Option<SeriesJson>,
+    #[serde(rename = "records_out", skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    topic_records_out: Option<SeriesJson>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    lag: Option<SeriesJson>,
+}
+
+#[derive(Serialize, ToSchema)]
+struct NodeFiguresJson {
+    name: String,
+    uptime_ms: u64,
+    #[schema(required)]
+    disk_free_bytes: Option<u64>,
+    #[schema(required)]
+    disk_size_bytes: Option<u64>,
+    #[schema(required)]
+    memory_bytes: Option<u64>,
+    #[schema(required)]
+    sync_p99_ms: Option<f64>,
+}
+
 /// The answers of the nodes, by id. Every series that is made of them is oldest first.
-pub struct Hour {
+pub struct History {
     nodes: Vec<NodeStatsResponse>,
     is_whole: bool,
 }
 
-impl Hour {
-    pub async fn gather(admin: &Admin, wanted: NodeStatsRequest) -> Result<Hour, Problem> {
+impl History {
+    pub async fn gather(admin: &Admin, wanted: NodeStatsRequest) -> Result<History, Problem> {
         let all = admin.nodes().await?;
         let mut asked = JoinSet::new();
         for node in all.iter().filter(|status| status.alive).filter_map(|status| status.node.clone()) {
@@ -38,7 +102,7 @@ impl Hour {
             nodes.push(stats);
         }
         nodes.sort_by_key(|stats| stats.node_id);
-        Ok(Hour { is_whole: nodes.len() == all.len(), nodes })
+        Ok(History { is_whole: nodes.len() == all.len(), nodes })
     }
 
     fn ages(&self) -> impl Iterator<Item = usize> {
@@ -71,38 +135,50 @@ impl Hour {
         self.ages().map(|age| found.iter().filter_map(|one| u64::try_from(*one.lag.get(age)?).ok()).max()).collect()
     }
 
-    /// Counts are added up; of all other figures, the worst node's is given.
-    fn cluster(&self) -> Value {
-        let sum = |figure| self.series(figure, u64::saturating_add);
+    /// Counts are summed; all other figures are those of the worst node.
+    fn cluster(&self) -> RecentJson {
+        let sum = |figure| Some(SeriesJson::integers(self.series(figure, u64::saturating_add)));
         let ms = |us: Option<u64>| us.map(|us| us as f64 / 1000.0);
-        let slowest = |figure| self.series(figure, u64::max).into_iter().map(ms).collect::<Value>();
-        let node = |node: &NodeStatsResponse| {
-            json!({
-                "name": node.name,
-                "uptime_ms": node.uptime_ms,
-                "disk_free_bytes": node.disk_free_bytes,
-                "disk_size_bytes": node.disk_size_bytes,
-                "memory_bytes": node.recent.first().and_then(|newest| newest.memory_bytes),
-                "sync_p99_ms": ms(node.recent.iter().find_map(|one| one.sync_p99_us)),
-            })
+        let slowest = |figure| Some(SeriesJson::floats(self.series(figure, u64::max).into_iter().map(ms)));
+        let node = |node: &NodeStatsResponse| NodeFiguresJson {
+            name: node.name.clone(),
+            uptime_ms: node.uptime_ms,
+            disk_free_bytes: node.disk_free_bytes,
+            disk_size_bytes: node.disk_size_bytes,
+            memory_bytes: node.recent.first().and_then(|newest| newest.memory_bytes),
+            sync_p99_ms: ms(node.recent.iter().find_map(|one| one.sync_p99_us)),
         };
-        json!({
-            "records_in": sum(|one| Some(one.records_in)),
-            "records_out": sum(|one| Some(one.records_out)),
-            "bytes_in": sum(|one| Some(one.bytes_in)),
-            "bytes_out": sum(|one| Some(one.bytes_out)),
-            "errors": sum(|one| Some(one.errors)),
-            "ack_p99_ms": slowest(|one| one.ack_p99_us),
-            "sync_p99_ms": slowest(|one| one.sync_p99_us),
-            "memory_bytes": self.series(|one| one.memory_bytes, u64::max),
-            "disk_free_bytes": self.series(|one| one.disk_free_bytes, u64::min),
-            "nodes": self.nodes.iter().map(node).collect::<Value>(),
-        })
+        RecentJson {
+            records_in: sum(|one| Some(one.records_in)),
+            records_out: sum(|one| Some(one.records_out)),
+            bytes_in: sum(|one| Some(one.bytes_in)),
+            bytes_out: sum(|one| Some(one.bytes_out)),
+            errors: sum(|one| Some(one.errors)),
+            ack_p99_ms: slowest(|one| one.ack_p99_us),
+            sync_p99_ms: slowest(|one| one.sync_p99_us),
+            memory_bytes: Some(SeriesJson::integers(self.series(|one| one.memory_bytes, u64::max))),
+            disk_free_bytes: Some(SeriesJson::integers(self.series(|one| one.disk_free_bytes, u64::min))),
+            nodes: Some(self.nodes.iter().map(node).collect()),
+            ..RecentJson::default()
+        }
+    }
+
+    /// The series of the cluster, unless a topic or a group is named.
+    fn to_json(&self, topic: Option<&str>, group: Option<&str>) -> RecentJson {
+        let of_topic = |figure| topic.map(|name| SeriesJson::integers(self.topic(name, figure).into_iter().map(Some)));
+        RecentJson {
+            every_seconds: 10,
+            complete: self.complete(),
+            topic_records_in: of_topic(|one| &one.records_in),
+            topic_records_out: of_topic(|one| &one.records_out),
+            lag: group.map(|name| SeriesJson::integers(self.lag(name))),
+            ..if topic.is_none() && group.is_none() { self.cluster() } else { RecentJson::default() }
+        }
     }
 }
 
 /// The last hour of the cluster, or else of a topic and of a group.
-pub async fn show(mut call: Call) -> Answered {
+pub async fn show(mut call: Call) -> HttpResult {
     let (topic, group) = (call.query.one("topic")?, call.query.one("group")?);
     call.query.end()?;
     let wanted = NodeStatsRequest {
@@ -110,18 +186,8 @@ pub async fn show(mut call: Call) -> Answered {
         groups: Vec::from_iter(group.clone()),
         samples_max: 0,
     };
-    let hour = Hour::gather(&call.admin(), wanted).await?;
-    let mut all = if topic.is_none() && group.is_none() { hour.cluster() } else { json!({}) };
-    all["every_seconds"] = 10.into();
-    all["complete"] = hour.complete().into();
-    if let Some(topic) = topic {
-        all["records_in"] = hour.topic(&topic, |one| &one.records_in).into();
-        all["records_out"] = hour.topic(&topic, |one| &one.records_out).into();
-    }
-    if let Some(group) = group {
-        all["lag"] = hour.lag(&group).into();
-    }
-    Ok(Answer::json(&all))
+    let history = History::gather(&call.admin(), wanted).await?;
+    Ok(HttpResponse::json(&history.to_json(topic.as_deref(), group.as_deref())))
 }
 
 #[cfg(test)]
@@ -130,7 +196,7 @@ mod tests {
     use dlog_client::v1::RecentGroup;
 
     #[test]
-    fn what_a_restarted_node_has_forgotten_is_told_and_is_no_zero() {
+    fn samples_lost_in_a_restart_are_reported_as_incomplete() {
         let node = |counts: &[u32], lag: &[i64]| NodeStatsResponse {
             recent: counts
                 .iter()
@@ -140,10 +206,16 @@ mod tests {
             recent_groups: vec![RecentGroup { group: "g".into(), lag: lag.into() }],
             ..NodeStatsResponse::default()
         };
-        let hour = Hour { nodes: vec![node(&[3, 2, 1], &[-1, -1, 7]), node(&[10], &[9])], is_whole: true };
-        assert_eq!((&hour.cluster()["records_in"], hour.complete()), (&json!([1, 2, 13]), 1));
-        assert_eq!(hour.topic("t", |one| &one.records_in), [1, 2, 13]);
-        assert_eq!(hour.lag("g"), [Some(7), None, Some(9)]);
-        assert_eq!(Hour { is_whole: false, ..hour }.complete(), 0);
+        let history = History { nodes: vec![node(&[3, 2, 1], &[-1, -1, 7]), node(&[10], &[9])], is_whole: true };
+        let text = |topic, group| serde_json::to_string(&history.to_json(topic, group)).expect("JSON");
+        assert!(text(None, None).starts_with(r#"{"records_in":[1,2,13],"records_out":[0,0,0],"#));
+        assert!(text(None, None).ends_with(r#""sync_p99_ms":null}],"every_seconds":10,"complete":1}"#));
+        assert_eq!(
+            text(Some("t"), Some("g")),
+            r#"{"every_seconds":10,"complete":1,"records_in":[1,2,13],"records_out":[0,0,0],"lag":[7,null,9]}"#
+        );
+        assert_eq!(history.topic("t", |one| &one.records_in), [1, 2, 13]);
+        assert_eq!(history.lag("g"), [Some(7), None, Some(9)]);
+        assert_eq!(History { is_whole: false, ..history }.complete(), 0);
     }
 }

@@ -1,10 +1,11 @@
 //! The table of all calls, and [`Call`]: what each of them gets.
 
-use super::answer::{Answer, Answered, JSON};
 use super::body::Upload;
-use super::callers::Caller;
-use super::problem::Problem;
+use super::callers::HttpCaller;
+use super::openapi::{self, Operation, operations};
+use super::problem::{Extension, Problem};
 use super::query::{Query, segment};
+use super::response::{HttpResponse, HttpResult};
 use super::{Gateway, cluster, read, recent, session, topics, write};
 use crate::format::units;
 use dlog_client::{Admin, Error, Outcome};
@@ -16,93 +17,91 @@ use tonic::body::Body;
 use tonic::codegen::http::request::Parts;
 use tonic::codegen::http::{HeaderMap, Method, StatusCode};
 
-/// The OpenAPI description of all calls.
-const OPENAPI: &str = include_str!("openapi.json");
-/// How old the nodes' reports behind an answer about the cluster may be.
+/// The maximum age of the nodes' reports in a response about the cluster.
 const REPORTS_AGE: Duration = Duration::from_secs(2);
-/// How long a caller's requests share such an answer.
-const ANSWER_AGE: Duration = Duration::from_secs(1);
+/// How long such a response is cached for its caller.
+const RESPONSE_AGE: Duration = Duration::from_secs(1);
 /// `?timeout` if there is none. It is longer than the client's own, whose error says more.
 const TIMEOUT_DEFAULT: Duration = Duration::from_secs(30);
-/// How old the client's knowledge of a topic may be. It lives as long as the node.
+/// The maximum age of a topic's cached metadata. The client lives as long as the node.
 pub const TOPIC_AGE: Duration = Duration::from_secs(5);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Kind {
     /// Changes nothing.
     Read,
-    /// Changes nothing, and may rest on reports that are [`REPORTS_AGE`] old.
+    /// Changes nothing, and may be based on reports that are [`REPORTS_AGE`] old.
     List,
-    /// As `List`, and the whole answer is shared.
-    Look,
+    /// As `List`, and the whole response is cached.
+    Overview,
     /// Changes the cluster.
     Change,
-    /// Appends records. It keeps the timeout itself, to say what became of each record.
+    /// Appends records. It keeps the timeout itself, to report the result of each record.
     Write,
 }
 
 #[derive(Debug)]
 pub struct Route {
-    method: &'static str,
+    pub method: &'static str,
     /// Below `/v1/`.
-    path: &'static str,
+    pub path: &'static str,
     kind: Kind,
-    handler: fn(Call) -> Pin<Box<dyn Future<Output = Answered> + Send>>,
+    handler: fn(Call) -> Pin<Box<dyn Future<Output = HttpResult> + Send>>,
+    pub operation_id: &'static str,
+    /// Describes the call in `openapi.json`.
+    pub describe: fn(Operation) -> Operation,
 }
 
 macro_rules! routes {
-    ($($method:ident $path:literal $kind:ident $handler:path;)+) => {
-        const ROUTES: &[Route] = &[$(Route {
+    ($($method:ident $path:literal $kind:ident $handler:path, $operation:ident;)+) => {
+        pub const ROUTES: &[Route] = &[$(Route {
             method: stringify!($method),
             path: $path,
             kind: Kind::$kind,
             handler: |call| Box::pin($handler(call)),
+            operation_id: stringify!($operation),
+            describe: operations::$operation,
         }),+];
     };
 }
 
 routes! {
-    GET    "openapi.json"                                      Read   openapi;
-    GET    "session"                                           Look   session::show;
-    POST   "session"                                           Read   session::begin;
-    DELETE "session"                                           Read   session::end;
-    GET    "health"                                            Look   cluster::health;
-    GET    "status"                                            Look   cluster::status;
-    GET    "recent"                                            Look   recent::show;
-    GET    "moves"                                             Look   cluster::moves;
-    GET    "nodes"                                             Look   cluster::nodes;
-    GET    "nodes/{node}"                                      Read   cluster::node;
-    POST   "nodes/{node}/drain"                                Change cluster::drain;
-    POST   "nodes/{node}/undrain"                              Change cluster::undrain;
-    GET    "groups"                                            List   cluster::groups;
-    GET    "groups/{group}"                                    Read   cluster::group;
-    GET    "partitions"                                        List   topics::partitions;
-    POST   "producers"                                         Change write::producer;
-    GET    "topics"                                            List   topics::list;
-    POST   "topics"                                            Change topics::create;
-    GET    "topics/{topic}"                                    Read   topics::describe;
-    PATCH  "topics/{topic}"                                    Change topics::alter;
-    DELETE "topics/{topic}"                                    Change topics::delete;
-    GET    "topics/{topic}/partitions"                         List   topics::partitions;
-    GET    "topics/{topic}/offsets"                            Read   topics::offsets;
-    GET    "topics/{topic}/records"                            Read   read::records;
-    POST   "topics/{topic}/records"                            Write  write::records;
-    GET    "topics/{topic}/records/{partition}/{offset}"       Read   read::record;
-    GET    "topics/{topic}/records/{partition}/{offset}/value" Read   read::value;
-}
-
-async fn openapi(call: Call) -> Answered {
-    call.query.end()?;
-    Ok(Answer::new(JSON, OPENAPI))
+    GET    "openapi.json"                                      Read   openapi::show,      get_openapi;
+    GET    "session"                                           Overview   session::show,      get_session;
+    POST   "session"                                           Read   session::begin,     log_in;
+    DELETE "session"                                           Read   session::end,       log_out;
+    GET    "health"                                            Overview   cluster::health,    get_health;
+    GET    "status"                                            Overview   cluster::status,    get_status;
+    GET    "recent"                                            Overview   recent::show,       get_recent;
+    GET    "moves"                                             Overview   cluster::moves,     get_moves;
+    GET    "nodes"                                             Overview   cluster::nodes,     list_nodes;
+    GET    "nodes/{node}"                                      Read   cluster::node,      describe_node;
+    POST   "nodes/{node}/drain"                                Change cluster::drain,     drain_node;
+    POST   "nodes/{node}/undrain"                              Change cluster::undrain,   undrain_node;
+    GET    "groups"                                            List   cluster::groups,    list_groups;
+    GET    "groups/{group}"                                    Read   cluster::group,     describe_group;
+    GET    "partitions"                                        List   topics::partitions, list_all_partitions;
+    POST   "producers"                                         Change write::producer,    create_producer;
+    GET    "topics"                                            List   topics::list,       list_topics;
+    POST   "topics"                                            Change topics::create,     create_topic;
+    GET    "topics/{topic}"                                    Read   topics::describe,   describe_topic;
+    PATCH  "topics/{topic}"                                    Change topics::alter,      alter_topic;
+    DELETE "topics/{topic}"                                    Change topics::delete,     delete_topic;
+    GET    "topics/{topic}/partitions"                         List   topics::partitions, list_partitions;
+    GET    "topics/{topic}/offsets"                            Read   topics::offsets,    list_offsets;
+    GET    "topics/{topic}/records"                            Read   read::records,      read_records;
+    POST   "topics/{topic}/records"                            Write  write::records,     write_records;
+    GET    "topics/{topic}/records/{partition}/{offset}"       Read   read::record,       read_record;
+    GET    "topics/{topic}/records/{partition}/{offset}/value" Read   read::value,        read_value;
 }
 
 /// One request of a known caller.
 pub struct Call {
     pub gateway: Arc<Gateway>,
-    pub caller: Arc<Caller>,
+    pub caller: Arc<HttpCaller>,
     /// Whether requests need no token.
     pub is_open: bool,
-    /// What stands in the path for the route's `{…}`.
+    /// The values of the route's path parameters.
     pub names: Vec<String>,
     pub query: Query,
     pub headers: HeaderMap,
@@ -115,7 +114,7 @@ pub struct Call {
 impl Call {
     pub fn new(
         gateway: Arc<Gateway>,
-        caller: Arc<Caller>,
+        caller: Arc<HttpCaller>,
         is_open: bool,
         names: Vec<String>,
         head: &Parts,
@@ -124,7 +123,7 @@ impl Call {
         let mut query = Query::parse(head.uri.query())?;
         let timeout = query.read("timeout", units::duration)?.unwrap_or(TIMEOUT_DEFAULT).min(TIMEOUT_DEFAULT);
         if timeout.is_zero() {
-            return Err(Problem::wrong("timeout is 0; write it like 5s"));
+            return Err(Problem::invalid("timeout is 0; write it like 5s"));
         }
         let body = Upload::new(head, body, &gateway.memory.uploads)?;
         let (headers, target) = (head.headers.clone(), head.uri.to_string());
@@ -140,8 +139,8 @@ impl Call {
         &self.names[0]
     }
 
-    /// Does something with the path's topic, and once more if the client's knowledge was old: the
-    /// topic may have been made anew, or got more partitions.
+    /// Runs `act` for the path's topic, and retries once if the cached metadata was stale: the topic
+    /// may have been recreated, or have more partitions.
     pub async fn with_topic<T, F: Future<Output = Result<T, Error>>>(&self, act: impl Fn() -> F) -> Result<T, Error> {
         // A missing topic is for `act` to report, or to create.
         match self.admin().refresh_topic(self.name(), TOPIC_AGE).await {
@@ -158,20 +157,25 @@ impl Call {
     }
 }
 
-/// Whether newer knowledge of the topic may help against this error.
+/// Whether refreshing the topic's metadata may fix this error.
 pub fn is_outdated(error: &Error) -> bool {
     error.outcome() == Outcome::Rejected
         && matches!(error.code(), ErrorCode::UnknownTopic | ErrorCode::UnknownPartition)
 }
 
 impl Route {
-    pub async fn run(&self, mut call: Call) -> Answered {
-        let may_be_old = matches!(self.kind, Kind::List | Kind::Look) && !call.query.switch("fresh")?;
+    /// Whether the response may be a few seconds old, unless the request has `?fresh`.
+    pub fn is_cached(&self) -> bool {
+        matches!(self.kind, Kind::List | Kind::Overview)
+    }
+
+    pub async fn run(&self, mut call: Call) -> HttpResult {
+        let may_be_old = self.is_cached() && !call.query.switch("fresh")?;
         if may_be_old {
             call.reports_age = REPORTS_AGE;
         }
-        // A list with the last minutes asks every node, as a look does.
-        let is_shared = may_be_old && (self.kind == Kind::Look || call.query.has("recent"));
+        // A list with the last minutes asks every node, as an overview does.
+        let is_shared = may_be_old && (self.kind == Kind::Overview || call.query.has("recent"));
         let (caller, target, timeout) = (Arc::clone(&call.caller), call.target.clone(), call.timeout);
         let answering = (self.handler)(call);
         match self.kind {
@@ -183,8 +187,10 @@ impl Route {
             }
             _ if is_shared => {
                 let make = async { answering.await.map(|answer| (answer.headers, answer.bytes)) };
-                let shared = caller.answers.get(&target, ANSWER_AGE, make);
-                within(timeout, Outcome::Rejected, shared).await.map(|(headers, bytes)| Answer::whole(headers, bytes))
+                let shared = caller.answers.get(&target, RESPONSE_AGE, make);
+                within(timeout, Outcome::Rejected, shared)
+                    .await
+                    .map(|(headers, bytes)| HttpResponse::whole(headers, bytes))
             }
             _ => within(timeout, Outcome::Rejected, answering).await,
         }
@@ -197,7 +203,7 @@ pub async fn within<T, E: Into<Problem>>(
     outcome: Outcome,
     work: impl Future<Output = Result<T, E>>,
 ) -> Result<T, Problem> {
-    tokio::time::timeout(timeout, work).await.map_err(|_| Problem::late(outcome))?.map_err(Into::into)
+    tokio::time::timeout(timeout, work).await.map_err(|_| Problem::timed_out(outcome))?.map_err(Into::into)
 }
 
 /// Finds the route of a request, and the names in its path. `HEAD` is handled like `GET`.
@@ -225,30 +231,17 @@ pub fn find(method: &Method, path: &str) -> Result<(&'static Route, Vec<String>)
         return Err(Problem::new(StatusCode::NOT_FOUND, ErrorCode::Unsupported, text));
     }
     let allowed = allowed.join(", ");
-    let text = format!("{path} takes {allowed}, not {method}");
-    Err(Problem::new(StatusCode::METHOD_NOT_ALLOWED, ErrorCode::InvalidArgument, text).with("allow", allowed.into()))
+    let text = format!("{path} supports {allowed}, not {method}");
+    Err(Problem::new(StatusCode::METHOD_NOT_ALLOWED, ErrorCode::InvalidArgument, text).with(Extension::Allow(allowed)))
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use serde_json::Value;
-    use std::collections::BTreeSet;
 
     #[test]
-    fn every_call_is_described_and_every_description_is_a_call() {
-        let published: Value = serde_json::from_str(OPENAPI).expect("JSON");
-        let mut described = BTreeSet::new();
-        for (path, methods) in published["paths"].as_object().expect("paths") {
-            let names = methods.as_object().expect("methods").keys();
-            described.extend(names.map(|name| format!("{} {path}", name.to_uppercase())));
-        }
-        assert_eq!(described, ROUTES.iter().map(|route| format!("{} /v1/{}", route.method, route.path)).collect());
-    }
-
-    #[test]
-    fn what_is_no_call_says_what_would_be() {
-        let refused = |method: Method, path: &str| find(&method, path).expect_err("none").into_answer();
+    fn unknown_paths_and_methods_are_refused() {
+        let refused = |method: Method, path: &str| find(&method, path).expect_err("none").into_response();
         for path in ["/", "/health", "/v1/topics/", "/v1/health/more"] {
             assert_eq!(refused(Method::GET, path).status, 404, "{path}");
         }

@@ -1,4 +1,4 @@
-//! [`Filter`]: what a search looks for. There is no index, so it is held against each record.
+//! [`Filter`]: what a search looks for. There is no index, so it is applied to each record.
 
 use super::problem::Problem;
 use super::query::Query;
@@ -10,7 +10,7 @@ use memchr::memmem::Finder;
 pub struct Filter {
     key: Option<String>,
     key_prefix: Option<String>,
-    /// A header's name and the beginning of its value.
+    /// A header's name and a prefix of its value.
     header: Option<(String, String)>,
     contains: Option<Finder<'static>>,
 }
@@ -20,7 +20,7 @@ impl Filter {
     pub fn take(query: &mut Query) -> Result<Option<Filter>, Problem> {
         let header = |text: &str| match text.split_once(':') {
             Some((name, value)) => Ok((name.to_owned(), value.to_owned())),
-            None => Err(format!("{text:?} is no header; write NAME:BEGINNING")),
+            None => Err(format!("{text:?} is not a header filter; write NAME:PREFIX")),
         };
         let filter = Filter {
             key: query.one("key")?,

@@ -1,18 +1,38 @@
 //! Logins of browsers. The cookie holds the token itself, so no node keeps a session.
 
-use super::answer::{Answer, Answered};
 use super::guard::Guard;
 use super::problem::Problem;
+use super::response::{HttpResponse, HttpResult};
 use super::routes::Call;
 use dlog_client::v1::{Operation, Resource};
 use dlog_protocol::ClusterId;
 use dlog_protocol::token::{NotAToken, Token};
-use serde_json::json;
+use serde::Serialize;
 use tonic::codegen::http::HeaderMap;
 use tonic::codegen::http::request::Parts;
+use utoipa::ToSchema;
 
 /// How long a browser keeps a login.
 const COOKIE_SECONDS: u32 = 12 * 3600;
+
+#[derive(Serialize, ToSchema)]
+#[schema(as = Session)]
+pub struct SessionJson<'a> {
+    cluster: &'a str,
+    /// Whether authentication is on
+    closed: bool,
+    #[schema(required)]
+    user: Option<&'a str>,
+    /// viewer, operator or admin; admin if authentication is off
+    #[schema(required)]
+    role: Option<&'a str>,
+    /// Topic names, or prefixes that end with *
+    read: Vec<&'a str>,
+    write: Vec<&'a str>,
+    admin: Vec<&'a str>,
+    /// Whether there is a login to end
+    logout: bool,
+}
 
 /// The cookie of one gateway. Cookies don't know ports, so its name says whose it is.
 pub struct Cookie {
@@ -49,7 +69,7 @@ pub fn bearer(headers: &HeaderMap) -> Option<Result<Token, NotAToken>> {
 }
 
 /// Tells a page who its user is and what it may show.
-pub async fn show(call: Call) -> Answered {
+pub async fn show(call: Call) -> HttpResult {
     call.query.end()?;
     let me = call.caller.client.security().who_am_i().await?;
     let role = if me.closed { &me.role } else { "admin" };
@@ -58,29 +78,29 @@ pub async fn show(call: Call) -> Answered {
         let granted = grants.filter(|grant| [wanted, Operation::All].contains(&grant.operation()));
         if role == "admin" { vec!["*"] } else { granted.map(|grant| &*grant.pattern).collect() }
     };
-    Ok(Answer::json(&json!({
-        "cluster": call.gateway.cluster_name,
-        "closed": me.closed,
-        "user": Some(&me.user).filter(|user| !user.is_empty()),
-        "role": Some(role).filter(|role| !role.is_empty()),
-        "read": topics(Operation::Read),
-        "write": topics(Operation::Write),
-        "admin": topics(Operation::All),
-        "logout": me.closed && call.gateway.cookie.needs_tls,
-    })))
+    Ok(HttpResponse::json(&SessionJson {
+        cluster: &call.gateway.cluster_name,
+        closed: me.closed,
+        user: Some(me.user.as_str()).filter(|user| !user.is_empty()),
+        role: Some(role).filter(|role| !role.is_empty()),
+        read: topics(Operation::Read),
+        write: topics(Operation::Write),
+        admin: topics(Operation::All),
+        logout: me.closed && call.gateway.cookie.needs_tls,
+    }))
 }
 
 /// Puts the token with which the request has come in into the cookie.
-pub async fn begin(call: Call) -> Answered {
+pub async fn begin(call: Call) -> HttpResult {
     let token = bearer(&call.headers).and_then(Result::ok);
-    let token = token.ok_or_else(|| Problem::wrong("a login needs the header Authorization: Bearer TOKEN"))?;
+    let token = token.ok_or_else(|| Problem::invalid("a login needs the header Authorization: Bearer TOKEN"))?;
     let cookie = call.gateway.cookie.set(token.reveal(), COOKIE_SECONDS);
     Ok(show(call).await?.with("set-cookie", cookie))
 }
 
-pub async fn end(call: Call) -> Answered {
+pub async fn end(call: Call) -> HttpResult {
     call.query.end()?;
-    Ok(Answer::empty().with("set-cookie", call.gateway.cookie.set("", 0)))
+    Ok(HttpResponse::empty().with("set-cookie", call.gateway.cookie.set("", 0)))
 }
 
 #[cfg(test)]

@@ -45,7 +45,8 @@ impl FromStr for Origins {
 
     fn from_str(list: &str) -> Result<Origins, String> {
         let one = |text: &str| {
-            let wrong = || format!("{text:?} is no origin: write it like https://app.example.com, without a path or *");
+            let wrong =
+                || format!("{text:?} is not an origin: write it like https://app.example.com, without a path or *");
             let origin = text.trim().trim_end_matches('/').to_ascii_lowercase();
             let (host, default_port) = match origin.split_once("://") {
                 Some(("http", host)) => (host, ":80"),

@@ -1,4 +1,7 @@
-//! [`Shared`]: results that one caller's requests share for a moment.
+//! [`Shared`]: a short-lived cache for one caller, which also merges concurrent requests.
+//!
+//! The node caches only its peers' reports. Without this cache, each request for health would also
+//! connect to every node, and each request for the last hour would fetch every node's samples.
 
 use super::problem::Problem;
 use std::collections::HashMap;
@@ -62,7 +65,7 @@ mod tests {
     async fn results_are_shared_until_they_are_old_and_errors_are_not_kept() {
         let (shared, long) = (Shared::default(), Duration::from_secs(3600));
         let get = async |key, age, number: u32| shared.get(key, age, async { Ok(number) }).await.expect("made");
-        assert!(shared.get("a", long, async { Err(Problem::wrong("no")) }).await.is_err());
+        assert!(shared.get("a", long, async { Err(Problem::invalid("no")) }).await.is_err());
         assert_eq!([get("a", long, 1).await, get("a", long, 2).await, get("b", Duration::ZERO, 3).await], [1, 1, 3]);
         while get("b", long, 4).await == 3 {
             tokio::task::yield_now().await;

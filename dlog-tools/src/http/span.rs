@@ -19,10 +19,12 @@ use std::ops::Range;
 use std::time::Duration;
 use tonic::codegen::http::StatusCode;
 
-/// The most partitions whose positions fit into the headers of the next request.
-pub const POSITIONS_MAX: usize = 500;
-/// The catalogue's level from which all nodes can parse a bookmark with a topic's id.
+/// The most partitions whose offsets fit into the headers of the next request.
+pub const BOOKMARK_PARTITIONS_MAX: usize = 500;
+/// The feature level from which all nodes can parse a bookmark with a topic's id.
 const LEVEL_OF_TOPIC_IDS: u32 = 4;
+/// The values of `?read`.
+pub const READ_LEVELS: &[&str] = &["committed", "linearizable"];
 
 pub struct Span {
     /// Empty for all.
@@ -35,7 +37,7 @@ pub struct Span {
     pub ends: Bookmark,
 }
 
-/// The topic in which a span was found.
+/// The topic in which a span was resolved.
 pub struct Source {
     pub topic: TopicId,
     /// Whether the span has all its partitions, including those that are added later.
@@ -66,12 +68,13 @@ impl Source {
 }
 
 fn recreated(topic: &str) -> Problem {
-    let text = format!("topic {topic} was deleted and created again, so earlier offsets are void; read from=earliest");
+    let text =
+        format!("topic {topic} was deleted and created again, so earlier offsets are invalid; read from=earliest");
     Problem::new(StatusCode::GONE, ErrorCode::UnknownTopic, text)
 }
 
 fn partitions(text: &str) -> Result<Vec<u32>, String> {
-    let wrong = || format!("{text:?} are no partitions; write 3, or 0,2, or 0-99");
+    let wrong = || format!("{text:?} is not a list of partitions; write 3, or 0,2, or 0-99");
     let (mut all, mut named) = (BTreeSet::new(), 0);
     for part in text.split(',') {
         let (first, last) = part.split_once('-').unwrap_or((part, part));
@@ -96,7 +99,7 @@ impl Span {
         };
         let partitions = query.read("partition", partitions)?.unwrap_or_else(named);
         // The leaders say where each read ends, so every read meets both levels.
-        query.choice("read", &["committed", "linearizable"])?;
+        query.choice("read", READ_LEVELS)?;
         // All records of an added partition came after the bookmark.
         let from = if starts.is_of_all { From::Earliest } else { from.unwrap_or(default) };
         Ok(Span { partitions, from, to, starts, ends })
@@ -127,8 +130,8 @@ impl Span {
         }
         if partitions.len() > partitions_max {
             let (count, last) = (partitions.len(), partitions_max - 1);
-            return Err(Problem::wrong(format!(
-                "these are {count} partitions, too many at once: add partition=0-{last}"
+            return Err(Problem::invalid(format!(
+                "{count} partitions are too many for one request: add partition=0-{last}"
             )));
         }
         let ranges = source.confirm(call, self.ranges(call, &partitions).await).await?;
@@ -178,8 +181,8 @@ impl Span {
             let end = ends.get(&partition).copied().unwrap_or(if self.ends.is_of_all { start } else { last });
             ranges.insert(partition, start..end.clamp(start, last));
         }
-        // Seeing a topic is enough for its offsets. Who may not read it must not be told that
-        // there is nothing to read.
+        // Offsets need less permission than records. A caller without permission to read must get an
+        // error, not an empty page.
         if let Some((partition, range)) = ranges.first_key_value().filter(|_| !call.is_open) {
             admin.read_batches(topic, *partition, range.end..range.end, 0).await?;
         }

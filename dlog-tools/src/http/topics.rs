@@ -1,22 +1,29 @@
 //! Topics over HTTP.
 
-use super::answer::{Answer, Answered};
 use super::problem::Problem;
 use super::query::Query;
-use super::recent::{Hour, LIST_SAMPLES};
+use super::recent::{History, LIST_SAMPLES};
+use super::response::{HttpResponse, HttpResult};
 use super::routes::Call;
-use crate::format::{show, units};
+use crate::format::show::topic::{OffsetsJson, PartitionJson, SettingsJson, TopicJson, TopicSummaryJson};
+use crate::format::units;
 use dlog_client::v1::{ListPartitionsRequest, ListTopicsRequest, NodeStatsRequest};
 use dlog_client::{NewTopic, OffsetsQuery, TimestampMs};
-use serde::Deserialize;
 use serde::de::DeserializeOwned;
-use serde_json::{Value, json};
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+use std::borrow::Cow;
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use tonic::codegen::http::StatusCode;
+use utoipa::openapi::schema::{ObjectBuilder, SchemaType, Type};
+use utoipa::openapi::{RefOr, Schema};
+use utoipa::{PartialSchema, ToSchema};
 
 /// The header with the length of the whole list of which the answer is a page.
 pub const TOTAL: &str = "x-total-count";
+/// The values of `?sort`.
+pub const TOPIC_ORDERS: &[&str] = &["name", "size", "rate"];
 
 /// The part of a list of topics or groups that a request wants.
 pub struct Listing {
@@ -39,33 +46,72 @@ impl Listing {
             recent: query.switch("recent")?,
         };
         if listing.sort != orders[0] && !listing.after.is_empty() {
-            return Err(Problem::wrong("only a list by name has further pages: leave out `sort` or `after`"));
+            return Err(Problem::invalid("only a list sorted by name can be paged: leave out `sort` or `after`"));
         }
         query.end().map(|()| listing)
     }
 }
 
-/// The body of a request that creates a topic.
-#[derive(Deserialize)]
+#[derive(Deserialize, ToSchema)]
+#[schema(as = NewTopic)]
 #[serde(deny_unknown_fields, expecting = "a topic: {\"name\":…,\"partitions\":…,\"replicas\":…,\"config\":{…}}")]
-struct Wanted {
+pub struct NewTopicJson {
+    #[schema(pattern = "^[A-Za-z0-9._-]{1,249}$")]
     name: String,
     #[serde(default)]
+    #[schema(maximum = 10000)]
     partitions: u32,
     #[serde(default)]
+    #[schema(maximum = 9)]
     replicas: u32,
     #[serde(default)]
-    config: BTreeMap<String, Value>,
+    config: NewSettingsJson,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(transparent)]
+pub struct NewSettingsJson(BTreeMap<String, Value>);
+
+impl PartialSchema for NewSettingsJson {
+    fn schema() -> RefOr<Schema> {
+        let value = ObjectBuilder::new().schema_type(SchemaType::from_iter([Type::String, Type::Number, Type::Null]));
+        ObjectBuilder::new().description(Some("null restores the default")).additional_properties(Some(value)).into()
+    }
+}
+
+impl ToSchema for NewSettingsJson {
+    fn name() -> Cow<'static, str> {
+        "NewSettings".into()
+    }
+}
+
+#[derive(Serialize, ToSchema)]
+#[schema(as = TopicChange)]
+pub struct TopicChangeJson<'a> {
+    name: &'a str,
+    id: u64,
+    partitions: usize,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    created: Option<bool>,
+    dry_run: bool,
+}
+
+#[derive(Serialize, ToSchema)]
+pub struct AlteredTopicJson<'a> {
+    name: &'a str,
+    config: SettingsJson,
+    dry_run: bool,
 }
 
 /// Converts settings to text: `"7d"` and `604800000` are both valid.
-fn settings(config: BTreeMap<String, Value>) -> Result<BTreeMap<String, String>, Problem> {
+fn settings(NewSettingsJson(config): NewSettingsJson) -> Result<BTreeMap<String, String>, Problem> {
     let plain = |(key, setting): (String, Value)| {
         let text = match setting {
             Value::String(text) => text,
             Value::Null => String::new(),
             Value::Number(number) => number.to_string(),
-            other => return Err(Problem::wrong(format!("{key} is {other}; a setting is text or a number"))),
+            other => return Err(Problem::invalid(format!("{key} is {other}; a setting is text or a number"))),
         };
         let text = units::setting(&key, &text);
         Ok((key, text))
@@ -78,13 +124,13 @@ async fn parsed<T: DeserializeOwned>(call: &mut Call) -> Result<T, Problem> {
     let body = call.body.whole().await?;
     // Parsed JSON takes many times the memory of its text.
     if body.len() > 64 * 1024 || !body.trim_ascii_start().starts_with(b"{") {
-        return Err(Problem::wrong("the body is a JSON object of at most 64 KiB"));
+        return Err(Problem::invalid("the body must be a JSON object of at most 64 KiB"));
     }
-    serde_json::from_slice(&body).map_err(|error| Problem::wrong(error.to_string()))
+    serde_json::from_slice(&body).map_err(|error| Problem::invalid(error.to_string()))
 }
 
-pub async fn list(mut call: Call) -> Answered {
-    let Listing { prefix, after, sort, limit, recent } = Listing::take(&mut call.query, &["name", "size", "rate"])?;
+pub async fn list(mut call: Call) -> HttpResult {
+    let Listing { prefix, after, sort, limit, recent } = Listing::take(&mut call.query, TOPIC_ORDERS)?;
     let (admin, by_size, by_rate) = (call.admin(), sort == "size", sort == "rate");
     // No single node knows the rates, so that order is made here.
     let wanted = ListTopicsRequest {
@@ -95,67 +141,65 @@ pub async fn list(mut call: Call) -> Answered {
         ..ListTopicsRequest::default()
     };
     let mut found = admin.page_of_topics(wanted).await?;
-    let mut hour = None;
+    let mut history = None;
     if recent || by_rate {
         let topics =
             if by_rate { vec!["*".to_owned()] } else { found.topics.iter().map(|topic| topic.name.clone()).collect() };
-        hour = Some(
-            Hour::gather(&admin, NodeStatsRequest { topics, groups: Vec::new(), samples_max: LIST_SAMPLES }).await?,
+        history = Some(
+            History::gather(&admin, NodeStatsRequest { topics, groups: Vec::new(), samples_max: LIST_SAMPLES }).await?,
         );
     }
-    let written = |name: &str| hour.as_ref().map_or_else(Vec::new, |hour| hour.topic(name, |one| &one.records_in));
+    let written =
+        |name: &str| history.as_ref().map_or_else(Vec::new, |history| history.topic(name, |one| &one.records_in));
     if by_rate {
         // The last minute counts, so that rows don't change places with each sample.
         found.topics.sort_by_cached_key(|topic| Reverse(written(&topic.name).iter().rev().take(6).sum::<u64>()));
     }
     found.topics.truncate(limit as usize);
-    let mut list = show::topic::list_json(&found.topics);
-    for (at, topic) in found.topics.iter().enumerate() {
-        list[at]["without_leader"] = topic.without_leader.into();
-        list[at]["under_replicated"] = topic.under_replicated.into();
-        if recent {
-            list[at]["recent"] = written(&topic.name).into();
-        }
-    }
-    Ok(Answer::json(&list).with(TOTAL, found.total))
+    let rows =
+        found.topics.iter().map(|topic| TopicSummaryJson::with_health(topic, recent.then(|| written(&topic.name))));
+    let list = Vec::from_iter(rows);
+    Ok(HttpResponse::json(&list).with(TOTAL, found.total))
 }
 
-pub async fn create(mut call: Call) -> Answered {
+pub async fn create(mut call: Call) -> HttpResult {
     let (dry_run, if_not_exists) = (call.query.switch("dry_run")?, call.query.switch("if_not_exists")?);
-    let Wanted { name, partitions, replicas, config } = parsed(&mut call).await?;
+    let NewTopicJson { name, partitions, replicas, config } = parsed(&mut call).await?;
     let topic =
         NewTopic { name: name.clone(), partitions, replicas, config: settings(config)?, if_not_exists, dry_run };
     let made = call.admin().create_topic(topic).await?;
-    let answer = Answer::json(&json!({
-        "name": name, "id": made.topic_id, "partitions": made.placements.len(), "created": made.created,
-        "dry_run": dry_run,
-    }));
+    let answer = HttpResponse::json(&TopicChangeJson {
+        name: &name,
+        id: made.topic_id,
+        partitions: made.placements.len(),
+        created: Some(made.created),
+        dry_run,
+    });
     Ok(answer.with_status(if made.created && !dry_run { StatusCode::CREATED } else { StatusCode::OK }))
 }
 
-pub async fn describe(call: Call) -> Answered {
+pub async fn describe(call: Call) -> HttpResult {
     call.query.end()?;
-    Ok(Answer::json(&show::topic::describe_json(&call.admin().describe_topic(call.name()).await?)))
+    Ok(HttpResponse::json(&TopicJson::new(&call.admin().describe_topic(call.name()).await?)))
 }
 
-pub async fn alter(mut call: Call) -> Answered {
+pub async fn alter(mut call: Call) -> HttpResult {
     let dry_run = call.query.switch("dry_run")?;
     let wanted = settings(parsed(&mut call).await?)?;
     let config = call.admin().alter_topic(call.name(), wanted, dry_run).await?;
-    Ok(Answer::json(&json!({"name": call.name(), "config": config, "dry_run": dry_run})))
+    Ok(HttpResponse::json(&AlteredTopicJson { name: call.name(), config: SettingsJson(config), dry_run }))
 }
 
-pub async fn delete(mut call: Call) -> Answered {
+pub async fn delete(mut call: Call) -> HttpResult {
     let dry_run = call.query.switch("dry_run")?;
     call.query.end()?;
     let deleted = call.admin().delete_topic(call.name(), dry_run).await?;
-    Ok(Answer::json(&json!({
-        "name": call.name(), "id": deleted.topic_id, "partitions": deleted.partitions, "dry_run": dry_run,
-    })))
+    let (id, partitions) = (deleted.topic_id, deleted.partitions as usize);
+    Ok(HttpResponse::json(&TopicChangeJson { name: call.name(), id, partitions, created: None, dry_run }))
 }
 
 /// The partitions of the path's topic, or of all topics.
-pub async fn partitions(mut call: Call) -> Answered {
+pub async fn partitions(mut call: Call) -> HttpResult {
     let wanted = ListPartitionsRequest {
         troubled: call.query.switch("troubled")?,
         skip: call.query.number("skip", 0..=u32::MAX)?.unwrap_or(0),
@@ -164,13 +208,13 @@ pub async fn partitions(mut call: Call) -> Answered {
     };
     call.query.end()?;
     let found = call.admin().page_of_partitions(call.names.first().map(String::as_str), wanted).await?;
-    Ok(Answer::json(&show::topic::partitions_json(&found.topics)).with(TOTAL, found.total))
+    Ok(HttpResponse::json(&PartitionJson::list(&found.topics)).with(TOTAL, found.total))
 }
 
-pub async fn offsets(mut call: Call) -> Answered {
+pub async fn offsets(mut call: Call) -> HttpResult {
     let at = call.query.read("at", |text| units::moment_ms(text, units::now_ms()))?;
     call.query.end()?;
     let wanted = OffsetsQuery { at: at.map(TimestampMs), ..OffsetsQuery::default() };
     let found = call.admin().offsets(call.name(), &[], wanted).await?;
-    Ok(Answer::json(&found.iter().map(|one| show::topic::offsets_json(call.name(), one, false)).collect()))
+    Ok(HttpResponse::json(&Vec::from_iter(found.iter().map(OffsetsJson::new))))
 }

@@ -1,8 +1,8 @@
 //! Appends records, with a result for each in the request's order.
 
-use super::answer::{Answer, Answered, JSON, LINES};
-use super::input::{self, Given};
-use super::problem::Problem;
+use super::input::{self, NewRecord};
+use super::problem::{Extension, Problem, ResultJson};
+use super::response::{HttpResponse, HttpResult, JSON, LINES};
 use super::routes::{Call, is_outdated, within};
 use super::{lines, names};
 use crate::format::units;
@@ -11,24 +11,36 @@ use dlog_client::{Codec, Delivered, Error, Offset, Outcome, Stage, TimestampMs};
 use dlog_core::batch::BatchError;
 use dlog_core::{BatchBuilder, ProducerId, ProducerSequence};
 use dlog_memory::heavy;
-use serde_json::{Value, json};
+use serde::Serialize;
 use tonic::codegen::http::StatusCode;
+use utoipa::ToSchema;
 
-/// What became of each record.
+/// The result of each record.
 pub type Results = Vec<Result<Delivered, Problem>>;
 
 /// Parses the records of a body.
-type Parse = fn(&[u8]) -> Result<Vec<Given>, Problem>;
+type Parse = fn(&[u8]) -> Result<Vec<NewRecord>, Problem>;
+
+#[derive(Serialize, ToSchema)]
+pub struct ProducerJson {
+    producer: i64,
+}
+
+#[derive(Serialize, ToSchema)]
+#[schema(as = Written)]
+pub struct WrittenJson {
+    results: Vec<ResultJson>,
+}
 
 /// Returns a new producer id.
-pub async fn producer(call: Call) -> Answered {
+pub async fn producer(call: Call) -> HttpResult {
     call.query.end()?;
     let (id, _) = call.admin().allocate_producer_ids(1).await?;
-    Ok(Answer::json(&json!({"producer": id.0})).with_status(StatusCode::CREATED))
+    Ok(HttpResponse::json(&ProducerJson { producer: id.0 }).with_status(StatusCode::CREATED))
 }
 
 /// Appends records. It succeeds only if all of them are on the disks of a majority.
-pub async fn records(mut call: Call) -> Answered {
+pub async fn records(mut call: Call) -> HttpResult {
     let (raw, query) = (call.query.switch("raw")?, &mut call.query);
     let partition = query.number("partition", 0..=u32::MAX)?;
     let sequence = match (partition, query.number("producer", 0..=i64::MAX)?, query.number("sequence", 0..=i32::MAX)?) {
@@ -37,7 +49,9 @@ pub async fn records(mut call: Call) -> Answered {
             Some((partition, ProducerSequence { id: ProducerId(id), epoch: 0, base_sequence }))
         }
         _ => {
-            return Err(Problem::wrong("producer, sequence and partition go together; POST /v1/producers gives an id"));
+            return Err(Problem::invalid(
+                "producer, sequence and partition must be given together; POST /v1/producers gives an id",
+            ));
         }
     };
     let is = |kind| !raw && names(&call.headers, "content-type", kind);
@@ -53,7 +67,7 @@ pub async fn records(mut call: Call) -> Answered {
     let work = async move {
         let answered = append_body(&mut call, body, parse, partition, sequence).await;
         // The call's reservation covers the results until they have their own.
-        answered.unwrap_or_else(Problem::into_answer).counted(&call.gateway.memory.answers).await
+        answered.unwrap_or_else(Problem::into_response).counted(&call.gateway.memory.answers).await
     };
     Ok(heavy::run_if(parse.is_some() && heavy::is_heavy(decoded), work).await)
 }
@@ -65,7 +79,7 @@ async fn append_body(
     parse: Option<Parse>,
     partition: Option<u32>,
     sequence: Option<(u32, ProducerSequence)>,
-) -> Answered {
+) -> HttpResult {
     let mut given = match parse {
         Some(parse) => parse(&body)?,
         None => vec![(None, input::plain(body, &mut call.query)?)],
@@ -84,8 +98,8 @@ async fn append_body(
     })
 }
 
-/// Appends records through the caller's producer, whose own retries make no copies.
-pub async fn append(call: &Call, given: &[Given]) -> Results {
+/// Appends records through the caller's producer, whose own retries create no duplicates.
+pub async fn append(call: &Call, given: &[NewRecord]) -> Results {
     let send = || async {
         let results = call.caller.producer.send_all(call.name(), given.to_vec()).await?.await;
         match results.first() {
@@ -99,10 +113,10 @@ pub async fn append(call: &Call, given: &[Given]) -> Results {
     }
 }
 
-/// Appends records as one batch that the leader knows again. Returns the offset of the first.
+/// Appends records as one batch that the leader deduplicates. Returns the offset of the first.
 async fn append_once(
     call: &Call,
-    given: Vec<Given>,
+    given: Vec<NewRecord>,
     partition: u32,
     sequence: ProducerSequence,
 ) -> Result<u64, Problem> {
@@ -125,18 +139,12 @@ pub fn may_be_written(result: &Result<Delivered, Problem>) -> bool {
     !result.as_ref().is_err_and(|problem| problem.outcome() == Outcome::Rejected)
 }
 
-fn answer(results: &Results) -> Answered {
-    let told = |result: &Result<Delivered, Problem>| match result {
-        Ok(at) => json!({"partition": at.partition, "offset": at.offset.0}),
-        Err(problem) => json!({"error": problem.brief()}),
-    };
-    let Some(problem) = Problem::of_request(results.iter().filter_map(|result| result.as_ref().err())) else {
-        // One result at a time: a tree of them all would take twenty times the size of the text.
-        let texts: Vec<String> = results.iter().map(|result| told(result).to_string()).collect();
-        return Ok(Answer::new(JSON, format!("{{\"results\":[{}]}}\n", texts.join(","))));
-    };
-    let list: Value = results.iter().map(told).collect();
-    Err(problem.after_writing(results.iter().any(may_be_written)).with("results", list))
+fn answer(results: &Results) -> HttpResult {
+    let list = results.iter().map(ResultJson::new).collect();
+    match Problem::of_request(results.iter().filter_map(|result| result.as_ref().err())) {
+        None => Ok(HttpResponse::json(&WrittenJson { results: list })),
+        Some(problem) => Err(problem.after_writing(results.iter().any(may_be_written)).with(Extension::Results(list))),
+    }
 }
 
 #[cfg(test)]
@@ -147,11 +155,11 @@ mod tests {
     fn the_status_is_503_only_if_no_record_was_written() {
         let (acked, refused) = (Ok(Delivered { partition: 0, offset: Offset(0) }), Err(Problem::unavailable("no")));
         let status = |results: [&Result<Delivered, Problem>; 2]| {
-            answer(&results.map(Clone::clone).into()).unwrap_or_else(Problem::into_answer).status
+            answer(&results.map(Clone::clone).into()).unwrap_or_else(Problem::into_response).status
         };
         assert_eq!(status([&acked, &acked]), 200);
         assert_eq!(status([&refused, &refused]), 503);
         assert_eq!(status([&refused, &acked]), 504);
-        assert_eq!(status([&refused, &Err(Problem::late(Outcome::Unknown))]), 504);
+        assert_eq!(status([&refused, &Err(Problem::timed_out(Outcome::Unknown))]), 504);
     }
 }

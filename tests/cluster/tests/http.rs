@@ -14,7 +14,7 @@ use std::time::Duration;
 use tonic::codegen::{Service, http};
 
 #[test]
-fn one_port_speaks_every_version_and_strangers_hinder_nobody() {
+fn one_port_speaks_every_version_and_bad_clients_block_nobody() {
     let turn = Turn::take("http-port");
     let mut cluster = Cluster::start_with(&turn, 1, &["--http-origins", "https://app.example.com"]);
     let pid = cluster.nodes[0].process().pid();

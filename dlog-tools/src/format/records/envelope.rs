@@ -5,12 +5,16 @@ use crate::format::base64;
 use bytes::Bytes;
 use dlog_client::{Header, Record, TimestampMs};
 use serde::de::{Error, IgnoredAny, MapAccess, Visitor};
-use serde::{Deserialize, Deserializer};
+use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use serde_json::value::RawValue;
+use std::borrow::Cow;
 use std::fmt;
 use std::str::FromStr;
+use utoipa::openapi::schema::{Object, OneOfBuilder, Type};
+use utoipa::openapi::{Ref, RefOr, Schema};
+use utoipa::{PartialSchema, ToSchema};
 
-/// What a line holds. Where it stood is known, and its offset is given anew.
+/// A line of input. Its topic and offset are ignored.
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields, expecting = "a record as `dlog consume -f json` prints it")]
 struct Envelope<'a> {
@@ -26,26 +30,71 @@ struct Envelope<'a> {
     key: Field,
     value: Field,
     #[serde(default)]
-    headers: Vec<NamedField>,
+    headers: Vec<HeaderJson>,
 }
 
-/// A header, as `{"key":…,"value":…}`.
-#[derive(Deserialize)]
+#[derive(Deserialize, Serialize, ToSchema)]
+#[schema(as = Header)]
 #[serde(deny_unknown_fields, expecting = "a header: {\"key\":…,\"value\":…}")]
-pub struct NamedField {
+pub struct HeaderJson {
     key: String,
     value: Field,
 }
 
-impl From<NamedField> for Header {
-    fn from(NamedField { key, value }: NamedField) -> Header {
+impl From<HeaderJson> for Header {
+    fn from(HeaderJson { key, value }: HeaderJson) -> Header {
         Header { key, value: value.0 }
     }
 }
 
-/// Text, null, or `{"base64":…}` for bytes that are no UTF-8.
+impl From<Header> for HeaderJson {
+    fn from(Header { key, value }: Header) -> HeaderJson {
+        HeaderJson { key, value: Field(value) }
+    }
+}
+
+/// Text, null, or `{"base64":…}` for bytes that aren't UTF-8.
 #[derive(Default, Debug)]
 pub struct Field(pub Option<Bytes>);
+
+#[derive(Serialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+#[schema(as = Binary)]
+struct BinaryJson {
+    #[schema(format = Byte)]
+    base64: String,
+}
+
+impl Serialize for Field {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        let Some(bytes) = &self.0 else { return serializer.serialize_none() };
+        match str::from_utf8(bytes) {
+            Ok(text) => serializer.serialize_str(text),
+            Err(_) => BinaryJson { base64: base64::encode(bytes) }.serialize(serializer),
+        }
+    }
+}
+
+impl PartialSchema for Field {
+    fn schema() -> RefOr<Schema> {
+        let forms = OneOfBuilder::new()
+            .description(Some("Text; other bytes as base64; null for none"))
+            .item(Object::with_type(Type::String))
+            .item(Object::with_type(Type::Null))
+            .item(Ref::from_schema_name(BinaryJson::name()));
+        forms.into()
+    }
+}
+
+impl ToSchema for Field {
+    fn name() -> Cow<'static, str> {
+        "Bytes".into()
+    }
+
+    fn schemas(schemas: &mut Vec<(String, RefOr<Schema>)>) {
+        schemas.push((BinaryJson::name().into(), BinaryJson::schema()));
+    }
+}
 
 impl<'de> Deserialize<'de> for Field {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Field, D::Error> {
@@ -53,7 +102,7 @@ impl<'de> Deserialize<'de> for Field {
     }
 }
 
-/// What a [`Field`] may be, and what makes one of other JSON.
+/// The valid forms of a [`Field`], and how to convert other JSON.
 const FIELD: &str = "text, null or {\"base64\":…}; `jq -c '.value |= tojson'` makes text of JSON";
 
 struct FieldVisitor;
@@ -82,10 +131,10 @@ impl<'de> Visitor<'de> for FieldVisitor {
             return Err(A::Error::custom(format!("a key or a value is {FIELD}")));
         }
         let text: String = map.next_value()?;
-        let bytes = base64::decode(&text).ok_or_else(|| A::Error::custom(format!("{text:?} is no base64")))?;
+        let bytes = base64::decode(&text).ok_or_else(|| A::Error::custom(format!("{text:?} is not valid base64")))?;
         match map.next_key::<IgnoredAny>()? {
             None => Ok(Field(Some(bytes.into()))),
-            Some(_) => Err(A::Error::custom("something beside \"base64\"")),
+            Some(_) => Err(A::Error::custom("an object with \"base64\" must have no other field")),
         }
     }
 }
@@ -103,14 +152,15 @@ pub fn parse(line: &[u8], partition_wanted: bool) -> Result<(Option<u32>, Record
         return kcat::parse(line).map(|(partition, record)| (partition_wanted.then_some(partition), record));
     }
     let envelope: Envelope<'_> = parsed.map_err(|error| {
-        // In a line that is no JSON, an unknown field before the break would mislead.
+        // In a line that isn't JSON, an unknown field before the break would mislead.
         let error = serde_json::from_slice::<serde::de::IgnoredAny>(line).err().unwrap_or(error);
-        let hint = if error.is_data() { "; without --format json each line is a value as it stands" } else { "" };
+        let hint =
+            if error.is_data() { "; without --format json each line is stored as a value, unchanged" } else { "" };
         format!("{}{hint}", malformed::explain(&error, line))
     })?;
     let partition = match envelope.partition {
         _ if !partition_wanted => None,
-        None => return Err("the record doesn't say its partition, which --keep-partitions asks for".into()),
+        None => return Err("the record has no partition, which --keep-partitions requires".into()),
         Some(json) => Some(number("partition", json)?),
     };
     let timestamp = envelope.timestamp.map(|json| number("timestamp", json)).transpose()?;
@@ -170,13 +220,13 @@ mod tests {
     }
 
     #[test]
-    fn what_is_wrong_is_said() {
+    fn errors_name_the_mistake() {
         for (line, part) in [
             (r#"{"id":7}"#, "unknown field `id`"),
             (r#"{"id":7}"#, "without --format json"),
             (r#"{"key":"a"}"#, "missing field `value`"),
             (r#"{"value":7}"#, "text, null or {\"base64\":…}"),
-            (r#"{"value":{"base64":"?"}}"#, "no base64"),
+            (r#"{"value":{"base64":"?"}}"#, "not valid base64"),
             (r#"{"value":{"a":"b"}}"#, "text, null or {\"base64\":…}"),
             (r#"{"value":"v","headers":[{"key":"k"}]}"#, "missing field `value`"),
             (r#"{"value":{"a":1}}"#, "tojson"),

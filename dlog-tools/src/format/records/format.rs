@@ -1,26 +1,21 @@
 //! How a record is printed: raw, JSON, or by a format string.
 
-use crate::format::base64;
+use super::envelope::{Field, HeaderJson};
 use bytes::Bytes;
 use dlog_client::Header;
-use serde_json::{Value, json};
+use serde::Serialize;
 use std::io::{self, Write};
+use utoipa::ToSchema;
 
-/// One record as the consumer got it.
+/// A consumed record with its position.
 pub struct RecordView<'a> {
-    /// The topic's name.
     pub topic: &'a str,
-    /// Its partition.
     pub partition: u32,
-    /// Its offset.
     pub offset: u64,
     /// Milliseconds since the epoch; -1: none.
     pub timestamp_ms: i64,
-    /// The key, if there is one.
     pub key: Option<&'a Bytes>,
-    /// The value, if there is one.
     pub value: Option<&'a Bytes>,
-    /// Headers in order.
     pub headers: &'a [Header],
 }
 
@@ -84,7 +79,7 @@ impl std::str::FromStr for Format {
                     }
                     other => {
                         let found = other.map(String::from).unwrap_or_default();
-                        return Err(format!("%{found} is no field: allowed are %t %p %o %T %k %v %h and %%"));
+                        return Err(format!("%{found} is not a field: use %t %p %o %T %k %v %h and %%"));
                     }
                 },
                 '\\' => {
@@ -94,7 +89,7 @@ impl std::str::FromStr for Format {
                         Some('\\') => literal.push('\\'),
                         other => {
                             let found = other.map(String::from).unwrap_or_default();
-                            return Err(format!("\\{found} is no escape: allowed are \\n \\t and \\\\"));
+                            return Err(format!("\\{found} is not an escape sequence: use \\n \\t and \\\\"));
                         }
                     }
                     continue;
@@ -123,7 +118,7 @@ impl Format {
     /// Prints one record.
     ///
     /// # Errors
-    /// What `out` says.
+    /// If `out` can't be written.
     pub fn write(&self, out: &mut impl Write, record: &RecordView<'_>) -> io::Result<()> {
         match self {
             Format::Raw => {
@@ -131,7 +126,7 @@ impl Format {
                 out.write_all(b"\n")
             }
             Format::Json => {
-                serde_json::to_writer(&mut *out, &record.to_json())?;
+                serde_json::to_writer(&mut *out, &RecordJson::new(record, None))?;
                 out.write_all(b"\n")
             }
             Format::Text(pieces) => pieces.iter().try_for_each(|piece| write_piece(out, piece, record)),
@@ -161,30 +156,35 @@ fn write_piece(out: &mut impl Write, piece: &Piece, record: &RecordView<'_>) -> 
     }
 }
 
-impl RecordView<'_> {
-    fn to_json(&self) -> Value {
-        let header = |header: &Header| json!({"key": header.key, "value": bytes_json(header.value.as_ref())});
-        let headers: Vec<Value> = self.headers.iter().map(header).collect();
-        json!({
-            "topic": self.topic,
-            "partition": self.partition,
-            "offset": self.offset,
-            "timestamp": self.timestamp_ms,
-            "key": bytes_json(self.key),
-            "value": bytes_json(self.value),
-            "headers": headers,
-        })
-    }
+#[derive(Serialize, ToSchema)]
+#[schema(as = Record)]
+pub struct RecordJson<'a> {
+    topic: &'a str,
+    partition: u32,
+    offset: u64,
+    /// Milliseconds since 1970
+    timestamp: i64,
+    key: Field,
+    value: Field,
+    headers: Vec<HeaderJson>,
+    /// With value_max: the size of the whole value
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    value_bytes: Option<usize>,
 }
 
-/// Text where the bytes are UTF-8, else `{"base64": …}`; null where there is nothing.
-fn bytes_json(bytes: Option<&Bytes>) -> Value {
-    match bytes {
-        None => Value::Null,
-        Some(bytes) => match std::str::from_utf8(bytes) {
-            Ok(text) => Value::String(text.to_string()),
-            Err(_) => json!({"base64": base64::encode(bytes)}),
-        },
+impl<'a> RecordJson<'a> {
+    pub fn new(record: &RecordView<'a>, value_bytes: Option<usize>) -> Self {
+        RecordJson {
+            topic: record.topic,
+            partition: record.partition,
+            offset: record.offset,
+            timestamp: record.timestamp_ms,
+            key: Field(record.key.cloned()),
+            value: Field(record.value.cloned()),
+            headers: record.headers.iter().cloned().map(HeaderJson::from).collect(),
+            value_bytes,
+        }
     }
 }
 

@@ -7,9 +7,9 @@ use serde::de::{Error, IgnoredAny, Visitor};
 use serde::{Deserialize, Deserializer};
 use std::fmt;
 
-/// The field by which kcat's lines are known. Other JSON may have a `payload`, too.
+/// The field that identifies kcat's lines. Other JSON may have a `payload`, too.
 #[derive(Deserialize)]
-struct Sign {
+struct Marker {
     #[serde(rename = "tstype")]
     _tstype: IgnoredAny,
 }
@@ -19,7 +19,7 @@ struct Line {
     partition: u32,
     /// -1 if the record has no time, as [`TimestampMs::NONE`].
     ts: i64,
-    /// Names and values in turn.
+    /// Alternating names and values.
     #[serde(default)]
     headers: Vec<Option<Raw>>,
     key: Option<Raw>,
@@ -30,7 +30,7 @@ struct Line {
     payload_error: Option<String>,
 }
 
-/// A string of any bytes: kcat prints those that are no UTF-8 as they are.
+/// A string of any bytes: kcat prints those that aren't UTF-8 as they are.
 struct Raw(Bytes);
 
 impl<'de> Deserialize<'de> for Raw {
@@ -55,7 +55,7 @@ impl Visitor<'_> for RawVisitor {
 
 /// Whether kcat printed the line.
 pub fn has_printed(line: &[u8]) -> bool {
-    serde_json::from_slice::<Sign>(line).is_ok()
+    serde_json::from_slice::<Marker>(line).is_ok()
 }
 
 /// The partition and the record of a line.
@@ -73,7 +73,7 @@ pub fn parse(line: &[u8]) -> Result<(u32, Record), String> {
         _ => None,
     };
     let headers: Option<Vec<Header>> = said.headers.chunks(2).map(header).collect();
-    let headers = headers.ok_or("kcat's headers are names in UTF-8 and values in turn, and these aren't")?;
+    let headers = headers.ok_or("kcat's headers must alternate between UTF-8 names and values")?;
     let record =
         Record { timestamp: TimestampMs(said.ts), key: bytes(&said.key), value: bytes(&said.payload), headers };
     Ok((said.partition, record))
@@ -104,7 +104,7 @@ mod tests {
             (r#""key":"k""#, "missing field `payload`"),
             (r#""payload":{"a":1}"#, "without -s"),
             (r#""payload":null,"payload_error":"no schema""#, "no schema"),
-            (r#""headers":["a"],"payload":null"#, "in turn"),
+            (r#""headers":["a"],"payload":null"#, "must alternate"),
             (r#""payload":"cut"#, "JSON"),
         ] {
             let error = envelope::parse(&line(rest.as_bytes()), false).expect_err(rest);

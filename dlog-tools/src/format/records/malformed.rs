@@ -2,7 +2,7 @@
 
 use serde_json::error::Category;
 
-/// A line that holds what belongs on many.
+/// The error for a line that holds an array of records.
 pub const ARRAY: &str = "the line is a JSON array: `jq -c '.[]'` writes each of its records on a line of its own";
 /// Text of the line that an error shows.
 const SHOWN_CHARS: usize = 20;
@@ -41,7 +41,7 @@ pub fn explain(error: &serde_json::Error, line: &[u8]) -> String {
         }
         _ => {
             let shown: String = String::from_utf8_lossy(rest).chars().take(SHOWN_CHARS).collect();
-            format!("malformed JSON: {what} at column {column}, where {shown:?} stands")
+            format!("malformed JSON: {what} at column {column}, near {shown:?}")
         }
     }
 }
@@ -52,7 +52,7 @@ mod tests {
     use serde::de::IgnoredAny;
 
     #[test]
-    fn errors_know_what_was_meant() {
+    fn errors_suggest_a_fix() {
         for (line, part) in [
             (&b"{"[..], "malformed JSON: the line ends within an object; `jq -c .`"),
             (b"{\"id\":1,", "`jq -c .`"),
@@ -60,9 +60,9 @@ mod tests {
             (b"[", "`jq -c '.[]'`"),
             (b" [{\"id\":1},", "`jq -c '.[]'`"),
             (b"  ", "malformed JSON: the line is empty"),
-            (b"{\"id\":1},", "trailing characters at column 9, where \",\" stands"),
-            (b"{\"id\":NaN}", "expected value at column 7, where \"NaN}\" stands"),
-            (b"```json", "column 1, where \"```json\" stands"),
+            (b"{\"id\":1},", "trailing characters at column 9, near \",\""),
+            (b"{\"id\":NaN}", "expected value at column 7, near \"NaN}\""),
+            (b"```json", "column 1, near \"```json\""),
         ] {
             let error = serde_json::from_slice::<IgnoredAny>(line).expect_err("no JSON");
             let told = explain(&error, line);

@@ -7,11 +7,10 @@ use crate::format::units;
 pub enum From {
     /// The first record that is kept.
     Earliest,
-    /// What comes next.
+    /// The next record that is written.
     Latest,
-    /// This offset.
     Offset(u64),
-    /// So many records before the end of each partition.
+    /// This many records before the end of each partition.
     Last(u64),
     /// The first record at or after this time, in milliseconds since the epoch.
     At(i64),
@@ -20,7 +19,6 @@ pub enum From {
 /// `--to`: the first record that is no longer printed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum To {
-    /// This offset.
     Offset(u64),
     /// The first record at or after this time, in milliseconds since the epoch.
     At(i64),
@@ -30,7 +28,7 @@ impl From {
     /// Reads `--from`; `now_ms` is what `@-1h` counts from.
     ///
     /// # Errors
-    /// What is allowed.
+    /// A message that lists the valid forms.
     pub fn parse(text: &str, now_ms: i64) -> Result<From, String> {
         match text {
             "earliest" => return Ok(From::Earliest),
@@ -46,7 +44,7 @@ impl From {
         };
         parsed.ok_or_else(|| {
             format!(
-                "{text:?} is no start: write earliest, latest, an offset, -N for the last N, or @ and a time, like @-1h"
+                "{text:?} is not a valid start: write earliest, latest, an offset, -N for the last N, or @ and a time, like @-1h"
             )
         })
     }
@@ -56,12 +54,14 @@ impl To {
     /// Reads `--to`; `now_ms` is what `@-1h` counts from.
     ///
     /// # Errors
-    /// What is allowed.
+    /// A message that lists the valid forms.
     pub fn parse(text: &str, now_ms: i64) -> Result<To, String> {
         if text.starts_with('@') {
             return units::moment_ms(text, now_ms).map(To::At);
         }
-        number(text).map(To::Offset).ok_or_else(|| format!("{text:?} is no end: write an offset, or @ and a time"))
+        number(text)
+            .map(To::Offset)
+            .ok_or_else(|| format!("{text:?} is not a valid end: write an offset, or @ and a time"))
     }
 }
 

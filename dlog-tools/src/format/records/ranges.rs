@@ -33,7 +33,8 @@ impl Ranges {
         }
         let mut ranges = Ranges::default();
         for part in text.split(',') {
-            let bad = || format!("{part:?} names no lines: write 1000-1999,2500, or 7- for all from line 7 on");
+            let bad =
+                || format!("{part:?} is not a range of lines: write 1000-1999,2500, or 7- for all from line 7 on");
             let (first, last) = part.split_once('-').unwrap_or((part, part));
             let number = |text: &str| text.trim().parse::<u64>().map_err(|_| bad());
             let first = number(first)?;
@@ -68,7 +69,6 @@ impl Ranges {
         }
     }
 
-    /// Whether the line is one of them.
     pub fn contains(&self, line: u64) -> bool {
         self.by_first.range(..=line).next_back().is_some_and(|(_, last)| *last >= line)
     }
@@ -78,7 +78,6 @@ impl Ranges {
         self.by_first.last_key_value().map(|(_, last)| *last).filter(|last| *last != OPEN)
     }
 
-    /// Whether there is none.
     pub fn is_empty(&self) -> bool {
         self.by_first.is_empty()
     }

@@ -5,6 +5,7 @@ use crate::format::units;
 use serde::Serialize;
 use std::collections::BTreeMap;
 use std::time::Duration;
+use utoipa::ToSchema;
 
 /// Counts while records are sent.
 ///
@@ -19,7 +20,7 @@ pub struct Tally {
     bytes: u64,
     /// Lines that are certainly not in the log.
     missing: Ranges,
-    /// Lines of which nobody could be asked whether they are.
+    /// Lines whose outcome is unknown.
     unknown_lines: Ranges,
     /// First and last acked offset of each partition.
     offsets: BTreeMap<u32, (u64, u64)>,
@@ -53,7 +54,7 @@ impl Tally {
         self.missing.add_part(asked, first, last.unwrap_or(u64::MAX));
     }
 
-    /// How many may be in the log or not.
+    /// The number of records whose outcome is unknown.
     pub fn unknown_count(&self) -> u64 {
         self.unknown
     }
@@ -73,7 +74,6 @@ impl Tally {
         self.acked + self.unknown > 0 && !self.missing.is_empty()
     }
 
-    /// The report at the end.
     pub fn report(&self, took: Duration) -> Report {
         let partition = |(partition, (first, last)): (&u32, &(u64, u64))| PartitionReport {
             partition: *partition,
@@ -93,20 +93,26 @@ impl Tally {
     }
 }
 
-/// The report; its fields are the keys of the JSON.
-#[derive(Debug, Serialize, PartialEq)]
+/// The result of writing one record per line
+#[derive(Debug, Serialize, ToSchema, PartialEq)]
 pub struct Report {
     records: u64,
     unknown: u64,
     rejected: u64,
     bytes: u64,
     seconds: f64,
+    #[schema(inline)]
     partitions: Vec<PartitionReport>,
+    /// Lines that are certainly not in the log, as pairs of first and last line. A last line of null
+    /// is the end of the input
+    #[schema(value_type = Vec<Vec<Option<u64>>>)]
     missing: Ranges,
+    /// Lines that may be in the log, in the same form
+    #[schema(value_type = Vec<Vec<Option<u64>>>)]
     unknown_lines: Ranges,
 }
 
-#[derive(Debug, Serialize, PartialEq)]
+#[derive(Debug, Serialize, ToSchema, PartialEq)]
 struct PartitionReport {
     partition: u32,
     first_offset: u64,
@@ -114,7 +120,7 @@ struct PartitionReport {
 }
 
 impl Report {
-    /// For people, without a newline at the end.
+    /// The report as text, without a newline at the end.
     pub fn text(&self) -> String {
         let rate = if self.seconds > 0.0 { self.records as f64 / self.seconds } else { 0.0 };
         let mut text = format!(

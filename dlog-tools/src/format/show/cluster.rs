@@ -1,46 +1,114 @@
 //! Health, status and nodes as text and as JSON.
 
-use crate::format::show::table;
+use crate::format::show::node::NodeJson;
+use crate::format::show::{table, to_value};
 use crate::format::units;
 use dlog_client::ClusterId;
-use dlog_client::v1::{HealthReason, HealthResponse, NodeStatus, PartitionCounts, StatusResponse};
+use dlog_client::v1::{HealthReason, HealthResponse, NodeHealth, NodeStatus, PartitionCounts, StatusResponse};
 use dlog_core::text::escape;
-use serde_json::{Value, json};
+use serde::Serialize;
+use serde_json::Value;
+use utoipa::ToSchema;
+
+#[derive(Serialize, ToSchema)]
+#[schema(as = Health)]
+pub struct HealthJson<'a> {
+    healthy: bool,
+    #[schema(inline)]
+    reasons: Vec<ReasonJson<'a>>,
+    #[schema(inline)]
+    nodes: Vec<NodeHealthJson<'a>>,
+    partitions: CountsJson,
+}
+
+#[derive(Serialize, ToSchema)]
+struct ReasonJson<'a> {
+    code: &'a str,
+    subject: &'a str,
+    detail: &'a str,
+    next: &'a str,
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    warning: bool,
+}
+
+#[derive(Serialize, ToSchema)]
+struct NodeHealthJson<'a> {
+    name: &'a str,
+    id: u32,
+    alive: bool,
+    role: &'a str,
+    address: &'a str,
+    rack: &'a str,
+}
+
+#[derive(Serialize, ToSchema)]
+#[schema(as = PartitionCounts)]
+struct CountsJson {
+    total: u32,
+    without_leader: u32,
+    under_replicated: u32,
+}
+
+#[derive(Serialize, ToSchema)]
+#[schema(as = Status)]
+pub struct StatusJson<'a> {
+    cluster_id: String,
+    cluster_name: &'a str,
+    healthy: bool,
+    #[schema(required)]
+    metadata_leader: Option<&'a str>,
+    metadata_term: u64,
+    level: u32,
+    topics: u32,
+    partitions: CountsJson,
+    nodes: Vec<NodeJson>,
+}
+
+impl<'a> HealthJson<'a> {
+    pub fn new(health: &'a HealthResponse) -> Self {
+        let reason = |reason: &'a HealthReason| {
+            let HealthReason { code, subject, detail, next, .. } = reason;
+            ReasonJson { code, subject, detail, next, warning: is_warning(health, reason) }
+        };
+        let node = |node: &'a NodeHealth| {
+            let NodeHealth { name, id, alive, role, address, rack } = node;
+            NodeHealthJson { name, id: *id, alive: *alive, role, address, rack }
+        };
+        HealthJson {
+            healthy: health.healthy,
+            reasons: health.reasons.iter().map(reason).collect(),
+            nodes: health.nodes.iter().map(node).collect(),
+            partitions: CountsJson::new(health.partitions),
+        }
+    }
+}
+
+impl CountsJson {
+    fn new(counts: Option<PartitionCounts>) -> Self {
+        let PartitionCounts { total, without_leader, under_replicated } = counts.unwrap_or_default();
+        CountsJson { total, without_leader, under_replicated }
+    }
+}
+
+impl<'a> StatusJson<'a> {
+    pub fn new(status: &'a StatusResponse) -> Self {
+        StatusJson {
+            cluster_id: cluster_id(&status.cluster_id),
+            cluster_name: &status.cluster_name,
+            healthy: status.healthy,
+            metadata_leader: status.metadata_leader.as_deref(),
+            metadata_term: status.metadata_term,
+            level: status.level,
+            topics: status.topics,
+            partitions: CountsJson::new(status.partitions),
+            nodes: NodeJson::list(&status.nodes),
+        }
+    }
+}
 
 /// `cluster health -o json`.
 pub fn health_json(health: &HealthResponse) -> Value {
-    let reasons: Vec<Value> = health
-        .reasons
-        .iter()
-        .map(|r| match is_warning(health, r) {
-            false => json!({"code": r.code, "subject": r.subject, "detail": r.detail, "next": r.next}),
-            true => json!({"code": r.code, "subject": r.subject, "detail": r.detail, "next": r.next, "warning": true}),
-        })
-        .collect();
-    let nodes: Vec<Value> = health
-        .nodes
-        .iter()
-        .map(|n| {
-            json!({
-                "name": n.name, "id": n.id, "alive": n.alive, "role": n.role, "address": n.address, "rack": n.rack,
-            })
-        })
-        .collect();
-    json!({
-        "healthy": health.healthy,
-        "reasons": reasons,
-        "nodes": nodes,
-        "partitions": counts_json(health.partitions.as_ref()),
-    })
-}
-
-fn counts_json(counts: Option<&PartitionCounts>) -> Value {
-    let counts = counts.copied().unwrap_or_default();
-    json!({
-        "total": counts.total,
-        "without_leader": counts.without_leader,
-        "under_replicated": counts.under_replicated,
-    })
+    to_value(HealthJson::new(health))
 }
 
 /// All reasons of a healthy cluster are warnings. Servers of older versions don't mark them.
@@ -48,7 +116,7 @@ fn is_warning(health: &HealthResponse, reason: &HealthReason) -> bool {
     health.healthy || reason.warning
 }
 
-/// `cluster health` for people.
+/// `cluster health` as text.
 pub fn health_text(health: &HealthResponse) -> String {
     let mut text = if health.healthy { "HEALTHY\n" } else { "UNHEALTHY\n" }.to_string();
     for reason in &health.reasons {
@@ -67,20 +135,10 @@ fn cluster_id(bytes: &[u8]) -> String {
 
 /// `cluster status -o json`.
 pub fn status_json(status: &StatusResponse) -> Value {
-    json!({
-        "cluster_id": cluster_id(&status.cluster_id),
-        "cluster_name": status.cluster_name,
-        "healthy": status.healthy,
-        "metadata_leader": status.metadata_leader,
-        "metadata_term": status.metadata_term,
-        "level": status.level,
-        "topics": status.topics,
-        "partitions": counts_json(status.partitions.as_ref()),
-        "nodes": nodes_json(&status.nodes),
-    })
+    to_value(StatusJson::new(status))
 }
 
-/// `cluster status` for people: one screen.
+/// `cluster status` as text, on one screen.
 pub fn status_text(status: &StatusResponse) -> String {
     let counts = status.partitions.unwrap_or_default();
     let name = escape(if status.cluster_name.is_empty() { "(no name)" } else { &status.cluster_name });
@@ -102,31 +160,7 @@ pub fn status_text(status: &StatusResponse) -> String {
 
 /// `node list -o json`.
 pub fn nodes_json(nodes: &[NodeStatus]) -> Value {
-    nodes.iter().map(node_json).collect()
-}
-
-/// A node as `node list` gives it.
-pub fn node_json(status: &NodeStatus) -> Value {
-    let node = status.node.clone().unwrap_or_default();
-    json!({
-        "name": node.name,
-        "id": node.id,
-        "alive": status.alive,
-        "role": status.role,
-        "address": node.client_address,
-        "peer_address": node.peer_address,
-        "rack": node.rack,
-        "version": node.version,
-        "shards": node.shards,
-        "replicas": status.replicas,
-        "leaders": status.leaders,
-        "bytes": status.bytes,
-        "boot_number": status.boot_number,
-        "state": status.state,
-        "replicas_to_move": status.replicas_to_move,
-        "bytes_to_move": status.bytes_to_move,
-        "leaders_to_move": status.leaders_to_move,
-    })
+    to_value(NodeJson::list(nodes))
 }
 
 /// A node's state, and how many replicas still have to leave it.
@@ -139,7 +173,7 @@ pub fn state_text(status: &NodeStatus) -> String {
     }
 }
 
-/// `node list` for people.
+/// `node list` as text.
 pub fn nodes_text(nodes: &[NodeStatus]) -> String {
     let row = |status: &NodeStatus| {
         let node = status.node.clone().unwrap_or_default();
@@ -166,7 +200,7 @@ pub fn nodes_text(nodes: &[NodeStatus]) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use dlog_client::v1::{Node, NodeHealth};
+    use dlog_client::v1::Node;
 
     fn health() -> HealthResponse {
         HealthResponse {

@@ -1,11 +1,142 @@
 //! Shows groups as tables and as JSON.
 
-use crate::format::show::table;
+use crate::format::show::series::SeriesJson;
+use crate::format::show::{table, to_value};
 use crate::format::units;
-use dlog_client::v1::{DescribeGroupResponse, GroupLag, GroupMember, GroupPosition, GroupState, GroupSummary};
+use dlog_client::v1::{
+    DescribeGroupResponse, GroupAssignment, GroupLag, GroupMember, GroupPosition, GroupState, GroupSummary,
+};
 use dlog_core::text::escape;
-use serde_json::{Value, json};
+use serde::Serialize;
+use serde_json::Value;
 use std::time::Duration;
+use utoipa::ToSchema;
+
+#[derive(Serialize, ToSchema)]
+#[schema(as = GroupSummary)]
+pub struct GroupSummaryJson<'a> {
+    group: &'a str,
+    kind: &'a str,
+    state: &'static str,
+    members: u32,
+    #[schema(required)]
+    lag: Option<u64>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    recent: Option<SeriesJson>,
+}
+
+#[derive(Serialize, ToSchema)]
+#[schema(as = Group)]
+pub struct GroupJson {
+    group: String,
+    kind: String,
+    state: &'static str,
+    #[schema(inline)]
+    members: Vec<MemberJson>,
+    #[schema(required)]
+    lag: Option<u64>,
+    /// The partitions with a committed offset
+    #[schema(inline)]
+    positions: Vec<PositionJson<u64>>,
+    /// The other partitions of the topics in positions. Their committed offset is always null, and
+    /// all their records count as lag
+    #[schema(inline, required = false)]
+    unstarted: Vec<PositionJson<Option<u64>>>,
+}
+
+#[derive(Serialize, ToSchema)]
+struct MemberJson {
+    member: String,
+    #[schema(required)]
+    instance: Option<String>,
+    client: String,
+    host: String,
+    #[schema(inline)]
+    assignments: Vec<AssignmentJson>,
+}
+
+#[derive(Serialize, ToSchema)]
+struct AssignmentJson {
+    topic: String,
+    partitions: Vec<u32>,
+}
+
+#[derive(Serialize, ToSchema)]
+struct PositionJson<Offset> {
+    topic: String,
+    partition: u32,
+    committed: Offset,
+    #[schema(required)]
+    log_start: Option<u64>,
+    #[schema(required)]
+    high_watermark: Option<u64>,
+    #[schema(required)]
+    lag: Option<u64>,
+    #[schema(required)]
+    lag_seconds: Option<u64>,
+    lost: u64,
+    #[schema(required)]
+    member: Option<String>,
+}
+
+impl<'a> GroupSummaryJson<'a> {
+    pub fn new(group: &'a GroupSummary, recent: Option<SeriesJson>) -> Self {
+        GroupSummaryJson {
+            group: &group.group,
+            kind: &group.kind,
+            state: state(group),
+            members: group.members,
+            lag: group.lag_records,
+            recent,
+        }
+    }
+}
+
+impl GroupJson {
+    pub fn new(group: &DescribeGroupResponse, now_ms: i64) -> Self {
+        let summary = group.summary.clone().unwrap_or_default();
+        GroupJson {
+            state: state(&summary),
+            group: summary.group,
+            kind: summary.kind,
+            members: group.members.iter().cloned().map(MemberJson::new).collect(),
+            lag: summary.lag_records,
+            positions: group
+                .positions
+                .iter()
+                .map(|lag| PositionJson::new(group, lag, now_ms, |offset| offset))
+                .collect(),
+            unstarted: group.unstarted.iter().map(|lag| PositionJson::new(group, lag, now_ms, |_| None)).collect(),
+        }
+    }
+}
+
+impl MemberJson {
+    fn new(GroupMember { member, instance, client, host, assignments }: GroupMember) -> Self {
+        let assignment = |GroupAssignment { topic, partitions }| AssignmentJson { topic, partitions };
+        let assignments = assignments.into_iter().map(assignment).collect();
+        MemberJson { member, instance: Some(instance).filter(|id| !id.is_empty()), client, host, assignments }
+    }
+}
+
+impl<Offset> PositionJson<Offset> {
+    fn new(group: &DescribeGroupResponse, lag: &GroupLag, now_ms: i64, committed: fn(u64) -> Offset) -> Self {
+        let at = lag.position.clone().unwrap_or_default();
+        let behind = behind(lag, &at, now_ms);
+        PositionJson {
+            member: reader(group, &at).map(|member| member.member.clone()),
+            topic: at.topic,
+            partition: at.partition,
+            committed: committed(at.offset),
+            log_start: lag.log_start,
+            high_watermark: lag.high_watermark,
+            lag: behind.records,
+            lag_seconds: behind.age.map(|age| age.as_secs()),
+            lost: behind.lost,
+        }
+    }
+}
 
 fn state(group: &GroupSummary) -> &'static str {
     match group.state() {
@@ -22,22 +153,11 @@ fn or_dash(value: Option<impl ToString>) -> String {
     value.map_or_else(|| "-".to_owned(), |value| value.to_string())
 }
 
-fn summary_json(group: &GroupSummary) -> Value {
-    json!({
-        "group": group.group,
-        "kind": group.kind,
-        "state": state(group),
-        "members": group.members,
-        "lag": group.lag_records,
-    })
-}
-
 /// `group list -o json`.
 pub fn list_json(groups: &[GroupSummary]) -> Value {
-    groups.iter().map(summary_json).collect()
+    to_value(Vec::from_iter(groups.iter().map(|group| GroupSummaryJson::new(group, None))))
 }
 
-/// Headings of `group list`.
 pub const LIST_HEADINGS: [&str; 5] = ["GROUP", "KIND", "STATE", "MEMBERS", "LAG"];
 
 /// The rows of `group list`, under [`LIST_HEADINGS`].
@@ -51,7 +171,7 @@ pub fn list_rows(groups: &[GroupSummary]) -> Vec<Vec<String>> {
 }
 
 /// The lag of a group in a partition.
-struct Behind {
+struct PartitionLag {
     /// The records that it has yet to read; `None` if the partition's leader didn't answer.
     records: Option<u64>,
     /// The age of the oldest of them.
@@ -60,10 +180,10 @@ struct Behind {
     lost: u64,
 }
 
-fn behind(lag: &GroupLag, at: &GroupPosition, now_ms: i64) -> Behind {
+fn behind(lag: &GroupLag, at: &GroupPosition, now_ms: i64) -> PartitionLag {
     let next = lag.log_start.map(|log_start| at.offset.max(log_start));
     let age = |since: i64| Duration::from_millis(u64::try_from(now_ms - since).unwrap_or(0));
-    Behind {
+    PartitionLag {
         records: next.and_then(|next| Some(lag.high_watermark?.saturating_sub(next))),
         age: lag.unread_since_ms.map(age),
         lost: lag.log_start.map_or(0, |log_start| log_start.saturating_sub(at.offset)),
@@ -78,7 +198,7 @@ fn reader<'a>(group: &'a DescribeGroupResponse, at: &GroupPosition) -> Option<&'
     group.members.iter().find(reads)
 }
 
-fn called(member: &GroupMember) -> String {
+fn member_label(member: &GroupMember) -> String {
     match member.host.as_str() {
         "" => member.client.clone(),
         host => format!("{} at {host}", member.client),
@@ -87,50 +207,21 @@ fn called(member: &GroupMember) -> String {
 
 /// `group describe -o json`.
 pub fn describe_json(group: &DescribeGroupResponse, now_ms: i64) -> Value {
-    let position = |lag: &GroupLag, is_committed: bool| {
-        let at = lag.position.clone().unwrap_or_default();
-        let behind = behind(lag, &at, now_ms);
-        json!({
-            "topic": at.topic,
-            "partition": at.partition,
-            "committed": is_committed.then_some(at.offset),
-            "log_start": lag.log_start,
-            "high_watermark": lag.high_watermark,
-            "lag": behind.records,
-            "lag_seconds": behind.age.map(|age| age.as_secs()),
-            "lost": behind.lost,
-            "member": reader(group, &at).map(|member| &member.member),
-        })
-    };
-    let member = |member: &GroupMember| {
-        let of = |of: &dlog_client::v1::GroupAssignment| json!({"topic": of.topic, "partitions": of.partitions});
-        json!({
-            "member": member.member,
-            "instance": Some(&member.instance).filter(|instance| !instance.is_empty()),
-            "client": member.client,
-            "host": member.host,
-            "assignments": member.assignments.iter().map(of).collect::<Value>(),
-        })
-    };
-    let mut described = summary_json(&group.summary.clone().unwrap_or_default());
-    described["members"] = group.members.iter().map(member).collect();
-    described["positions"] = group.positions.iter().map(|lag| position(lag, true)).collect();
-    described["unstarted"] = group.unstarted.iter().map(|lag| position(lag, false)).collect();
-    described
+    to_value(GroupJson::new(group, now_ms))
 }
 
-/// `group describe` for people.
+/// `group describe` as text.
 pub fn describe_text(group: &DescribeGroupResponse, with_members: bool, now_ms: i64) -> String {
     let summary = group.summary.clone().unwrap_or_default();
     let members = match summary.members {
-        0 => "nobody reads".to_owned(),
+        0 => "no members".to_owned(),
         1 => "1 member".to_owned(),
         several => format!("{several} members"),
     };
     let mut text = format!("{}  {}, {members}\n", escape(&summary.group), state(&summary));
     if with_members {
         let row = |member: &GroupMember| {
-            let of = |of: &dlog_client::v1::GroupAssignment| {
+            let of = |of: &GroupAssignment| {
                 let partitions: Vec<String> = of.partitions.iter().map(u32::to_string).collect();
                 format!("{}/{}", of.topic, partitions.join(","))
             };
@@ -151,7 +242,7 @@ pub fn describe_text(group: &DescribeGroupResponse, with_members: bool, now_ms: 
             or_dash(lag.high_watermark),
             or_dash(behind.records) + &lost,
             or_dash(behind.age.map(units::show_duration)),
-            or_dash(reader(group, &at).map(called)),
+            or_dash(reader(group, &at).map(member_label)),
         ]
     };
     let unstarted = group.unstarted.iter().map(|lag| (lag, false));
@@ -165,7 +256,7 @@ pub fn describe_text(group: &DescribeGroupResponse, with_members: bool, now_ms: 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use dlog_client::v1::GroupAssignment;
+    use serde_json::json;
 
     fn group() -> DescribeGroupResponse {
         let assignments = vec![GroupAssignment { topic: "t".into(), partitions: vec![0] }];
@@ -198,6 +289,8 @@ mod tests {
             "[{\"group\":\"g\",\"kind\":\"consumer\",\"state\":\"stable\",\"members\":1,\"lag\":5}]"
         );
         let json = describe_json(&group, 4000);
+        let keys = Vec::from_iter(json.as_object().expect("an object").keys());
+        assert_eq!(keys, ["group", "kind", "state", "members", "lag", "positions", "unstarted"]);
         assert_eq!(
             json["positions"][0].to_string(),
             "{\"topic\":\"t\",\"partition\":0,\"committed\":8,\"log_start\":5,\"high_watermark\":9,\"lag\":1,\
@@ -211,7 +304,7 @@ mod tests {
     }
 
     #[test]
-    fn what_was_lost_is_no_lag_and_what_is_unknown_is_not_none() {
+    fn deleted_records_are_not_lag_and_unknown_lag_is_not_zero() {
         let text = describe_text(&group(), true, 4000);
         assert!(text.starts_with("g  stable, 1 member\n") && text.contains("c at h"), "{text}");
         assert!(text.contains("4, lost 3 records") && text.contains("t/0"), "{text}");

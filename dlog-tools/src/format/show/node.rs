@@ -1,6 +1,6 @@
 //! One node with its addresses, its disk and the partitions that it leads and holds.
 
-use super::{cluster, table};
+use super::{cluster, table, to_value};
 use crate::format::units;
 use anyhow::Context;
 use dlog_client::histogram::quantile_us;
@@ -8,28 +8,132 @@ use dlog_client::v1::{KafkaClient, NodeStatsResponse, NodeStatus, TopicDescripti
 use dlog_client::{Client, ErrorCode};
 use dlog_core::error::{ErrorDetail, Stage};
 use dlog_core::text::escape;
-use serde_json::{Value, json};
+use serde::Serialize;
+use serde_json::Value;
+use utoipa::ToSchema;
 
-/// What is known of a node.
+/// A node's status, statistics and replicas.
 pub struct Described {
     status: NodeStatus,
-    /// What it says of itself, if it answers.
+    /// `None` if the node doesn't respond.
     stats: Option<NodeStatsResponse>,
-    held: Vec<Held>,
+    replicas: Vec<ReplicaJson>,
 }
 
-/// A partition of which the node holds a replica.
-struct Held {
+/// The fields from uptime_ms on are only in the description of one node. Its statistics are null if
+/// it doesn't respond
+#[derive(Serialize, ToSchema)]
+#[schema(as = Node)]
+pub struct NodeJson {
+    name: String,
+    id: u32,
+    alive: bool,
+    role: String,
+    address: String,
+    peer_address: String,
+    rack: String,
+    version: String,
+    shards: u32,
+    replicas: u32,
+    leaders: u32,
+    bytes: u64,
+    boot_number: u64,
+    state: String,
+    replicas_to_move: u32,
+    bytes_to_move: u64,
+    leaders_to_move: u32,
+    // `None` is left out, and `Some(None)` is null.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(value_type = Option<u64>)]
+    uptime_ms: Option<Option<u64>>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(value_type = Option<u64>)]
+    journal_bytes: Option<Option<u64>>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(value_type = Option<f64>)]
+    journal_sync_p50_ms: Option<Option<f64>>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(value_type = Option<f64>)]
+    journal_sync_p99_ms: Option<Option<f64>>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(inline, value_type = Option<Vec<KafkaClientJson>>)]
+    kafka_clients: Option<Option<Vec<KafkaClientJson>>>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(inline, nullable = false)]
+    partitions: Option<Vec<ReplicaJson>>,
+}
+
+#[derive(Serialize, ToSchema)]
+struct KafkaClientJson {
+    program: String,
+    address: String,
+    connections: u32,
+}
+
+#[derive(Clone, Serialize, ToSchema)]
+struct ReplicaJson {
     topic: String,
     partition: u32,
     leads: bool,
     in_sync: bool,
 }
 
-/// Asks for all that is known of a node.
+impl NodeJson {
+    pub fn list(nodes: &[NodeStatus]) -> Vec<NodeJson> {
+        nodes.iter().map(NodeJson::summary).collect()
+    }
+
+    fn summary(status: &NodeStatus) -> NodeJson {
+        let node = status.node.clone().unwrap_or_default();
+        NodeJson {
+            name: node.name,
+            id: node.id,
+            alive: status.alive,
+            role: status.role.clone(),
+            address: node.client_address,
+            peer_address: node.peer_address,
+            rack: node.rack,
+            version: node.version,
+            shards: node.shards,
+            replicas: status.replicas,
+            leaders: status.leaders,
+            bytes: status.bytes,
+            boot_number: status.boot_number,
+            state: status.state.clone(),
+            replicas_to_move: status.replicas_to_move,
+            bytes_to_move: status.bytes_to_move,
+            leaders_to_move: status.leaders_to_move,
+            uptime_ms: None,
+            journal_bytes: None,
+            journal_sync_p50_ms: None,
+            journal_sync_p99_ms: None,
+            kafka_clients: None,
+            partitions: None,
+        }
+    }
+
+    pub fn detailed(node: &Described) -> NodeJson {
+        let stats = node.stats.as_ref();
+        let client = |client: &KafkaClient| {
+            let KafkaClient { program, address, connections } = client.clone();
+            KafkaClientJson { program, address, connections }
+        };
+        NodeJson {
+            uptime_ms: Some(stats.map(|stats| stats.uptime_ms)),
+            journal_bytes: Some(stats.map(|stats| stats.journal_bytes)),
+            journal_sync_p50_ms: Some(node.sync_ms(0.5)),
+            journal_sync_p99_ms: Some(node.sync_ms(0.99)),
+            kafka_clients: Some(stats.map(|stats| stats.kafka_clients.iter().map(client).collect())),
+            partitions: Some(node.replicas.clone()),
+            ..NodeJson::summary(&node.status)
+        }
+    }
+}
+
+/// Fetches a node's status, replicas and statistics.
 ///
 /// # Errors
-/// `unknown_node`; the cluster's.
+/// `unknown_node`, or an error of the cluster.
 pub async fn describe_one(client: &Client, name: &str) -> anyhow::Result<Described> {
     let cannot = || format!("can't describe node {name}");
     let nodes = client.admin().nodes().await.with_context(cannot)?;
@@ -41,16 +145,16 @@ pub async fn describe_one(client: &Client, name: &str) -> anyhow::Result<Describ
     });
     let status = status.with_context(cannot)?;
     let topics = client.admin().list_partitions(None).await.with_context(cannot)?;
-    // One that is down would only cost its timeout.
+    // Asking a node that is down would only wait for the timeout.
     let stats = if status.alive { client.admin().node_stats(name).await.ok() } else { None };
-    Ok(Described { status, stats, held: held(name, &topics) })
+    Ok(Described { status, stats, replicas: replicas_on(name, &topics) })
 }
 
-fn held(node: &str, topics: &[TopicDescription]) -> Vec<Held> {
-    let mut held = Vec::new();
+fn replicas_on(node: &str, topics: &[TopicDescription]) -> Vec<ReplicaJson> {
+    let mut replicas = Vec::new();
     for topic in topics {
         for partition in topic.partitions.iter().filter(|p| p.replicas.iter().any(|name| name == node)) {
-            held.push(Held {
+            replicas.push(ReplicaJson {
                 topic: topic.name.clone(),
                 partition: partition.partition,
                 leads: partition.leader.as_deref() == Some(node),
@@ -58,7 +162,7 @@ fn held(node: &str, topics: &[TopicDescription]) -> Vec<Held> {
             });
         }
     }
-    held
+    replicas
 }
 
 impl Described {
@@ -67,28 +171,12 @@ impl Described {
         quantile_us(syncs, share).map(|us| us as f64 / 1e3)
     }
 
-    /// The keys of `node list`, and more.
+    /// `node describe -o json`.
     pub fn to_json(&self) -> Value {
-        let mut node = cluster::node_json(&self.status);
-        let held =
-            |h: &Held| json!({"topic": h.topic, "partition": h.partition, "leads": h.leads, "in_sync": h.in_sync});
-        let client =
-            |c: &KafkaClient| json!({"program": c.program, "address": c.address, "connections": c.connections});
-        let more = json!({
-            "uptime_ms": self.stats.as_ref().map(|stats| stats.uptime_ms),
-            "journal_bytes": self.stats.as_ref().map(|stats| stats.journal_bytes),
-            "journal_sync_p50_ms": self.sync_ms(0.5),
-            "journal_sync_p99_ms": self.sync_ms(0.99),
-            "kafka_clients": self.stats.as_ref().map(|stats| stats.kafka_clients.iter().map(client).collect::<Vec<_>>()),
-            "partitions": self.held.iter().map(held).collect::<Vec<_>>(),
-        });
-        if let (Value::Object(node), Value::Object(more)) = (&mut node, more) {
-            node.extend(more);
-        }
-        node
+        to_value(NodeJson::detailed(self))
     }
 
-    /// The same for people.
+    /// `node describe` as text.
     pub fn text(&self) -> String {
         let status = &self.status;
         let node = status.node.clone().unwrap_or_default();
@@ -113,10 +201,10 @@ impl Described {
             ("partitions", format!("{} led, {} held", status.leaders, status.replicas)),
         ];
         let mut text: String = lines.iter().map(|(key, value)| format!("{key:<12}{}\n", escape(value))).collect();
-        if !self.held.is_empty() {
+        if !self.replicas.is_empty() {
             let yes = |flag| if flag { "yes" } else { "no" }.to_owned();
-            let row = |h: &Held| vec![h.topic.clone(), h.partition.to_string(), yes(h.leads), yes(h.in_sync)];
-            let rows: Vec<Vec<String>> = self.held.iter().map(row).collect();
+            let row = |r: &ReplicaJson| vec![r.topic.clone(), r.partition.to_string(), yes(r.leads), yes(r.in_sync)];
+            let rows: Vec<Vec<String>> = self.replicas.iter().map(row).collect();
             text.push_str(&format!("\n{}", table::render(&["TOPIC", "PARTITION", "LEADS", "IN_SYNC"], &rows)));
         }
         let clients = self.stats.as_ref().map_or(&[][..], |stats| &stats.kafka_clients);
@@ -133,9 +221,10 @@ impl Described {
 mod tests {
     use super::*;
     use dlog_client::v1::{Node, PartitionDescription};
+    use serde_json::json;
 
     #[test]
-    fn led_and_held_partitions_are_told_apart() {
+    fn leaders_and_followers_are_distinguished() {
         let partition = |number, leader: &str| PartitionDescription {
             partition: number,
             leader: Some(leader.to_owned()),
@@ -147,13 +236,14 @@ mod tests {
         let topics = [TopicDescription { name: "t".into(), partitions, ..Default::default() }];
         let node = Node { name: "n2".into(), id: 2, ..Default::default() };
         let status = NodeStatus { node: Some(node), replicas: 2, leaders: 1, ..Default::default() };
-        let described = Described { status, stats: None, held: held("n2", &topics) };
+        let described = Described { status, stats: None, replicas: replicas_on("n2", &topics) };
         let json = described.to_json();
         assert_eq!(json["name"], "n2");
-        assert_eq!(json["uptime_ms"], Value::Null, "it doesn't answer");
+        let listed = to_value(NodeJson::summary(&described.status));
+        assert_eq!([&listed, &json].map(|node| node.get("uptime_ms")), [None, Some(&Value::Null)]);
         assert_eq!(json["partitions"][0], json!({"topic": "t", "partition": 0, "leads": true, "in_sync": true}));
         assert_eq!(json["partitions"][1]["leads"], json!(false));
         assert!(described.text().contains("1 led, 2 held") && described.text().contains("\nt      0          yes"));
-        assert!(held("n3", &topics).is_empty());
+        assert!(replicas_on("n3", &topics).is_empty());
     }
 }

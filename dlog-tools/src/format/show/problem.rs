@@ -5,7 +5,8 @@ use crate::format::out;
 use dlog_core::error::{ErrorCode, ErrorDetail};
 use dlog_core::text::escape;
 
-/// Tells an error on standard error and gives the exit code. A closed standard output is no error.
+/// Prints an error on standard error and returns the exit code. A closed standard output isn't an
+/// error.
 pub fn tell(error: &anyhow::Error) -> Exit {
     if error.chain().any(|cause| cause.is::<out::Closed>()) {
         return Exit::Done;
@@ -27,7 +28,7 @@ pub fn text(error: &anyhow::Error) -> String {
     if let Some(next) = codes.filter_map(next_command).last() {
         text.push_str(&format!("\nnext: {next}"));
     } else if error.chain().any(|cause| cause.downcast_ref::<ExitError>().is_some_and(|e| e.exit == Exit::Usage)) {
-        text.push_str("\nnext: dlog --help, or --help behind the verb");
+        text.push_str("\nnext: dlog --help, or --help after the command");
     }
     text
 }
@@ -37,13 +38,13 @@ fn code(cause: &(dyn std::error::Error + 'static)) -> Option<ErrorCode> {
     detail.or_else(|| cause.downcast_ref::<dlog_client::Error>().map(dlog_client::Error::code))
 }
 
-/// The command that helps against an error of a server or the client.
+/// The command to suggest after an error of a server or the client.
 pub fn next_command(code: ErrorCode) -> Option<&'static str> {
     Some(match code {
-        ErrorCode::UnknownTopic => "`dlog topic list` shows what there is, `dlog topic create NAME` makes one",
+        ErrorCode::UnknownTopic => "`dlog topic list` shows the topics, `dlog topic create NAME` creates one",
         ErrorCode::UnknownPartition => "`dlog topic describe NAME` shows its partitions",
         ErrorCode::TopicExists => {
-            "`dlog topic describe NAME` shows it; `topic create --if-not-exists` takes it as it is"
+            "`dlog topic describe NAME` shows it; `topic create --if-not-exists` accepts an existing topic"
         }
         ErrorCode::OffsetOutOfRange => "`dlog offsets TOPIC` shows where each partition begins and ends",
         ErrorCode::NoLeader
@@ -61,10 +62,10 @@ pub fn next_command(code: ErrorCode) -> Option<&'static str> {
         }
         ErrorCode::CorruptData => "stop the node that is named and run `dlog verify --data-dir DIR` on its data",
         ErrorCode::WrongCluster => "give -s the address of a node of the cluster that you mean",
-        ErrorCode::SingleNotAllowed => "`dlog serve --single` lets a cluster of one take records",
+        ErrorCode::SingleNotAllowed => "`dlog serve --single` lets a single-node cluster accept records",
         ErrorCode::UnknownNode => "`dlog node list` shows the nodes",
-        ErrorCode::UnknownGroup => "`dlog group list` shows what there is",
-        ErrorCode::GroupInUse => "`dlog group describe NAME --members` shows who reads",
+        ErrorCode::UnknownGroup => "`dlog group list` shows the groups",
+        ErrorCode::GroupInUse => "`dlog group describe NAME --members` shows its active members",
         ErrorCode::Internal
         | ErrorCode::InvalidTopicName
         | ErrorCode::InvalidArgument

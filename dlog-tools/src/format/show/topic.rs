@@ -1,14 +1,153 @@
 //! Shows topics as tables and as JSON.
 
+use crate::format::show::to_value;
 use crate::format::units;
 use dlog_client::v1::{PartitionDescription, PartitionOffsets, Placement, TopicDescription, TopicSummary};
-use serde_json::{Value, json};
+use serde::Serialize;
+use serde_json::Value;
 use std::collections::BTreeMap;
+use utoipa::ToSchema;
+
+#[derive(Serialize, ToSchema)]
+#[schema(as = TopicSummary)]
+pub struct TopicSummaryJson<'a> {
+    name: &'a str,
+    id: u64,
+    partitions: u32,
+    replicas: u32,
+    bytes: u64,
+    // The HTTP API always sends these two; `topic list` leaves them out.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(required, nullable = false)]
+    without_leader: Option<u32>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(required, nullable = false)]
+    under_replicated: Option<u32>,
+    /// Records written in each interval of ten seconds
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    recent: Option<Vec<u64>>,
+}
+
+#[derive(Serialize, ToSchema)]
+#[schema(as = Topic)]
+pub struct TopicJson<'a> {
+    name: &'a str,
+    id: u64,
+    config: SettingsJson,
+    partitions: Vec<PartitionJson<'a>>,
+}
+
+#[derive(Serialize, ToSchema)]
+#[schema(as = Settings)]
+pub struct SettingsJson(pub BTreeMap<String, String>);
+
+#[derive(Serialize, ToSchema)]
+#[schema(as = Partition)]
+pub struct PartitionJson<'a> {
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    topic: Option<&'a str>,
+    partition: u32,
+    #[schema(required)]
+    leader: Option<&'a str>,
+    replicas: &'a [String],
+    in_sync: &'a [String],
+    log_start: u64,
+    high_watermark: u64,
+    term: u64,
+    bytes: u64,
+}
+
+#[derive(Serialize, ToSchema)]
+#[schema(as = Offsets)]
+pub struct OffsetsJson {
+    partition: u32,
+    log_start: u64,
+    high_watermark: u64,
+    #[schema(required)]
+    at: Option<u64>,
+}
+
+/// An entry of `dlog offsets`. The HTTP API has the topic in the path instead.
+#[derive(Serialize)]
+struct TopicOffsetsJson<'a> {
+    #[serde(flatten)]
+    offsets: OffsetsJson,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    topic: Option<&'a str>,
+}
+
+impl<'a> TopicSummaryJson<'a> {
+    fn new(topic: &'a TopicSummary) -> Self {
+        TopicSummaryJson {
+            name: &topic.name,
+            id: topic.id,
+            partitions: topic.partitions,
+            replicas: topic.replicas,
+            bytes: topic.bytes,
+            without_leader: None,
+            under_replicated: None,
+            recent: None,
+        }
+    }
+
+    /// A row of the HTTP API's list.
+    pub fn with_health(topic: &'a TopicSummary, recent: Option<Vec<u64>>) -> Self {
+        TopicSummaryJson {
+            without_leader: Some(topic.without_leader),
+            under_replicated: Some(topic.under_replicated),
+            recent,
+            ..TopicSummaryJson::new(topic)
+        }
+    }
+}
+
+impl<'a> TopicJson<'a> {
+    pub fn new(topic: &'a TopicDescription) -> Self {
+        TopicJson {
+            name: &topic.name,
+            id: topic.id,
+            config: SettingsJson(topic.config.clone()),
+            partitions: topic.partitions.iter().map(|partition| PartitionJson::new(None, partition)).collect(),
+        }
+    }
+}
+
+impl<'a> PartitionJson<'a> {
+    fn new(topic: Option<&'a str>, partition: &'a PartitionDescription) -> Self {
+        PartitionJson {
+            topic,
+            partition: partition.partition,
+            leader: partition.leader.as_deref(),
+            replicas: &partition.replicas,
+            in_sync: &partition.in_sync,
+            log_start: partition.log_start,
+            high_watermark: partition.high_watermark,
+            term: partition.term,
+            bytes: partition.bytes,
+        }
+    }
+
+    /// The partitions of these topics, each with its topic's name.
+    pub fn list(topics: &'a [TopicDescription]) -> Vec<Self> {
+        let of_topic = |topic: &'a TopicDescription| {
+            topic.partitions.iter().map(|partition| PartitionJson::new(Some(&topic.name), partition))
+        };
+        topics.iter().flat_map(of_topic).collect()
+    }
+}
+
+impl OffsetsJson {
+    pub fn new(offsets: &PartitionOffsets) -> Self {
+        let PartitionOffsets { partition, log_start, high_watermark, at_offset, .. } = *offsets;
+        OffsetsJson { partition, log_start, high_watermark, at: at_offset }
+    }
+}
 
 /// `topic list -o json`.
 pub fn list_json(topics: &[TopicSummary]) -> Value {
-    let topic = |t: &TopicSummary| json!({"name": t.name, "id": t.id, "partitions": t.partitions, "replicas": t.replicas, "bytes": t.bytes});
-    topics.iter().map(topic).collect()
+    to_value(Vec::from_iter(topics.iter().map(TopicSummaryJson::new)))
 }
 
 /// The rows of `topic list`, under [`LIST_HEADINGS`].
@@ -20,28 +159,11 @@ pub fn list_rows(topics: &[TopicSummary]) -> Vec<Vec<String>> {
     topics.iter().map(row).collect()
 }
 
-/// Headings of `topic list`.
 pub const LIST_HEADINGS: [&str; 5] = ["NAME", "ID", "PARTITIONS", "REPLICAS", "BYTES"];
 
 /// `topic describe -o json`.
 pub fn describe_json(topic: &TopicDescription) -> Value {
-    let config: BTreeMap<&String, &String> = topic.config.iter().collect();
-    let partitions: Vec<Value> = topic.partitions.iter().map(partition_json).collect();
-    json!({"name": topic.name, "id": topic.id, "config": config, "partitions": partitions})
-}
-
-/// A partition in the JSON of `topic describe` and `partition list`.
-pub fn partition_json(p: &PartitionDescription) -> Value {
-    json!({
-        "partition": p.partition,
-        "leader": p.leader,
-        "replicas": p.replicas,
-        "in_sync": p.in_sync,
-        "log_start": p.log_start,
-        "high_watermark": p.high_watermark,
-        "term": p.term,
-        "bytes": p.bytes,
-    })
+    to_value(TopicJson::new(topic))
 }
 
 /// Headings over [`partition_row`].
@@ -62,11 +184,10 @@ pub fn partition_row(p: &PartitionDescription) -> Vec<String> {
     ]
 }
 
-/// `topic describe` for people.
+/// `topic describe` as text.
 pub fn describe_text(topic: &TopicDescription) -> String {
     let mut text = format!("{}  id {}\n", topic.name, topic.id);
-    let config: BTreeMap<&String, &String> = topic.config.iter().collect();
-    for (key, value) in config {
+    for (key, value) in &topic.config {
         let note =
             if key == "cleanup.policy" && value.contains("compact") { "  (nothing is compacted yet)" } else { "" };
         text.push_str(&format!("  {key} = {value}{note}\n"));
@@ -82,33 +203,14 @@ pub fn placement_text(placements: &[Placement]) -> String {
     crate::format::show::table::render(&["PARTITION", "REPLICAS"], &rows)
 }
 
-/// A partition as in `topic describe`, with its topic.
+/// `partition list -o json`.
 pub fn partitions_json(topics: &[TopicDescription]) -> Value {
-    let mut list = Vec::new();
-    for topic in topics {
-        for partition in &topic.partitions {
-            let mut entry = json!({"topic": topic.name});
-            if let (Value::Object(entry), Value::Object(rest)) = (&mut entry, partition_json(partition)) {
-                entry.extend(rest);
-            }
-            list.push(entry);
-        }
-    }
-    list.into()
+    to_value(PartitionJson::list(topics))
 }
 
-/// With several topics each entry names its own.
+/// An entry of `offsets -o json`. It names its topic only if there are `several`.
 pub fn offsets_json(topic: &str, offsets: &PartitionOffsets, several: bool) -> Value {
-    let mut entry = json!({
-        "partition": offsets.partition,
-        "log_start": offsets.log_start,
-        "high_watermark": offsets.high_watermark,
-        "at": offsets.at_offset,
-    });
-    if several {
-        entry["topic"] = topic.into();
-    }
-    entry
+    to_value(TopicOffsetsJson { offsets: OffsetsJson::new(offsets), topic: several.then_some(topic) })
 }
 
 #[cfg(test)]

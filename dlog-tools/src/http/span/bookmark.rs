@@ -1,4 +1,4 @@
-//! [`Bookmark`]: a place in a topic as text. Pages have it as `next` and `end`, events as their id.
+//! [`Bookmark`]: a position in a topic as text. Pages have it as `next` and `end`, events as their id.
 //!
 //! In `0:17,1:5,*@7` there is an offset for each partition, `*` if the read was of all partitions,
 //! and the topic's id. The last two are optional, so that people can write `0:17`.
@@ -10,7 +10,7 @@ use std::fmt;
 #[derive(Debug, Default, PartialEq, Eq)]
 pub struct Bookmark {
     pub offsets: BTreeMap<u32, u64>,
-    /// Whether it is a place in the whole topic. Partitions that it lacks were added later.
+    /// Whether it covers the whole topic. Partitions that it lacks were added later.
     pub is_of_all: bool,
     /// The topic that the offsets belong to. A name can pass to another topic, an id can't.
     pub topic: Option<TopicId>,

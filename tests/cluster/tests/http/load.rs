@@ -1,5 +1,5 @@
-//! Many viewers, many partitions, and batches that unpack to much. Times are printed and not
-//! judged: they mean something only with an optimised binary (`make console-load`).
+//! Many viewers, many partitions, and highly compressed batches. Times are printed and not
+//! asserted: they mean something only with an optimised binary (`make console-load`).
 
 use super::ask::{EVENTS, Http, follow, json_of, numbers};
 use dlog_client::{Client, ClientOptions, Codec, Record, TimestampMs};
@@ -154,7 +154,7 @@ fn the_first_look_at_many_partitions_is_one_page() {
     let (node, count) = (&cluster.nodes[0], short_or_full(210, 10_000));
     let replicas = std::env::var("DLOG_TEST_REPLICAS").unwrap_or_else(|_| "1".to_owned());
     let topic = format!(r#"{{"name":"t","partitions":{count},"replicas":{replicas}}}"#);
-    // Making so many may take longer than a request waits.
+    // Creating so many may take longer than a request waits.
     assert!([201, 504].contains(&Http::to(node).ask("POST /v1/topics", "", &topic).status));
     wait::until_ok("all have leaders", Duration::from_secs(600), || {
         let reply = Http::to(node).ask("GET /v1/health", "", "");
@@ -165,7 +165,7 @@ fn the_first_look_at_many_partitions_is_one_page() {
     for (name, paths) in
         [("overview", &OVERVIEW[..]), ("topics", &["topics?limit=200&recent=true"])].repeat(short_or_full(0, 3))
     {
-        // By then nothing that is kept may be used.
+        // By then all caches have expired.
         thread::sleep(Duration::from_secs(4));
         let begun = Instant::now();
         thread::scope(|scope| {

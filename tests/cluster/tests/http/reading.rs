@@ -58,7 +58,7 @@ fn records_come_back_by_their_time_in_both_directions() {
 }
 
 #[test]
-fn a_follower_goes_on_behind_its_last_event() {
+fn a_follower_resumes_after_its_last_event() {
     let turn = Turn::take("http-follow");
     let cluster = Cluster::start(&turn, 1);
     let node = &cluster.nodes[0];

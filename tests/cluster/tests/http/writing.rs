@@ -1,4 +1,4 @@
-//! The status of a write tells the truth, and a repeat with a sequence is no copy.
+//! The status of a write is accurate, and a retry with a sequence number creates no duplicate.
 
 use super::ask::{Http, JSON, json_of, numbers};
 use dlog_cluster_tests::{Cluster, Node, Turn, short_or_full, wait};
@@ -12,7 +12,7 @@ fn stored(node: &Node) -> Vec<usize> {
 }
 
 #[test]
-fn what_was_answered_holds_though_leaders_die() {
+fn acknowledged_writes_survive_the_death_of_leaders() {
     let turn = Turn::take("http-deaths");
     let mut cluster = Cluster::start(&turn, 3);
     cluster.create_topic("t", 1, &["--replicas", "3"]);

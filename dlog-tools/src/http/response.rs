@@ -1,4 +1,4 @@
-//! [`Answer`]: what a call returns, and how it is sent.
+//! [`HttpResponse`]: what a call returns, and how it is sent.
 
 use super::problem::Problem;
 use bytes::Bytes;
@@ -8,6 +8,7 @@ use dlog_memory::parts::{self, SMALL_PART_BYTES};
 use dlog_memory::{Memory, NoMemory, Pool, Reservation, heavy};
 use http_body_util::{Full, StreamBody};
 use hyper::body::Frame;
+use serde::Serialize;
 use std::io;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -19,6 +20,7 @@ use tonic::codegen::http::request::Parts;
 use tonic::codegen::http::{HeaderMap, HeaderValue, Method, Response, StatusCode, header};
 
 pub const JSON: &str = "application/json";
+pub const PROBLEM: &str = "application/problem+json";
 pub const LINES: &str = "application/x-ndjson";
 pub const EVENTS: &str = "text/event-stream";
 pub const BYTES: &str = "application/octet-stream";
@@ -31,9 +33,9 @@ const GZIP_HERE_BYTES_MAX: usize = 32 * KIB;
 /// up.
 const UNREAD_MAX: Duration = Duration::from_secs(60);
 
-pub type Answered = Result<Answer, Problem>;
+pub type HttpResult = Result<HttpResponse, Problem>;
 
-pub struct Answer {
+pub struct HttpResponse {
     pub status: StatusCode,
     pub headers: HeaderMap,
     pub bytes: Bytes,
@@ -71,7 +73,7 @@ impl Sink {
             (parts::channel(&memory.parts, UNREAD_MAX), Arc::<AtomicBool>::default());
         let sink = Sink { parts, answers: memory.answers.clone(), is_finished: Arc::clone(&is_finished) };
         let end = tokio_stream::once(()).filter_map(move |()| {
-            (!is_finished.load(Ordering::Acquire)).then(|| Err(io::Error::other("the answer was given up")))
+            (!is_finished.load(Ordering::Acquire)).then(|| Err(io::Error::other("the response was aborted")))
         });
         let frames = UnboundedReceiverStream::new(receiver).map(|part| Ok(Frame::data(part)));
         (sink, Body::new(StreamBody::new(frames.chain(end))))
@@ -95,30 +97,30 @@ impl Sink {
     }
 }
 
-impl Answer {
-    pub fn whole(headers: HeaderMap, bytes: Bytes) -> Answer {
-        Answer { status: StatusCode::OK, headers, bytes, memory: None, stream: None }
+impl HttpResponse {
+    pub fn whole(headers: HeaderMap, bytes: Bytes) -> HttpResponse {
+        HttpResponse { status: StatusCode::OK, headers, bytes, memory: None, stream: None }
     }
 
-    pub fn of_text(kind: &'static str, Text { bytes, memory }: Text) -> Answer {
-        Answer { memory, ..Answer::new(kind, bytes) }
+    pub fn of_text(kind: &'static str, Text { bytes, memory }: Text) -> HttpResponse {
+        HttpResponse { memory, ..HttpResponse::new(kind, bytes) }
     }
 
-    pub fn new(kind: &'static str, bytes: impl Into<Bytes>) -> Answer {
-        Answer::whole(HeaderMap::new(), bytes.into()).with("content-type", kind)
+    pub fn new(kind: &'static str, bytes: impl Into<Bytes>) -> HttpResponse {
+        HttpResponse::whole(HeaderMap::new(), bytes.into()).with("content-type", kind)
     }
 
-    pub fn json(value: &serde_json::Value) -> Answer {
-        Answer::new(JSON, format!("{value}\n"))
+    pub fn json(document: &impl Serialize) -> HttpResponse {
+        HttpResponse::new(JSON, json_line(document))
     }
 
-    pub fn empty() -> Answer {
-        Answer::whole(HeaderMap::new(), Bytes::new()).with_status(StatusCode::NO_CONTENT)
+    pub fn empty() -> HttpResponse {
+        HttpResponse::whole(HeaderMap::new(), Bytes::new()).with_status(StatusCode::NO_CONTENT)
     }
 
-    pub fn stream(kind: &'static str, memory: &Memory) -> (Answer, Sink) {
+    pub fn stream(kind: &'static str, memory: &Memory) -> (HttpResponse, Sink) {
         let (sink, body) = Sink::new(memory);
-        (Answer { stream: Some(body), ..Answer::new(kind, "") }, sink)
+        (HttpResponse { stream: Some(body), ..HttpResponse::new(kind, "") }, sink)
     }
 
     fn needs_memory(&self) -> bool {
@@ -127,7 +129,7 @@ impl Answer {
 
     /// Reserves memory for the answer to a change, and waits for it. The client must learn what was
     /// changed, so at the deadline the answer is sent without a reservation.
-    pub async fn counted(mut self, answers: &Pool) -> Answer {
+    pub async fn counted(mut self, answers: &Pool) -> HttpResponse {
         if self.needs_memory() {
             let _ = self.memory.insert(answers.reservation()).resize(self.bytes.len()).await;
         }
@@ -135,19 +137,19 @@ impl Answer {
     }
 
     /// Reserves memory for an answer that the client can ask for again.
-    pub fn try_counted(mut self, answers: &Pool) -> Result<Answer, NoMemory> {
+    pub fn try_counted(mut self, answers: &Pool) -> Result<HttpResponse, NoMemory> {
         if self.needs_memory() {
             self.memory.insert(answers.reservation()).try_resize(self.bytes.len())?;
         }
         Ok(self)
     }
 
-    pub fn with_status(self, status: StatusCode) -> Answer {
-        Answer { status, ..self }
+    pub fn with_status(self, status: StatusCode) -> HttpResponse {
+        HttpResponse { status, ..self }
     }
 
     /// Adds a header, unless its value has control characters.
-    pub fn with(mut self, name: &'static str, value: impl ToString) -> Answer {
+    pub fn with(mut self, name: &'static str, value: impl ToString) -> HttpResponse {
         if let Ok(value) = HeaderValue::try_from(value.to_string()) {
             self.headers.append(name, value);
         }
@@ -155,7 +157,7 @@ impl Answer {
     }
 
     /// `memory` is `None` until the node runs.
-    pub async fn into_response(mut self, request: &Parts, memory: Option<&Memory>) -> Response<Body> {
+    pub async fn into_http(mut self, request: &Parts, memory: Option<&Memory>) -> Response<Body> {
         // Browsers must not guess a type, since they might run a record as a script.
         self = self.with("x-content-type-options", "nosniff").with("vary", "accept-encoding");
         self.headers.entry(header::CACHE_CONTROL).or_insert(HeaderValue::from_static("no-store"));
@@ -165,9 +167,9 @@ impl Answer {
             && super::names(&request.headers, "accept-encoding", "gzip")
             && let Some(packed) = gzip(self.bytes.clone()).await
         {
-            self = Answer { bytes: packed, ..self }.with("content-encoding", "gzip");
+            self = HttpResponse { bytes: packed, ..self }.with("content-encoding", "gzip");
         }
-        let Answer { status, mut headers, bytes, memory: counted, stream } = self;
+        let HttpResponse { status, mut headers, bytes, memory: counted, stream } = self;
         if stream.is_none() && ![StatusCode::NO_CONTENT, StatusCode::NOT_MODIFIED].contains(&status) {
             headers.insert(header::CONTENT_LENGTH, bytes.len().into());
         }
@@ -190,6 +192,11 @@ impl Answer {
     }
 }
 
+/// A JSON document and a newline.
+pub fn json_line(document: &impl Serialize) -> String {
+    serde_json::to_string(document).expect("all keys are strings") + "\n"
+}
+
 async fn gzip(plain: Bytes) -> Option<Bytes> {
     let is_heavy = plain.len() > GZIP_HERE_BYTES_MAX;
     let pack = async move {
@@ -205,24 +212,24 @@ mod tests {
     use http_body_util::BodyExt;
     use tonic::codegen::http::Request;
 
-    async fn sent(answer: Answer, encodings: &str) -> Option<Bytes> {
+    async fn sent(answer: HttpResponse, encodings: &str) -> Option<Bytes> {
         let request = Request::get("/").header("accept-encoding", encodings).body(()).expect("a request");
-        let body = answer.into_response(&request.into_parts().0, Some(&Memory::new(1))).await.into_body();
+        let body = answer.into_http(&request.into_parts().0, Some(&Memory::new(1))).await.into_body();
         Some(body.collect().await.ok()?.to_bytes())
     }
 
     #[tokio::test]
     async fn only_large_answers_are_gzipped_and_only_if_asked() {
         let text = "x".repeat(5 * GZIP_HERE_BYTES_MAX);
-        let packed = sent(Answer::new(JSON, text.clone()), "br, GZIP;q=0.5").await.expect("whole");
+        let packed = sent(HttpResponse::new(JSON, text.clone()), "br, GZIP;q=0.5").await.expect("whole");
         assert_eq!(Codec::Gzip.decompress(&packed, text.len()).expect("gzip"), text.as_bytes());
-        assert_eq!(sent(Answer::new(JSON, text.clone()), "gzip;q=0").await.expect("whole"), text);
-        assert_eq!(sent(Answer::new(JSON, "small"), "gzip").await.expect("whole"), "small");
+        assert_eq!(sent(HttpResponse::new(JSON, text.clone()), "gzip;q=0").await.expect("whole"), text);
+        assert_eq!(sent(HttpResponse::new(JSON, "small"), "gzip").await.expect("whole"), "small");
     }
 
     #[tokio::test]
     async fn a_stream_that_was_given_up_does_not_look_whole() {
-        let (answer, sink) = Answer::stream(LINES, &Memory::new(1));
+        let (answer, sink) = HttpResponse::stream(LINES, &Memory::new(1));
         assert!(sink.send("half".to_owned()).await);
         drop(sink);
         assert_eq!(sent(answer, "").await, None);

@@ -1,0 +1,194 @@
+//! The summary, parameters and responses of each call. The route table names these functions, and
+//! their names are the operation ids, which generated clients depend on.
+
+use super::parameters::{choice, dry_run, listing, number, partition_listing, query, string, switch, text, value_max};
+use super::{Operation, success};
+use crate::format::records::format::RecordJson;
+use crate::format::records::report::Report;
+use crate::format::show::cluster::{HealthJson, StatusJson};
+use crate::format::show::group::{GroupJson, GroupSummaryJson};
+use crate::format::show::node::NodeJson;
+use crate::format::show::topic::{OffsetsJson, PartitionJson, TopicJson, TopicSummaryJson};
+use crate::http::cluster::{GROUP_ORDERS, MovesJson, NodeChangeJson};
+use crate::http::input::{NewRecordJson, RECORDS_MAX};
+use crate::http::read::{COUNT_MAX, PageJson};
+use crate::http::recent::RecentJson;
+use crate::http::response::{BYTES, EVENTS, JSON, LINES};
+use crate::http::session::SessionJson;
+use crate::http::span::READ_LEVELS;
+use crate::http::topics::{AlteredTopicJson, NewSettingsJson, NewTopicJson, TOPIC_ORDERS, TopicChangeJson};
+use crate::http::write::{ProducerJson, WrittenJson};
+use utoipa::openapi::{
+    Array, ArrayBuilder, Content, KnownFormat, Object, OneOfBuilder, Required, ResponseBuilder, SchemaFormat,
+};
+
+pub fn get_openapi(call: Operation) -> Operation {
+    call.summary("This description").response("200", success(JSON, Object::new()))
+}
+
+pub fn get_session(call: Operation) -> Operation {
+    call.summary("The caller's identity and permissions").returns::<SessionJson>()
+}
+
+pub fn log_in(call: Operation) -> Operation {
+    call.summary("Store the token of the Authorization header in a cookie, for 12 hours").returns::<SessionJson>()
+}
+
+pub fn log_out(call: Operation) -> Operation {
+    call.summary("Delete the login cookie").response("204", ResponseBuilder::new().description("Success"))
+}
+
+pub fn get_health(call: Operation) -> Operation {
+    call.summary("Whether anything is wrong, and what to do").returns::<HealthJson>()
+}
+
+pub fn get_status(call: Operation) -> Operation {
+    call.summary("An overview of the cluster").returns::<StatusJson>()
+}
+
+pub fn get_recent(call: Operation) -> Operation {
+    call.summary("The last hour of the cluster, or of a topic or group; oldest first")
+        .parameters([
+            text("topic", "Return the records written to and read from this topic"),
+            text("group", "Return the lag of this group"),
+        ])
+        .returns::<RecentJson>()
+}
+
+pub fn get_moves(call: Operation) -> Operation {
+    call.summary("Up to 200 partitions that are moving, and the nodes that still have to hand over")
+        .returns::<MovesJson>()
+}
+
+pub fn list_nodes(call: Operation) -> Operation {
+    call.summary("All nodes").returns_list::<NodeJson>()
+}
+
+pub fn describe_node(call: Operation) -> Operation {
+    call.summary("One node, with its partitions").returns::<NodeJson>()
+}
+
+pub fn drain_node(call: Operation) -> Operation {
+    call.summary("Move leadership off a node").common([dry_run()]).returns::<NodeChangeJson>()
+}
+
+pub fn undrain_node(call: Operation) -> Operation {
+    call.summary("Let a node lead again").common([dry_run()]).returns::<NodeChangeJson>()
+}
+
+pub fn list_groups(call: Operation) -> Operation {
+    call.summary("Consumer groups with their lag")
+        .common(listing())
+        .parameters([choice("sort", GROUP_ORDERS, "The sort order")])
+        .returns_page::<GroupSummaryJson>()
+}
+
+pub fn describe_group(call: Operation) -> Operation {
+    call.summary("One consumer group: members, committed offsets, lag").returns::<GroupJson>()
+}
+
+pub fn list_all_partitions(call: Operation) -> Operation {
+    call.summary("The partitions of all topics").common(partition_listing()).returns_page::<PartitionJson>()
+}
+
+pub fn create_producer(mut call: Operation) -> Operation {
+    let producer = call.inline::<ProducerJson>();
+    call.summary("A producer id, for writes that can be retried without duplicates")
+        .response("201", success(JSON, producer))
+}
+
+pub fn list_topics(call: Operation) -> Operation {
+    call.summary("Topics")
+        .common(listing())
+        .parameters([choice("sort", TOPIC_ORDERS, "The sort order")])
+        .returns_page::<TopicSummaryJson>()
+}
+
+pub fn create_topic(mut call: Operation) -> Operation {
+    let change = call.reference::<TopicChangeJson>();
+    call.summary("Create a topic")
+        .common([dry_run()])
+        .parameters([switch("if_not_exists", "Leave an existing topic of this name as it is")])
+        .accepts::<NewTopicJson>()
+        .response("201", success(JSON, change.clone()))
+        .response("200", success(JSON, change).description("The topic existed, or this was a dry run"))
+}
+
+pub fn describe_topic(call: Operation) -> Operation {
+    call.summary("One topic with settings and partitions").returns::<TopicJson>()
+}
+
+pub fn alter_topic(mut call: Operation) -> Operation {
+    let altered = call.inline::<AlteredTopicJson>();
+    call.summary("Change settings")
+        .common([dry_run()])
+        .accepts::<NewSettingsJson>()
+        .response("200", success(JSON, altered))
+}
+
+pub fn delete_topic(call: Operation) -> Operation {
+    call.summary("Delete a topic and its records permanently").common([dry_run()]).returns::<TopicChangeJson>()
+}
+
+pub fn list_partitions(call: Operation) -> Operation {
+    call.summary("The partitions of a topic").common(partition_listing()).returns_page::<PartitionJson>()
+}
+
+pub fn list_offsets(call: Operation) -> Operation {
+    call.summary("Where each partition begins and ends")
+        .parameters([text("at", "Also find the first record at or after this time, like @-1h")])
+        .returns_list::<OffsetsJson>()
+}
+
+pub fn read_records(mut call: Operation) -> Operation {
+    let page = success(JSON, call.reference::<PageJson>());
+    let parameters = [
+        text("partition", "3, or 0,2, or 0-99; by default all"),
+        text("from", "earliest, latest, an offset, -N, @TIME, or `next` of the previous page"),
+        text("to", "End before this offset or @TIME; with newest, `next` of the previous page"),
+        number("count", 1, None, "The maximum number of records; for a page 100 by default, and at most 1000"),
+        choice("read", READ_LEVELS, "The consistency level; every read meets both"),
+        number("newest", 1, Some(COUNT_MAX as u32), "The newest N records of up to 100 partitions, newest first"),
+        switch("summary", "NDJSON only: a last line says that the export is complete"),
+        text("key", "Only records with this key"),
+        text("key_prefix", "Only records whose key has this prefix"),
+        text("header", "NAME:PREFIX: only records with a header of this name whose value has this prefix"),
+        text("contains", "Only records whose value contains this text"),
+    ];
+    call.summary("A page of records; as NDJSON all existing records, as events all new ones")
+        .common([value_max()])
+        .parameters(parameters)
+        .response("200", page.content(LINES, Content::default()).content(EVENTS, Content::default()))
+        .header("Dlog-Records", Required::False, "The number of records in NDJSON, unless it is a search")
+}
+
+pub fn write_records(mut call: Operation) -> Operation {
+    let record = call.reference::<NewRecordJson>();
+    let records = ArrayBuilder::new().items(record.clone()).max_items(Some(RECORDS_MAX));
+    let other_types = "application/x-ndjson has one record per line, and gets a Report. A body of any other type is \
+                       the value of one record";
+    let result = OneOfBuilder::new().item(call.reference::<WrittenJson>()).item(call.reference::<Report>());
+    let parameters = [
+        number("partition", 0, Some(u32::MAX), "The partition of all records"),
+        number("producer", 0, None, "An id from /v1/producers; requires partition and sequence"),
+        number("sequence", 0, Some(i32::MAX as u32), "How many records this producer has written to the partition"),
+        switch("raw", "Store the body as one value, even if it is JSON"),
+        text("key", "The key, if the body is one value"),
+        query("header", "NAME:VALUE, if the body is one value", Array::new(string())),
+        number("timestamp", -1, None, "Milliseconds since 1970, if the body is one value"),
+    ];
+    call.summary("Append records; 200 only if a majority has all of them on disk")
+        .parameters(parameters)
+        .body(Some(other_types), OneOfBuilder::new().item(record).item(records))
+        .response("200", success(JSON, result))
+}
+
+pub fn read_record(call: Operation) -> Operation {
+    call.summary("One record").common([value_max()]).returns::<RecordJson>()
+}
+
+pub fn read_value(call: Operation) -> Operation {
+    call.summary("The raw value of one record; HEAD returns its size and timestamp")
+        .response("200", success(BYTES, string().format(Some(SchemaFormat::KnownFormat(KnownFormat::Binary)))))
+        .header("Dlog-Timestamp", Required::True, "Milliseconds since 1970")
+}
