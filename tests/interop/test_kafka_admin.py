@@ -103,10 +103,10 @@ class Topics(unittest.TestCase):
             admin.create(name, 1, 1, {})
             refusals = [
                 (lambda: admin.change(name, [("SET", "compression.type", "gzip")]), "as their producer sent them"),
-                (lambda: admin.change(name, [("APPEND", "retention.ms", "5")]), "no list"),
+                (lambda: admin.change(name, [("APPEND", "retention.ms", "5")]), "is not a list"),
                 (lambda: admin.change(name, [("SUBTRACT", "cleanup.policy", "delete")]), "cleanup.policy"),
                 (lambda: admin.change(name, [("SET", "retention.ms", "soon")]), "retention.ms"),
-                (lambda: admin.replace(name, {"nonsense": "1"}), "known are"),
+                (lambda: admin.replace(name, {"nonsense": "1"}), "the settings are"),
                 (lambda: admin.change("nowhere", [("SET", "retention.ms", "5")]), "no such topic"),
                 (lambda: admin.create(name, 1, 1, {}), "exists"),
                 (lambda: admin.create("wide", 1, 9, {}), "3 nodes"),

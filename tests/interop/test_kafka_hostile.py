@@ -92,7 +92,7 @@ class Hostile(unittest.TestCase):
                 connection.sendall((most + 1).to_bytes(4, "big") + key.to_bytes(2, "big"))
                 self.assertEqual(answer(connection), b"")
         self.assert_serves()
-        self.assertEqual(self.cluster.log("n1").read_text().count("are allowed"), 2)
+        self.assertEqual(self.cluster.log("n1").read_text().count("but the limit is"), 2)
 
     def greedy(self, min_bytes):
         """A connection that has asked for all of the topic."""
