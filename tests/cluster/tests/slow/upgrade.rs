@@ -84,7 +84,12 @@ fn administer(cluster: &Cluster, name: &str) {
     let lines: String = (0..2_000).map(|line| format!("{line} {}\n", "x".repeat(100))).collect();
     cluster.dlog(["produce", name, "--compression", "zstd", "--batch-bytes", "16KiB"]).stdin(lines).ok();
     cluster.dlog(["topic", "alter", name, "--config", "retention.bytes=1048576"]).ok();
-    cluster.dlog(["node", "drain", "n2", "--wait"]).ok();
+    // A node that has just restarted can fall behind again under load, and a drain is then refused.
+    let drained = wait::until_ok("n2 can be spared", wait::LONG, || {
+        let ran = cluster.dlog(["node", "drain", "n2", "--wait"]).run();
+        if ran.code == Some(UNSAFE) { Err(ran.to_string()) } else { Ok(ran) }
+    });
+    drained.expect_code(0);
     cluster.dlog(["node", "undrain", "n2", "--wait"]).ok();
 }
 
