@@ -156,6 +156,7 @@ impl Codec {
         }
         let mut decoder = lz4_flex::frame::FrameDecoder::new(Input { rest: input, read_past_end: false });
         let output = self.read_bounded(&mut decoder, input.len(), max)?;
+        let whole = input;
         let input = decoder.into_inner();
         // The decoder accepts the end of the input as the end of the frame, even if the end mark is
         // missing.
@@ -163,7 +164,8 @@ impl Codec {
             return Err(self.damaged(&"the frame has no end mark"));
         }
         match input.rest {
-            [] => Ok(output),
+            // It also takes an empty block for the end mark.
+            [] => self.check(whole, max).map(|()| output),
             _ => Err(self.damaged(&"bytes follow the end of the frame")),
         }
     }

@@ -72,7 +72,12 @@ fn lz4_bytes(input: &[u8]) -> Result<u64, CodecError> {
             break;
         }
         // The highest bit says that the block isn't compressed.
-        take((length & (u32::MAX >> 1)) as usize + if has(0x10) { 4 } else { 0 })?;
+        let bytes = (length & (u32::MAX >> 1)) as usize;
+        if bytes == 0 {
+            // The decoder would stop here, and no reader could decode the batch.
+            return Err(bad("the frame has an empty block"));
+        }
+        take(bytes + if has(0x10) { 4 } else { 0 })?;
     }
     take(if has(0x04) { 4 } else { 0 })?;
     if !rest.is_empty() {

@@ -56,6 +56,16 @@ fn frames_that_need_a_dictionary_are_refused() {
     assert!(reason(Codec::Zstd, &zstd).contains("dictionary"));
 }
 
+#[test]
+fn an_empty_lz4_block_is_refused_with_or_without_an_end_mark() {
+    let mut without = compress(Codec::Lz4, b"some records");
+    *without.last_mut().expect("an end mark") = 0x80;
+    for frame in [[&without[..], &[0; 4]].concat(), without] {
+        assert!(Codec::Lz4.decompress(&frame, 100).is_err());
+        assert!(Codec::Lz4.check(&frame, 100).is_err());
+    }
+}
+
 /// Clients for Kafka before 0.10 took the magic number into the checksum of the header.
 #[test]
 fn the_wrong_header_checksum_of_old_lz4_writers_is_refused() {
