@@ -95,6 +95,7 @@ impl Hosts {
             batch: batch.build().expect("a batch"),
             append_time: None,
             any_first_sequence: false,
+            chain: None,
             acks: Acks::Quorum,
         };
         self.step(0, Input::Propose(proposal));

@@ -1,5 +1,6 @@
 //! The events that a replica handles.
 
+use crate::chain::Chain;
 use crate::message::PeerMessage;
 use crate::output::{FetchId, Output, WriteId};
 use crate::state_image::StateImage;
@@ -165,6 +166,8 @@ pub struct Proposal {
     /// Whether an unknown producer may begin with any sequence number. It is refused all the same
     /// if a full producer table has lately forgotten a producer that may still retry a batch.
     pub any_first_sequence: bool,
+    /// Links it to the earlier proposals that it must not overtake.
+    pub chain: Option<Chain>,
     /// When to reply.
     pub acks: Acks,
 }

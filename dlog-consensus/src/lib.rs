@@ -82,6 +82,7 @@
 //!   replica that has just fallen silent delays these acks by up to that time.
 //! * Committed commands go to their state machine's apply thread at once. That queue has no bound.
 
+mod chain;
 mod configuration;
 pub mod damaged;
 #[doc(hidden)]
@@ -107,6 +108,7 @@ pub mod snapshot;
 pub mod state_image;
 pub mod status;
 
+pub use chain::Chain;
 pub use damaged::{DamagedReplica, Intact};
 pub use dlog_core::Acks;
 pub use dlog_replication::Intent;

@@ -126,6 +126,7 @@ impl Target {
                     batch,
                     append_time: None,
                     any_first_sequence: false,
+                    chain: None,
                     acks,
                 }));
             }

@@ -3,6 +3,7 @@
 //! without an answer.
 
 use super::Replica;
+use crate::chain::Chain;
 use crate::input::Proposal;
 use crate::message::raft_entry;
 use crate::options::{COMMAND_BYTES_MAX, PENDING_REQUESTS_MAX};
@@ -48,8 +49,11 @@ impl Replica {
                 self.take_step(now, step, out);
                 step = self.begin_step();
             }
-            let request = proposal.request;
+            let (request, chain) = (proposal.request, proposal.chain.clone());
             if let Err(error) = self.admit(now, proposal, &mut step) {
+                if let Some(chain) = chain {
+                    chain.note(&error);
+                }
                 out.push(Output::Reply { request, result: Err(error) });
             }
         }
@@ -121,8 +125,9 @@ impl Replica {
 
     /// Checks one proposal and adds it to the step. After an error the step is unchanged.
     fn admit(&mut self, now: MonotonicTime, proposal: Proposal, step: &mut Step) -> Result<(), ErrorDetail> {
-        let Proposal { request, batch, append_time, any_first_sequence, acks } = proposal;
+        let Proposal { request, batch, append_time, any_first_sequence, chain, acks } = proposal;
         self.check_leading()?;
+        chain.map_or(Ok(()), |chain| self.check_chain(&chain))?;
         self.check_room(batch.len(), step)?;
         if self.log.has_state() {
             let text = "the topic is internal to dlog and accepts no records";
@@ -210,6 +215,15 @@ impl Replica {
             return Err(error.with_retry_after_ms(RETRY_SOON_MS));
         }
         Ok(())
+    }
+
+    /// Checks that the earlier proposals of a chain are in this leader's log.
+    fn check_chain(&self, chain: &Chain) -> Result<(), ErrorDetail> {
+        if !chain.is_of(self.term()) {
+            let text = "leadership was lost while earlier batches were in flight; send the batches again in order";
+            return Err(ErrorDetail::rejected(ErrorCode::NotLeader, Stage::Admission, text));
+        }
+        chain.refusal().map_or(Ok(()), |error| Err(error.clone()))
     }
 
     /// Checks the bounds of pending requests, uncommitted bytes and pinned bytes. The crate would

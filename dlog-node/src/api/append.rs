@@ -20,6 +20,8 @@ use std::sync::Arc;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, oneshot};
 use tokio::time::Instant;
 
+pub use dlog_consensus::Chain;
+
 /// The least number of bytes in flight that a request counts as. It is the cost of a request
 /// without its batch.
 const REQUEST_BYTES_MIN: usize = 512;
@@ -114,7 +116,7 @@ pub async fn submit(
     let in_flight = reserve_in_flight(connection, bytes, submission.deadline).await.map_err(refused)?;
     let admitted = admission::check_records(submission.batch, checked.origin, submission.deadline).await;
     submission.batch = admitted.map_err(|error| refused(error.into()))?;
-    hand_over(context, submission, checked, Some(in_flight)).map_err(refused)
+    hand_over(context, submission, checked, Some(in_flight), None).map_err(refused)
 }
 
 /// Checks the caller's permission and the batch's header, and finds its log. The batch then counts
@@ -142,7 +144,7 @@ pub fn check(context: &NodeContext, caller: &Caller, submission: &Submission) ->
 }
 
 /// Passes a checked batch to its shard. `in_flight` is released when the answer is known. If it is
-/// `None`, the caller counts the bytes itself.
+/// `None`, the caller counts the bytes itself. The batch doesn't overtake earlier ones of `chain`.
 ///
 /// # Errors
 /// The reason for the refusal, with outcome rejected.
@@ -151,6 +153,7 @@ pub fn hand_over(
     submission: Submission,
     Checked { log, any_first_sequence, append_time, .. }: Checked,
     in_flight: Option<OwnedSemaphorePermit>,
+    chain: Option<Chain>,
 ) -> Result<Submitted, ErrorDetail> {
     let arrived = Instant::now();
     let acks = submission.acks;
@@ -160,7 +163,8 @@ pub fn hand_over(
     let (reply, answer) = oneshot::channel();
     let sent = submission.batch.len();
     // The replicator numbers the request.
-    let proposal = Proposal { request: RequestId(0), batch: submission.batch, append_time, any_first_sequence, acks };
+    let proposal =
+        Proposal { request: RequestId(0), batch: submission.batch, append_time, any_first_sequence, chain, acks };
     if !handle.inbox.send(ShardMessage::Propose { replica: handle.replica, proposal, permit, reply }) {
         return Err(shutting_down());
     }

@@ -186,7 +186,7 @@ async fn send(broker: &Broker, session: &Session, mut submission: Submission) ->
     // As in Kafka, a producer that was silent for a day may go on with its next sequence number. An
     // error would end the producer.
     checked.any_first_sequence = waits.is_none();
-    let sent = hand_over(broker.context(), submission.clone(), checked, None);
+    let sent = hand_over(broker.context(), submission.clone(), checked, None, None);
     Part { log: Some(checked.log), producer, waits, state: State::Sent(submission, checked, sent) }
 }
 
@@ -255,7 +255,7 @@ async fn acked(
             return Err(Refusal::of(broker, Some(checked.log), &error));
         }
         tokio::time::sleep(OVERLOAD_PAUSE).await;
-        sent = hand_over(context, submission.clone(), checked, None);
+        sent = hand_over(context, submission.clone(), checked, None, None);
     }
 }
 

@@ -128,6 +128,7 @@ impl World {
             batch: send.batch,
             append_time: wants_append_time(log),
             any_first_sequence: false,
+            chain: None,
             acks,
         };
         if safety && self.client_random.u8(0..100) == 0 {

@@ -61,6 +61,7 @@ impl World {
             // The node that takes it reads its clock.
             append_time: wants_append_time(log),
             any_first_sequence: false,
+            chain: None,
             acks: request.acks,
         };
         let asker = Asker::Producer { producer, number, attempt };

@@ -3,6 +3,7 @@
 
 mod acks;
 mod catch_up;
+mod chains;
 mod chaos;
 mod clients;
 mod cluster;
