@@ -84,6 +84,12 @@ impl Pool {
         self.lock().used.iter().sum()
     }
 
+    /// Whether half of the limit is reserved. Work that could also wait should then take no more.
+    pub fn is_half_full(&self) -> bool {
+        let state = self.lock();
+        state.used.iter().sum::<usize>() >= state.limit / 2
+    }
+
     /// The number of reservations that wait for memory.
     pub fn waiting(&self) -> usize {
         self.lock().waiters.len()

@@ -17,6 +17,7 @@ use crate::state::groups::Groups;
 use crate::state::groups::states::States;
 use bytes::Bytes;
 use dlog_consensus::{Appended, Proposal, Reply, Role};
+use dlog_core::error::ErrorDetail;
 use dlog_core::write::LogPoint;
 use dlog_core::{Frame, FrameKind, LogId, LogIndex, NodeId, Offset, PartitionIndex, ReplicaId, Term, batch};
 use dlog_memory::{Memory, Pool, Reservation};
@@ -24,7 +25,7 @@ use dlog_replication::command::{CreateTopic, DeleteTopic, RegisterNode};
 use dlog_replication::{Catalogue, Command, CommandBody, CommandId, LEVEL, RaiseLevel};
 use dlog_storage::state_store::rocks::StateDatabase;
 use dlog_storage::{ClusterId, DirectoryId, Identity, Log, LogIdentity, LogOptions, OsDisk, TailCache};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, VecDeque};
 use std::net::SocketAddr;
 use std::path::Path;
 use std::sync::atomic::Ordering;
@@ -41,6 +42,8 @@ struct Shard {
     progress: Option<watch::Sender<ReplicaProgress>>,
     hold: bool,
     held: Vec<ShardMessage>,
+    /// The errors for the next proposals; `None` lets one pass.
+    refusals: VecDeque<Option<ErrorDetail>>,
 }
 
 /// Node 1 of three; the other two don't answer.
@@ -59,6 +62,12 @@ impl Shard {
                 shard.lock().expect("no holder panics").take(message);
             }
         });
+    }
+
+    fn admit(&mut self, proposal: &Proposal) -> Result<(), ErrorDetail> {
+        let chain = proposal.chain.clone().unwrap_or_default();
+        let refusal = chain.refusal().cloned().or_else(|| self.refusals.pop_front().flatten());
+        refusal.inspect(|error| chain.note(error)).map_or(Ok(()), Err)
     }
 
     fn append(&mut self, proposal: &Proposal) -> Appended {
@@ -84,7 +93,7 @@ impl Shard {
         match message {
             ShardMessage::Propose { .. } if self.hold => self.held.push(message),
             ShardMessage::Propose { proposal, reply, .. } => {
-                let _ = reply.send(Ok(Reply::Appended(self.append(&proposal))));
+                let _ = reply.send(self.admit(&proposal).map(|()| Reply::Appended(self.append(&proposal))));
             }
             ShardMessage::ReadIndex { reply, .. } => {
                 let high_watermark = self.at.next_offset;
@@ -171,7 +180,8 @@ impl PlayedNode {
         let replicas = Arc::new(Replicas::default());
         let handle = ReplicaHandle::new(partition.log, replica, inbox.clone(), progress_watch, Some(log.reader()));
         replicas.insert(Arc::new(handle));
-        let shard = Shard { log, at: LogPoint::default(), progress: Some(progress), hold: false, held: Vec::new() };
+        let (held, refusals) = Default::default();
+        let shard = Shard { log, at: LogPoint::default(), progress: Some(progress), hold: false, held, refusals };
         let shard = Arc::new(Mutex::new(shard));
         Shard::play(Arc::clone(&shard), queue);
 
@@ -220,6 +230,16 @@ impl PlayedNode {
     /// From now on proposals wait for [`PlayedNode::release`].
     pub fn hold(&self) {
         self.shard.lock().expect("no holder panics").hold = true;
+    }
+
+    /// The number of proposals that wait.
+    pub fn held(&self) -> usize {
+        self.shard.lock().expect("no holder panics").held.len()
+    }
+
+    /// The shard refuses the next proposals with these errors; `None` lets one pass.
+    pub fn refuse(&self, refusals: impl IntoIterator<Item = Option<ErrorDetail>>) {
+        self.shard.lock().expect("no holder panics").refusals = refusals.into_iter().collect();
     }
 
     /// Appends what was held, in order.

@@ -1,8 +1,9 @@
 //! The server side of Kafka's protocol.
 //!
-//! A `connection` reads one request at a time, and `shape` checks it before memory is allocated for
-//! it. `apis` lists the supported requests, and each has a file of its own. They reach the node
-//! through [`dlog_node::api`] and the handles of its replicas, like dlog's own protocol.
+//! A `connection` handles one request at a time; only Produce requests overlap (`pipeline`). `shape`
+//! checks a request before memory is allocated for it. `apis` lists the supported requests, and each
+//! has a file of its own. They reach the node through [`dlog_node::api`] and the handles of its
+//! replicas, like dlog's own protocol.
 
 mod acls;
 mod alter_configs;
@@ -31,6 +32,7 @@ mod leader_epochs;
 mod list_offsets;
 mod metadata;
 mod order;
+mod pipeline;
 mod produce;
 mod producer_id;
 mod questions;

@@ -1,7 +1,9 @@
-//! A connection of a Kafka client. It answers one request at a time, because clients expect the
-//! answers in order. Meanwhile clients collect larger batches.
+//! A connection of a Kafka client. It answers in the order of the requests, and handles one at a
+//! time. Only Produce requests overlap ([`super::pipeline`]).
 
 use super::budget::Budget;
+use super::framing::Received;
+use super::pipeline::Pipeline;
 use super::request::{EncodedResponse, Fault, Parsed, Request, answer_in_first_version};
 use super::sasl::Login;
 use super::{Broker, api_versions, dispatch, framing, order, stats};
@@ -9,25 +11,18 @@ use crate::net::incoming::ConnectionInfo;
 use crate::net::limiter::ConnectionSlot;
 use bytes::Bytes;
 use dlog_core::limits;
-use dlog_memory::{Arriving, Pool, RESERVATION_BYTES_MAX, Reservation, heavy};
-use dlog_node::auth::Direction;
+use dlog_memory::{Pool, RESERVATION_BYTES_MAX, Reservation, heavy};
 use dlog_node::metrics::kafka::{Connected, Program};
 use dlog_protocol::wire::Wire;
 use kafka_protocol::messages::{ApiKey, ApiVersionsRequest};
 use std::convert::Infallible;
 use std::io;
 use std::time::Duration;
-use tokio::io::AsyncReadExt;
 use tokio::net::TcpStream;
 use tokio::time::{Instant, timeout_at};
 use tokio_util::sync::CancellationToken;
 
-/// How long a client may send no request before its connection is closed. This is Kafka's default,
-/// which clients expect.
-const IDLE_TIMEOUT: Duration = Duration::from_secs(600);
-/// The longest request of a client that needs a login and has none yet.
-const ANONYMOUS_BYTES_MAX: usize = 16 * 1024;
-/// The time within which such a client must log in.
+/// The time within which a client that needs a login must log in.
 const LOGIN_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Whether a connection's first four bytes can be the length of a Kafka request. The first bytes of
@@ -46,7 +41,6 @@ pub(super) struct Session {
     /// Whether the last records were read from memory. The next ones are then looked for there
     /// first.
     pub(super) reads_memory: bool,
-    /// Batches that were refused for now. The client must send them again before later ones.
     pub(super) order: order::Order,
 }
 
@@ -131,7 +125,8 @@ impl Connection {
             || broker.is_some_and(|broker| broker.context().auth().needs_no_token(&self.info.transport))
     }
 
-    /// Reads one request and answers it. `length` is its length, if that was read already.
+    /// Reads one request and answers it, after any Produce requests that come first. `length` is the
+    /// length of the next request, if that was read already.
     async fn exchange(
         &mut self,
         length: Option<[u8; 4]>,
@@ -139,11 +134,8 @@ impl Connection {
         closing: &CancellationToken,
     ) -> Result<(), Fault> {
         let length = match length {
-            Some(length) => length,
-            None => {
-                let next = closing.run_until_cancelled(tokio::time::timeout(IDLE_TIMEOUT, self.stream.read_u32()));
-                next.await.ok_or(Fault::Later("the node is shutting down"))?.map_err(|_| idle())??.to_be_bytes()
-            }
+            Some(length) => u32::from_be_bytes(length),
+            None => framing::read_length(&mut self.stream, closing).await?,
         };
         let running = broker();
         // Requests without a login are small and have a short deadline. They must not take the
@@ -151,48 +143,25 @@ impl Connection {
         let own = || Pool::new(0).reservation();
         let counted = running.as_ref().filter(|broker| self.is_authenticated(Some(broker)));
         let memory = counted.map_or_else(own, |broker| broker.context().memory().requests.reservation());
-        let (bytes, memory) = self.read_request(length, counted.is_some(), memory).await?;
+        let caller = if let Login::Done(caller) = &self.login { Some(caller) } else { None };
+        let mut received = framing::read_request(&mut self.stream, length, caller, counted.is_some(), memory).await?;
+        if let (Some(caller), Some(broker), true) =
+            (caller, &running, framing::begins_with(&received.bytes, ApiKey::Produce))
+        {
+            let broker = Broker { caller: caller.clone(), ..broker.clone() };
+            let pipeline = Pipeline { broker: &broker, order: &self.session.order, closing };
+            received = pipeline.run(&mut self.stream, &mut self.is_closed, received).await?;
+        }
+        let Received { bytes, memory } = received;
         let answer = self.answer(bytes, memory, running).await?;
         if self.is_authenticated(broker().as_ref()) {
             self.info.settle();
             self.slot.count_as_kafka();
         }
-        if let Some((answer, memory)) = answer.filter(|_| !self.is_closed) {
-            match framing::write(&mut self.stream, answer, memory).await {
-                Err(Fault::Gone(_)) => self.is_closed = true,
-                written => written?,
-            }
+        if let Some((answer, memory)) = answer {
+            framing::write_if_open(&mut self.stream, &mut self.is_closed, answer, memory).await?;
         }
         if matches!(self.login, Login::Failed) { Err(Fault::NoLogin) } else { Ok(()) }
-    }
-
-    /// Reads a request after its length. It first waits until the user's quota allows it.
-    async fn read_request(
-        &mut self,
-        length: [u8; 4],
-        is_authenticated: bool,
-        mut memory: Reservation,
-    ) -> Result<(Bytes, Reservation), Fault> {
-        let length = u32::from_be_bytes(length) as usize;
-        let key = &mut [0; 2][..length.min(2)];
-        memory.wait_for_client(self.stream.read_exact(key)).await??;
-        let is_produce = *key == (ApiKey::Produce as i16).to_be_bytes();
-        let max = if is_produce { limits::KAFKA_REQUEST_BYTES_MAX } else { limits::KAFKA_QUESTION_BYTES_MAX };
-        if length > max {
-            return Err(Fault::Refused(format!("a request of {length} bytes, but the limit is {max}")));
-        }
-        if length > ANONYMOUS_BYTES_MAX && !is_authenticated {
-            return Err(Fault::NoLogin);
-        }
-        let is_fetch = *key == (ApiKey::Fetch as i16).to_be_bytes();
-        if let (Login::Done(caller), true) = (&self.login, is_produce || is_fetch) {
-            caller.throttle(if is_fetch { Direction::Consume } else { Direction::Produce }, 0).await;
-        }
-        let mut request = Arriving::new(length, memory);
-        request.reserve(key.len()).await?;
-        request.try_push(key)?;
-        framing::read(&mut self.stream, &mut request).await?;
-        Ok(request.finish())
     }
 
     /// Returns the answer to a request, and its reservation. `memory` is that of the request.
@@ -288,8 +257,4 @@ async fn gone(stream: &TcpStream) {
     if let Ok(1..) = stream.peek(&mut [0]).await {
         std::future::pending().await
     }
-}
-
-fn idle() -> Fault {
-    Fault::Gone(io::ErrorKind::TimedOut.into())
 }

@@ -1,8 +1,9 @@
-//! Produce: appends a batch to each partition. All batches go to their shards before the first
-//! answer is awaited.
+//! Produce: appends a batch to each partition. [`admit`] passes all batches to their shards, and
+//! [`Admitted::answer`] waits for the acks.
 
 use super::connection::Session;
 use super::metadata::{broker_id, endpoint};
+use super::order::Order;
 use super::request::Fault;
 use super::{Broker, errors, topic_ids};
 use dlog_core::batch::{self, BatchError, BatchHeader, BatchLimits, ProducerSequence};
@@ -10,7 +11,7 @@ use dlog_core::error::{ErrorCode, ErrorDetail, Outcome};
 use dlog_core::limits::RECORD_VALUE_BYTES_MAX;
 use dlog_core::{LogId, NodeId, PartitionIndex, RecordError, Term};
 use dlog_node::api::admission::{self, NotAdmitted, Origin};
-use dlog_node::api::append::{Acked, Checked, Submission, Submitted, check, hand_over};
+use dlog_node::api::append::{Acked, AppendError, Checked, Submission, Submitted, check, hand_over};
 use dlog_node::api::successor;
 use dlog_node::auth::Direction;
 use dlog_protocol::{Acks, TopicRef};
@@ -26,6 +27,9 @@ use tokio::time::Instant;
 
 /// The longest wait for an acknowledgement, even if the client allows more.
 const TIMEOUT_MAX: Duration = Duration::from_secs(300);
+/// The wait for the leader's own sync, unless the client allows more. In Kafka, a request's timeout
+/// limits only the wait for other replicas.
+const LEADER_WAIT_MIN: Duration = Duration::from_secs(30);
 /// A batch may wait this long for the check of its records even if the request's timeout is 0.
 const CHECK_WAIT_MIN: Duration = Duration::from_secs(1);
 /// From this version on, the answer has a text for each error.
@@ -35,8 +39,16 @@ const LEADERS_SINCE: i16 = 10;
 /// The pause before a batch is sent again to a shard that had no capacity for it.
 const OVERLOAD_PAUSE: Duration = Duration::from_millis(5);
 
+/// A request whose batches are with their shards, or were refused.
+pub struct Admitted {
+    request: ProduceRequest,
+    version: i16,
+    parts: Vec<Part>,
+}
+
 /// The batch of one partition, while it is being appended.
 struct Part {
+    /// The log to whose run in [`Order`] it belongs.
     log: Option<LogId>,
     producer: Option<ProducerSequence>,
     /// The error to return if the log doesn't know the producer, because an earlier batch must come
@@ -75,44 +87,36 @@ impl Refusal {
         Refusal { error: number, text: error.message.clone(), leader }
     }
 
-    /// Java's producer splits a batch that is too large, and sends the parts. That helps only
-    /// against limits on the size of a batch, so a record above another limit is invalid.
-    fn of_records(broker: &Broker, log: LogId, error: NotAdmitted) -> Refusal {
-        let is_invalid = match &error {
-            NotAdmitted::Invalid(BatchError::Record { error: RecordError::TooLarge { size, .. }, .. }) => {
-                *size <= RECORD_VALUE_BYTES_MAX
-            }
-            _ => false,
-        };
-        let refusal = Refusal::of(broker, Some(log), &error.into());
-        if is_invalid { Refusal { error: ResponseError::InvalidRecord.code(), ..refusal } } else { refusal }
-    }
-
     /// Whether the client will send the same batch again.
     fn is_retryable(&self) -> bool {
         ResponseError::try_from_code(self.error).is_some_and(|error| error.is_retriable())
     }
 }
 
-/// Appends the batches of a request, and answers once they are as durable as the client wants.
-/// Returns `None` if the client wants no answer.
+/// Handles a request that doesn't overlap with others.
 ///
 /// # Errors
-/// If a batch fails and the client wants no answer. Only a closed connection tells such a client of
-/// the failure.
+/// As [`Admitted::answer`].
 pub async fn answer(
     broker: &Broker,
-    session: &mut Session,
+    session: &Session,
     request: ProduceRequest,
     version: i16,
 ) -> Result<Option<ProduceResponse>, Fault> {
-    let timeout = Duration::from_millis(u64::try_from(request.timeout_ms).unwrap_or_default());
-    let deadline = Instant::now() + timeout.min(TIMEOUT_MAX);
+    admit(broker, &session.order, request, version).await.answer(broker, &session.order).await
+}
+
+/// Passes the batches of a request to their shards. The requests of a connection must be admitted
+/// one after the other, and answered in the same order.
+pub async fn admit(broker: &Broker, order: &Order, request: ProduceRequest, version: i16) -> Admitted {
     let acks = match request.acks {
         -1 => Ok(Acks::Quorum),
         0 | 1 => Ok(Acks::Leader),
         _ => Err(ResponseError::InvalidRequiredAcks),
     };
+    let timeout = Duration::from_millis(u64::try_from(request.timeout_ms).unwrap_or_default());
+    let least = if acks == Ok(Acks::Leader) { LEADER_WAIT_MIN } else { Duration::ZERO };
+    let deadline = Instant::now() + timeout.clamp(least, TIMEOUT_MAX);
     let cluster = broker.context().cluster_id();
     let mut parts = Vec::new();
     for topic in &request.topic_data {
@@ -125,69 +129,108 @@ pub async fn answer(
                 (Ok(topic), Ok(acks)) => {
                     let batch = partition.records.clone().unwrap_or_default();
                     let partition = PartitionIndex(u32::try_from(partition.index).unwrap_or(u32::MAX));
-                    send(broker, session, Submission { topic, partition, batch, acks, deadline }).await
+                    send(broker, order, Submission { topic, partition, batch, acks, deadline }).await
                 }
                 (Err(error), _) | (_, Err(error)) => Part::refused(Refusal::new(error, "")),
             });
         }
     }
-    let (mut parts, mut leaders) = (parts.into_iter(), BTreeSet::new());
-    let mut response = ProduceResponse::default();
-    for topic in request.topic_data {
-        let mut partitions = Vec::with_capacity(topic.partition_data.len());
-        for (partition, part) in topic.partition_data.iter().zip(&mut parts) {
-            let log = part.log;
-            let answer = part.answer(broker, session).await;
-            if let Err(refusal) = &answer {
-                broker.count_error(ApiKey::Produce, refusal.error);
-                if request.acks == 0 {
-                    tracing::debug!(refusal.text, "refused a batch that was sent with acks=0");
-                    return Err(Fault::Later("refused a batch that was sent with acks=0"));
+    Admitted { request, version, parts }
+}
+
+impl Admitted {
+    /// Answers once the batches are as durable as the client wants. Returns `None` if the client
+    /// wants no answer.
+    ///
+    /// # Errors
+    /// If a batch fails and the client wants no answer. Only a closed connection tells such a client
+    /// of the failure.
+    pub async fn answer(self, broker: &Broker, order: &Order) -> Result<Option<ProduceResponse>, Fault> {
+        let Admitted { request, version, parts } = self;
+        let (mut parts, mut leaders) = (parts.into_iter(), BTreeSet::new());
+        let mut response = ProduceResponse::default();
+        for topic in request.topic_data {
+            let mut partitions = Vec::with_capacity(topic.partition_data.len());
+            for (partition, part) in topic.partition_data.iter().zip(&mut parts) {
+                let log = part.log;
+                let answer = part.answer(broker, order).await;
+                if let Err(refusal) = &answer {
+                    broker.count_error(ApiKey::Produce, refusal.error);
+                    if request.acks == 0 {
+                        tracing::debug!(refusal.text, "refused a batch that was sent with acks=0");
+                        return Err(Fault::Later("refused a batch that was sent with acks=0"));
+                    }
+                    leaders.extend(refusal.leader.map(|(node, _)| node));
                 }
-                leaders.extend(refusal.leader.map(|(node, _)| node));
+                partitions.push(message(broker, version, partition.index, log, answer));
             }
-            partitions.push(message(broker, version, partition.index, log, answer));
+            let topic = TopicProduceResponse::default().with_name(topic.name).with_topic_id(topic.topic_id);
+            response.responses.push(topic.with_partition_responses(partitions));
         }
-        let topic = TopicProduceResponse::default().with_name(topic.name).with_topic_id(topic.topic_id);
-        response.responses.push(topic.with_partition_responses(partitions));
+        if version >= LEADERS_SINCE {
+            response.node_endpoints = leaders.into_iter().filter_map(|node| node_endpoint(broker, node)).collect();
+        }
+        response.throttle_time_ms = broker.throttle_ms(Direction::Produce, 0);
+        Ok((request.acks != 0).then_some(response))
     }
-    if version >= LEADERS_SINCE {
-        response.node_endpoints = leaders.into_iter().filter_map(|node| node_endpoint(broker, node)).collect();
-    }
-    response.throttle_time_ms = broker.throttle_ms(Direction::Produce, 0);
-    Ok((request.acks != 0).then_some(response))
 }
 
 /// Sends a batch to its shard, or returns it as refused.
-async fn send(broker: &Broker, session: &Session, mut submission: Submission) -> Part {
+async fn send(broker: &Broker, order: &Order, mut submission: Submission) -> Part {
     let producer = match one_batch(&submission.batch) {
         Ok(header) => header.producer(),
         Err(refusal) => return Part::refused(refusal),
     };
+    let refused = |log: Option<LogId>, error: &ErrorDetail, refusal| {
+        if let Some(log) = log
+            && order.join(log).is_ok()
+        {
+            order.stop(log, error);
+        }
+        Part { log, producer, ..Part::refused(refusal) }
+    };
     let mut checked = match check(broker.context(), &broker.caller, &submission) {
         Ok(checked) => checked,
-        Err(refused) => {
-            let mut refusal = Refusal::of(broker, refused.log, &refused.error);
-            if refused.error.code == ErrorCode::InvalidBatch && is_damaged(&submission.batch) {
+        Err(AppendError { log, error }) => {
+            let mut refusal = Refusal::of(broker, log, &error);
+            if error.code == ErrorCode::InvalidBatch && is_damaged(&submission.batch) {
                 refusal.error = ResponseError::CorruptMessage.code();
             }
-            return Part { log: refused.log, producer, ..Part::refused(refusal) };
+            return refused(log, &error, refusal);
         }
     };
-    let deadline = submission.deadline.max(Instant::now() + CHECK_WAIT_MIN);
+    let (log, deadline) = (checked.log, submission.deadline.max(Instant::now() + CHECK_WAIT_MIN));
     submission.batch = match admission::check_records(submission.batch, Origin::Producer, deadline).await {
         Ok(batch) => batch,
         Err(error) => {
-            let refusal = Refusal::of_records(broker, checked.log, error);
-            return Part { log: Some(checked.log), producer, ..Part::refused(refusal) };
+            let (is_invalid, error) = (is_invalid_record(&error), ErrorDetail::from(error));
+            let mut refusal = Refusal::of(broker, Some(log), &error);
+            if is_invalid {
+                refusal.error = ResponseError::InvalidRecord.code();
+            }
+            return refused(Some(log), &error, refusal);
         }
     };
-    let waits = producer.and_then(|producer| session.order.waits(checked.log, producer));
+    let waits = producer.and_then(|producer| order.waits(log, producer));
     // As in Kafka, a producer that was silent for a day may go on with its next sequence number. An
     // error would end the producer.
     checked.any_first_sequence = waits.is_none();
-    let sent = hand_over(broker.context(), submission.clone(), checked, None, None);
-    Part { log: Some(checked.log), producer, waits, state: State::Sent(submission, checked, sent) }
+    let sent = order.join(log).and_then(|chain| {
+        let sent = hand_over(broker.context(), submission.clone(), checked, None, Some(chain));
+        sent.inspect_err(|error| order.stop(log, error))
+    });
+    Part { log: Some(log), producer, waits, state: State::Sent(submission, checked, sent) }
+}
+
+/// Java's producer splits a batch that is too large, and sends the parts. That helps only against
+/// limits on the size of a batch, so a record above another limit is invalid.
+fn is_invalid_record(error: &NotAdmitted) -> bool {
+    match error {
+        NotAdmitted::Invalid(BatchError::Record { error: RecordError::TooLarge { size, .. }, .. }) => {
+            *size <= RECORD_VALUE_BYTES_MAX
+        }
+        _ => false,
+    }
 }
 
 /// Returns the header of a partition's records, which must be a single batch.
@@ -210,31 +253,30 @@ impl Part {
         Part { log: None, producer: None, waits: None, state: State::Refused(refusal) }
     }
 
-    async fn answer(self, broker: &Broker, session: &mut Session) -> Result<Acked, Refusal> {
+    async fn answer(self, broker: &Broker, order: &Order) -> Result<Acked, Refusal> {
         let (log, producer) = (self.log, self.producer);
         let mut answer = match self.state {
             State::Refused(refusal) => Err(refusal),
-            State::Sent(submission, checked, sent) => acked(broker, submission, checked, sent).await,
+            State::Sent(submission, checked, sent) => acked(broker, order, submission, checked, sent).await,
         };
         if let (Err(refusal), Some(error)) = (&mut answer, self.waits)
             && refusal.error == ResponseError::UnknownProducerId.code()
         {
             refusal.error = error;
         }
-        if let (Some(log), Some(producer)) = (log, producer) {
-            match &answer {
-                Err(refusal) if refusal.is_retryable() => session.order.refused(log, producer, refusal.error),
-                _ => session.order.settled(log, producer),
-            }
+        if let Some(log) = log {
+            let retryable = answer.as_ref().err().filter(|refusal| refusal.is_retryable());
+            order.answered(log, producer, retryable.map(|refusal| refusal.error));
         }
         answer
     }
 }
 
 /// Waits for the shard's answer. If the shard has no capacity, the batch is sent again until its
-/// time is up. No later batch of this connection can overtake it.
+/// time is up. The later batches of its run were refused too, and each is sent again in its turn.
 async fn acked(
     broker: &Broker,
+    order: &Order,
     submission: Submission,
     checked: Checked,
     mut sent: Result<Submitted, ErrorDetail>,
@@ -249,11 +291,15 @@ async fn acked(
             Ok(acked) => return Ok(acked),
             Err(error) => error,
         };
+        if order.has_failed(checked.log) {
+            return Err(Refusal::of(broker, Some(checked.log), &error));
+        }
         let is_overloaded = error.code == ErrorCode::Overloaded && error.outcome == Outcome::Rejected;
         if !is_overloaded || Instant::now() >= submission.deadline {
             let error = successor::named(context, checked.log, error).await;
             return Err(Refusal::of(broker, Some(checked.log), &error));
         }
+        order.interrupt();
         tokio::time::sleep(OVERLOAD_PAUSE).await;
         sent = hand_over(context, submission.clone(), checked, None, None);
     }

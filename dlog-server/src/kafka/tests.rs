@@ -99,6 +99,7 @@ fn configs_of_a() -> DescribeConfigsRequest {
 
 mod groups;
 mod memory;
+mod overlap;
 mod permissions;
 mod topics;
 

@@ -40,6 +40,7 @@ const OPERATIONS: &[(&str, usize, Action)] = &[
     ("recreate", 1, topics::recreate),
     ("produce-grpc", 4, producers::by_grpc),
     ("produce-kafka", 4, producers::by_kafka),
+    ("produce-kafka-overlapping", 3, producers::by_kafka_overlapping),
     ("produce-http", 3, producers::by_http),
     ("commit-grpc", 2, groups::read_by_grpc),
     ("commit-kafka", 4, groups::read_by_kafka),

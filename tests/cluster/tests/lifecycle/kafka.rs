@@ -95,14 +95,19 @@ impl Client<'_> {
         })
     }
 
-    /// Returns the offset of the batch's first record.
-    pub fn produce(&mut self, topic: &str, partition: u32, batch: &Bytes) -> u64 {
-        let data = PartitionProduceData::default().with_index(partition as i32).with_records(Some(batch.clone()));
-        let data = TopicProduceData::default().with_name(text(topic).into()).with_partition_data(vec![data]);
-        let request = ProduceRequest::default().with_acks(-1).with_timeout_ms(TIMEOUT_MS).with_topic_data(vec![data]);
+    /// Sends a request for each batch before it reads the first answer, and all again after an
+    /// error. Returns the offset of each batch's first record.
+    pub fn produce(&mut self, topic: &str, partition: u32, batches: &[Bytes]) -> Vec<u64> {
+        let requests = Vec::from_iter(batches.iter().map(|batch| {
+            let data = PartitionProduceData::default().with_index(partition as i32).with_records(Some(batch.clone()));
+            let data = TopicProduceData::default().with_name(text(topic).into()).with_partition_data(vec![data]);
+            ProduceRequest::default().with_acks(-1).with_timeout_ms(TIMEOUT_MS).with_topic_data(vec![data])
+        }));
         self.at_leader(topic, partition, |kafka, _| {
-            let answer = &kafka.ask(11, &request).responses[0].partition_responses[0];
-            check(answer.error_code).map(|()| answer.base_offset as u64)
+            requests.iter().for_each(|request| kafka.send(11, request));
+            let answers = Vec::from_iter(requests.iter().map(|_| kafka.receive::<ProduceRequest>(11)));
+            let answers = answers.iter().map(|answer| &answer.responses[0].partition_responses[0]);
+            answers.map(|answer| check(answer.error_code).map(|()| answer.base_offset as u64)).collect()
         })
     }
 

@@ -6,6 +6,7 @@ use super::life::Life;
 use super::model::Row;
 use bytes::Bytes;
 use dlog_core::batch::stamp_max_timestamp;
+use dlog_core::limits::PRODUCER_WINDOW_BATCHES;
 use dlog_core::{BatchBuilder, Codec, ProducerId, Record, TimestampMs};
 use serde_json::{Value, json};
 
@@ -35,24 +36,38 @@ pub fn by_http(life: &mut Life) {
     assert_eq!(results["results"], Value::from_iter(places));
 }
 
-/// One idempotent producer for the whole life, which sends each batch twice.
 pub fn by_kafka(life: &mut Life) {
+    by_kafka_in_requests(life, 1);
+}
+
+pub fn by_kafka_overlapping(life: &mut Life) {
+    by_kafka_in_requests(life, PRODUCER_WINDOW_BATCHES);
+}
+
+/// One idempotent producer for the whole life, which sends each batch twice. It divides the records
+/// of a partition among at most `requests` requests, which are in flight together.
+fn by_kafka_in_requests(life: &mut Life, requests: usize) {
     let (codec, without_greatest_time) = (life.pick(&Codec::ALL), life.pick(&[false, true]));
-    let (name, rows) =
-        new_rows(life, &format!("Kafka with {codec}, without the greatest timestamp: {without_greatest_time}"));
+    let how =
+        format!("Kafka with {codec}, {requests} in flight, without the greatest timestamp: {without_greatest_time}");
+    let (name, rows) = new_rows(life, &how);
     let producer = life.kafka_producer.unwrap_or_else(|| Client::new(life).producer_id());
     life.kafka_producer = Some(producer);
     for rows in rows {
-        let sequence = &mut life.partition(name, rows[0].partition).kafka_sequence;
-        let mut batch = BatchBuilder::new(codec).producer(ProducerId(producer), 0, *sequence);
-        *sequence += rows.len() as i32;
-        rows.iter().for_each(|row| batch.push(&record_of(row)).expect("a small record"));
-        let batch = batch.build().expect("a small batch");
-        // Older versions of the Go client sarama send -1 there.
-        let batch = if without_greatest_time { stamp_max_timestamp(&batch, TimestampMs(-1)) } else { batch };
+        let (partition, parts) = (rows[0].partition, rows.chunks(rows.len().div_ceil(requests)));
+        let offsets = Vec::from_iter(parts.clone().map(|rows| rows[0].offset));
+        let sequence = &mut life.partition(name, partition).kafka_sequence;
+        let batches = Vec::from_iter(parts.map(|rows| {
+            let mut batch = BatchBuilder::new(codec).producer(ProducerId(producer), 0, *sequence);
+            *sequence += rows.len() as i32;
+            rows.iter().for_each(|row| batch.push(&record_of(row)).expect("a small record"));
+            let batch = batch.build().expect("a small batch");
+            // Older versions of the Go client sarama send -1 there.
+            if without_greatest_time { stamp_max_timestamp(&batch, TimestampMs(-1)) } else { batch }
+        }));
         let mut client = Client::new(life);
         for _ in 0..2 {
-            assert_eq!(client.produce(name, rows[0].partition, &batch), rows[0].offset);
+            assert_eq!(client.produce(name, partition, &batches), offsets);
         }
     }
 }
