@@ -2,7 +2,7 @@
 
 use crate::changes::Change;
 use crate::error::GroupError;
-use crate::group::{Answers, Caller, Group};
+use crate::group::{Answers, Caller, Group, SOLE_READER};
 use crate::machine::{self, Machine, Now, StateView};
 use crate::request::{
     Answer, Commit, CommittedOffset, Join, Listed, METADATA_BYTES_MAX, Membership, NAME_BYTES_MAX, Partition, Request,
@@ -14,6 +14,8 @@ use prost::Message as _;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+/// The protocol type of Kafka's consumers.
+const CONSUMER: &str = "consumer";
 /// A step that is this much later than asked for shows that the process was paused. Heartbeats may
 /// have waited meanwhile, so sessions are extended.
 const PAUSE_MIN: Duration = Duration::from_secs(1);
@@ -88,6 +90,10 @@ impl<C: Caller> Machine for Coordinator<C> {
             Request::DeleteOffsets { group, partitions, topics } => {
                 let deleted = self.delete_offsets(&group, &partitions, &topics, &mut outcome.changes);
                 answers.push((caller, deleted.map(|()| Answer::Done)));
+            }
+            Request::DeleteUnusedOffsets { group, topics } => {
+                let deleted = self.delete_unused_offsets(&group, &topics, &mut outcome.changes);
+                answers.push((caller, deleted));
             }
         }
     }
@@ -222,21 +228,46 @@ impl<C: Caller> Coordinator<C> {
     }
 
     fn delete_offsets(
-        &mut self,
+        &self,
         name: &str,
         partitions: &[Partition],
         topics: &[String],
         changes: &mut Vec<Change>,
     ) -> Result<(), GroupError> {
-        let group = self.groups.get(name).ok_or(GroupError::UnknownGroup)?;
-        let mut read = group.subscriptions().filter_map(|metadata| subscription::topics(metadata)).flatten();
-        if read.any(|topic| topics.contains(&topic)) {
+        let read = topics_read(self.groups.get(name).ok_or(GroupError::UnknownGroup)?);
+        if topics.iter().any(|topic| read.contains(topic)) {
             return Err(GroupError::Subscribed);
         }
-        changes
-            .extend(BTreeSet::from_iter(partitions).into_iter().map(|partition| (offset_key(name, *partition), None)));
+        changes.extend(deletions(name, partitions));
         Ok(())
     }
+
+    fn delete_unused_offsets(
+        &self,
+        name: &str,
+        topics: &[(String, Vec<Partition>)],
+        changes: &mut Vec<Change>,
+    ) -> Result<Answer, GroupError> {
+        let group = self.groups.get(name).ok_or(GroupError::UnknownGroup)?;
+        // What the members of other programs read can't be known.
+        if group.len() > 0 && ![CONSUMER, SOLE_READER].contains(&group.kind()) {
+            return Err(GroupError::HasMembers);
+        }
+        let read = topics_read(group);
+        let unused = topics.iter().filter(|(topic, _)| !read.contains(topic));
+        changes.extend(deletions(name, unused.flat_map(|(_, partitions)| partitions)));
+        let result = |topic| if read.contains(topic) { Err(GroupError::Subscribed) } else { Ok(()) };
+        Ok(Answer::Deleted(topics.iter().map(|(topic, _)| result(topic)).collect()))
+    }
+}
+
+fn topics_read<C: Caller>(group: &Group<C>) -> BTreeSet<String> {
+    group.subscriptions().filter_map(|metadata| subscription::topics(metadata)).flatten().collect()
+}
+
+/// The changes that delete committed offsets, one for each partition.
+fn deletions<'a>(group: &str, partitions: impl IntoIterator<Item = &'a Partition>) -> Vec<Change> {
+    BTreeSet::from_iter(partitions).into_iter().map(|partition| (offset_key(group, *partition), None)).collect()
 }
 
 fn is_name(group: &str) -> bool {

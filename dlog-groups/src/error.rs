@@ -29,7 +29,7 @@ pub enum GroupError {
     #[error("a session timeout is {} to {} seconds", crate::request::SESSION_MIN.as_secs(), crate::request::SESSION_MAX.as_secs())]
     Session,
     /// The ids, protocols and assignments of the group's members take too many bytes.
-    #[error("the group is full: its members' ids and metadata may take 1 MiB, and less than 2 MiB with assignments")]
+    #[error("the group is full: its members' ids and metadata may take 1.5 MiB, and less than 2 MiB with assignments")]
     Full,
     /// The group has members, so it can't be deleted.
     #[error("the group has members; stop them first")]

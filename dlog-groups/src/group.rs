@@ -139,13 +139,14 @@ impl<C: Caller> Group<C> {
     }
 
     fn save(&self) -> GroupValue {
+        let only = self.sole_stored_protocol();
         GroupValue {
             generation: self.generation,
             kind: self.kind.clone(),
             protocol: self.protocol.clone(),
             leader: if self.phase() == PhaseName::Preparing { String::new() } else { self.leader.clone() },
             is_assigned: self.phase == Phase::Stable,
-            members: self.members.iter().map(|(id, member)| member.save(id)).collect(),
+            members: self.members.iter().map(|(id, member)| member.save(id, only)).collect(),
             empty_since_ms: self.empty_since_ms,
         }
     }
@@ -340,7 +341,7 @@ impl<C: Caller> Group<C> {
             Phase::Empty | Phase::Completing { .. } | Phase::Stable => None,
         };
         for member in self.members.values_mut() {
-            out.extend(member.syncing.take().map(|caller| (caller, Err(GroupError::Rebalancing))));
+            out.extend(member.end_sync(now).map(|caller| (caller, Err(GroupError::Rebalancing))));
         }
         let until = match self.phase {
             Phase::Preparing { until, .. } => until,
@@ -457,7 +458,7 @@ impl<C: Caller> Group<C> {
             let ids: Vec<String> = self.members.keys().cloned().collect();
             for id in ids {
                 let answer = self.assigned(&id);
-                let caller = self.members.get_mut(&id).and_then(|member| member.syncing.take());
+                let caller = self.members.get_mut(&id).and_then(|member| member.end_sync(now));
                 out.extend(caller.map(|caller| (caller, Ok(answer))));
             }
         }

@@ -47,6 +47,12 @@ pub enum Request {
         /// The names of their topics. The request is refused if a member reads one of them.
         topics: Vec<String>,
     },
+    /// Deletes the committed offsets of those topics that no member reads, as Kafka does.
+    DeleteUnusedOffsets {
+        group: String,
+        /// The name of each topic, and its partitions.
+        topics: Vec<(String, Vec<Partition>)>,
+    },
 }
 
 /// A partition by its topic's id.
@@ -159,6 +165,8 @@ pub enum Answer {
     Left(Vec<Result<(), GroupError>>),
     /// To [`Request::Commit`]: a result for each offset.
     Committed(Vec<Result<(), GroupError>>),
+    /// To [`Request::DeleteUnusedOffsets`]: a result for each topic.
+    Deleted(Vec<Result<(), GroupError>>),
     /// To [`Request::Offsets`]. Partitions without a committed offset are left out.
     Offsets(Vec<(Partition, CommittedOffset)>),
     /// To [`Request::List`].

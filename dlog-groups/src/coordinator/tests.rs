@@ -1,9 +1,10 @@
 //! Tests groups from their members' side. The stored state is a map.
 
+mod deletion;
 mod sizes;
+mod timeouts;
 
 use super::*;
-use crate::group::SOLE_READER;
 use crate::request::{Joined, Leaver, PhaseName, Sync};
 use bytes::Bytes;
 use dlog_core::PartitionIndex;

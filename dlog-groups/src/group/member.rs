@@ -1,7 +1,7 @@
 //! [`Member`]: one member of a group.
 
 use super::Caller;
-use crate::request::{Join, SESSION_MAX};
+use crate::request::Join;
 use crate::state::{MemberValue, ProtocolValue};
 use crate::subscription;
 use bytes::Bytes;
@@ -30,7 +30,7 @@ impl<C> Member<C> {
             client: join.client.clone(),
             host: join.host.clone(),
             session: join.session,
-            rebalance: join.rebalance.clamp(join.session, SESSION_MAX),
+            rebalance: join.rebalance.max(join.session),
             protocols: join.protocols.clone(),
             assignment: Bytes::new(),
             joining: Some(caller),
@@ -45,6 +45,19 @@ impl<C> Member<C> {
         C: Caller,
     {
         self.joining.as_ref().is_some_and(|caller| !caller.is_gone())
+    }
+
+    /// Takes the caller that waits for its assignment. The session starts again, since a member
+    /// sends no heartbeats while it waits.
+    pub(super) fn end_sync(&mut self, now: MonotonicTime) -> Option<C>
+    where
+        C: Caller,
+    {
+        let caller = self.syncing.take()?;
+        if !caller.is_gone() {
+            self.expires = now.plus(self.session);
+        }
+        Some(caller)
     }
 
     pub(super) fn metadata(&self, protocol: &str) -> Option<&Bytes> {
@@ -74,7 +87,8 @@ impl<C> Member<C> {
         (value.member, member)
     }
 
-    pub(super) fn save(&self, id: &str) -> MemberValue {
+    /// `only` names the one protocol to store; `None` stores all.
+    pub(super) fn save(&self, id: &str, only: Option<&str>) -> MemberValue {
         let protocol =
             |(name, metadata): &(String, Bytes)| ProtocolValue { name: name.clone(), metadata: metadata.clone() };
         MemberValue {
@@ -84,7 +98,10 @@ impl<C> Member<C> {
             host: self.host.clone(),
             session_ms: millis(self.session),
             rebalance_ms: millis(self.rebalance),
-            protocols: self.protocols.iter().map(protocol).collect(),
+            protocols: match only {
+                Some(only) => self.protocols.iter().find(|(name, _)| name == only).map(protocol).into_iter().collect(),
+                None => self.protocols.iter().map(protocol).collect(),
+            },
             assignment: self.assignment.clone(),
         }
     }

@@ -36,12 +36,60 @@ fn the_largest_group_fits_into_an_entry() {
     let requests: Vec<u64> = (0..40).map(|number| world.send(Request::Join(join(number)))).collect();
     world.pass(300);
     let leader = world.joined(requests[0]);
-    assert_eq!(leader.members.len(), 7, "ids count");
-    assert_eq!(world.answer(requests[7]), Err(GroupError::Full));
+    assert_eq!(leader.members.len(), 11, "ids count");
+    assert_eq!(world.answer(requests[11]), Err(GroupError::Full));
     let mut sizes = (0..=2 * MIB).rev().step_by(4 * KIB);
     assert!(sizes.any(|bytes| assign(&mut world, &leader, bytes).is_ok()));
-    let request = world.send(Request::Join(Join { instance: None, client: "x".repeat(20 * KIB), ..join(8) }));
+    let request = world.send(Request::Join(Join { instance: None, client: "x".repeat(20 * KIB), ..join(12) }));
     assert_eq!(world.answer(request), Err(GroupError::Full), "the assignment counts too");
+}
+
+/// Kafka stores 1 MiB of a group by default: the metadata of the chosen protocol, and assignments.
+#[test]
+fn a_group_of_kafkas_size_fits_whatever_protocols_its_members_offer() {
+    for names in [&["range", "cooperative-sticky"][..], &["a", "b", "c", "d"]] {
+        let mut world = World::new();
+        // 200 topics whose names have 50 bytes.
+        let protocols = Vec::from_iter(names.iter().map(|name| ((*name).to_owned(), Bytes::from(vec![7; 200 * 52]))));
+        let join = |number: usize, member: &str| {
+            Request::Join(Join { protocols: protocols.clone(), ..joins(&format!("m{number:03}"), member) })
+        };
+        let requests = Vec::from_iter((0..100).map(|number| world.send(join(number, ""))));
+        world.pass(300);
+        let members = Vec::from_iter(requests.into_iter().map(|request| world.joined(request)));
+        world.share(&members);
+        world.fail_over();
+        assert_eq!(world.heartbeat(&members[99]), Ok(Answer::Done));
+
+        let requests = Vec::from_iter((0..100).map(|number| world.send(join(number, &members[number].member))));
+        let leader = world.joined(requests[0]);
+        assert_eq!((leader.generation, leader.protocol.as_str(), leader.members.len()), (2, names[0], 100));
+        assert!(leader.members.iter().all(|member| member.metadata == protocols[0].1));
+    }
+}
+
+#[test]
+fn the_protocols_that_are_not_stored_are_limited_too() {
+    let mut world = World::new();
+    let protocols = Vec::from_iter((0..9).map(|name| (name.to_string(), Bytes::from(vec![7; MIB]))));
+    let request = world.send(Request::Join(Join { protocols, ..joins("m", "") }));
+    assert_eq!(world.answer(request), Err(GroupError::Full));
+}
+
+#[test]
+fn a_large_group_that_changes_its_protocol_stores_one_that_all_have() {
+    let mut world = World::new();
+    let join = |name, member, offered: &[&str]| {
+        let protocols = offered.iter().map(|name| ((*name).to_owned(), Bytes::from(vec![7; 700 * KIB]))).collect();
+        Request::Join(Join { protocols, ..joins(name, member) })
+    };
+    let request = world.send(join("m0", "", &["old", "new"]));
+    world.pass(300);
+    assert_eq!(world.joined(request).protocol, "old");
+    world.send(join("m1", "", &["new"]));
+    world.fail_over();
+    let requests = [join("m1", "m1", &["new"]), join("m0", "m0", &["old", "new"])].map(|join| world.send(join));
+    assert_eq!(requests.map(|request| world.joined(request).protocol), ["new", "new"]);
 }
 
 #[test]
