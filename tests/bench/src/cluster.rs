@@ -34,6 +34,12 @@ pub const PARTS: &[Part] = &[
         run: |bench, samples| each_round(bench, samples, pairs::kafka),
     },
     Part {
+        name: "overlap",
+        about: "Kafka requests in flight when syncs take 2 ms longer; needs librdkafka-dev",
+        rounds: 3,
+        run: |bench, samples| each_round(bench, samples, pairs::overlap),
+    },
+    Part {
         name: "tls",
         about: "TLS against plain text",
         rounds: 3,

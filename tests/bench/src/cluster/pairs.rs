@@ -7,7 +7,7 @@ use crate::scale::Scale;
 use crate::scratch::Scratch;
 use dlog_cluster_tests::{Cluster, NodeOptions, Verb, binary};
 use dlog_core::limits::KIB;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::Command;
 
 /// The order in which the sides run. The earlier side is faster, because the page cache reuses
@@ -96,13 +96,23 @@ impl<'a> Side<'a> {
     }
 }
 
+/// Compiles a C file of this folder. Returns the path of the result.
+fn compile(scratch: &Scratch, name: &str, text: &str, flags: &[&str]) -> Result<PathBuf> {
+    let (source, program) = (scratch.path(&format!("{name}.c")), std::path::absolute(scratch.path(name))?);
+    std::fs::write(&source, text)?;
+    if !Command::new("cc").args(["-O2", "-o"]).args([&program, &source]).args(flags).status()?.success() {
+        return Err("this part needs librdkafka (librdkafka-dev on Debian); --only can leave it out".into());
+    }
+    Ok(program)
+}
+
+fn librdkafka(scratch: &Scratch) -> Result<PathBuf> {
+    compile(scratch, "librdkafka", include_str!("librdkafka.c"), &["-lrdkafka"])
+}
+
 /// Both clients use the same nodes, and read the same batches.
 pub fn kafka(scratch: &Scratch, scale: Scale, samples: &mut Samples) -> Result<()> {
-    let (source, program) = (scratch.path("librdkafka.c"), scratch.path("librdkafka"));
-    std::fs::write(&source, include_str!("librdkafka.c"))?;
-    if !Command::new("cc").args(["-O2", "-o"]).args([&program, &source]).arg("-lrdkafka").status()?.success() {
-        return Err("the part `kafka` needs librdkafka (librdkafka-dev on Debian); --only can leave it out".into());
-    }
+    let program = librdkafka(scratch)?;
     let (mut side, mut turns) = (Side::plain(&binary::dlog(), "nodes", scratch, scale), Samples::default());
     let servers = format!("bootstrap.servers={}", side.cluster.servers());
     let (clients, seconds) = (["grpc", "kafka"], scale.time(TURN_MS).as_secs_f64().to_string());
@@ -119,6 +129,46 @@ pub fn kafka(scratch: &Scratch, scale: Scale, samples: &mut Samples) -> Result<(
         }
     }
     side.cluster.finish();
+    samples.add_medians(turns);
+    Ok(())
+}
+
+/// One producer with batches of 16 KiB, on nodes whose syncs are slow: librdkafka with five requests
+/// in flight and with one, and dlog's client with the records of five.
+pub fn overlap(scratch: &Scratch, scale: Scale, samples: &mut Samples) -> Result<()> {
+    /// The records of 1 KiB that fit into a batch.
+    const RECORDS: usize = 15;
+    /// The delay in `slow_sync.c`.
+    const DELAY_SECONDS: f64 = 0.002;
+    let program = librdkafka(scratch)?;
+    let library = compile(scratch, "slow_sync", include_str!("slow_sync.c"), &["-shared", "-fPIC"])?;
+    let env = vec![("LD_PRELOAD".to_owned(), library.display().to_string())];
+    let options = |name| NodeOptions { env: env.clone(), ..NodeOptions::new(&scratch.path("nodes"), name) };
+    let mut side = Side::new(Cluster::form(NODES.map(options).into()), scratch, scale);
+    side.use_new_topic("overlap");
+    let servers = format!("bootstrap.servers={}", side.cluster.servers());
+    let (seconds, mut turns) = (scale.time(TURN_MS).as_secs_f64().to_string(), Samples::default());
+    // Enough records wait in librdkafka to fill each batch. Without Nagle's algorithm, as in Java.
+    let kafka = |requests: usize| {
+        Verb::of(&program, "", ["produce", "overlap", &seconds, &(20 * RECORDS).to_string(), &servers]).args([
+            "batch.size=16384",
+            "socket.nagle.disable=true",
+            &format!("max.in.flight={requests}"),
+        ])
+    };
+    for name in ["five", "one", "grpc", "grpc", "one", "five"] {
+        let load = match name {
+            "five" => kafka(5),
+            "one" => kafka(1),
+            _ => side.produce(&format!("--window {} --together {RECORDS} --batch-bytes 16KiB", 5 * RECORDS)),
+        };
+        side.measure(&format!("overlap.{name}"), load, &mut turns)?;
+    }
+    side.cluster.finish();
+    let possible = (RECORDS * KIB) as f64 / 1e6 / DELAY_SECONDS;
+    if turns.get("overlap.one.mb_per_s").unwrap_or_default().iter().any(|rate| *rate > possible) {
+        return Err("the syncs were not delayed; the part `overlap` needs a dynamically linked dlog".into());
+    }
     samples.add_medians(turns);
     Ok(())
 }

@@ -13,6 +13,7 @@ pub fn tables() -> Vec<Table> {
         Table { title: "Other systems", rows: peers() },
         Table { title: "p99 latency at 500 records/s during events", rows: events() },
         Table { title: "librdkafka as the client", rows: kafka() },
+        Table { title: "With syncs delayed by 2 ms", rows: overlap() },
         Table { title: "With TLS", rows: pair("tls", "plain", "plain text") },
         Table { title: "Against another binary", rows: pair("this", "other", "other binary") },
     ]
@@ -87,6 +88,15 @@ fn kafka() -> Vec<Row> {
             .against("dlog's client", format!("grpc.{load}.mb_per_s"))
     };
     loads.map(row).into()
+}
+
+fn overlap() -> Vec<Row> {
+    let five =
+        |ratio| Row::new("Five Kafka requests of 16 KiB in flight", "MB/s", "overlap.five.mb_per_s", AtLeast(ratio));
+    vec![
+        five(2.0).against("one request", "overlap.one.mb_per_s"),
+        five(0.8).against("dlog's client", "overlap.grpc.mb_per_s"),
+    ]
 }
 
 fn pair(side: &str, other: &str, other_label: &str) -> Vec<Row> {
