@@ -151,11 +151,16 @@ fn disk(context: &NodeContext) -> Option<NodeTrouble> {
     })
 }
 
-/// The warning for a disk that is nearly full. Call it only if the disk has no other problem.
-fn nearly_full(context: &NodeContext) -> Option<NodeTrouble> {
+/// The disk's free space now. The shards publish theirs only when its level changes.
+pub(super) fn space(context: &NodeContext) -> Option<Space> {
     let reserve_bytes = context.shards.first()?.disk_health.state().space.reserve_bytes;
     let (free_bytes, _) = process::disk(&context.config.data_dir)?;
-    let space = Space { free_bytes, reserve_bytes, ..Space::default() };
+    Some(Space { free_bytes, reserve_bytes, ..Space::default() })
+}
+
+/// The warning for a disk that is nearly full. Call it only if the disk has no other problem.
+fn nearly_full(context: &NodeContext) -> Option<NodeTrouble> {
+    let space = space(context)?;
     is_nearly_full(space).then(|| NodeTrouble {
         code: "disk_nearly_full".into(),
         subject: context.config.name.clone(),

@@ -1,7 +1,7 @@
 //! Makes this node's report, and gathers the reports of all other nodes.
 
 use crate::base::clock::wall_clock;
-use crate::cluster::health_issues::health_issues;
+use crate::cluster::health_issues::{health_issues, space};
 use crate::shard::replicas::ReplicaProgress;
 use crate::state::context::NodeContext;
 use dlog_consensus::{Role, Standing, Status};
@@ -29,6 +29,7 @@ pub async fn local_report(context: &NodeContext, request: &NodeReportRequest) ->
         troubles: health_issues(context),
         wall_clock_ms: Some(wall_clock().0),
         level: dlog_replication::LEVEL,
+        room_bytes: space(context).map(|space| space.free_bytes.saturating_sub(space.reserve_bytes)),
         ..NodeReportResponse::default()
     };
     for shard in &context.shards {
