@@ -87,6 +87,11 @@ pub struct ServeArgs {
     #[arg(long, env = "DLOG_SINGLE", num_args = 0..=1, default_missing_value = "true", value_name = "BOOL")]
     #[arg(value_parser = units::switch)]
     pub single: Option<bool>,
+    /// Create a missing topic, with one partition, when a client first uses it. Set this on every
+    /// node
+    #[arg(long, env = "DLOG_AUTO_CREATE_TOPICS", num_args = 0..=1, default_missing_value = "true", value_name = "BOOL")]
+    #[arg(value_parser = units::switch)]
+    pub auto_create_topics: Option<bool>,
     /// Disk space to keep free. With less free space, the node rejects new records [default: one
     /// twentieth of the disk, between 64MiB and 1GiB]
     #[arg(long, env = "DLOG_DISK_RESERVE", value_name = "SIZE")]
@@ -134,7 +139,7 @@ impl ServeArgs {
             rack: self.rack.unwrap_or_default(),
             cluster_name: self.cluster_name.unwrap_or_default(),
             shards: self.shards.unwrap_or_else(default_shards),
-            auto_create_topics: None,
+            auto_create_topics: self.auto_create_topics.unwrap_or(false).then_some(1),
             insecure: self.insecure.unwrap_or(false),
             single: self.single.unwrap_or(false),
             disk_reserve: parsed("--disk-reserve", self.disk_reserve, units::size)?,
@@ -217,6 +222,14 @@ mod tests {
         );
         assert_eq!(config.peer_advertise, "127.0.0.1:7412");
         assert!(config.initial_cluster.is_empty() && config.join.is_empty(), "a cluster of one");
+    }
+
+    #[test]
+    fn topics_are_created_on_first_use_only_if_asked_for() {
+        let partitions = |auto_create_topics| {
+            ServeArgs { auto_create_topics, ..args() }.into_config().expect("valid").node.auto_create_topics
+        };
+        assert_eq!([None, Some(false), Some(true)].map(partitions), [None, None, Some(1)]);
     }
 
     #[test]

@@ -63,6 +63,7 @@ impl ServeArgs {
             http: self.http.or(file.http),
             http_origins: self.http_origins.or(file.http_origins),
             single: self.single.or(file.single),
+            auto_create_topics: self.auto_create_topics.or(file.auto_create_topics),
             disk_reserve: self.disk_reserve.or(file.disk_reserve),
             disk_stuck_after: self.disk_stuck_after.or(file.disk_stuck_after),
             disk_exit_after: self.disk_exit_after.or(file.disk_exit_after),
@@ -151,8 +152,10 @@ mod tests {
     #[test]
     fn values_are_read_as_those_of_flags() {
         let text = "name = 'n1'\nrack = 'r1'\nshards = '2'\ninsecure = 'Yes'\nsingle = 0\ndisk_reserve = 1024\n\
-                    disk_exit_after = 90\njoin = ['a:1', 'b:2']\nlisten = ['a:1', 'b:1']\ncluster_name = ''\n";
+                    disk_exit_after = 90\njoin = ['a:1', 'b:2']\nlisten = ['a:1', 'b:1']\ncluster_name = ''\n\
+                    auto_create_topics = true\n";
         let (args, places) = read(text).expect("good");
+        assert_eq!(args.auto_create_topics, Some(true));
         assert_eq!(
             (args.name.as_deref(), args.shards, args.insecure, args.single),
             (Some("n1"), Some(2), Some(true), Some(false))
