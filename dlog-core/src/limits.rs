@@ -13,13 +13,14 @@ pub const MIB: usize = 1 << 20;
 // ---- Records and batches
 // ----------------------------------------------------------------------------------------------
 
-/// Least value of `max.batch.bytes`. With smaller batches, the header of 61 bytes would be a large
+/// Least effective `max.batch.bytes`. With smaller batches, the header of 61 bytes would be a large
 /// part of each batch.
 pub const BATCH_BYTES_MIN: usize = KIB;
 /// Default of `max.batch.bytes`: bytes of one batch as sent, after compression. A small batch may
-/// have to wait behind one of this size on its connection (about 1 ms at 1 GB/s).
-pub const BATCH_BYTES_DEFAULT: usize = MIB;
-/// Greatest value of `max.batch.bytes`. Every queue, message and cache must have room for a batch
+/// have to wait behind one of this size on its connection (about 1 ms at 1 GB/s). As in Kafka, it is
+/// 1 MiB after a batch's offset and length.
+pub const BATCH_BYTES_DEFAULT: usize = MIB + 12;
+/// Greatest effective `max.batch.bytes`. Every queue, message and cache must have room for a batch
 /// of this size.
 pub const BATCH_BYTES_MAX: usize = 8 * MIB;
 

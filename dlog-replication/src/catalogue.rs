@@ -7,6 +7,7 @@
 //! applied index, and a restart loads the same catalogue from them.
 
 mod added;
+mod assignment;
 mod audit;
 mod coordinators;
 mod deleted;
@@ -160,9 +161,7 @@ impl Catalogue {
                     return Ok(self.topics.existing(create));
                 };
                 self.ids.check_topic(plan.partitions)?;
-                let avoid = create.avoid.iter().map(|node| NodeId(*node)).collect();
-                let sets = placement::place(self, plan.partitions, plan.replicas, &avoid).map_err(refuse_placement)?;
-                self.nodes.check_replicas(&sets)?;
+                let sets = self.nodes_of_new((plan.partitions, plan.replicas), &create.assignment, &create.avoid)?;
                 let (topic, first_log) = self.ids.take_topic(plan.partitions, changes);
                 let replicas = self.nodes.take_replicas(&sets, changes);
                 self.topics.create(index, topic, (first_log, self.ids.first_term()), plan, replicas, changes);

@@ -231,6 +231,18 @@ pub struct CreateTopic {
     /// few other nodes. Level 2.
     #[prost(uint32, repeated, tag = "8")]
     pub avoid: Vec<u32>,
+    /// The nodes of each partition, if the client chose them. The planner then leaves the
+    /// partitions where they are. Level 4.
+    #[prost(message, repeated, tag = "9")]
+    pub assignment: Vec<NodeSet>,
+}
+
+/// The nodes of one partition.
+#[derive(Clone, PartialEq, prost::Message)]
+pub struct NodeSet {
+    /// Each once; the first should lead.
+    #[prost(uint32, repeated, tag = "1")]
+    pub nodes: Vec<u32>,
 }
 
 /// Deletes a topic with all its records.
@@ -270,6 +282,9 @@ pub struct AddPartitions {
     /// As in [`CreateTopic`].
     #[prost(uint32, repeated, tag = "5")]
     pub avoid: Vec<u32>,
+    /// As in [`CreateTopic`], for the new partitions only.
+    #[prost(message, repeated, tag = "6")]
+    pub assignment: Vec<NodeSet>,
 }
 
 /// Changes settings of a topic. All other settings stay as they are.

@@ -23,9 +23,13 @@
 //! - the audit: [`Command::audit`](crate::Command)
 //! - names of topics that begin with `__`
 //! - the settings `cleanup.policy`, `delete.retention.ms` and `min.compaction.lag.ms`
+//!
+//! Level 4 allows:
+//! - all other topic settings, and values beyond dlog's limits
+//! - partitions on nodes that the client chose: [`CreateTopic::assignment`](crate::command::CreateTopic)
 
 use crate::command::CommandBody;
-use crate::settings::need_level_3;
+use crate::settings::level_of;
 
 /// The level that this version supports. A new kind of command, a new field of a command or a new
 /// key of the state store needs the next level and a row in the table above. Each release has its
@@ -41,9 +45,12 @@ impl CommandBody {
     pub fn level(&self) -> u32 {
         match self {
             CommandBody::AdmitNode(_) | CommandBody::SetNodeState(_) | CommandBody::Rearrange(_) => 1,
-            CommandBody::CreateTopic(create) if need_level_3(create.settings.as_ref(), &[]) => 3,
-            CommandBody::AlterTopic(alter) if need_level_3(alter.settings.as_ref(), &alter.defaults) => 3,
-            CommandBody::CreateTopic(create) if !create.avoid.is_empty() => 2,
+            CommandBody::CreateTopic(create) if !create.assignment.is_empty() => 4,
+            CommandBody::AddPartitions(add) if !add.assignment.is_empty() => 4,
+            CommandBody::CreateTopic(create) => {
+                level_of(create.settings.as_ref(), &[]).max(if create.avoid.is_empty() { 0 } else { 2 })
+            }
+            CommandBody::AlterTopic(alter) => level_of(alter.settings.as_ref(), &alter.defaults),
             CommandBody::RegisterNode(register) if !register.further_client_addresses.is_empty() => 3,
             CommandBody::CreateCoordinators(_) | CommandBody::AddPartitions(_) | CommandBody::ChangeAccess(_) => 3,
             CommandBody::DeleteTopic(delete) if delete.greatest_term != 0 => 3,

@@ -42,6 +42,7 @@ mod sasl;
 mod shape;
 pub mod stats;
 mod topic_ids;
+mod topic_list;
 
 #[cfg(test)]
 mod tests;

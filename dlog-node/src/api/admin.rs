@@ -3,8 +3,10 @@
 
 pub mod add_partitions;
 mod alter;
+mod batch;
 mod change_node;
 pub mod create;
+mod delete;
 mod describe;
 mod finish_upgrade;
 mod node_risks;
@@ -16,26 +18,23 @@ pub use add_partitions::add_partitions;
 pub use alter::alter;
 pub use change_node::change as change_node;
 pub use create::{create, create_missing};
+pub use delete::{delete, delete_all};
 pub use describe::{describe, list_partitions, list_topics};
 pub use finish_upgrade::finish as finish_upgrade;
 pub use relocate::relocate;
 pub use transfer::transfer;
 
-use super::lookup;
-use crate::auth::{Caller, Operation};
+use crate::auth::Caller;
 use crate::base::errors::invalid_argument;
+use crate::cluster::audit;
 use crate::cluster::registration::command;
-use crate::cluster::{audit, report};
 use crate::state::context::NodeContext;
-use crate::state::view::ClusterView;
+use dlog_core::ProducerId;
 use dlog_core::error::{ErrorCode, ErrorDetail, Stage};
 use dlog_core::limits::PRODUCER_ID_BLOCK;
-use dlog_core::{LogId, ProducerId, TopicId};
-use dlog_protocol::TopicRef;
-use dlog_protocol::v1::{self, NodeReportRequest};
 use dlog_replication::command::{AllocateProducerIds, DeleteTopic};
+use dlog_replication::settings::SettingError;
 use dlog_replication::{Catalogue, Command, CommandBody, CommandId, CommandOutcome, Rejection};
-use std::sync::Arc;
 use std::time::Duration;
 
 /// Longest wait for group 0, whatever the caller's own deadline.
@@ -61,66 +60,12 @@ pub(super) fn dry_run(catalogue: &Catalogue, body: CommandBody) -> (CommandOutco
     (outcome, copy)
 }
 
-/// Deletes a topic.
-///
-/// # Errors
-/// `unknown_topic`; the rejection by the catalogue; `timeout` and other errors of group 0.
-pub async fn delete(
-    context: &Arc<NodeContext>,
-    caller: &Caller,
-    request: v1::DeleteTopicRequest,
-) -> Result<v1::DeleteTopicResponse, ErrorDetail> {
-    let wanted = TopicRef::try_from(request.topic)?;
-    let mut catalogue = context.catalogue();
-    if matches!(wanted, TopicRef::Name(_)) {
-        lookup::check_permission(caller, Operation::Delete, &catalogue, &wanted)?;
+/// The error for a setting that is refused.
+fn refuse_setting(error: SettingError) -> ErrorDetail {
+    match error {
+        SettingError::Level { .. } => ErrorDetail::rejected(ErrorCode::Unsupported, Stage::Service, error.to_string()),
+        _ => invalid_argument(error.to_string()),
     }
-    if !request.dry_run && lookup::topic(&catalogue, &wanted).is_err() {
-        // A node that lags may not know the topic yet, and so can't ask its replicas for their
-        // terms.
-        barrier(context, COMMAND_TIMEOUT).await?;
-        catalogue = context.catalogue();
-    }
-    let known = lookup::topic_for(caller, Operation::Delete, &catalogue, &wanted);
-    let mut delete = match (&wanted, &known) {
-        // If the topic is selected by name, the leader of group 0 finds it, even if this node
-        // doesn't know it yet.
-        (TopicRef::Name(name), _) => DeleteTopic { name: name.to_string(), ..DeleteTopic::default() },
-        (TopicRef::Id(id), Ok(info)) => {
-            DeleteTopic { name: info.name.to_string(), topic: id.0, ..DeleteTopic::default() }
-        }
-        (TopicRef::Id(_), Err(error)) => return Err(error.clone()),
-    };
-    let name = delete.name.clone();
-    let id = request_id(request.request_id.as_deref())?;
-    if let Ok(info) = &known {
-        delete.greatest_term = greatest_term(context, &catalogue, info.topic).await;
-        if CommandBody::DeleteTopic(delete.clone()).level() > catalogue.level() {
-            // During an upgrade, nodes of the older version would ignore this field and get another
-            // catalogue.
-            delete.greatest_term = 0;
-        }
-    }
-    let outcome = match request.dry_run {
-        true => dry_run(&catalogue, CommandBody::DeleteTopic(delete)).0,
-        false => execute(context, caller, id, CommandBody::DeleteTopic(delete)).await?,
-    };
-    match outcome {
-        CommandOutcome::TopicDeleted { topic } => {
-            let partitions = known.ok().filter(|info| info.topic == topic).map_or(0, |info| info.partitions);
-            Ok(v1::DeleteTopicResponse { topic_id: topic.0, name, partitions })
-        }
-        CommandOutcome::Rejected(why) => Err(rejection(&why)),
-        other => Err(unexpected(&other)),
-    }
-}
-
-/// The greatest term that any replica of a topic reports.
-async fn greatest_term(context: &Arc<NodeContext>, catalogue: &Catalogue, topic: TopicId) -> u64 {
-    let logs: Vec<LogId> = catalogue.partitions_of(topic).map(|partition| partition.log).collect();
-    let asked = NodeReportRequest { logs: logs.iter().map(|log| log.0).collect(), ..NodeReportRequest::default() };
-    let view = ClusterView::new(report::gather(context, &asked).await, catalogue);
-    logs.into_iter().map(|log| view.term(log)).max().unwrap_or_default()
 }
 
 /// Allocates consecutive unique producer ids. Returns the first id and the number of ids.

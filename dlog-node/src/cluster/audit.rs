@@ -97,8 +97,8 @@ pub fn describe(catalogue: &Catalogue, body: &CommandBody) -> String {
 }
 
 fn settings(settings: Option<&TopicSettings>) -> String {
-    let set = settings.into_iter().flat_map(|all| all.effective().into_iter().filter(|(key, _)| all.is_set(key)));
-    set.map(|(key, value)| format!(" {key}={value}")).collect()
+    let set = settings.into_iter().flat_map(TopicSettings::all_own);
+    set.map(|(setting, value)| format!(" {}={value}", setting.name)).collect()
 }
 
 fn access(change: &ChangeAccess) -> String {

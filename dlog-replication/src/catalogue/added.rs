@@ -1,14 +1,13 @@
 //! Adds partitions to an existing topic. Their logs get new ids, which don't follow those of the
 //! topic's first partitions.
 
+use super::Catalogue;
 use super::topics::Topics;
-use super::{Catalogue, refuse_placement};
-use crate::catalogue::placement;
 use crate::changes::Changes;
 use crate::command::AddPartitions;
 use crate::outcome::{CommandOutcome, Rejection, RejectionCode};
 use dlog_core::limits::{PARTITIONS_MAX, PARTITIONS_PER_TOPIC_MAX};
-use dlog_core::{LogIndex, LogKind, NodeId, PartitionIndex};
+use dlog_core::{LogIndex, LogKind, PartitionIndex};
 
 /// Checks that a topic may have `partitions` partitions, of which `new` are new.
 pub(super) fn check_partitions(partitions: u32, new: u32, topics: &Topics) -> Result<(), Rejection> {
@@ -48,13 +47,12 @@ impl Catalogue {
         if new > 0 {
             check_partitions(add.partitions, new, &self.topics)?;
             self.ids.check_topic(new)?;
-            let avoid = add.avoid.iter().map(|node| NodeId(*node)).collect();
-            let sets = placement::place(self, new, replicas, &avoid).map_err(refuse_placement)?;
-            self.nodes.check_replicas(&sets)?;
+            let sets = self.nodes_of_new((new, replicas), &add.assignment, &add.avoid)?;
             let logs = (self.ids.take_logs(new, changes), self.ids.first_term());
             let replicas = self.nodes.take_replicas(&sets, changes);
             self.topics.set_partitions(topic, add.partitions, changes);
-            self.topics.place(index, (topic, PartitionIndex(before)), logs, replicas, changes);
+            let chosen = !add.assignment.is_empty();
+            self.topics.place(index, (topic, PartitionIndex(before)), logs, replicas, chosen, changes);
         }
         Ok(CommandOutcome::PartitionsAdded { topic, before })
     }
@@ -66,7 +64,7 @@ mod tests {
     use crate::command::{CommandBody, DeleteTopic};
     use crate::reconcile::{LocalAction, plan};
     use crate::support_tests::{apply, cluster, create_topic, delete};
-    use dlog_core::{LogId, Term, TopicId};
+    use dlog_core::{LogId, NodeId, Term, TopicId};
     use std::collections::BTreeSet;
 
     fn add(catalogue: &mut Catalogue, name: &str, partitions: u32) -> CommandOutcome {

@@ -104,6 +104,8 @@ pub(crate) struct CreatePlan {
     pub(crate) replicas: u32,
     settings: TopicSettings,
     requested_at: TimestampMs,
+    /// Whether the client chose the nodes.
+    chosen: bool,
 }
 
 impl CreatePlan {
@@ -117,6 +119,7 @@ impl CreatePlan {
             replicas: takers.clamp(1, REPLICAS_DEFAULT),
             settings,
             requested_at: TimestampMs(0),
+            chosen: false,
         }
     }
 }
@@ -177,7 +180,7 @@ pub(crate) fn check_create(
     let settings = create.settings.clone().unwrap_or_default();
     check_settings(&settings)?;
     let requested_at = TimestampMs(create.requested_at_ms);
-    Ok(Some(CreatePlan { name, partitions, replicas, settings, requested_at }))
+    Ok(Some(CreatePlan { name, partitions, replicas, settings, requested_at, chosen: !create.assignment.is_empty() }))
 }
 
 impl Topics {
@@ -249,7 +252,7 @@ impl Topics {
         put_topic(&info, changes);
         self.by_name.insert(info.name.clone(), topic);
         self.topics.insert(topic, info);
-        self.place(index, (topic, PartitionIndex(0)), (first_log, first_term), replicas, changes);
+        self.place(index, (topic, PartitionIndex(0)), (first_log, first_term), replicas, plan.chosen, changes);
     }
 
     /// Creates partitions of a topic. They are numbered from `first` and have logs from
@@ -260,6 +263,7 @@ impl Topics {
         (topic, first): (TopicId, PartitionIndex),
         (first_log, first_term): (LogId, Term),
         replicas: Vec<Vec<ReplicaId>>,
+        chosen: bool,
         changes: &mut Changes,
     ) {
         let added_at = if first.0 > 0 { index } else { LogIndex::ZERO };
@@ -280,7 +284,7 @@ impl Topics {
                 confirmed_intent: index,
                 confirmed_membership: LogIndex::ZERO,
                 holders,
-                chosen: false,
+                chosen,
             };
             put_partition(&partition, changes);
             self.index_partition(&partition);

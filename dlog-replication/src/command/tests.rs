@@ -63,6 +63,7 @@ fn commands() -> Vec<(CommandBody, &'static str)> {
         requested_at_ms: 1000,
         namespace: text("default"),
         avoid: vec![2, 4],
+        assignment: Vec::new(),
     };
     vec![
         (CommandBody::CreateTopic(create), "62220a066576656e74731004180322021802280130e8073a0764656661756c7442020204"),
@@ -114,8 +115,23 @@ fn commands() -> Vec<(CommandBody, &'static str)> {
                 namespace: text(""),
                 partitions: 6,
                 avoid: vec![2],
+                assignment: Vec::new(),
             }),
             "da010f0a066576656e7473100520062a0102",
+        ),
+        (
+            CommandBody::CreateTopic(CreateTopic {
+                assignment: vec![NodeSet { nodes: vec![3, 1] }],
+                ..Default::default()
+            }),
+            "62064a040a020301",
+        ),
+        (
+            CommandBody::AddPartitions(AddPartitions {
+                assignment: vec![NodeSet { nodes: vec![3, 1] }],
+                ..Default::default()
+            }),
+            "da010632040a020301",
         ),
     ]
 }
@@ -163,6 +179,7 @@ proptest! {
             requested_at_ms: time,
             namespace: String::new(),
             avoid: vec![numbers[0]; numbers[1] as usize % 3],
+            assignment: vec![NodeSet { nodes: numbers.to_vec() }; numbers[2] as usize % 3],
         };
         let command = Command::new(CommandId(id), CommandBody::CreateTopic(create));
         prop_assert_eq!(Command::decode(&command.encode()), Ok(command));

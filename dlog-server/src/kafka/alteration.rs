@@ -1,7 +1,8 @@
 //! A change of one topic's settings, for AlterConfigs and IncrementalAlterConfigs.
 
-use super::errors::{self, KafkaError};
-use super::{Broker, configs};
+use super::Broker;
+use super::configs::{self, invalid};
+use super::errors::KafkaError;
 use dlog_core::error::{ErrorCode, ErrorDetail};
 use dlog_node::api::admin;
 use dlog_node::auth::{Operation, Permission};
@@ -9,14 +10,12 @@ use dlog_protocol::TopicRef;
 use dlog_protocol::v1::AlterTopicRequest;
 use dlog_replication::catalogue::TopicInfo;
 use kafka_protocol::ResponseError;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 /// The settings of a topic to change.
 pub struct Alteration {
     info: TopicInfo,
-    /// The settings in the request, by Kafka's names.
-    named: BTreeSet<String>,
-    /// The new values by dlog's names. An empty value restores the default.
+    /// The new values in dlog's spelling. An empty value restores the default.
     config: BTreeMap<String, String>,
 }
 
@@ -34,7 +33,7 @@ impl Alteration {
         })?;
         match resource_type {
             configs::TOPIC => match broker.context().catalogue().topic_by_name(name).cloned() {
-                Some(info) => Ok(Alteration { info, named: BTreeSet::new(), config: BTreeMap::new() }),
+                Some(info) => Ok(Alteration { info, config: BTreeMap::new() }),
                 None => refused(ResponseError::UnknownTopicOrPartition, "there is no such topic"),
             },
             configs::NODE => refused(ResponseError::InvalidRequest, "a node's settings can only be set when it starts"),
@@ -52,10 +51,7 @@ impl Alteration {
     /// # Errors
     /// If dlog doesn't allow the value, or the request names the setting twice.
     pub fn set(&mut self, name: &str, value: &str) -> Result<(), KafkaError> {
-        self.name(name)?;
-        let ours = configs::to_dlog(name, value, self.info.replicas).map_err(invalid)?;
-        self.config.extend(ours.map(|(key, value)| (key.to_owned(), value)));
-        Ok(())
+        self.put(name, configs::to_dlog(name, value)?)
     }
 
     /// Restores a setting's default.
@@ -63,17 +59,13 @@ impl Alteration {
     /// # Errors
     /// If the setting doesn't exist, or the request names it twice.
     pub fn reset(&mut self, name: &str) -> Result<(), KafkaError> {
-        self.name(name)?;
-        let ours = configs::name_in_dlog(name).map_err(invalid)?;
-        self.config
-            .extend(ours.filter(|ours| self.info.settings.is_set(ours)).map(|key| (key.to_owned(), String::new())));
-        Ok(())
+        self.put(configs::named(name)?.kafka_name, String::new())
     }
 
-    fn name(&mut self, name: &str) -> Result<(), KafkaError> {
-        match self.named.insert(name.to_owned()) {
-            true => Ok(()),
-            false => Err((ResponseError::InvalidRequest.code(), format!("{name} is given twice"))),
+    fn put(&mut self, name: &str, value: String) -> Result<(), KafkaError> {
+        match self.config.insert(name.to_owned(), value) {
+            None => Ok(()),
+            Some(_) => Err((ResponseError::InvalidRequest.code(), format!("{name} is given twice"))),
         }
     }
 
@@ -87,21 +79,17 @@ impl Alteration {
         }
         let request = AlterTopicRequest {
             topic: Some((&TopicRef::Id(self.info.topic)).into()),
-            config: self.config.into_iter().collect(),
+            config: self.config,
             dry_run: validate_only,
             ..AlterTopicRequest::default()
         };
         let to_kafka = |error: ErrorDetail| {
-            broker.context().metrics().error(error.code);
+            let number = broker.number(&error);
             match error.code {
-                ErrorCode::InvalidArgument => invalid(error.message),
-                _ => (errors::number(&error), error.message),
+                ErrorCode::InvalidArgument | ErrorCode::Unsupported => invalid(error.message),
+                _ => (number, error.message),
             }
         };
         admin::alter(broker.context(), &broker.caller, request).await.map(drop).map_err(to_kafka)
     }
-}
-
-pub fn invalid(why: String) -> KafkaError {
-    (ResponseError::InvalidConfig.code(), why)
 }

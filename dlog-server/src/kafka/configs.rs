@@ -1,8 +1,12 @@
 //! Translates topic settings between Kafka's names and values and dlog's.
 
+use super::errors::KafkaError;
 use dlog_node::api::NodeContext;
+use dlog_node::api::admin::create::replicas_default;
 use dlog_replication::TopicSettings;
-use dlog_replication::catalogue::{REPLICAS_DEFAULT, TopicInfo};
+use dlog_replication::catalogue::TopicInfo;
+use dlog_replication::settings::{MIN_IN_SYNC, SETTINGS, Setting, SettingError, Values};
+use kafka_protocol::ResponseError;
 
 /// Kafka's resource type for a topic.
 pub const TOPIC: i8 = 2;
@@ -48,151 +52,88 @@ pub struct Config {
     pub default: Option<(&'static str, String)>,
 }
 
-/// Settings that Kafka and dlog share: Kafka's name, dlog's name, and the name of Kafka's broker
-/// setting for the default.
-const SHARED: [(&str, &str, &str, Kind); 8] = [
-    ("cleanup.policy", "cleanup.policy", "log.cleanup.policy", Kind::List),
-    ("delete.retention.ms", "delete.retention.ms", "log.cleaner.delete.retention.ms", Kind::Long),
-    ("max.message.bytes", "max.batch.bytes", "message.max.bytes", Kind::Int),
-    ("message.timestamp.type", "timestamp.type", "log.message.timestamp.type", Kind::Text),
-    ("min.compaction.lag.ms", "min.compaction.lag.ms", "log.cleaner.min.compaction.lag.ms", Kind::Long),
-    ("retention.bytes", "retention.bytes", "log.retention.bytes", Kind::Long),
-    ("retention.ms", "retention.ms", "log.retention.ms", Kind::Long),
-    ("segment.bytes", "segment.bytes", "log.segment.bytes", Kind::Int),
-];
-
-/// The largest 64-bit value, which means "no limit".
-const ENDLESS: &str = "9223372036854775807";
-
-/// Kafka's settings whose value is fixed in dlog, with the reason.
-const FIXED: [(&str, &str, Kind, &str); 12] = [
-    ("compression.type", "producer", Kind::Text, "records are kept as their producer sent them"),
-    ("flush.messages", "1", Kind::Long, SYNCED),
-    ("flush.ms", "0", Kind::Long, SYNCED),
-    ("max.compaction.lag.ms", ENDLESS, Kind::Long, "nothing is compacted yet"),
-    ("message.format.version", "3.0-IV1", Kind::Text, "there is no other format"),
-    ("message.timestamp.after.max.ms", ENDLESS, Kind::Long, "every timestamp is accepted"),
-    ("message.timestamp.before.max.ms", ENDLESS, Kind::Long, "every timestamp is accepted"),
-    ("message.timestamp.difference.max.ms", ENDLESS, Kind::Long, "every timestamp is accepted"),
-    ("min.cleanable.dirty.ratio", "0.5", Kind::Double, "nothing is compacted yet"),
-    ("preallocate", "false", Kind::Boolean, "segments grow as records come"),
-    ("segment.ms", ENDLESS, Kind::Long, "a segment ends by its size, or when retention.ms needs it"),
-    (
-        "unclean.leader.election.enable",
-        "false",
-        Kind::Boolean,
-        "a replica that lacks committed records never becomes the leader",
-    ),
-];
-const SYNCED: &str = "every record is synced before it is acknowledged";
-/// Also fixed: the number of replicas decides it.
-const MAJORITY: &str = "min.insync.replicas";
-
-/// The default number of replicas in a cluster of `nodes` nodes.
-pub fn replicas_default(nodes: usize) -> u32 {
-    nodes.clamp(1, REPLICAS_DEFAULT as usize) as u32
+pub fn invalid(why: impl ToString) -> KafkaError {
+    (ResponseError::InvalidConfig.code(), why.to_string())
 }
 
-/// Translates one of Kafka's settings to dlog's name and value. Returns `None` if dlog always
-/// behaves as the value asks.
-///
-/// # Errors
-/// Says why the topic can't have the value.
-pub fn to_dlog(name: &str, value: &str, replicas: u32) -> Result<Option<(&'static str, String)>, String> {
-    if let Some((_, fixed, _, why)) = FIXED.iter().find(|(known, ..)| *known == name) {
-        let is_met = value == *fixed || (*why == SYNCED && value.parse::<u64>().is_ok());
-        return if is_met { Ok(None) } else { Err(format!("{name} can only be {fixed}, not {value:?}: {why}")) };
-    }
-    if name == MAJORITY {
-        let majority = replicas / 2 + 1;
-        return match value.parse::<u32>() {
-            Ok(wanted) if (1..=majority).contains(&wanted) => Ok(None),
-            _ => Err(format!(
-                "{name} can't be {value:?}: a record is acknowledged by a majority, {majority} of {replicas}"
-            )),
-        };
-    }
-    let Some(ours) = name_in_dlog(name)? else { return Ok(None) };
-    let value = match (name, value) {
-        ("message.timestamp.type", "CreateTime") => "create",
-        ("message.timestamp.type", "LogAppendTime") => "append",
-        ("retention.ms" | "retention.bytes", ENDLESS) => "unlimited",
-        _ => {
-            // dlog's own values `default` and times with units aren't valid in Kafka's protocol.
-            let is_word = matches!(name, "cleanup.policy" | "message.timestamp.type");
-            let is_value = if is_word { !matches!(value, "" | "default") } else { value.parse::<i64>().is_ok() };
-            if !is_value {
-                return Err(format!("{name} can't be {value:?}"));
-            }
-            value
-        }
-    };
-    Ok(Some((ours, value.to_string())))
-}
-
-/// Returns dlog's name for one of Kafka's settings, or `None` if its value is fixed.
+/// Finds a setting by Kafka's name.
 ///
 /// # Errors
 /// If there is no such setting.
-pub fn name_in_dlog(name: &str) -> Result<Option<&'static str>, String> {
-    if name == MAJORITY || FIXED.iter().any(|(known, ..)| *known == name) {
-        return Ok(None);
-    }
-    let shared = SHARED.iter().find(|(known, ..)| *known == name);
-    shared.map(|(_, ours, ..)| Some(*ours)).ok_or_else(|| {
-        let known = SHARED.iter().map(|(name, ..)| *name).chain(FIXED.iter().map(|(name, ..)| *name));
-        format!("there is no topic setting {name:?}; the settings are {MAJORITY}, {}", Vec::from_iter(known).join(", "))
+pub fn named(name: &str) -> Result<&'static Setting, KafkaError> {
+    SETTINGS.iter().find(|setting| setting.kafka_name == name).ok_or_else(|| {
+        let known = Vec::from_iter(SETTINGS.iter().map(|setting| setting.kafka_name)).join(", ");
+        invalid(format!("there is no topic setting {name:.80}; the settings are {known}"))
+    })
+}
+
+/// Translates a value of one of Kafka's settings to dlog's spelling. The node accepts Kafka's name,
+/// and uses it in its errors.
+///
+/// # Errors
+/// If there is no such setting, or Kafka doesn't allow the value.
+pub fn to_dlog(name: &str, value: &str) -> Result<String, KafkaError> {
+    let values = named(name)?.values;
+    values.parse_kafka(value).ok_or_else(|| {
+        invalid(SettingError::Value { key: name.into(), value: value.into(), allowed: values.allowed_in_kafka() })
     })
 }
 
 /// All settings of a topic.
 pub fn of_topic(info: &TopicInfo) -> Vec<Config> {
-    let settings = &info.settings;
-    let shared = SHARED.iter().map(|&(name, ours, of_node, kind)| {
-        let source = if settings.is_set(ours) { Source::Topic } else { Source::Default };
-        let default = Some((of_node, value(&TopicSettings::default(), ours)));
-        Config { name, value: value(settings, ours), source, kind, fixed: false, default }
-    });
-    let fixed_ones = FIXED.iter().map(|&(name, value, kind, _)| fixed(name, value, kind));
-    let majority = fixed(MAJORITY, info.replicas / 2 + 1, Kind::Int);
-    shared.chain(fixed_ones).chain([majority]).collect()
+    let config = |setting: &Setting| {
+        let (own, default) = (info.settings.own(setting), default_of(setting, info.replicas));
+        (own.is_some() || !setting.is_hidden).then(|| Config {
+            name: setting.kafka_name,
+            source: if own.is_some() { Source::Topic } else { Source::Default },
+            value: own.map_or_else(|| default.clone(), |own| setting.values.to_kafka(&own)),
+            kind: kind_of(setting),
+            fixed: false,
+            default: setting.broker_name.map(|name| (name, default)),
+        })
+    };
+    SETTINGS.iter().filter_map(config).collect()
 }
 
 /// The settings of a node that Kafka's tools read.
 pub fn of_node(context: &NodeContext) -> Vec<Config> {
     let auto_create = context.config().auto_create_topics;
-    let replicas = replicas_default(context.catalogue().nodes().len());
-    let defaults =
-        SHARED.iter().map(|&(_, ours, name, kind)| fixed(name, value(&TopicSettings::default(), ours), kind));
+    let replicas = replicas_default(&context.catalogue());
+    let default =
+        |setting: &Setting| Some(fixed(setting.broker_name?, default_of(setting, replicas), kind_of(setting)));
     let others = [
         fixed("auto.create.topics.enable", auto_create.is_some(), Kind::Boolean),
         fixed("broker.id", context.node_id(), Kind::Int),
-        fixed("compression.type", "producer", Kind::Text),
         fixed("default.replication.factor", replicas, Kind::Int),
         fixed("delete.topic.enable", true, Kind::Boolean),
         // Web consoles decide by this version which requests to use.
         fixed("inter.broker.protocol.version", "3.9-IV0", Kind::Text),
         fixed("log.dirs", context.config().data_dir.display(), Kind::Text),
-        fixed(MAJORITY, replicas / 2 + 1, Kind::Int),
         fixed("num.partitions", auto_create.unwrap_or(1), Kind::Int),
-        fixed("unclean.leader.election.enable", false, Kind::Boolean),
     ];
-    defaults.chain(others).collect()
+    SETTINGS.iter().filter_map(default).chain(others).collect()
 }
 
 fn fixed(name: &'static str, value: impl ToString, kind: Kind) -> Config {
     Config { name, value: value.to_string(), source: Source::Node, kind, fixed: true, default: None }
 }
 
-/// Translates the value of one of dlog's settings to Kafka's.
-fn value(settings: &TopicSettings, ours: &str) -> String {
-    let found = settings.effective().into_iter().find(|(known, _)| *known == ours);
-    let (_, value) = found.expect("every one that is shared is dlog's");
-    match value.as_str() {
-        "unlimited" => "-1".to_string(),
-        "create" => "CreateTime".to_string(),
-        "append" => "LogAppendTime".to_string(),
-        _ => value,
+/// The default for a topic with this many replicas, in Kafka's spelling.
+fn default_of(setting: &Setting, replicas: u32) -> String {
+    match setting.name {
+        MIN_IN_SYNC => (replicas / 2 + 1).to_string(),
+        _ => setting.values.to_kafka(&TopicSettings::default().value(setting)),
+    }
+}
+
+fn kind_of(setting: &Setting) -> Kind {
+    match setting.values {
+        Values::Number(number) if number.is_narrow() => Kind::Int,
+        Values::Number(_) => Kind::Long,
+        Values::Ratio(_) => Kind::Double,
+        Values::Switch(_) => Kind::Boolean,
+        Values::Word(_) | Values::Text(_) => Kind::Text,
+        Values::Policy | Values::Replicas => Kind::List,
     }
 }
 
@@ -201,53 +142,57 @@ mod tests {
     use super::*;
     use dlog_node::testing::catalogue;
 
-    #[test]
-    fn what_kafka_calls_it_dlog_has() {
-        let mut settings = TopicSettings::default();
-        for (name, value) in [
-            ("retention.ms", "60000"),
-            ("max.message.bytes", "2000000"),
-            ("message.timestamp.type", "LogAppendTime"),
-            ("cleanup.policy", "compact"),
-        ] {
-            let (ours, value) = to_dlog(name, value, 3).expect("taken").expect("a setting of dlog's");
-            settings.set(ours, &value).expect("in range");
-        }
+    fn told(pairs: &[(&str, &str)]) -> Vec<Config> {
         let mut info = catalogue().topic_by_name("a").expect("made").clone();
-        info.settings = settings;
-        let told = of_topic(&info);
-        let of = |name: &str| {
-            let config = told.iter().find(|config| config.name == name).expect("told");
-            (config.value.as_str(), config.source)
-        };
-        assert_eq!(of("retention.ms"), ("60000", Source::Topic));
-        assert_eq!(of("max.message.bytes"), ("2000000", Source::Topic));
-        assert_eq!(of("message.timestamp.type"), ("LogAppendTime", Source::Topic));
-        assert_eq!(of("cleanup.policy"), ("compact", Source::Topic));
-        assert_eq!(of("retention.bytes"), ("-1", Source::Default));
-        // Every value that is reported is also accepted.
-        for config in &told {
-            assert!(to_dlog(config.name, &config.value, 3).is_ok(), "{config:?}");
+        for (name, value) in pairs {
+            info.settings.set(name, &to_dlog(name, value).expect(name)).expect(name);
         }
+        of_topic(&info)
     }
 
     #[test]
-    fn nothing_is_taken_that_has_no_effect() {
-        assert_eq!(to_dlog("min.insync.replicas", "2", 3), Ok(None));
-        assert_eq!(to_dlog("flush.messages", "10000", 3), Ok(None), "it asks for less");
-        let endless = Ok(Some(("retention.ms", "unlimited".to_string())));
-        assert_eq!(to_dlog("retention.ms", &i64::MAX.to_string(), 3), endless);
-        for (name, value) in [
-            ("min.insync.replicas", "3"),
-            ("compression.type", "gzip"),
-            ("unclean.leader.election.enable", "true"),
-            ("segment.ms", "5"),
-            ("min.insync.replicas", "0"),
-            ("retention.ms", "7d"),
+    fn what_is_set_reads_back_as_the_topics_own_and_nothing_else_does() {
+        let given = [
             ("cleanup.policy", ""),
+            ("max.message.bytes", "10485760"),
+            ("retention.ms", "9223372036854775807"),
+            ("segment.ms", "9223372036854775807"),
+            ("message.timestamp.type", "LogAppendTime"),
+            ("min.insync.replicas", "1"),
+            ("leader.replication.throttled.replicas", ""),
+            ("compression.type", "producer"),
+            ("local.retention.ms", "-2"),
+            ("message.downconversion.enable", "false"),
+        ];
+        let told = told(&given);
+        let own = told.iter().filter(|config| config.source != Source::Default);
+        assert_eq!(Vec::from_iter(own.map(|config| (config.name, config.value.as_str()))), given);
+        assert!(told.iter().all(|config| !config.fixed));
+    }
+
+    #[test]
+    fn all_that_is_reported_can_be_written_back() {
+        let defaults = told(&[]);
+        let pairs = Vec::from_iter(defaults.iter().map(|config| (config.name, config.value.as_str())));
+        assert!(pairs.contains(&("min.insync.replicas", "2")) && pairs.contains(&("retention.bytes", "-1")));
+        let again = told(&pairs);
+        assert_eq!(Vec::from_iter(again.iter().map(|config| (config.name, config.value.as_str()))), pairs);
+    }
+
+    #[test]
+    fn dlogs_own_spelling_is_refused_by_the_name_that_the_client_used() {
+        for (name, value) in [
+            ("retention.ms", "7d"),
+            ("retention.ms", "unlimited"),
+            ("segment.ms", "-1"),
+            ("max.message.bytes", "2147483648"),
+            ("message.timestamp.type", "append"),
+            ("cleanup.policy", "none"),
+            ("min.insync.replicas", "0"),
+            ("max.batch.bytes", "2048"),
             ("nonsense", "1"),
         ] {
-            assert!(to_dlog(name, value, 3).expect_err("refused").contains(name), "{name}");
+            assert!(to_dlog(name, value).expect_err("refused").1.contains(name), "{name}");
         }
     }
 }

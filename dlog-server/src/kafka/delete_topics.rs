@@ -1,10 +1,12 @@
 //! DeleteTopics.
 
-use super::errors::{self, KafkaError};
+use super::errors::KafkaError;
+use super::topic_list::{each_once, refused};
 use super::{Broker, topic_ids};
-use dlog_node::api::admin::delete;
+use dlog_core::error::{ErrorCode, ErrorDetail};
+use dlog_node::api::admin::delete_all;
 use dlog_protocol::TopicRef;
-use dlog_protocol::v1::DeleteTopicRequest;
+use dlog_protocol::v1::DeleteTopicResponse;
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::delete_topics_request::DeleteTopicState;
 use kafka_protocol::messages::delete_topics_response::DeletableTopicResult;
@@ -13,42 +15,53 @@ use kafka_protocol::protocol::StrBytes;
 
 /// From this version on, the answer has a text for each error.
 const TEXTS_SINCE: i16 = 5;
+/// From this version on, request and answer have ids.
+const IDS_SINCE: i16 = 6;
+const UNKNOWN_ID: &str = "this cluster has no topic with this id";
 
-/// Deletes topics one by one. If one fails, the others are still deleted.
+/// Deletes all topics at once. If one fails, the others are still deleted.
 pub async fn answer(broker: &Broker, request: DeleteTopicsRequest, version: i16) -> DeleteTopicsResponse {
     let by_name = request.topic_names.into_iter().map(|name| DeleteTopicState::default().with_name(Some(name)));
-    let mut results = Vec::new();
-    for topic in request.topics.into_iter().chain(by_name) {
-        let done = remove(broker, &topic).await;
-        let result = DeletableTopicResult::default().with_name(topic.name).with_topic_id(topic.topic_id);
-        results.push(match done {
-            Ok(()) => result,
-            Err((error, text)) => {
-                broker.count_error(ApiKey::DeleteTopics, error);
-                let text = (version >= TEXTS_SINCE).then(|| StrBytes::from_string(text));
-                result.with_error_code(error).with_error_message(text)
-            }
-        });
-    }
-    DeleteTopicsResponse::default().with_responses(results)
+    let topics = request.topics.into_iter().chain(by_name).collect();
+    let key = |topic: &DeleteTopicState| (topic.name.clone(), topic.topic_id);
+    let delete = |topics| delete_all(broker.context(), &broker.caller, topics);
+    let result = |(topic, done): (DeleteTopicState, Result<Result<DeleteTopicResponse, ErrorDetail>, KafkaError>)| {
+        let done = done.and_then(|done| done.map_err(|error| to_kafka(broker, &topic, error)));
+        let mut result = DeletableTopicResult::default().with_name(topic.name).with_topic_id(topic.topic_id);
+        if let Ok(deleted) = &done
+            && version >= IDS_SINCE
+        {
+            result.name = Some(StrBytes::from_string(deleted.name.clone()).into());
+            result.topic_id = topic_ids::uuid_of(broker.context().cluster_id(), dlog_core::TopicId(deleted.topic_id));
+        }
+        let (error, text) = broker.code_and_text(ApiKey::DeleteTopics, done.map(drop));
+        result.with_error_code(error).with_error_message(text.filter(|_| version >= TEXTS_SINCE))
+    };
+    let results = each_once(topics, key, |topic| translate(broker, topic), delete).await;
+    DeleteTopicsResponse::default().with_responses(results.into_iter().map(result).collect())
 }
 
-async fn remove(broker: &Broker, topic: &DeleteTopicState) -> Result<(), KafkaError> {
-    let context = broker.context();
-    let refused = |error: ResponseError, text: &str| (error.code(), text.to_string());
-    let named = match &topic.name {
-        Some(name) => name
-            .parse()
-            .map(TopicRef::Name)
-            .map_err(|_| refused(ResponseError::UnknownTopicOrPartition, "the topic name is not valid")),
-        None => topic_ids::topic_of(context.cluster_id(), topic.topic_id)
-            .map(TopicRef::Id)
-            .ok_or_else(|| refused(ResponseError::UnknownTopicId, "this cluster has no topic with this id")),
-    }?;
-    let request = DeleteTopicRequest { topic: Some((&named).into()), ..DeleteTopicRequest::default() };
-    let deleted = delete(context, &broker.caller, request).await;
-    deleted.map(drop).map_err(|error| {
-        context.metrics().error(error.code);
-        (errors::number(&error), error.message)
-    })
+fn translate(broker: &Broker, topic: &DeleteTopicState) -> Result<TopicRef, KafkaError> {
+    match (&topic.name, topic.topic_id.is_nil()) {
+        (Some(name), true) => match name.parse() {
+            Ok(name) => Ok(TopicRef::Name(name)),
+            Err(_) => refused(ResponseError::UnknownTopicOrPartition, "the topic name is not valid"),
+        },
+        (None, false) => match topic_ids::topic_of(broker.context().cluster_id(), topic.topic_id) {
+            Some(id) => Ok(TopicRef::Id(id)),
+            None => refused(ResponseError::UnknownTopicId, UNKNOWN_ID),
+        },
+        _ => refused(ResponseError::InvalidRequest, "give either a topic's name or its id"),
+    }
+}
+
+fn to_kafka(broker: &Broker, topic: &DeleteTopicState, error: ErrorDetail) -> KafkaError {
+    let number = broker.number(&error);
+    match error.code {
+        // The second is the error for an id that no topic has had yet.
+        ErrorCode::UnknownTopic | ErrorCode::NotLeader if topic.name.is_none() => {
+            (ResponseError::UnknownTopicId.code(), UNKNOWN_ID.to_owned())
+        }
+        _ => (number, error.message),
+    }
 }

@@ -26,7 +26,7 @@ pub async fn answer(broker: &Broker, request: DescribeConfigsRequest, version: i
         results.push(match described {
             Ok(configs) => {
                 let wanted = |config: &Config| {
-                    let keys = resource.configuration_keys.as_ref();
+                    let keys = resource.configuration_keys.as_ref().filter(|keys| !keys.is_empty());
                     keys.is_none_or(|keys| keys.iter().any(|key| key.as_str() == config.name))
                 };
                 let selected = configs.into_iter().filter(wanted);

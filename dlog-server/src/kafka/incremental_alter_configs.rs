@@ -1,9 +1,11 @@
 //! IncrementalAlterConfigs: changes only the settings in the request. It can also add words to a
 //! list or remove them.
 
-use super::alteration::{Alteration, invalid};
+use super::alteration::Alteration;
+use super::configs::invalid;
 use super::errors::KafkaError;
 use super::{Broker, configs, metadata};
+use dlog_node::auth::Permission;
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::incremental_alter_configs_request::{AlterConfigsResource, AlterableConfig};
 use kafka_protocol::messages::incremental_alter_configs_response::AlterConfigsResourceResponse;
@@ -31,6 +33,10 @@ pub async fn answer(broker: &Broker, request: IncrementalAlterConfigsRequest) ->
 }
 
 async fn alter(broker: &Broker, resource: &AlterConfigsResource, validate_only: bool) -> Result<(), KafkaError> {
+    if resource.resource_type == configs::NODE && resource.configs.iter().all(|it| it.config_operation == DELETE) {
+        // A node has nothing to delete. Kafka's tools delete throttles after each reassignment.
+        return broker.may(Permission::OPERATOR);
+    }
     let mut alteration = Alteration::begin(broker, resource.resource_type, &resource.resource_name)?;
     for config in &resource.configs {
         change(&mut alteration, config)?;
@@ -59,8 +65,8 @@ fn change(alteration: &mut Alteration, config: &AlterableConfig) -> Result<(), K
 /// Adds words to a comma-separated list, or removes them.
 fn changed_list(held: &str, words: &str, append: bool) -> String {
     let words: Vec<&str> = words.split(',').map(str::trim).collect();
-    let kept = held.split(',').filter(|word| !words.contains(word));
-    let added = words.iter().copied().filter(|_| append);
+    let kept = held.split(',').filter(|word| !word.is_empty() && (append || !words.contains(word)));
+    let added = words.iter().copied().filter(|word| append && held.split(',').all(|held| held != *word));
     kept.chain(added).collect::<Vec<_>>().join(",")
 }
 
@@ -75,5 +81,7 @@ mod tests {
         assert_eq!(changed_list("compact,delete", " delete", false), "compact");
         assert_eq!(changed_list("compact", "delete", false), "compact");
         assert_eq!(changed_list("compact", "compact", false), "");
+        assert_eq!(changed_list("", "0:1", true), "0:1");
+        assert_eq!(changed_list("compact,delete", "compact", true), "compact,delete");
     }
 }

@@ -464,10 +464,11 @@ async fn settings_that_can_not_be_are_refused_before_group_0_is_asked() {
         for (name, operation, value, error) in [
             ("retention.ms", 0, Some("60000"), 0),
             ("cleanup.policy", 2, Some("compact"), 0),
-            // Deleting a setting that isn't set, or that is fixed, changes nothing.
+            // Deleting a setting that isn't set changes nothing.
             ("retention.ms", 1, None, 0),
             ("compression.type", 1, None, 0),
-            ("cleanup.policy", 3, Some("delete"), config),
+            ("cleanup.policy", 2, Some("nonsense"), config),
+            ("min.insync.replicas", 0, Some("3"), config),
             ("retention.ms", 2, Some("1"), config),
             ("retention.ms", 0, Some("7d"), config),
             ("nonsense", 1, None, config),

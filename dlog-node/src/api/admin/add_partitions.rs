@@ -1,18 +1,26 @@
 //! Adds partitions to a topic.
 
-use super::create::{placements, silent_nodes, wait_for_leaders};
-use super::{dry_run, execute, rejection, request_id, unexpected};
+use super::batch::{self, Prepared};
+use super::create::{avoid_silent_nodes, placements, wait_for_leaders};
+use super::{request_id, unexpected};
 use crate::api::lookup;
 use crate::auth::{Caller, Operation};
 use crate::state::context::NodeContext;
-use crate::state::group_zero::check_level;
 use dlog_core::TopicId;
 use dlog_core::error::ErrorDetail;
 use dlog_protocol::TopicRef;
 use dlog_protocol::v1::{AddPartitionsRequest, AddPartitionsResponse};
-use dlog_replication::command::AddPartitions;
+use dlog_replication::command::{AddPartitions, NodeSet};
 use dlog_replication::{Catalogue, CommandBody, CommandOutcome};
 use std::sync::Arc;
+
+/// Partitions to add to one topic.
+pub struct NewPartitions {
+    /// Its `dry_run` is ignored.
+    pub request: AddPartitionsRequest,
+    /// The nodes of each new partition; empty if dlog chooses them.
+    pub assignment: Vec<NodeSet>,
+}
 
 /// Adds partitions to a topic until it has the requested number. With `dry_run`, only returns their
 /// placement.
@@ -25,27 +33,35 @@ pub async fn add_partitions(
     caller: &Caller,
     request: AddPartitionsRequest,
 ) -> Result<AddPartitionsResponse, ErrorDetail> {
-    let id = request_id(request.request_id.as_deref())?;
+    let is_dry_run = request.dry_run;
+    batch::only(add_to_all(context, caller, vec![NewPartitions { request, assignment: Vec::new() }], is_dry_run).await)
+}
+
+/// Adds partitions to several topics at the same time, as [`add_partitions`] does.
+pub async fn add_to_all(
+    context: &Arc<NodeContext>,
+    caller: &Caller,
+    wanted: Vec<NewPartitions>,
+    is_dry_run: bool,
+) -> Vec<Result<AddPartitionsResponse, ErrorDetail>> {
     let catalogue = context.catalogue();
+    let mut commands = Vec::from_iter(wanted.into_iter().map(|new| prepare(&catalogue, caller, new)));
+    avoid_silent_nodes(context, &mut commands).await;
+    let (outcomes, after) = batch::run(context, caller, commands, is_dry_run).await;
+    let outcomes = Vec::from_iter(outcomes.into_iter().map(|done| added(done?)));
+    if !is_dry_run {
+        let has_grown = |(topic, before): &&(TopicId, u32)| after.topic(*topic).is_some_and(|t| t.partitions > *before);
+        wait_for_leaders(context, outcomes.iter().flatten().filter(has_grown).map(|(topic, _)| *topic).collect()).await;
+    }
+    outcomes.into_iter().map(|outcome| outcome.map(|(topic, before)| response(&after, topic, before))).collect()
+}
+
+fn prepare(catalogue: &Catalogue, caller: &Caller, NewPartitions { request, assignment }: NewPartitions) -> Prepared {
+    let id = request_id(request.request_id.as_deref())?;
     let topic = TopicRef::try_from(request.topic)?;
-    lookup::check_permission(caller, Operation::Alter, &catalogue, &topic)?;
-    let add = AddPartitions {
-        partitions: request.partitions,
-        avoid: silent_nodes(context).await,
-        ..of_topic(&catalogue, &topic)?
-    };
-    let body = CommandBody::AddPartitions(add);
-    if request.dry_run {
-        check_level(&catalogue, &body)?;
-        let (outcome, plan) = dry_run(&catalogue, body);
-        let (topic, before) = added(outcome)?;
-        return Ok(response(&plan, topic, before));
-    }
-    let (topic, before) = added(execute(context, caller, id, body).await?)?;
-    if before < request.partitions {
-        wait_for_leaders(context, topic).await;
-    }
-    Ok(response(&context.catalogue(), topic, before))
+    lookup::check_permission(caller, Operation::Alter, catalogue, &topic)?;
+    let add = AddPartitions { partitions: request.partitions, assignment, ..of_topic(catalogue, &topic)? };
+    Ok((id, CommandBody::AddPartitions(add)))
 }
 
 fn of_topic(catalogue: &Catalogue, topic: &TopicRef) -> Result<AddPartitions, ErrorDetail> {
@@ -63,7 +79,6 @@ fn of_topic(catalogue: &Catalogue, topic: &TopicRef) -> Result<AddPartitions, Er
 fn added(outcome: CommandOutcome) -> Result<(TopicId, u32), ErrorDetail> {
     match outcome {
         CommandOutcome::PartitionsAdded { topic, before } => Ok((topic, before)),
-        CommandOutcome::Rejected(why) => Err(rejection(&why)),
         other => Err(unexpected(&other)),
     }
 }
@@ -85,7 +100,8 @@ mod tests {
         let catalogue = catalogue();
         let plan = |name: &str, partitions| {
             let add = of_topic(&catalogue, &TopicRef::Name(name.parse().expect("a name")))?;
-            let (outcome, plan) = dry_run(&catalogue, CommandBody::AddPartitions(AddPartitions { partitions, ..add }));
+            let mut plan = catalogue.clone();
+            let outcome = batch::try_out(&mut plan, CommandBody::AddPartitions(AddPartitions { partitions, ..add }))?;
             added(outcome).map(|(topic, before)| response(&plan, topic, before))
         };
         let more = plan("a", 4).expect("possible");

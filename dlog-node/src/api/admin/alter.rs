@@ -1,6 +1,6 @@
 //! Changes the settings of topics.
 
-use super::{dry_run, execute, invalid_argument, rejection, request_id, unexpected};
+use super::{COMMAND_TIMEOUT, barrier, dry_run, execute, refuse_setting, rejection, request_id, unexpected};
 use crate::api::lookup;
 use crate::auth::{Caller, Operation};
 use crate::state::context::NodeContext;
@@ -8,6 +8,7 @@ use dlog_core::TopicId;
 use dlog_core::error::{ErrorCode, ErrorDetail, Stage};
 use dlog_protocol::TopicRef;
 use dlog_protocol::v1::{AlterTopicRequest, AlterTopicResponse};
+use dlog_replication::catalogue::TopicInfo;
 use dlog_replication::command::AlterTopic;
 use dlog_replication::{Catalogue, CommandBody, CommandOutcome, SettingChanges};
 use std::sync::Arc;
@@ -22,9 +23,18 @@ pub async fn alter(
     request: AlterTopicRequest,
 ) -> Result<AlterTopicResponse, ErrorDetail> {
     let id = request_id(request.request_id.as_deref())?;
+    let wanted = TopicRef::try_from(request.topic.clone())?;
+    lookup::check_permission(caller, Operation::AlterConfigs, &context.catalogue(), &wanted)?;
+    if !request.dry_run && lookup::topic(&context.catalogue(), &wanted).is_err() {
+        // A node that lags may not know the topic yet, whose replicas decide which values it can have.
+        barrier(context, COMMAND_TIMEOUT).await?;
+    }
     let catalogue = context.catalogue();
-    lookup::check_permission(caller, Operation::AlterConfigs, &catalogue, &TopicRef::try_from(request.topic.clone())?)?;
-    let body = CommandBody::AlterTopic(to_command(&catalogue, &request)?);
+    let info = lookup::topic(&catalogue, &wanted)?;
+    let Some(alter) = to_command(info, catalogue.level(), &request)? else { return response(&catalogue, info.topic) };
+    // A name also means a newer topic of that name, which this node may not know yet.
+    let body =
+        CommandBody::AlterTopic(AlterTopic { topic: if let TopicRef::Id(id) = wanted { id.0 } else { 0 }, ..alter });
     if request.dry_run {
         let (outcome, plan) = dry_run(&catalogue, body);
         return response(&plan, altered(outcome)?);
@@ -33,27 +43,14 @@ pub async fn alter(
     response(&context.catalogue(), topic)
 }
 
-fn to_command(catalogue: &Catalogue, request: &AlterTopicRequest) -> Result<AlterTopic, ErrorDetail> {
-    let mut changes = SettingChanges::default();
-    // The settings are sorted, so that of several errors always the same one is reported.
-    let mut config: Vec<_> = request.config.iter().collect();
-    config.sort_unstable();
-    for (key, value) in config {
-        changes.set(key, value).map_err(|error| invalid_argument(error.to_string()))?;
+/// Returns `None` if the request names only settings that this level has no need to store.
+fn to_command(info: &TopicInfo, level: u32, request: &AlterTopicRequest) -> Result<Option<AlterTopic>, ErrorDetail> {
+    let changes = SettingChanges::requested(&request.config, info.replicas, level).map_err(refuse_setting)?;
+    if changes.is_empty() && !request.config.is_empty() {
+        return Ok(None);
     }
-    let SettingChanges { settings, mut defaults } = changes;
-    defaults.sort_unstable();
-    let settings = settings.for_level(catalogue.level());
-    let alter = AlterTopic { settings: Some(settings), defaults, ..AlterTopic::default() };
-    match TopicRef::try_from(request.topic.clone())? {
-        // If the topic is selected by name, the leader of group 0 finds it, even if this node
-        // doesn't know it yet.
-        TopicRef::Name(name) => Ok(AlterTopic { name: name.to_string(), ..alter }),
-        wanted @ TopicRef::Id(id) => {
-            let info = lookup::topic(catalogue, &wanted)?;
-            Ok(AlterTopic { name: info.name.to_string(), topic: id.0, ..alter })
-        }
-    }
+    let SettingChanges { settings, defaults } = changes;
+    Ok(Some(AlterTopic { name: info.name.to_string(), settings: Some(settings), defaults, ..AlterTopic::default() }))
 }
 
 fn altered(outcome: CommandOutcome) -> Result<TopicId, ErrorDetail> {
@@ -70,9 +67,7 @@ fn response(catalogue: &Catalogue, topic: TopicId) -> Result<AlterTopicResponse,
         ErrorDetail::rejected(ErrorCode::UnknownTopic, Stage::Service, text)
     };
     let settings = &catalogue.topic(topic).ok_or_else(gone)?.settings;
-    Ok(AlterTopicResponse {
-        config: settings.effective().into_iter().map(|(key, value)| (key.to_owned(), value)).collect(),
-    })
+    Ok(AlterTopicResponse { config: settings.listed(catalogue.level()) })
 }
 
 #[cfg(test)]
@@ -86,8 +81,10 @@ mod tests {
         let config = config.iter().map(|(key, value)| ((*key).to_owned(), (*value).to_owned())).collect();
         let topic = Some(TopicSelector { by: Some(by) });
         let request = AlterTopicRequest { topic, config, ..AlterTopicRequest::default() };
-        let command = to_command(&catalogue(), &request)?;
-        let (outcome, plan) = dry_run(&catalogue(), CommandBody::AlterTopic(command));
+        let catalogue = catalogue();
+        let info = lookup::topic(&catalogue, &TopicRef::try_from(request.topic.clone())?)?;
+        let command = to_command(info, catalogue.level(), &request)?.expect("a change");
+        let (outcome, plan) = dry_run(&catalogue, CommandBody::AlterTopic(command));
         response(&plan, altered(outcome)?)
     }
 
@@ -99,11 +96,23 @@ mod tests {
     fn the_answer_has_every_setting() {
         let config = plan(a(), &[("retention.ms", "7d"), ("segment.bytes", "")]).expect("possible").config;
         assert_eq!(config["retention.ms"], "604800000");
-        assert_eq!((config["segment.bytes"].as_str(), config.len()), ("67108864", 8));
+        assert_eq!((config["segment.bytes"].as_str(), config.len()), ("67108864", 11));
         assert_eq!(
             plan(By::Id(2), &[("retention.bytes", "-1")]).expect("possible").config["retention.bytes"],
             "unlimited"
         );
+    }
+
+    #[test]
+    fn during_an_upgrade_nothing_new_is_stored() {
+        let info = catalogue().topic_by_name("a").expect("made").clone();
+        let at_level_3 = |key: &str, value: &str| {
+            let config = [(key.to_owned(), value.to_owned())].into();
+            to_command(&info, 3, &AlterTopicRequest { config, ..AlterTopicRequest::default() })
+        };
+        assert_eq!(at_level_3("min.insync.replicas", "2"), Ok(None));
+        assert_eq!(at_level_3("segment.ms", ""), Ok(None));
+        assert_eq!(at_level_3("segment.ms", "5").expect_err("refused").code, ErrorCode::Unsupported);
     }
 
     #[test]

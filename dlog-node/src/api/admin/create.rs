@@ -1,6 +1,8 @@
-//! Creates topics, on request or on first use if the node is configured for that (`dlog dev`).
+//! Creates topics, on request or on first use if the node is configured for that.
 
-use super::{dry_run, execute, invalid_argument, rejection, request_id, unexpected};
+use super::batch::{self, Prepared};
+use super::delete::view_of;
+use super::{refuse_setting, request_id, unexpected};
 use crate::auth::{Caller, Operation, Permission};
 use crate::base::clock::wall_clock;
 use crate::cluster::report;
@@ -9,8 +11,8 @@ use crate::state::view::ClusterView;
 use dlog_core::error::{ErrorCode, ErrorDetail};
 use dlog_core::{TopicId, TopicName};
 use dlog_protocol::v1::{CreateTopicRequest, CreateTopicResponse, NodeReportRequest, Placement};
-use dlog_replication::catalogue::PartitionInfo;
-use dlog_replication::command::CreateTopic;
+use dlog_replication::catalogue::{PartitionInfo, REPLICAS_DEFAULT, TopicInfo};
+use dlog_replication::command::{CreateTopic, NodeSet};
 use dlog_replication::{Catalogue, CommandBody, CommandOutcome, TopicSettings};
 use std::sync::Arc;
 use std::time::Duration;
@@ -22,6 +24,21 @@ const LEADERS_TIMEOUT: Duration = Duration::from_secs(3);
 /// Pause between two checks.
 const LEADERS_CHECK_INTERVAL: Duration = Duration::from_millis(25);
 
+/// A topic to create.
+pub struct NewTopic {
+    /// Its `dry_run` is ignored.
+    pub request: CreateTopicRequest,
+    /// The nodes of each partition; empty if dlog chooses them.
+    pub assignment: Vec<NodeSet>,
+}
+
+/// A topic that was created or planned, or that existed.
+pub struct Created {
+    pub response: CreateTopicResponse,
+    /// `None` if it was deleted at once.
+    pub info: Option<TopicInfo>,
+}
+
 /// Creates a topic. With `dry_run`, only returns its placement.
 ///
 /// # Errors
@@ -31,53 +48,82 @@ pub async fn create(
     caller: &Caller,
     request: CreateTopicRequest,
 ) -> Result<CreateTopicResponse, ErrorDetail> {
+    let is_dry_run = request.dry_run;
+    let topic = NewTopic { request, assignment: Vec::new() };
+    batch::only(create_all(context, caller, vec![topic], is_dry_run).await).map(|created| created.response)
+}
+
+/// Creates topics at the same time, each as [`create`] does.
+pub async fn create_all(
+    context: &Arc<NodeContext>,
+    caller: &Caller,
+    topics: Vec<NewTopic>,
+    is_dry_run: bool,
+) -> Vec<Result<Created, ErrorDetail>> {
+    let before = context.catalogue();
+    let mut commands = Vec::from_iter(topics.into_iter().map(|topic| prepare(&before, caller, topic)));
+    avoid_silent_nodes(context, &mut commands).await;
+    let (outcomes, after) = batch::run(context, caller, commands, is_dry_run).await;
+    let outcomes = Vec::from_iter(outcomes.into_iter().map(|done| made(done?)));
+    if !is_dry_run {
+        let new = outcomes.iter().flatten().filter(|(_, is_new)| *is_new);
+        wait_for_leaders(context, new.map(|(topic, _)| *topic).collect()).await;
+    }
+    let created = |(topic, is_new): (TopicId, bool)| {
+        // The id of a planned topic isn't assigned yet.
+        let topic_id = if is_new && is_dry_run { 0 } else { topic.0 };
+        let placements = placements(&after, topic);
+        let response = CreateTopicResponse { topic_id, created: is_new && !is_dry_run, placements };
+        Created { response, info: after.topic(topic).cloned() }
+    };
+    outcomes.into_iter().map(|outcome| outcome.map(created)).collect()
+}
+
+/// The number of replicas of a topic whose request gives none.
+pub fn replicas_default(catalogue: &Catalogue) -> u32 {
+    (catalogue.nodes().filter(|info| info.takes_replicas()).count() as u32).clamp(1, REPLICAS_DEFAULT)
+}
+
+fn prepare(catalogue: &Catalogue, caller: &Caller, NewTopic { request, assignment }: NewTopic) -> Prepared {
     caller.may(Permission::topic(Operation::Create, &request.name))?;
     let id = request_id(request.request_id.as_deref())?;
-    let mut settings = TopicSettings::default();
-    for (key, value) in &request.config {
-        settings.set(key, value).map_err(|error| invalid_argument(error.to_string()))?;
-    }
-    let mut create = CreateTopic {
+    let replicas = if request.replicas == 0 { replicas_default(catalogue) } else { request.replicas };
+    let settings = TopicSettings::requested(&request.config, replicas, catalogue.level()).map_err(refuse_setting)?;
+    let create = CreateTopic {
         name: request.name,
         partitions: request.partitions,
         replicas: request.replicas,
-        settings: Some(settings.for_level(context.catalogue().level())),
+        settings: Some(settings),
         if_not_exists: request.if_not_exists,
         requested_at_ms: wall_clock().0,
-        namespace: String::new(),
-        avoid: silent_nodes(context).await,
+        assignment,
+        ..CreateTopic::default()
     };
-    if CommandBody::CreateTopic(create.clone()).level() > context.catalogue().level() {
-        // During an upgrade, nodes of the older version would ignore this field and place the topic
-        // differently.
-        create.avoid.clear();
-    }
-    if request.dry_run {
-        let (outcome, plan) = dry_run(&context.catalogue(), CommandBody::CreateTopic(create));
-        let (topic, created) = made(outcome)?;
-        // The id of an existing topic is valid, but that of a planned topic isn't assigned yet.
-        let topic_id = if created { 0 } else { topic.0 };
-        return Ok(CreateTopicResponse { topic_id, created: false, placements: placements(&plan, topic) });
-    }
-    let (topic, created) = made(execute(context, caller, id, CommandBody::CreateTopic(create)).await?)?;
-    if created {
-        wait_for_leaders(context, topic).await;
-    }
-    Ok(CreateTopicResponse { topic_id: topic.0, created, placements: placements(&context.catalogue(), topic) })
+    Ok((id, CommandBody::CreateTopic(create)))
 }
 
-/// The nodes that don't answer. New partitions should avoid them, since a partition with its only
-/// replica on such a node would have no leader.
-pub(super) async fn silent_nodes(context: &Arc<NodeContext>) -> Vec<u32> {
+/// Lets new partitions avoid the nodes that don't answer, since a partition with its only replica
+/// on such a node would have no leader.
+pub(super) async fn avoid_silent_nodes(context: &Arc<NodeContext>, commands: &mut [Prepared]) {
+    // Below level 2, nodes of the older version would ignore the field and place differently.
+    if commands.iter().all(Result::is_err) || context.catalogue().level() < 2 {
+        return;
+    }
     let asked = NodeReportRequest { totals_only: true, ..NodeReportRequest::default() };
     let answers = report::gather(context, &asked).await;
-    answers.into_iter().filter(|(_, report)| report.is_none()).map(|(node, _)| node.0).collect()
+    let silent = Vec::from_iter(answers.into_iter().filter(|(_, report)| report.is_none()).map(|(node, _)| node.0));
+    for (_, body) in commands.iter_mut().flatten() {
+        match body {
+            CommandBody::CreateTopic(create) => create.avoid.clone_from(&silent),
+            CommandBody::AddPartitions(add) => add.avoid.clone_from(&silent),
+            _ => {}
+        }
+    }
 }
 
 fn made(outcome: CommandOutcome) -> Result<(TopicId, bool), ErrorDetail> {
     match outcome {
         CommandOutcome::TopicCreated { topic, created, .. } => Ok((topic, created)),
-        CommandOutcome::Rejected(why) => Err(rejection(&why)),
         other => Err(unexpected(&other)),
     }
 }
@@ -96,17 +142,15 @@ pub(super) fn placements(catalogue: &Catalogue, topic: TopicId) -> Vec<Placement
     catalogue.partitions_of(topic).map(placement).collect()
 }
 
-/// Waits until every partition of a topic has a leader, and all its replicas on answering nodes are
-/// in sync. Waits at most [`LEADERS_TIMEOUT`].
-pub(super) async fn wait_for_leaders(context: &Arc<NodeContext>, topic: TopicId) {
+/// Waits until every partition of these topics has a leader, and all its replicas on answering
+/// nodes are in sync. Waits at most [`LEADERS_TIMEOUT`].
+pub(super) async fn wait_for_leaders(context: &Arc<NodeContext>, mut topics: Vec<TopicId>) {
     let deadline = Instant::now() + LEADERS_TIMEOUT;
     loop {
         let catalogue = context.catalogue();
-        let logs = catalogue.partitions_of(topic).map(|partition| partition.log.0).collect();
-        let request = NodeReportRequest { logs, ..NodeReportRequest::default() };
-        let view = ClusterView::new(report::gather(context, &request).await, &catalogue);
-        let settled = catalogue.partitions_of(topic).all(|partition| is_settled(partition, &view));
-        if settled || Instant::now() >= deadline {
+        let view = view_of(context, &catalogue, topics.iter().copied()).await;
+        topics.retain(|topic| !catalogue.partitions_of(*topic).all(|partition| is_settled(partition, &view)));
+        if topics.is_empty() || Instant::now() >= deadline {
             return;
         }
         tokio::time::sleep(LEADERS_CHECK_INTERVAL).await;
@@ -119,20 +163,25 @@ fn is_settled(partition: &PartitionInfo, view: &ClusterView) -> bool {
     view.leader(partition.log).is_some_and(|leader| leader.in_sync.len() >= up)
 }
 
-/// Creates a missing topic on first use, with the number of partitions from this node's
+/// Creates missing topics on first use, with the number of partitions from this node's
 /// configuration. An existing topic stays as it is.
 ///
 /// # Errors
-/// As [`create`].
-pub async fn create_missing(context: &Arc<NodeContext>, caller: &Caller, name: &TopicName) -> Result<(), ErrorDetail> {
+/// The first error of [`create`].
+pub async fn create_missing(
+    context: &Arc<NodeContext>,
+    caller: &Caller,
+    names: &[TopicName],
+) -> Result<(), ErrorDetail> {
     let partitions = context.config.auto_create_topics.unwrap_or_default();
-    let name = name.to_string();
-    let request = CreateTopicRequest { name, partitions, if_not_exists: true, ..CreateTopicRequest::default() };
-    match create(context, caller, request).await {
-        // For a caller that may only use it, the topic stays unknown.
-        Err(error) if error.code == ErrorCode::PermissionDenied => Ok(()),
-        created => created.map(drop),
-    }
+    let topic = |name: &TopicName| NewTopic {
+        request: CreateTopicRequest { name: name.to_string(), partitions, if_not_exists: true, ..Default::default() },
+        assignment: Vec::new(),
+    };
+    let results = create_all(context, caller, names.iter().map(topic).collect(), false).await;
+    // For a caller that may only use a topic, it stays unknown.
+    let mut errors = results.into_iter().filter_map(Result::err);
+    errors.find(|error| error.code != ErrorCode::PermissionDenied).map_or(Ok(()), Err)
 }
 
 #[cfg(test)]
@@ -145,9 +194,9 @@ mod tests {
 
     #[test]
     fn a_plan_names_the_nodes_leaders_first() {
-        let before = catalogue();
+        let mut plan = catalogue();
         let create = CreateTopic { name: "new".into(), partitions: 3, replicas: 2, ..CreateTopic::default() };
-        let (outcome, plan) = dry_run(&before, CommandBody::CreateTopic(create));
+        let outcome = batch::try_out(&mut plan, CommandBody::CreateTopic(create)).expect("possible");
         let (topic, created) = made(outcome).expect("possible");
         assert!(created);
         let placements = placements(&plan, topic);
@@ -188,15 +237,13 @@ mod tests {
 
     #[test]
     fn what_the_catalogue_refuses_is_the_clients_error() {
-        let catalogue = catalogue();
-        let code = |create: CreateTopic| {
-            made(dry_run(&catalogue, CommandBody::CreateTopic(create)).0).expect_err("refused").code
-        };
+        let plan = |create| batch::try_out(&mut catalogue(), CommandBody::CreateTopic(create)).and_then(made);
+        let code = |create| plan(create).expect_err("refused").code;
         let named = |name: &str| CreateTopic { name: name.into(), ..CreateTopic::default() };
         assert_eq!(code(named("a")), ErrorCode::TopicExists);
         assert_eq!(code(named("..")), ErrorCode::InvalidTopicName);
         assert_eq!(code(CreateTopic { replicas: 4, ..named("b") }), ErrorCode::InvalidArgument);
         let again = CreateTopic { if_not_exists: true, ..named("a") };
-        assert_eq!(made(dry_run(&catalogue, CommandBody::CreateTopic(again)).0), Ok((TopicId(2), false)));
+        assert_eq!(plan(again), Ok((TopicId(2), false)));
     }
 }

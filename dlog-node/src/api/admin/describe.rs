@@ -14,6 +14,7 @@ use dlog_protocol::v1::{
 };
 use dlog_replication::Catalogue;
 use dlog_replication::catalogue::{PartitionInfo, TopicInfo};
+use dlog_replication::settings::Setting;
 use std::cmp::Reverse;
 use std::sync::Arc;
 
@@ -105,10 +106,14 @@ fn description<'a>(
     partitions: impl Iterator<Item = &'a PartitionInfo>,
     view: &ClusterView,
 ) -> TopicDescription {
+    let config = topic.settings.listed(catalogue.level());
+    let is_own = |key: &&String| Setting::named(key).is_ok_and(|setting| topic.settings.own(setting).is_some());
     TopicDescription {
         name: topic.name.to_string(),
         id: topic.topic.0,
-        config: topic.settings.effective().into_iter().map(|(key, value)| (key.to_string(), value)).collect(),
+        config_defaults: config.keys().filter(|key| !is_own(key)).cloned().collect(),
+        config_notes: topic.settings.notes(),
+        config,
         partitions: partitions.map(|p| partition(catalogue, p, view)).collect(),
     }
 }

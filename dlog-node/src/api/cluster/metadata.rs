@@ -8,7 +8,7 @@ use crate::auth::{Caller, Operation, Permission};
 use crate::cluster::report;
 use crate::state::context::NodeContext;
 use crate::state::view::ClusterView;
-use dlog_core::error::{ErrorCode, ErrorDetail};
+use dlog_core::error::ErrorDetail;
 use dlog_core::{LogId, NodeId, ReplicaId, Term};
 use dlog_protocol::TopicRef;
 use dlog_protocol::v1::{
@@ -141,15 +141,13 @@ impl Metadata {
     /// # Errors
     /// The first rejection.
     pub async fn create_missing(&self, caller: &Caller, wanted: &[TopicRef]) -> Result<(), ErrorDetail> {
-        for topic in wanted {
-            let missing =
-                lookup::topic(&self.context.catalogue(), topic).is_err_and(|e| e.code == ErrorCode::UnknownTopic);
-            match topic {
-                TopicRef::Name(name) if missing => admin::create_missing(&self.context, caller, name).await?,
-                _ => {}
-            }
-        }
-        Ok(())
+        let catalogue = self.context.catalogue();
+        let missing = wanted.iter().filter_map(|topic| match topic {
+            TopicRef::Name(name) if catalogue.topic_by_name(name.as_str()).is_none() => Some(name.clone()),
+            _ => None,
+        });
+        let missing = Vec::from_iter(BTreeSet::from_iter(missing));
+        admin::create_missing(&self.context, caller, &missing).await
     }
 }
 

@@ -1,12 +1,16 @@
-//! Tests the requests that change topics' partitions.
+//! Tests the requests that create topics, and that change their partitions.
 
-use super::{Client, batch_of, produce, text, topic_a, versions};
+use super::{Client, batch_of, change_a, configs_of_a, produce, text, topic_a, versions};
 use crate::testing::TestNode;
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::create_partitions_request::{CreatePartitionsAssignment, CreatePartitionsTopic};
+use kafka_protocol::messages::create_topics_request::{
+    CreatableReplicaAssignment, CreatableTopic, CreatableTopicConfig,
+};
 use kafka_protocol::messages::delete_records_request::{DeleteRecordsPartition, DeleteRecordsTopic};
 use kafka_protocol::messages::{
-    ApiKey, CreatePartitionsRequest, CreatePartitionsResponse, DeleteRecordsRequest, DeleteRecordsResponse,
+    ApiKey, CreatePartitionsRequest, CreatePartitionsResponse, CreateTopicsRequest, CreateTopicsResponse,
+    DeleteRecordsRequest, DeleteRecordsResponse, DescribeConfigsResponse, IncrementalAlterConfigsResponse,
     ProduceResponse,
 };
 
@@ -43,7 +47,7 @@ async fn records_are_deleted_up_to_an_offset_or_to_the_end() {
 }
 
 #[tokio::test]
-async fn partitions_are_more_than_there_are_and_placed_by_dlog() {
+async fn partitions_are_more_than_there_are_and_have_the_topics_replicas() {
     let node = TestNode::start().await;
     let mut client = Client::of(&node).await;
     let plain = |count| {
@@ -65,4 +69,71 @@ async fn partitions_are_more_than_there_are_and_placed_by_dlog() {
     ]
     .map(|error| error.code());
     assert_eq!(found, [0, invalid, invalid, invalid, unknown, assigned]);
+}
+
+#[tokio::test]
+async fn each_topic_of_a_request_is_checked_by_itself() {
+    let node = TestNode::start().await;
+    let mut client = Client::of(&node).await;
+    let topic = |name: &'static str, partitions, replicas| {
+        let topic = CreatableTopic::default().with_name(text(name).into());
+        topic.with_num_partitions(partitions).with_replication_factor(replicas)
+    };
+    let set = |topic: CreatableTopic, name: &'static str, value: &'static str| {
+        topic.with_configs(vec![CreatableTopicConfig::default().with_name(text(name)).with_value(Some(text(value)))])
+    };
+    let assign = |topic: CreatableTopic, sets: &[(i32, [i32; 2])]| {
+        let one = |(number, nodes): &(i32, [i32; 2])| {
+            let assignment = CreatableReplicaAssignment::default().with_partition_index(*number);
+            assignment.with_broker_ids(nodes.map(Into::into).into())
+        };
+        topic.with_assignments(sets.iter().map(one).collect())
+    };
+    let failed = |error: ResponseError| (error.code(), -1, -1);
+    let (mut topics, expected): (Vec<_>, Vec<_>) = [
+        (set(topic("plain", 4, -1), "segment.ms", "604800000"), (0, 4, 3)),
+        (assign(topic("assigned", -1, -1), &[(1, [1, 2]), (0, [3, 2])]), (0, 2, 2)),
+        (assign(topic("both", 1, 2), &[(0, [1, 2])]), failed(ResponseError::InvalidRequest)),
+        (assign(topic("gap", -1, -1), &[(1, [1, 2])]), failed(ResponseError::InvalidReplicaAssignment)),
+        (assign(topic("stranger", -1, -1), &[(0, [1, -1])]), failed(ResponseError::InvalidReplicaAssignment)),
+        (set(topic("two", 1, 2), "min.insync.replicas", "1"), failed(ResponseError::InvalidConfig)),
+        (set(topic("tiered", 1, 3), "remote.storage.enable", "true"), failed(ResponseError::InvalidConfig)),
+        (topic("a", 1, 9), failed(ResponseError::TopicAlreadyExists)),
+        (topic("twice", 1, 1), failed(ResponseError::InvalidRequest)),
+    ]
+    .into_iter()
+    .unzip();
+    topics.push(topic("twice", 1, 1));
+    let request = CreateTopicsRequest::default().with_topics(topics).with_validate_only(true);
+    let answer: CreateTopicsResponse = client.ask(ApiKey::CreateTopics, 7, &request).await;
+    let told = answer.topics.iter().map(|topic| (topic.error_code, topic.num_partitions, topic.replication_factor));
+    assert_eq!(Vec::from_iter(told), expected, "{answer:?}");
+    let own = answer.topics[0].configs.iter().flatten().filter(|config| config.config_source == 1);
+    let own = Vec::from_iter(own.map(|config| (config.name.as_str(), config.value.as_deref())));
+    assert_eq!(own, [("segment.ms", Some("604800000"))]);
+}
+
+#[tokio::test]
+async fn an_empty_list_of_names_asks_for_all_settings() {
+    let node = TestNode::start().await;
+    let mut client = Client::of(&node).await;
+    let mut request = configs_of_a();
+    let mut answers: Vec<DescribeConfigsResponse> = Vec::new();
+    for keys in [None, Some(Vec::new())] {
+        request.resources[0].configuration_keys = keys;
+        answers.push(client.ask(ApiKey::DescribeConfigs, 4, &request).await);
+    }
+    assert!(answers[0] == answers[1] && !answers[0].results[0].configs.is_empty());
+}
+
+#[tokio::test]
+async fn a_nodes_setting_can_be_deleted_but_not_set() {
+    let node = TestNode::start().await;
+    let mut client = Client::of(&node).await;
+    for (operation, error) in [(1, 0), (0, ResponseError::InvalidRequest.code())] {
+        let mut request = change_a("leader.replication.throttled.rate", operation, Some("1"));
+        (request.resources[0].resource_type, request.resources[0].resource_name) = (4, text("1"));
+        let answer: IncrementalAlterConfigsResponse = client.ask(ApiKey::IncrementalAlterConfigs, 1, &request).await;
+        assert_eq!(answer.responses[0].error_code, error);
+    }
 }

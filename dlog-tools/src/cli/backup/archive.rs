@@ -72,6 +72,9 @@ pub struct TopicFile {
     pub replicas: u32,
     /// Every setting, defaults too.
     pub config: BTreeMap<String, String>,
+    /// The names in `config` that weren't set; empty if version 0.2 made the backup.
+    #[serde(default)]
+    pub config_defaults: Vec<String>,
     /// When its newest backup ended; `None` before the first has.
     pub backed_up_at: Option<String>,
     /// The valid part of each partition's file, in partition order.
@@ -328,6 +331,7 @@ mod tests {
             id: 7,
             replicas: 3,
             config,
+            config_defaults: vec!["retention.ms".into()],
             backed_up_at: None,
             partitions,
             log_starts: vec![4],

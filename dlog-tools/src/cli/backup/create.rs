@@ -180,6 +180,7 @@ impl Backup {
             id: described.id,
             replicas: summary.filter(|summary| summary.id == described.id).map_or(placed, |summary| summary.replicas),
             config: described.config.into_iter().collect(),
+            config_defaults: described.config_defaults,
             partitions: known.as_ref().map(|known| known.partitions.clone()).unwrap_or_default(),
             ..TopicFile::default()
         };

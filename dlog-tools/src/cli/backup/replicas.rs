@@ -275,7 +275,8 @@ async fn leader_with_settings(
     let request = replicas.request(v1::DescribeTopicRequest { topic: replicas.selector() });
     let answer = with_timeout(services::admin_client(channel.clone()).describe_topic(request)).await?.into_inner();
     let has = answer.topic.unwrap_or_default().config;
-    if config.iter().any(|(key, value)| has.get(key) != Some(value)) {
+    // During an upgrade, a node accepts some settings without effect and doesn't store them.
+    if config.iter().any(|(key, value)| has.get(key).is_some_and(|has| has != value)) {
         let text = "the leader hasn't received the topic's new settings yet";
         return Err(ErrorDetail::rejected(ErrorCode::NotYetAvailable, Stage::Service, text).into());
     }

@@ -20,7 +20,7 @@ use anyhow::{Context, bail, ensure};
 use dlog_client::{Client, ErrorCode};
 use dlog_core::{TopicId, TopicName};
 use filling::PartitionRestore;
-use plan::{Planner, TopicPlan, restore_settings};
+use plan::{Planner, TopicPlan};
 use std::path::PathBuf;
 use std::sync::Arc;
 use survey::Inventory;
@@ -161,7 +161,7 @@ impl Restore {
         let Some(id) = plan.there else { return Ok(TopicId(admin.create_topic(plan.new_topic()).await?.topic_id)) };
         if !plan.is_done() {
             self.check_ids(&[(plan, id)]).await?;
-            admin.alter_topic(&topic.name, restore_settings(&topic.config), false).await?;
+            admin.alter_topic(&topic.name, plan.restore_settings(), false).await?;
         }
         if plan.new_partitions > 0 {
             admin.add_partitions(&topic.name, topic.partitions.len() as u32, false).await?;
@@ -171,7 +171,7 @@ impl Restore {
 
     async fn fill(&self, plan: &TopicPlan, id: TopicId, meter: &Arc<Meter>) -> anyhow::Result<Vec<Damage>> {
         let (admin, topic) = (self.client.admin(), &plan.topic);
-        let config = restore_settings(&topic.config);
+        let config = plan.restore_settings();
         let lacking = topic.partitions.iter().zip(&plan.missing).filter(|(_, missing)| **missing > 0);
         let jobs = lacking.map(|(has, _)| {
             let (client, timeout) = (self.client.clone(), self.args.client.timeout());
@@ -184,7 +184,7 @@ impl Restore {
         if damaged.is_empty() {
             // The real settings come last: the restored records are old, and retention could delete
             // them during the restore.
-            admin.alter_topic(&topic.name, topic.config.clone(), false).await?;
+            admin.alter_topic(&topic.name, plan.final_settings(), false).await?;
         }
         Ok(damaged)
     }

@@ -9,7 +9,7 @@ use anyhow::Context;
 use dlog_client::Client;
 use dlog_core::TopicName;
 use dlog_core::limits::PARTITIONS_PER_TOPIC_MAX;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 #[derive(clap::Args, Debug)]
 pub struct AlterArgs {
@@ -18,7 +18,7 @@ pub struct AlterArgs {
     names: Vec<TopicName>,
     /// Topic setting to change; can be repeated. An empty value (KEY=) restores the default. Keys:
     /// retention.bytes, retention.ms (counted from when a record was appended), segment.bytes,
-    /// max.batch.bytes, timestamp.type, cleanup.policy, delete.retention.ms, min.compaction.lag.ms
+    /// segment.ms, max.batch.bytes, timestamp.type, cleanup.policy, and all topic settings of Kafka
     #[arg(long, value_name = "KEY=VALUE", value_parser = setting, required_unless_present = "partitions")]
     config: Vec<(String, String)>,
     /// New number of partitions, which can only increase. Existing records don't move, so new
@@ -87,8 +87,11 @@ async fn alter_one(client: &Client, name: &str, config: BTreeMap<String, String>
 
 /// Describes each changed setting in a line.
 fn changes(before: &BTreeMap<String, String>, after: &BTreeMap<String, String>) -> Vec<String> {
-    let value = |settings: &BTreeMap<String, String>, key| settings.get(key).cloned().unwrap_or_default();
-    let changed = after.keys().filter(|key| before.get(*key) != after.get(*key));
+    // A setting without effect is listed only while it is set.
+    let value =
+        |settings: &BTreeMap<String, String>, key| settings.get(key).cloned().unwrap_or_else(|| "default".into());
+    let keys = BTreeSet::from_iter(before.keys().chain(after.keys()));
+    let changed = keys.into_iter().filter(|key| before.get(*key) != after.get(*key));
     changed.map(|key| format!("{key} = {} (it was {})", value(after, key), value(before, key))).collect()
 }
 
@@ -111,5 +114,7 @@ mod tests {
         let told = changes(&before, &after);
         assert_eq!(told, ["retention.ms = 5 (it was unlimited)"]);
         assert_eq!((count(&told), count(&changes(&after, &after))), ("1 setting".to_owned(), "0 settings".to_owned()));
+        let told = changes(&map(&[("flush.ms", "5")]), &map(&[("preallocate", "true")]));
+        assert_eq!(told, ["flush.ms = default (it was 5)", "preallocate = true (it was default)"]);
     }
 }

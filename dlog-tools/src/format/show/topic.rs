@@ -35,6 +35,10 @@ pub struct TopicJson<'a> {
     name: &'a str,
     id: u64,
     config: SettingsJson,
+    /// For each setting that has no effect, or is beyond a limit: what happens instead
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    config_notes: Option<SettingsJson>,
     partitions: Vec<PartitionJson<'a>>,
 }
 
@@ -109,6 +113,7 @@ impl<'a> TopicJson<'a> {
             name: &topic.name,
             id: topic.id,
             config: SettingsJson(topic.config.clone()),
+            config_notes: (!topic.config_notes.is_empty()).then(|| SettingsJson(topic.config_notes.clone())),
             partitions: topic.partitions.iter().map(|partition| PartitionJson::new(None, partition)).collect(),
         }
     }
@@ -190,7 +195,8 @@ pub fn describe_text(topic: &TopicDescription) -> String {
     for (key, value) in &topic.config {
         let note =
             if key == "cleanup.policy" && value.contains("compact") { "  (nothing is compacted yet)" } else { "" };
-        text.push_str(&format!("  {key} = {value}{note}\n"));
+        let note = topic.config_notes.get(key).map_or(note.to_owned(), |note| format!("  ({note})"));
+        text.push_str(&format!("  {key} = {}{note}\n", value.escape_debug()));
     }
     let rows: Vec<Vec<String>> = topic.partitions.iter().map(partition_row).collect();
     text.push_str(&crate::format::show::table::render(&PARTITION_HEADINGS, &rows));
@@ -233,6 +239,7 @@ mod tests {
                 bytes: 77,
                 moving: None,
             }],
+            ..TopicDescription::default()
         }
     }
 
@@ -247,6 +254,14 @@ mod tests {
         let config = [("cleanup.policy".to_string(), "compact".to_string())].into();
         let compacted = describe_text(&TopicDescription { config, ..topic() });
         assert!(compacted.contains("cleanup.policy = compact  (nothing is compacted yet)\n"));
+    }
+
+    #[test]
+    fn a_setting_without_effect_says_so() {
+        let config_notes = [("a".to_string(), "no effect: why".to_string())].into();
+        let topic = TopicDescription { config_notes, ..topic() };
+        assert!(describe_text(&topic).contains("\n  a = 1  (no effect: why)\n  b = 2\n"));
+        assert_eq!(describe_json(&topic)["config_notes"].to_string(), "{\"a\":\"no effect: why\"}");
     }
 
     #[test]

@@ -213,9 +213,9 @@ fn check_settings(input: &[u8]) -> bool {
     let Ok(settings) = TopicSettings::parse(text.lines()) else { return false };
     assert_eq!(settings.validate(), Ok(()));
     // As they are shown, they can be given again.
-    let shown = settings.effective().map(|(key, value)| format!("{key}={value}"));
-    let again = TopicSettings::parse(&shown).expect("what is shown can be given");
-    assert_eq!(again.effective(), settings.effective());
+    let listed = settings.listed(dlog_replication::LEVEL);
+    let again = TopicSettings::parse(listed.iter().map(|(key, value)| format!("{key}={value}")));
+    assert_eq!(again.expect("what is shown can be given").listed(dlog_replication::LEVEL), listed);
     assert!(settings.segment_bytes() <= Offset::MAX.0);
     true
 }

@@ -19,21 +19,8 @@ use std::time::Duration;
 /// shows that the topic's own settings are still missing.
 const UNFINISHED_MS: &str = "3153600000000";
 
-/// A topic's settings during a restore: no retention, original timestamps, and the largest batch
-/// size.
-pub fn restore_settings(config: &BTreeMap<String, String>) -> BTreeMap<String, String> {
-    let mut config = config.clone();
-    let max_batch_bytes = BATCH_BYTES_MAX.to_string();
-    for (key, value) in [
-        ("retention.ms", UNFINISHED_MS),
-        ("retention.bytes", "unlimited"),
-        ("timestamp.type", "create"),
-        ("max.batch.bytes", &max_batch_bytes),
-    ] {
-        config.insert(key.to_owned(), value.to_owned());
-    }
-    config
-}
+/// The setting whose valid values depend on the number of replicas.
+const MIN_IN_SYNC: &str = "min.insync.replicas";
 
 #[derive(Debug)]
 pub struct TopicPlan {
@@ -45,6 +32,8 @@ pub struct TopicPlan {
     pub missing: Vec<u64>,
     /// Its settings are those of a topic that is being restored.
     pub unfinished: bool,
+    /// The names of the settings that the cluster's topic has.
+    pub settings_there: Vec<String>,
     /// How many replicas each partition gets.
     pub replicas: u32,
     /// Partitions that are added to a topic that exists.
@@ -94,6 +83,7 @@ impl Planner<'_> {
             there,
             missing: topic.partitions.iter().map(|partition| partition.records).collect(),
             unfinished: there.is_none(),
+            settings_there: Vec::new(),
             replicas: topic.replicas.min(self.nodes),
             new_partitions: 0,
             deleted_records: Some(0),
@@ -116,6 +106,7 @@ impl Planner<'_> {
             }
             let config = admin.describe_topic(&name).await?.config;
             plan.unfinished = config.get("retention.ms").is_some_and(|value| value == UNFINISHED_MS);
+            plan.settings_there = config.into_keys().collect();
         } else {
             let checked = admin.create_topic(NewTopic { dry_run: true, ..plan.new_topic() }).await;
             checked.with_context(|| format!("can't create topic {name}"))?;
@@ -256,13 +247,43 @@ impl Planner<'_> {
 }
 
 impl TopicPlan {
+    /// The settings that were set for the topic, if they suit its replicas in this cluster.
+    fn own_settings(&self) -> BTreeMap<String, String> {
+        let TopicFile { config, config_defaults, replicas, .. } = &self.topic;
+        let mut own = config.clone();
+        own.retain(|key, _| !config_defaults.contains(key) && (key != MIN_IN_SYNC || self.replicas == *replicas));
+        own
+    }
+
+    /// The topic's settings during the restore: no retention, original timestamps, and the largest
+    /// batch size.
+    pub fn restore_settings(&self) -> BTreeMap<String, String> {
+        let max_batch_bytes = BATCH_BYTES_MAX.to_string();
+        let mut config = self.own_settings();
+        for (key, value) in [
+            ("retention.ms", UNFINISHED_MS),
+            ("retention.bytes", "unlimited"),
+            ("timestamp.type", "create"),
+            ("max.batch.bytes", &max_batch_bytes),
+        ] {
+            config.insert(key.to_owned(), value.to_owned());
+        }
+        config
+    }
+
+    /// The change after the restore: the topic gets its own settings, and defaults for all others.
+    pub fn final_settings(&self) -> BTreeMap<String, String> {
+        let others = self.restore_settings().into_keys().chain(self.settings_there.iter().cloned());
+        others.map(|key| (key, String::new())).chain(self.own_settings()).collect()
+    }
+
     /// The request that creates the topic.
     pub fn new_topic(&self) -> NewTopic {
         NewTopic {
             name: self.topic.name.clone(),
             partitions: self.topic.partitions.len() as u32,
             replicas: self.replicas,
-            config: restore_settings(&self.topic.config),
+            config: self.restore_settings(),
             ..NewTopic::default()
         }
     }

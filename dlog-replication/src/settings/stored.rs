@@ -1,0 +1,194 @@
+//! The protobuf form of a topic's settings, and the level that it needs.
+//!
+//! Eight settings have a field of their own, which holds the values that versions before 0.3 accept.
+//! All other settings and values are stored as text, from level 4 on.
+
+use super::table::{SETTINGS, SYNCED, Setting};
+use super::values::{Number, UNLIMITED, Values};
+use super::{CleanupPolicy, MIN_IN_SYNC, SettingError};
+use dlog_core::batch::TimestampType;
+use prost::Message;
+use std::collections::BTreeMap;
+
+/// The level that `further` needs.
+const LEVEL_OF_TEXTS: u32 = 4;
+/// Stands in a field for no limit, or for 0 in a setting that can't be unlimited.
+const SPECIAL: u64 = u64::MAX;
+/// The policies by their stored number, from 1.
+const POLICIES: [&str; 3] = ["delete", "compact", "compact,delete"];
+
+/// The settings of a topic. A field is 0 if its setting isn't set, or is in `further`.
+///
+/// Invariant, checked by [`validate`](Self::validate) because commands come as bytes: every value
+/// is allowed, and stands where [`set`](Self::set) would put it.
+#[derive(Clone, PartialEq, Eq, Message)]
+pub struct TopicSettings {
+    #[prost(uint64, tag = "1")]
+    segment_bytes: u64,
+    #[prost(uint64, tag = "2")]
+    max_batch_bytes: u64,
+    /// 1 create, 2 append.
+    #[prost(uint64, tag = "3")]
+    timestamp_type: u64,
+    #[prost(uint64, tag = "4")]
+    retention_bytes: u64,
+    #[prost(uint64, tag = "5")]
+    retention_ms: u64,
+    /// This field and the next two need level 3.
+    #[prost(uint64, tag = "6")]
+    cleanup_policy: u64,
+    #[prost(uint64, tag = "7")]
+    delete_retention_ms: u64,
+    #[prost(uint64, tag = "8")]
+    min_compaction_lag_ms: u64,
+    /// Normal texts by dlog's names.
+    #[prost(btree_map = "string, string", tag = "9")]
+    further: BTreeMap<String, String>,
+}
+
+impl Setting {
+    /// The level from which all nodes know it.
+    pub(super) fn level(&self) -> u32 {
+        match self.field {
+            Some(..=5) => 0,
+            Some(_) => 3,
+            None => LEVEL_OF_TEXTS,
+        }
+    }
+
+    /// The number for a value in the setting's own field, if that can hold it.
+    fn encode(&self, value: &str) -> Option<u64> {
+        let from_1 = |at: usize| at as u64 + 1;
+        match self.values {
+            Values::Number(_) if value == UNLIMITED => Some(SPECIAL),
+            Values::Number(_) if self.values.beyond_limit(value).is_some() => None,
+            Values::Number(_) => value.parse().ok().map(|number| if number == 0 { SPECIAL } else { number }),
+            Values::Word(words) => words.iter().position(|(ours, _)| *ours == value).map(from_1),
+            Values::Policy => POLICIES.iter().position(|policy| *policy == value).map(from_1),
+            _ => None,
+        }
+    }
+
+    /// The value for a number in its field. An invalid number gives an invalid value.
+    fn decode(&self, number: u64) -> String {
+        let at = usize::try_from(number - 1).unwrap_or(usize::MAX);
+        let word = match self.values {
+            Values::Number(Number { unlimited: Some(_), .. }) if number == SPECIAL => Some(UNLIMITED),
+            Values::Number(_) if number == SPECIAL => Some("0"),
+            Values::Word(words) => words.get(at).map(|(ours, _)| *ours),
+            Values::Policy => POLICIES.get(at).copied(),
+            _ => None,
+        };
+        word.map_or_else(|| number.to_string(), str::to_owned)
+    }
+}
+
+impl TopicSettings {
+    fn field(&self, tag: usize) -> u64 {
+        [
+            self.segment_bytes,
+            self.max_batch_bytes,
+            self.timestamp_type,
+            self.retention_bytes,
+            self.retention_ms,
+            self.cleanup_policy,
+            self.delete_retention_ms,
+            self.min_compaction_lag_ms,
+        ][tag - 1]
+    }
+
+    fn set_field(&mut self, tag: usize, number: u64) {
+        *[
+            &mut self.segment_bytes,
+            &mut self.max_batch_bytes,
+            &mut self.timestamp_type,
+            &mut self.retention_bytes,
+            &mut self.retention_ms,
+            &mut self.cleanup_policy,
+            &mut self.delete_retention_ms,
+            &mut self.min_compaction_lag_ms,
+        ][tag - 1] = number;
+    }
+
+    /// The value of a setting, if it is set.
+    pub fn own(&self, setting: &Setting) -> Option<String> {
+        match setting.field.map_or(0, |tag| self.field(tag)) {
+            0 => self.further.get(setting.name).cloned(),
+            number => Some(setting.decode(number)),
+        }
+    }
+
+    /// Stores a normal text, or removes the setting.
+    pub(super) fn put(&mut self, setting: &Setting, value: Option<String>) {
+        let number = setting.field.and(value.as_deref()).and_then(|value| setting.encode(value));
+        if let Some(tag) = setting.field {
+            self.set_field(tag, number.unwrap_or(0));
+        }
+        match value.filter(|_| number.is_none()) {
+            Some(value) => self.further.insert(setting.name.to_owned(), value),
+            None => self.further.remove(setting.name),
+        };
+    }
+
+    /// Whose clock sets the time stamps.
+    pub fn timestamp_type(&self) -> TimestampType {
+        match self.timestamp_type {
+            2 => TimestampType::Append,
+            _ => TimestampType::Create,
+        }
+    }
+
+    /// Checks decoded settings, since the bytes of a command may have any values.
+    ///
+    /// # Errors
+    /// [`SettingError`] for the first setting that breaks the invariant.
+    pub fn validate(&self) -> Result<(), SettingError> {
+        if let Some(key) = self.further.keys().find(|key| SETTINGS.iter().all(|setting| setting.name != *key)) {
+            return Err(SettingError::Unknown { key: key.clone() });
+        }
+        for (setting, value) in self.all_own() {
+            let mut again = self.clone();
+            again.put(setting, setting.values.parse(&value));
+            if again != *self {
+                return Err(SettingError::Value { key: setting.name.into(), value, allowed: setting.values.allowed() });
+            }
+        }
+        Ok(())
+    }
+
+    fn level_needed(&self, setting: &Setting) -> u32 {
+        if self.further.contains_key(setting.name) { LEVEL_OF_TEXTS } else { setting.level() }
+    }
+
+    /// Replaces a value that a cluster of this level can't store with one that means the same, or
+    /// leaves it out if it asks for nothing. So all that the older version accepts is still
+    /// accepted. Returns whether the setting can be stored now.
+    pub(super) fn fit_to_level(&mut self, setting: &Setting, level: u32) -> bool {
+        if self.level_needed(setting) <= level {
+            return true;
+        }
+        let value = self.value(setting);
+        let same = match setting.values {
+            Values::Policy => CleanupPolicy::of(&value).to_string(),
+            _ => setting.values.beyond_limit(&value).filter(|limit| limit == UNLIMITED).unwrap_or(value),
+        };
+        let is_met_anyway = setting.ignored == Some(SYNCED) || setting.name == MIN_IN_SYNC;
+        if setting.level() > level && (is_met_anyway || same == setting.values.default_text()) {
+            self.put(setting, None);
+            return true;
+        }
+        self.put(setting, Some(same));
+        self.level_needed(setting) <= level
+    }
+}
+
+/// The level that a command with these settings needs. `defaults` has the names of the settings
+/// that get their defaults again.
+pub(crate) fn level_of(settings: Option<&TopicSettings>, defaults: &[String]) -> u32 {
+    let set = settings.into_iter().flat_map(|all| all.all_own().map(|(setting, _)| all.level_needed(setting)));
+    // Older versions know a setting only by dlog's name.
+    let level = |name: &String| {
+        Setting::named(name).map_or(0, |setting| if setting.name == name { setting.level() } else { LEVEL_OF_TEXTS })
+    };
+    set.chain(defaults.iter().map(level)).max().unwrap_or(0)
+}
