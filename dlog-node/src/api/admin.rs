@@ -10,6 +10,7 @@ mod delete;
 mod describe;
 mod finish_upgrade;
 mod node_risks;
+pub mod reassign;
 mod relocate;
 mod transfer;
 pub mod trim;

@@ -1,8 +1,10 @@
 //! Describes the cluster: metadata, health and statistics, from this node's catalogue and the
 //! reports of all nodes. `max_age_ms` is the greatest age that a caller allows for these reports.
 
+pub mod in_sync;
 pub mod metadata;
 mod placement;
+pub mod quorum;
 mod stats;
 mod status;
 

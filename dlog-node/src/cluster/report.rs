@@ -20,6 +20,10 @@ pub async fn local_report(context: &NodeContext, request: &NodeReportRequest) ->
     for shard in &context.shards {
         shard.refresh_status().await;
     }
+    if request.lagging_only {
+        let replicas = lagging(context);
+        return NodeReportResponse { node_id: context.node_id().0, replicas, ..NodeReportResponse::default() };
+    }
     let wanted: BTreeSet<LogId> = request.logs.iter().map(|log| LogId(*log)).collect();
     let mut report = NodeReportResponse {
         node_id: context.node_id().0,
@@ -53,6 +57,17 @@ pub async fn local_report(context: &NodeContext, request: &NodeReportRequest) ->
     }
     report.replicas.sort_by_key(|replica| (replica.log, replica.replica));
     report
+}
+
+/// The reports of the replicas that lead a log in which a voter isn't in sync, without their sizes.
+fn lagging(context: &NodeContext) -> Vec<ReplicaReport> {
+    let lags = |status: &&Status| status.peers.iter().any(|peer| peer.standing == Standing::Voter && !peer.in_sync);
+    let mut reports = Vec::new();
+    for shard in &context.shards {
+        let statuses = shard.status.lock().expect("no holder panics");
+        reports.extend(statuses.values().filter(lags).map(|status| replica_report(status, &status.progress, 0, 0)));
+    }
+    reports
 }
 
 /// The report about one replica. Its members are from the last update of the status. Its offsets

@@ -16,7 +16,7 @@ use bytes::Bytes;
 use dlog_core::error::{ErrorDetail, Outcome};
 use dlog_core::limits::{GRPC_MESSAGE_BYTES_MAX, MIB};
 use dlog_memory::{ELEMENT_BYTES, RESERVATION_BYTES_MAX, Reservation, heavy};
-use dlog_node::api::cluster::metadata::Metadata;
+use dlog_node::api::cluster::metadata::{self, Metadata};
 use dlog_node::api::groups::GroupApi;
 use dlog_node::api::{NodeContext, offsets};
 use dlog_node::auth::Caller;
@@ -41,8 +41,6 @@ use tonic::server::NamedService;
 
 /// The largest request to join a group. A group stores no more of all its members.
 const JOIN_BYTES_MAX: usize = MIB;
-/// Metadata requests with more names than this may describe most of the cluster.
-const FEW_TOPICS: usize = 16;
 
 /// The services of a running node for clients of one listener.
 pub(crate) struct Services {
@@ -132,7 +130,7 @@ impl Services {
     /// The number of partitions that a small request may ask about.
     fn described_partitions(&self, method: &str, message: &[u8]) -> usize {
         let may_describe_all = match method {
-            "Metadata" => !(1..=FEW_TOPICS).contains(&fields(message).filter(|field| field.number == 1).count()),
+            "Metadata" => metadata::may_describe_all(fields(message).filter(|field| field.number == 1).count()),
             method => ["ListPartitions", "ListTopics", "Placement"].contains(&method),
         };
         if may_describe_all { self.context().catalogue().partitions().len() } else { 0 }

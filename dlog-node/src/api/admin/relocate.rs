@@ -72,7 +72,7 @@ fn nodes(catalogue: &Catalogue, topic: &TopicInfo, names: &[String]) -> Result<V
 
 /// Checks that the partition can move to these nodes. Returns the bytes that each new node has to
 /// copy.
-fn check_alive(
+pub(super) fn check_alive(
     catalogue: &Catalogue,
     info: &PartitionInfo,
     view: &ClusterView,

@@ -2,6 +2,7 @@
 //! partitions with a replica on this node, the replica knows the leader. For others, the node uses
 //! the reports of all nodes, at most [`REPORTS_AGE_MAX`] old.
 
+use super::in_sync::{self, Replication};
 use super::status::node_message;
 use crate::api::{admin, lookup};
 use crate::auth::{Caller, Operation, Permission};
@@ -27,6 +28,14 @@ use tokio::time::Instant;
 const REPORTS_AGE_MAX: Duration = Duration::from_millis(200);
 /// The longest wait for group 0 if the request needs fresh metadata.
 const FRESH_TIMEOUT: Duration = Duration::from_secs(5);
+/// The most topics in a request that is sure to be small.
+const FEW_TOPICS: usize = 16;
+
+/// Whether a metadata request with this many topics may describe most of the cluster. A request
+/// without any asks for all.
+pub fn may_describe_all(topics: usize) -> bool {
+    !(1..=FEW_TOPICS).contains(&topics)
+}
 
 /// The answers to metadata requests.
 pub struct Metadata {
@@ -36,11 +45,12 @@ pub struct Metadata {
     reports: Mutex<Option<(Instant, Arc<ClusterView>)>>,
     /// When the last finished wait for group 0 began. The lock is held during a wait.
     barrier: Mutex<Option<Instant>>,
+    in_sync: in_sync::Answers,
 }
 
 impl Metadata {
     pub fn new(context: Arc<NodeContext>) -> Metadata {
-        Metadata { context, reports: Mutex::default(), barrier: Mutex::default() }
+        Metadata { context, reports: Mutex::default(), barrier: Mutex::default(), in_sync: in_sync::Answers::default() }
     }
 
     /// Answers one request.
@@ -96,6 +106,14 @@ impl Metadata {
             false => self.reports().await,
         };
         Leaders { metadata: self, view }
+    }
+
+    /// As [`Metadata::leaders`], with the replicas that are in sync.
+    pub async fn replication(&self, catalogue: &Catalogue, topics: &[&TopicInfo]) -> Replication<'_> {
+        let leaders = self.leaders(catalogue, topics).await;
+        let partitions = topics.iter().flat_map(|info| catalogue.partitions_of(info.topic));
+        let leading = partitions.filter_map(|partition| Some(leaders.of(partition.log)?.0)).collect();
+        Replication::gather(&self.context, &self.in_sync, leaders, leading).await
     }
 
     /// The leader and its term, as this node's own replica of a log knows it.
