@@ -106,7 +106,8 @@ fn check_admin(broker: &Broker) -> Result<(), KafkaError> {
     broker.may(Permission::ADMIN)
 }
 
-async fn apply(broker: &Broker, request: ChangeAccessRequest) -> Result<(), KafkaError> {
+/// Changes users or grants, and waits until the nodes enforce the change.
+pub async fn apply(broker: &Broker, request: ChangeAccessRequest) -> Result<(), KafkaError> {
     let changed = change(broker.context(), &broker.caller, ChangeAccessRequest { wait_ms: WAIT_MS, ..request }).await;
     let behind = changed.map_err(|error| (broker.number(&error), error.message))?.nodes_behind;
     if behind.is_empty() {

@@ -1,16 +1,30 @@
 //! ApiVersions: lists the supported requests and their versions. Every client sends this first.
 
 use super::apis::APIS;
+use super::{Broker, request};
+use dlog_replication::{LEVEL, LEVEL_BEFORE};
 use kafka_protocol::ResponseError;
-use kafka_protocol::messages::api_versions_response::ApiVersion;
+use kafka_protocol::messages::api_versions_response::{ApiVersion, FinalizedFeatureKey, SupportedFeatureKey};
 use kafka_protocol::messages::{ApiKey, ApiVersionsRequest, ApiVersionsResponse};
 
 /// The most characters that are kept of a client's description.
 const CLIENT_MAX: usize = 100;
+/// The only feature: the cluster's feature level, which `dlog cluster finish-upgrade` raises.
+const FEATURE: &str = "dlog.level";
 
-/// All supported requests.
-pub fn all() -> ApiVersionsResponse {
-    ApiVersionsResponse::default().with_api_keys(versions(|_| true))
+/// All supported requests and feature levels. Once the node runs, also the cluster's level.
+pub fn all(broker: Option<&Broker>) -> ApiVersionsResponse {
+    let supported = SupportedFeatureKey::default().with_name(FEATURE.into());
+    let supported = supported.with_min_version(LEVEL_BEFORE as i16).with_max_version(LEVEL as i16);
+    let answer = ApiVersionsResponse::default().with_api_keys(versions(|_| true));
+    let answer = answer.with_supported_features(vec![supported]);
+    // Kafka's clients take only levels above 0.
+    let Some(level @ 1..) = broker.map(|broker| broker.context().catalogue().level() as i16) else { return answer };
+    let finalized = FinalizedFeatureKey::default().with_name(FEATURE.into());
+    // The level never falls, so it can be its own epoch.
+    answer
+        .with_finalized_features(vec![finalized.with_min_version_level(level).with_max_version_level(level)])
+        .with_finalized_features_epoch(level.into())
 }
 
 /// The answer to an ApiVersions request of an unknown version. It lists the versions that the
@@ -37,5 +51,17 @@ pub fn client(request: &ApiVersionsRequest, id: Option<&str>) -> String {
         "" => id.unwrap_or_default().to_string(),
         name => format!("{name} {}", request.client_software_version.as_str()),
     };
+    printable(&client)
+}
+
+/// Names a client by the id in one of its requests, unless it has a name. Old clients send no
+/// ApiVersions.
+pub fn name_by_id(client: &mut String, request: &[u8]) {
+    if client.is_empty() {
+        *client = printable(request::client_id_of(request).unwrap_or_default());
+    }
+}
+
+fn printable(client: &str) -> String {
     client.trim().chars().filter(|item| !item.is_control()).take(CLIENT_MAX).collect()
 }

@@ -1,6 +1,6 @@
 //! The supported requests, their versions and their fields.
 
-use super::shape::Kind::{Blob, Fixed, List, Maybe, Numbers, Text, Texts};
+use super::shape::Kind::{Blob, Fixed, List, Maybe, Numbers, Struct, Tagged, Text, Texts};
 use super::shape::{Field, always, between, since, until};
 use kafka_protocol::messages::ApiKey;
 use std::ops::RangeInclusive;
@@ -11,11 +11,11 @@ pub struct Api {
     pub key: ApiKey,
     /// The supported versions.
     pub versions: RangeInclusive<i16>,
-    /// The lowest version that ApiVersions lists.
+    /// The lowest version that ApiVersions lists. See `dropped_versions` for those below `versions`.
     pub announced_from: i16,
     /// The fields after the request's header.
     pub fields: &'static [Field],
-    /// Only Kafka's brokers send tagged fields with numbers below this.
+    /// Tagged fields with numbers below this are refused, unless `fields` has them.
     pub brokers_tags: u32,
 }
 
@@ -38,7 +38,7 @@ pub const APIS: &[Api] = &[
     },
     Api {
         key: ApiKey::Fetch,
-        versions: 4..=16,
+        versions: 4..=18,
         announced_from: 4,
         fields: &[
             until(14, Fixed(4)),
@@ -57,10 +57,13 @@ pub const APIS: &[Api] = &[
                     since(12, Fixed(4)),
                     since(5, Fixed(8)),
                     always(Fixed(4)),
+                    since(17, Tagged(0, &Fixed(16))),
+                    since(18, Tagged(1, &Fixed(8))),
                 ])),
             ])),
             since(7, List(&[until(12, Text), since(13, Fixed(16)), always(Numbers(4))])),
             since(11, Text),
+            since(15, Tagged(1, &Struct(&[always(Fixed(12))]))),
         ],
         brokers_tags: 2,
     },
@@ -97,7 +100,7 @@ pub const APIS: &[Api] = &[
     Api {
         key: ApiKey::CreateTopics,
         versions: 2..=7,
-        announced_from: 2,
+        announced_from: 0,
         fields: &[
             always(List(&[
                 always(Text),
@@ -112,7 +115,7 @@ pub const APIS: &[Api] = &[
     Api {
         key: ApiKey::DeleteTopics,
         versions: 1..=6,
-        announced_from: 1,
+        announced_from: 0,
         fields: &[since(6, List(&[always(Text), always(Fixed(16))])), until(5, Texts), always(Fixed(4))],
         brokers_tags: 0,
     },
@@ -312,6 +315,58 @@ pub const APIS: &[Api] = &[
     Api { key: ApiKey::DescribeAcls, versions: 1..=3, announced_from: 1, fields: ACL, brokers_tags: 0 },
     Api { key: ApiKey::CreateAcls, versions: 1..=3, announced_from: 1, fields: &[always(List(ACL))], brokers_tags: 0 },
     Api { key: ApiKey::DeleteAcls, versions: 1..=3, announced_from: 1, fields: &[always(List(ACL))], brokers_tags: 0 },
+    Api {
+        key: ApiKey::AlterPartitionReassignments,
+        versions: 0..=1,
+        announced_from: 0,
+        fields: &[
+            always(Fixed(4)),
+            since(1, Fixed(1)),
+            always(List(&[always(Text), always(List(&[always(Fixed(4)), always(Numbers(4))]))])),
+        ],
+        brokers_tags: 0,
+    },
+    Api {
+        key: ApiKey::ListPartitionReassignments,
+        versions: 0..=0,
+        announced_from: 0,
+        fields: &[always(Fixed(4)), always(List(&[always(Text), always(Numbers(4))]))],
+        brokers_tags: 0,
+    },
+    Api {
+        key: ApiKey::ElectLeaders,
+        versions: 0..=2,
+        announced_from: 0,
+        fields: &[since(1, Fixed(1)), always(List(&[always(Text), always(Numbers(4))])), always(Fixed(4))],
+        brokers_tags: 0,
+    },
+    Api {
+        key: ApiKey::DescribeQuorum,
+        versions: 0..=2,
+        announced_from: 0,
+        fields: &[always(List(&[always(Text), always(List(&[always(Fixed(4))]))]))],
+        brokers_tags: 0,
+    },
+    Api {
+        key: ApiKey::DescribeClientQuotas,
+        versions: 0..=1,
+        announced_from: 0,
+        fields: &[always(List(&[always(Text), always(Fixed(1)), always(Text)])), always(Fixed(1))],
+        brokers_tags: 0,
+    },
+    Api {
+        key: ApiKey::AlterClientQuotas,
+        versions: 0..=1,
+        announced_from: 0,
+        fields: &[
+            always(List(&[
+                always(List(&[always(Text), always(Text)])),
+                always(List(&[always(Text), always(Fixed(9))])),
+            ])),
+            always(Fixed(1)),
+        ],
+        brokers_tags: 0,
+    },
 ];
 
 /// The fields of an ACL, and of a filter for ACLs.

@@ -177,6 +177,7 @@ impl Connection {
                 memory,
             )));
         }
+        api_versions::name_by_id(&mut self.session.client, &bytes);
         let mut request = match Request::parse_without_blocking(bytes).await? {
             Parsed::Known(request) => request,
             Parsed::NewerVersions { correlation } => {
@@ -201,7 +202,9 @@ impl Connection {
         stats::count_request(&broker.context().metrics().kafka, request.key());
         let auth = broker.context().auth();
         broker.caller = match request.key() {
-            ApiKey::SaslHandshake => return Ok(Some((self.login.handshake(&self.info, &mut request)?, memory))),
+            ApiKey::SaslHandshake => {
+                return Ok(Some((self.login.handshake(broker.context(), &self.info, &mut request)?, memory)));
+            }
             ApiKey::SaslAuthenticate => {
                 return Ok(Some((self.login.authenticate(auth, &self.info, &mut request).await?, memory)));
             }
@@ -223,7 +226,7 @@ impl Connection {
             stats::count_request(stats, ApiKey::ApiVersions);
             self.session.connected = Some(stats.connect(program));
         }
-        request.answer(&api_versions::all())
+        request.answer(&api_versions::all(broker))
     }
 
     /// Handles a request of a known caller.

@@ -1,6 +1,6 @@
 //! DescribeCluster: lists the nodes that are up, and names the leader of group 0 as the controller.
 
-use super::{Broker, metadata, topic_ids};
+use super::{Broker, authorized, metadata, topic_ids};
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::describe_cluster_response::DescribeClusterBroker;
 use kafka_protocol::messages::metadata_response::MetadataResponseBroker;
@@ -24,7 +24,11 @@ pub fn answer(broker: &Broker, request: &DescribeClusterRequest) -> DescribeClus
     };
     let controller = metadata::controller(broker);
     let brokers = metadata::brokers(context, &context.catalogue(), &[controller].into());
-    DescribeClusterResponse::default()
+    let mut answer = DescribeClusterResponse::default();
+    if request.include_cluster_authorized_operations {
+        answer.cluster_authorized_operations = authorized::on_cluster(broker);
+    }
+    answer
         .with_endpoint_type(BROKERS)
         .with_cluster_id(StrBytes::from_string(topic_ids::cluster_text(context.cluster_id())))
         .with_controller_id(controller)

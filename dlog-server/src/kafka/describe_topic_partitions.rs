@@ -1,7 +1,7 @@
 //! DescribeTopicPartitions: lists topics and their partitions in pages. The client asks for the
 //! next page by the place where the last one ended.
 
-use super::{Broker, metadata};
+use super::{Broker, authorized, metadata};
 use dlog_node::auth::{Operation, Permission};
 use dlog_replication::Catalogue;
 use dlog_replication::catalogue::TopicInfo;
@@ -45,10 +45,13 @@ pub async fn answer(broker: &Broker, request: DescribeTopicPartitionsRequest) ->
     let limit = usize::try_from(request.response_partition_limit).unwrap_or_default().clamp(1, PARTITIONS_MAX);
     let (parts, next) = choose(&catalogue, &names, begin, limit);
     let infos: Vec<&TopicInfo> = parts.iter().filter_map(|part| part.info).collect();
-    let leaders = broker.metadata.leaders(&catalogue, &infos).await;
-    let topics = parts.iter().map(|part| match part.info {
-        Some(info) => page_of(metadata::topic_message(context, &catalogue, info, &leaders), part),
-        None => refused(part.name, ResponseError::UnknownTopicOrPartition),
+    let replication = broker.metadata.replication(&catalogue, &infos).await;
+    let topics = parts.iter().map(|part| {
+        let topic = match part.info {
+            Some(info) => page_of(metadata::topic_message(context, &catalogue, info, &replication), part),
+            None => refused(part.name, ResponseError::UnknownTopicOrPartition),
+        };
+        topic.with_topic_authorized_operations(authorized::on_topic(broker, part.name))
     });
     let topics = topics.chain(denied.iter().map(|topic| refused(topic, ResponseError::TopicAuthorizationFailed)));
     let next = next.map(|(topic, partition)| {
@@ -94,6 +97,7 @@ fn page_of(whole: MetadataResponseTopic, part: &Part<'_>) -> DescribeTopicPartit
             .with_leader_epoch(partition.leader_epoch)
             .with_replica_nodes(partition.replica_nodes)
             .with_isr_nodes(partition.isr_nodes)
+            .with_offline_replicas(partition.offline_replicas)
             // Kafka's Java client can't read an absent list.
             .with_eligible_leader_replicas(Some(Vec::new()))
             .with_last_known_elr(Some(Vec::new()))

@@ -7,17 +7,15 @@ use super::request::{EncodedResponse, Fault, Request};
 use super::{Broker, fetch, groups, produce, questions};
 use dlog_core::limits::BATCH_BYTES_MAX;
 use dlog_memory::{ELEMENT_BYTES, NoMemory, RESERVATION_BYTES_MAX, Reservation, heavy};
+use dlog_node::api::cluster::metadata;
 use kafka_protocol::messages::{ApiKey, FetchRequest};
 use std::net::IpAddr;
-
-/// Metadata requests with more names than this may describe most of the cluster.
-const FEW_TOPICS: usize = 16;
 
 /// Whether handling a request would keep a thread busy for long.
 pub fn is_heavy(broker: &Broker, request: &Request) -> bool {
     let may_describe_all = match request.key() {
-        ApiKey::Metadata => !(1..=FEW_TOPICS).contains(&request.elements()),
-        key => key == ApiKey::DescribeLogDirs,
+        ApiKey::Metadata => metadata::may_describe_all(request.elements()),
+        key => matches!(key, ApiKey::DescribeLogDirs | ApiKey::ListPartitionReassignments | ApiKey::ElectLeaders),
     };
     let partitions = if may_describe_all { broker.context().catalogue().partitions().len() } else { 0 };
     request.bytes() > BATCH_BYTES_MAX || heavy::is_heavy(request.decoded_bytes() + partitions * ELEMENT_BYTES)
@@ -38,6 +36,10 @@ pub fn only_reads(key: ApiKey) -> bool {
             | ApiKey::DescribeCluster
             | ApiKey::DescribeTopicPartitions
             | ApiKey::DescribeAcls
+            | ApiKey::DescribeClientQuotas
+            | ApiKey::DescribeQuorum
+            | ApiKey::ListPartitionReassignments
+            | ApiKey::ElectLeaders
     )
 }
 

@@ -1,15 +1,16 @@
-//! Metadata: lists nodes, topics, and the partitions' leaders. Clients connect to the addresses in
-//! this answer.
+//! Metadata: lists nodes, topics, and the partitions' leaders and replicas. Clients connect to the
+//! addresses in this answer.
 
-use super::{Broker, errors, topic_ids};
+use super::errors::{self, KafkaError};
+use super::{Broker, authorized, topic_ids};
 use dlog_core::error::ErrorCode;
-use dlog_core::{LogId, NodeId, TopicName};
+use dlog_core::{LogId, NodeId, PartitionIndex, TopicName};
 use dlog_node::api::NodeContext;
-use dlog_node::api::cluster::metadata::Leaders;
+use dlog_node::api::cluster::in_sync::Replication;
 use dlog_node::auth::{Operation, Permission};
 use dlog_protocol::TopicRef;
 use dlog_replication::Catalogue;
-use dlog_replication::catalogue::TopicInfo;
+use dlog_replication::catalogue::{PartitionInfo, TopicInfo};
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::metadata_request::MetadataRequestTopic;
 use kafka_protocol::messages::metadata_response::{
@@ -24,6 +25,8 @@ use tokio::time::Instant;
 /// How old this node's catalogue may be when a client names an unknown topic. An older one is
 /// updated first, because another node may just have created the topic.
 const CATALOGUE_AGE_MAX: Duration = Duration::from_millis(200);
+/// From this version on, a topic in the answer needs no name.
+const NAMELESS_SINCE: i16 = 12;
 
 /// A topic in the request, or the error for it.
 type Wanted = Result<TopicRef, ResponseError>;
@@ -33,16 +36,8 @@ pub async fn answer(broker: &Broker, request: MetadataRequest, version: i16) -> 
     let cluster = context.cluster_id();
     // In version 0, an empty list means all topics.
     let asked = request.topics.filter(|topics| version > 0 || !topics.is_empty());
-    let wanted: Option<Vec<(MetadataRequestTopic, Wanted)>> = asked.map(|topics| {
-        let meant = |topic: &MetadataRequestTopic| match &topic.name {
-            Some(name) if broker.may(Permission::topic(Operation::Describe, name)).is_err() => {
-                Err(ResponseError::TopicAuthorizationFailed)
-            }
-            Some(name) => name.parse().map(TopicRef::Name).map_err(|_| ResponseError::InvalidTopicException),
-            None => topic_ids::topic_of(cluster, topic.topic_id).map(TopicRef::Id).ok_or(ResponseError::UnknownTopicId),
-        };
-        topics.into_iter().map(|topic| (topic.clone(), meant(&topic))).collect()
-    });
+    let wanted: Option<Vec<(MetadataRequestTopic, Wanted)>> =
+        asked.map(|topics| topics.into_iter().map(|topic| meant(broker, topic, version)).collect());
     let refused = match &wanted {
         Some(wanted) => find_missing(broker, wanted, request.allow_auto_topic_creation).await,
         None => None,
@@ -57,13 +52,13 @@ pub async fn answer(broker: &Broker, request: MetadataRequest, version: i16) -> 
         Some(wanted) => wanted.iter().filter_map(|(_, topic)| found(topic.as_ref().ok()?)).collect(),
         None => catalogue.topics().filter(is_seen).collect(),
     };
-    let leaders = broker.metadata.leaders(&catalogue, &infos).await;
-    let topics: Vec<MetadataResponseTopic> = match &wanted {
-        None => infos.iter().map(|info| topic_message(context, &catalogue, info, &leaders)).collect(),
+    let replication = broker.metadata.replication(&catalogue, &infos).await;
+    let mut topics: Vec<MetadataResponseTopic> = match &wanted {
+        None => infos.iter().map(|info| topic_message(context, &catalogue, info, &replication)).collect(),
         Some(wanted) => {
             let answer = |(asked, topic): &(MetadataRequestTopic, Wanted)| match topic {
                 Ok(topic) => match found(topic) {
-                    Some(info) => topic_message(context, &catalogue, info, &leaders),
+                    Some(info) => topic_message(context, &catalogue, info, &replication),
                     None if matches!(topic, TopicRef::Id(_)) => missing(asked, ResponseError::UnknownTopicId.code()),
                     None => missing(asked, refused.unwrap_or(ResponseError::UnknownTopicOrPartition.code())),
                 },
@@ -73,25 +68,58 @@ pub async fn answer(broker: &Broker, request: MetadataRequest, version: i16) -> 
         }
     };
     topics.iter().for_each(|topic| broker.count_error(ApiKey::Metadata, topic.error_code));
+    if request.include_topic_authorized_operations {
+        add_operations(broker, &mut topics);
+    }
+    let mut answer = MetadataResponse::default();
+    if request.include_cluster_authorized_operations {
+        answer.cluster_authorized_operations = authorized::on_cluster(broker);
+    }
     let controller = controller(broker);
     let named = topics.iter().flat_map(|topic| &topic.partitions).map(|partition| partition.leader_id);
-    MetadataResponse::default()
+    answer
         .with_brokers(brokers(context, &catalogue, &named.chain([controller]).collect()))
         .with_cluster_id(Some(StrBytes::from_string(topic_ids::cluster_text(cluster))))
         .with_controller_id(controller)
         .with_topics(topics)
 }
 
+/// Returns a topic of the request as an answer with an error repeats it, and what it means. An id
+/// wins over a name: Java's client sends an empty name with it.
+fn meant(broker: &Broker, mut topic: MetadataRequestTopic, version: i16) -> (MetadataRequestTopic, Wanted) {
+    let wanted = match topic.name.as_ref().filter(|_| topic.topic_id.is_nil()) {
+        Some(name) if broker.may(Permission::topic(Operation::Describe, name)).is_err() => {
+            Err(ResponseError::TopicAuthorizationFailed)
+        }
+        Some(name) => name.parse().map(TopicRef::Name).map_err(|_| ResponseError::InvalidTopicException),
+        None => {
+            topic.name = (version < NAMELESS_SINCE).then(Default::default);
+            let id = topic_ids::topic_of(broker.context().cluster_id(), topic.topic_id);
+            id.map(TopicRef::Id).ok_or(ResponseError::UnknownTopicId)
+        }
+    };
+    (topic, wanted)
+}
+
+fn add_operations(broker: &Broker, topics: &mut [MetadataResponseTopic]) {
+    let hidden = [ResponseError::TopicAuthorizationFailed.code(), ResponseError::UnknownTopicId.code()];
+    for topic in topics.iter_mut().filter(|topic| !hidden.contains(&topic.error_code)) {
+        if let Some(name) = &topic.name {
+            topic.topic_authorized_operations = authorized::on_topic(broker, name);
+        }
+    }
+}
+
 /// Updates the catalogue if it lacks a topic in the request. Creates the topic if both the node and
 /// the client allow that. Returns the error if that fails.
 async fn find_missing(broker: &Broker, wanted: &[(MetadataRequestTopic, Wanted)], may_create: bool) -> Option<i16> {
     let context = broker.context();
-    let is_missing = |name: &TopicName| context.catalogue().topic_by_name(name.as_str()).is_none();
-    let names = wanted.iter().filter_map(|(_, topic)| match topic {
-        Ok(TopicRef::Name(name)) if is_missing(name) => Some(TopicRef::Name(name.clone())),
-        _ => None,
-    });
-    let names: Vec<TopicRef> = names.collect();
+    let is_missing = |topic: &&TopicRef| match (topic, context.catalogue()) {
+        (TopicRef::Name(name), known) => known.topic_by_name(name.as_str()).is_none(),
+        (TopicRef::Id(id), known) => known.topic(*id).is_none() && !known.was_topic_deleted(*id),
+    };
+    let names: Vec<TopicRef> =
+        wanted.iter().filter_map(|(_, topic)| topic.as_ref().ok()).filter(is_missing).cloned().collect();
     if names.is_empty() {
         return None;
     }
@@ -122,26 +150,39 @@ async fn catch_up(broker: &Broker) {
 }
 
 fn missing(asked: &MetadataRequestTopic, error: i16) -> MetadataResponseTopic {
-    MetadataResponseTopic::default()
-        .with_error_code(error)
-        // Versions before 12 can't leave the name out.
-        .with_name(Some(asked.name.clone().unwrap_or_default()))
-        .with_topic_id(asked.topic_id)
+    MetadataResponseTopic::default().with_error_code(error).with_name(asked.name.clone()).with_topic_id(asked.topic_id)
+}
+
+/// A partition that a request names, and its topic.
+///
+/// # Errors
+/// If one of them doesn't exist.
+pub fn find_partition<'a>(
+    catalogue: &'a Catalogue,
+    topic: &str,
+    index: i32,
+) -> Result<(&'a TopicInfo, &'a PartitionInfo), KafkaError> {
+    let found = catalogue
+        .topic_by_name(topic)
+        .and_then(|info| Some((info, catalogue.partition(info.topic, PartitionIndex(index.try_into().ok()?))?)));
+    found.ok_or_else(|| (ResponseError::UnknownTopicOrPartition.code(), "there is no such topic or partition".into()))
 }
 
 pub fn topic_message(
     context: &NodeContext,
     catalogue: &Catalogue,
     info: &TopicInfo,
-    leaders: &Leaders<'_>,
+    replication: &Replication<'_>,
 ) -> MetadataResponseTopic {
+    let brokers = |nodes: Vec<NodeId>| nodes.into_iter().map(broker_id).collect();
     let partitions = catalogue.partitions_of(info.topic).map(|partition| {
-        let replicas: Vec<BrokerId> = partition.intended.iter().map(|replica| broker_id(replica.node())).collect();
+        let state = replication.of(partition);
         let message = MetadataResponsePartition::default()
             .with_partition_index(partition.index.0 as i32)
-            .with_replica_nodes(replicas.clone())
-            .with_isr_nodes(replicas);
-        match leaders.of(partition.log) {
+            .with_replica_nodes(brokers(state.replicas))
+            .with_isr_nodes(brokers(state.in_sync))
+            .with_offline_replicas(brokers(state.offline));
+        match state.leader {
             Some((node, term)) => message.with_leader_id(broker_id(node)).with_leader_epoch(errors::epoch(term)),
             // Never guess the leader: librdkafka would keep a wrong leader as long as the epoch is
             // the same.
@@ -204,9 +245,14 @@ pub fn endpoint(context: &NodeContext, node: NodeId) -> Option<(String, i32)> {
     let known = context.client_address(node);
     let own = || context.config().clients.get(context.listener()).map(|client| client.advertise.clone());
     let address = known.or_else(|| own().filter(|_| node == context.node_id()))?;
+    host_and_port(&address).map(|(host, port)| (host, port.into()))
+}
+
+/// Splits an address. An IPv6 host loses its brackets.
+pub fn host_and_port(address: &str) -> Option<(String, u16)> {
     let (host, port) = address.rsplit_once(':')?;
     let host = host.trim_start_matches('[').trim_end_matches(']');
-    Some((host.to_string(), port.parse::<u16>().ok()?.into()))
+    Some((host.to_string(), port.parse().ok()?))
 }
 
 #[cfg(test)]

@@ -4,8 +4,8 @@ use super::repeats::Distinct;
 use super::request::{EncodedResponse, Fault, Request};
 use super::{
     Broker, acls, alter_configs, create_partitions, create_topics, delete_records, delete_topics, describe_cluster,
-    describe_configs, describe_log_dirs, describe_topic_partitions, incremental_alter_configs, leader_epochs,
-    list_offsets, metadata, producer_id,
+    describe_configs, describe_log_dirs, describe_quorum, describe_topic_partitions, elect_leaders,
+    incremental_alter_configs, leader_epochs, list_offsets, metadata, producer_id, quotas, reassignments,
 };
 use kafka_protocol::messages::ApiKey;
 
@@ -52,6 +52,26 @@ pub async fn answer(broker: &Broker, request: &mut Request) -> Result<Option<Enc
         ApiKey::DescribeAcls => reply!(request, asked => acls::describe(broker, asked)),
         ApiKey::CreateAcls => reply!(request, asked => acls::create(broker, asked).await),
         ApiKey::DeleteAcls => reply!(request, asked => acls::delete(broker, asked).await),
+        _ => answer_about_cluster(broker, request).await,
+    }
+}
+
+/// Answers the requests with which operators manage the cluster.
+async fn answer_about_cluster(broker: &Broker, request: &mut Request) -> Result<Option<EncodedResponse>, Fault> {
+    let version = request.version();
+    match request.key() {
+        ApiKey::AlterPartitionReassignments => {
+            reply!(request, asked => reassignments::alter(broker, Distinct::distinct(asked)).await)
+        }
+        ApiKey::ListPartitionReassignments => {
+            reply!(request, asked => reassignments::list(broker, Distinct::distinct(asked)))
+        }
+        ApiKey::ElectLeaders => {
+            reply!(request, asked => elect_leaders::answer(broker, Distinct::distinct(asked), version).await)
+        }
+        ApiKey::DescribeQuorum => reply!(request, asked => describe_quorum::answer(broker, asked, version).await),
+        ApiKey::DescribeClientQuotas => reply!(request, asked => quotas::describe(broker, &asked)),
+        ApiKey::AlterClientQuotas => reply!(request, asked => quotas::alter(broker, asked).await),
         _ => Ok(None),
     }
 }

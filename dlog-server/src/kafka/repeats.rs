@@ -2,8 +2,9 @@
 //! description, or the same read, any number of times.
 
 use kafka_protocol::messages::{
-    DeleteGroupsRequest, DescribeConfigsRequest, DescribeGroupsRequest, FetchRequest, ListOffsetsRequest,
-    MetadataRequest, OffsetFetchRequest,
+    AlterPartitionReassignmentsRequest, DeleteGroupsRequest, DescribeConfigsRequest, DescribeGroupsRequest,
+    ElectLeadersRequest, FetchRequest, ListOffsetsRequest, ListPartitionReassignmentsRequest, MetadataRequest,
+    OffsetFetchRequest,
 };
 
 use std::collections::hash_map::Entry;
@@ -83,8 +84,45 @@ impl Distinct for ListOffsetsRequest {
     }
 }
 
+impl Distinct for AlterPartitionReassignmentsRequest {
+    fn distinct(mut self) -> Self {
+        merge(&mut self.topics, |topic| topic.name.clone(), |first, other| first.partitions.extend(other.partitions));
+        for topic in &mut self.topics {
+            keep_first(&mut topic.partitions, |part| part.partition_index);
+        }
+        self
+    }
+}
+
+impl Distinct for ListPartitionReassignmentsRequest {
+    fn distinct(mut self) -> Self {
+        if let Some(topics) = &mut self.topics {
+            merge(
+                topics,
+                |topic| topic.name.clone(),
+                |first, other| first.partition_indexes.extend(other.partition_indexes),
+            );
+        }
+        self
+    }
+}
+
+impl Distinct for ElectLeadersRequest {
+    fn distinct(mut self) -> Self {
+        if let Some(topics) = &mut self.topic_partitions {
+            merge(topics, |topic| topic.topic.clone(), |first, other| first.partitions.extend(other.partitions));
+            topics.iter_mut().for_each(|topic| keep_first(&mut topic.partitions, |index| *index));
+        }
+        self
+    }
+}
+
 impl Distinct for DescribeConfigsRequest {
     fn distinct(mut self) -> Self {
+        // An empty list of settings also means all of them.
+        for resource in &mut self.resources {
+            resource.configuration_keys.take_if(|keys| keys.is_empty());
+        }
         merge(
             &mut self.resources,
             |resource| (resource.resource_type, resource.resource_name.clone()),

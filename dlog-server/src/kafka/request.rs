@@ -2,7 +2,7 @@
 //! answer.
 
 use super::apis::{self, Api};
-use super::shape;
+use super::{dropped_versions, shape};
 use bytes::{BufMut, Bytes, BytesMut};
 use dlog_memory::{ELEMENT_BYTES, NoMemory, REQUEST_BYTES, RESERVATION_BYTES_MAX, TooSlow, heavy};
 use kafka_protocol::messages::{ApiKey, ResponseHeader};
@@ -45,6 +45,8 @@ impl Fault {
 pub struct Request {
     api: &'static Api,
     version: i16,
+    /// The version that the client has sent, if the request was translated to `version`.
+    dropped_version: Option<i16>,
     correlation: i32,
     client_id: StrBytes,
     /// The number of list elements and tagged fields.
@@ -90,15 +92,12 @@ impl Request {
         let [key, version] = [0, 2].map(|at| i16::from_be_bytes([first[at], first[at + 1]]));
         let correlation = i32::from_be_bytes([first[4], first[5], first[6], first[7]]);
         let api = apis::by_number(key).ok_or_else(|| Fault::Refused(unknown_api(key, version)))?;
-        if !api.versions.contains(&version) {
-            if api.key == ApiKey::ApiVersions {
-                return Ok(Parsed::NewerVersions { correlation });
-            }
-            let (from, to) = (api.versions.start(), api.versions.end());
-            return Err(Fault::Refused(format!(
-                "{:?} in version {version}, but dlog supports {from} to {to}",
-                api.key
-            )));
+        let dropped_version = Some(version).filter(|_| dropped_versions::is_translated(api.key, version));
+        if !api.versions.contains(&version) && dropped_version.is_none() {
+            return match api.key {
+                ApiKey::ApiVersions => Ok(Parsed::NewerVersions { correlation }),
+                _ => Err(Fault::Refused(unsupported_version(api, version))),
+            };
         }
         let malformed =
             |why: String| Fault::Refused(format!("{:?} in version {version} that is malformed: {why}", api.key));
@@ -107,9 +106,11 @@ impl Request {
             .map_err(|error| malformed(error.to_string()))?;
         let client_id =
             StrBytes::from_utf8(bytes.slice_ref(client_id)).map_err(|error| malformed(error.to_string()))?;
-        let elements = shape::check(api.fields, version, flexible, api.brokers_tags, elements_max, body)
+        let body = dropped_versions::request(api.key, version, bytes.slice_ref(body));
+        let version = version.max(*api.versions.start());
+        let elements = shape::check(api.fields, version, flexible, api.brokers_tags, elements_max, &body)
             .map_err(|error| malformed(error.to_string()))?;
-        Ok(Parsed::Known(Request { api, version, correlation, client_id, elements, body: bytes.slice_ref(body) }))
+        Ok(Parsed::Known(Request { api, version, dropped_version, correlation, client_id, elements, body }))
     }
 
     /// The bytes of the body that aren't decoded yet.
@@ -174,9 +175,29 @@ impl Request {
         }
         let mut bytes = self.begin_answer()?;
         bytes.reserve(size);
+        let header = bytes.len();
         body.encode(&mut bytes, self.version).map_err(|error| encoding_failed(&error))?;
+        if let Some(version) = self.dropped_version {
+            let newer = bytes.split_off(header);
+            dropped_versions::answer(self.api.key, version, &newer, &mut bytes);
+        }
         EncodedResponse::whole(bytes)
     }
+}
+
+/// The client id in a request's header, even if the request is unsupported.
+pub(super) fn client_id_of(bytes: &[u8]) -> Option<&str> {
+    let (client_id, _) = shape::split_header(false, 0, bytes.get(8..)?).ok()?;
+    str::from_utf8(client_id).ok()
+}
+
+fn unsupported_version(api: &Api, version: i16) -> String {
+    let (from, to) = (api.versions.start(), api.versions.end());
+    let cure = match version < *from {
+        true => "remove the setting that pins it to an old Kafka (such as api_version), or upgrade it",
+        false => "let it negotiate versions, or set it to an older Kafka",
+    };
+    format!("{:?} in version {version}, but dlog supports {from} to {to}; {cure}", api.key)
 }
 
 fn unknown_api(key: i16, version: i16) -> String {

@@ -6,6 +6,7 @@ use crate::net::incoming::ConnectionInfo;
 use bytes::BytesMut;
 use dlog_core::error::{ErrorCode, ErrorDetail};
 use dlog_core::limits::LOGIN_REFUSAL_DELAY;
+use dlog_node::api::NodeContext;
 use dlog_node::auth::{Auth, Caller};
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::{
@@ -52,14 +53,17 @@ impl Login {
 
     pub(super) fn handshake(
         &mut self,
+        context: &NodeContext,
         connection: &ConnectionInfo,
         request: &mut Request,
     ) -> Result<EncodedResponse, Fault> {
         let asked: SaslHandshakeRequest = request.decode()?;
-        // Without TLS there is no mechanism, so the client doesn't send its token.
-        let offered = Vec::from_iter((!connection.transport.is_plain()).then(|| StrBytes::from_static_str(PLAIN)));
+        let is_plain = connection.transport.is_plain();
+        // Without TLS there is no mechanism, so the client doesn't send its token. The answer has no
+        // error message, but clients print the list, so the advice stands there.
+        let offered = vec![StrBytes::from_static_str(if is_plain { without_tls(context, connection) } else { PLAIN })];
         let error = match self {
-            Login::NotBegun if offered.contains(&asked.mechanism) => {
+            Login::NotBegun if !is_plain && asked.mechanism.as_str() == PLAIN => {
                 *self = if request.version() == 0 { Login::AgreedBare } else { Login::Agreed };
                 0
             }
@@ -116,6 +120,19 @@ impl Login {
         }
         checked.map(drop)
     }
+}
+
+/// Logs a handshake without TLS, and returns the advice for the client.
+fn without_tls(context: &NodeContext, connection: &ConnectionInfo) -> &'static str {
+    let advice = match context.auth().certificates() {
+        Some(_) => "none without TLS: set security.protocol=SASL_SSL",
+        None => "none while authentication is off: set security.protocol=PLAINTEXT",
+    };
+    if let Some(times) = context.warns(advice) {
+        let remote = connection.remote;
+        tracing::warn!(?remote, times, "a Kafka client asks for a SASL mechanism, but there is {advice}");
+    }
+    advice
 }
 
 /// Checks a PLAIN message: the authorization identity, the user and the password, separated by zero

@@ -23,6 +23,12 @@ pub struct Field {
     kind: Kind,
 }
 
+impl Field {
+    fn is_in(&self, version: i16) -> bool {
+        (self.from..=self.to).contains(&version)
+    }
+}
+
 /// The type of a field.
 #[derive(Clone, Copy, Debug)]
 pub enum Kind {
@@ -36,8 +42,11 @@ pub enum Kind {
     Numbers(usize),
     Texts,
     List(&'static [Field]),
+    Struct(&'static [Field]),
     /// A structure, which may be absent.
     Maybe(&'static [Field]),
+    /// A tagged field that the decoder knows, with its number.
+    Tagged(u32, &'static Kind),
 }
 
 /// A field of all versions.
@@ -72,11 +81,14 @@ pub enum Malformed {
     Elements,
     #[error("it has a field that only brokers send")]
     BrokersField,
+    #[error("a tagged field in it has a wrong length")]
+    TaggedLength,
 }
 
 /// Checks the body of a request, and returns the number of its list elements and tagged fields.
 /// `flexible` says that this version has compact lengths and tagged fields. Tagged fields below
-/// `brokers_tags` are refused, because only Kafka's brokers send them. It stops at `elements_max`.
+/// `brokers_tags` are refused unless `fields` has them: only Kafka's brokers send those. It stops at
+/// `elements_max`.
 ///
 /// # Errors
 /// If the body is malformed. It must not be decoded then.
@@ -88,9 +100,8 @@ pub fn check(
     elements_max: usize,
     body: &[u8],
 ) -> Result<usize, Malformed> {
-    let mut walk = Walk { rest: body, version, flexible, elements: 0, elements_max };
-    walk.fields(fields)?;
-    walk.tags(brokers_tags)?;
+    let mut walk = Walk { rest: body, version, flexible, brokers_tags, elements: 0, elements_max };
+    walk.structure(fields)?;
     Ok(walk.elements)
 }
 
@@ -101,11 +112,11 @@ pub fn check(
 /// If the header is malformed.
 pub fn split_header(flexible: bool, elements_max: usize, bytes: &[u8]) -> Result<(&[u8], &[u8]), Malformed> {
     // The client id has no compact length in any version.
-    let mut walk = Walk { rest: bytes, version: 0, flexible: false, elements: 0, elements_max };
+    let mut walk = Walk { rest: bytes, version: 0, flexible: false, brokers_tags: 0, elements: 0, elements_max };
     let length = walk.length(true)?;
     let client_id = walk.take(length)?;
     walk.flexible = flexible;
-    walk.tags(0)?;
+    walk.tags(&[])?;
     Ok((client_id, walk.rest))
 }
 
@@ -113,6 +124,7 @@ struct Walk<'a> {
     rest: &'a [u8],
     version: i16,
     flexible: bool,
+    brokers_tags: u32,
     elements: usize,
     elements_max: usize,
 }
@@ -150,42 +162,43 @@ impl<'a> Walk<'a> {
         }
     }
 
-    fn fields(&mut self, fields: &[Field]) -> Result<(), Malformed> {
+    /// Walks over a structure: its fields, and then its tagged fields.
+    fn structure(&mut self, fields: &[Field]) -> Result<(), Malformed> {
         let version = self.version;
-        for field in fields.iter().filter(|field| (field.from..=field.to).contains(&version)) {
-            match field.kind {
-                Kind::Fixed(bytes) => drop(self.take(bytes)?),
-                Kind::Text => {
-                    let length = self.length(true)?;
-                    self.take(length)?;
-                }
-                Kind::Blob => {
-                    let length = self.length(false)?;
-                    self.take(length)?;
-                }
-                Kind::Numbers(bytes) => {
-                    let count = self.count()?;
-                    self.take(count.saturating_mul(bytes))?;
-                }
-                Kind::Texts => {
-                    for _ in 0..self.count()? {
-                        let length = self.length(true)?;
-                        self.take(length)?;
-                    }
-                }
-                Kind::Maybe(fields) => {
-                    if self.take(1)?[0] == 1 {
-                        self.fields(fields)?;
-                        self.tags(0)?;
-                    }
-                }
-                Kind::List(fields) => {
-                    for _ in 0..self.count()? {
-                        self.fields(fields)?;
-                        self.tags(0)?;
-                    }
+        for field in fields.iter().filter(|field| field.is_in(version)) {
+            self.value(field.kind)?;
+        }
+        self.tags(fields)
+    }
+
+    fn value(&mut self, kind: Kind) -> Result<(), Malformed> {
+        match kind {
+            Kind::Fixed(bytes) => drop(self.take(bytes)?),
+            Kind::Text | Kind::Blob => {
+                let length = self.length(matches!(kind, Kind::Text))?;
+                self.take(length)?;
+            }
+            Kind::Numbers(bytes) => {
+                let count = self.count()?;
+                self.take(count.saturating_mul(bytes))?;
+            }
+            Kind::Texts => {
+                for _ in 0..self.count()? {
+                    self.value(Kind::Text)?;
                 }
             }
+            Kind::Struct(fields) => self.structure(fields)?,
+            Kind::Maybe(fields) => {
+                if self.take(1)?[0] == 1 {
+                    self.structure(fields)?;
+                }
+            }
+            Kind::List(fields) => {
+                for _ in 0..self.count()? {
+                    self.structure(fields)?;
+                }
+            }
+            Kind::Tagged(..) => {}
         }
         Ok(())
     }
@@ -204,19 +217,27 @@ impl<'a> Walk<'a> {
         if self.elements > self.elements_max { Err(Malformed::Elements) } else { Ok(count) }
     }
 
-    /// Skips tagged fields by their lengths. Fields below `known` are refused: the decoder ignores
-    /// their lengths, so it could read other bytes than this check.
-    fn tags(&mut self, known: u32) -> Result<(), Malformed> {
+    /// Walks over tagged fields. The decoder ignores the lengths of those that it knows, so it could
+    /// read other bytes than this check. Such a field must be in `fields` and have its true length.
+    fn tags(&mut self, fields: &[Field]) -> Result<(), Malformed> {
         if !self.flexible {
             return Ok(());
         }
         let count = self.varint()?;
         for _ in 0..self.add_elements(count as usize)? {
-            if self.varint()? < known {
+            let (tag, length) = (self.varint()?, self.varint()? as usize);
+            let known = fields.iter().find_map(|field| match field.kind {
+                Kind::Tagged(number, kind) if number == tag && field.is_in(self.version) => Some(*kind),
+                _ => None,
+            });
+            if known.is_none() && tag < self.brokers_tags {
                 return Err(Malformed::BrokersField);
             }
-            let length = self.varint()?;
-            self.take(length as usize)?;
+            let before = self.rest.len();
+            self.value(known.unwrap_or(Kind::Fixed(length)))?;
+            if before - self.rest.len() != length {
+                return Err(Malformed::TaggedLength);
+            }
         }
         Ok(())
     }

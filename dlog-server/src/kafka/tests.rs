@@ -97,8 +97,10 @@ fn configs_of_a() -> DescribeConfigsRequest {
     DescribeConfigsRequest::default().with_resources(vec![resource])
 }
 
+mod cluster;
 mod groups;
 mod memory;
+mod old_clients;
 mod overlap;
 mod permissions;
 mod topics;

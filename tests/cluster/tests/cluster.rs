@@ -23,6 +23,7 @@ mod health;
 mod http;
 mod idempotence;
 mod joining;
+mod kafka_admin;
 mod leader_death;
 mod lifecycle;
 mod listeners;

@@ -2,7 +2,7 @@
 //! `--nocapture` it prints the response to each request.
 
 use super::{APIS, Client, fetch, text, topic_a, versions};
-use crate::testing::closed::{ADMIN, ClosedNode, Right, VIEWER, group, near_misses, topic};
+use crate::testing::closed::{ADMIN, ClosedNode, OPERATOR, Right, VIEWER, group, near_misses, topic};
 use bytes::{Bytes, BytesMut};
 use dlog_client::Token;
 use dlog_node::auth::Operation::{Alter, AlterConfigs, Create, Delete, Describe, DescribeConfigs, Read, Write};
@@ -16,7 +16,7 @@ const DENIED: [i16; 3] = [29, 30, 31];
 /// The last version in which Produce and Fetch have names of topics.
 const WITH_NAMES: i16 = 12;
 
-fn encode(request: &impl Encodable, version: i16) -> Bytes {
+pub(super) fn encode(request: &impl Encodable, version: i16) -> Bytes {
     let mut bytes = BytesMut::new();
     request.encode(&mut bytes, version).expect("a request");
     bytes.freeze()
@@ -26,7 +26,7 @@ fn handshake() -> SaslHandshakeRequest {
     SaslHandshakeRequest::default().with_mechanism(text("PLAIN"))
 }
 
-/// A request about logins or ACLs whose lists all have an element.
+/// A request about logins, ACLs or the cluster whose lists all have an element.
 pub(super) fn sample(key: ApiKey, version: i16) -> Option<Bytes> {
     Some(match key {
         ApiKey::SaslHandshake => encode(&handshake(), version),
@@ -36,7 +36,7 @@ pub(super) fn sample(key: ApiKey, version: i16) -> Option<Bytes> {
         ApiKey::DescribeAcls => encode(&DescribeAclsRequest::default(), version),
         ApiKey::CreateAcls => encode(&CreateAclsRequest::default().with_creations(vec![Default::default()]), version),
         ApiKey::DeleteAcls => encode(&DeleteAclsRequest::default().with_filters(vec![Default::default()]), version),
-        _ => return None,
+        _ => return super::cluster::sample(key, version),
     })
 }
 
@@ -110,6 +110,12 @@ table! {
     DescribeAcls, DescribeAclsResponse: [ADMIN];
     CreateAcls, CreateAclsResponse: [ADMIN];
     DeleteAcls, DeleteAclsResponse: [ADMIN];
+    AlterPartitionReassignments, AlterPartitionReassignmentsResponse: [OPERATOR];
+    ListPartitionReassignments, ListPartitionReassignmentsResponse: [VIEWER];
+    ElectLeaders, ElectLeadersResponse: [OPERATOR];
+    DescribeQuorum, DescribeQuorumResponse: [VIEWER];
+    DescribeClientQuotas, DescribeClientQuotasResponse: [ADMIN];
+    AlterClientQuotas, AlterClientQuotasResponse: [ADMIN];
     DeleteTopics, DeleteTopicsResponse: [topic(Delete)];
 }
 
@@ -135,7 +141,7 @@ fn plain_message(token: &Token) -> String {
     format!("\0{}\0{}", token.id(), token.reveal())
 }
 
-async fn logged_in(node: &ClosedNode, rights: &[Right]) -> Client {
+pub(super) async fn logged_in(node: &ClosedNode, rights: &[Right]) -> Client {
     let (client, answer) = authenticate(node, plain_message(&node.user(rights).await)).await;
     assert_eq!(answer.error_code, 0, "{answer:?}");
     client
@@ -183,7 +189,10 @@ async fn no_way_leads_around_a_login_or_a_right() {
 
     let mut plain = Client { stream: TcpStream::connect(&node.address).await.expect("it listens").into() };
     let answer: SaslHandshakeResponse = plain.ask(ApiKey::SaslHandshake, 1, &handshake()).await;
-    assert_eq!((answer.error_code, answer.mechanisms.len()), (33, 0), "no token is asked for in plain text");
+    let advice = text("none without TLS: set security.protocol=SASL_SSL");
+    assert_eq!((answer.error_code, answer.mechanisms), (33, vec![advice.clone()]), "no token is sent in plain text");
+    let answer: SaslHandshakeResponse = plain.ask(ApiKey::SaslHandshake, 1, &handshake().with_mechanism(advice)).await;
+    assert_eq!(answer.error_code, 33, "the advice is no mechanism");
     plain.stream.write_all(&[0, 1, 0, 0, 0, 0]).await.expect("open");
     assert!(plain.stream.read_u8().await.is_err(), "a stranger gets no room for 64 KiB");
 

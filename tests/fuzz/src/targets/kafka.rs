@@ -28,14 +28,15 @@ use kafka_protocol::messages::offset_for_leader_epoch_request::{OffsetForLeaderP
 use kafka_protocol::messages::produce_request::{PartitionProduceData, TopicProduceData};
 use kafka_protocol::messages::sync_group_request::SyncGroupRequestAssignment;
 use kafka_protocol::messages::{
-    AlterConfigsRequest, ApiKey, ApiVersionsRequest, CreateAclsRequest, CreatePartitionsRequest, CreateTopicsRequest,
-    DeleteAclsRequest, DeleteGroupsRequest, DeleteRecordsRequest, DeleteTopicsRequest, DescribeAclsRequest,
+    AlterClientQuotasRequest, AlterConfigsRequest, AlterPartitionReassignmentsRequest, ApiKey, ApiVersionsRequest,
+    CreateAclsRequest, CreatePartitionsRequest, CreateTopicsRequest, DeleteAclsRequest, DeleteGroupsRequest,
+    DeleteRecordsRequest, DeleteTopicsRequest, DescribeAclsRequest, DescribeClientQuotasRequest,
     DescribeClusterRequest, DescribeConfigsRequest, DescribeGroupsRequest, DescribeLogDirsRequest,
-    DescribeTopicPartitionsRequest, FetchRequest, FindCoordinatorRequest, HeartbeatRequest,
-    IncrementalAlterConfigsRequest, InitProducerIdRequest, JoinGroupRequest, LeaveGroupRequest, ListGroupsRequest,
-    ListOffsetsRequest, MetadataRequest, OffsetCommitRequest, OffsetDeleteRequest, OffsetFetchRequest,
-    OffsetForLeaderEpochRequest, ProduceRequest, RequestHeader, SaslAuthenticateRequest, SaslHandshakeRequest,
-    SyncGroupRequest, TopicName,
+    DescribeQuorumRequest, DescribeTopicPartitionsRequest, ElectLeadersRequest, FetchRequest, FindCoordinatorRequest,
+    HeartbeatRequest, IncrementalAlterConfigsRequest, InitProducerIdRequest, JoinGroupRequest, LeaveGroupRequest,
+    ListGroupsRequest, ListOffsetsRequest, ListPartitionReassignmentsRequest, MetadataRequest, OffsetCommitRequest,
+    OffsetDeleteRequest, OffsetFetchRequest, OffsetForLeaderEpochRequest, ProduceRequest, RequestHeader,
+    SaslAuthenticateRequest, SaslHandshakeRequest, SyncGroupRequest, TopicName,
 };
 use kafka_protocol::protocol::{Encodable, StrBytes};
 
@@ -65,6 +66,9 @@ fn seeds() -> Vec<Vec<u8>> {
             .with_topics(vec![topic.with_partitions(vec![FetchPartition::default()])])
             .with_forgotten_topics_data(vec![forgotten.with_partitions(vec![1, 2])])
     };
+    let mut tagged = fetch(FetchTopic::default(), ForgottenTopic::default());
+    tagged.replica_state.replica_epoch = 1;
+    tagged.topics[0].partitions[0].high_watermark = 1;
     let offsets = ListOffsetsTopic::default().with_name(name()).with_partitions(vec![ListOffsetsPartition::default()]);
     let offsets = ListOffsetsRequest::default().with_topics(vec![offsets]);
     let topic = MetadataRequestTopic::default().with_name(Some(name()));
@@ -96,6 +100,7 @@ fn seeds() -> Vec<Vec<u8>> {
         request(ApiKey::Produce, 13, &produce(TopicProduceData::default())),
         request(ApiKey::Fetch, 11, &fetch(FetchTopic::default().with_topic(name()), ForgottenTopic::default())),
         request(ApiKey::Fetch, 16, &fetch(FetchTopic::default(), ForgottenTopic::default())),
+        request(ApiKey::Fetch, 18, &tagged),
         request(ApiKey::ListOffsets, 5, &offsets),
         request(ApiKey::ListOffsets, 9, &offsets),
         request(ApiKey::Metadata, 7, &metadata),
@@ -111,7 +116,44 @@ fn seeds() -> Vec<Vec<u8>> {
     .chain(partition_seeds())
     .chain(group_seeds())
     .chain(security_seeds())
+    .chain(cluster_seeds())
+    .chain(dropped_seeds(&create))
     .collect()
+}
+
+/// Versions that the encoder lacks. The bodies of later versions begin with theirs.
+fn dropped_seeds(create: &CreateTopicsRequest) -> [Vec<u8>; 2] {
+    let delete = DeleteTopicsRequest::default().with_topic_names(vec![TopicName::default()]);
+    [request(ApiKey::CreateTopics, 2, create), request(ApiKey::DeleteTopics, 1, &delete)].map(|mut bytes| {
+        bytes[3] = 0;
+        bytes
+    })
+}
+
+/// Reassignments, elections, the quorum and quotas.
+fn cluster_seeds() -> Vec<Vec<u8>> {
+    let mut alter = AlterPartitionReassignmentsRequest::default().with_topics(vec![Default::default()]);
+    alter.topics[0].partitions.push(Default::default());
+    alter.topics[0].partitions[0].replicas = Some(vec![1.into()]);
+    let list = ListPartitionReassignmentsRequest::default().with_topics(Some(vec![Default::default()]));
+    let elect = ElectLeadersRequest::default().with_topic_partitions(Some(vec![Default::default()]));
+    let mut quorum = DescribeQuorumRequest::default().with_topics(vec![Default::default()]);
+    quorum.topics[0].partitions.push(Default::default());
+    let filter = DescribeClientQuotasRequest::default().with_components(vec![Default::default()]);
+    let mut quotas = AlterClientQuotasRequest::default().with_entries(vec![Default::default()]);
+    quotas.entries[0].entity.push(Default::default());
+    quotas.entries[0].ops.push(Default::default());
+    vec![
+        request(ApiKey::AlterPartitionReassignments, 1, &alter),
+        request(ApiKey::ListPartitionReassignments, 0, &list),
+        request(ApiKey::ElectLeaders, 1, &elect),
+        request(ApiKey::ElectLeaders, 2, &elect),
+        request(ApiKey::DescribeQuorum, 2, &quorum),
+        request(ApiKey::DescribeClientQuotas, 0, &filter),
+        request(ApiKey::DescribeClientQuotas, 1, &filter),
+        request(ApiKey::AlterClientQuotas, 0, &quotas),
+        request(ApiKey::AlterClientQuotas, 1, &quotas),
+    ]
 }
 
 /// Logins and ACLs.
@@ -245,6 +287,12 @@ fn check(input: &[u8]) -> bool {
         ApiKey::DescribeAcls => request.decode::<DescribeAclsRequest>().is_ok(),
         ApiKey::CreateAcls => request.decode::<CreateAclsRequest>().is_ok(),
         ApiKey::DeleteAcls => request.decode::<DeleteAclsRequest>().is_ok(),
+        ApiKey::AlterPartitionReassignments => request.decode::<AlterPartitionReassignmentsRequest>().is_ok(),
+        ApiKey::ListPartitionReassignments => request.decode::<ListPartitionReassignmentsRequest>().is_ok(),
+        ApiKey::ElectLeaders => request.decode::<ElectLeadersRequest>().is_ok(),
+        ApiKey::DescribeQuorum => request.decode::<DescribeQuorumRequest>().is_ok(),
+        ApiKey::DescribeClientQuotas => request.decode::<DescribeClientQuotasRequest>().is_ok(),
+        ApiKey::AlterClientQuotas => request.decode::<AlterClientQuotasRequest>().is_ok(),
         other => panic!("{other:?} is answered and has no place here"),
     }
 }

@@ -1,0 +1,173 @@
+//! ElectLeaders. dlog returns each leadership to its preferred replica by itself, a few seconds after
+//! that is in sync. So this request starts nothing: it answers once the preferred replicas lead.
+
+use super::Broker;
+use super::errors::KafkaError;
+use super::metadata::{catch_up_if_missing, find_partition};
+use dlog_node::api::cluster::in_sync::PartitionState;
+use dlog_node::auth::Permission;
+use dlog_replication::Catalogue;
+use dlog_replication::catalogue::TopicInfo;
+use kafka_protocol::ResponseError;
+use kafka_protocol::messages::elect_leaders_request::TopicPartitions;
+use kafka_protocol::messages::elect_leaders_response::{PartitionResult, ReplicaElectionResult};
+use kafka_protocol::messages::{ApiKey, ElectLeadersRequest, ElectLeadersResponse};
+use kafka_protocol::protocol::StrBytes;
+use std::time::Duration;
+use tokio::time::Instant;
+
+/// Kafka's types of elections.
+const PREFERRED: i8 = 0;
+const UNCLEAN: i8 = 1;
+/// The first version with an error code for the whole request.
+const ERROR_SINCE: i16 = 1;
+/// The longest wait, whatever the request's timeout.
+const TIMEOUT_MS_MAX: i32 = 60_000;
+/// The interval at which the leaders are checked.
+const CHECK_INTERVAL: Duration = Duration::from_millis(250);
+
+/// The state of one partition's election.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Election {
+    Unknown,
+    NotNeeded,
+    NotAvailable,
+    Unclean,
+    Awaited,
+    Done,
+}
+
+impl Election {
+    fn of(catalogue: &Catalogue, state: &PartitionState, election_type: i8) -> Election {
+        let (preferred, leader) = (state.replicas[0], state.leader.map(|(node, _)| node));
+        match (election_type, leader) {
+            (UNCLEAN, Some(_)) => Election::NotNeeded,
+            (UNCLEAN, None) => Election::Unclean,
+            _ if leader == Some(preferred) => Election::NotNeeded,
+            _ if state.in_sync.contains(&preferred) && catalogue.may_lead(preferred) => Election::Awaited,
+            _ => Election::NotAvailable,
+        }
+    }
+
+    fn result(self) -> Result<(), KafkaError> {
+        let (error, text) = match self {
+            Election::Done => return Ok(()),
+            Election::Unknown => (ResponseError::UnknownTopicOrPartition, "there is no such topic or partition"),
+            Election::NotNeeded => (ResponseError::ElectionNotNeeded, "the partition needs no election"),
+            Election::NotAvailable => {
+                (ResponseError::PreferredLeaderNotAvailable, "the preferred replica is down, drained or not in sync")
+            }
+            Election::Unclean => (
+                ResponseError::EligibleLeadersNotAvailable,
+                "dlog has no unclean elections: start most of the replicas",
+            ),
+            Election::Awaited => (ResponseError::RequestTimedOut, "the preferred replica doesn't lead yet"),
+        };
+        Err((error.code(), text.to_owned()))
+    }
+}
+
+pub async fn answer(broker: &Broker, request: ElectLeadersRequest, version: i16) -> ElectLeadersResponse {
+    let allowed = broker.may(Permission::OPERATOR).and_then(|()| match request.election_type {
+        PREFERRED | UNCLEAN => Ok(()),
+        other => Err((ResponseError::InvalidRequest.code(), format!("there is no election type {other}"))),
+    });
+    if let Err((error, _)) = allowed {
+        broker.count_error(ApiKey::ElectLeaders, error);
+        let partition = |index| PartitionResult::default().with_partition_id(index).with_error_code(error);
+        let topics = request.topic_partitions.into_iter().flatten().map(|asked| {
+            let results = asked.partitions.into_iter().map(partition).collect();
+            ReplicaElectionResult::default().with_topic(asked.topic).with_partition_result(results)
+        });
+        let answer = ElectLeadersResponse::default().with_replica_election_results(topics.collect());
+        return answer.with_error_code(if version >= ERROR_SINCE { error } else { 0 });
+    }
+    let is_for_all = request.topic_partitions.is_none();
+    let topics = request.topic_partitions.unwrap_or_else(|| all_partitions(&broker.context().catalogue()));
+    catch_up_if_missing(broker, topics.iter().map(|asked| asked.topic.as_str())).await;
+    let timeout = Duration::from_millis(request.timeout_ms.clamp(0, TIMEOUT_MS_MAX).unsigned_abs().into());
+    let mut elections = await_elections(broker, &topics, request.election_type, timeout).await.into_iter();
+    let topic = |asked: TopicPartitions| {
+        let results = asked.partitions.into_iter().zip(&mut elections);
+        // As in Kafka, an answer about all partitions leaves out those that needed nothing.
+        let results = results.filter(|(_, election)| !is_for_all || *election != Election::NotNeeded);
+        let results = results.map(|(index, election)| {
+            let (error, text) = broker.code_and_text(ApiKey::ElectLeaders, election.result());
+            PartitionResult::default().with_partition_id(index).with_error_code(error).with_error_message(text)
+        });
+        ReplicaElectionResult::default().with_topic(asked.topic).with_partition_result(results.collect())
+    };
+    ElectLeadersResponse::default().with_replica_election_results(topics.into_iter().map(topic).collect())
+}
+
+fn all_partitions(catalogue: &Catalogue) -> Vec<TopicPartitions> {
+    let topic = |info: &TopicInfo| {
+        let name = StrBytes::from_string(info.name.to_string()).into();
+        TopicPartitions::default().with_topic(name).with_partitions((0..info.partitions as i32).collect())
+    };
+    catalogue.topics().map(topic).collect()
+}
+
+/// Returns the election of each partition, in the order of the request.
+async fn await_elections(
+    broker: &Broker,
+    topics: &[TopicPartitions],
+    election_type: i8,
+    timeout: Duration,
+) -> Vec<Election> {
+    let deadline = Instant::now() + timeout;
+    let mut elections = look(broker, topics, election_type).await;
+    while elections.contains(&Election::Awaited) && Instant::now() < deadline {
+        let pause = tokio::time::sleep_until(deadline.min(Instant::now() + CHECK_INTERVAL));
+        if broker.closing.run_until_cancelled(pause).await.is_none() {
+            break;
+        }
+        for (election, now) in elections.iter_mut().zip(look(broker, topics, election_type).await) {
+            // During a transfer the partition has no leader, so `NotAvailable` doesn't end the wait.
+            match (*election, now) {
+                (Election::Awaited, Election::NotNeeded) => *election = Election::Done,
+                (Election::Awaited, Election::Unknown) => *election = Election::Unknown,
+                _ => {}
+            }
+        }
+    }
+    elections
+}
+
+async fn look(broker: &Broker, topics: &[TopicPartitions], election_type: i8) -> Vec<Election> {
+    let catalogue = broker.context().catalogue();
+    let infos: Vec<&TopicInfo> = topics.iter().filter_map(|asked| catalogue.topic_by_name(&asked.topic)).collect();
+    let replication = broker.metadata.replication(&catalogue, &infos).await;
+    let asked = topics.iter().flat_map(|asked| asked.partitions.iter().map(move |index| (&asked.topic, *index)));
+    let elections = asked.map(|(topic, index)| match find_partition(&catalogue, topic, index) {
+        Ok((_, partition)) => Election::of(&catalogue, &replication.of(partition), election_type),
+        Err(_) => Election::Unknown,
+    });
+    elections.collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use dlog_core::{NodeId, Term};
+
+    #[test]
+    fn only_a_preferred_replica_in_sync_is_awaited() {
+        let catalogue = dlog_node::testing::catalogue();
+        let election = |election_type, leader: Option<u32>, in_sync: &[u32]| {
+            let state = PartitionState {
+                leader: leader.map(|node| (NodeId(node), Term(1))),
+                replicas: [2, 3, 1].map(NodeId).into(),
+                in_sync: in_sync.iter().copied().map(NodeId).collect(),
+                offline: Vec::new(),
+            };
+            Election::of(&catalogue, &state, election_type)
+        };
+        assert_eq!(election(PREFERRED, Some(2), &[2, 3]), Election::NotNeeded);
+        assert_eq!(election(PREFERRED, Some(3), &[2, 3]), Election::Awaited);
+        assert_eq!(election(PREFERRED, Some(3), &[3, 1]), Election::NotAvailable);
+        assert_eq!(election(PREFERRED, None, &[]), Election::NotAvailable);
+        assert_eq!(election(UNCLEAN, Some(3), &[3, 1]), Election::NotNeeded);
+        assert_eq!(election(UNCLEAN, None, &[]), Election::Unclean);
+    }
+}
