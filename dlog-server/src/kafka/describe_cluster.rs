@@ -9,10 +9,14 @@ use kafka_protocol::protocol::StrBytes;
 
 /// Kafka's endpoint type for brokers. Older versions of the request have no other type.
 const BROKERS: i8 = 1;
+const CONTROLLERS: i8 = 2;
 
 pub fn answer(broker: &Broker, request: &DescribeClusterRequest) -> DescribeClusterResponse {
     if request.endpoint_type != BROKERS {
-        let error = ResponseError::MismatchedEndpointType.code();
+        let error = match request.endpoint_type {
+            CONTROLLERS => ResponseError::MismatchedEndpointType.code(),
+            _ => ResponseError::UnsupportedEndpointType.code(),
+        };
         broker.count_error(ApiKey::DescribeCluster, error);
         let text = StrBytes::from_static_str("every node serves clients: there are no separate controllers");
         return DescribeClusterResponse::default().with_error_code(error).with_error_message(Some(text));

@@ -28,6 +28,14 @@ struct Part<'a> {
 
 pub async fn answer(broker: &Broker, request: DescribeTopicPartitionsRequest) -> DescribeTopicPartitionsResponse {
     let context = broker.context();
+    let refused = |topic: &str, error: ResponseError| {
+        broker.count_error(ApiKey::DescribeTopicPartitions, error.code());
+        DescribeTopicPartitionsResponseTopic::default().with_error_code(error.code()).with_name(Some(name(topic)))
+    };
+    if !has_valid_cursor(&request) {
+        let topics = request.topics.iter().map(|topic| refused(&topic.name, ResponseError::InvalidRequest));
+        return DescribeTopicPartitionsResponse::default().with_topics(topics.collect());
+    }
     metadata::catch_up_if_missing(broker, request.topics.iter().map(|topic| topic.name.as_str())).await;
     let catalogue = context.catalogue();
     let mut names: BTreeSet<&str> = request.topics.iter().map(|topic| topic.name.as_str()).collect();
@@ -37,10 +45,6 @@ pub async fn answer(broker: &Broker, request: DescribeTopicPartitionsRequest) ->
     }
     let denied: Vec<&str> =
         names.extract_if(.., |name| broker.may(Permission::topic(Operation::Describe, name)).is_err()).collect();
-    let refused = |topic: &str, error: ResponseError| {
-        broker.count_error(ApiKey::DescribeTopicPartitions, error.code());
-        DescribeTopicPartitionsResponseTopic::default().with_error_code(error.code()).with_name(Some(name(topic)))
-    };
     let begin = request.cursor.as_ref().map(|cursor| (cursor.topic_name.as_str(), cursor.partition_index));
     let limit = usize::try_from(request.response_partition_limit).unwrap_or_default().clamp(1, PARTITIONS_MAX);
     let (parts, next) = choose(&catalogue, &names, begin, limit);
@@ -49,6 +53,9 @@ pub async fn answer(broker: &Broker, request: DescribeTopicPartitionsRequest) ->
     let topics = parts.iter().map(|part| {
         let topic = match part.info {
             Some(info) => page_of(metadata::topic_message(context, &catalogue, info, &replication), part),
+            None if part.name.parse::<dlog_core::TopicName>().is_err() => {
+                refused(part.name, ResponseError::InvalidTopicException)
+            }
             None => refused(part.name, ResponseError::UnknownTopicOrPartition),
         };
         topic.with_topic_authorized_operations(authorized::on_topic(broker, part.name))
@@ -58,6 +65,14 @@ pub async fn answer(broker: &Broker, request: DescribeTopicPartitionsRequest) ->
         Cursor::default().with_topic_name(name(topic)).with_partition_index(partition as i32)
     });
     DescribeTopicPartitionsResponse::default().with_topics(topics.collect()).with_next_cursor(next)
+}
+
+/// A cursor must point into the topics that the request asks for.
+fn has_valid_cursor(request: &DescribeTopicPartitionsRequest) -> bool {
+    request.cursor.as_ref().is_none_or(|cursor| {
+        let is_named = request.topics.iter().any(|topic| topic.name == cursor.topic_name);
+        cursor.partition_index >= 0 && (is_named || request.topics.is_empty())
+    })
 }
 
 /// Returns the next `limit` partitions of these topics, and where the next page begins.

@@ -83,6 +83,9 @@ async fn replicas_on_silent_nodes_are_offline_and_not_in_sync() {
     let answer: DescribeTopicPartitionsResponse = client.ask(ApiKey::DescribeTopicPartitions, 0, &request).await;
     let lists = answer.topics[0].partitions.iter().map(|one| (ids(&one.isr_nodes), ids(&one.offline_replicas)));
     assert_eq!(Vec::from_iter(lists), expected);
+    let answer: DescribeTopicPartitionsResponse =
+        client.ask(ApiKey::DescribeTopicPartitions, 0, &super::partitions_of_a(-1)).await;
+    assert_eq!(answer.topics[0].error_code, 42, "the cursor is invalid");
 }
 
 #[tokio::test]
