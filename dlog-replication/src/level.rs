@@ -39,6 +39,8 @@ pub const LEVEL: u32 = 4;
 pub const LEVEL_BEFORE: u32 = 3;
 /// The level from which a cluster can be closed, and has an audit.
 pub const LEVEL_OF_ACCESS: u32 = 3;
+/// The level from which logs are compacted.
+pub const LEVEL_OF_COMPACTION: u32 = 4;
 
 impl CommandBody {
     /// The level that the catalogue must have before such a command may be proposed.
