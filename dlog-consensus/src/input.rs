@@ -31,6 +31,15 @@ pub enum Input {
         /// would overwrite newer results.
         term: Option<Term>,
     },
+    /// Append an entry of key compaction. The answer is [`crate::Reply::Command`].
+    ProposeCompaction {
+        /// Names the reply.
+        request: RequestId,
+        /// An encoded [`dlog_core::compaction::entry::Entry`].
+        entry: Bytes,
+        /// The term in which it was made. It is refused in any other.
+        term: Term,
+    },
     /// A message from another replica of this log.
     Peer(PeerMessage),
     /// Every write up to and including this one is durable. Writes without operations need no
@@ -146,6 +155,7 @@ impl Input {
             Input::Propose(proposal) => vec![proposal.request],
             Input::ProposeAll(proposals) => proposals.iter().map(|proposal| proposal.request).collect(),
             Input::ProposeCommand { request, .. }
+            | Input::ProposeCompaction { request, .. }
             | Input::ReadIndex { request }
             | Input::MoveLogStart { request, .. } => vec![*request],
             _ => Vec::new(),

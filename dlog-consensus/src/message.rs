@@ -6,6 +6,7 @@
 
 use crate::error::Refusal;
 use bytes::Bytes;
+use dlog_core::compaction::entry::is_chunk;
 use dlog_core::{Frame, FrameKind, LogId, LogIndex, ReplicaId, SpaceLevel, Term, limits};
 use raft_proto::eraftpb::{Entry, EntryType, Message, MessageType};
 
@@ -210,6 +211,13 @@ pub struct WireEntry {
     pub kind: FrameKind,
     /// The payload. It shares the batch's buffer.
     pub payload: Bytes,
+}
+
+impl WireEntry {
+    /// Whether it holds new or compacted records. They must not use a disk's reserve.
+    pub(crate) fn has_records(&self) -> bool {
+        self.kind == FrameKind::Records || (self.kind == FrameKind::Compaction && is_chunk(&self.payload))
+    }
 }
 
 impl PeerMessage {

@@ -9,6 +9,7 @@ use crate::membership::Membership;
 use crate::message::PeerMessage;
 use crate::state_image::StateImage;
 use bytes::Bytes;
+use dlog_core::compaction::CompactionState;
 use dlog_core::error::ErrorDetail;
 use dlog_core::write::ReplicaWrite;
 use dlog_core::{Fault, Frame, LogIndex, NodeId, Offset, RepairPlace, ReplicaId, RequestId, Term};
@@ -59,6 +60,8 @@ pub enum Output {
         /// The client's answer.
         result: Result<Reply, ErrorDetail>,
     },
+    /// Give the log's segments this state of compaction, after all writes that are durable.
+    Compacted(Box<CompactionState>),
     /// The term, role or leader has changed.
     Role(ReplicaProgress),
     /// Apply these committed commands to the log's state machine, in order.
@@ -169,7 +172,7 @@ pub enum Reply {
         /// The first readable offset.
         log_start: Offset,
     },
-    /// The command is committed. Its result is available once `index` is applied.
+    /// The command, or the entry of compaction, is committed. Its result is available once `index` is applied.
     Command { index: LogIndex },
 }
 

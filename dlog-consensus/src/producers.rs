@@ -10,15 +10,18 @@
 //! its next batch, it gets `unknown_producer_id`, unless its proposal allows any first sequence. If
 //! it retries its very first batch, the batch is appended again, because the producer looks new.
 //!
-//! The log start as of the same entry is stored with the table. A start replays only the entries
-//! after the table's, so the effects of all older entries must be stored.
+//! The log start and the state of compaction as of the same entry are stored with the table. A
+//! start replays only the entries after the table's, so the effects of all older ones must be
+//! stored.
 
 use crate::payload::Expired;
 use bytes::Bytes;
 use dlog_core::batch::{BatchHeader, ProducerSequence};
+use dlog_core::compaction::entry::EntryError;
+use dlog_core::compaction::{CompactionState, CopiesProto};
 use dlog_core::limits::PRODUCER_WINDOW_BATCHES;
 use dlog_core::mutants::{self, Mutant};
-use dlog_core::{LogIndex, Offset, ProducerId};
+use dlog_core::{Frame, LogIndex, Offset, ProducerId};
 use prost::Message as _;
 use std::collections::{BTreeMap, VecDeque};
 
@@ -137,6 +140,7 @@ impl Producer {
 pub(crate) struct ProducerTable {
     max: usize,
     log_start: Offset,
+    pub(crate) compaction: CompactionState,
     /// The highest last index of all producers that were removed because the table was full; 0 if
     /// there is none.
     pushed_out: LogIndex,
@@ -155,6 +159,8 @@ pub(crate) enum TableError {
     Producer(i64),
     #[error("log start {0} is out of range")]
     LogStart(u64),
+    #[error("the state of compaction is not valid: {0}")]
+    Compaction(#[from] EntryError),
 }
 
 #[derive(Clone, PartialEq, prost::Message)]
@@ -167,6 +173,10 @@ struct TableProto {
     log_start: u64,
     #[prost(uint64, tag = "4")]
     pushed_out: u64,
+    #[prost(message, optional, tag = "5")]
+    finished_pass: Option<CopiesProto>,
+    #[prost(message, optional, tag = "6")]
+    open_pass: Option<CopiesProto>,
 }
 
 #[derive(Clone, PartialEq, prost::Message)]
@@ -196,6 +206,7 @@ impl ProducerTable {
         ProducerTable {
             max,
             log_start: Offset::ZERO,
+            compaction: CompactionState::default(),
             pushed_out: LogIndex::ZERO,
             producers: BTreeMap::new(),
             by_age: BTreeMap::new(),
@@ -276,11 +287,14 @@ impl ProducerTable {
             epoch: i32::from(producer.epoch),
             batches: producer.batches.iter().map(batch).collect(),
         });
+        let (finished_pass, open_pass) = self.compaction.to_protos();
         let table = TableProto {
             version: TABLE_VERSION,
             producers: producers.collect(),
             log_start: self.log_start.0,
             pushed_out: self.pushed_out.0,
+            finished_pass,
+            open_pass,
         };
         Bytes::from(table.encode_to_vec())
     }
@@ -297,6 +311,7 @@ impl ProducerTable {
         let mut table = ProducerTable::new(max);
         table.log_start = Offset(proto.log_start);
         table.pushed_out = LogIndex(proto.pushed_out);
+        table.compaction = CompactionState::from_protos(proto.finished_pass, proto.open_pass)?;
         for encoded in proto.producers {
             let id = encoded.id;
             let producer = decode_producer(encoded).ok_or(TableError::Producer(id))?;
@@ -357,6 +372,11 @@ impl Producers {
     /// Applies a committed move of the log start.
     pub(crate) fn move_log_start(&mut self, to: Offset) {
         self.table.move_log_start(to);
+    }
+
+    /// Applies a committed entry of compaction.
+    pub(crate) fn compact(&mut self, frame: &Frame) -> Result<(), EntryError> {
+        self.table.compaction.apply(frame)
     }
 
     /// Applies a committed expiry.

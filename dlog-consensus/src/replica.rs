@@ -9,6 +9,7 @@ pub(crate) mod admission;
 pub(crate) mod applying;
 pub(crate) mod change_step;
 pub(crate) mod changes;
+mod compacting;
 pub(crate) mod disk;
 pub(crate) mod early;
 pub(crate) mod expiry;
@@ -96,6 +97,8 @@ pub struct Replica {
     /// The log start must be written again, because storage may have an older one.
     log_start_unsaid: bool,
     moving: Option<LogStartMove>,
+    /// Storage doesn't know the present state of compaction.
+    compaction_unsaid: bool,
     /// The start of the log in storage, while the view still begins earlier.
     dropped: Option<LogPoint>,
     driver: Driver,
@@ -185,6 +188,7 @@ impl Replica {
             log_start: restored.log_start.max(table.log_start()),
             log_start_unsaid: table.log_start() > restored.log_start,
             moving: None,
+            compaction_unsaid: true,
             dropped: None,
             progress: ReplicaProgress { term: Term(driver.raft().term), ..ReplicaProgress::default() },
             driver,
@@ -236,6 +240,9 @@ impl Replica {
             Input::ProposeAll(proposals) => self.propose_all(now, proposals, out),
             Input::ProposeCommand { request, command, term } => {
                 self.propose_command(now, request, (command, term), out)
+            }
+            Input::ProposeCompaction { request, entry, term } => {
+                self.propose_compaction(now, request, (entry, term), out)
             }
             Input::Peer(message) => self.on_peer(message, out),
             Input::Persisted { write } => {

@@ -194,6 +194,7 @@ impl ReplicaLoader {
         }
         match frame.kind {
             FrameKind::Records | FrameKind::NoOp | FrameKind::LogStart | FrameKind::ProducerExpiry => {}
+            FrameKind::Compaction => {}
             FrameKind::Configuration if found > self.changed_up_to() && found <= self.commit => {
                 self.apply_change(&frame).map_err(|reason| wrong(&reason))?;
             }
@@ -234,6 +235,7 @@ impl ReplicaLoader {
                 let expired = payload::decode_expiry(&frame.payload).map_err(|error| error.to_string())?;
                 self.table.expire(&expired);
             }
+            FrameKind::Compaction => self.table.compaction.apply(frame).map_err(|error| error.to_string())?,
             FrameKind::NoOp | FrameKind::Command | FrameKind::Configuration => {}
         }
         Ok(())

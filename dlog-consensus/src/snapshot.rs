@@ -34,7 +34,8 @@ const DATA_VERSION: u32 = 1;
 /// A decoded and checked snapshot.
 ///
 /// Invariants: `point.index >= 1` and `point.term >= 1`; `as_of >= point.index`; `log_start >=
-/// point.next_offset`; the membership is valid.
+/// point.next_offset`, unless compaction has replaced the frames up to the point; the membership is
+/// valid.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Snapshot {
     /// The point before the first entry that follows.
@@ -126,8 +127,7 @@ impl Snapshot {
             ((1..=NUMBER_MAX).contains(&wire.index.0), "the index is out of range"),
             ((1..=NUMBER_MAX).contains(&wire.term.0), "the term is out of range"),
             ((wire.index.0..=NUMBER_MAX).contains(&data.as_of), "the state is older than the place"),
-            (data.log_start >= data.next_offset, "the log start lies below the place"),
-            (data.log_start <= Offset::MAX.0, "the log start is out of range"),
+            (data.log_start.max(data.next_offset) <= Offset::MAX.0, "the log start is out of range"),
         ];
         if let Some((_, broken)) = rules.into_iter().find(|(holds, _)| !holds) {
             return Err(SnapshotError::Invalid(broken));
@@ -136,6 +136,9 @@ impl Snapshot {
             Membership::decode(&wire.membership).map_err(|error| SnapshotError::Encoding(error.to_string()))?;
         let table = ProducerTable::decode(&data.producers, producers_max)
             .map_err(|error| SnapshotError::Encoding(error.to_string()))?;
+        if data.log_start < data.next_offset && !table.compaction.replaces(wire.index) {
+            return Err(SnapshotError::Invalid("the log start lies below the place"));
+        }
         let (index, term) = (wire.index, wire.term);
         let point = LogPoint { index, term, next_offset: Offset(data.next_offset), crc: data.crc };
         let (as_of, log_start) = (LogIndex(data.as_of), Offset(data.log_start));

@@ -15,7 +15,7 @@ pub struct Status {
     pub progress: ReplicaProgress,
     /// The index before its first frame.
     pub local_start: LogIndex,
-    /// The base offset of its first frame; never above the log start.
+    /// The base offset of its first frame; above the log start only in a compacted log.
     pub local_start_offset: Offset,
     /// Its last frame.
     pub last: LogIndex,

@@ -148,7 +148,7 @@ impl BatchBuilder {
 }
 
 /// The batch with compressed records, or unchanged if that is not smaller.
-fn compressed(codec: Codec, bytes: Vec<u8>) -> Result<(Codec, Vec<u8>), CodecError> {
+pub(crate) fn compressed(codec: Codec, bytes: Vec<u8>) -> Result<(Codec, Vec<u8>), CodecError> {
     if codec == Codec::None {
         return Ok((codec, bytes));
     }

@@ -158,6 +158,16 @@ impl Records {
         Ok(())
     }
 
+    /// The header, the decompressed records, and the position of each of them.
+    pub(crate) fn into_spans(mut self) -> Result<(BatchHeader, Bytes, Vec<RecordSpan>), BatchError> {
+        let mut spans = Vec::new();
+        for number in 0..self.header.record_count {
+            spans.push(next_span(&self.header, &self.bytes, &mut self.at, number, Rules::Stored)?.0);
+        }
+        expect_end(&self.bytes, self.at)?;
+        Ok((self.header, self.bytes, spans))
+    }
+
     fn offset(&self) -> Offset {
         self.header.base_offset.plus(u64::from(self.number))
     }

@@ -51,6 +51,8 @@ pub enum FrameKind {
     LogStart = 5,
     /// A list of producers whose state is deleted.
     ProducerExpiry = 6,
+    /// A step of key compaction ([`crate::compaction::entry`]).
+    Compaction = 7,
 }
 
 impl FrameKind {
@@ -63,6 +65,7 @@ impl FrameKind {
             4 => FrameKind::Command,
             5 => FrameKind::LogStart,
             6 => FrameKind::ProducerExpiry,
+            7 => FrameKind::Compaction,
             _ => return None,
         })
     }
@@ -357,9 +360,9 @@ mod tests {
     use proptest::prelude::*;
 
     fn any_frame() -> impl Strategy<Value = (LogId, Frame)> {
-        (any::<u64>(), 1u8..=6, any::<[u64; 3]>(), any::<[u32; 2]>(), proptest::collection::vec(any::<u8>(), 0..200))
+        (any::<u64>(), 1u8..=7, any::<[u64; 3]>(), any::<[u32; 2]>(), proptest::collection::vec(any::<u8>(), 0..200))
             .prop_map(|(log, kind, [term, index, offset], [count, previous], payload)| {
-                let kind = FrameKind::from_number(kind).expect("1 to 6 are kinds");
+                let kind = FrameKind::from_number(kind).expect("1 to 7 are kinds");
                 let payload = Bytes::from(payload);
                 let (term, index, offset) = (Term(term), LogIndex(index >> 2), Offset(offset >> 2));
                 (LogId(log), Frame::new(LogId(log), kind, term, index, offset, count, previous, payload))

@@ -30,8 +30,8 @@ pub const RECORD_BYTES_MIN: usize = 7;
 /// Records of one batch. This bounds the work and memory that one batch can cost a consumer, about
 /// 100 bytes for each record. Without compression, a batch of the default size can't reach it.
 pub const RECORDS_PER_BATCH_MAX: u32 = 1 << 18;
-/// Bytes of a record's key. The limit is lower than that of values because compaction keeps keys in
-/// memory.
+/// Bytes of a record's key. The limit is lower than that of values because readers of compacted
+/// topics keep keys in memory.
 pub const RECORD_KEY_BYTES_MAX: usize = MIB;
 /// Headers of one record. A header may have only two bytes in a batch, but takes about 60 bytes
 /// when decoded.
@@ -143,7 +143,12 @@ const _: () = assert!(ERROR_MESSAGE_BYTES_MAX + ADDRESS_BYTES_MAX + NODE_NAME_BY
 // -------------------------------------------------------------------------------------------------------------
 
 /// Bytes of a frame's payload. A greater length in a header is refused before memory is allocated.
-pub const FRAME_PAYLOAD_BYTES_MAX: usize = BATCH_BYTES_MAX;
+/// A chunk of compaction may hold the largest batch and its own fields.
+pub const FRAME_PAYLOAD_BYTES_MAX: usize = BATCH_BYTES_MAX + KIB;
+/// Chunks of one pass of compaction. One frame lists them all.
+pub const COMPACTION_CHUNKS_MAX: usize = 1 << 17;
+/// Spans of a compacted log: the parts of it that have an age of their own.
+pub const COMPACTION_SPANS_MAX: usize = 256;
 /// Bytes of entries in one Raft append, beyond its first. Larger appends need fewer messages, and
 /// smaller ones delay other partitions less.
 pub const APPEND_BYTES_MAX: usize = MIB;

@@ -93,6 +93,10 @@ mutants! {
     CommitNotCarried "commit-not-carried" "The commit index doesn't go with a replica's records."
     CutTooFar "cut-too-far" "A cut takes the frame before it, too, which may be committed."
 
+    // Compaction.
+    DroppedBeforeFinish "dropped-before-finish" "Segments are dropped as soon as a pass has copied some of their records."
+    TombstoneInFirstPass "tombstone-in-first-pass" "A tombstone is removed by the first pass that covers it."
+    SnapshotWithoutFinish "snapshot-without-finish" "A snapshot doesn't say where the log's clean part is."
     // The loops of a shard.
     QueuedIsDurable "queued-is-durable" "The committer reports a group with the writes that still wait for the next one."
     TruncationForgotten "truncation-forgotten" "The replicator takes the flusher's report of frames that a later group has truncated."

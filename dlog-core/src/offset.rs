@@ -2,8 +2,8 @@
 
 use std::fmt;
 
-/// The number of a record in its partition, from 0, without gaps and never reused. At most
-/// `i64::MAX`, as in Kafka's format.
+/// The number of a record in its partition, from 0 and never reused. Only compaction leaves gaps.
+/// At most `i64::MAX`, as in Kafka's format.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default)]
 pub struct Offset(pub u64);
 

@@ -202,6 +202,8 @@ impl Rules {
 pub(crate) struct RecordSpan {
     pub(crate) timestamp_delta: i64,
     pub(crate) offset_delta: i32,
+    /// The position of the key's length.
+    content_start: usize,
     key: Option<Range<usize>>,
     value: Option<Range<usize>>,
     header_count: usize,
@@ -224,6 +226,7 @@ impl RecordSpan {
         }
         let timestamp_delta = varint::read_i64(body, at)?;
         let offset_delta = varint::read_i32(body, at)?;
+        let content_start = *at;
         let key = read_field(body, at, "key", rules.bytes_max(RECORD_KEY_BYTES_MAX))?;
         let value = read_field(body, at, "value", rules.bytes_max(RECORD_VALUE_BYTES_MAX))?;
         let header_count = varint::read_i32(body, at)?;
@@ -238,7 +241,20 @@ impl RecordSpan {
         if left > 0 {
             return Err(RecordError::Trailing(left));
         }
-        Ok(RecordSpan { timestamp_delta, offset_delta, key, value, header_count, headers: start..*at })
+        Ok(RecordSpan { timestamp_delta, offset_delta, content_start, key, value, header_count, headers: start..*at })
+    }
+
+    /// The encoded key, value and headers. They don't depend on the record's place in its batch.
+    pub(crate) fn content(&self) -> Range<usize> {
+        self.content_start..self.headers.end
+    }
+
+    pub(crate) fn key(&self) -> Option<Range<usize>> {
+        self.key.clone()
+    }
+
+    pub(crate) fn has_value(&self) -> bool {
+        self.value.is_some()
     }
 
     /// The record at these positions. `bytes` must be the bytes that were parsed; the record shares

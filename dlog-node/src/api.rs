@@ -16,5 +16,5 @@ pub mod successor;
 
 pub use crate::cluster::readiness::Readiness;
 pub use crate::shard::replicas::reads::{EndAsked, TimeQuery};
-pub use crate::shard::replicas::{ReplicaHandle, ReplicaProgress};
+pub use crate::shard::replicas::{CompactionStatus, ReplicaHandle, ReplicaProgress};
 pub use crate::state::context::NodeContext;

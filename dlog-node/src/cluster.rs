@@ -1,10 +1,11 @@
-//! The background tasks of a node: membership, placement, leadership and upgrades. They work from
+//! The background tasks of a node: membership, placement, leadership, compaction and upgrades. They work from
 //! the reports of all nodes, which are gathered here too.
 
 pub mod admission;
 pub mod audit;
 pub mod auth_rules;
 pub mod bootstrap;
+pub mod cleaner;
 pub mod clocks;
 pub mod compare;
 pub mod confirmations;

@@ -11,6 +11,7 @@ use crate::auth::Auth;
 use crate::base::clock::Clock;
 use crate::base::config::NodeConfig;
 use crate::base::handles;
+use crate::cluster::cleaner::CleanerThread;
 use crate::cluster::readiness::{Readiness, Running};
 use crate::cluster::reconciler::Reconciler;
 use crate::cluster::{
@@ -55,6 +56,7 @@ pub struct Node {
     registered: watch::Receiver<bool>,
     tasks: Vec<JoinHandle<()>>,
     threads: EngineThreads,
+    cleaner: CleanerThread,
     outboxes: Arc<Outboxes>,
     hello: Arc<HelloCheck>,
     _lock: DirectoryLock,
@@ -169,7 +171,8 @@ impl Starting {
         let running =
             Running { context: Arc::clone(&context), outboxes: Arc::clone(&outboxes), registered: registered.clone() };
         readiness.set_running(running);
-        Ok(Node { context, registered, tasks, threads, outboxes, hello, _lock: lock })
+        let cleaner = CleanerThread::spawn(&context)?;
+        Ok(Node { context, registered, tasks, threads, cleaner, outboxes, hello, _lock: lock })
     }
 }
 
@@ -207,8 +210,9 @@ impl Node {
         }
         close_listeners.await;
         self.outboxes.close();
-        let (threads, hello) = (self.threads, self.hello);
+        let (threads, cleaner, hello) = (self.threads, self.cleaner, self.hello);
         tokio::task::spawn_blocking(move || {
+            cleaner.stop();
             hello.save_reports();
             threads.stop()
         })

@@ -104,6 +104,10 @@ pub struct Metrics {
     pub faults_found: Count,
     /// Those that were repaired with other replicas' frames.
     pub faults_repaired: Count,
+    /// Passes of compaction that leaders here have finished.
+    pub compaction_passes: Count,
+    /// Bytes of the chunks that they have committed.
+    pub compaction_copied_bytes: Count,
     /// Bytes that the scrub read.
     pub scrub_bytes: Count,
     /// Times that the scrub has read everything.
@@ -146,6 +150,8 @@ impl Metrics {
             faults_repaired: Count::default(),
             scrub_bytes: Count::default(),
             scrub_passes: Count::default(),
+            compaction_passes: Count::default(),
+            compaction_copied_bytes: Count::default(),
             compared_ranges: Count::default(),
             connections: ConnectionCounts::default(),
             kafka,

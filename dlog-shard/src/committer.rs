@@ -326,7 +326,10 @@ impl<D: Disk> Committer<D> {
                     SegmentCommand::SegmentBytes(replica, bytes) => self.journal.set_segment_bytes(*replica, *bytes),
                     SegmentCommand::EndSegment(replica) => self.journal.release_segment(*replica),
                     SegmentCommand::CatalogueSynced(index) => self.journal.forget_tombstones(*index),
-                    SegmentCommand::Arrivals(_) | SegmentCommand::StatesSynced(_) | SegmentCommand::Repair { .. } => {}
+                    SegmentCommand::Arrivals(_)
+                    | SegmentCommand::Compacted(..)
+                    | SegmentCommand::StatesSynced(_)
+                    | SegmentCommand::Repair { .. } => {}
                 }
                 self.flush(FlusherMessage::Command(command), port);
             }

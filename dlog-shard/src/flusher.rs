@@ -193,6 +193,7 @@ impl<D: Disk> Flusher<D> {
                 self.segment_bytes.insert(replica, bytes);
             }
             SegmentCommand::EndSegment(replica) => self.segments.end_segment(replica)?,
+            SegmentCommand::Compacted(replica, state) => self.segments.note_compaction(replica, state),
             SegmentCommand::Arrivals(arrivals) => {
                 arrivals.into_iter().for_each(|(replica, arrival)| self.segments.note_arrival(replica, arrival));
             }

@@ -2,6 +2,7 @@
 
 use bytes::Bytes;
 use dlog_consensus::WriteId;
+use dlog_core::compaction::CompactionState;
 use dlog_core::write::ReplicaWrite;
 use dlog_core::{Fault, Frame, LogIndex, MonotonicTime, RepairPlace, ReplicaId};
 use dlog_storage::{Arrival, ClosedSegments, DurableGroup, JournalNeed, StorageError};
@@ -40,6 +41,8 @@ pub enum SegmentCommand {
     SegmentBytes(ReplicaId, u64),
     /// Ends a replica's active segment, so that retention can delete it.
     EndSegment(ReplicaId),
+    /// The state of a replica's compaction: where its clean part is, and which segments can go.
+    Compacted(ReplicaId, Box<CompactionState>),
     /// The times at which other replicas got the entries that replicas here copy.
     Arrivals(Vec<(ReplicaId, Arrival)>),
     /// The index up to which group 0's state is on stable storage.

@@ -366,6 +366,10 @@ impl<C> Replicator<C> {
                     let repair = SegmentCommand::Repair { replica, fault, place, frames };
                     send(ReplicatorOutput::Disk(CommitterMessage::Segments(repair)));
                 }
+                Output::Compacted(state) => {
+                    let compacted = SegmentCommand::Compacted(replica, state);
+                    send(ReplicatorOutput::Disk(CommitterMessage::Segments(compacted)));
+                }
                 Output::Intact => {
                     let Some(whole) = self.host.take_intact(replica) else { continue };
                     self.loading.insert(replica, Loading { intent: whole.intent, deleted: None });

@@ -10,6 +10,8 @@ pub mod ballast;
 pub mod boots;
 pub mod bounded_disk;
 pub mod checkpoint;
+mod clean_part;
+pub mod compaction;
 pub mod directory_lock;
 pub mod disk;
 #[cfg(test)]

@@ -19,6 +19,8 @@ use crate::log_state::{LogState, SegmentState};
 use crate::reader::LogReader;
 use crate::segment::{OpenSegment, SCAN_BYTES, SEGMENT_HEADER_BYTES, Segment};
 use crate::view::{SegmentView, Shared, View};
+use dlog_core::compaction::CompactionState;
+use dlog_core::compaction::entry::is_roll;
 use dlog_core::frame::{FRAME_HEADER_BYTES, FrameHeader};
 use dlog_core::mutants::{self, Mutant};
 use dlog_core::write::{DirectFrame, LogPoint, TermStart};
@@ -37,6 +39,7 @@ pub struct Log<D: Disk> {
     local_start: LogPoint,
     log_start: Offset,
     last: LogPoint,
+    compaction: CompactionState,
     term_starts: Arc<Vec<TermStart>>,
     next_generation: u64,
     /// The ended segments, as readers see them. The list is rebuilt only when a segment ends or is
@@ -204,7 +207,7 @@ impl<D: Disk> Log<D> {
         let first = frames[0].encoded_bytes() as u64;
         let room = self.segments.last().is_some_and(|live| {
             let empty = live.at.end == SEGMENT_HEADER_BYTES as u64;
-            !live.at.ended && (empty || live.at.end + first <= self.segment_bytes)
+            !live.at.ended && (empty || (live.at.end + first <= self.segment_bytes && !is_roll(&frames[0])))
         });
         if !room {
             self.roll()?;
@@ -214,7 +217,7 @@ impl<D: Disk> Log<D> {
         let (mut count, mut end) = (0, live.at.end);
         for frame in frames {
             let bytes = frame.encoded_bytes() as u64;
-            if count > 0 && end + bytes > self.segment_bytes {
+            if count > 0 && (end + bytes > self.segment_bytes || is_roll(frame)) {
                 break;
             }
             count += 1;
@@ -431,6 +434,7 @@ impl<D: Disk> Log<D> {
             local_start: self.local_start,
             log_start: self.log_start,
             last: self.last,
+            compaction: self.compaction,
             term_starts: Arc::clone(&self.term_starts),
             ended: Arc::clone(&self.ended),
             active: self.segments.last().filter(|live| !live.at.ended).map(|live| live.at.clone()),

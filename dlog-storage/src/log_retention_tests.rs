@@ -44,6 +44,7 @@ fn a_term_whose_records_are_deleted_ends_at_the_log_start() {
 
     // A replica that begins from a snapshot.
     log.reset(crate::testing::point(90, 5, 200, 7)).expect("reset");
+    log.set_log_start(Offset(200));
     assert_eq!((log.reader().term_end(Term(1)), log.reader().term_of(Offset(200))), (None, Some(Term(5))));
     let mut maker = FrameMaker::new(log.last());
     maker.term = Term(6);

@@ -308,6 +308,7 @@ impl Run {
                 let last = self.model.last();
                 let at = point(last.index.0 + by, self.model.term.0, last.next_offset.0 + by, by as u32);
                 self.log.reset(at).expect("reset");
+                self.log.set_log_start(at.next_offset);
                 let log_start = self.model.log_start.max(at.next_offset);
                 self.model = Model { start: at, log_start, frames: Vec::new(), term: self.model.term };
                 self.durable = self.model.clone();

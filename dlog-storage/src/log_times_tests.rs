@@ -12,7 +12,7 @@ fn at(ms: i64) -> TimestampMs {
 
 /// When each segment was written to, from old to new.
 fn times(log: &Log<crate::SimDisk>) -> Vec<i64> {
-    log.reader().segments().iter().map(|segment| segment.written.0).collect()
+    log.reader().segments().expect("not compacted").iter().map(|segment| segment.written.0).collect()
 }
 
 /// Three segments, written to at 1000, 2000 and 3000. The records' own times are others.

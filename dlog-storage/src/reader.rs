@@ -5,13 +5,14 @@
 //! CRC. Frames from the tail cache need no check, because they weren't read from a disk.
 
 mod by_time;
+mod compacted;
+mod sizes;
 
 use crate::disk::Disk;
 use crate::error::StorageError;
 use crate::log_state::LogIdentity;
-use crate::retention::SegmentFacts;
 use crate::segment::OpenSegment;
-use crate::view::{SegmentView, Shared};
+use crate::view::{Shared, View};
 use crate::walk::Walk;
 use bytes::Bytes;
 use dlog_core::write::LogPoint;
@@ -40,8 +41,8 @@ impl<D: Disk> Clone for LogReader<D> {
 /// The result of [`LogReader::read_batches`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct BatchRead {
-    /// Complete batches as stamped by the leader, in order and without gaps. The first one contains
-    /// the requested offset. Empty if nothing is readable yet.
+    /// Complete batches as stamped by the leader, in order. The first one ends after the requested
+    /// offset. Only compaction leaves gaps before and between them. Empty if nothing is readable yet.
     pub batches: Vec<Bytes>,
     /// The offset after the last record in `batches`; the requested one if there is none.
     pub next: Offset,
@@ -79,38 +80,14 @@ impl<D: Disk> LogReader<D> {
         self.shared.view().last
     }
 
-    /// The facts about the log's segments that retention needs, from old to new. Never waits for
-    /// the disk.
-    pub fn segments(&self) -> Vec<SegmentFacts> {
-        let facts = |at: &SegmentView<D>| SegmentFacts {
-            start: at.segment.start.next_offset,
-            end: at.last.next_offset,
-            bytes: at.end,
-            written: at.written,
-            ended: at.ended,
-            generation: at.segment.generation,
-        };
-        self.shared.view().segments_from(|_| false).map(facts).collect()
-    }
-
-    /// The point before the first frame of each segment, from old to new. Never waits for the disk.
-    pub fn segment_starts(&self) -> Vec<LogPoint> {
-        self.shared.view().segments_from(|_| false).map(|at| at.segment.start).collect()
-    }
-
-    /// Bytes of the log's segments.
-    pub fn bytes(&self) -> u64 {
-        self.shared.view().segments_from(|_| false).map(|at| at.end).sum()
-    }
-
-    /// Reads batches, beginning with the one that contains `from`: about `bytes_max` bytes, but at
+    /// Reads batches, beginning with the first that ends after `from`: about `bytes_max` bytes, but at
     /// least one batch. All of them end at or below `bound`, the caller's read bound. The result is
     /// empty if `from` is at or above it.
     ///
     /// # Errors
     /// [`StorageError::OutOfRange`] below the log start or above the log end;
     /// [`StorageError::Corrupt`] if the first batch is damaged (later damage is reported by the
-    /// read that begins there); [`StorageError::Io`].
+    /// read that begins there); [`StorageError::Incomplete`]; [`StorageError::Io`].
     pub fn read_batches(&self, from: Offset, bound: Offset, bytes_max: usize) -> Result<BatchRead, StorageError> {
         self.shared.with_view(|view| {
             let end = view.last.next_offset;
@@ -120,6 +97,9 @@ impl<D: Disk> LogReader<D> {
             let bound = bound.min(end);
             if from >= bound {
                 return Ok(BatchRead { batches: Vec::new(), next: from, from_cache: false });
+            }
+            if let Some(clean) = self.clean_part_at(view, from)? {
+                return self.clean_batches(view, &clean, from..bound, bytes_max);
             }
             let replica = self.shared.identity.replica;
             if let Some((batches, next)) = self.shared.cache.batches(replica, from, bound, bytes_max) {
@@ -180,24 +160,32 @@ impl<D: Disk> LogReader<D> {
     /// [`StorageError::IndexOutOfRange`] if `from` is below the first frame, or more than one above
     /// the last; [`StorageError::Corrupt`] if the first frame is damaged; [`StorageError::Io`].
     pub fn read_frames(&self, from: LogIndex, to: LogIndex, bytes_max: usize) -> Result<Vec<Frame>, StorageError> {
-        self.shared.with_view(|view| {
-            let first = view.local_start.index.next();
-            if from < first || from > view.last.index.next() {
-                return Err(StorageError::IndexOutOfRange { first, last: view.last.index });
-            }
-            let to = to.min(view.last.index.next());
-            if from >= to {
-                return Ok(Vec::new());
-            }
-            if let Some(frames) = self.shared.cache.frames(self.shared.identity.replica, from, to, bytes_max) {
-                return Ok(frames);
-            }
-            let mut segments = view.segments_from(|at| at.last.index < from);
-            let Some(at) = segments.next() else {
-                return Err(StorageError::IndexOutOfRange { first, last: view.last.index });
-            };
-            self.shared.in_segment(at, |open| self.frames_in(open, at.end, from, to, bytes_max))
-        })
+        self.shared.with_view(|view| self.frames_of(view, from, to, bytes_max))
+    }
+
+    fn frames_of(
+        &self,
+        view: &View<D>,
+        from: LogIndex,
+        to: LogIndex,
+        bytes_max: usize,
+    ) -> Result<Vec<Frame>, StorageError> {
+        let first = view.local_start.index.next();
+        if from < first || from > view.last.index.next() {
+            return Err(StorageError::IndexOutOfRange { first, last: view.last.index });
+        }
+        let to = to.min(view.last.index.next());
+        if from >= to {
+            return Ok(Vec::new());
+        }
+        if let Some(frames) = self.shared.cache.frames(self.shared.identity.replica, from, to, bytes_max) {
+            return Ok(frames);
+        }
+        let mut segments = view.segments_from(|at| at.last.index < from);
+        let Some(at) = segments.next() else {
+            return Err(StorageError::IndexOutOfRange { first, last: view.last.index });
+        };
+        self.shared.in_segment(at, |open| self.frames_in(open, at.end, from, to, bytes_max))
     }
 
     fn frames_in(

@@ -315,9 +315,9 @@ pub(super) fn resets() -> Vec<Step> {
     let ops = vec![s.reset(1, 20), WriteOp::LogStart(Offset(21)), configuration(20), producers(22)];
     s.commit(vec![(1, 20, ops)]).then([Step::WriteOut]);
     s.frames(1, 3, 300, 21);
-    let ops = vec![s.reset(2, 9), s.append(2, 2, 200)];
+    let ops = vec![s.reset(2, 9), WriteOp::LogStart(Offset(9)), s.append(2, 2, 200)];
     s.commit(vec![(2, 9, ops)]).then([checkpoint(&[(1, 23)])]);
-    let ops = vec![s.reset(1, 40), producers(40), s.append(1, 1, 100)];
+    let ops = vec![s.reset(1, 40), WriteOp::LogStart(Offset(40)), producers(40), s.append(1, 1, 100)];
     s.commit(vec![(1, 40, ops)]);
     s.then([Step::WriteOut, Step::Seal]);
     s.steps

@@ -12,7 +12,8 @@
 //!   segment and all later ones stay until that time. They can still be removed by size.
 //! - Idle and slow topics expire too: an active segment is ended when the configured age has passed
 //!   since its last write, or since it became active (by the monotonic clock). So a record is kept
-//!   for at most about twice the configured age.
+//!   for at most about twice the configured age. `segment.ms` ends it earlier, but not before 1 % of
+//!   that age.
 //! - Each pass removes at most [`TIME_BYTES_PER_PASS`] and a quarter of a log by age, and at most
 //!   [`SIZE_BYTES_PER_PASS`] by size. The first segment is always allowed.
 //! - If the wall clock jumps by more than [`JUMP_MS`] relative to the monotonic clock, retention by
@@ -39,6 +40,8 @@ pub struct RetentionLimits {
     pub bytes: Option<u64>,
     /// Milliseconds that a segment is kept after its last write.
     pub ms: Option<u64>,
+    /// With `ms`, the age at which the active segment is ended, if that is earlier.
+    pub segment_ms: Option<u64>,
 }
 
 /// One segment, as retention sees it.
@@ -105,6 +108,8 @@ pub fn plan(log: &LogFacts<'_>, limits: RetentionLimits, now: Option<TimestampMs
     let log_start = segments[..by_size.max(by_time)].last().map(|segment| segment.end);
     let end_segment = age.is_some_and(|(ms, now)| {
         let active = segments.last().filter(|segment| !segment.ended && segment.start < segment.end);
+        // The lower bound keeps a log at a few hundred segments.
+        let ms = limits.segment_ms.map_or(ms, |segment_ms| segment_ms.clamp(ms / 100, ms));
         active.is_some_and(|segment| is_past(segment, ms, now) || log.active_ms >= ms)
     });
     RetentionPlan { log_start: log_start.filter(|to| *to > log.log_start), end_segment }

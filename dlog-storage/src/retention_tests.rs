@@ -25,11 +25,11 @@ fn facts(segments: &[SegmentFacts]) -> LogFacts<'_> {
 }
 
 fn bytes(bytes: u64) -> RetentionLimits {
-    RetentionLimits { bytes: Some(bytes), ms: None }
+    RetentionLimits { bytes: Some(bytes), ms: None, segment_ms: None }
 }
 
 fn ms(ms: u64) -> RetentionLimits {
-    RetentionLimits { bytes: None, ms: Some(ms) }
+    RetentionLimits { bytes: None, ms: Some(ms), segment_ms: None }
 }
 
 fn target(log: &LogFacts<'_>, limits: RetentionLimits, now: Option<TimestampMs>) -> Option<u64> {
@@ -66,7 +66,7 @@ fn by_time_the_last_write_decides() {
     assert_eq!(target(&log, ms(DAY), None), None, "the clock isn't trusted");
     assert_eq!(target(&log, ms(DAY), Some(NOW)), Some(20), "a quarter of the log a pass");
     assert_eq!(target(&LogFacts { log_start: Offset(60), ..log }, ms(DAY), Some(NOW)), Some(70), "one at least");
-    let both = RetentionLimits { bytes: Some(500), ms: Some(9 * DAY - 1) };
+    let both = RetentionLimits { bytes: Some(500), ms: Some(9 * DAY - 1), segment_ms: None };
     assert_eq!(target(&log, both, Some(NOW)), Some(50), "what either takes");
 }
 
@@ -96,6 +96,9 @@ fn a_quiet_or_slow_topic_ends_its_active_segment() {
     };
     assert!(!ends(&segments, DAY - 1, ms(DAY)));
     assert!(ends(&segments, DAY, ms(DAY)), "slow: it holds records of a whole day");
+    let with_segment_ms = |segment_ms| RetentionLimits { segment_ms: Some(segment_ms), ..ms(DAY) };
+    assert!(ends(&segments, DAY / 2, with_segment_ms(DAY / 2)) && !ends(&segments, DAY / 3, with_segment_ms(DAY / 2)));
+    assert!(ends(&segments, DAY / 100, with_segment_ms(1)) && !ends(&segments, DAY / 101, with_segment_ms(1)));
     segments[0].written = TimestampMs(NOW.0 - DAY as i64 - 1);
     assert!(ends(&segments, 0, ms(DAY)), "quiet: nothing came for a day");
     assert!(!ends(&segments, DAY, bytes(1)), "size has the ended ones");
@@ -184,7 +187,7 @@ proptest! {
     ) {
         let (log_start, high_watermark) = (Offset(log_start), Offset(high_watermark));
         let log = LogFacts { log_start, high_watermark, segments: &segments, active_ms };
-        let (limits, now) = (RetentionLimits { bytes: keep, ms: age }, trusted.then_some(NOW));
+        let (limits, now) = (RetentionLimits { bytes: keep, ms: age, segment_ms: None }, trusted.then_some(NOW));
         let made = plan(&log, limits, now);
         prop_assert_eq!(plan(&log, limits, now), made);
         if let Some(to) = made.log_start {

@@ -96,7 +96,6 @@ impl Model {
             WriteOp::Reset(at) => {
                 replica.frames.clear();
                 replica.start = *at;
-                replica.log_start = replica.log_start.max(at.next_offset);
                 (replica.producers, replica.producers_max, replica.retired) = (None, None, at.index);
             }
             WriteOp::Producers { index, .. } => {

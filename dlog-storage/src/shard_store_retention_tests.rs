@@ -103,7 +103,7 @@ fn a_start_makes_no_records_younger() {
         disk.crash();
         disk.set_now(TimestampMs(later));
         let (store, _) = open_on(&disk);
-        let segments = store.reader(id(REPLICA)).expect("there").segments();
+        let segments = store.reader(id(REPLICA)).expect("there").segments().expect("not compacted");
         assert!(segments.len() > 5 && segments.iter().all(|s| s.written == TimestampMs(1000)), "{segments:?}");
     }
 }

@@ -141,8 +141,9 @@ impl Driver {
                 }
                 _ => None,
             };
+            let log_start = if let WriteOp::Reset(at) = &op { Some(WriteOp::LogStart(at.next_offset)) } else { None };
             let mut scratch = Model { replicas: [(id, replica)].into(), tombstones: BTreeSet::new() };
-            for op in [Some(op), snapshot].into_iter().flatten() {
+            for op in [Some(op), log_start, snapshot].into_iter().flatten() {
                 scratch.apply_op(id, &op);
                 ops.push(op);
             }

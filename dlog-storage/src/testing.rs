@@ -76,7 +76,7 @@ impl FrameMaker {
         self.frame(FrameKind::Command, 0, Bytes::copy_from_slice(payload))
     }
 
-    fn frame(&mut self, kind: FrameKind, count: u32, payload: Bytes) -> Frame {
+    pub(crate) fn frame(&mut self, kind: FrameKind, count: u32, payload: Bytes) -> Frame {
         let LogPoint { index, next_offset, crc, .. } = self.at;
         let frame = Frame::new(self.log, kind, self.term, index.next(), next_offset, count, crc, payload);
         self.at = frame.point();

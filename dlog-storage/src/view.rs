@@ -1,13 +1,15 @@
 //! [`View`]: the state of a log at one moment. The writer publishes a new view with each change. A
 //! reader uses the latest view, and later changes don't affect it.
 
+use crate::clean_part::CleanPart;
 use crate::disk::Disk;
 use crate::error::StorageError;
 use crate::log_state::LogIdentity;
 use crate::segment::{OpenSegment, Segment, lock};
 use crate::tail_cache::TailCache;
+use dlog_core::compaction::CompactionState;
 use dlog_core::write::{LogPoint, TermStart};
-use dlog_core::{Offset, TimestampMs};
+use dlog_core::{LogIndex, Offset, TimestampMs};
 use std::collections::VecDeque;
 use std::io;
 use std::sync::{Arc, Mutex};
@@ -28,6 +30,7 @@ pub(crate) struct Shared<D: Disk> {
     pub(crate) cache: TailCache,
     view: Mutex<Arc<View<D>>>,
     recent: Mutex<VecDeque<Arc<OpenSegment<D>>>>,
+    clean_part: Mutex<Option<Arc<CleanPart>>>,
 }
 
 /// The state of a log at one moment.
@@ -38,6 +41,7 @@ pub(crate) struct View<D: Disk> {
     pub(crate) local_start: LogPoint,
     pub(crate) log_start: Offset,
     pub(crate) last: LogPoint,
+    pub(crate) compaction: CompactionState,
     pub(crate) term_starts: Arc<Vec<TermStart>>,
     pub(crate) ended: Arc<Vec<SegmentView<D>>>,
     pub(crate) active: Option<SegmentView<D>>,
@@ -90,7 +94,16 @@ impl<D: Disk> Shared<D> {
         view: View<D>,
     ) -> Shared<D> {
         let (view, recent) = (Mutex::new(Arc::new(view)), Mutex::default());
-        Shared { disk, dir: Arc::from(dir), identity, index_interval, cache, view, recent }
+        Shared {
+            disk,
+            dir: Arc::from(dir),
+            identity,
+            index_interval,
+            cache,
+            view,
+            recent,
+            clean_part: Mutex::default(),
+        }
     }
 
     /// The latest view.
@@ -101,6 +114,20 @@ impl<D: Disk> Shared<D> {
     /// Publishes a new view for readers.
     pub(crate) fn publish(&self, view: View<D>) {
         *lock(&self.view) = Arc::new(view);
+    }
+
+    /// The clean part whose finish entry has this index, if it is the one in memory.
+    pub(crate) fn loaded_clean_part(&self, index: LogIndex) -> Option<Arc<CleanPart>> {
+        lock(&self.clean_part).clone().filter(|clean| clean.index == index)
+    }
+
+    /// Keeps a clean part in memory, unless a later one is there.
+    pub(crate) fn keep_clean_part(&self, clean: CleanPart) -> Arc<CleanPart> {
+        let (clean, mut kept) = (Arc::new(clean), lock(&self.clean_part));
+        if kept.as_ref().is_none_or(|kept| kept.index < clean.index) {
+            *kept = Some(Arc::clone(&clean));
+        }
+        clean
     }
 
     /// Closes recently read segments, since their files may have been removed.

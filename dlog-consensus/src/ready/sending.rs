@@ -1,10 +1,10 @@
 //! Sends messages, at once or after the writes that they depend on are durable.
 
 use super::Driver;
-use crate::message::{MessageKind, PeerMessage};
+use crate::message::{MessageKind, PeerMessage, WireEntry};
 use crate::output::Output;
 use dlog_core::mutants::{self, Mutant};
-use dlog_core::{FrameKind, ReplicaId, SpaceLevel};
+use dlog_core::{ReplicaId, SpaceLevel};
 
 /// The most messages that wait for one write. Further messages are dropped, which raft tolerates.
 /// This bounds the memory that a stuck disk costs.
@@ -53,7 +53,7 @@ impl Driver {
         if !self.is_exhausted(message.to) {
             return true;
         }
-        let records = message.entries.iter().position(|entry| entry.kind == FrameKind::Records);
+        let records = message.entries.iter().position(WireEntry::has_records);
         message.entries.truncate(records.unwrap_or(message.entries.len()));
         records != Some(0)
     }

@@ -1,5 +1,5 @@
-//! Applies committed entries to the producer table, the log start and the membership, and passes
-//! commands to the state machine.
+//! Applies committed entries to the producer table, the log start, compaction and the membership,
+//! and passes commands to the state machine.
 
 use super::Replica;
 use crate::message::PeerMessage;
@@ -30,6 +30,7 @@ impl Replica {
         if self.log_start > log_start {
             self.driver.write_log_start(now, self.log_start, out);
         }
+        self.report_compaction(out);
         if let Some((index, membership)) = drained.membership {
             self.take_membership(now, index, membership, out);
         }
@@ -73,7 +74,11 @@ impl Replica {
                 let expired = payload::decode_expiry(&frame.payload).map_err(|error| error.to_string())?;
                 self.producers.expire(&expired);
             }
-            FrameKind::Records | FrameKind::ProducerExpiry => {}
+            FrameKind::Compaction if is_news => {
+                self.producers.compact(frame).map_err(|error| error.to_string())?;
+                self.compaction_unsaid = true;
+            }
+            FrameKind::Records | FrameKind::ProducerExpiry | FrameKind::Compaction => {}
             kind => return Err(format!("this version does not support {kind:?} here")),
         }
         Ok(())

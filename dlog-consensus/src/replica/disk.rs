@@ -14,7 +14,7 @@ use super::Replica;
 use crate::error::Refusal;
 use crate::message::{MessageKind, PeerMessage, WireEntry};
 use dlog_core::error::{ErrorCode, ErrorDetail, Stage};
-use dlog_core::{DiskState, FrameKind, ReplicaId, SpaceLevel};
+use dlog_core::{DiskState, ReplicaId, SpaceLevel};
 use dlog_replication::quorum::majority;
 use std::collections::BTreeSet;
 
@@ -47,7 +47,7 @@ impl Replica {
         }
         let view = &self.driver.storage().view;
         let is_new = |entry: &WireEntry| view.term(entry.index) != Some(entry.term);
-        match message.entries.iter().position(|entry| entry.kind == FrameKind::Records && is_new(entry)) {
+        match message.entries.iter().position(|entry| entry.has_records() && is_new(entry)) {
             None => Ok(()),
             Some(0) => Err(Refusal::DiskFull),
             Some(first) => {

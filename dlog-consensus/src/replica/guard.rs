@@ -9,6 +9,7 @@ use crate::message::{MessageKind, PeerMessage, WireEntry};
 use crate::options::PENDING_READS_MAX;
 use crate::payload;
 use dlog_core::batch::{self, BatchLimits};
+use dlog_core::compaction::entry::Entry;
 use dlog_core::{FrameKind, LogId, LogIndex, Offset, Term};
 
 impl Replica {
@@ -146,6 +147,10 @@ pub(crate) fn check_entry(log: LogId, entry: &WireEntry, next_offset: Offset) ->
         FrameKind::ProducerExpiry if !log.has_state() => {
             payload::decode_expiry(&entry.payload).map_err(|error| wrong(error.to_string()))?;
             Ok(next_offset)
+        }
+        FrameKind::Compaction if !log.has_state() => {
+            let checked = Entry::decode(&entry.payload).and_then(|entry| entry.check_place(index, next_offset));
+            checked.map(|()| next_offset).map_err(|error| wrong(error.to_string()))
         }
         kind => Err(wrong(format!("{kind:?} is not valid in this log, or is malformed"))),
     }

@@ -3,7 +3,7 @@
 //!
 //! The log start follows from the committed entries. A replica writes it when it applies the entry.
 //! A crash in between loses nothing: the producer table's file holds the log start as of the same
-//! entry, and and a start replays the later entries. Then the log start is written again.
+//! entry, and a start replays the later entries. Then the log start is written again.
 
 use super::Replica;
 use crate::output::{Output, Reply};
@@ -71,12 +71,12 @@ impl Replica {
         Ok(())
     }
 
-    /// Handles that storage has dropped segments. It may drop only frames below the log start or,
-    /// in a log with a state machine, frames that the state includes.
+    /// Handles that storage has dropped segments. It may drop only frames below the log start,
+    /// frames that compaction has replaced, and frames that a state machine's state includes.
     pub(super) fn on_local_start(&mut self, start: LogPoint, out: &mut Vec<Output>) {
         let needed = match self.log.has_state() {
             true => start.index > self.state_applied,
-            false => start.next_offset > self.log_start,
+            false => start.next_offset > self.log_start && !self.compaction().replaces(start.index),
         };
         if needed {
             let reason = format!(

@@ -73,6 +73,7 @@ impl Replica {
         };
         match () {
             () if mutants::is(Mutant::SnapshotWithoutProducers) => snapshot.table = ProducerTable::new(1),
+            () if mutants::is(Mutant::SnapshotWithoutFinish) => snapshot.table.compaction.finished = None,
             () if mutants::is(Mutant::SnapshotOfPlace) => snapshot.as_of = snapshot.point.index,
             () if mutants::is(Mutant::StateOfApplied) => snapshot.as_of = view.applied(),
             () => {}
@@ -189,5 +190,6 @@ impl Replica {
         self.changes.wake();
         self.log_start = self.log_start.max(snapshot.log_start);
         self.producers.install(snapshot.table);
+        self.compaction_unsaid = true;
     }
 }

@@ -66,6 +66,7 @@ pub fn not_leader(own: NodeId, progress: &ReplicaProgress) -> ErrorDetail {
 pub fn from_storage(error: &StorageError) -> ErrorDetail {
     let code = match error {
         StorageError::Corrupt { .. } => ErrorCode::CorruptData,
+        StorageError::Incomplete => ErrorCode::NotYetAvailable,
         StorageError::OutOfRange { .. } => ErrorCode::OffsetOutOfRange,
         StorageError::Io { .. } | StorageError::Poisoned { .. } | StorageError::Full { .. } => ErrorCode::Unavailable,
         _ => ErrorCode::Internal,

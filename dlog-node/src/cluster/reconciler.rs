@@ -10,7 +10,8 @@ use crate::shard::{ShardHandle, shard_of};
 use dlog_consensus::Membership;
 use dlog_core::{NodeId, ReplicaId};
 use dlog_replication::reconcile::LocalAction;
-use dlog_replication::{Catalogue, LocalReplicas};
+use dlog_replication::{Catalogue, LocalReplicas, TopicSettings};
+use dlog_storage::retention::RetentionLimits;
 use std::sync::Arc;
 use tokio::sync::watch;
 
@@ -82,8 +83,7 @@ impl Reconciler {
                     preferred: start.preferred,
                     segment_bytes: start.settings.segment_bytes(),
                     batch_bytes_max: start.settings.max_batch_bytes() as usize,
-                    retention_bytes: start.settings.retention_bytes(),
-                    retention_ms: start.settings.retention_ms(),
+                    retention: retention_of(&start.settings),
                 });
                 self.shard(start.replica).inbox.send(message);
             }
@@ -91,8 +91,7 @@ impl Reconciler {
                 self.shard(replica).inbox.send(ShardMessage::Settings {
                     replica,
                     segment_bytes: settings.segment_bytes(),
-                    retention_bytes: settings.retention_bytes(),
-                    retention_ms: settings.retention_ms(),
+                    retention: retention_of(&settings),
                 });
             }
             LocalAction::Intend { replica, intent } => {
@@ -102,5 +101,13 @@ impl Reconciler {
                 self.shard(replica).inbox.send(ShardMessage::Delete { replica, ended });
             }
         }
+    }
+}
+
+fn retention_of(settings: &TopicSettings) -> RetentionLimits {
+    RetentionLimits {
+        bytes: settings.retention_bytes(),
+        ms: settings.retention_ms(),
+        segment_ms: settings.segment_ms(),
     }
 }

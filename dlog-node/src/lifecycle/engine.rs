@@ -27,6 +27,7 @@ use dlog_replication::bootstrap::group_zero_replica;
 use dlog_replication::reconcile::LocalReplica;
 use dlog_replication::{Catalogue, LocalReplicas};
 use dlog_shard::CommitterMessage;
+use dlog_storage::retention::RetentionLimits;
 use dlog_storage::space_keeper::with_room;
 use dlog_storage::state_store::rocks::StateDatabase;
 use dlog_storage::{Identity, OsDisk, SpaceOptions, StateStore};
@@ -233,8 +234,7 @@ fn start_group_zero(identity: &Identity, replica: ReplicaId, inboxes: &[Inbox]) 
         segment_bytes: limits::GROUP_ZERO_SEGMENT_BYTES,
         batch_bytes_max: limits::BATCH_BYTES_DEFAULT,
         // Its log is truncated up to the index that its state store has synced.
-        retention_bytes: None,
-        retention_ms: None,
+        retention: RetentionLimits::default(),
     }));
     Ok(LocalReplica::untold(replica, LogId::GROUP_ZERO, LogIndex::ZERO))
 }

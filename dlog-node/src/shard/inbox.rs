@@ -13,6 +13,7 @@ use dlog_core::error::{ErrorCode, ErrorDetail, Outcome, Stage};
 use dlog_core::write::LogPoint;
 use dlog_core::{Frame, LogId, LogIndex, Offset, ReplicaId, Space, Term, limits};
 use dlog_replication::Intent;
+use dlog_storage::retention::RetentionLimits;
 use dlog_storage::{Arrival, GroupNumber, WrittenOut};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -28,6 +29,8 @@ pub enum ShardMessage {
     /// A command for the state machine of a log. If `term` is given, the command is refused in any
     /// other term.
     Command { replica: ReplicaId, command: Bytes, term: Option<Term>, reply: oneshot::Sender<ReplyResult> },
+    /// An entry of compaction, which is refused in any other term.
+    Compaction { replica: ReplicaId, entry: Bytes, term: Term, reply: oneshot::Sender<ReplyResult> },
     /// Asks for the end of a log, which a leader confirms with a read index.
     ReadIndex { replica: ReplicaId, reply: oneshot::Sender<ReplyResult> },
     /// Delete the records below `to`. A leader replies once the new log start is committed.
@@ -66,10 +69,7 @@ pub enum ShardMessage {
         replica: ReplicaId,
         /// The size in bytes at which a segment ends.
         segment_bytes: u64,
-        /// The retention in bytes; `None` if it is unlimited.
-        retention_bytes: Option<u64>,
-        /// The retention time in milliseconds; `None` if it is unlimited.
-        retention_ms: Option<u64>,
+        retention: RetentionLimits,
     },
     /// The membership that the catalogue wants for a replica's log.
     Intend { replica: ReplicaId, intent: Intent },
@@ -121,10 +121,7 @@ pub struct NewReplica {
     pub segment_bytes: u64,
     /// The size of the topic's largest batch in bytes.
     pub batch_bytes_max: usize,
-    /// The retention in bytes; `None` if it is unlimited.
-    pub retention_bytes: Option<u64>,
-    /// The retention time in milliseconds; `None` if it is unlimited.
-    pub retention_ms: Option<u64>,
+    pub retention: RetentionLimits,
 }
 
 /// The admitted bytes of one produce request. Dropping it releases them.

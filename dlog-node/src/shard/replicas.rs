@@ -1,18 +1,22 @@
 //! The replicas of this node. Services use a replica's handle to send it messages, to read its log
 //! and to watch its progress.
 
+pub mod compaction;
 pub mod reads;
 
 use crate::base::names::Names;
 use crate::metrics::Traffic;
 use crate::shard::inbox::{Inbox, ShardMessage};
 use crate::shard::repair::RepairMessage;
+use compaction::Cleaning;
+pub use compaction::CompactionStatus;
 pub use dlog_consensus::ReplicaProgress;
 use dlog_core::{LogId, LogIndex, NodeId, Offset, ReplicaId};
 use dlog_storage::{LogReader, OsDisk, StorageError, WrittenOut};
-use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, OnceLock, RwLock};
+use std::thread::Thread;
 use tokio::sync::watch;
 
 /// A range of entries in which two replicas differ.
@@ -36,6 +40,7 @@ pub struct ReplicaHandle {
     pub reads: Traffic,
     reader: OnceLock<LogReader<OsDisk>>,
     difference: Mutex<Option<Difference>>,
+    cleaning: Mutex<Cleaning>,
     progress: watch::Receiver<ReplicaProgress>,
 }
 
@@ -54,8 +59,8 @@ impl ReplicaHandle {
             // The cell is new, so this can't fail.
             let _ = cell.set(reader);
         }
-        let difference = Mutex::default();
-        ReplicaHandle { log, replica, inbox, reads: Traffic::default(), reader: cell, difference, progress }
+        let (difference, cleaning) = Default::default();
+        ReplicaHandle { log, replica, inbox, reads: Traffic::default(), reader: cell, difference, cleaning, progress }
     }
 
     /// The result of the last comparison with the other replicas. Only a leader compares.
@@ -113,6 +118,9 @@ pub struct Replicas {
     by_log: RwLock<BTreeMap<LogId, Arc<ReplicaHandle>>>,
     /// Replicas without a reader. The flusher checks only these.
     unread: Mutex<BTreeMap<ReplicaId, Arc<ReplicaHandle>>>,
+    /// The thread that compacts, and the logs with a request that it hasn't seen yet.
+    pub(crate) cleaner: OnceLock<Thread>,
+    pub(crate) compaction_requests: Mutex<BTreeSet<LogId>>,
 }
 
 impl Replicas {

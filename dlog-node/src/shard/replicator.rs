@@ -21,7 +21,6 @@ use dlog_consensus::{FetchError, Host, Input, PeerMessage, ReplicaOptions, Role,
 use dlog_core::write::{Create, LogPoint};
 use dlog_core::{LogId, LogIndex, MonotonicTime, ReplicaId, RequestId};
 use dlog_shard::{CommitterMessage, MESSAGES_PER_TURN, Next, Replicator, SegmentCommand};
-use dlog_storage::retention::RetentionLimits;
 use outputs::Port;
 use repairs::Repairs;
 use std::collections::BTreeMap;
@@ -183,6 +182,9 @@ impl ReplicatorShell {
             ShardMessage::Command { replica, command, term, reply } => {
                 self.ask(replica, reply, |request| Input::ProposeCommand { request, command, term });
             }
+            ShardMessage::Compaction { replica, entry, term, reply } => {
+                self.ask(replica, reply, |request| Input::ProposeCompaction { request, entry, term });
+            }
             ShardMessage::ReadIndex { replica, reply } => {
                 self.ask(replica, reply, |request| Input::ReadIndex { request });
             }
@@ -216,9 +218,9 @@ impl ReplicatorShell {
             ShardMessage::Start(start) => self.start(start),
             // The size of batches is checked at admission, so the replica doesn't need the new
             // limit.
-            ShardMessage::Settings { replica, segment_bytes, retention_bytes, retention_ms } => {
+            ShardMessage::Settings { replica, segment_bytes, retention } => {
                 self.port.command(SegmentCommand::SegmentBytes(replica, segment_bytes));
-                self.retention.set(replica, RetentionLimits { bytes: retention_bytes, ms: retention_ms });
+                self.retention.set(replica, retention);
             }
             ShardMessage::Intend { replica, intent } => self.replicator.intend(now, replica, intent),
             ShardMessage::Repair(message) => self.take_repair(message),
@@ -266,8 +268,7 @@ impl ReplicatorShell {
         match self.replicator.start(now, options, (start.replica, start.log), create, start.preferred) {
             Ok(()) => {
                 self.adopt(start.log, start.replica, ReplicaProgress::default(), None);
-                let limits = RetentionLimits { bytes: start.retention_bytes, ms: start.retention_ms };
-                self.retention.set(start.replica, limits);
+                self.retention.set(start.replica, start.retention);
             }
             Err(error) => {
                 let partition = self.port.replicas.names.of_log(start.log);
@@ -288,9 +289,10 @@ impl ReplicatorShell {
         for replica in self.retention.due(now, || self.port.channels.clock_agreement.wall_clock()) {
             let Some(progress) = self.port.progress.get(&replica).map(|progress| *progress.borrow()) else { continue };
             let reader = self.port.logs.get(&replica).and_then(|log| self.port.replicas.reader(*log));
-            let Some(reader) = reader.filter(|_| progress.role == Role::Leader) else { continue };
+            let reader = reader.filter(|_| progress.role == Role::Leader);
+            let Some(segments) = reader.and_then(|reader| reader.segments()) else { continue };
             let bounds = (progress.log_start, progress.high_watermark);
-            let plan = self.retention.plan(replica, now, bounds, &reader.segments());
+            let plan = self.retention.plan(replica, now, bounds, &segments);
             if plan.end_segment {
                 self.port.command(SegmentCommand::EndSegment(replica));
             }

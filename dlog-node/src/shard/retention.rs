@@ -45,7 +45,7 @@ pub struct Retention {
 impl Retention {
     /// Sets a replica's limits. Without any it is no longer checked.
     pub fn set(&mut self, replica: ReplicaId, limits: RetentionLimits) {
-        if limits == RetentionLimits::default() {
+        if limits.bytes.is_none() && limits.ms.is_none() {
             self.logs.remove(&replica);
         } else {
             self.logs.entry(replica).or_default().limits = limits;

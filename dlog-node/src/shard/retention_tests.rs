@@ -18,7 +18,7 @@ fn wall(seconds: u64) -> TimestampMs {
 }
 
 fn limits(bytes: Option<u64>, ms: Option<u64>) -> RetentionLimits {
-    RetentionLimits { bytes, ms }
+    RetentionLimits { bytes, ms, segment_ms: None }
 }
 
 /// Three segments of ten records and 100 bytes, the last one active, all of the time `made`.

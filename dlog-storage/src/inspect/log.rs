@@ -9,9 +9,10 @@ use crate::recovery::{ShardPicture, inspect_shard};
 use crate::segment::SegmentHeader;
 use crate::walk::check_batch;
 use bytes::Bytes;
+use dlog_core::compaction::entry::Entry;
 use dlog_core::frame::FrameHeader;
 use dlog_core::write::{DirectFrame, LogPoint, ReplicaWrite, WriteOp};
-use dlog_core::{ClusterId, Frame, LogId, LogIndex, Offset, ReplicaId, ShardId};
+use dlog_core::{ClusterId, Frame, FrameKind, LogId, LogIndex, Offset, ReplicaId, ShardId};
 use sha2::{Digest, Sha256};
 use std::collections::BTreeMap;
 use std::io;
@@ -62,7 +63,8 @@ pub struct LogReport {
     /// The damaged ranges.
     pub damage: Vec<Damage>,
     /// SHA-256 over index (u64 LE), term (u64 LE), kind (u8) and payload of each intact frame up to
-    /// the high watermark. Frames that end at or below a log start above 0 are left out. So
+    /// the high watermark. Frames that end at or below a log start above 0 are left out, and so are
+    /// frames that compaction has replaced. So
     /// replicas with the same log start and the same high watermark have the same digest, even if
     /// some keep more old segments.
     pub digest: [u8; 32],
@@ -146,8 +148,7 @@ impl ReplicaPicture {
             match op {
                 WriteOp::Create(create) => self.start_at(LogState::empty(create.start)),
                 WriteOp::Reset(point) => {
-                    let log_start = self.state.log_start.max(point.next_offset);
-                    self.start_at(LogState { log_start, ..LogState::empty(*point) });
+                    self.start_at(LogState { log_start: self.state.log_start, ..LogState::empty(*point) });
                 }
                 WriteOp::Append(frames) => self.journal.extend(frames.iter().cloned().map(Behind::Journaled)),
                 WriteOp::Direct { generation, position, frames } => self.place(*generation, *position, frames),
@@ -212,13 +213,16 @@ pub fn log<D: Disk>(
             return Err(StorageError::Invalid { detail: format!("{shard_dir} has no replica {replica} of log {log}") });
         };
         let identity = LogIdentity { cluster, log: place.log, replica: place.replica };
-        let report = inspect_replica(disk, &shard_dir, &identity, picture, &mut |_| {})?;
+        let mut digest_from = LogIndex::ZERO;
+        let report = inspect_replica(disk, &shard_dir, &identity, picture, LogIndex::MAX, &mut |at| {
+            digest_from = digest_from.max(kept_after(at.frame, picture.commit).unwrap_or_default());
+        })?;
         let changed =
             || sequence(disk, &shard_dir, (cluster, place.shard)) != shard.checkpoint.as_ref().map(|c| c.sequence);
         if !report.damage.is_empty() && tries < TRIES && changed() {
             continue; // a running node moved on between the two looks
         }
-        let mut report = inspect_replica(disk, &shard_dir, &identity, picture, visit)?;
+        let mut report = inspect_replica(disk, &shard_dir, &identity, picture, digest_from, visit)?;
         for damage in &shard.damage {
             report.damage.push(Damage::from_error(damage.clone())?);
         }
@@ -226,17 +230,25 @@ pub fn log<D: Disk>(
     }
 }
 
+/// The first frame that is kept after this one, if it is a committed end of a pass of compaction.
+fn kept_after(frame: &Frame, commit: LogIndex) -> Option<LogIndex> {
+    let entry = (frame.kind == FrameKind::Compaction && frame.index <= commit).then(|| Entry::decode(&frame.payload));
+    if let Ok(Entry::Finish(finish)) = entry? { Some(finish.pass.keep_from) } else { None }
+}
+
 fn sequence<D: Disk>(disk: &D, shard_dir: &str, identity: (ClusterId, ShardId)) -> Option<u64> {
     let picture = inspect_shard(disk, shard_dir, identity).ok()?;
     picture.checkpoint.map(|checkpoint| checkpoint.sequence)
 }
 
-/// Reads one replica's log as the checkpoint and the journal describe it.
+/// Reads one replica's log as the checkpoint and the journal describe it. The digest leaves out the
+/// frames before `digest_from`.
 pub(crate) fn inspect_replica<D: Disk>(
     disk: &D,
     shard_dir: &str,
     identity: &LogIdentity,
     picture: &ReplicaPicture,
+    digest_from: LogIndex,
     visit: &mut dyn FnMut(FrameAt<'_>),
 ) -> Result<LogReport, StorageError> {
     let state = &picture.state;
@@ -257,7 +269,7 @@ pub(crate) fn inspect_replica<D: Disk>(
         let frame = at.frame;
         report.frames += 1;
         let readable = report.log_start == Offset::ZERO || frame.next_offset() > report.log_start;
-        if frame.index <= report.high_watermark && readable {
+        if (digest_from..=report.high_watermark).contains(&frame.index) && readable {
             digest.update(frame.index.0.to_le_bytes());
             digest.update(frame.term.0.to_le_bytes());
             digest.update([frame.kind as u8]);

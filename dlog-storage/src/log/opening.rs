@@ -9,6 +9,7 @@ use crate::quarantine;
 use crate::segment::{OpenSegment, Segment};
 use crate::tail_cache::TailCache;
 use crate::view::{SegmentView, Shared, View};
+use dlog_core::compaction::CompactionState;
 use dlog_core::write::LogPoint;
 use std::sync::Arc;
 
@@ -69,6 +70,7 @@ impl<D: Disk> Log<D> {
             local_start: state.local_start,
             log_start: state.log_start,
             last: state.last,
+            compaction: CompactionState::default(),
             term_starts: Arc::clone(&term_starts),
             ended: Arc::default(),
             active: None,
@@ -80,6 +82,7 @@ impl<D: Disk> Log<D> {
             local_start: state.local_start,
             log_start: state.log_start,
             last: state.last,
+            compaction: CompactionState::default(),
             term_starts,
             next_generation: state.next_generation,
             ended: Arc::default(),

@@ -1,10 +1,12 @@
-//! Removes frames from a [`Log`]: truncation, reset, retention, deletion.
+//! Removes frames from a [`Log`]: truncation, reset, retention, compaction, deletion.
 
 use super::{Live, Log, Retired};
 use crate::disk::Disk;
 use crate::error::StorageError;
 use crate::quarantine;
 use crate::view::SegmentView;
+use dlog_core::compaction::CompactionState;
+use dlog_core::mutants::{self, Mutant};
 use dlog_core::write::LogPoint;
 use dlog_core::{LogIndex, Offset};
 use std::sync::Arc;
@@ -47,7 +49,7 @@ impl<D: Disk> Log<D> {
     }
 
     /// Empties the log, which then continues after `at`. The reset must already be durable in the
-    /// journal.
+    /// journal. The log start stays: in a compacted log, earlier records follow in chunks.
     ///
     /// # Errors
     /// [`StorageError::Io`].
@@ -55,7 +57,7 @@ impl<D: Disk> Log<D> {
         self.usable()?;
         let gone = std::mem::take(&mut self.segments);
         (self.local_start, self.last) = (at, at);
-        self.log_start = self.log_start.max(at.next_offset);
+        self.compaction = CompactionState::default();
         self.term_starts = Arc::default();
         self.shared.cache.forget(self.shared.identity.replica);
         self.renew_ended();
@@ -113,6 +115,30 @@ impl<D: Disk> Log<D> {
     pub fn retire_below_log_start(&mut self, through: LogIndex) -> Result<bool, StorageError> {
         let goes = |live: &&Live<D>| self.is_below(&live.at) && live.at.last.index <= through && !live.shared;
         self.retire_first(self.segments.iter().take_while(goes).count())
+    }
+
+    /// Sets the state of compaction, as of an entry that is committed. Readers use its clean part as
+    /// soon as the log has the finish entry.
+    pub fn set_compaction(&mut self, state: CompactionState) {
+        self.compaction = state;
+        self.publish();
+    }
+
+    /// The number of the first segments that the clean part replaces, given the last index that the
+    /// producer table includes. A start from the next checkpoint finds the clean part only there.
+    pub fn replaced_segments(&self, through: LogIndex) -> usize {
+        let open = self.compaction.open.filter(|_| mutants::is(Mutant::DroppedBeforeFinish));
+        let copies = open.or(self.compaction.finished.map(|finished| finished.copies));
+        let Some(copies) = copies.filter(|copies| copies.last <= through.min(self.last.index)) else { return 0 };
+        self.segments.iter().take_while(|live| live.at.last.index < copies.pass.keep_from).count()
+    }
+
+    /// Retires the segments of [`Log::replaced_segments`]. Returns whether there were any.
+    ///
+    /// # Errors
+    /// [`StorageError::Io`].
+    pub fn retire_replaced(&mut self, through: LogIndex) -> Result<bool, StorageError> {
+        self.retire_first(self.replaced_segments(through))
     }
 
     /// Retires segments of a log with a state machine, whose state is synced as of entry `through`.

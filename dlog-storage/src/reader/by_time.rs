@@ -1,7 +1,8 @@
 //! Searches a log by the timestamps of its records.
 //!
 //! Segments and their indexes know the greatest timestamp that batches have in their headers. That
-//! leaves out batches without one, so a search also asks for those ([`crate::untimed`]).
+//! leaves out batches without one, so a search also asks for those ([`crate::untimed`]). In the clean
+//! part, the directory knows the greatest timestamp of each chunk.
 
 use super::{LogReader, READ_BYTES_MAX};
 use crate::disk::Disk;
@@ -35,8 +36,19 @@ impl<D: Disk> LogReader<D> {
     /// [`StorageError::Corrupt`] if the search meets damage; [`StorageError::Io`].
     pub fn offset_for_time(&self, at: TimestampMs, bound: Offset) -> Result<Option<Offset>, StorageError> {
         self.shared.with_view(|view| {
-            let range = view.log_start..bound;
-            for Candidate { segment, inspect } in candidates(view, at, bound) {
+            let mut range = view.log_start..bound;
+            if let Some(clean) = self.clean_part_at(view, range.start)? {
+                for chunk in clean.chunks_from(range.start).iter().filter(|chunk| chunk.greatest_time >= at) {
+                    let batches = self.chunk_in(view, chunk)?;
+                    if let Some(offset) =
+                        batches.iter().find_map(|(header, batch)| first_at(header, batch, at, range.start))
+                    {
+                        return Ok(Some(offset).filter(|offset| *offset < bound));
+                    }
+                }
+                range.start = clean.to();
+            }
+            for Candidate { segment, inspect } in candidates(view, at, &range) {
                 let untimed = self.shared.greatest_untimed(segment, inspect)?;
                 if segment.greatest_time.max(untimed) < at {
                     continue;
@@ -72,7 +84,9 @@ impl<D: Disk> LogReader<D> {
             if frame.base_offset >= range.end {
                 break;
             }
-            if let Some(offset) = first_at(&frame, at, range.start) {
+            if let Some(offset) =
+                header_of(&frame).and_then(|header| first_at(&header, &frame.payload, at, range.start))
+            {
                 return Ok(Some(offset).filter(|offset| *offset < range.end));
             }
         }
@@ -99,13 +113,27 @@ impl<D: Disk> LogReader<D> {
     }
 
     fn greatest_time(&self, view: &View<D>, bound: Offset, trust_headers: bool) -> Result<TimestampMs, StorageError> {
+        let (mut range, mut greatest) = (view.log_start..bound, TimestampMs::NONE);
+        if let Some(clean) = self.clean_part_at(view, range.start)? {
+            let mut chunks = clean.chunks_from(range.start).to_vec();
+            chunks.sort_by_key(|chunk| Reverse(chunk.greatest_time));
+            for chunk in chunks {
+                if chunk.greatest_time <= greatest {
+                    break;
+                }
+                let batches = self.chunk_in(view, &chunk)?;
+                let times =
+                    batches.iter().filter_map(|(header, batch)| greatest_in(header, batch, &range, trust_headers));
+                greatest = times.fold(greatest, Ord::max);
+            }
+            range.start = clean.to();
+        }
         let in_headers = view.segments_from(|_| false).map(|segment| segment.greatest_time).max();
         let mut segments = Vec::new();
-        for Candidate { segment, inspect } in candidates(view, in_headers.unwrap_or(TimestampMs::NONE), bound) {
+        for Candidate { segment, inspect } in candidates(view, in_headers.unwrap_or(TimestampMs::NONE), &range) {
             segments.push((segment.greatest_time.max(self.shared.greatest_untimed(segment, inspect)?), segment));
         }
         segments.sort_by_key(|(at_most, _)| Reverse(*at_most));
-        let (range, mut greatest) = (view.log_start..bound, TimestampMs::NONE);
         for (at_most, segment) in segments {
             // The segment's greatest timestamp may come from a truncated frame, so it is only an
             // upper bound.
@@ -118,7 +146,9 @@ impl<D: Disk> LogReader<D> {
                 let (mut walk, mut greatest) = (walk.growing(READ_BYTES_MAX), TimestampMs::NONE);
                 while let Some((_, frame)) = walk.next_checked(|_| true)?.filter(|(_, frame)| frame.base_offset < bound)
                 {
-                    greatest = greatest.max(greatest_in(&frame, &range, trust_headers).unwrap_or(greatest));
+                    let found = header_of(&frame)
+                        .and_then(|header| greatest_in(&header, &frame.payload, &range, trust_headers));
+                    greatest = greatest.max(found.unwrap_or(greatest));
                 }
                 Ok(greatest)
             })?;
@@ -128,10 +158,14 @@ impl<D: Disk> LogReader<D> {
     }
 }
 
-/// The segments with readable records below `bound`, for a search for the time `at`.
-fn candidates<D: Disk>(view: &View<D>, at: TimestampMs, bound: Offset) -> impl Iterator<Item = Candidate<'_, D>> {
-    let readable = view.segments_from(|segment| segment.last.next_offset <= view.log_start);
-    let segments: Vec<_> = readable.take_while(|segment| segment.segment.start.next_offset < bound).collect();
+/// The segments with records in `range`, for a search for the time `at`.
+fn candidates<'a, D: Disk>(
+    view: &'a View<D>,
+    at: TimestampMs,
+    &Range { start, end }: &Range<Offset>,
+) -> impl Iterator<Item = Candidate<'a, D>> + use<'a, D> {
+    let readable = view.segments_from(move |segment| segment.last.next_offset <= start);
+    let segments: Vec<_> = readable.take_while(|segment| segment.segment.start.next_offset < end).collect();
     let early: Vec<u64> = segments.iter().take_while(|segment| segment.written < at).map(|early| early.end).collect();
     let first = first_inspected(&early);
     segments.into_iter().enumerate().map(move |(number, segment)| Candidate { segment, inspect: number >= first })
@@ -147,36 +181,36 @@ fn first_inspected(early: &[u64]) -> usize {
     enough.unwrap_or(0)
 }
 
-/// The header of a frame's batch, if the batch has records at or above `floor`.
-fn header_of(frame: &Frame, floor: Offset) -> Option<BatchHeader> {
-    let has_some = frame.kind == FrameKind::Records && frame.next_offset() > floor;
-    has_some.then(|| BatchHeader::decode(&frame.payload).ok())?
+/// The header of a frame's batch, if it has one.
+fn header_of(frame: &Frame) -> Option<BatchHeader> {
+    (frame.kind == FrameKind::Records).then(|| BatchHeader::decode(&frame.payload).ok())?
 }
 
 /// The greatest timestamp of a batch's records in `range`.
-fn greatest_in(frame: &Frame, range: &Range<Offset>, trust_header: bool) -> Option<TimestampMs> {
-    let header = header_of(frame, range.start)?;
-    if trust_header && frame.base_offset >= range.start && frame.next_offset() <= range.end {
-        return Some(batch::greatest_timestamp(&header, &frame.payload));
+fn greatest_in(header: &BatchHeader, batch: &[u8], range: &Range<Offset>, trust_header: bool) -> Option<TimestampMs> {
+    if header.next_offset() <= range.start {
+        return None;
     }
-    let inside = batch::timestamps(&header, &frame.payload).filter(|(offset, _)| range.contains(offset));
+    if trust_header && header.base_offset >= range.start && header.next_offset() <= range.end {
+        return Some(batch::greatest_timestamp(header, batch));
+    }
+    let inside = batch::timestamps(header, batch).filter(|(offset, _)| range.contains(offset));
     inside.map(|(_, time)| time).max()
 }
 
 /// The first record of a batch at or above `floor` whose timestamp is `at` or later, or may be.
-fn first_at(frame: &Frame, at: TimestampMs, floor: Offset) -> Option<Offset> {
-    let header = header_of(frame, floor)?;
-    if batch::greatest_timestamp(&header, &frame.payload) < at {
+fn first_at(header: &BatchHeader, batch: &[u8], at: TimestampMs, floor: Offset) -> Option<Offset> {
+    if header.next_offset() <= floor || batch::greatest_timestamp(header, batch) < at {
         return None;
     }
-    let mut unread = frame.base_offset;
-    for (offset, time) in batch::timestamps(&header, &frame.payload) {
+    let mut unread = header.base_offset;
+    for (offset, time) in batch::timestamps(header, batch) {
         if offset >= floor && time >= at {
             return Some(offset);
         }
         unread = offset.plus(1);
     }
-    (unread < frame.next_offset()).then(|| unread.max(floor))
+    (unread < header.next_offset()).then(|| unread.max(floor))
 }
 
 #[cfg(test)]

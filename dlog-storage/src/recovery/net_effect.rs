@@ -34,7 +34,7 @@ pub(crate) struct NetEffect {
     pub reset: Option<LogPoint>,
     /// The journal removes the frames of the base at or above this index.
     pub truncate: Option<LogIndex>,
-    /// The highest log start in the journal, including that of resets.
+    /// The highest log start in the journal.
     pub log_start: Option<Offset>,
     base_last: LogIndex,
     appends: u64,
@@ -102,7 +102,6 @@ impl NetEffect {
             WriteOp::LogStart(offset) => self.log_start = self.log_start.max(Some(*offset)),
             WriteOp::Reset(point) => {
                 (self.reset, self.truncate, self.base_last) = (Some(*point), None, point.index);
-                self.log_start = self.log_start.max(Some(point.next_offset));
                 self.runs.clear();
             }
             WriteOp::Delete { ended } => self.deleted = Some(*ended),

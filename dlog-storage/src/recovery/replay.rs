@@ -252,7 +252,6 @@ fn reduce(state: &mut LogState, net_effect: &NetEffect) {
         state.segments.clear();
         state.term_starts.clear();
         (state.local_start, state.last) = (at, at);
-        state.log_start = state.log_start.max(at.next_offset);
     } else if let Some(from) = net_effect.truncate {
         state.trim(from);
     }

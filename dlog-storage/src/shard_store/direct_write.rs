@@ -17,6 +17,7 @@ use crate::quarantine;
 use crate::recovery::ShardPaths;
 use crate::replica_meta::ReplicaMeta;
 use crate::segment::{SEGMENT_HEADER_BYTES, SegmentHeader, write_frames};
+use dlog_core::compaction::entry::is_roll;
 use dlog_core::limits::{DIRECT_AFTER_BYTES, DIRECT_WRITE_BYTES};
 use dlog_core::mutants::{self, Mutant};
 use dlog_core::write::{LogPoint, ReplicaWrite, WriteOp};
@@ -77,8 +78,8 @@ struct Share<'a> {
     bytes: usize,
     /// The frames, with the number of their write.
     frames: Vec<(usize, &'a [Frame])>,
-    /// Whether the group ends direct writing: another operation changes the log, or a write has
-    /// several appends.
+    /// Whether the group ends direct writing: another operation changes the log, a write has several
+    /// appends, or a frame must begin a segment.
     ends: bool,
 }
 
@@ -261,6 +262,7 @@ fn shares(writes: &[ReplicaWrite]) -> BTreeMap<ReplicaId, Share<'_>> {
             match op {
                 WriteOp::Append(frames) => {
                     share.ends |= share.frames.last().is_some_and(|(last, _)| *last == number);
+                    share.ends |= frames.iter().any(is_roll);
                     share.frames.push((number, frames));
                     share.bytes += frames.iter().map(Frame::encoded_bytes).sum::<usize>();
                 }

@@ -1,6 +1,5 @@
-//! Retention in the store: one checkpoint drops the segments below the log start from the logs, and
-//! the next one removes their files, when no checkpoint names them. So retention never removes a
-//! file that a checkpoint names.
+//! Retention in the store: one checkpoint drops the segments below the log start, and those that
+//! compaction has replaced. The next one removes their files, when no checkpoint names them.
 //!
 //! A log with a state machine has no offsets. Its segments are dropped when the state store has
 //! synced their entries. The state store never loses synced entries, so a start needs only later
@@ -128,7 +127,9 @@ impl<D: Disk> SegmentSide<D> {
             let Some(log) = known.log.as_mut() else { continue };
             let retired = match (self.make.state_logs.of(known.meta.state.log), known.meta.producers) {
                 (Some(options), _) => log.retire_synced(through, options.kept_entries, options.kept_bytes),
-                (None, Some(through)) => log.retire_below_log_start(through),
+                (None, Some(through)) => log
+                    .retire_replaced(through)
+                    .and_then(|replaced| Ok(log.retire_below_log_start(through)? | replaced)),
                 (None, None) => Ok(false),
             };
             match retired {
@@ -147,9 +148,12 @@ impl<D: Disk> SegmentSide<D> {
     /// Removes the files that neither this checkpoint nor the previous one names.
     pub(super) fn remove_retired(&mut self, sequence: u64) -> Result<(), StorageError> {
         let mut owed = false;
-        for log in self.replicas.values_mut().filter_map(|known| known.log.as_mut()).filter(|log| log.has_retired()) {
-            log.remove_retired(sequence)?;
-            owed |= log.has_retired();
+        for log in self.replicas.values_mut().filter_map(|known| known.log.as_mut()) {
+            if log.has_retired() {
+                log.remove_retired(sequence)?;
+            }
+            // A pass of compaction may have ended after this checkpoint took its tables.
+            owed |= log.has_retired() || log.replaced_segments(LogIndex::MAX) > 0;
         }
         self.removal_owed = owed;
         Ok(())

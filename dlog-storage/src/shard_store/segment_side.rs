@@ -17,6 +17,7 @@ use crate::reader::LogReader;
 use crate::recovery::{LogMaker, ShardPaths, Slots};
 use crate::replica_meta::ReplicaMeta;
 use bytes::Bytes;
+use dlog_core::compaction::CompactionState;
 use dlog_core::write::{ReplicaWrite, WriteOp};
 use dlog_core::{Fault, Frame, GroupNumber, LogIndex, RepairPlace, Repaired, ReplicaId};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -60,6 +61,7 @@ enum Task {
     Write(WriteOp),
     /// Adopts frames that are already in a segment.
     Adopt(Placement, Vec<Frame>),
+    Compacted(Box<CompactionState>),
 }
 
 /// The logs of a shard and its checkpoints.
@@ -182,6 +184,18 @@ impl<D: Disk> SegmentSide<D> {
         Ok(())
     }
 
+    /// Adds a replica's new state of compaction, which takes effect after the groups so far.
+    pub fn note_compaction(&mut self, replica: ReplicaId, state: Box<CompactionState>) {
+        self.pending.entry(replica).or_default().push_back(Task::Compacted(state));
+    }
+
+    fn set_compaction(&mut self, replica: ReplicaId, state: CompactionState) {
+        if let Some(log) = self.replicas.get_mut(&replica).and_then(|known| known.log.as_mut()) {
+            log.set_compaction(state);
+            self.removal_owed |= log.replaced_segments(LogIndex::MAX) > 0;
+        }
+    }
+
     /// Truncates logs before the group is durable. Only a mutant does this.
     ///
     /// # Errors
@@ -246,6 +260,10 @@ impl<D: Disk> SegmentSide<D> {
                 let done = match &task {
                     Task::Write(op) => self.apply(replica, op),
                     Task::Adopt(placement, frames) => self.adopt(replica, placement, frames),
+                    Task::Compacted(state) => {
+                        self.set_compaction(replica, **state);
+                        continue;
+                    }
                 };
                 if let Err(error) = done {
                     tasks.push_front(task);

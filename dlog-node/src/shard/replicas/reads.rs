@@ -155,6 +155,37 @@ impl ReplicaHandle {
         Some(batch::greatest_timestamp(&BatchHeader::decode(first).ok()?, first)).filter(|at| *at != TimestampMs::NONE)
     }
 
+    /// The number of readable records in a range.
+    ///
+    /// # Errors
+    /// If the log's clean part can't be read.
+    pub async fn count_records(&self, range: Range<Offset>) -> Result<u64, ErrorDetail> {
+        let (is_dense, offsets) = (self.is_dense_from(range.start), range.end.0.saturating_sub(range.start.0));
+        Ok(self.read(is_dense, |reader| reader.count_records(range)).await?.unwrap_or(offsets))
+    }
+
+    /// As [`ReplicaHandle::count_records`], on the caller's thread.
+    pub fn blocking_count_records(&self, range: Range<Offset>) -> Option<u64> {
+        let offsets = range.end.0.saturating_sub(range.start.0);
+        self.reader().map_or(Some(offsets), |reader| reader.count_records(range).ok())
+    }
+
+    /// The offset at which the last `count` records below `end` begin; the log start if there are
+    /// fewer.
+    ///
+    /// # Errors
+    /// If the log's clean part can't be read.
+    pub async fn last_records(&self, count: u64, end: Offset) -> Result<Offset, ErrorDetail> {
+        let if_dense = Offset(end.0.saturating_sub(count));
+        let found = self.read(self.is_dense_from(if_dense), move |reader| reader.last_records(count, end));
+        Ok(found.await?.unwrap_or(if_dense))
+    }
+
+    /// Whether the offsets from this one on have no gaps, so that counting needs no disk.
+    fn is_dense_from(&self, offset: Offset) -> bool {
+        self.reader().is_none_or(|reader| offset >= reader.compaction().to())
+    }
+
     /// The term in which a readable record was appended.
     pub fn term_of(&self, offset: Offset) -> Option<Term> {
         self.reader()?.term_of(offset)

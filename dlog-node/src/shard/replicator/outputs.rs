@@ -113,7 +113,11 @@ impl Port {
             Output::InstallState { index, state, origin } => {
                 self.apply(replica, ApplyMessage::Install { replica, index, state, origin });
             }
-            Output::Write { .. } | Output::Reply { .. } | Output::Repair { .. } | Output::Intact => {
+            Output::Write { .. }
+            | Output::Reply { .. }
+            | Output::Repair { .. }
+            | Output::Compacted(_)
+            | Output::Intact => {
                 unreachable!("the replicator sees to it")
             }
             // These refusals are normal. The raft crate repeats its request to campaign, though the

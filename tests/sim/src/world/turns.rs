@@ -280,7 +280,11 @@ impl World {
             Output::InstallState { index, state, origin } => {
                 self.queue_for_apply(node, replica, ApplyMessage::Install { index, state, origin });
             }
-            Output::Write { .. } | Output::Reply { .. } | Output::Repair { .. } | Output::Intact => {
+            Output::Write { .. }
+            | Output::Reply { .. }
+            | Output::Repair { .. }
+            | Output::Compacted(_)
+            | Output::Intact => {
                 unreachable!("the replicator sees to it")
             }
         }

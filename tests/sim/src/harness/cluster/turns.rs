@@ -112,7 +112,11 @@ impl Cluster {
                 self.refusals.push((id, refusal));
             }
             Output::Fatal { reason } => panic!("{} stops: {reason}", who()),
-            Output::Write { .. } | Output::Reply { .. } | Output::Repair { .. } | Output::Intact => {
+            Output::Write { .. }
+            | Output::Reply { .. }
+            | Output::Repair { .. }
+            | Output::Compacted(_)
+            | Output::Intact => {
                 unreachable!("the replicator sees to it")
             }
         }

@@ -33,6 +33,7 @@ pub fn content(kind: FrameKind, payload: &Bytes) -> String {
         FrameKind::LogStart => "log start".to_owned(),
         FrameKind::Configuration => "configuration".to_owned(),
         FrameKind::Command => String::from_utf8_lossy(payload).into_owned(),
+        FrameKind::Compaction => "compaction".to_owned(),
         FrameKind::ProducerExpiry => "producer expiry".to_owned(),
     }
 }

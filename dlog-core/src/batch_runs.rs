@@ -1,0 +1,125 @@
+//! Splits a stored batch into *runs*: one batch for each sequence of records that stay. So batches
+//! never have gaps, and the records keep their bytes, offsets and timestamps.
+
+use crate::batch::{self, Attributes, BATCH_HEADER_BYTES, BATCH_LENGTH_END, BatchHeader, BatchLimits, TimestampType};
+use crate::batch_builder::compressed;
+use crate::batch_records::{Records, decode_records};
+use crate::limits::{BATCH_BYTES_MAX, KIB, MIB, RECORD_OVERHEAD_BYTES_MAX, decompressed_bytes_max};
+use crate::record::RecordSpan;
+use crate::{Codec, Offset, ProducerSequence, TimestampMs, varint};
+use bytes::Bytes;
+
+/// The most bytes of a run before compression, unless it is a single record.
+const RUN_BYTES_MAX: usize = MIB;
+/// A shorter run isn't compressed: that would save little, and cost every reader a decoder.
+const COMPRESSED_FROM_BYTES: usize = KIB;
+
+/// A stored batch whose records are located.
+#[derive(Debug)]
+pub struct SplitBatch {
+    header: BatchHeader,
+    /// The records, decompressed.
+    bytes: Bytes,
+    spans: Vec<RecordSpan>,
+}
+
+/// What compaction needs to know about a record.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Keyed<'a> {
+    pub offset: Offset,
+    pub key: Option<&'a [u8]>,
+    pub has_value: bool,
+}
+
+impl SplitBatch {
+    /// Locates the records. `None` if they can't be decoded, or if one of several wouldn't fit
+    /// into a batch of its own.
+    pub fn parse(batch: &Bytes) -> Option<SplitBatch> {
+        let (header, bytes, spans) = decode_records(batch).and_then(Records::into_spans).ok()?;
+        let fits = |span: &RecordSpan| span.content().len() <= BATCH_BYTES_MAX - RECORD_OVERHEAD_BYTES_MAX;
+        (spans.len() == 1 || spans.iter().all(fits)).then_some(SplitBatch { header, bytes, spans })
+    }
+
+    /// The records in order.
+    pub fn records(&self) -> impl Iterator<Item = Keyed<'_>> {
+        self.spans.iter().map(|span| Keyed {
+            offset: self.offset_of(span),
+            key: span.key().map(|key| &self.bytes[key]),
+            has_value: span.has_value(),
+        })
+    }
+
+    /// The records for which `stays` holds, as batches in the order of offsets. A batch that
+    /// loses nothing should be kept as it is instead.
+    pub fn runs(&self, stays: impl Fn(Offset) -> bool) -> Vec<(BatchHeader, Bytes)> {
+        let (mut runs, mut rest) = (Vec::new(), &self.spans[..]);
+        while let Some(first) = rest.iter().position(|span| stays(self.offset_of(span))) {
+            rest = &rest[first..];
+            let mut bytes = BATCH_HEADER_BYTES;
+            let continues = |span: &&RecordSpan| {
+                bytes += span.content().len() + 2 * varint::VARLONG_BYTES_MAX;
+                let is_near = span.timestamp_delta.checked_sub(rest[0].timestamp_delta).is_some();
+                bytes <= RUN_BYTES_MAX && is_near && stays(self.offset_of(span))
+            };
+            let (run, after) = rest.split_at(rest.iter().take_while(continues).count().max(1));
+            runs.push(self.build(run));
+            rest = after;
+        }
+        runs
+    }
+
+    fn offset_of(&self, span: &RecordSpan) -> Offset {
+        self.header.base_offset.plus(span.offset_delta as u64)
+    }
+
+    fn build(&self, run: &[RecordSpan]) -> (BatchHeader, Bytes) {
+        let (old, first) = (self.header, &run[0]);
+        let (codec, mut bytes) = self.encode(run);
+        let time = |span: &RecordSpan| TimestampMs(old.base_timestamp.0.wrapping_add(span.timestamp_delta));
+        let advance =
+            |producer: ProducerSequence| ProducerSequence::advance(producer.base_sequence, first.offset_delta as u32);
+        let mut header = BatchHeader {
+            base_offset: self.offset_of(first),
+            batch_length: (bytes.len() - BATCH_LENGTH_END) as u32,
+            attributes: Attributes { codec, ..old.attributes },
+            last_offset_delta: run.len() as u32 - 1,
+            base_timestamp: time(first),
+            max_timestamp: match old.timestamp_type() {
+                TimestampType::Append => old.max_timestamp,
+                TimestampType::Create => run.iter().map(time).fold(time(first), Ord::max),
+            },
+            base_sequence: old.producer().map_or(old.base_sequence, advance),
+            record_count: run.len() as u32,
+            ..old
+        };
+        bytes[..BATCH_HEADER_BYTES].copy_from_slice(&header.encode());
+        header.crc = crc32c::crc32c(&bytes[batch::BATCH_CRC_START..]);
+        bytes[..BATCH_HEADER_BYTES].copy_from_slice(&header.encode());
+        debug_assert_eq!(batch::validate(&bytes, BatchLimits::HARD), Ok(header));
+        (header, Bytes::from(bytes))
+    }
+
+    /// The run's records behind room for a header, and their codec.
+    fn encode(&self, run: &[RecordSpan]) -> (Codec, Vec<u8>) {
+        let mut plain = vec![0; BATCH_HEADER_BYTES];
+        for (number, span) in (0..).zip(run) {
+            let (delta, content) = (span.timestamp_delta - run[0].timestamp_delta, &self.bytes[span.content()]);
+            let length = 1 + varint::encoded_bytes(delta) + varint::encoded_bytes(number) + content.len();
+            varint::write(&mut plain, length as i64);
+            plain.push(0);
+            varint::write(&mut plain, delta);
+            varint::write(&mut plain, number);
+            plain.extend_from_slice(content);
+        }
+        debug_assert!(plain.len() <= decompressed_bytes_max(0), "every reader may decompress it");
+        let codec = if plain.len() < COMPRESSED_FROM_BYTES { Codec::None } else { self.header.codec() };
+        match codec {
+            Codec::None => (codec, plain),
+            _ => compressed(codec, plain.clone()).unwrap_or((Codec::None, plain)),
+        }
+    }
+}
+
+#[cfg(test)]
+#[path = "batch_runs_tests.rs"]
+mod tests;

@@ -1,0 +1,199 @@
+//! The node's thread for key compaction. Every few seconds it checks the compacted logs that are
+//! led here, and it runs their passes in turns, at a limited rate.
+
+mod led;
+
+use crate::base::random::random;
+use crate::shard::replicas::ReplicaHandle;
+use crate::state::context::NodeContext;
+use dlog_core::limits::MIB;
+use dlog_core::{LogId, TimestampMs};
+use dlog_storage::compaction::{CleanerOptions, Step};
+use dlog_storage::retention::{ClockGuard, ClockVerdict};
+use led::{Led, Turn};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::task::{Wake, Waker};
+use std::thread::{self, JoinHandle, Thread};
+use std::time::{Duration, Instant};
+use tokio::runtime::Handle;
+
+/// Time between two checks of all logs. A random fifth is added, so that nodes don't work in step.
+const CHECK_EVERY: Duration = Duration::from_secs(5);
+/// Time between two checks of a log whose requested pass can't begin yet.
+const REQUESTED_EVERY: Duration = Duration::from_millis(100);
+/// The longest sleep while a pass waits for its segments, which don't wake the thread.
+const POLL_EVERY: Duration = Duration::from_millis(10);
+/// The most passes at once. Those of small logs mostly wait for commits.
+const PASSES_MAX: usize = 16;
+const READ_BYTES_PER_SECOND: usize = 128 * MIB;
+const PROPOSED_BYTES_PER_SECOND: usize = 32 * MIB;
+
+/// The running thread. It ends when this is dropped.
+pub struct CleanerThread {
+    stops: Arc<AtomicBool>,
+    thread: Option<JoinHandle<()>>,
+}
+
+impl CleanerThread {
+    /// Starts the thread. Call it inside the runtime.
+    pub fn spawn(context: &Arc<NodeContext>) -> std::io::Result<CleanerThread> {
+        let stops = Arc::new(AtomicBool::new(false));
+        let (shared, runtime, stop) = (Arc::clone(context), Handle::current(), Arc::clone(&stops));
+        let run = move || Cleaners::new(shared, runtime).run(&stop);
+        let thread = thread::Builder::new().name("dlog-cleaner".to_owned()).spawn(run)?;
+        let _ = context.replicas.cleaner.set(thread.thread().clone());
+        Ok(CleanerThread { stops, thread: Some(thread) })
+    }
+
+    /// Waits until the thread has ended its step. The next leader continues the passes.
+    pub fn stop(mut self) {
+        self.interrupt();
+        let _ = self.thread.take().map(JoinHandle::join);
+    }
+
+    fn interrupt(&self) {
+        self.stops.store(true, Ordering::Release);
+        self.thread.iter().for_each(|thread| thread.thread().unpark());
+    }
+}
+
+impl Drop for CleanerThread {
+    fn drop(&mut self) {
+        self.interrupt();
+    }
+}
+
+struct Unpark(Thread);
+
+impl Wake for Unpark {
+    fn wake(self: Arc<Self>) {
+        self.0.unpark();
+    }
+}
+
+/// The cleaners of all compacted logs that are led here.
+struct Cleaners {
+    context: Arc<NodeContext>,
+    runtime: Handle,
+    waker: Waker,
+    guard: ClockGuard,
+    logs: BTreeMap<LogId, Led>,
+    /// Logs that wait for their check.
+    queue: VecDeque<LogId>,
+    /// Logs with a running pass, and their sizes.
+    passes: BTreeMap<LogId, u64>,
+    /// Logs whose requested pass hasn't begun.
+    requested: BTreeSet<LogId>,
+    /// The work so far is within the rates at this time.
+    paid_until: Instant,
+}
+
+impl Cleaners {
+    fn new(context: Arc<NodeContext>, runtime: Handle) -> Cleaners {
+        let waker = Waker::from(Arc::new(Unpark(thread::current())));
+        let (guard, logs, queue, passes, requested) = Default::default();
+        Cleaners { context, runtime, waker, guard, logs, queue, passes, requested, paid_until: Instant::now() }
+    }
+
+    fn run(mut self, stops: &AtomicBool) {
+        // Producers come first when the processors are busy. Only on Linux is this per thread.
+        #[cfg(target_os = "linux")]
+        let _ = rustix::process::nice(10);
+        let (mut next_check, mut next_retry) = (Instant::now(), Instant::now());
+        while !stops.load(Ordering::Acquire) {
+            let now = Instant::now();
+            if now >= next_check && self.queue.is_empty() {
+                next_check = now + CHECK_EVERY + CHECK_EVERY.mul_f64(random().f64() / 5.0);
+                self.queue_all();
+            }
+            let mut urgent =
+                std::mem::take(&mut *self.context.replicas.compaction_requests.lock().expect("no holder panics"));
+            if now >= next_retry {
+                next_retry = now + REQUESTED_EVERY;
+                urgent.append(&mut self.requested);
+            }
+            urgent.into_iter().for_each(|log| self.queue.push_front(log));
+            let wait = match self.take_turns() {
+                true => self.paid_until.saturating_duration_since(Instant::now()),
+                false if !self.passes.is_empty() => POLL_EVERY,
+                false if !self.requested.is_empty() => REQUESTED_EVERY,
+                false => next_check.saturating_duration_since(Instant::now()),
+            };
+            thread::park_timeout(wait);
+        }
+    }
+
+    /// Queues all logs, first those whose pass has waited the longest.
+    fn queue_all(&mut self) {
+        self.wall();
+        let mut logs: Vec<LogId> = self.context.replicas.all().iter().map(|handle| handle.log).collect();
+        self.logs.retain(|log, _| logs.binary_search(log).is_ok());
+        let waits_since = |log: &LogId| self.logs.get(log).and_then(Led::waits_since);
+        logs.sort_by_key(|log| (waits_since(log).is_none(), waits_since(log)));
+        self.queue = logs.into();
+    }
+
+    /// The wall clock, if it agrees with the other nodes' and hasn't jumped lately.
+    fn wall(&mut self) -> Option<TimestampMs> {
+        let monotonic_ms = self.context.clock.now().0 / 1_000_000;
+        self.context
+            .clock_agreement
+            .wall_clock()
+            .filter(|wall| self.guard.look(*wall, monotonic_ms) == ClockVerdict::Steady)
+    }
+
+    /// Steps each running pass once, and checks the next log. Returns whether there is more to do.
+    fn take_turns(&mut self) -> bool {
+        if Instant::now() < self.paid_until {
+            return true;
+        }
+        let mut logs: Vec<LogId> = self.passes.keys().copied().collect();
+        let next = (logs.len() < PASSES_MAX).then(|| self.queue.pop_front()).flatten();
+        logs.extend(next);
+        logs.into_iter().fold(next.is_some(), |is_busy, log| self.step(log) | is_busy)
+    }
+
+    /// Returns whether the log's pass did some work.
+    fn step(&mut self, log: LogId) -> bool {
+        self.passes.remove(&log);
+        let Some(handle) = self.context.replicas.get(log).filter(|handle| self.renew(handle)) else {
+            self.logs.remove(&log);
+            return false;
+        };
+        // One large log, and beside it small ones that add up to the size of a large one.
+        let large = CleanerOptions::default().large_log_bytes;
+        let turn = Turn {
+            wall: self.wall(),
+            context: &self.context,
+            runtime: &self.runtime,
+            waker: &self.waker,
+            may_be_large: self.passes.values().all(|bytes| *bytes <= large),
+            small_bytes: large.saturating_sub(self.passes.values().filter(|bytes| **bytes <= large).sum()),
+        };
+        let (began, led) = (Instant::now(), self.logs.get_mut(&log).expect("just renewed"));
+        let step = led.step(&handle, &turn);
+        self.passes.extend(led.pass_bytes().map(|bytes| (log, bytes)));
+        if led.is_about_to_begin(self.context.clock.now()) {
+            self.requested.insert(log);
+        }
+        let seconds = match step {
+            Step::Read(bytes) => bytes as f64 / READ_BYTES_PER_SECOND as f64,
+            Step::Propose(entry) => entry.len() as f64 / PROPOSED_BYTES_PER_SECOND as f64,
+            Step::Idle | Step::Waits => return false,
+        };
+        // Sleeps are too coarse for single steps, so a little unused time counts.
+        let earliest = began.checked_sub(POLL_EVERY).unwrap_or(began);
+        self.paid_until = self.paid_until.max(earliest) + Duration::from_secs_f64(seconds);
+        true
+    }
+
+    /// Gives a log a cleaner for its present term and settings. Returns `false` if it needs none.
+    fn renew(&mut self, handle: &ReplicaHandle) -> bool {
+        let before = self.logs.remove(&handle.log);
+        let Some(led) = Led::renewed(before, &self.context, handle) else { return false };
+        self.logs.insert(handle.log, led);
+        true
+    }
+}

@@ -1,0 +1,91 @@
+//! [`Source`]: the batches that a pass covers, first those of the clean part, then the dirty ones.
+
+use crate::clean_part::CleanPart;
+use crate::disk::Disk;
+use crate::error::StorageError;
+use crate::reader::LogReader;
+use bytes::Bytes;
+use dlog_core::compaction::Pass;
+use dlog_core::{BatchHeader, Offset};
+use std::sync::Arc;
+
+/// The records of one pass. Each has a *number* that is the same in every scan, and numbers have
+/// no gaps, so that one bit for each record is enough.
+pub(super) struct Source<D: Disk> {
+    pub reader: LogReader<D>,
+    pub pass: Pass,
+    pub clean: Option<Arc<CleanPart>>,
+    /// The log start when the pass began.
+    pub from: Offset,
+    /// Where the dirty batches begin. It is the start of a batch.
+    pub dirty_from: Offset,
+    pub step_bytes: usize,
+}
+
+/// A batch, and the number of its first record.
+pub(super) struct Numbered {
+    pub header: BatchHeader,
+    pub bytes: Bytes,
+    first: u64,
+}
+
+impl Numbered {
+    pub fn number_of(&self, offset: Offset) -> u64 {
+        self.first + offset.since(self.header.base_offset)
+    }
+
+    /// One record's share of the batch's size.
+    pub fn record_bytes(&self) -> u32 {
+        self.bytes.len() as u32 / self.header.record_count
+    }
+}
+
+impl<D: Disk> Source<D> {
+    pub fn dirty_records(&self) -> u64 {
+        self.pass.to.since(self.dirty_from)
+    }
+
+    /// How many numbers there are.
+    pub fn records(&self) -> u64 {
+        self.clean.as_ref().map_or(0, |clean| clean.records()) + self.dirty_records()
+    }
+
+    /// Reads the next batches from `at` on, and moves `at` behind them. Records that retention has
+    /// deleted in the meantime are skipped, so that a long pass ends all the same.
+    pub fn read(&self, at: &mut Offset) -> Result<Vec<Numbered>, StorageError> {
+        *at = self.reader.log_start().clamp(*at, self.pass.to);
+        let read = if *at < self.dirty_from { self.read_clean(at) } else { self.read_dirty(at) };
+        match read {
+            Err(_) if self.reader.log_start() > *at => Ok(Vec::new()),
+            read => read,
+        }
+    }
+
+    fn read_clean(&self, at: &mut Offset) -> Result<Vec<Numbered>, StorageError> {
+        let Some((chunk, mut next)) = self.clean.as_ref().and_then(|clean| clean.chunk_at(*at)) else {
+            *at = self.dirty_from;
+            return Ok(Vec::new());
+        };
+        let numbered = self.reader.read_chunk(chunk)?.into_iter().map(|(header, bytes): (BatchHeader, Bytes)| {
+            next += u64::from(header.record_count);
+            Numbered { header, bytes, first: next - u64::from(header.record_count) }
+        });
+        let batches = numbered.filter(|batch| batch.header.next_offset() > *at).collect();
+        *at = chunk.end;
+        Ok(batches)
+    }
+
+    fn read_dirty(&self, at: &mut Offset) -> Result<Vec<Numbered>, StorageError> {
+        let read = self.reader.read_batches(*at, self.pass.to, self.step_bytes)?;
+        let clean_records = self.records() - self.dirty_records();
+        let numbered = read.batches.into_iter().map(|bytes| {
+            let header = BatchHeader::decode(&bytes).ok().filter(|header| header.base_offset >= self.dirty_from)?;
+            Some(Numbered { header, bytes, first: clean_records + header.base_offset.since(self.dirty_from) })
+        });
+        let batches = numbered.collect::<Option<Vec<_>>>().filter(|_| read.next > *at || *at == self.pass.to);
+        let detail = || format!("the batches from offset {at} on don't fit {:?}", self.pass);
+        let batches = batches.ok_or_else(|| StorageError::Invalid { detail: detail() })?;
+        *at = read.next;
+        Ok(batches)
+    }
+}
