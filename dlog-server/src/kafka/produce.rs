@@ -9,7 +9,7 @@ use super::{Broker, errors, topic_ids};
 use dlog_core::batch::{self, BatchError, BatchHeader, BatchLimits, ProducerSequence};
 use dlog_core::error::{ErrorCode, ErrorDetail, Outcome};
 use dlog_core::limits::RECORD_VALUE_BYTES_MAX;
-use dlog_core::{LogId, NodeId, PartitionIndex, RecordError, Term};
+use dlog_core::{Codec, LogId, NodeId, Offset, PartitionIndex, RecordError, Term};
 use dlog_node::api::admission::{self, NotAdmitted, Origin};
 use dlog_node::api::append::{Acked, AppendError, Checked, Submission, Submitted, check, hand_over};
 use dlog_node::api::successor;
@@ -32,6 +32,8 @@ const TIMEOUT_MAX: Duration = Duration::from_secs(300);
 const LEADER_WAIT_MIN: Duration = Duration::from_secs(30);
 /// A batch may wait this long for the check of its records even if the request's timeout is 0.
 const CHECK_WAIT_MIN: Duration = Duration::from_secs(1);
+/// From this version on, a batch may be compressed with zstd.
+const ZSTD_SINCE: i16 = 7;
 /// From this version on, the answer has a text for each error.
 const TEXTS_SINCE: i16 = 8;
 /// From this version on, the answer names the new leader.
@@ -122,14 +124,14 @@ pub async fn admit(broker: &Broker, order: &Order, request: ProduceRequest, vers
     for topic in &request.topic_data {
         let named = match version {
             13.. => topic_ids::topic_of(cluster, topic.topic_id).map(TopicRef::Id).ok_or(ResponseError::UnknownTopicId),
-            _ => topic.name.parse().map(TopicRef::Name).map_err(|_| ResponseError::InvalidTopicException),
+            _ => topic.name.parse().map(TopicRef::Name).map_err(|_| ResponseError::UnknownTopicOrPartition),
         };
         for partition in &topic.partition_data {
             parts.push(match (named.clone(), acks) {
                 (Ok(topic), Ok(acks)) => {
                     let batch = partition.records.clone().unwrap_or_default();
                     let partition = PartitionIndex(u32::try_from(partition.index).unwrap_or(u32::MAX));
-                    send(broker, order, Submission { topic, partition, batch, acks, deadline }).await
+                    send(broker, order, version, Submission { topic, partition, batch, acks, deadline }).await
                 }
                 (Err(error), _) | (_, Err(error)) => Part::refused(Refusal::new(error, "")),
             });
@@ -176,8 +178,8 @@ impl Admitted {
 }
 
 /// Sends a batch to its shard, or returns it as refused.
-async fn send(broker: &Broker, order: &Order, mut submission: Submission) -> Part {
-    let producer = match one_batch(&submission.batch) {
+async fn send(broker: &Broker, order: &Order, version: i16, mut submission: Submission) -> Part {
+    let producer = match one_batch(&submission.batch, version) {
         Ok(header) => header.producer(),
         Err(refusal) => return Part::refused(refusal),
     };
@@ -233,13 +235,21 @@ fn is_invalid_record(error: &NotAdmitted) -> bool {
     }
 }
 
-/// Returns the header of a partition's records, which must be a single batch.
-fn one_batch(records: &[u8]) -> Result<BatchHeader, Refusal> {
-    let header =
-        BatchHeader::decode(records).map_err(|error| Refusal::new(ResponseError::InvalidRecord, error.to_string()))?;
-    match header.total_bytes() < records.len() {
-        true => Err(Refusal::new(ResponseError::InvalidRecord, "the records of a partition must be one batch")),
-        false => Ok(header),
+/// Returns the header of a partition's records, which must be a single batch that Kafka would take
+/// from a client in this version.
+fn one_batch(records: &[u8], version: i16) -> Result<BatchHeader, Refusal> {
+    let invalid = |text: &str| Refusal::new(ResponseError::InvalidRecord, text);
+    let header = BatchHeader::decode(records).map_err(|error| invalid(&error.to_string()))?;
+    if header.total_bytes() < records.len() {
+        Err(invalid("the records of a partition must be one batch"))
+    } else if header.attributes.control {
+        Err(invalid("clients can't write control batches"))
+    } else if header.base_offset != Offset::ZERO {
+        Err(invalid("the base offset of a producer's batch must be 0"))
+    } else if header.codec() == Codec::Zstd && version < ZSTD_SINCE {
+        Err(Refusal::new(ResponseError::UnsupportedCompressionType, ""))
+    } else {
+        Ok(header)
     }
 }
 
@@ -313,6 +323,9 @@ fn message(
     answer: Result<Acked, Refusal>,
 ) -> PartitionProduceResponse {
     let response = PartitionProduceResponse::default().with_index(index);
+    // Kafka names no log start with this error.
+    let is_too_large = answer.as_ref().is_err_and(|refusal| refusal.error == ResponseError::MessageTooLarge.code());
+    let log = log.filter(|_| !is_too_large);
     // If the producer is unknown and the log start is missing, Kafka's Java client repeats the
     // request forever.
     let log_start =

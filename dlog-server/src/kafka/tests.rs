@@ -103,6 +103,7 @@ mod memory;
 mod old_clients;
 mod overlap;
 mod permissions;
+mod refused_batches;
 mod topics;
 
 fn alter_a(name: &str, value: Option<&str>) -> AlterConfigsRequest {

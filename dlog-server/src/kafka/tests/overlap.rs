@@ -3,10 +3,15 @@
 
 use super::*;
 use crate::kafka::pipeline::REQUESTS_MAX;
+use crate::testing::closed::{ClosedNode, topic};
 use dlog_consensus::Role;
 use dlog_core::error::{ErrorCode, ErrorDetail, Stage};
 use dlog_core::limits::MIB;
 use dlog_node::testing::until;
+use dlog_replication::access::Operation;
+use kafka_protocol::messages::{
+    SaslAuthenticateRequest, SaslAuthenticateResponse, SaslHandshakeRequest, SaslHandshakeResponse,
+};
 
 const VERSION: i16 = 9;
 
@@ -234,4 +239,22 @@ async fn batches_are_appended_even_if_the_client_has_gone() {
     node.release();
     let mut other = Client::of(&node).await;
     while other.end().await < (REQUESTS_MAX + 10) as i64 {}
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_connection_that_only_produces_ends_with_its_login() {
+    let node = ClosedNode::start().await;
+    let token = node.user(&[topic(Operation::Write)]).await;
+    let mut client = Client { stream: node.tls.connect(&node.address).await.expect("a handshake") };
+    let handshake = SaslHandshakeRequest::default().with_mechanism(text("PLAIN"));
+    let _: SaslHandshakeResponse = client.ask(ApiKey::SaslHandshake, 1, &handshake).await;
+    let login =
+        SaslAuthenticateRequest::default().with_auth_bytes(format!("\0{}\0{}", token.id(), token.reveal()).into());
+    let _: SaslAuthenticateResponse = client.ask(ApiKey::SaslAuthenticate, 2, &login).await;
+    client.post_all([1, 2, 4].map(records)).await;
+    let offsets = Vec::from_iter(client.results(3).await.into_iter().map(|result| result.expect("appended")));
+    assert_eq!([offsets[1] - offsets[0], offsets[2] - offsets[1]], [1, 2]);
+    node.delete_user(&token).await;
+    assert!(client.is_closed().await);
+    node.stop().await;
 }
