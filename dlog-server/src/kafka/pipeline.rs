@@ -58,7 +58,9 @@ impl Pipeline<'_> {
         let ended = |_| Fault::Later("an answer has failed");
         let mut slot = queue.reserve().await.map_err(ended)?;
         while let Some(mut request) = self.overlapping(&next.bytes).await? {
-            let Received { mut memory, .. } = next;
+            let Received { bytes, mut memory } = next;
+            // They must not outlive their reservation while the connection is idle.
+            drop(bytes);
             memory.resize(memory.bytes() + request.decoded_bytes()).await?;
             stats::count_request(&context.metrics().kafka, ApiKey::Produce);
             let admitted = produce::admit(self.broker, self.order, request.decode()?, request.version()).await;
