@@ -137,10 +137,11 @@ class Aio:
             **options,
         )
         await producer.start()
-        sent = [
-            await producer.send(topic, value, key, partition=0, timestamp_ms=time, headers=headers)
-            for key, value, headers, time in records
-        ]
+        sent, records = [], iter(records)
+        # In a thread, so that the producer goes on sending while it waits for the next record.
+        while record := await asyncio.to_thread(next, records, None):
+            key, value, headers, time = record
+            sent.append(await producer.send(topic, value, key, partition=0, timestamp_ms=time, headers=headers))
         await producer.flush()
         results = await asyncio.gather(*sent, return_exceptions=True)
         await producer.stop()
@@ -304,4 +305,15 @@ if older := os.environ.get("DLOG_KAFKA_PYTHON_2"):
     script = os.path.join(os.path.dirname(__file__), "kafka_python_client.py")
     # With acks=0 it leaves its requests in a buffer, and doesn't write them to the socket.
     PROGRAMS += (program("kafka-python-2", [sys.executable, script, older], acks=("1", "all")),)
+GO_CLIENTS = NODE_CLIENTS = ()
+if go := os.environ.get("DLOG_KAFKA_GO"):
+    GO_CLIENTS = tuple(
+        program(name, [f"{go}/client", name], idempotent=name != "kafka-go")
+        for name in ("franz-go", "sarama", "kafka-go")
+    )
+if modules := os.environ.get("DLOG_KAFKA_NODE"):
+    script = os.path.join(os.path.dirname(__file__), "kafkajs_client.js")
+    command = ["env", f"NODE_PATH={modules}", "node", script]
+    NODE_CLIENTS = (program("kafkajs", command, codecs=("none", "gzip", "snappy", "lz4")),)
+PROGRAMS += GO_CLIENTS + NODE_CLIENTS
 ALL += PROGRAMS

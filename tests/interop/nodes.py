@@ -14,6 +14,8 @@ from pathlib import Path
 DLOG = os.environ["DLOG_BIN"]
 # How long a cluster may take to be ready, in seconds: machines that run tests are slow.
 READY_WITHIN = 120
+# The exit code of a command that is refused as unsafe.
+UNSAFE = 11
 # The ports of this process: run.py gives each test file its own, so none takes those of a stopped node.
 PORTS = range(*map(int, os.environ.get("DLOG_TEST_PORTS", "8000-12000").split("-")))
 NEXT_PORTS = itertools.cycle(PORTS)
@@ -34,28 +36,63 @@ def free_ports(count):
     return ports
 
 
-class Nodes:
-    """Starts `count` nodes that form a cluster. `addresses` is where they answer clients, by name."""
+def until(holds, what, seconds=READY_WITHIN, pause=0.2):
+    deadline = time.monotonic() + seconds
+    while not holds():
+        assert time.monotonic() < deadline, f"not in time: {what}"
+        time.sleep(pause)
 
-    def __init__(self, count):
+
+class Nodes:
+    """Starts `count` nodes that form a cluster. `addresses` is where they answer clients, by name.
+
+    `flags` gives a node's further flags by its name, and `environment` has further variables for all."""
+
+    def __init__(self, count, flags=lambda name: (), environment=()):
         self.folder = Path(tempfile.mkdtemp(prefix="dlog-interop."))
         ports = free_ports(3 * count)
         names = [f"n{number + 1}" for number in range(count)]
         triples = {name: [f"127.0.0.1:{port}" for port in ports[3 * i : 3 * i + 3]] for i, name in enumerate(names)}
-        self.addresses = {name: triple[0] for name, triple in triples.items()}
         members = ",".join(f"{name}={triple[1]}" for name, triple in triples.items())
-        self.processes, self.commands = {}, {}
+        self.addresses, self.processes, self.commands, self.flags = {}, {}, {}, flags
+        self.peers = ",".join(triple[1] for triple in triples.values())
         # What the shell that runs the tests has set for its own nodes is not for these.
         self.environment = {name: value for name, value in os.environ.items() if not name.startswith("DLOG_")}
-        for name, (clients, peers, ops) in triples.items():
-            command = [DLOG, "serve", "--name", name, "--data-dir", self.folder / name, "--initial-cluster", members]
-            self.commands[name] = [*command, "--listen", clients, "--peer-listen", peers, "--ops-listen", ops]
-            self.start(name)
+        self.environment.update(environment)
+        for name, triple in triples.items():
+            self.add(name, *triple, "--initial-cluster", members)
         try:
             self.wait_until_ready()
         except BaseException:
             self.stop()
             raise
+
+    def add(self, name, clients, peers, ops, *how):
+        command = [DLOG, "serve", "--name", name, "--data-dir", self.folder / name, *how, *self.flags(name)]
+        self.commands[name] = [*command, "--listen", clients, "--peer-listen", peers, "--ops-listen", ops]
+        self.addresses[name] = clients
+        self.start(name)
+
+    def when_safe(self, *arguments):
+        """Runs a command as soon as the cluster no longer refuses it as unsafe."""
+
+        def done():
+            ran = subprocess.run([DLOG, *arguments, "--server", self.servers], capture_output=True, check=False)
+            assert ran.returncode in (0, UNSAFE), f"{arguments}: {ran.stderr.decode(errors='replace')}"
+            return ran.returncode == 0
+
+        until(done, " ".join(arguments))
+
+    def replace(self, old, new):
+        """Kills and removes a node, and waits until a new one with an empty directory has its replicas."""
+        process = self.processes.pop(old)
+        process.kill()
+        process.wait()
+        del self.addresses[old]
+        self.when_safe("node", "remove", old, "--force")
+        self.add(new, *(f"127.0.0.1:{port}" for port in free_ports(3)), "--join", self.peers)
+        self.wait_until_ready()
+        dlog(self.servers, "cluster", "health", "--wait", "--timeout", f"{READY_WITHIN}s")
 
     def start(self, name):
         with open(self.log(name), "wb") as log:
@@ -115,3 +152,8 @@ def dlog(servers, *arguments, stdin=b""):
     if ran.returncode != 0:
         raise AssertionError(f"{command} ended with {ran.returncode}: {ran.stderr.decode(errors='replace')}")
     return ran.stdout
+
+
+def records(servers, topic):
+    """All records of a topic, as `dlog consume` prints them in JSON."""
+    return [json.loads(line) for line in dlog(servers, "consume", topic, "--format", "json").splitlines()]

@@ -46,6 +46,10 @@ class EveryClient(unittest.TestCase):
                     sent = records(f"{writer.name} {codec} {acks}", 50)
                     self.assertEqual(writer(CLUSTER.servers).write(topic, sent, codec, acks), [])
                     written += sent
+                    if acks == "0":
+                        # The next producer's connection could overtake this one's last requests.
+                        stored = lambda: nodes.dlog(CLUSTER.servers, "consume", topic).count(b"\n")  # noqa: E731
+                        nodes.until(lambda: stored() >= len(written), "all records arrive", pause=0.02)
             for reader in kafka_clients.ALL:
                 with self.subTest(writer=writer.name, reader=reader.name):
                     found = reader(CLUSTER.servers).read(topic, "earliest", len(written))
