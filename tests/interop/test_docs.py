@@ -1,6 +1,5 @@
-"""The commands and programs of docs/other-languages.md and docs/kafka.md do what the pages say."""
+"""The commands and programs of docs/other-languages.md, kafka.md and operating/migrating.md do what they say."""
 
-import json
 import os
 import re
 import shutil
@@ -41,35 +40,42 @@ class Docs(unittest.TestCase):
         self.assertEqual(ran.returncode, 0, ran.stderr.decode(errors="replace"))
         self.assertEqual(ran.stdout.decode(), printed[0])
 
-    def test_a_move_from_kafka_goes_as_the_page_says(self):
-        # What the page calls old-kafka is a node as well.
-        old, new = nodes.Nodes(1), nodes.Nodes(1)
-        self.addCleanup(old.stop)
-        self.addCleanup(new.stop)
-        for topic, partitions in ("orders", 6), ("notes", 1):
-            nodes.dlog(old.servers, "topic", "create", topic, "--partitions", str(partitions))
-            lines = "".join(f"{number % 9}:{number}\n" for number in range(60)).encode()
-            nodes.dlog(old.servers, "produce", topic, "--key-separator", ":", "--header", "from=old", stdin=lines)
-        nodes.dlog(new.servers, "topic", "create", "greetings")
-        script = "set -euo pipefail\n" + "".join(blocks("kafka.md", "sh interop"))
-        programs = filter(whole, blocks("kafka.md", "python"))
-        script += "".join(f"python3 - <<'END'\n{program}END\n" for program in programs)
-        for shown, real in ("old-kafka:9092", old.servers), ("127.0.0.1:7411", new.servers):
-            self.assertIn(shown, script)
-            script = script.replace(shown, real)
-        commands = 'dlog() { "$DLOG_BIN" "$@"; }; python3() { "$PYTHON" "$@"; }; '
-        commands += "" if shutil.which("kcat") else "kcat() { :; }; "
-        environment = {**os.environ, "DLOG_SERVER": new.servers, "PYTHON": sys.executable}
+    def run_script(self, script, servers):
+        commands = 'set -euo pipefail; dlog() { "$DLOG_BIN" "$@"; }; python3() { "$PYTHON" "$@"; }; '
+        environment = {**os.environ, "DLOG_SERVER": servers, "PYTHON": sys.executable}
         ran = subprocess.run(
             ["bash", "-c", commands + script], cwd=ROOT, env=environment, capture_output=True, timeout=300, check=False
         )
         self.assertEqual(ran.returncode, 0, ran.stderr.decode(errors="replace"))
-        [greetings] = blocks("kafka.md", "text")
-        self.assertEqual(ran.stdout.decode().partition("60 records copied\n")[0], greetings)
+        return ran.stdout.decode()
+
+    def test_the_programs_for_kafka_print_what_the_page_says(self):
+        cluster = nodes.Nodes(1)
+        self.addCleanup(cluster.stop)
+        nodes.dlog(cluster.servers, "topic", "create", "greetings")
+        script = "".join(blocks("kafka.md", "sh interop"))
+        programs = filter(whole, blocks("kafka.md", "python"))
+        script += "".join(f"python3 - <<'END'\n{program}END\n" for program in programs)
+        printed = self.run_script(script.replace("127.0.0.1:7411", cluster.servers), cluster.servers)
+        self.assertEqual([printed], blocks("kafka.md", "text"))
+
+    @unittest.skipUnless(shutil.which("kcat"), "kcat isn't installed")
+    def test_a_pipe_copies_a_topic_as_the_page_says(self):
+        # What the page calls old-kafka is a node as well.
+        old, new = nodes.Nodes(1), nodes.Nodes(1)
+        self.addCleanup(old.stop)
+        self.addCleanup(new.stop)
+        nodes.dlog(old.servers, "topic", "create", "orders", "--partitions", "6")
+        lines = "".join(f"{number % 9}:{number}\n" for number in range(60)).encode()
+        nodes.dlog(old.servers, "produce", "orders", "--key-separator", ":", "--header", "from=old", stdin=lines)
+        [script] = blocks("operating/migrating.md", "sh interop")
+        self.run_script(script.replace("old-kafka:9092", old.servers), new.servers)
         before, after = (nodes.dlog(each.servers, "consume", "orders", "-f", "json") for each in (old, new))
         self.assertEqual(sorted(before.splitlines()), sorted(after.splitlines()))
-        described = json.loads(nodes.dlog(new.servers, "group", "describe", "billing", "-o", "json"))
-        self.assertEqual([position["lag"] for position in described["positions"]], [2, 0, 0, 0, 0, 0])
+
+    def test_the_page_for_migrating_shows_the_tested_properties(self):
+        tested = (DOCS / "examples/kafka/mirror-maker.properties").read_text(encoding="utf-8")
+        self.assertEqual(blocks("operating/migrating.md", "properties"), [tested])
 
     def test_what_the_page_for_kafka_shows_stands_in_programs_that_run(self):
         def bare(text):
