@@ -1,74 +1,69 @@
 #!/usr/bin/env bash
-# The long tests of Kafka's protocol: what scripts/interop.sh runs, with Java's clients too. Run it before a release, and after a change of
-# dlog-server/src/kafka. Fetches what it needs into target/kafka; on Debian and Ubuntu it installs Java and Maven.
+# The long tests of Kafka's protocol. Run them before a release, and after a change of dlog-server/src/kafka. Each part fetches
+# what it needs into target/kafka. They need Go and Node.js; on Debian and Ubuntu, Java and Maven are installed.
+#
+#   scripts/kafka.sh [PART…]                      all parts, or these; tests/interop/README.md describes them
+#   scripts/kafka.sh clients PATTERN [-k WORD]    only these test files of tests/interop, with all clients
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
-say() { printf 'kafka: %s\n' "$*" >&2; }
-
+parts=(clients examples librdkafka go-suites mirror)
 folder=$PWD/target/kafka
-DLOG_JAVA_CLIENTS=$(scripts/java-client.sh 3.9.0)
-DLOG_JAVA_CLIENTS+=:$(scripts/java-client.sh 4.3.0)
-scripts/jars.sh "$folder/connect" org.apache.kafka:connect-{runtime,file}:4.3.0
-DLOG_KAFKA_CONNECT="$folder/connect/*"
+logging=org.slf4j:slf4j-simple:1.7.36
+export DLOG_KAFKA_LONG=1
 
-DLOG_KAFKA_PYTHON_2=$folder/kafka-python-2.3.3
-[ -d "$DLOG_KAFKA_PYTHON_2" ] || python3 -m pip install --quiet --no-deps --target "$DLOG_KAFKA_PYTHON_2" kafka-python==2.3.3
-DLOG_RDKAFKA=$(scripts/kafka-rust.sh)/client
-export DLOG_KAFKA_PYTHON_2 DLOG_RDKAFKA
+java_clients() {
+    DLOG_JAVA_CLIENTS=$(scripts/java-client.sh 3.9.0)
+    DLOG_JAVA_CLIENTS+=:$(scripts/java-client.sh 4.3.0)
+    export DLOG_JAVA_CLIENTS
+}
 
-export DLOG_JAVA_CLIENTS DLOG_KAFKA_CONNECT DLOG_KAFKA_LONG=1
-scripts/interop.sh 'test_kafka*.py'
-scripts/kafka-examples.sh
+part_clients() {
+    java_clients
+    scripts/jars.sh "$folder/connect" org.apache.kafka:connect-{runtime,file}:4.3.0
+    DLOG_KAFKA_CONNECT="$folder/connect/*"
+    DLOG_KAFKA_PYTHON_2=$folder/kafka-python-2.3.3
+    [ -d "$DLOG_KAFKA_PYTHON_2" ] || python3 -m pip install --quiet --no-deps --target "$DLOG_KAFKA_PYTHON_2" kafka-python==2.3.3
+    DLOG_RDKAFKA=$(scripts/kafka-rust.sh)/client
+    DLOG_KAFKA_GO=$(scripts/kafka-go.sh)
+    DLOG_KAFKA_NODE=$(scripts/kafka-node.sh)
+    export DLOG_KAFKA_CONNECT DLOG_KAFKA_PYTHON_2 DLOG_RDKAFKA DLOG_KAFKA_GO DLOG_KAFKA_NODE
+    scripts/interop.sh "${@:-test_kafka*.py}"
+}
 
-# librdkafka's own tests, from the crate that brings its sources.
-tests=$folder/librdkafka
-if [ ! -x "$tests/tests/test-runner" ]; then
-    say "compiling librdkafka's own tests"
-    sources=$folder/sources
-    rm -rf "$tests" "$sources"
-    mkdir -p "$sources/src"
-    printf 'fn main() {}\n' >"$sources/src/main.rs"
-    cat >"$sources/Cargo.toml" <<'END'
-[package]
-name = "sources"
-version = "0.0.0"
-edition = "2024"
-[workspace]
-[dependencies]
-rdkafka-sys = { version = "=4.11.1+2.16.0", default-features = false }
-END
-    cargo vendor --quiet --manifest-path "$sources/Cargo.toml" "$sources/vendor" >/dev/null
-    mv "$sources/vendor/rdkafka-sys/librdkafka" "$tests"
-    rm -r "$sources"
-    (cd "$tests" && ./configure --disable-curl --disable-sasl --disable-ssl && make -j"$(nproc)" libs && make -j"$(nproc)" -C tests build) \
-        >"$folder/librdkafka.log" 2>&1 || {
-        say "librdkafka's tests can't be compiled: see $folder/librdkafka.log"
-        exit 1
+part_examples() {
+    # This also installs the packages that the example in Python needs.
+    scripts/interop.sh test_docs.py
+    java_clients
+    scripts/kafka-examples.sh
+}
+
+part_librdkafka() { scripts/kafka-librdkafka.sh; }
+
+part_go-suites() {
+    DLOG_KAFKA_GO=$(scripts/kafka-go.sh --suites)
+    export DLOG_KAFKA_GO
+    scripts/interop.sh long_go_suites.py
+}
+
+part_mirror() {
+    scripts/kafka-broker.sh --jars >/dev/null
+    scripts/jars.sh "$folder/mirror" org.apache.kafka:connect-{mirror,runtime}:4.3.0 $logging
+    DLOG_KAFKA_MIRROR="$folder/mirror/*" scripts/interop.sh long_mirror.py
+}
+
+if [ "${1:-}" = clients ] && [[ ${2:-} == *.py ]]; then
+    part_clients "${@:2}"
+    exit
+fi
+[ $# -gt 0 ] || set -- "${parts[@]}"
+for part in "$@"; do
+    declare -F "part_$part" >/dev/null || {
+        echo "kafka: there is no part $part: choose from ${parts[*]}" >&2
+        exit 2
     }
-fi
-dlog=$(realpath -m "${DLOG_BIN:-$(realpath -m "${CARGO_TARGET_DIR:-target}")/debug/dlog}")
-# They count on four partitions where a topic makes itself.
-"$dlog" dev --partitions 4 --port-base 29410 >"$folder/dev.log" 2>&1 &
-node=$!
-trap 'kill $node; wait $node || true' EXIT
-until grep -qsx ready "$folder/dev.log"; do
-    kill -0 $node
-    sleep 0.2
 done
-echo "bootstrap.servers=127.0.0.1:29411" >"$tests/tests/test.conf"
-failed=()
-for test in $(grep -v '^#' tests/interop/librdkafka.txt); do
-    # Of some tests only the parts of one name. Those with a + do nothing in the quick mode.
-    IFS=: read -r number parts <<<"${test%+}"
-    [ "$test" = "${test%+}" ] && quick=(-Q) || quick=()
-    (cd "$tests/tests" && TESTS=$number SUBTESTS=$parts TEST_KAFKA_VERSION=3.9.0 LD_LIBRARY_PATH=../src:../src-cpp timeout 120 ./test-runner -p1 "${quick[@]}") \
-        >"$folder/test-$test.log" 2>&1 &&
-        # The runner also ends well if it has skipped the test.
-        grep -aq "| *[^ ]* ${number}_.*PASSED" "$folder/test-$test.log" || failed+=("$test")
+for part in "$@"; do
+    echo "kafka: $part" >&2
+    ("part_$part")
 done
-if [ ${#failed[@]} -gt 0 ]; then
-    say "librdkafka's tests ${failed[*]} fail: see $folder/test-NUMBER.log"
-    exit 1
-fi
-say "$(grep -v '^#' tests/interop/librdkafka.txt | wc -w) of librdkafka's own tests pass"
