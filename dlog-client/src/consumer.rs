@@ -46,9 +46,9 @@ pub enum Start {
     Earliest,
     /// At the high watermark: reads only records that are committed later.
     Latest,
-    /// At this offset of each partition.
+    /// At this offset of each partition, or at the next record if compaction has removed that one.
     Offset(Offset),
-    /// This many records before the high watermark of each partition.
+    /// This many existing records before the high watermark of each partition.
     Last(u64),
     /// At the first record whose timestamp is at or after this, else at the high watermark.
     Time(TimestampMs),
@@ -63,7 +63,8 @@ pub enum End {
     Time(TimestampMs),
 }
 
-/// What a consumer does if the next offset is below the log start or above the log's end.
+/// What a consumer does if the next offset is below the log start or above the log's end. Offsets
+/// that compaction has removed are always passed, without a warning.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Default)]
 pub enum OnGap {
     /// Fail with `offset_out_of_range`.
@@ -102,7 +103,8 @@ pub struct ConsumerOptions {
     /// Where to begin. Default: earliest.
     pub from: Start,
     /// Where to end. Without `follow`, each partition ends at the latest at its high watermark as
-    /// of the start, which is also the default.
+    /// of the start. That is also the default, unless compaction passes that offset during the read:
+    /// the read then goes on to the end of the compacted records, so that it misses no key.
     pub to: Option<End>,
     /// Whether to wait for new records at the end of the log. Default: no.
     pub follow: bool,
@@ -284,7 +286,7 @@ impl Consumer {
     /// Safe to cancel: a future that is dropped before it returns loses no record.
     ///
     /// # Errors
-    /// `offset_out_of_range` where [`OnGap::Fail`] meets a gap; `corrupt_data` if the record is
+    /// `offset_out_of_range` as [`OnGap::Fail`] says; `corrupt_data` if the record is
     /// damaged on every replica that was asked; `unknown_topic` if the topic was deleted; `timeout`
     /// if nothing was read within the timeout. Always with outcome rejected: a read changes
     /// nothing.

@@ -189,6 +189,7 @@ impl Client {
             local: *marks != Marks::Leaders,
             at_timestamp_ms: query.at.map(|at| at.0),
             last_records: query.last_records,
+            count_below: None,
             linearizable: *marks == Marks::Confirmed,
         };
         let request = self.timed_request(request, *within);

@@ -82,6 +82,8 @@ pub struct ConsumeInput {
     pub max_wait: Duration,
     /// Whether the replica first waits until it has all records that were acked before the request.
     pub linearizable: bool,
+    /// Whether the client has said that it allows gaps between batches.
+    pub accepts_gaps: bool,
 }
 
 /// A checked [`v1::ListOffsetsRequest`].
@@ -96,6 +98,8 @@ pub struct ListOffsetsInput {
     pub at: Option<TimestampMs>,
     /// If set, also return the offset at which the last `last_records` records begin.
     pub last_records: Option<u64>,
+    /// If set, also count the records below this offset.
+    pub count_below: Option<Offset>,
     /// Only with `local`: whether this replica first waits until it has all records that were acked
     /// before the request.
     pub linearizable: bool,
@@ -241,6 +245,7 @@ impl TryFrom<v1::ConsumeRequest> for ConsumeInput {
             max_bytes,
             max_wait: Duration::from_millis(u64::from(wait_ms)),
             linearizable: request.linearizable,
+            accepts_gaps: request.accepts_gaps,
         })
     }
 }
@@ -258,6 +263,7 @@ impl TryFrom<v1::ListOffsetsRequest> for ListOffsetsInput {
             local: request.local,
             at: request.at_timestamp_ms.map(TimestampMs),
             last_records: request.last_records,
+            count_below: request.count_below.map(|below| offset("count_below", below)).transpose()?,
             linearizable: request.linearizable,
         })
     }

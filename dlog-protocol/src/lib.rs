@@ -6,11 +6,12 @@
 //! and back. [`services`] creates clients and servers with the same limits on message sizes, and
 //! [`codec`] encodes their messages. [`cluster_id`] sends the cluster's id with every call.
 //! [`peer_stream`] sends consensus messages, which don't use gRPC. [`tls`] encrypts all
-//! connections, and a [`token`] says who calls.
+//! connections, and a [`token`] says who calls. [`gaps`] covers the offsets that compaction removed.
 
 pub mod cluster_id;
 pub mod codec;
 pub mod convert;
+pub mod gaps;
 mod grant;
 pub mod peer_stream;
 pub mod services;

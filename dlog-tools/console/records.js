@@ -120,9 +120,10 @@ export function records(query, topic) {
 
   function progress() {
     if (isLive) return skipped ? `Live. More came than a page holds, so it has jumped over ${some(skipped, "record")}.` : "Live: new records appear at the top.";
-    if (!isSearch) return shown.length > 0 && `${some(shown.length, "record")}${last.left ? ` of ${count(shown.length + last.left)}` : ""}.`;
+    const of = last.compacted ? "of at most" : "of";
+    if (!isSearch) return shown.length > 0 && `${some(shown.length, "record")}${last.left ? ` ${of} ${count(shown.length + last.left)}` : ""}.`;
     if (!last.left) return `Found ${count(shown.length)} in ${query.page ? "the remaining" : "all"} ${some(searched, "record")}.`;
-    return `Looked at ${count(searched)} of ${count(searched + last.left)} records, ${from ? "up" : "back"} to ${moment(last.searched.until)}.`;
+    return `Looked at ${count(searched)} ${of} ${count(searched + last.left)} records, ${from ? "up" : "back"} to ${moment(last.searched.until)}.`;
   }
 
   function none() {

@@ -7,12 +7,13 @@ use crate::deadline::Deadline;
 use crate::error::Error;
 use crate::metadata::Topic;
 use dlog_core::{Offset, PartitionIndex};
-use dlog_protocol::{TopicRef, services, v1};
+use dlog_protocol::{TopicRef, services, status, v1};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::task::JoinSet;
 use tokio::time::Instant;
+use tonic::Response;
 
 /// Number of partitions that are trimmed at the same time.
 const TOGETHER: usize = 32;
@@ -50,6 +51,33 @@ impl Admin {
                 trimmed.extend([answer?]);
             }
         }
+    }
+
+    /// How many records a trim to this offset would delete; `None` if the leader's version can't
+    /// count them. This is for dlog's own commands.
+    #[doc(hidden)]
+    pub async fn records_below(&self, name: &str, partition: u32, offset: Offset) -> Result<Option<u64>, Error> {
+        let (client, deadline) = (&self.client, self.client.deadline());
+        let topic = client.topic(&topic_name(name)?, false, deadline).await?;
+        let request = v1::ListOffsetsRequest {
+            topic: Some((&TopicRef::Id(topic.id)).into()),
+            partitions: vec![partition],
+            count_below: Some(offset.0),
+            ..v1::ListOffsetsRequest::default()
+        };
+        let call = |connection: Connection, within: Duration| {
+            let request = client.timed_request(request.clone(), within);
+            async move {
+                let answer = services::log_client(connection.channel).list_offsets(request).await?;
+                let offsets = answer.into_inner().partitions.pop().unwrap_or_default();
+                match offsets.error {
+                    Some(error) => Err(status::to_status(&status::from_message(error))),
+                    None => Ok(Response::new(offsets.records_below)),
+                }
+            }
+        };
+        let counted = client.ask_leader(&topic, PartitionIndex(partition), "counting the records of", deadline, call);
+        counted.await.map_err(Error::of_read)
     }
 }
 

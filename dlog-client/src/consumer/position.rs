@@ -27,8 +27,8 @@ impl Position {
     }
 
     /// Checks a response's batches and moves the position past them. Adds their records, from the
-    /// next offset on, to `records`. On an error, the position is at the first record that can't be
-    /// read, and `records` has those before it.
+    /// next offset on, to `records`. Gaps before batches are passed. On an error, the position is at
+    /// the first record that can't be read, and `records` has those before it.
     ///
     /// # Errors
     /// The reason why the records can't be taken.
@@ -39,8 +39,12 @@ impl Position {
             }
             let header = validate(batch, BatchLimits::HARD).map_err(|error| Unreadable::Damaged(error.to_string()))?;
             let (first, end) = (header.base_offset, header.next_offset());
-            if first > self.next || end <= self.next {
+            if end <= self.next {
                 return Err(Unreadable::Damaged(format!("a batch has offsets {first} to {end}, exclusive")));
+            }
+            self.skip_to(first);
+            if self.is_at_end() {
+                break;
             }
             // A control batch has no records for consumers.
             if header.is_control() {
@@ -50,6 +54,11 @@ impl Position {
             }
         }
         Ok(())
+    }
+
+    /// Passes offsets that have no records, but not the end.
+    pub fn skip_to(&mut self, offset: Offset) {
+        self.next = self.next.max(self.until.map_or(offset, |until| until.min(offset)));
     }
 
     fn take_records(&mut self, batch: &Bytes, records: &mut Vec<OffsetRecord>) -> Result<(), BatchError> {
@@ -72,7 +81,7 @@ impl Position {
 /// Why a batch of a response can't be read.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Unreadable {
-    /// It is damaged, or doesn't continue the last response. Another replica may have it intact.
+    /// It is damaged, or repeats the last response. Another replica may have it intact.
     Damaged(String),
     /// It is as its producer sent it, so another attempt can't help.
     Undecodable(Undecodable),
@@ -108,9 +117,22 @@ mod tests {
         let mut position = Position { next: Offset(1), ..Position::default() };
         assert_eq!(taken(&mut position, &all[..1]), Ok(vec![1, 2]), "it begins in the middle of a batch");
         taken(&mut position, &all[..1]).expect_err("nothing of it is new");
-        taken(&mut position, &all[2..]).expect_err("one is missing before it");
         assert_eq!(taken(&mut position, &all[1..]), Ok((3..9).collect()));
         assert!(position.next == Offset(9) && !position.is_at_end());
+    }
+
+    #[test]
+    fn gaps_are_passed_up_to_the_end() {
+        let all = batches(4);
+        let some = [all[1].clone(), all[3].clone()];
+        for (from, until, wanted) in
+            [(0, 12, vec![3, 4, 5, 9, 10, 11]), (0, 2, vec![]), (4, 7, vec![4, 5]), (1, 10, vec![3, 4, 5, 9])]
+        {
+            let mut position = Position { next: Offset(from), until: Some(Offset(until)), until_time: None };
+            assert_eq!(taken(&mut position, &some), Ok(wanted));
+            position.skip_to(Offset(12));
+            assert_eq!(position.next, Offset(until));
+        }
     }
 
     #[test]

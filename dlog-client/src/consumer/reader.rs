@@ -17,7 +17,7 @@ use crate::retry::{Next, Tries};
 use bytes::Bytes;
 use dlog_core::batch::OffsetRecord;
 use dlog_core::limits::{CONSUME_ANSWER_BYTES_MAX, MIB};
-use dlog_core::{ErrorCode, Header, Offset, PartitionIndex, Record};
+use dlog_core::{BatchHeader, ErrorCode, Header, Offset, PartitionIndex, Record};
 use dlog_protocol::v1;
 use std::collections::VecDeque;
 use std::pin::pin;
@@ -195,6 +195,7 @@ impl Reader {
             ahead.wait().await;
             self.deadline = self.deadline.later_by(asked_at.elapsed());
         }
+        let stream_end = self.position.until;
         let mut stream = match self.open().await {
             Ok(stream) => Some(stream),
             Err(error) => return Ended::Failed(error),
@@ -204,7 +205,9 @@ impl Reader {
                 Ok(answer) => answer,
                 Err(error) => return Ended::Failed(error),
             };
-            self.is_behind = self.has_more(&answer);
+            if let Err(error) = self.begin(&answer) {
+                return Ended::Failed(error);
+            }
             let mut batches = &answer.batches[..];
             loop {
                 let mut records = VecDeque::new();
@@ -225,6 +228,11 @@ impl Reader {
                     Ok(()) => {}
                 }
             }
+            self.position.skip_to(Offset(answer.next_offset));
+            // The reader's own end may have moved further.
+            if stream_end.is_some_and(|end| self.position.next >= end) {
+                return Ended::Again;
+            }
             if self.turns.goes_back(self.clock.now(), self.options.rack_recheck) {
                 return Ended::Again;
             }
@@ -233,6 +241,22 @@ impl Reader {
             }
         }
         Ended::Again
+    }
+
+    /// Takes what a response says besides its records.
+    fn begin(&mut self, answer: &v1::ConsumeResponse) -> Result<(), Error> {
+        // No CRC covers a batch's offset, and one that is too great would look like a gap.
+        let end = answer.batches.last().and_then(|last| BatchHeader::decode(last).ok()).map(|last| last.next_offset());
+        if let Some(end) = end.filter(|end| end.0 > answer.next_offset) {
+            let text = format!("a batch ends at offset {end}, but its response at {}", answer.next_offset);
+            return Err(self.unreadable(Unreadable::Damaged(text)));
+        }
+        self.is_behind = self.has_more(answer);
+        if !self.options.follow && self.options.to.is_none() {
+            // A record that is missing may have been replaced by one after the end.
+            self.position.until = self.position.until.max(Some(Offset(answer.compacted_to)));
+        }
+        Ok(())
     }
 
     /// Passes records to the consumer, and waits as long as it takes. `false` if the consumer is

@@ -148,7 +148,29 @@ async fn a_malformed_record_ends_the_reader_at_its_offset() {
 }
 
 #[tokio::test]
-async fn a_missing_batch_is_not_passed_over() {
+async fn only_a_read_to_the_end_follows_a_compaction() {
+    let fake = Fake::start(1, 1).await;
+    fake.fill(0, &["replaced"]);
+    fake.fill(0, &["kept"]);
+    fake.set(|state| state.has = [(1, 0)].into());
+    let client = fake.client().await;
+    let bounded = ConsumerOptions { to: Some(End::Offset(Offset(2))), ..options() };
+    let mut bounded = client.consumer(bounded).await.expect("there");
+    let mut whole = client.consumer(options()).await.expect("there");
+    fake.fill(0, &["replacement"]);
+    fake.fill(0, &["later"]);
+    fake.set(|state| {
+        state.logs[0].batches.remove(0);
+        state.compacted_to = 3;
+        state.has.clear();
+    });
+    assert_eq!(read(&mut bounded).await.expect("read"), [(0, 1, "kept".into())]);
+    assert_eq!(read(&mut whole).await.expect("read"), [(0, 1, "kept".into()), (0, 2, "replacement".into())]);
+    assert!(whole.take_warnings().is_empty() && fake.state().consumed.iter().all(|(_, input)| input.accepts_gaps));
+}
+
+#[tokio::test]
+async fn a_batch_with_a_wrong_offset_is_not_taken_for_a_gap() {
     let fake = Fake::start(1, 1).await;
     fake.fill(0, &["a"]);
     fake.fill(0, &["b"]);
@@ -156,7 +178,7 @@ async fn a_missing_batch_is_not_passed_over() {
     fake.on_consume(move |_, _| Ok(other.clone()));
     let client = fake.client().await;
     let pinned = ConsumerOptions { node: Some("n1".into()), ..options() };
-    assert_eq!(read_all(&client, pinned).await.expect_err("a gap").code(), ErrorCode::CorruptData);
+    assert_eq!(read_all(&client, pinned).await.expect_err("beyond its response").code(), ErrorCode::CorruptData);
 }
 
 #[tokio::test]

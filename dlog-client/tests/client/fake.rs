@@ -56,6 +56,8 @@ pub struct State {
     pub has: BTreeMap<u32, u64>,
     /// What retention took from each log.
     pub log_start: u64,
+    /// Up to where each log is compacted.
+    pub compacted_to: u64,
     /// Who was asked about topics, each time.
     pub topics_asked: Vec<u32>,
     pub consumed: Vec<(u32, ConsumeInput)>,
@@ -100,6 +102,7 @@ impl Fake {
             racks: BTreeMap::new(),
             has: BTreeMap::new(),
             log_start: 0,
+            compacted_to: 0,
             topics_asked: Vec::new(),
             consumed: Vec::new(),
             offsets_asked: Vec::new(),

@@ -9,7 +9,7 @@ use crate::shard::replicas::ReplicaHandle;
 use crate::shard::replicas::reads::{EndAsked, TimeQuery};
 use crate::state::context::NodeContext;
 use dlog_core::error::ErrorDetail;
-use dlog_core::{LogId, Offset, PartitionIndex};
+use dlog_core::{LogId, PartitionIndex};
 use dlog_protocol::ListOffsetsInput;
 use dlog_protocol::v1::{ListOffsetsRequest, ListOffsetsResponse, PartitionOffsets};
 use std::sync::Arc;
@@ -106,31 +106,24 @@ impl Asked {
             Some(at) => self.handle.find_time(TimeQuery::AtOrAfter(at), high_watermark, deadline).await?,
             None => None,
         };
+        let last_records_offset = match request.last_records {
+            Some(count) => Some(self.handle.last_records(count, high_watermark).await?.0),
+            None => None,
+        };
+        let records_below = match request.count_below {
+            Some(below) => Some(self.handle.count_records(log_start..below.min(high_watermark).max(log_start)).await?),
+            None => None,
+        };
+        let compaction = self.handle.compaction();
         Ok(PartitionOffsets {
             log_start: log_start.0,
             high_watermark: high_watermark.0,
             at_offset: at_offset.map(|offset| offset.0),
-            last_records_offset: request.last_records.map(|n| last_records(n, log_start, high_watermark).0),
+            last_records_offset,
+            records_below,
+            compacted_to: compaction.to.0,
+            tombstones_below: compaction.tombstones_below.0,
             ..PartitionOffsets::default()
         })
-    }
-}
-
-/// The offset at which the last `count` records below `end` begin. Offsets have no gaps, so they
-/// can be counted.
-fn last_records(count: u64, log_start: Offset, end: Offset) -> Offset {
-    Offset(end.0.saturating_sub(count)).max(log_start)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn the_last_records_begin_at_the_log_start_at_least() {
-        assert_eq!(last_records(3, Offset(0), Offset(10)), Offset(7));
-        assert_eq!(last_records(30, Offset(0), Offset(10)), Offset(0));
-        assert_eq!(last_records(30, Offset(4), Offset(10)), Offset(4));
-        assert_eq!(last_records(0, Offset(4), Offset(10)), Offset(10));
     }
 }

@@ -25,7 +25,7 @@ impl TopicLag {
             return;
         };
         let offset = offset.map_or(found.log_start, |offset| offset.0);
-        self.records += found.high_watermark.saturating_sub(offset.max(found.log_start));
+        self.records += found.high_watermark.saturating_sub(offset.max(found.log_start)).saturating_sub(found.removed);
         self.lost += found.log_start.saturating_sub(offset);
         self.since_ms = match (self.since_ms, found.since_ms) {
             (Some(known), Some(new)) => Some(known.min(new)),
@@ -114,6 +114,7 @@ mod tests {
             log_start,
             high_watermark,
             since_ms: Some(since_ms),
+            removed: 0,
         };
         let mut lag = TopicLag::default();
         lag.add(Some(Offset(5)), Some(&found(0, 9, 70)));
@@ -122,6 +123,8 @@ mod tests {
         lag.add(Some(Offset(12)), Some(&found(0, 10, 80)));
         lag.add(Some(Offset(0)), None);
         assert_eq!((lag.records, lag.lost, lag.is_partial), (6, 3, true), "a place beyond the end is no lag");
+        lag.add(Some(Offset(5)), Some(&UnreadRecords { removed: 90, ..found(0, 100, 80) }));
+        assert_eq!((lag.records, lag.lost), (6 + 5, 3), "what compaction removed is neither lag nor lost");
     }
 
     #[test]
@@ -132,7 +135,7 @@ mod tests {
             (group.to_owned(), (topic, PartitionIndex(index)), CommittedOffset { offset, ..CommittedOffset::default() })
         };
         let known = committed([at("early", 0, 8), at("half", 0, 8), at("half", 1, -1), at("reset", 0, -1)].into_iter());
-        let unread = UnreadRecords { place: None, log_start: 3, high_watermark: 10, since_ms: None };
+        let unread = UnreadRecords { log_start: 3, high_watermark: 10, ..UnreadRecords::default() };
         let found = places(&catalogue, &known).into_iter().map(|place| (place, unread)).collect();
         let lag =
             |group: &str| TopicLag { group: group.into(), topic: "a".into(), records: 2 + 7, ..TopicLag::default() };

@@ -121,7 +121,7 @@ impl Services {
             return Ok(responses::counted(self.context(), response));
         }
         if method == "Consume" {
-            return consume::start(&self.log, caller, decode(message)?);
+            return consume::start(&self.log, caller, &head.headers, decode(message)?);
         }
         let is_heavy = heavy::is_heavy(decoded + self.described_partitions(method, &message) * ELEMENT_BYTES);
         heavy::run_if(is_heavy, async move { self.unary(&caller, &head, message, memory).await }).await

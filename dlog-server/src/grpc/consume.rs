@@ -7,12 +7,14 @@
 //! permission or leaves a chunk unread for too long, the node stops, or the replica is deleted.
 
 mod encoding;
+mod filling;
 mod start;
 
 use super::log::LogService;
 use super::responses::{STREAM_PATIENCE, Sender};
 use crate::grpc::status::to_status;
 use bytes::Bytes;
+use dlog_core::batch::BATCH_HEADER_BYTES;
 use dlog_core::error::{ErrorCode, ErrorDetail, Stage};
 use dlog_core::{BatchHeader, Offset, TopicName, limits};
 use dlog_memory::Reservation;
@@ -20,16 +22,18 @@ use dlog_node::api::reading::{Read, Reading};
 use dlog_node::api::{NodeContext, ReplicaHandle, ReplicaProgress, lookup};
 use dlog_node::auth::{Caller, Direction, Operation, Permission};
 use dlog_node::base::errors::{no_memory, shutting_down};
-use dlog_protocol::ConsumeInput;
+use dlog_protocol::cluster_id::CLUSTER_ID_HEADER;
 use dlog_protocol::v1::{ConsumeRequest, ConsumeResponse};
+use dlog_protocol::{ConsumeInput, gaps};
 use dlog_storage::BatchRead;
+use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::watch;
 use tokio::time::Instant;
 use tonic::Status;
 use tonic::body::Body;
-use tonic::codegen::http::Response;
+use tonic::codegen::http::{HeaderMap, Response};
 
 /// Pause before another read if the bound says that there are more records, but the list of
 /// segments doesn't have them yet. The writer updates the two one after the other.
@@ -49,6 +53,8 @@ struct Consumer {
     input: ConsumeInput,
     caller: Caller,
     topic: TopicName,
+    /// Whether the client takes a gap for damage.
+    needs_fillers: bool,
 }
 
 /// Batches that were read, and their reservation.
@@ -83,9 +89,14 @@ enum Step {
 /// # Errors
 /// A status with details, if this node doesn't have the topic, the partition or the replica, or if
 /// too many streams are open.
-pub fn start(service: &LogService, caller: Caller, request: ConsumeRequest) -> Result<Response<Body>, Status> {
+pub fn start(
+    service: &LogService,
+    caller: Caller,
+    headers: &HeaderMap,
+    request: ConsumeRequest,
+) -> Result<Response<Body>, Status> {
     let context = &service.context;
-    let consumer = open(context, caller, request).map_err(|error| to_status(context, error))?;
+    let consumer = open(context, caller, headers, request).map_err(|error| to_status(context, error))?;
     let permit = Arc::clone(&service.consumers).try_acquire_owned().map_err(|_| {
         let text =
             format!("{} consume streams are open on this node; try another replica", limits::CONSUME_STREAMS_MAX);
@@ -107,7 +118,12 @@ pub fn start(service: &LogService, caller: Caller, request: ConsumeRequest) -> R
     Ok(response)
 }
 
-fn open(context: &Arc<NodeContext>, caller: Caller, request: ConsumeRequest) -> Result<Consumer, ErrorDetail> {
+fn open(
+    context: &Arc<NodeContext>,
+    caller: Caller,
+    headers: &HeaderMap,
+    request: ConsumeRequest,
+) -> Result<Consumer, ErrorDetail> {
     let input = ConsumeInput::try_from(request)?;
     if context.is_stopping() {
         return Err(shutting_down());
@@ -116,7 +132,10 @@ fn open(context: &Arc<NodeContext>, caller: Caller, request: ConsumeRequest) -> 
     let topic = lookup::topic_for(&caller, Operation::Read, &catalogue, &input.topic)?;
     let partition = lookup::partition(&catalogue, topic, input.partition)?;
     let handle = context.replica(partition.log)?;
-    Ok(Consumer { context: Arc::clone(context), handle, input, caller, topic: topic.name.clone() })
+    // Every released `dlog-client` sends this header. Other clients follow `next_offset`, and their
+    // Kafka libraries would fail on a filler.
+    let needs_fillers = !input.accepts_gaps && headers.contains_key(CLUSTER_ID_HEADER);
+    Ok(Consumer { context: Arc::clone(context), handle, input, caller, topic: topic.name.clone(), needs_fillers })
 }
 
 fn next_step(next: Offset, until: Option<Offset>, read_bound: Offset) -> Step {
@@ -149,14 +168,13 @@ impl Consumer {
         let mut watch = self.handle.watch();
         let confirmed = self.confirmed_end().await?;
         self.check_start(&mut watch, confirmed).await?;
-        let until = match (self.input.until, self.input.follow) {
-            (None, false) => {
-                let all = watch.wait_for(|progress| progress.read_bound >= progress.high_watermark);
-                let _ = tokio::time::timeout(JUST_COMMITTED, all).await;
-                Some(watch.borrow().read_bound)
-            }
-            (until, _) => until,
-        };
+        let mut until = self.input.until;
+        let reads_to_the_end = until.is_none() && !self.input.follow;
+        if reads_to_the_end {
+            let all = watch.wait_for(|progress| progress.read_bound >= progress.high_watermark);
+            let _ = tokio::time::timeout(JUST_COMMITTED, all).await;
+            until = Some(watch.borrow().read_bound);
+        }
         let mut next = self.input.from;
         let mut silent_until = Instant::now() + self.input.max_wait;
         let mut inline = false;
@@ -169,15 +187,19 @@ impl Consumer {
                 Step::End => return Ok(()),
                 Step::Read => {
                     let chunk = self.read(next, progress.read_bound, until, inline).await?;
-                    let (read, mut memory) = self.throttle(chunk, next, answers).await?;
-                    if read.batches.is_empty() {
+                    let (read, mut memory) = self.throttle(chunk, next..progress.read_bound, answers).await?;
+                    if read.next <= next {
                         tokio::time::sleep(BETWEEN).await;
                         continue;
                     }
-                    self.count(&read.batches, read.next.0.saturating_sub(next.0));
+                    self.count(&read.batches, next);
                     (next, inline) = (read.next, read.from_cache);
-                    let pieces = encoding::pieces(self.answer(read.batches, next, &progress));
-                    answers.send(pieces, &mut memory).await.map_err(Ended::Unsent)?;
+                    let answer = self.answer(read.batches, next, &progress);
+                    if reads_to_the_end {
+                        // A record that was missing may have been replaced by one after the end.
+                        until = until.max(Some(Offset(answer.compacted_to)));
+                    }
+                    answers.send(encoding::pieces(answer), &mut memory).await.map_err(Ended::Unsent)?;
                     silent_until = Instant::now() + self.input.max_wait;
                 }
                 Step::Wait => match tokio::time::timeout_at(silent_until, watch.changed()).await {
@@ -199,41 +221,45 @@ impl Consumer {
         answers.send(pieces, &mut self.context.memory().answers.reservation()).await.map_err(Ended::Unsent)
     }
 
-    /// Waits until the caller's quota allows a chunk that begins at `from`. If that takes long, the
-    /// chunk is dropped and read again, so that it takes no memory meanwhile.
-    async fn throttle(&self, chunk: Chunk, from: Offset, answers: &Sender) -> Result<Chunk, Ended> {
-        let (bytes, end) = (chunk.0.batches.iter().map(Bytes::len).sum(), chunk.0.next);
+    /// Waits until the caller's quota allows a chunk that was read from `range`. If that takes long,
+    /// the chunk is dropped and read again, so that it takes no memory meanwhile.
+    async fn throttle(&self, chunk: Chunk, range: Range<Offset>, answers: &Sender) -> Result<Chunk, Ended> {
+        let ((_, bytes), end) = (stored(&chunk.0.batches), chunk.0.next);
         let mut allowed = std::pin::pin!(self.caller.throttle(Direction::Consume, bytes));
         if tokio::time::timeout(THROTTLED_SILENCE, &mut allowed).await.is_ok() {
             return Ok(chunk);
         }
         drop(chunk);
         loop {
-            self.send_marks(from, &self.handle.progress(), answers).await?;
+            self.send_marks(range.start, &self.handle.progress(), answers).await?;
             if tokio::time::timeout(THROTTLED_SILENCE, &mut allowed).await.is_ok() {
-                return Ok(self.read(from, end, None, false).await?);
+                return Ok(self.read(range.start, range.end, Some(end), false).await?);
             }
         }
     }
 
-    /// Counts batches before they are sent. `records` counts from the first requested one on.
-    fn count(&self, batches: &[Bytes], records: u64) {
-        let bytes = batches.iter().map(Bytes::len).sum::<usize>() as u64;
+    /// Counts batches before they are sent, and their records from `from` on.
+    fn count(&self, batches: &[Bytes], from: Offset) {
+        let ((count, bytes), records) = (stored(batches), gaps::records_from(batches, from));
         for traffic in [&self.context.metrics().consumed, &self.handle.reads] {
-            traffic.add(batches.len() as u64, records, bytes);
+            traffic.add(count, records, bytes as u64);
         }
     }
 
     fn answer(&self, batches: Vec<Bytes>, next: Offset, progress: &ReplicaProgress) -> ConsumeResponse {
+        // Taken after the read, so that it covers every gap in the batches.
+        let compaction = self.handle.compaction();
         ConsumeResponse {
             batches,
             next_offset: next.0,
             high_watermark: progress.high_watermark.0,
             log_start: self.handle.log_start().0,
+            compacted_to: compaction.to.0,
+            tombstones_below: compaction.tombstones_below.0,
         }
     }
 
-    /// The next chunk below `bound`, without the batches from `until` on. It has no batches if they
+    /// The next chunk below `bound`, without the batches from `until` on. It ends at `from` if they
     /// aren't readable yet. `inline` says that the last chunk came from memory.
     async fn read(
         &self,
@@ -246,9 +272,11 @@ impl Consumer {
         loop {
             match reading.read(&self.handle, from..bound, self.input.max_bytes).await? {
                 Read::Batches(read) => {
-                    let from_cache = read.from_cache;
-                    let (batches, next) = trim(read, until);
-                    return Ok((BatchRead { batches, next, from_cache }, reading.finish()));
+                    let (mut read, mut memory) = (trim(read, until), reading.finish());
+                    if self.needs_fillers && from < self.handle.compaction().to {
+                        read = filling::fill(read, from, self.input.max_bytes, &mut memory);
+                    }
+                    return Ok((read, memory));
                 }
                 Read::Lacks(bytes) if reading.wait_for(bytes).await => {}
                 Read::Lacks(_) => return Err(no_memory()),
@@ -288,21 +316,19 @@ impl Consumer {
     }
 }
 
-/// Drops the batches that begin at or after `until`. Returns the others and the offset after them.
-fn trim(read: BatchRead, until: Option<Offset>) -> (Vec<Bytes>, Offset) {
-    let BatchRead { mut batches, next, .. } = read;
-    let Some(until) = until.filter(|until| next > *until) else { return (batches, next) };
-    let mut next = next;
-    // The first batch always stays, since it has the requested offset, which is below `until`.
-    while let [_, .., last] = &batches[..] {
-        let base = BatchHeader::decode(last).map_or(Offset::ZERO, |header| header.base_offset);
-        if base < until {
-            break;
-        }
-        next = base;
-        batches.pop();
-    }
-    (batches, next)
+/// Drops the batches that begin at or after `until`. If that offset is in a gap, the read ends there.
+fn trim(mut read: BatchRead, until: Option<Offset>) -> BatchRead {
+    let Some(until) = until.filter(|until| read.next > *until) else { return read };
+    let header = |batch: &Bytes| BatchHeader::decode(batch).ok();
+    while read.batches.pop_if(|last| header(last).is_some_and(|last| last.base_offset >= until)).is_some() {}
+    read.next = read.batches.last().and_then(header).map_or(until, |last| last.next_offset().max(until));
+    read
+}
+
+/// The number and the bytes of the batches that come from the log, and are no fillers.
+fn stored(batches: &[Bytes]) -> (u64, usize) {
+    let lengths = batches.iter().map(Bytes::len).filter(|bytes| *bytes > BATCH_HEADER_BYTES);
+    lengths.fold((0, 0), |(count, sum), bytes| (count + 1, sum + bytes))
 }
 
 /// A receiver of one replica's progress.

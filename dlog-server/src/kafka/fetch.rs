@@ -14,7 +14,7 @@ use dlog_memory::Reservation;
 use dlog_node::api::reading::{Read, Reading};
 use dlog_node::api::{ReplicaHandle, ReplicaProgress, lookup};
 use dlog_node::auth::{Direction, Operation};
-use dlog_protocol::TopicRef;
+use dlog_protocol::{TopicRef, gaps};
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::fetch_request::FetchPartition;
 use kafka_protocol::messages::{ApiKey, FetchRequest};
@@ -42,8 +42,6 @@ struct Part {
     /// Whether a majority has confirmed that the log doesn't end before the offset.
     end_checked: bool,
     answer: PartitionAnswer,
-    /// The offset after the batches in the answer.
-    next: Offset,
 }
 
 /// Answers once there are as many bytes as the client wants, a limit has cut the answer, or its time
@@ -151,7 +149,7 @@ impl Part {
     fn new(broker: &Broker, asked: FetchPartition, log: Result<LogId, i16>) -> Part {
         let answer =
             PartitionAnswer { index: asked.partition, high_watermark: -1, log_start: -1, ..PartitionAnswer::default() };
-        let mut part = Part { asked, replica: None, end_checked: false, answer, next: Offset::ZERO };
+        let mut part = Part { asked, replica: None, end_checked: false, answer };
         match log.map(|log| (log, broker.context().find_replica(log))) {
             Ok((_, Some(replica))) => {
                 let progress = replica.watch();
@@ -173,8 +171,9 @@ impl Part {
         let batches = &self.answer.batches;
         if !batches.is_empty() {
             let bytes = batches.iter().map(Bytes::len).sum::<usize>() as u64;
+            let records = gaps::records_from(batches, from);
             for traffic in [&broker.context().metrics().consumed, &replica.reads] {
-                traffic.add(batches.len() as u64, self.next.0.saturating_sub(from.0), bytes);
+                traffic.add(batches.len() as u64, records, bytes);
             }
         }
     }
@@ -284,7 +283,7 @@ async fn read(broker: &Broker, reading: &mut Reading<'_>, parts: &mut [Part], by
             Ok(Read::Batches(_)) if before > 0 && reading.bytes() > bytes_max => return true,
             Ok(Read::Batches(read)) => {
                 is_cut |= !read.batches.is_empty() && read.next < end;
-                (part.answer.batches, part.next) = (read.batches, read.next);
+                part.answer.batches = read.batches;
             }
             Ok(Read::Lacks(_)) => return true,
             Ok(Read::BeforeStart(_)) => part.refuse(ResponseError::OffsetOutOfRange),

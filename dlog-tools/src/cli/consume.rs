@@ -59,7 +59,7 @@ pub struct ConsumeArgs {
     #[arg(long, value_enum, default_value_t, value_name = "committed|linearizable", hide_possible_values = true)]
     read: Read,
     /// What to do if the next offset is out of range: fail, or print a warning and continue at the
-    /// earliest or latest offset
+    /// earliest or latest offset. Offsets that compaction has removed are always skipped
     #[arg(long, value_enum, default_value_t, value_name = "fail|earliest|latest", hide_possible_values = true)]
     on_gap: Gap,
     /// Record format: raw (the value and a newline), json, or a template with %t (topic), %p

@@ -1,5 +1,6 @@
 //! [`Cursor`]: goes through a range of one partition, in either direction, and keeps the records
 //! that a request wants. A consumer would decompress far ahead; a cursor holds one batch at a time.
+//! Gaps in the offsets reach it as fillers, so it needs no other way to pass them.
 
 use super::problem::Problem;
 use super::search::Filter;
@@ -43,6 +44,8 @@ pub struct ReadOptions {
 #[derive(Debug)]
 pub struct EncodedRecord {
     offset: u64,
+    /// The cursor's `scanned` before this record.
+    number: u64,
     pub timestamp: i64,
     pub text: Vec<u8>,
 }
@@ -53,13 +56,15 @@ pub struct Cursor {
     /// The offsets that weren't scanned yet.
     unread: Range<u64>,
     pub found: VecDeque<EncodedRecord>,
+    /// The number of records that were scanned.
+    scanned: u64,
     /// The timestamp at which the last scan ended.
     reached: Option<i64>,
     /// Whether that is the time of a wanted record for which there was no room.
     pub is_stuck: bool,
     /// Whether the last scan ended before a record that can't be decoded. The next one fails.
     pub is_blocked: bool,
-    /// How many records the next fetch asks for.
+    /// How many offsets the next fetch asks for.
     window: u64,
 }
 
@@ -84,6 +89,11 @@ impl Cursor {
             Some(next) if options.newest_first => self.unread.start..next.offset + 1,
             Some(next) => next.offset..self.unread.end,
         }
+    }
+
+    /// The number of records that it has gone through, apart from those in [`Cursor::rest`].
+    pub fn passed(&self) -> u64 {
+        self.found.front().map_or(self.scanned, |next| next.number)
     }
 
     /// The next batches, in the order in which they are to be scanned.
@@ -143,8 +153,9 @@ impl Cursor {
                         return Ok(looked_at);
                     }
                     room = room.saturating_sub(text.len());
-                    self.found.push_back(EncodedRecord { offset, timestamp, text });
+                    self.found.push_back(EncodedRecord { offset, number: self.scanned, timestamp, text });
                 }
+                self.scanned += 1;
                 self.pass(options, offset..offset + 1);
             }
             if let Err(error) = decoded {
@@ -243,6 +254,7 @@ fn cut(value: &Bytes, most: usize) -> Bytes {
 mod tests {
     use super::*;
     use dlog_core::{BatchBuilder, Codec, Record, Term, TimestampMs, batch};
+    use dlog_protocol::gaps;
     use proptest::prelude::*;
 
     fn batch_of(offsets: Range<u64>) -> Bytes {
@@ -258,13 +270,18 @@ mod tests {
         fn every_wanted_record_comes_once_whatever_the_room(
             (start, length) in (0..20u64, 0..20u64),
             (count, room) in (1..12usize, 0..30usize),
-            (newest_first, is_search) in any::<(bool, bool)>(),
+            (newest_first, is_search, has_gaps) in any::<(bool, bool, bool)>(),
         ) {
             let mut query = crate::http::query::Query::parse(is_search.then_some("contains=1")).expect("text");
             let filter = Filter::take(&mut query).expect("a filter");
             let options = ReadOptions { filter, shape: Shape::Value, newest_first, ..ReadOptions::default() };
-            let mut batches = [0..7, 7..8, 8..30, 30..40].map(batch_of);
+            let mut batches = [0..7, 7..8, 8..9, 9..14, 14..17, 17..30, 30..40].map(batch_of);
             let mut wanted: Vec<u64> = (start..start + length).collect();
+            for (at, gap) in [(2, 8..9), (4, 14..17)].into_iter().filter(|_| has_gaps) {
+                batches[at] = gaps::fillers(Offset(gap.start)..Offset(gap.end)).next().expect("one").0;
+                wanted.retain(|offset| !gap.contains(offset));
+            }
+            let existing = wanted.len() as u64;
             wanted.retain(|offset| !is_search || offset.to_string().contains('1'));
             if newest_first {
                 batches.reverse();
@@ -276,7 +293,7 @@ mod tests {
                 prop_assert!(cursor.found.len() <= count);
                 seen.extend(cursor.found.drain(..).map(|found| found.offset));
             }
-            prop_assert_eq!(seen, wanted);
+            prop_assert_eq!((seen, cursor.passed()), (wanted, existing));
         }
     }
 

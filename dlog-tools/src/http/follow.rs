@@ -69,7 +69,7 @@ pub async fn lines(mut call: Call, options: ReadOptions) -> HttpResult {
 /// browser that reconnects misses no record and gets none twice.
 pub async fn events(mut call: Call, options: ReadOptions) -> HttpResult {
     let mut span = Span::take(&mut call.query, From::Latest)?;
-    if span.to.is_some() || !span.ends.offsets.is_empty() {
+    if span.has_end() {
         return Err(Problem::invalid("an event stream has no end: leave out `to`, or accept application/x-ndjson"));
     }
     if let Some(last) = header(&call.headers, "last-event-id").filter(|last| !last.is_empty()) {
@@ -89,9 +89,11 @@ async fn start(mut call: Call, options: ReadOptions, span: Span, form: Form) -> 
     let (mut answer, sink) =
         HttpResponse::stream(if form == Form::Events { EVENTS } else { LINES }, &call.gateway.memory);
     // HTTP/1.0, which proxies often speak, can't tell the end of an answer from a broken
-    // connection. Offsets have no gaps, so the number of records is known unless they are filtered.
-    if form != Form::Events && options.filter.is_none() {
-        answer = answer.with(RECORDS, left(&ranges).min(count as u64));
+    // connection. The number of records is known unless they are filtered or compacted.
+    let is_known = form != Form::Events && options.filter.is_none() && !source.may_have_gaps(&ranges);
+    let announced = is_known.then(|| left(&ranges).min(count as u64));
+    if let Some(records) = announced {
+        answer = answer.with(RECORDS, records);
     }
     let closing = call.gateway.closing.clone();
     let mut stream = Stream { call, options: Arc::new(options), span, source, ranges, count };
@@ -100,7 +102,7 @@ async fn start(mut call: Call, options: ReadOptions, span: Span, form: Form) -> 
         let send = async {
             match form {
                 Form::Events => stream.send_events(&sink).await,
-                Form::Lines { with_summary } => stream.send_lines(&sink, with_summary).await,
+                Form::Lines { with_summary } => stream.send_lines(&sink, with_summary, announced).await,
             }
         };
         tokio::select! {
@@ -143,11 +145,20 @@ impl Stream {
 
     /// The end of each page's last line is sent only with what follows it. So an export that is cut
     /// between two pages ends with invalid JSON, which even a reader that checks nothing notices.
-    async fn send_lines(&mut self, sink: &Sink, with_summary: bool) {
+    async fn send_lines(&mut self, sink: &Sink, with_summary: bool, announced: Option<u64>) {
         let (wanted, mut withheld) = (self.count, "");
-        while self.count > 0 && left(&self.ranges) > 0 {
+        // The status is sent already, so only a broken stream can report an error.
+        while self.count > 0 {
+            if left(&self.ranges) == 0 {
+                let lacks_none = announced == Some((wanted - self.count) as u64);
+                if !lacks_none && !self.span.has_end() && self.pass_compacted().await.is_err() {
+                    return;
+                }
+                if left(&self.ranges) == 0 {
+                    break;
+                }
+            }
             let frame = move |_: &Stream, _: &Ranges| [withheld, "\n", "\n"].map(String::from);
-            // The status is sent already, so only a broken stream can report an error.
             let Ok(mut text) = self.next(LINES_AT_ONCE, frame).await else { return };
             let Some(length) = text.bytes.strip_suffix(LINE_END.as_bytes()).map(<[u8]>::len) else { continue };
             text.bytes.truncate(length);
@@ -163,6 +174,17 @@ impl Stream {
         if sink.send(end).await {
             sink.finish();
         }
+    }
+
+    /// Extends the ranges to the ends of the compacted records. A record that an export has missed
+    /// may have been replaced by one after the end that the partition had at the start.
+    async fn pass_compacted(&mut self) -> Result<(), Problem> {
+        let (call, partitions) = (&self.call, Vec::from_iter(self.ranges.keys().copied()));
+        let offsets = call.admin().offsets(call.name(), &partitions, OffsetsQuery::default()).await;
+        for one in self.source.confirm(call, offsets.map_err(Problem::from)).await? {
+            self.ranges.entry(one.partition).and_modify(|range| range.end = range.end.max(one.compacted_to));
+        }
+        Ok(())
     }
 
     /// Waits a moment, and extends the ranges to the present ends of the partitions.

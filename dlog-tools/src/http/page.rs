@@ -36,7 +36,7 @@ const SEARCH_BYTES: usize = 64 * MIB;
 /// The offsets of each partition that are still to be read.
 pub type Ranges = BTreeMap<u32, Range<u64>>;
 
-/// The number of records in these ranges.
+/// The number of offsets in these ranges. In a compacted partition, not all have a record.
 pub fn left(ranges: &Ranges) -> u64 {
     ranges.values().map(|range| range.end - range.start).sum()
 }
@@ -46,6 +46,8 @@ pub struct Page {
     pub records: Vec<EncodedRecord>,
     /// The timestamp up to which all partitions were scanned.
     pub reached: Option<i64>,
+    /// The number of records that it has gone through.
+    pub scanned: u64,
     /// Held until the page has its reservation among the answers.
     permits: Vec<OwnedSemaphorePermit>,
     /// Whether its permit is one of those for light pages.
@@ -60,8 +62,9 @@ async fn wait_for(all: &Arc<Semaphore>, what: &str) -> Result<OwnedSemaphorePerm
 
 /// Whether batches are so small that scanning them needs neither a thread nor a permit.
 fn is_light(batches: &[Bytes]) -> bool {
-    let is_plain =
-        |batch: &Bytes| BatchHeader::decode(batch).is_ok_and(|header| header.attributes.codec == Codec::None);
+    let is_plain = |batch: &Bytes| {
+        BatchHeader::decode(batch).is_ok_and(|header| header.codec() == Codec::None || header.is_control())
+    };
     batches.iter().map(Bytes::len).sum::<usize>() <= LIGHT_BYTES_MAX && batches.iter().all(is_plain)
 }
 
@@ -169,6 +172,7 @@ impl Page {
             page.reached = cursor.time();
         }
         ranges.extend(cursors.iter().map(|cursor| (cursor.partition, cursor.rest(options))));
+        page.scanned = cursors.iter().map(Cursor::passed).sum();
         Ok(Some(page))
     }
 

@@ -37,6 +37,10 @@ pub struct PageJson<'a> {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     left: Option<u64>,
+    /// True if `left` is only an upper bound, because it includes offsets that compaction has covered
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    compacted: Option<bool>,
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(inline, nullable = false)]
     searched: Option<SearchedJson>,
@@ -81,8 +85,9 @@ pub async fn records(mut call: Call) -> HttpResult {
         next: if options.newest_first { end_of(&rest) } else { source.bookmark(&call, &rest, |range| range.start) },
         end: options.newest_first.then(|| end_of(&all)),
         left: (remaining > 0).then_some(remaining),
+        compacted: source.may_have_gaps(&rest).then_some(true),
         searched: options.filter.is_some().then(|| SearchedJson {
-            records: left(&all) - remaining,
+            records: page.scanned,
             until: page.reached,
             complete: remaining == 0,
         }),

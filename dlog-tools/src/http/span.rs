@@ -14,7 +14,7 @@ use dlog_client::{OffsetsQuery, TimestampMs};
 use dlog_core::TopicId;
 use dlog_core::error::ErrorCode;
 use dlog_core::limits::PARTITIONS_PER_TOPIC_MAX;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::time::Duration;
 use tonic::codegen::http::StatusCode;
@@ -42,6 +42,8 @@ pub struct Source {
     pub topic: TopicId,
     /// Whether the span has all its partitions, including those that are added later.
     is_all: bool,
+    /// The offset of each partition from which there were no gaps.
+    compacted_to: BTreeMap<u32, u64>,
 }
 
 impl Source {
@@ -55,6 +57,12 @@ impl Source {
             false => Bookmark { offsets, ..Bookmark::default() },
         };
         bookmark.to_string()
+    }
+
+    /// Whether these ranges may have fewer records than offsets.
+    pub fn may_have_gaps(&self, ranges: &Ranges) -> bool {
+        let is_compacted = |partition, offset| self.compacted_to.get(partition).is_some_and(|to| offset < *to);
+        ranges.iter().any(|(partition, range)| !range.is_empty() && is_compacted(partition, range.start))
     }
 
     /// Passes on the result of a read, if the name still means this topic. Reads go by name, so
@@ -124,7 +132,8 @@ impl Span {
     /// As [`Span::find`], by metadata that is at most `age` old.
     async fn find_as_of(&self, call: &Call, age: Duration, partitions_max: usize) -> Result<(Source, Ranges), Problem> {
         let partitions = self.partitions_as_of(call, age).await?;
-        let source = Source { topic: call.admin().topic_id(call.name()).await?, is_all: self.partitions.is_empty() };
+        let topic = call.admin().topic_id(call.name()).await?;
+        let mut source = Source { topic, is_all: self.partitions.is_empty(), compacted_to: BTreeMap::new() };
         if [&self.starts, &self.ends].iter().any(|bookmark| bookmark.topic.is_some_and(|id| id != source.topic)) {
             return Err(recreated(call.name()));
         }
@@ -134,7 +143,8 @@ impl Span {
                 "{count} partitions are too many for one request: add partition=0-{last}"
             )));
         }
-        let ranges = source.confirm(call, self.ranges(call, &partitions).await).await?;
+        let ranges = self.ranges(call, &partitions, &mut source).await;
+        let ranges = source.confirm(call, ranges).await?;
         Ok((source, ranges))
     }
 
@@ -144,7 +154,12 @@ impl Span {
         Ok(if self.partitions.is_empty() { (0..count).collect() } else { self.partitions.clone() })
     }
 
-    async fn ranges(&self, call: &Call, partitions: &[u32]) -> Result<Ranges, Problem> {
+    /// Whether the request says where to end.
+    pub fn has_end(&self) -> bool {
+        self.to.is_some() || !self.ends.offsets.is_empty()
+    }
+
+    async fn ranges(&self, call: &Call, partitions: &[u32], source: &mut Source) -> Result<Ranges, Problem> {
         let (admin, topic) = (call.admin(), call.name());
         let ask = |query| admin.offsets(topic, partitions, query);
         let at = |ms| OffsetsQuery { at: Some(TimestampMs(ms)), last_records: None };
@@ -154,6 +169,7 @@ impl Span {
             _ => OffsetsQuery::default(),
         };
         let all = ask(query).await?;
+        source.compacted_to.extend(all.iter().map(|one| (one.partition, one.compacted_to)));
         let mut ends = self.ends.offsets.clone();
         match self.to {
             Some(To::At(ms)) => {

@@ -16,6 +16,7 @@ mod dev;
 mod disk_full;
 mod disk_stuck;
 mod errors_teach;
+mod gaps;
 mod graceful_stop;
 mod group_zero_log;
 mod groups;

@@ -11,6 +11,7 @@ mod memory;
 mod moves;
 mod node_changes;
 mod produce_ends;
+mod released_readers;
 mod soak;
 mod turnover;
 mod unread;

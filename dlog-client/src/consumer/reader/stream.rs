@@ -54,6 +54,7 @@ impl Reader {
             // A read without `follow` already knows at which offset it must end, so the replica
             // needn't ask its leader.
             linearizable: self.options.follow && self.options.read == ReadLevel::Linearizable,
+            accepts_gaps: true,
         });
         let within = self.deadline.remaining(OPENING);
         let connections = self.client.connections();

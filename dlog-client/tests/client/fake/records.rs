@@ -178,8 +178,14 @@ impl Node {
                 }
                 next = end;
                 let batch = (self.fake.state().consume_rule)(self.id, batch)?;
-                let answer =
-                    v1::ConsumeResponse { batches: vec![batch], next_offset: next, high_watermark: next, log_start };
+                let answer = v1::ConsumeResponse {
+                    batches: vec![batch],
+                    next_offset: next,
+                    high_watermark: next,
+                    log_start,
+                    compacted_to: self.fake.state().compacted_to,
+                    tombstones_below: 0,
+                };
                 if answers.send(Ok(answer)).is_err() {
                     return Ok(());
                 }

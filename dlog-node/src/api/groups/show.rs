@@ -118,7 +118,7 @@ pub(super) async fn describe(
     let (positions, unstarted) = lags(service, known).await;
     let lag = |of: &GroupLag| {
         let offset = of.position.as_ref()?.offset.max(of.log_start?);
-        Some(of.high_watermark?.saturating_sub(offset))
+        Some(of.high_watermark?.saturating_sub(offset).saturating_sub(of.removed))
     };
     let summary = GroupSummary {
         group,
@@ -157,6 +157,7 @@ async fn lags(service: &GroupApi, known: Vec<(GroupPosition, Partition, i64)>) -
             log_start: unread.map(|unread| unread.log_start),
             high_watermark: unread.map(|unread| unread.high_watermark),
             unread_since_ms: unread.and_then(|unread| unread.since_ms),
+            removed: unread.map_or(0, |unread| unread.removed),
         }
     };
     let at_log_start = |mut lag: GroupLag| {

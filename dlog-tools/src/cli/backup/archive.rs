@@ -82,6 +82,10 @@ pub struct TopicFile {
     /// Each partition's log start at the newest backup; empty if version 0.2 made that.
     #[serde(default)]
     pub log_starts: Vec<u64>,
+    /// Each partition's `tombstones_below` when its first record was saved; missing ones are 0. No
+    /// saved record belongs to a key that a tombstone below it has deleted.
+    #[serde(default)]
+    pub tombstones_below: Vec<u64>,
 }
 
 impl TopicFile {
@@ -176,6 +180,19 @@ impl Archive {
         Ok(topic)
     }
 
+    /// Corrects the numbers of records if version 0.2 wrote the description.
+    ///
+    /// # Errors
+    /// If a file of batches can't be read.
+    pub fn recount(&self, mut topic: TopicFile) -> anyhow::Result<TopicFile> {
+        if topic.log_starts.is_empty() {
+            for has in topic.partitions.iter_mut().filter(|has| has.bytes > 0) {
+                *has = BatchReader::recount(&self.partition_path(&topic.name, has.partition), *has)?;
+            }
+        }
+        Ok(topic)
+    }
+
     /// Saves a topic's description and syncs it. The topic's files must be synced before.
     ///
     /// # Errors
@@ -191,7 +208,7 @@ impl Archive {
     /// # Errors
     /// As [`BatchReader::records_before`].
     pub fn records_before(&self, topic: &str, has: Extent, offset: u64) -> anyhow::Result<u64> {
-        if has.missed() == 0 || offset <= has.first_offset {
+        if !has.has_gaps() || offset <= has.first_offset {
             return Ok(offset.saturating_sub(has.first_offset).min(has.records));
         }
         let path = self.partition_path(topic, has.partition);
@@ -335,6 +352,7 @@ mod tests {
             backed_up_at: None,
             partitions,
             log_starts: vec![4],
+            tombstones_below: vec![2],
         };
         archive.write_topic(&topic).expect("written");
         assert_eq!(archive.topic("t").expect("readable"), Some(topic));

@@ -1,7 +1,9 @@
 //! `dlog cluster backup`: copies topics with their records and settings into a directory. A later
 //! run copies only new records.
 
-use super::archive::batches::{BatchWriter, Extent};
+mod copying;
+
+use super::archive::batches::Extent;
 use super::archive::{Archive, TopicFile, groups};
 use super::meter::Meter;
 use super::replicas::Replicas;
@@ -11,9 +13,10 @@ use crate::cli::{ClientArgs, Output, runtime};
 use crate::format::exit::Exit;
 use crate::format::{out, units};
 use anyhow::{Context, bail, ensure};
+use copying::PartitionBackup;
 use dlog_client::v1::TopicSummary;
-use dlog_client::{Client, Error, ErrorCode};
-use dlog_core::{Offset, TopicId, TopicName, batch_cut};
+use dlog_client::{Client, ErrorCode, OffsetsQuery};
+use dlog_core::{TopicId, TopicName};
 use jiff::Timestamp;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
@@ -54,15 +57,6 @@ struct TopicResult {
     topic: TopicFile,
     /// Records that weren't in the directory before.
     new: u64,
-}
-
-/// The result for one partition.
-struct PartitionResult {
-    has: Extent,
-    new: u64,
-    /// Records that were trimmed or expired before a backup could save them.
-    missed: u64,
-    log_start: u64,
 }
 
 pub async fn backup(args: BackupArgs) -> anyhow::Result<Exit> {
@@ -182,37 +176,64 @@ impl Backup {
             config: described.config.into_iter().collect(),
             config_defaults: described.config_defaults,
             partitions: known.as_ref().map(|known| known.partitions.clone()).unwrap_or_default(),
+            tombstones_below: known.as_ref().map(|known| known.tombstones_below.clone()).unwrap_or_default(),
             ..TopicFile::default()
         };
         let added = topic.partitions.len() as u32..shape.partitions.max(described.partitions.len() as u32);
         topic.partitions.extend(added.map(Extent::empty));
-        if known.is_none() {
+        let has_changed = self.note_tombstones(&mut topic).await?;
+        match known {
             // From here on the directory says which topic the files belong to.
-            self.archive.write_topic(&topic)?;
+            None => self.archive.write_topic(&topic)?,
+            Some(known) if has_changed => {
+                self.archive.write_topic(&TopicFile { tombstones_below: topic.tombstones_below.clone(), ..known })?;
+            }
+            Some(_) => {}
         }
-        let jobs = topic.partitions.iter().map(|known| {
+        let jobs = topic.partitions.iter().zip(&topic.tombstones_below).map(|(known, tombstones_below)| {
             let (client, timeout, partition) = (self.client.clone(), self.args.client.timeout(), known.partition);
             let replicas = Replicas { client, topic: name.to_owned(), id: shape.id, partition, timeout };
-            one_partition(replicas, self.archive.partition_path(name, partition), *known, Arc::clone(meter))
+            let (path, meter) = (self.archive.partition_path(name, partition), Arc::clone(meter));
+            PartitionBackup { replicas, path, known: *known, tombstones_below: *tombstones_below, meter }.run()
         });
         let mut copied = concurrent::run(jobs.collect::<Vec<_>>()).await?;
         copied.sort_by_key(|one| one.has.partition);
-        for PartitionResult { has, missed, .. } in copied.iter().filter(|one| one.missed > 0) {
-            let partition = has.partition;
+        for one in copied.iter().filter(|one| one.missed > 0) {
+            let (partition, missed, up_to) =
+                (one.has.partition, one.missed, if one.is_compacted { "up to " } else { "" });
             out::note(format!(
-                "{name}/{partition}: retention or a trim deleted {missed} records before they could be backed up"
+                "{name}/{partition}: retention or a trim deleted {up_to}{missed} records before they could be backed up"
             ));
         }
+        topic.tombstones_below = copied.iter().map(|one| one.tombstones_below).collect();
         (topic.partitions, topic.log_starts) = copied.iter().map(|one| (one.has, one.log_start)).unzip();
         topic.backed_up_at = Some(Timestamp::now().to_string());
         self.archive.write_topic(&topic)?;
         Ok(TopicResult { topic, new: copied.iter().map(|one| one.new).sum() })
     }
 
+    /// Sets `tombstones_below` for the partitions of which nothing is saved yet, and returns whether
+    /// that changed one. It must be stored before their records, or a first backup that was
+    /// interrupted couldn't tell the tombstones that went before it from those that went since.
+    async fn note_tombstones(&self, topic: &mut TopicFile) -> anyhow::Result<bool> {
+        topic.tombstones_below.resize(topic.partitions.len(), 0);
+        let before = topic.tombstones_below.clone();
+        let is_empty = |partition: u32| {
+            !self.archive.partition_path(&topic.name, partition).metadata().is_ok_and(|file| file.len() > 0)
+        };
+        if topic.partitions.iter().any(|has| is_empty(has.partition)) {
+            let all = self.client.admin().offsets(&topic.name, &[], OffsetsQuery::default()).await?;
+            for (noted, now) in topic.tombstones_below.iter_mut().zip(all).filter(|(_, now)| is_empty(now.partition)) {
+                *noted = now.tombstones_below;
+            }
+        }
+        Ok(topic.tombstones_below != before)
+    }
+
     /// What earlier backups saved of this topic. Fails if the directory may hold a different topic.
     fn saved_part(&self, name: &str, id: TopicId) -> anyhow::Result<Option<TopicFile>> {
         let why = match self.archive.topic(name)? {
-            Some(known) if known.id == id.0 => return Ok(Some(known)),
+            Some(known) if known.id == id.0 => return self.archive.recount(known).map(Some),
             Some(known) if known.backed_up_at.is_some() || self.archive.has_records(name)? => {
                 "it was deleted and created again since its last backup"
             }
@@ -261,55 +282,4 @@ fn topic_json(one: &TopicResult) -> Value {
         "name": topic.name, "partitions": topic.partitions.len(), "records": topic.records(), "new_records": new,
         "bytes": topic.bytes(),
     })
-}
-
-async fn one_partition(
-    replicas: Replicas,
-    path: PathBuf,
-    known: Extent,
-    meter: Arc<Meter>,
-) -> anyhow::Result<PartitionResult> {
-    let (topic, partition) = (&replicas.topic, replicas.partition);
-    let mut file = tokio::task::block_in_place(|| BatchWriter::open(&path, known))?;
-    meter.add(file.has.bytes);
-    let (mut until, mut tried) = (None, None);
-    let log_start = loop {
-        let marks = replicas.offsets().await?;
-        let (until, next) = (*until.get_or_insert(marks.high_watermark), file.has.next_offset);
-        if next > until {
-            bail!("{topic}/{partition} ends at offset {until}, but its backup ends at {next}: use another directory");
-        }
-        match copy(&replicas, &mut file, next.max(marks.log_start), until, &meter).await {
-            // Retention has moved the log start in the meantime.
-            Err(error) if has_code(&error, ErrorCode::OffsetOutOfRange) && tried != Some(marks.log_start) => {
-                tried = Some(marks.log_start);
-            }
-            copied => break copied.map(|()| marks.log_start)?,
-        }
-    };
-    if file.has != known {
-        tokio::task::block_in_place(|| file.sync())?;
-    }
-    let (new, missed) = (file.has.records - known.records, file.has.missed().saturating_sub(known.missed()));
-    Ok(PartitionResult { has: file.has, new, missed, log_start })
-}
-
-fn has_code(error: &anyhow::Error, code: ErrorCode) -> bool {
-    error.downcast_ref::<Error>().is_some_and(|error| error.code() == code)
-}
-
-async fn copy(replicas: &Replicas, file: &mut BatchWriter, from: u64, until: u64, meter: &Meter) -> anyhow::Result<()> {
-    let mut reading = replicas.read(from, until);
-    while let Some(mut batches) = reading.next().await? {
-        if let Some((header, bytes)) = batches.first().filter(|(header, _)| header.base_offset.0 < from) {
-            let rest = tokio::task::block_in_place(|| batch_cut::from_offset(bytes, Offset(from))).with_context(|| {
-                let (Replicas { topic, partition, .. }, end) = (replicas, header.next_offset());
-                format!("{topic}/{partition} begins inside a batch that can't be decoded; the next begins at offset {end}")
-            })?;
-            batches.splice(..1, rest);
-        }
-        tokio::task::block_in_place(|| file.append(&batches))?;
-        meter.add(batches.iter().map(|(_, bytes)| bytes.len() as u64).sum());
-    }
-    Ok(())
 }

@@ -10,6 +10,7 @@ use dlog_core::limits::CONSUME_ANSWER_BYTES_MAX;
 use dlog_protocol::v1::log_client::LogClient;
 use dlog_protocol::{Acks, TopicRef, services, status, v1};
 use std::collections::BTreeMap;
+use std::ops::Range;
 use std::time::Duration;
 use tokio::time::Instant;
 use tonic::transport::Channel;
@@ -53,10 +54,24 @@ impl Retry {
 }
 
 impl Replicas {
-    /// Batches from the one with the offset `next` on, up to the offset `until`.
+    /// The batches that have records from the offset `next` on, up to the offset `until`.
     pub fn read(&self, next: u64, until: u64) -> BatchStream {
         let retry = Retry { timeout: self.timeout, failing_since: None };
         BatchStream { replicas: self.clone(), next, until, turn: 0, stream: None, retry }
+    }
+
+    /// The first batch that has a record in this range of offsets.
+    ///
+    /// # Errors
+    /// As [`BatchStream::next`].
+    pub async fn first_batch(&self, offsets: Range<u64>) -> Result<Option<(BatchHeader, Bytes)>, Error> {
+        let mut stream = self.read(offsets.start, offsets.end);
+        while let Some(answer) = stream.next().await? {
+            if let Some(first) = answer.batches.into_iter().next() {
+                return Ok(Some(first));
+            }
+        }
+        Ok(None)
     }
 
     /// Sends batches to the partition's present leader. A node gets none before it knows that the
@@ -144,6 +159,13 @@ async fn with_timeout<T>(call: impl Future<Output = Result<T, tonic::Status>>) -
     }
 }
 
+/// Checked batches in order, perhaps with gaps, and what their replica said about compaction.
+pub struct Answer {
+    pub batches: Vec<(BatchHeader, Bytes)>,
+    pub compacted_to: u64,
+    pub tombstones_below: u64,
+}
+
 /// Streams a partition's batches from its replicas.
 pub struct BatchStream {
     replicas: Replicas,
@@ -155,18 +177,23 @@ pub struct BatchStream {
 }
 
 impl BatchStream {
-    /// The next batches, in order; `None` at the end.
+    /// Moves the end to this offset, unless it is later already.
+    pub fn extend_to(&mut self, until: u64) {
+        if until > self.until {
+            (self.until, self.stream) = (until, None);
+        }
+    }
+
+    /// The next answer; `None` at the end.
     ///
     /// # Errors
     /// `offset_out_of_range` if retention has deleted them, or any error that outlasts the timeout.
-    pub async fn next(&mut self) -> Result<Option<Vec<(BatchHeader, Bytes)>>, Error> {
+    pub async fn next(&mut self) -> Result<Option<Answer>, Error> {
         while self.next < self.until {
             match self.answer().await {
-                Ok(batches) => {
+                Ok(answer) => {
                     self.retry.failing_since = None;
-                    if !batches.is_empty() {
-                        return Ok(Some(batches));
-                    }
+                    return Ok(Some(answer));
                 }
                 Err(error) => {
                     self.stream = None;
@@ -178,7 +205,7 @@ impl BatchStream {
         Ok(None)
     }
 
-    async fn answer(&mut self) -> Result<Vec<(BatchHeader, Bytes)>, Error> {
+    async fn answer(&mut self) -> Result<Answer, Error> {
         let stream = match &mut self.stream {
             Some(stream) => stream,
             none => none.insert(open(&self.replicas, self.turn, self.next, self.until).await?),
@@ -192,7 +219,8 @@ impl BatchStream {
             let damaged = |text| Error::from(ErrorDetail::rejected(ErrorCode::CorruptData, Stage::Client, text));
             let header = validate(&bytes, BatchLimits::HARD).map_err(|error| damaged(error.to_string()))?;
             let (first, end) = (header.base_offset.0, header.next_offset().0);
-            if first > next || end <= next {
+            // Only the first batch may begin early. No CRC covers the offsets.
+            if end <= next || end > answer.next_offset || (first < next && !batches.is_empty()) {
                 return Err(damaged(format!(
                     "expected offset {next}, but received a batch with offsets {first} to {end}, exclusive"
                 )));
@@ -200,8 +228,8 @@ impl BatchStream {
             next = end;
             batches.push((header, bytes));
         }
-        self.next = next;
-        Ok(batches)
+        self.next = next.max(answer.next_offset);
+        Ok(Answer { batches, compacted_to: answer.compacted_to, tombstones_below: answer.tombstones_below })
     }
 }
 
@@ -218,6 +246,7 @@ async fn open(
         from,
         until: Some(until),
         max_bytes: CONSUME_ANSWER_BYTES_MAX as u32,
+        accepts_gaps: true,
         ..v1::ConsumeRequest::default()
     };
     Ok(with_timeout(node.consume(replicas.request(request))).await?.into_inner())

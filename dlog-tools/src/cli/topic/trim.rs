@@ -49,6 +49,8 @@ struct Cut {
     partition: u32,
     log_start: u64,
     to: u64,
+    /// Fewer than the offsets if the partition is compacted.
+    records: u64,
 }
 
 /// Trims the topic.
@@ -72,14 +74,14 @@ async fn trim_now(args: TrimArgs) -> anyhow::Result<Exit> {
     let name = args.name.as_str();
     let cannot = || format!("can't trim topic {name}");
     let cuts = cuts(&client, &args).await.with_context(cannot)?;
-    let records: u64 = cuts.iter().map(|cut| cut.to - cut.log_start).sum();
+    let records: u64 = cuts.iter().map(|cut| cut.records).sum();
     if cuts.is_empty() {
         out::note(format!("topic {name} has no records there to delete; nothing was changed"));
         return Ok(Exit::Done);
     }
     if args.dry_run {
-        for Cut { partition, log_start, to } in cuts {
-            out::line(&format!("{name}/{partition}: {} records would go, {log_start} to {}", to - log_start, to - 1))?;
+        for Cut { partition, log_start, to, records } in cuts {
+            out::line(&format!("{name}/{partition}: {records} records would go, {log_start} to {}", to - 1))?;
         }
         out::note("nothing was changed");
         return Ok(Exit::Done);
@@ -105,8 +107,16 @@ async fn cuts(client: &Client, args: &TrimArgs) -> anyhow::Result<Vec<Cut>> {
     let admin = client.admin();
     let marks = admin.offsets(args.name.as_str(), &args.partition, query).await;
     let marks = similar::explain(&admin, args.name.as_str(), marks).await?;
-    let cuts = marks.iter().map(|marks| cut(args.name.as_str(), marks, args.to)).collect::<Result<Vec<_>, _>>()?;
-    Ok(cuts.into_iter().filter(|cut| cut.to > cut.log_start).collect())
+    let mut cuts = Vec::new();
+    for marks in &marks {
+        let mut cut = cut(args.name.as_str(), marks, args.to)?;
+        if cut.records > 0 && cut.log_start < marks.compacted_to {
+            let existing = admin.records_below(args.name.as_str(), cut.partition, Offset(cut.to)).await?;
+            cut.records = existing.unwrap_or(cut.records);
+        }
+        cuts.extend((cut.to > cut.log_start).then_some(cut));
+    }
+    Ok(cuts)
 }
 
 fn cut(name: &str, marks: &PartitionOffsets, to: From) -> Result<Cut, ErrorDetail> {
@@ -122,7 +132,7 @@ fn cut(name: &str, marks: &PartitionOffsets, to: From) -> Result<Cut, ErrorDetai
         }
         From::Offset(offset) => offset,
     };
-    Ok(Cut { partition, log_start, to })
+    Ok(Cut { partition, log_start, to, records: to.saturating_sub(log_start) })
 }
 
 #[cfg(test)]

@@ -184,7 +184,7 @@ fn behind(lag: &GroupLag, at: &GroupPosition, now_ms: i64) -> PartitionLag {
     let next = lag.log_start.map(|log_start| at.offset.max(log_start));
     let age = |since: i64| Duration::from_millis(u64::try_from(now_ms - since).unwrap_or(0));
     PartitionLag {
-        records: next.and_then(|next| Some(lag.high_watermark?.saturating_sub(next))),
+        records: next.and_then(|next| Some(lag.high_watermark?.saturating_sub(next).saturating_sub(lag.removed))),
         age: lag.unread_since_ms.map(age),
         lost: lag.log_start.map_or(0, |log_start| log_start.saturating_sub(at.offset)),
     }
@@ -269,6 +269,7 @@ mod tests {
             log_start: Some(5),
             high_watermark: Some(9),
             unread_since_ms: Some(1000),
+            removed: 0,
         };
         let summary =
             GroupSummary { group: "g".into(), kind: "consumer".into(), state: 4, members: 1, lag_records: Some(5) };

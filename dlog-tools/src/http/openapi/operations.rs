@@ -159,7 +159,7 @@ pub fn read_records(mut call: Operation) -> Operation {
         .common([value_max()])
         .parameters(parameters)
         .response("200", page.content(LINES, Content::default()).content(EVENTS, Content::default()))
-        .header("Dlog-Records", Required::False, "The number of records in NDJSON, unless it is a search")
+        .header("Dlog-Records", Required::False, "The number of records in NDJSON, unless it is a search or compacted")
 }
 
 pub fn write_records(mut call: Operation) -> Operation {

@@ -1,9 +1,10 @@
 //! A partition's file in a backup: a sequence of record batches, whose CRCs are checked on every
-//! read.
+//! read. Version 0.2 also saves the fillers that it gets for gaps; readers here skip them.
 
 use anyhow::Context;
 use bytes::Bytes;
 use dlog_core::batch::{BATCH_HEADER_BYTES, BatchHeader, BatchLimits, validate};
+use dlog_protocol::gaps::is_filler;
 use serde::{Deserialize, Serialize};
 use std::fs::{File, OpenOptions};
 use std::io::{BufReader, ErrorKind, Read, Seek, SeekFrom, Write};
@@ -32,9 +33,9 @@ impl Extent {
         Extent { partition, ..Extent::default() }
     }
 
-    /// Records that were deleted from the cluster before they could be backed up.
-    pub fn missed(&self) -> u64 {
-        self.next_offset.saturating_sub(self.first_offset).saturating_sub(self.records)
+    /// Whether some of its offsets have no record.
+    pub fn has_gaps(&self) -> bool {
+        self.next_offset.saturating_sub(self.first_offset) > self.records
     }
 
     fn add(&mut self, header: &BatchHeader) {
@@ -42,7 +43,7 @@ impl Extent {
             self.first_offset = header.base_offset.0;
         }
         self.bytes += header.total_bytes() as u64;
-        self.records += u64::from(header.record_count);
+        self.records += if is_filler(header) { 0 } else { u64::from(header.record_count) };
         self.next_offset = header.next_offset().0;
     }
 }
@@ -69,6 +70,7 @@ pub struct BatchReader {
     passed: Extent,
     /// The valid length of the file.
     end: u64,
+    has_met_fillers: bool,
 }
 
 impl BatchReader {
@@ -86,7 +88,8 @@ impl BatchReader {
             file => file.with_context(cannot)?,
         };
         file.seek(SeekFrom::Start(passed.bytes)).with_context(cannot)?;
-        Ok(BatchReader { path: path.to_owned(), file: BufReader::with_capacity(READ_BYTES, file), passed, end })
+        let file = BufReader::with_capacity(READ_BYTES, file);
+        Ok(BatchReader { path: path.to_owned(), file, passed, end, has_met_fillers: false })
     }
 
     /// The part that was read or skipped so far.
@@ -135,6 +138,20 @@ impl BatchReader {
         Ok(self.passed.records)
     }
 
+    /// Corrects an extent that version 0.2 wrote, which counts the offsets of fillers as records.
+    ///
+    /// # Errors
+    /// An I/O error. Damage is left to whoever reads the records.
+    pub fn recount(path: &Path, has: Extent) -> anyhow::Result<Extent> {
+        let count = || {
+            let mut headers = BatchReader::open(path, Extent::empty(has.partition), has.bytes)?;
+            headers.skip_to(u64::MAX)?;
+            let is_whole = headers.passed.next_offset == has.next_offset;
+            anyhow::Ok(if headers.has_met_fillers && is_whole { headers.passed } else { has })
+        };
+        count().or_else(|error| if error.is::<Damage>() { Ok(has) } else { Err(error) })
+    }
+
     /// Skips the next batch, which has this header.
     fn pass(&mut self, header: &BatchHeader) -> anyhow::Result<()> {
         let bytes = i64::try_from(header.total_bytes()).unwrap_or(i64::MAX);
@@ -143,8 +160,21 @@ impl BatchReader {
         Ok(())
     }
 
-    /// The next batch's header.
+    /// The header of the next batch with records.
     fn peek(&mut self) -> anyhow::Result<Option<BatchHeader>> {
+        loop {
+            match self.peek_any()? {
+                Some(filler) if is_filler(&filler) => {
+                    validate(&filler.encode(), BatchLimits::HARD).map_err(|error| self.damage(error))?;
+                    self.pass(&filler)?;
+                    self.has_met_fillers = true;
+                }
+                other => return Ok(other),
+            }
+        }
+    }
+
+    fn peek_any(&mut self) -> anyhow::Result<Option<BatchHeader>> {
         if self.passed.bytes == self.end {
             return Ok(None);
         }
@@ -288,6 +318,26 @@ mod tests {
         let mut some = BatchReader::open(&path, Extent::empty(0), again.has.bytes).expect("readable");
         some.skip_to(5).expect("whole");
         assert_eq!((some.passed().records, offsets(some)), (4, Ok(vec![14, 30])), "record 5 is in the batch at 14");
+    }
+
+    #[test]
+    fn fillers_are_skipped_and_are_no_records() {
+        let dir = tempfile::tempdir().expect("a folder");
+        let path = dir.path().join("0.batches");
+        let gap = |from, to| {
+            let whole = |(bytes, _): (Bytes, _)| (BatchHeader::decode(&bytes).expect("whole"), bytes);
+            Vec::from_iter(dlog_protocol::gaps::fillers(Offset(from)..Offset(to)).map(whole))
+        };
+        let mut file = BatchWriter::open(&path, Extent::empty(0)).expect("a new file");
+        let all = [gap(0, 5), batches(5, 1), gap(7, 1_000_000), batches(1_000_000, 1), gap(1_000_002, 1_000_003)];
+        file.append(&all.concat()).expect("written");
+        let released = Extent { records: 1_000_003, first_offset: 0, ..file.has };
+        let has = BatchReader::recount(&path, released).expect("readable");
+        assert_eq!((has.records, has.first_offset, has.next_offset, has.bytes), (4, 5, 1_000_003, released.bytes));
+        let open = || BatchReader::open(&path, Extent::empty(0), has.bytes).expect("readable");
+        assert_eq!(offsets(open()), Ok(vec![5, 1_000_000]));
+        let before = [3, 6, 500_000, 1_000_001, 1_000_003].map(|at| open().records_before(at).expect("intact"));
+        assert_eq!(before, [0, 1, 2, 3, 4]);
     }
 
     #[test]

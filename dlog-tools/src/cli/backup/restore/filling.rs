@@ -105,9 +105,10 @@ impl PartitionRestore {
     /// The next batch's sequence, which follows from the batch before it.
     async fn sequence(&self, from: u64) -> anyhow::Result<ProducerSequence> {
         let Some(last) = from.checked_sub(1) else { return Ok(begin(0)) };
-        let batches = self.replicas.read(last, from).next().await?.unwrap_or_default();
+        // Compaction keeps the last record of a log, with its producer and sequence number.
+        let batch = self.replicas.first_batch(last..from).await?;
         let Replicas { topic, partition, .. } = &self.replicas;
-        let after = batches.last().and_then(|(header, _)| after(header));
+        let after = batch.and_then(|(header, _)| after(&header));
         after.with_context(|| format!("another producer has written to {topic}/{partition}"))
     }
 

@@ -13,6 +13,7 @@ use dlog_core::batch::{BATCH_HEADER_BYTES, BatchHeader, decode_records};
 use dlog_core::limits::BATCH_BYTES_MAX;
 use dlog_core::{Offset, Record, TopicId};
 use std::collections::BTreeMap;
+use std::ops::Range;
 use std::time::Duration;
 
 /// `retention.ms` of a topic that is being restored: a hundred years, which nobody else sets. It
@@ -64,6 +65,18 @@ impl TopicPlan {
         }
     }
 }
+
+/// How a partition in the cluster compares with its backup.
+enum Comparison {
+    /// The partition has none of the offsets that a restore writes.
+    NoRecords,
+    Same,
+    /// Why no restore of this backup can have made it.
+    Differs(String),
+}
+
+/// A batch in the cluster, and the offset of one of its records.
+type Place = (u64, BatchHeader, Bytes);
 
 /// Compares the backup with the cluster.
 pub struct Planner<'a> {
@@ -160,10 +173,11 @@ impl Planner<'_> {
         }
         let mut has_match = false;
         for (has, marks) in partitions.iter().zip(marks) {
-            if let Some(why) = self.differs(name, id, *has, marks).await? {
-                return Ok(Some(format!("partition {} {why}", has.partition)));
+            match self.compare(&self.replicas(name, id, has.partition), *has, marks).await? {
+                Comparison::NoRecords => {}
+                Comparison::Same => has_match = true,
+                Comparison::Differs(why) => return Ok(Some(format!("partition {} {why}", has.partition))),
             }
-            has_match |= marks.log_start < has.records.min(marks.high_watermark);
         }
         if has_match && !would_write {
             return Ok(None);
@@ -179,7 +193,8 @@ impl Planner<'_> {
             if would_write && (!has_match || plan.new_partitions > 0) {
                 return Ok(Some(format!("partition {partition} has records that the backup lacks")));
             }
-            if filling::after(&self.batch_at(name, id, partition, extra).await?.0).is_some() {
+            let first = self.replicas(name, id, partition).first_batch(extra..marks.high_watermark).await?;
+            if first.is_some_and(|(header, _)| filling::after(&header).is_some()) {
                 return Ok(Some(format!(
                     "partition {partition} was restored from an earlier topic of this name, or from another backup"
                 )));
@@ -188,42 +203,21 @@ impl Planner<'_> {
         Ok(None)
     }
 
-    /// The cluster's batch that holds an offset.
-    async fn batch_at(
-        &self,
-        name: &str,
-        id: TopicId,
-        partition: u32,
-        offset: u64,
-    ) -> anyhow::Result<(BatchHeader, Bytes)> {
-        let replicas =
-            Replicas { client: self.client.clone(), topic: name.to_owned(), id, partition, timeout: self.timeout };
-        let batches = replicas.read(offset, offset + 1).next().await?.unwrap_or_default();
-        batches.into_iter().next().context("the node returned no records")
+    fn replicas(&self, name: &str, id: TopicId, partition: u32) -> Replicas {
+        Replicas { client: self.client.clone(), topic: name.to_owned(), id, partition, timeout: self.timeout }
     }
 
-    /// Why a partition can't be one that a restore of this backup made. Its first and its last
-    /// record are compared.
-    async fn differs(
-        &self,
-        name: &str,
-        id: TopicId,
-        has: Extent,
-        marks: &PartitionOffsets,
-    ) -> anyhow::Result<Option<String>> {
+    /// Compares the first and the last of the backup's records that the partition still has.
+    async fn compare(&self, replicas: &Replicas, has: Extent, marks: &PartitionOffsets) -> anyhow::Result<Comparison> {
         let common = has.records.min(marks.high_watermark);
         let lacks = marks.high_watermark < has.records;
-        if common == 0 {
-            return Ok(None);
-        }
-        if marks.log_start >= common {
+        let Some(places) = first_and_last(replicas, marks.log_start..common).await? else {
             let gone = "no longer has any of the backup's records, so they can't be compared";
-            return Ok(lacks.then(|| gone.to_owned()));
-        }
-        let path = self.archive.partition_path(name, has.partition);
-        let mut last = None;
-        for number in [marks.log_start, common - 1] {
-            let (header, bytes) = self.batch_at(name, id, has.partition, number).await?;
+            return Ok(if lacks && common > 0 { Comparison::Differs(gone.to_owned()) } else { Comparison::NoRecords });
+        };
+        let path = self.archive.partition_path(&replicas.topic, has.partition);
+        let by_others = lacks && filling::after(&places[1].1).is_none();
+        for (number, header, bytes) in places {
             let skipped = number.saturating_sub(header.base_offset.0);
             let mut ours = BatchReader::open(&path, Extent::empty(has.partition), has.bytes)?;
             ours.skip_to(number)?;
@@ -237,13 +231,31 @@ impl Planner<'_> {
                 Err(_) => is_same_batch,
             };
             if !is_same {
-                return Ok(Some(format!("has a different record at offset {number}")));
+                return Ok(Comparison::Differs(format!("has a different record at offset {number}")));
             }
-            last = Some(header);
         }
-        let by_others = lacks && last.as_ref().and_then(filling::after).is_none();
-        Ok(by_others.then(|| "was written to by another producer before the restore was complete".to_owned()))
+        Ok(match by_others {
+            true => Comparison::Differs("was written to by another producer before the restore was complete".into()),
+            false => Comparison::Same,
+        })
     }
+}
+
+/// The first and the last record that exist in a range of offsets.
+async fn first_and_last(replicas: &Replicas, offsets: Range<u64>) -> anyhow::Result<Option<[Place; 2]>> {
+    let Some((header, bytes)) = replicas.first_batch(offsets.clone()).await? else { return Ok(None) };
+    let first = (header.base_offset.0.max(offsets.start), header, bytes);
+    // Logs are read forwards only, so this is a binary search. It tries the last offset first, which
+    // has a record unless compaction has removed it.
+    let (mut last, mut end, mut tried) = (first.clone(), offsets.end, offsets.end - 1);
+    while last.0 + 1 < end {
+        match replicas.first_batch(tried..end).await? {
+            Some((header, bytes)) => last = (header.next_offset().0.min(end) - 1, header, bytes),
+            None => end = tried,
+        }
+        tried = (last.0 + 1).midpoint(end);
+    }
+    Ok(Some([first, last]))
 }
 
 impl TopicPlan {
@@ -255,14 +267,15 @@ impl TopicPlan {
         own
     }
 
-    /// The topic's settings during the restore: no retention, original timestamps, and the largest
-    /// batch size.
+    /// The topic's settings during the restore: no retention, no compaction, original timestamps,
+    /// and the largest batch size.
     pub fn restore_settings(&self) -> BTreeMap<String, String> {
         let max_batch_bytes = BATCH_BYTES_MAX.to_string();
         let mut config = self.own_settings();
         for (key, value) in [
             ("retention.ms", UNFINISHED_MS),
             ("retention.bytes", "unlimited"),
+            ("min.compaction.lag.ms", UNFINISHED_MS),
             ("timestamp.type", "create"),
             ("max.batch.bytes", &max_batch_bytes),
         ] {

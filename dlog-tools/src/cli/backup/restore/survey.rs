@@ -38,7 +38,7 @@ impl Inventory {
         let (mut survey, mut deleted) = (Inventory { left_out, ..Inventory::default() }, Vec::new());
         for name in chosen {
             match survey.intact(archive.finished_topic(&name))? {
-                Some(Some(topic)) => survey.topics.push(topic),
+                Some(Some(topic)) => survey.topics.push(archive.recount(topic)?),
                 Some(None) => deleted.push(name),
                 None => survey.left_out.push(name),
             }

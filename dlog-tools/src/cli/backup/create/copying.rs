@@ -1,0 +1,121 @@
+//! [`PartitionBackup`]: appends a partition's new batches to its file.
+
+use crate::cli::backup::archive::batches::{BatchWriter, Extent};
+use crate::cli::backup::meter::Meter;
+use crate::cli::backup::replicas::{Answer, Replicas};
+use anyhow::{Context, bail};
+use dlog_client::{Error, ErrorCode};
+use dlog_core::{Offset, batch_cut};
+use std::path::PathBuf;
+use std::sync::Arc;
+
+/// A partition that is to be saved.
+pub struct PartitionBackup {
+    pub replicas: Replicas,
+    /// Its file in the backup.
+    pub path: PathBuf,
+    /// The part of the file that an earlier backup has synced.
+    pub known: Extent,
+    /// The partition's `tombstones_below` when the file got its first record.
+    pub tombstones_below: u64,
+    pub meter: Arc<Meter>,
+}
+
+/// The result for one partition.
+pub struct PartitionResult {
+    pub has: Extent,
+    pub new: u64,
+    /// Offsets that were trimmed or expired before a backup could save them.
+    pub missed: u64,
+    /// Whether compaction may have removed the records of some of them before.
+    pub is_compacted: bool,
+    pub log_start: u64,
+    pub tombstones_below: u64,
+}
+
+impl PartitionBackup {
+    pub async fn run(mut self) -> anyhow::Result<PartitionResult> {
+        let mut file = tokio::task::block_in_place(|| BatchWriter::open(&self.path, self.known))?;
+        self.meter.add(file.has.bytes);
+        let (mut until, mut tried, mut missed) = (None, None, 0);
+        let marks = loop {
+            let (marks, before) = (self.replicas.offsets().await?, file.has);
+            let (until, next) = (until.get_or_insert(marks.high_watermark), before.next_offset);
+            *until = marks.compacted_to.max(*until);
+            if next > *until {
+                let Replicas { topic, partition, .. } = &self.replicas;
+                bail!(
+                    "{topic}/{partition} ends at offset {until}, but its backup ends at {next}: use another directory"
+                );
+            }
+            let copied = self.copy(&mut file, marks.log_start, *until).await;
+            // Each loss is reported once: by the backup that saves the first record after it.
+            if before.records > 0 && file.has.records > before.records {
+                missed += marks.log_start.saturating_sub(next);
+            }
+            match copied {
+                // Retention has moved the log start in the meantime.
+                Err(error) if has_code(&error, ErrorCode::OffsetOutOfRange) && tried != Some(marks.log_start) => {
+                    tried = Some(marks.log_start);
+                }
+                copied => break copied.map(|()| marks)?,
+            }
+        };
+        if file.has != self.known {
+            tokio::task::block_in_place(|| file.sync())?;
+        }
+        Ok(PartitionResult {
+            has: file.has,
+            new: file.has.records - self.known.records,
+            missed,
+            is_compacted: marks.compacted_to > self.known.next_offset,
+            log_start: marks.log_start,
+            tombstones_below: self.tombstones_below,
+        })
+    }
+
+    /// Saves the records that the file lacks, from the log start on.
+    async fn copy(&mut self, file: &mut BatchWriter, log_start: u64, until: u64) -> anyhow::Result<()> {
+        let mut reading = self.replicas.read(file.has.next_offset.max(log_start), until);
+        while let Some(Answer { mut batches, compacted_to, tombstones_below }) = reading.next().await? {
+            self.check_tombstones(file.has, tombstones_below)?;
+            // A record that is missing may have been replaced by one after the end.
+            reading.extend_to(compacted_to);
+            // A batch may hold the log start. And a replica that hasn't applied a compaction yet has
+            // a whole batch where another one had runs of its records.
+            let from = Offset(file.has.next_offset.max(log_start));
+            if let Some((header, bytes)) = batches.first().filter(|(header, _)| header.base_offset < from) {
+                let rest = tokio::task::block_in_place(|| batch_cut::from_offset(bytes, from)).with_context(|| {
+                    let (Replicas { topic, partition, .. }, end) = (&self.replicas, header.next_offset());
+                    format!(
+                        "{topic}/{partition} begins inside a batch that can't be decoded; the next begins at offset {end}"
+                    )
+                })?;
+                batches.splice(..1, rest);
+            }
+            tokio::task::block_in_place(|| file.append(&batches))?;
+            self.meter.add(batches.iter().map(|(_, bytes)| bytes.len() as u64).sum());
+        }
+        Ok(())
+    }
+
+    /// Fails if compaction has removed a tombstone that the file lacks, and whose key it may have.
+    fn check_tombstones(&mut self, has: Extent, removed_below: u64) -> anyhow::Result<()> {
+        if has.records == 0 {
+            self.tombstones_below = removed_below;
+        } else if removed_below > self.tombstones_below.max(has.next_offset) {
+            let (Replicas { topic, partition, .. }, next) = (&self.replicas, has.next_offset);
+            let folder = self.path.parent().unwrap_or(&self.path).display();
+            bail!(
+                "the backup of {topic}/{partition} ends at offset {next}, and compaction has since removed \
+                 tombstones after it, so a restore could bring deleted keys back; move {folder} away and back up \
+                 again. To prevent this, raise the topic's delete.retention.ms above the time between two backups"
+            );
+        }
+        Ok(())
+    }
+}
+
+fn has_code(error: &anyhow::Error, code: ErrorCode) -> bool {
+    error.downcast_ref::<Error>().is_some_and(|error| error.code() == code)
+}
