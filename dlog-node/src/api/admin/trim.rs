@@ -13,12 +13,15 @@ use dlog_core::error::{ErrorCode, ErrorDetail, Outcome, Stage};
 use dlog_core::{Offset, PartitionIndex};
 use dlog_protocol::TopicRef;
 use dlog_protocol::v1::{TrimPartitionRequest, TrimPartitionResponse};
+use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::oneshot;
 use tokio::time::Instant;
 
 /// Longest wait for a majority: several elections.
 const TIMEOUT: Duration = Duration::from_secs(5);
+/// How often to look whether readers have the new log start. Nothing announces that.
+const LOOK_EVERY: Duration = Duration::from_millis(2);
 
 /// Trims the partition that a request names.
 ///
@@ -41,6 +44,7 @@ pub async fn trim_partition(
 
 /// A pending trim of a log.
 pub struct Trimming {
+    replica: Arc<ReplicaHandle>,
     answer: oneshot::Receiver<ReplyResult>,
     deadline: Instant,
     line: audit::Line,
@@ -54,7 +58,7 @@ pub struct Trimming {
 pub fn begin(
     context: &NodeContext,
     caller: &Caller,
-    replica: &ReplicaHandle,
+    replica: &Arc<ReplicaHandle>,
     to: Option<Offset>,
 ) -> Result<Trimming, ErrorDetail> {
     let to = to.unwrap_or_else(|| replica.progress().high_watermark);
@@ -62,13 +66,14 @@ pub fn begin(
         audit::Line::begin(caller, format!("trim {} to offset {to}", context.replicas.names.of_log(replica.log)));
     let (reply, answer) = oneshot::channel();
     match replica.inbox.send(ShardMessage::MoveLogStart { replica: replica.replica, to, reply }) {
-        true => Ok(Trimming { answer, deadline: Instant::now() + TIMEOUT, line }),
+        true => Ok(Trimming { replica: Arc::clone(replica), answer, deadline: Instant::now() + TIMEOUT, line }),
         false => Err(shutting_down()),
     }
 }
 
 impl Trimming {
-    /// Waits until a majority has the new log start, and returns it.
+    /// Waits until a majority has the new log start and this node serves no record below it, and
+    /// returns it.
     ///
     /// # Errors
     /// `not_leader`; `offset_out_of_range` above the high watermark; `timeout` and `shutting_down`
@@ -77,6 +82,10 @@ impl Trimming {
         match tokio::time::timeout_at(self.deadline, self.answer).await {
             Ok(Ok(Ok(Reply::LogStart { log_start }))) => {
                 self.line.answered(true);
+                // The segments follow the commit by one more write.
+                while self.replica.log_start() < log_start && Instant::now() < self.deadline {
+                    tokio::time::sleep(LOOK_EVERY).await;
+                }
                 Ok(log_start)
             }
             Ok(Ok(Ok(other))) => {
