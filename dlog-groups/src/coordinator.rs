@@ -5,7 +5,8 @@ use crate::error::GroupError;
 use crate::group::{Answers, Caller, Group, SOLE_READER};
 use crate::machine::{self, Machine, Now, StateView};
 use crate::request::{
-    Answer, Commit, CommittedOffset, Join, Listed, METADATA_BYTES_MAX, Membership, NAME_BYTES_MAX, Partition, Request,
+    Answer, Commit, CommittedOffset, Join, Listed, METADATA_BYTES_MAX, Membership, NAME_BYTES_MAX, Partition,
+    PhaseName, Request,
 };
 use crate::state::{GROUPS, GroupValue, encode_offset, group_key, offset_key, offsets_prefix};
 use crate::subscription;
@@ -210,7 +211,7 @@ impl<C: Caller> Coordinator<C> {
 
     fn delete(&mut self, state: &impl StateView, name: &str, changes: &mut Vec<Change>) -> Result<(), GroupError> {
         let group = self.groups.get(name).ok_or(GroupError::UnknownGroup)?;
-        if !group.is_empty() {
+        if group.phase() != PhaseName::Empty {
             return Err(GroupError::HasMembers);
         }
         let prefix = offsets_prefix(name);
@@ -250,7 +251,7 @@ impl<C: Caller> Coordinator<C> {
     ) -> Result<Answer, GroupError> {
         let group = self.groups.get(name).ok_or(GroupError::UnknownGroup)?;
         // What the members of other programs read can't be known.
-        if group.len() > 0 && ![CONSUMER, SOLE_READER].contains(&group.kind()) {
+        if group.phase() != PhaseName::Empty && ![CONSUMER, SOLE_READER].contains(&group.kind()) {
             return Err(GroupError::HasMembers);
         }
         let read = topics_read(group);

@@ -236,7 +236,7 @@ impl<C: Caller> Group<C> {
                 Err(GroupError::IdRequired(join.fresh_id.clone()))
             }
             "" => Ok(join.fresh_id.clone()),
-            id if is_known => Ok(id.to_owned()),
+            id if is_known && join.instance.is_none() => Ok(id.to_owned()),
             _ => Err(GroupError::UnknownMember),
         }
     }
@@ -254,7 +254,7 @@ impl<C: Caller> Group<C> {
             return Err(GroupError::InUse(format!("{} at {}", reader.client, reader.host.trim_start_matches('/'))));
         }
         let speaks = |name: &String| others().all(|member| member.metadata(name).is_some());
-        if others().next().is_some() && (self.kind != join.kind || !join.protocols.iter().any(|(name, _)| speaks(name)))
+        if !self.members.is_empty() && (self.kind != join.kind || !join.protocols.iter().any(|(name, _)| speaks(name)))
         {
             return Err(GroupError::Protocol);
         }
@@ -413,7 +413,9 @@ impl<C: Caller> Group<C> {
         if holder.is_some_and(|holder| *holder != from.member) {
             return Err(GroupError::Fenced);
         }
-        let member = self.members.get_mut(&from.member).ok_or(GroupError::UnknownMember)?;
+        let is_instance_known = from.instance.is_none() || holder.is_some();
+        let member =
+            self.members.get_mut(&from.member).filter(|_| is_instance_known).ok_or(GroupError::UnknownMember)?;
         if from.generation != self.generation {
             return Err(GroupError::OldGeneration);
         }
@@ -501,6 +503,7 @@ impl<C: Caller> Group<C> {
         let id = match by_instance.map(|(id, _)| id.clone()) {
             Some(id) if leaver.member.is_empty() || leaver.member == id => id,
             Some(_) => return Err(GroupError::Fenced),
+            None if leaver.instance.is_some() => return Err(GroupError::UnknownMember),
             None => leaver.member.clone(),
         };
         if !self.members.contains_key(&id) {

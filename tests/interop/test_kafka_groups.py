@@ -156,6 +156,25 @@ class Groups(unittest.TestCase):
         self.assertNotIn(group, str(admin.list_groups()))
         admin.close()
 
+    def test_a_group_passes_between_dlog_consume_and_kafkas_tools(self):
+        topic, group = "passed", "passed-group"
+        nodes.dlog(CLUSTER.servers, "topic", "create", topic, "--partitions", "1")
+        nodes.dlog(CLUSTER.servers, "produce", topic, stdin=b"a\nb\n")
+        self.assertEqual(nodes.dlog(CLUSTER.servers, "consume", topic, "--group", group), b"a\nb\n")
+        admin = kafka_groups.AdminClient({"bootstrap.servers": CLUSTER.servers})
+
+        def described():
+            return admin.describe_consumer_groups([group])[group].result(TIMEOUT)
+
+        until(lambda: described().state.name == "EMPTY", "the reader has left")
+        self.assertTrue(described().is_simple_consumer_group, "Java's tools hide other protocol types")
+
+        # Some clients reset a partition by committing -1.
+        consumer = kafka.KafkaConsumer(bootstrap_servers=CLUSTER.servers.split(","), group_id=group)
+        consumer.commit({kafka.TopicPartition(topic, 0): kafka.OffsetAndMetadata(-1, "", -1)})
+        consumer.close(autocommit=False)
+        self.assertEqual(nodes.dlog(CLUSTER.servers, "consume", topic, "--group", group, "--from", "-1"), b"b\n")
+
 
 if __name__ == "__main__":
     unittest.main()

@@ -1,11 +1,12 @@
 //! Tests groups from their members' side. The stored state is a map.
 
 mod deletion;
+mod identities;
 mod sizes;
 mod timeouts;
 
 use super::*;
-use crate::request::{Joined, Leaver, PhaseName, Sync};
+use crate::request::{Joined, Leaver, Sync};
 use bytes::Bytes;
 use dlog_core::PartitionIndex;
 use std::cell::RefCell;

@@ -1,7 +1,7 @@
 //! [`Member`]: one member of a group.
 
 use super::Caller;
-use crate::request::Join;
+use crate::request::{Join, SESSION_MIN};
 use crate::state::{MemberValue, ProtocolValue};
 use crate::subscription;
 use bytes::Bytes;
@@ -30,7 +30,8 @@ impl<C> Member<C> {
             client: join.client.clone(),
             host: join.host.clone(),
             session: join.session,
-            rebalance: join.rebalance.max(join.session),
+            // With no time at all, the member would be removed before it could ask for its assignment.
+            rebalance: join.rebalance.max(SESSION_MIN),
             protocols: join.protocols.clone(),
             assignment: Bytes::new(),
             joining: Some(caller),

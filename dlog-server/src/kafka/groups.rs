@@ -40,7 +40,7 @@ pub async fn answer(
         }
         ApiKey::SyncGroup => {
             let asked = request.decode()?;
-            request.answer(&membership::sync(broker, asked).await)
+            request.answer(&membership::sync(broker, asked, version).await)
         }
         ApiKey::Heartbeat => {
             let asked = request.decode()?;
@@ -79,14 +79,16 @@ pub async fn answer(
     reply.map(Some)
 }
 
-/// Checks the permission on a group that a kind of request needs.
+/// Checks the permission on a group that a kind of request needs, and that members name a group.
 fn check_permission(broker: &Broker, key: ApiKey, group: &str) -> Result<(), ResponseError> {
     let operation = match key {
         ApiKey::FindCoordinator | ApiKey::DescribeGroups | ApiKey::OffsetFetch => Operation::Describe,
         ApiKey::DeleteGroups | ApiKey::OffsetDelete => Operation::Delete,
         _ => Operation::Read,
     };
-    broker.may(Permission::group(operation, group)).map_err(|_| ResponseError::GroupAuthorizationFailed)
+    broker.may(Permission::group(operation, group)).map_err(|_| ResponseError::GroupAuthorizationFailed)?;
+    let needs_name = matches!(key, ApiKey::SyncGroup | ApiKey::Heartbeat | ApiKey::LeaveGroup | ApiKey::OffsetDelete);
+    if needs_name && group.is_empty() { Err(ResponseError::InvalidGroupId) } else { Ok(()) }
 }
 
 /// Sends a request to a group's coordinator, if the caller may.

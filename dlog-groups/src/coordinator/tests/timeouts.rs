@@ -1,4 +1,4 @@
-//! Members get all the time that they have asked for.
+//! Members get the time that they have asked for.
 
 use super::*;
 
@@ -34,5 +34,18 @@ fn a_rebalance_waits_for_a_busy_member_as_long_as_it_has_asked() {
         assert_eq!(world.heartbeat(&busy), Err(GroupError::Rebalancing));
     }
     world.pass(6_000);
+    assert_eq!(world.joined(waiting).members.len(), 1);
+}
+
+#[test]
+fn a_rebalance_timeout_may_be_shorter_than_the_session() {
+    let mut world = World::new();
+    let hasty = |name| Request::Join(Join { rebalance: Duration::from_secs(3), ..joins(name, "") });
+    let request = world.send(hasty("m0"));
+    world.pass(300);
+    let busy = world.joined(request);
+    world.share(std::slice::from_ref(&busy));
+    let waiting = world.send(hasty("m1"));
+    world.pass(3_100);
     assert_eq!(world.joined(waiting).members.len(), 1);
 }

@@ -38,6 +38,26 @@ fn partition_of(catalogue: &Catalogue, topic: &str, index: i32) -> Option<Partit
     Some((info.topic, PartitionIndex(index)))
 }
 
+/// Checks the permission on a topic that a kind of request needs.
+fn check_topic(broker: &Broker, key: ApiKey, topic: &str) -> Result<(), ResponseError> {
+    let operation = if key == ApiKey::OffsetFetch { Operation::Describe } else { Operation::Read };
+    let allowed = broker.may(Permission::topic(operation, topic)).map_err(|_| ResponseError::TopicAuthorizationFailed);
+    allowed.inspect_err(|error| broker.count_error(key, error.code()))
+}
+
+/// Finds partitions of a topic whose committed offsets the caller wants to change.
+fn resolve(
+    broker: &Broker,
+    key: ApiKey,
+    catalogue: &Catalogue,
+    topic: &str,
+    indexes: impl Iterator<Item = i32>,
+) -> Vec<Result<Partition, ResponseError>> {
+    let allowed = check_topic(broker, key, topic);
+    let find = |index| partition_of(catalogue, topic, index).ok_or(ResponseError::UnknownTopicOrPartition);
+    indexes.map(|index| allowed.and_then(|()| find(index))).collect()
+}
+
 pub async fn commit(broker: &Broker, request: OffsetCommitRequest) -> OffsetCommitResponse {
     let group = request.group_id.to_string();
     let from = Membership {
@@ -52,33 +72,30 @@ pub async fn commit(broker: &Broker, request: OffsetCommitRequest) -> OffsetComm
             topic.partitions.iter().all(|p| partition_of(catalogue, &topic.name, p.partition_index).is_some())
         })
     };
-    let names = request.topics.iter().map(|topic| &topic.name).collect();
-    let catalogue = catalogue(broker, ApiKey::OffsetCommit, &group, names, knows_all).await;
-    let known: Vec<Vec<Option<Partition>>> = request
-        .topics
-        .iter()
-        .map(|topic| {
-            topic
-                .partitions
-                .iter()
-                .map(|p| partition_of(catalogue.as_ref().ok()?, &topic.name, p.partition_index))
-                .collect()
-        })
-        .collect();
+    let catalogue = catalogue(broker, ApiKey::OffsetCommit, &group, knows_all).await;
+    let known = request.topics.iter().map(|topic| {
+        let indexes = topic.partitions.iter().map(|requested| requested.partition_index);
+        match &catalogue {
+            Ok(catalogue) => resolve(broker, ApiKey::OffsetCommit, catalogue, &topic.name, indexes),
+            Err(error) => vec![Err(*error); topic.partitions.len()],
+        }
+    });
+    let known: Vec<Vec<Result<Partition, ResponseError>>> = known.collect();
     let requested = request.topics.iter().flat_map(|topic| &topic.partitions).zip(known.iter().flatten());
-    let positions = requested.filter_map(|(requested, partition)| Some(((*partition)?, position(requested)))).collect();
-    let answer = match catalogue {
-        Ok(_) => ask(broker, ApiKey::OffsetCommit, &group, Request::Commit(Commit { from, positions })).await,
-        Err(error) => Err(error),
+    let positions: Vec<_> =
+        requested.filter_map(|(requested, partition)| Some((partition.ok()?, position(requested)))).collect();
+    // Even an empty commit would create the group.
+    let answer = match positions.is_empty() {
+        true => Ok(Answer::Committed(Vec::new())),
+        false => ask(broker, ApiKey::OffsetCommit, &group, Request::Commit(Commit { from, positions })).await,
     };
     let mut results = match &answer {
         Ok(Answer::Committed(results)) => results.iter(),
         _ => [].iter(),
     };
-    let mut code = |partition: Option<Partition>| match (&answer, partition) {
-        (Err(error), _) => error.code(),
-        (_, None) => ResponseError::UnknownTopicOrPartition.code(),
-        (Ok(_), Some(_)) => match results.next() {
+    let mut code = |partition: Result<Partition, ResponseError>| match (&partition, &answer) {
+        (Err(error), _) | (_, Err(error)) => error.code(),
+        (Ok(_), Ok(_)) => match results.next() {
             Some(Ok(())) => 0,
             Some(Err(error)) => super::number(error).code(),
             None => ResponseError::UnknownServerError.code(),
@@ -105,8 +122,21 @@ fn position(requested: &OffsetCommitRequestPartition) -> CommittedOffset {
 
 /// The requested partitions by topic; `None` means all with a committed offset.
 type Wanted = Option<Vec<(TopicName, Vec<i32>)>>;
-/// The committed offset of each partition by topic; `None` if there is none.
-type Found = Vec<(TopicName, Vec<(i32, Option<CommittedOffset>)>)>;
+
+/// What was found of one topic.
+struct Found {
+    topic: TopicName,
+    /// Kafka's error code for each partition.
+    error: i16,
+    /// The committed offset of each partition, if it has one.
+    partitions: Vec<(i32, Option<CommittedOffset>)>,
+}
+
+impl Found {
+    fn refused((topic, indexes): (TopicName, Vec<i32>), error: ResponseError) -> Found {
+        Found { topic, error: error.code(), partitions: indexes.into_iter().map(|index| (index, None)).collect() }
+    }
+}
 
 pub async fn fetch(broker: &Broker, request: OffsetFetchRequest, version: i16) -> OffsetFetchResponse {
     if version < SEVERAL_SINCE {
@@ -117,25 +147,12 @@ pub async fn fetch(broker: &Broker, request: OffsetFetchRequest, version: i16) -
             Ok(found) => (found, 0),
             // Older versions have an error for each partition only.
             Err(error) if version < GROUP_ERROR_SINCE => {
-                let none = |indexes: Vec<i32>| indexes.into_iter().map(|index| (index, None)).collect();
-                (named.into_iter().flatten().map(|(topic, indexes)| (topic, none(indexes))).collect(), error.code())
+                (named.into_iter().flatten().map(|topic| Found::refused(topic, error)).collect(), error.code())
             }
             Err(error) => (Vec::new(), error.code()),
         };
-        let partition = |(index, position): (i32, Option<CommittedOffset>)| {
-            let (offset, epoch, metadata) = to_kafka(position);
-            OffsetFetchResponsePartition::default()
-                .with_partition_index(index)
-                .with_committed_offset(offset)
-                .with_committed_leader_epoch(epoch)
-                .with_metadata(Some(metadata))
-                .with_error_code(if version < GROUP_ERROR_SINCE { error } else { 0 })
-        };
-        let topics = found.into_iter().map(|(name, partitions)| {
-            let partitions = partitions.into_iter().map(partition).collect();
-            OffsetFetchResponseTopic::default().with_name(name).with_partitions(partitions)
-        });
-        return OffsetFetchResponse::default().with_topics(topics.collect()).with_error_code(error);
+        let topics = found.into_iter().map(old_topic_response).collect();
+        return OffsetFetchResponse::default().with_topics(topics).with_error_code(error);
     }
     let mut groups = Vec::new();
     for group in request.groups {
@@ -151,16 +168,30 @@ pub async fn fetch(broker: &Broker, request: OffsetFetchRequest, version: i16) -
     OffsetFetchResponse::default().with_groups(groups)
 }
 
-fn topic_response((name, partitions): (TopicName, Vec<(i32, Option<CommittedOffset>)>)) -> OffsetFetchResponseTopics {
+fn old_topic_response(Found { topic, error, partitions }: Found) -> OffsetFetchResponseTopic {
     let partitions = partitions.into_iter().map(|(index, position)| {
         let (offset, epoch, metadata) = to_kafka(position);
-        OffsetFetchResponsePartitions::default()
+        OffsetFetchResponsePartition::default()
+            .with_error_code(error)
             .with_partition_index(index)
             .with_committed_offset(offset)
             .with_committed_leader_epoch(epoch)
             .with_metadata(Some(metadata))
     });
-    OffsetFetchResponseTopics::default().with_partitions(partitions.collect()).with_name(name)
+    OffsetFetchResponseTopic::default().with_partitions(partitions.collect()).with_name(topic)
+}
+
+fn topic_response(Found { topic, error, partitions }: Found) -> OffsetFetchResponseTopics {
+    let partitions = partitions.into_iter().map(|(index, position)| {
+        let (offset, epoch, metadata) = to_kafka(position);
+        OffsetFetchResponsePartitions::default()
+            .with_error_code(error)
+            .with_partition_index(index)
+            .with_committed_offset(offset)
+            .with_committed_leader_epoch(epoch)
+            .with_metadata(Some(metadata))
+    });
+    OffsetFetchResponseTopics::default().with_partitions(partitions.collect()).with_name(topic)
 }
 
 /// Converts a committed offset to Kafka's offset, epoch and metadata. If there is none, the offset
@@ -171,29 +202,20 @@ fn to_kafka(position: Option<CommittedOffset>) -> (i64, i32, StrBytes) {
     (offset, epoch, StrBytes::from_string(metadata))
 }
 
-/// Like [`catalogue_for`], with Kafka's error code. It first checks the permissions on the group
-/// and on `topics`. One missing permission fails the whole request, so no client takes it for "no
-/// committed offset".
+/// Like [`catalogue_for`], with Kafka's error code. It first checks the permission on the group.
 async fn catalogue(
     broker: &Broker,
     key: ApiKey,
     group: &str,
-    topics: Vec<&TopicName>,
     is_enough: impl FnOnce(&Catalogue) -> bool,
 ) -> Result<Arc<Catalogue>, ResponseError> {
-    let operation = if key == ApiKey::OffsetFetch { Operation::Describe } else { Operation::Read };
-    let may_use = |topic: &TopicName| {
-        broker.may(Permission::topic(operation, topic)).map_err(|_| ResponseError::TopicAuthorizationFailed)
-    };
-    let allowed = super::check_permission(broker, key, group).and_then(|()| topics.into_iter().try_for_each(may_use));
-    allowed.inspect_err(|error| broker.count_error(key, error.code()))?;
+    super::check_permission(broker, key, group).inspect_err(|error| broker.count_error(key, error.code()))?;
     let found = catalogue_for(broker.context(), &broker.metadata, group, is_enough).await;
     found.map_err(|error| super::not_here(&error)).inspect_err(|error| broker.count_error(key, error.code()))
 }
 
-async fn find(broker: &Broker, group: &str, wanted: Wanted) -> Result<Found, ResponseError> {
-    let names = wanted.iter().flatten().map(|(name, _)| name).collect();
-    let catalogue = catalogue(broker, ApiKey::OffsetFetch, group, names, |_| true).await?;
+async fn find(broker: &Broker, group: &str, wanted: Wanted) -> Result<Vec<Found>, ResponseError> {
+    let catalogue = catalogue(broker, ApiKey::OffsetFetch, group, |_| true).await?;
     let partitions = wanted.as_ref().map(|topics| {
         let known = |(topic, indexes): &(TopicName, Vec<i32>)| {
             indexes.iter().filter_map(|index| partition_of(&catalogue, topic, *index)).collect::<Vec<_>>()
@@ -207,19 +229,22 @@ async fn find(broker: &Broker, group: &str, wanted: Wanted) -> Result<Found, Res
     let Some(wanted) = wanted else {
         return Ok(by_topic(&catalogue, known)
             .into_iter()
-            .filter(|(name, _)| broker.caller.sees_topic(name))
+            .filter(|found| broker.caller.sees_topic(&found.topic))
             .collect());
     };
     let known: BTreeMap<Partition, CommittedOffset> = known.into_iter().collect();
     let find = |(topic, indexes): (TopicName, Vec<i32>)| {
+        if let Err(error) = check_topic(broker, ApiKey::OffsetFetch, &topic) {
+            return Found::refused((topic, indexes), error);
+        }
         let position = |index: i32| known.get(&partition_of(&catalogue, &topic, index)?).cloned();
-        let found = indexes.into_iter().map(|index| (index, position(index))).collect();
-        (topic, found)
+        let partitions = indexes.into_iter().map(|index| (index, position(index))).collect();
+        Found { topic, error: 0, partitions }
     };
     Ok(wanted.into_iter().map(find).collect())
 }
 
-fn by_topic(catalogue: &Catalogue, known: Vec<(Partition, CommittedOffset)>) -> Found {
+fn by_topic(catalogue: &Catalogue, known: Vec<(Partition, CommittedOffset)>) -> Vec<Found> {
     let mut topics: BTreeMap<TopicId, Vec<(i32, Option<CommittedOffset>)>> = BTreeMap::new();
     for ((topic, index), position) in known {
         topics.entry(topic).or_default().push((index.0 as i32, Some(position)));
@@ -227,37 +252,40 @@ fn by_topic(catalogue: &Catalogue, known: Vec<(Partition, CommittedOffset)>) -> 
     // Committed offsets of deleted topics are left out.
     let named = topics.into_iter().filter_map(|(topic, partitions)| {
         let name = catalogue.topic(topic)?.name.to_string();
-        Some((StrBytes::from_string(name).into(), partitions))
+        Some(Found { topic: StrBytes::from_string(name).into(), error: 0, partitions })
     });
     named.collect()
 }
 
+/// Deletes committed offsets, except in topics that a member reads.
 pub async fn delete(broker: &Broker, request: OffsetDeleteRequest) -> OffsetDeleteResponse {
+    let refused = |error: ResponseError| OffsetDeleteResponse::default().with_error_code(error.code());
     let group = request.group_id.to_string();
-    let names = request.topics.iter().map(|topic| &topic.name).collect();
-    let catalogue = match catalogue(broker, ApiKey::OffsetDelete, &group, names, |_| true).await {
+    let catalogue = match catalogue(broker, ApiKey::OffsetDelete, &group, |_| true).await {
         Ok(catalogue) => catalogue,
-        Err(error) => return OffsetDeleteResponse::default().with_error_code(error.code()),
+        Err(error) => return refused(error),
     };
-    let known = request.topics.iter().flat_map(|topic| {
-        topic.partitions.iter().filter_map(|requested| partition_of(&catalogue, &topic.name, requested.partition_index))
+    let known = request.topics.iter().map(|topic| {
+        let indexes = topic.partitions.iter().map(|requested| requested.partition_index);
+        resolve(broker, ApiKey::OffsetDelete, &catalogue, &topic.name, indexes)
     });
-    let topics = request.topics.iter().map(|topic| topic.name.to_string()).collect();
-    let wish = Request::DeleteOffsets { group: group.clone(), partitions: known.collect(), topics };
-    // Kafka has an error for each partition if a member reads its topic, and one for the whole
-    // group in all other cases.
-    let (of_group, of_partitions) = match ask(broker, ApiKey::OffsetDelete, &group, wish).await {
-        Ok(_) => (0, 0),
-        Err(error @ ResponseError::GroupSubscribedToTopic) => (0, error.code()),
-        Err(error) => (error.code(), 0),
+    let known: Vec<Vec<Result<Partition, ResponseError>>> = known.collect();
+    let topics = request.topics.iter().zip(&known);
+    let topics = topics.map(|(topic, known)| (topic.name.to_string(), known.iter().flatten().copied().collect()));
+    let wish = Request::DeleteUnusedOffsets { group: group.clone(), topics: topics.collect() };
+    let results = match ask(broker, ApiKey::OffsetDelete, &group, wish).await {
+        Ok(Answer::Deleted(results)) => results,
+        Ok(_) => return refused(ResponseError::UnknownServerError),
+        Err(error) => return refused(error),
     };
-    let topics = request.topics.into_iter().map(|topic| {
-        let partitions = topic.partitions.iter().map(|requested| {
+    let topics = request.topics.into_iter().zip(known).zip(results).map(|((topic, known), result)| {
+        let partitions = topic.partitions.iter().zip(known).map(|(requested, known)| {
+            let error = known.err().or_else(|| result.as_ref().err().map(super::number));
             OffsetDeleteResponsePartition::default()
                 .with_partition_index(requested.partition_index)
-                .with_error_code(of_partitions)
+                .with_error_code(error.map_or(0, |error| error.code()))
         });
         OffsetDeleteResponseTopic::default().with_partitions(partitions.collect()).with_name(topic.name)
     });
-    OffsetDeleteResponse::default().with_error_code(of_group).with_topics(topics.collect())
+    OffsetDeleteResponse::default().with_topics(topics.collect())
 }

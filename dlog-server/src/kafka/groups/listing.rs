@@ -1,8 +1,10 @@
 //! ListGroups, DescribeGroups and DeleteGroups.
 
 use super::ask;
-use crate::kafka::Broker;
-use dlog_groups::request::{Described, DescribedMember, Listed};
+use crate::kafka::{Broker, authorized};
+use bytes::Bytes;
+use dlog_groups::group::SOLE_READER;
+use dlog_groups::request::{Described, DescribedMember, Listed, PhaseName};
 use dlog_groups::{Answer, Request};
 use dlog_node::api::groups::finding::own_groups;
 use kafka_protocol::ResponseError;
@@ -15,8 +17,7 @@ use kafka_protocol::messages::{
 };
 use kafka_protocol::protocol::StrBytes;
 
-/// From this version on, an unknown group is an error. Older versions get a group in the state
-/// `Dead`.
+/// From this version on, an unknown group is an error, besides being in the state `Dead`.
 const UNKNOWN_SINCE: i16 = 6;
 /// Kafka's value for authorized operations that weren't requested.
 const NO_OPERATIONS: i32 = i32::MIN;
@@ -28,7 +29,7 @@ pub async fn list(broker: &Broker, request: ListGroupsRequest) -> ListGroupsResp
     let error = if is_complete { 0 } else { ResponseError::CoordinatorNotAvailable.code() };
     broker.count_error(ApiKey::ListGroups, error);
     let is_one_of = |filter: &[StrBytes], name: &str| {
-        filter.is_empty() || filter.iter().any(|wanted| wanted.as_str().eq_ignore_ascii_case(name))
+        filter.is_empty() || filter.iter().any(|wanted| wanted.trim().eq_ignore_ascii_case(name))
     };
     groups.retain(|group| is_one_of(&request.states_filter, group.phase.name()));
     groups.retain(|_| is_one_of(&request.types_filter, "classic"));
@@ -36,11 +37,17 @@ pub async fn list(broker: &Broker, request: ListGroupsRequest) -> ListGroupsResp
     let listed = |group: Listed| {
         ListedGroup::default()
             .with_group_id(StrBytes::from_string(group.group).into())
-            .with_protocol_type(StrBytes::from_string(group.kind))
+            .with_protocol_type(protocol_type(group.kind, group.phase))
             .with_group_state(StrBytes::from_static_str(group.phase.name()))
             .with_group_type(StrBytes::from_static_str("classic"))
     };
     ListGroupsResponse::default().with_error_code(error).with_groups(groups.into_iter().map(listed).collect())
+}
+
+/// Kafka's tools show only groups of consumers and groups without a type. When dlog's own reader has
+/// left, its group is one of the latter: it has nothing but committed offsets.
+fn protocol_type(kind: String, phase: PhaseName) -> StrBytes {
+    if kind == SOLE_READER && phase == PhaseName::Empty { StrBytes::default() } else { StrBytes::from_string(kind) }
 }
 
 /// Describes groups and their members.
@@ -48,34 +55,38 @@ pub async fn describe(broker: &Broker, request: DescribeGroupsRequest, version: 
     let mut groups = Vec::new();
     for group in request.groups {
         let wish = Request::Describe { group: group.to_string() };
-        let response = DescribedGroup::default().with_authorized_operations(NO_OPERATIONS);
+        let response = DescribedGroup::default();
         let response = match ask(broker, ApiKey::DescribeGroups, &group, wish).await {
             Ok(Answer::Described(described)) => describe_one(response, described),
             Ok(_) => response.with_error_code(ResponseError::UnknownServerError.code()),
-            Err(ResponseError::GroupIdNotFound) if version < UNKNOWN_SINCE => {
-                response.with_group_state(StrBytes::from_static_str("Dead"))
-            }
+            Err(error @ ResponseError::GroupIdNotFound) => response
+                .with_group_state(StrBytes::from_static_str("Dead"))
+                .with_error_code(if version < UNKNOWN_SINCE { 0 } else { error.code() }),
             Err(error) => response.with_error_code(error.code()),
         };
-        groups.push(response.with_group_id(group));
+        let has_operations = request.include_authorized_operations && response.error_code == 0;
+        let operations = if has_operations { authorized::on_group(broker, &group) } else { NO_OPERATIONS };
+        groups.push(response.with_group_id(group).with_authorized_operations(operations));
     }
     DescribeGroupsResponse::default().with_groups(groups)
 }
 
 fn describe_one(response: DescribedGroup, group: Described) -> DescribedGroup {
+    // In a rebalance the protocol may change, and with it the members' metadata.
+    let is_stable = group.phase == PhaseName::Stable;
     let member = |member: DescribedMember| {
         DescribedGroupMember::default()
             .with_member_id(StrBytes::from_string(member.member))
             .with_group_instance_id(member.instance.map(StrBytes::from_string))
             .with_client_id(StrBytes::from_string(member.client))
             .with_client_host(StrBytes::from_string(member.host))
-            .with_member_metadata(member.metadata)
+            .with_member_metadata(if is_stable { member.metadata } else { Bytes::new() })
             .with_member_assignment(member.assignment)
     };
     response
         .with_group_state(StrBytes::from_static_str(group.phase.name()))
-        .with_protocol_type(StrBytes::from_string(group.kind))
-        .with_protocol_data(StrBytes::from_string(group.protocol))
+        .with_protocol_type(protocol_type(group.kind, group.phase))
+        .with_protocol_data(if is_stable { StrBytes::from_string(group.protocol) } else { StrBytes::default() })
         .with_members(group.members.into_iter().map(member).collect())
 }
 

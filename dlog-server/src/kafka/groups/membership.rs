@@ -24,6 +24,8 @@ const NAMES_ID_SINCE: i16 = 4;
 const SKIPS_SINCE: i16 = 9;
 /// From this version on, an answer may have no protocol.
 const NO_PROTOCOL_SINCE: i16 = 7;
+/// From this version on, a member must name the protocol when it asks for its assignment.
+const SYNC_NAMES_PROTOCOL_SINCE: i16 = 5;
 /// From this version on, a request can remove several members.
 const SEVERAL_LEAVE_SINCE: i16 = 3;
 
@@ -97,7 +99,7 @@ fn joined_response(joined: Joined, version: i16) -> JoinGroupResponse {
 }
 
 /// Returns a member's assignment. Waits until the group's leader has sent it.
-pub async fn sync(broker: &Broker, request: SyncGroupRequest) -> SyncGroupResponse {
+pub async fn sync(broker: &Broker, request: SyncGroupRequest, version: i16) -> SyncGroupResponse {
     let from = Membership {
         group: request.group_id.to_string(),
         generation: request.generation_id,
@@ -105,7 +107,9 @@ pub async fn sync(broker: &Broker, request: SyncGroupRequest) -> SyncGroupRespon
         instance: request.group_instance_id.map(|id| id.to_string()),
     };
     let group = from.group.clone();
-    let text = |text: Option<StrBytes>| text.map(|text| text.to_string());
+    // A missing name becomes the empty one, which is no protocol of any group.
+    let text =
+        |text: Option<StrBytes>| (version >= SYNC_NAMES_PROTOCOL_SINCE).then(|| text.unwrap_or_default().to_string());
     let given = request.assignments.into_iter().map(|given| (given.member_id.to_string(), given.assignment));
     let protocol = (text(request.protocol_type), text(request.protocol_name));
     let sync = Sync { from, protocol, assignments: given.collect() };
