@@ -41,11 +41,11 @@ pub async fn answer(broker: &Broker, request: DeleteRecordsRequest) -> DeleteRec
 }
 
 fn begin(broker: &Broker, topic: &TopicName, partition: &DeleteRecordsPartition) -> Result<Trimming, i16> {
+    // The request has no leader epoch.
+    let (replica, _) = broker.leading(Operation::Delete, topic, partition.partition_index, -1)?;
     let to = match partition.offset {
         ALL => None,
         offset => Some(Offset(u64::try_from(offset).map_err(|_| ResponseError::OffsetOutOfRange.code())?)),
     };
-    // The request has no leader epoch.
-    let (replica, _) = broker.leading(Operation::Delete, topic, partition.partition_index, -1)?;
     trim::begin(broker.context(), &broker.caller, &replica, to).map_err(|error| broker.number(&error))
 }

@@ -3,13 +3,13 @@
 
 use super::connection::Session;
 use super::fetch_answer::{self, PartitionAnswer, TopicAnswer};
-use super::metadata::broker_id;
+use super::metadata::{broker_id, endpoint};
 use super::request::{EncodedResponse, Fault, Request};
 use super::{Broker, errors, topic_ids};
 use bytes::Bytes;
 use dlog_consensus::Role;
 use dlog_core::error::ErrorCode;
-use dlog_core::{LogId, Offset, PartitionIndex, Term, limits};
+use dlog_core::{LogId, NodeId, Offset, PartitionIndex, Term, limits};
 use dlog_memory::Reservation;
 use dlog_node::api::reading::{Read, Reading};
 use dlog_node::api::{ReplicaHandle, ReplicaProgress, lookup};
@@ -17,7 +17,10 @@ use dlog_node::auth::{Direction, Operation};
 use dlog_protocol::{TopicRef, gaps};
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::fetch_request::FetchPartition;
-use kafka_protocol::messages::{ApiKey, FetchRequest};
+use kafka_protocol::messages::fetch_response::NodeEndpoint;
+use kafka_protocol::messages::{ApiKey, FetchRequest, FetchResponse};
+use kafka_protocol::protocol::StrBytes;
+use std::collections::BTreeSet;
 use std::future::Future;
 use std::pin::Pin;
 use std::sync::Arc;
@@ -34,13 +37,26 @@ const BETWEEN: Duration = Duration::from_millis(2);
 const END_TIMEOUT: Duration = Duration::from_secs(5);
 /// The longest wait for the memory of a first batch. Clients give up on a request after 30 seconds.
 const MEMORY_TIMEOUT: Duration = Duration::from_secs(10);
+/// How long a client that wants no wait still waits for committed records to become readable.
+const READABLE_TIMEOUT: Duration = Duration::from_secs(2);
+/// The replica id of tools that compare replicas.
+const ANY_REPLICA: i32 = -2;
+/// From this version on, followers answer those tools too.
+const FOLLOWERS_SINCE: i16 = 11;
+/// From this version on, a client that asks the wrong leader is told the right one.
+const LEADERS_SINCE: i16 = 16;
 
 /// A partition in the request.
 struct Part {
     asked: FetchPartition,
     replica: Option<(Arc<ReplicaHandle>, watch::Receiver<ReplicaProgress>)>,
+    needs_leader: bool,
     /// Whether a majority has confirmed that the log doesn't end before the offset.
     end_checked: bool,
+    /// The end of what this node can read. It follows the high watermark closely.
+    read_bound: Offset,
+    /// The leader and its term, for a client that has to go there.
+    leader: Option<(NodeId, Term)>,
     answer: PartitionAnswer,
 }
 
@@ -55,9 +71,42 @@ pub async fn answer(
     request: &Request,
     asked: FetchRequest,
 ) -> Result<(EncodedResponse, Reservation), Fault> {
-    if asked.replica_id.0 >= 0 {
+    if replica_id(request.version(), &asked) >= 0 {
         return Err(Fault::Refused("replication to a Kafka broker".into()));
     }
+    let no_memory = || broker.context().memory().answers.reservation();
+    // The request continues a session and may leave out partitions, but dlog never opens one.
+    if !matches!(asked.session_epoch, -1 | 0) {
+        let error = ResponseError::FetchSessionIdNotFound.code();
+        broker.count_error(ApiKey::Fetch, error);
+        return Ok((request.answer(&FetchResponse::default().with_error_code(error))?, no_memory()));
+    }
+    let mut parts = find(broker, request.version(), &asked);
+    let memory = collect(broker, session, &asked, &mut parts).await;
+    parts.iter().for_each(|part| part.count(broker));
+    let bytes = parts.iter().flat_map(|part| &part.answer.batches).map(Bytes::len).sum();
+    let throttle_ms = broker.throttle_ms(Direction::Consume, bytes);
+    let leaders = if request.version() >= LEADERS_SINCE { name_leaders(broker, &mut parts) } else { Vec::new() };
+    let mut parts = parts.into_iter();
+    let topics = asked.topics.into_iter().filter(|topic| !topic.partitions.is_empty()).map(|topic| {
+        let partitions = topic.partitions.iter().zip(&mut parts).map(|(_, part)| part.answer).collect();
+        TopicAnswer { name: topic.topic.0, id: topic.topic_id, partitions }
+    });
+    let answer = fetch_answer::write(request, asked.isolation_level == 1, throttle_ms, topics.collect(), &leaders)?;
+    Ok((answer, memory.unwrap_or_else(no_memory)))
+}
+
+fn replica_id(version: i16, asked: &FetchRequest) -> i32 {
+    if version >= 15 { asked.replica_state.replica_id.0 } else { asked.replica_id.0 }
+}
+
+/// Fills the parts with batches or errors. Returns the reservation for the batches, if it read any.
+async fn collect(
+    broker: &Broker,
+    session: &mut Session,
+    asked: &FetchRequest,
+    parts: &mut [Part],
+) -> Option<Reservation> {
     let mut deadline = Instant::now() + Duration::from_millis(asked.max_wait_ms.max(0) as u64).min(WAIT_MAX);
     let bytes_min = usize::try_from(asked.min_bytes).unwrap_or_default();
     let bytes_max = usize::try_from(asked.max_bytes).unwrap_or_default().min(limits::KAFKA_ANSWER_BYTES_MAX);
@@ -65,11 +114,13 @@ pub async fn answer(
     let bytes_max = broker.caller.quota(Direction::Consume).map_or(bytes_max, |rate| bytes_max.min(rate as usize));
     let mut permissions_changed = std::pin::pin!(broker.context().auth().changed());
     let mut memory_needed = std::pin::pin!(broker.budget.needed_by_others());
-    let mut parts = find(broker, request.version(), &asked);
     let _awaiting: Vec<_> = parts.iter().filter_map(|part| Some(part.replica.as_ref()?.0.await_news())).collect();
-    let memory = loop {
+    if bytes_min == 0 || asked.max_wait_ms <= 0 {
+        until_readable(parts).await;
+    }
+    loop {
         let (mut is_refused, mut has_more) = (false, false);
-        for part in &mut parts {
+        for part in parts.iter_mut() {
             part.refresh(broker, deadline).await;
             is_refused |= part.answer.error != 0 || part.answer.diverging.is_some();
             has_more |= part.has_more();
@@ -77,7 +128,7 @@ pub async fn answer(
         let is_late = Instant::now() >= deadline;
         if has_more {
             let mut reading = Reading::new(broker.context().memory(), session.reads_memory);
-            let is_cut = read(broker, &mut reading, &mut parts, bytes_max).await;
+            let is_cut = read(broker, &mut reading, parts, bytes_max).await;
             session.reads_memory = reading.is_cached;
             is_refused |= parts.iter().any(|part| part.answer.error != 0);
             if is_cut || is_refused || is_late || reading.bytes() >= bytes_min.max(1) {
@@ -91,7 +142,7 @@ pub async fn answer(
             // The batches may stay only as long as their memory is reserved.
             parts.iter_mut().for_each(|part| part.answer.batches.clear());
         }
-        if is_refused || is_late || bytes_min == 0 {
+        if is_refused || is_late || bytes_min == 0 || parts.is_empty() {
             break None;
         }
         tokio::select! {
@@ -99,27 +150,46 @@ pub async fn answer(
             // The client repeats the request, and its permissions are checked again.
             () = &mut permissions_changed => break None,
             () = &mut memory_needed => deadline = Instant::now(),
-            () = any_change(&mut parts) => {}
+            () = any_change(parts) => {}
             () = tokio::time::sleep_until(deadline) => {}
             // When the node stops, the client continues at another one.
             () = broker.closing.cancelled() => break None,
         }
+    }
+}
+
+/// Waits until the records that are committed now can be read. A client that has just got their
+/// acknowledgement expects them.
+async fn until_readable(parts: &[Part]) {
+    let deadline = Instant::now() + READABLE_TIMEOUT;
+    for (replica, _) in parts.iter().filter_map(|part| part.replica.as_ref()) {
+        let progress = replica.progress();
+        if progress.role == Role::Leader && progress.read_bound < progress.high_watermark {
+            // After the deadline, the client gets what is readable.
+            let _ = replica.readable(progress.high_watermark, deadline).await;
+        }
+    }
+}
+
+/// Puts the leaders into the answers of the partitions that need them, and returns their addresses.
+fn name_leaders(broker: &Broker, parts: &mut [Part]) -> Vec<NodeEndpoint> {
+    for part in parts.iter_mut() {
+        part.answer.leader = part.leader.map(|(node, term)| (broker_id(node).0, errors::epoch(term)));
+    }
+    let nodes: BTreeSet<NodeId> = parts.iter().filter_map(|part| Some(part.leader?.0)).collect();
+    let address = |node: NodeId| {
+        let (host, port) = endpoint(broker.context(), node)?;
+        let rack = broker.context().catalogue().node(node).and_then(|info| info.rack.clone());
+        let address = NodeEndpoint::default().with_node_id(broker_id(node)).with_rack(rack.map(StrBytes::from_string));
+        Some(address.with_host(StrBytes::from_string(host)).with_port(port))
     };
-    parts.iter().for_each(|part| part.count(broker));
-    let bytes = parts.iter().flat_map(|part| &part.answer.batches).map(Bytes::len).sum();
-    let throttle_ms = broker.throttle_ms(Direction::Consume, bytes);
-    let mut parts = parts.into_iter();
-    let topics = asked.topics.into_iter().map(|topic| {
-        let partitions = topic.partitions.iter().zip(&mut parts).map(|(_, part)| part.answer).collect();
-        TopicAnswer { name: topic.topic.0, id: topic.topic_id, partitions }
-    });
-    let answer = fetch_answer::write(request, asked.isolation_level == 1, throttle_ms, topics.collect())?;
-    Ok((answer, memory.unwrap_or_else(|| broker.context().memory().answers.reservation())))
+    nodes.into_iter().filter_map(address).collect()
 }
 
 fn find(broker: &Broker, version: i16, asked: &FetchRequest) -> Vec<Part> {
     let context = broker.context();
     let catalogue = context.catalogue();
+    let needs_leader = version < FOLLOWERS_SINCE || replica_id(version, asked) != ANY_REPLICA;
     let mut parts = Vec::new();
     for topic in &asked.topics {
         let named = match version {
@@ -139,17 +209,24 @@ fn find(broker: &Broker, version: i16, asked: &FetchRequest) -> Vec<Part> {
             let log = info.and_then(|info| {
                 lookup::partition(&catalogue, info, index).map(|found| found.log).map_err(|e| errors::number(&e))
             });
-            parts.push(Part::new(broker, partition.clone(), log));
+            parts.push(Part::new(broker, partition.clone(), log, needs_leader));
         }
     }
     parts
 }
 
 impl Part {
-    fn new(broker: &Broker, asked: FetchPartition, log: Result<LogId, i16>) -> Part {
-        let answer =
-            PartitionAnswer { index: asked.partition, high_watermark: -1, log_start: -1, ..PartitionAnswer::default() };
-        let mut part = Part { asked, replica: None, end_checked: false, answer };
+    fn new(broker: &Broker, asked: FetchPartition, log: Result<LogId, i16>, needs_leader: bool) -> Part {
+        let answer = PartitionAnswer { index: asked.partition, ..PartitionAnswer::default() };
+        let mut part = Part {
+            asked,
+            replica: None,
+            needs_leader,
+            end_checked: false,
+            read_bound: Offset::ZERO,
+            leader: None,
+            answer,
+        };
         match log.map(|log| (log, broker.context().find_replica(log))) {
             Ok((_, Some(replica))) => {
                 let progress = replica.watch();
@@ -157,7 +234,7 @@ impl Part {
             }
             Ok((log, None)) => {
                 part.refuse(ResponseError::NotLeaderOrFollower);
-                part.answer.leader = leader(broker, log);
+                part.leader = other_leader(broker, log);
             }
             Err(error) => part.answer.error = error,
         }
@@ -188,30 +265,35 @@ impl Part {
 
     /// Whether there are records that the client may read.
     fn has_more(&self) -> bool {
-        let end = Offset(u64::try_from(self.answer.high_watermark).unwrap_or_default());
-        self.answer.error == 0 && self.answer.diverging.is_none() && self.from().is_some_and(|from| from < end)
+        let is_behind = self.from().is_some_and(|from| from < self.read_bound);
+        self.answer.error == 0 && self.answer.diverging.is_none() && is_behind
     }
 
     /// Updates the partition's high watermark, and checks that the client may read at its offset.
     async fn refresh(&mut self, broker: &Broker, deadline: Instant) {
-        if self.answer.error != 0 {
+        if self.answer.error != 0 || self.answer.diverging.is_some() {
             return;
         }
         let Some((replica, watch)) = &mut self.replica else { return };
         let progress = *watch.borrow_and_update();
         let log_start = replica.log_start();
         self.answer.log_start = log_start.0 as i64;
-        // The high watermark is the end of what this node can read. A client that got a higher one
-        // but no records would ask again without a pause.
-        self.answer.high_watermark = progress.read_bound.0 as i64;
+        // Clients that stop at the end of a partition compare their position with this. So it
+        // includes committed records that can't be read yet.
+        self.answer.high_watermark = progress.high_watermark.0 as i64;
+        self.read_bound = progress.read_bound;
         let (replica, is_gone) = (Arc::clone(replica), watch.has_changed().is_err());
-        if is_gone || progress.role != Role::Leader {
-            self.refuse(ResponseError::NotLeaderOrFollower);
-            self.answer.leader = leader(broker, replica.log);
-            return;
+        if is_gone || (self.needs_leader && progress.role != Role::Leader) {
+            self.leader = other_leader(broker, replica.log);
+            return self.refuse(ResponseError::NotLeaderOrFollower);
         }
         if let Some(error) = wrong_epoch(self.asked.current_leader_epoch, progress.term) {
+            let is_fenced = error == ResponseError::FencedLeaderEpoch && progress.role == Role::Leader;
+            self.leader = is_fenced.then(|| (broker.context().node_id(), progress.term));
             return self.refuse(error);
+        }
+        if self.asked.last_fetched_epoch > errors::epoch(progress.term) {
+            return self.refuse(ResponseError::OffsetOutOfRange);
         }
         let Some(from) = self.from().filter(|from| *from >= log_start) else {
             return self.refuse(ResponseError::OffsetOutOfRange);
@@ -222,12 +304,16 @@ impl Part {
             if let Ok(end) = replica.read_index(deadline).await {
                 self.end_checked = true;
                 if from > end {
-                    return self.refuse(ResponseError::OffsetOutOfRange);
+                    self.answer.diverging = diverging(&replica, self.asked.last_fetched_epoch, from, Some(end));
+                    if self.answer.diverging.is_none() {
+                        self.refuse(ResponseError::OffsetOutOfRange);
+                    }
+                    return;
                 }
             }
         }
         if from <= progress.read_bound {
-            self.answer.diverging = diverging(&replica, self.asked.last_fetched_epoch, from);
+            self.answer.diverging = diverging(&replica, self.asked.last_fetched_epoch, from, None);
         }
     }
 }
@@ -244,11 +330,11 @@ pub fn wrong_epoch(known: i32, term: Term) -> Option<ResponseError> {
 
 /// Returns the epoch and offset where the client's log and this one diverge. Clients read only
 /// committed records, so this happens only if data was lost or a topic was created again.
-/// Everything below `from` must be readable here.
-fn diverging(replica: &ReplicaHandle, last_epoch: i32, from: Offset) -> Option<(i32, i64)> {
+/// Everything below `from` must be readable here, unless the log ends before it, at `log_end`.
+fn diverging(replica: &ReplicaHandle, last_epoch: i32, from: Offset, log_end: Option<Offset>) -> Option<(i32, i64)> {
     let last = Term(u64::try_from(last_epoch).ok()?);
     let (term, next) = replica.term_end(last)?;
-    let end = next.filter(|next| *next < from);
+    let end = next.or(log_end).filter(|next| *next < from);
     match end {
         Some(end) => Some((errors::epoch(term), end.0 as i64)),
         None if term < last => Some((errors::epoch(term), next.unwrap_or(from).0 as i64)),
@@ -256,9 +342,8 @@ fn diverging(replica: &ReplicaHandle, last_epoch: i32, from: Offset) -> Option<(
     }
 }
 
-fn leader(broker: &Broker, log: LogId) -> Option<(i32, i32)> {
-    let (node, term) = broker.metadata.own_hint(log)?;
-    (node != broker.context().node_id()).then(|| (broker_id(node).0, errors::epoch(term)))
+fn other_leader(broker: &Broker, log: LogId) -> Option<(NodeId, Term)> {
+    broker.metadata.own_hint(log).filter(|(node, _)| *node != broker.context().node_id())
 }
 
 /// Reads the partitions in the order of the request. Returns whether a limit has cut the answer, so
@@ -267,7 +352,7 @@ async fn read(broker: &Broker, reading: &mut Reading<'_>, parts: &mut [Part], by
     let mut is_cut = false;
     for part in parts.iter_mut().filter(|part| part.has_more()) {
         let (Some((replica, _)), Some(from)) = (&part.replica, part.from()) else { continue };
-        let (before, end) = (reading.bytes(), Offset(part.answer.high_watermark as u64));
+        let (before, end) = (reading.bytes(), part.read_bound);
         if before >= bytes_max.max(1) {
             return true;
         }

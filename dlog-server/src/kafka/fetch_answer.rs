@@ -2,6 +2,7 @@
 
 use super::request::{EncodedResponse, Fault, Request};
 use bytes::{BufMut, Bytes, BytesMut};
+use kafka_protocol::messages::fetch_response::NodeEndpoint;
 use kafka_protocol::protocol::StrBytes;
 use std::collections::VecDeque;
 use uuid::Uuid;
@@ -17,9 +18,9 @@ pub struct PartitionAnswer {
     pub index: i32,
     /// Kafka's error code; 0 if there is no error.
     pub error: i16,
-    /// The first offset that can't be read yet; -1 if it isn't known.
+    /// The end of the committed records. It isn't sent with an error.
     pub high_watermark: i64,
-    /// The first offset that can be read; -1 if it isn't known.
+    /// The first offset that can be read. It isn't sent with an error.
     pub log_start: i64,
     /// If the client's log differs from this one: an epoch, and where it ends here. The client's
     /// records after that offset aren't in this log.
@@ -40,6 +41,7 @@ pub struct TopicAnswer {
 }
 
 /// Encodes the answer. `committed_only` says that the client wants no records of open transactions.
+/// `leaders` has the addresses of the leaders that the partitions name.
 ///
 /// # Errors
 /// Only after a programming error.
@@ -48,6 +50,7 @@ pub fn write(
     committed_only: bool,
     throttle_ms: i32,
     topics: Vec<TopicAnswer>,
+    leaders: &[NodeEndpoint],
 ) -> Result<EncodedResponse, Fault> {
     let version = request.version();
     let mut out = Writer { parts: VecDeque::new(), open: request.begin_answer()?, version };
@@ -69,8 +72,24 @@ pub fn write(
         }
         out.tags(&[]);
     }
-    out.tags(&[]);
+    out.tags(Vec::from_iter((!leaders.is_empty()).then(|| (0, endpoints(version, leaders)))).as_slice());
     EncodedResponse::of(out.parts, out.open)
+}
+
+fn endpoints(version: i16, nodes: &[NodeEndpoint]) -> Bytes {
+    let mut out = Writer { parts: VecDeque::new(), open: BytesMut::new(), version };
+    out.count(nodes.len());
+    for node in nodes {
+        out.open.put_i32(node.node_id.0);
+        out.text(&node.host);
+        out.open.put_i32(node.port);
+        match &node.rack {
+            Some(rack) => out.text(rack),
+            None => out.varint(0),
+        }
+        out.tags(&[]);
+    }
+    out.open.freeze()
 }
 
 struct Writer {
@@ -126,11 +145,14 @@ impl Writer {
     fn partition(&mut self, committed_only: bool, partition: PartitionAnswer) {
         self.open.put_i32(partition.index);
         self.open.put_i16(partition.error);
-        self.open.put_i64(partition.high_watermark);
+        let is_ok = partition.error == 0;
+        let (log_start, high_watermark) =
+            if is_ok { (partition.log_start, partition.high_watermark) } else { (-1, -1) };
+        self.open.put_i64(high_watermark);
         // The last stable offset. Without transactions it is the high watermark.
-        self.open.put_i64(partition.high_watermark);
+        self.open.put_i64(high_watermark);
         if self.version >= 5 {
-            self.open.put_i64(partition.log_start);
+            self.open.put_i64(log_start);
         }
         match (committed_only, self.is_flexible()) {
             (true, _) => self.count(0),

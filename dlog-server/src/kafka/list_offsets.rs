@@ -6,6 +6,7 @@ use dlog_core::error::ErrorDetail;
 use dlog_core::{Offset, Term, TimestampMs};
 use dlog_node::api::{EndAsked, ReplicaHandle, TimeQuery};
 use dlog_node::auth::Operation;
+use kafka_protocol::ResponseError;
 use kafka_protocol::messages::list_offsets_request::ListOffsetsPartition;
 use kafka_protocol::messages::list_offsets_response::{ListOffsetsPartitionResponse, ListOffsetsTopicResponse};
 use kafka_protocol::messages::{ApiKey, ListOffsetsRequest, ListOffsetsResponse, TopicName};
@@ -15,11 +16,12 @@ use tokio::time::Instant;
 
 /// Asks for the end of the log.
 const LATEST: i64 = -1;
-/// Ask for the start of the log. -4 means the start of what this node stores itself, which is the
-/// same in dlog.
-const EARLIEST: [i64; 2] = [-2, -4];
+/// Asks for the start of the log.
+const EARLIEST: i64 = -2;
 /// Asks for the record with the greatest time stamp.
 const GREATEST_TIME: i64 = -3;
+/// Asks for the start of what this node stores itself, which is the start of the log.
+const EARLIEST_LOCAL: i64 = -4;
 /// Asks for the end of the records in tiered storage. dlog has none.
 const TIERED: i64 = -5;
 /// From this version on, the answer has a leader epoch.
@@ -40,7 +42,8 @@ pub async fn answer(broker: &Broker, request: ListOffsetsRequest, version: i16) 
     // All requests start before the first is awaited. So one heartbeat of each Raft group can
     // confirm them together.
     let questions = request.topics.iter().flat_map(|topic| topic.partitions.iter().map(|part| (&topic.name, part)));
-    let asked: Vec<Result<Asked, i16>> = questions.map(|(topic, partition)| ask(broker, topic, partition)).collect();
+    let asked: Vec<Result<Asked, i16>> =
+        questions.map(|(topic, partition)| ask(broker, topic, partition, version)).collect();
     let mut asked = asked.into_iter();
     let mut topics = Vec::with_capacity(request.topics.len());
     for topic in request.topics {
@@ -69,7 +72,17 @@ pub async fn answer(broker: &Broker, request: ListOffsetsRequest, version: i16) 
     ListOffsetsResponse::default().with_topics(topics)
 }
 
-fn ask(broker: &Broker, topic: &TopicName, partition: &ListOffsetsPartition) -> Result<Asked, i16> {
+fn ask(broker: &Broker, topic: &TopicName, partition: &ListOffsetsPartition, version: i16) -> Result<Asked, i16> {
+    let since = match partition.timestamp {
+        EARLIEST.. => 0,
+        GREATEST_TIME => 7,
+        EARLIEST_LOCAL => 8,
+        TIERED => 9,
+        _ => i16::MAX,
+    };
+    if version < since {
+        return Err(ResponseError::UnsupportedVersion.code());
+    }
     let (replica, term) =
         broker.leading(Operation::Describe, topic, partition.partition_index, partition.current_leader_epoch)?;
     let end = replica.ask_for_end().map_err(|error| broker.number(&error))?;
@@ -91,13 +104,12 @@ impl Asked {
         let query = match what {
             LATEST => return place(end, Some(term)),
             TIERED => return Ok(None),
-            what if EARLIEST.contains(&what) => {
+            EARLIEST | EARLIEST_LOCAL => {
                 let start = replica.log_start();
                 return place(start, replica.term_of(start));
             }
             GREATEST_TIME => TimeQuery::Greatest,
-            0.. => TimeQuery::AtOrAfter(TimestampMs(what)),
-            _ => return Ok(None),
+            time => TimeQuery::AtOrAfter(TimestampMs(time)),
         };
         let Some(offset) = replica.find_time(query, end, deadline).await? else { return Ok(None) };
         Ok(Some(Found { offset, time: replica.timestamp_of(offset, end).await?, term: replica.term_of(offset) }))

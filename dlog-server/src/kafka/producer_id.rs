@@ -12,6 +12,9 @@ pub async fn answer(broker: &Broker, request: InitProducerIdRequest) -> InitProd
         // forever.
         return response.with_error_code(ResponseError::InvalidRequest.code());
     }
+    if (request.producer_id.0 == -1) != (request.producer_epoch == -1) {
+        return response.with_error_code(ResponseError::InvalidRequest.code());
+    }
     match allocate_producer_ids(broker.context(), 1).await {
         Ok((first, _)) => response.with_producer_id(ProducerId(first.0)).with_producer_epoch(0),
         Err(error) => {

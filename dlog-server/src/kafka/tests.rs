@@ -378,9 +378,10 @@ async fn errors_have_kafkas_numbers() {
     assert_eq!(partition.error_code, ResponseError::NotLeaderOrFollower.code());
     assert_eq!((partition.current_leader.leader_id.0, partition.current_leader.leader_epoch), (2, 3));
     assert_eq!((answer.node_endpoints[0].host.as_str(), answer.node_endpoints[0].port), ("127.0.0.1", 7002));
-    let answer: FetchResponse = client.ask(ApiKey::Fetch, 12, &fetch(12, 0)).await;
+    let answer: FetchResponse = client.ask(ApiKey::Fetch, 16, &fetch(16, 0)).await;
     let partition = &answer.responses[0].partitions[0];
     assert_eq!(partition.error_code, ResponseError::NotLeaderOrFollower.code());
+    assert_eq!((answer.node_endpoints[0].host.as_str(), answer.node_endpoints[0].port), ("127.0.0.1", 7002));
     assert_eq!((partition.current_leader.leader_id.0, partition.current_leader.leader_epoch), (2, 3));
 }
 
@@ -413,7 +414,9 @@ async fn times_and_terms_are_found() {
         {
             let answer: ListOffsetsResponse = client.ask(ApiKey::ListOffsets, version, &list_offsets(asked)).await;
             let found = &answer.topics[0].partitions[0];
-            assert_eq!((found.error_code, found.offset, found.timestamp), (0, offset, time), "{asked} in {version}");
+            let is_too_new = matches!((asked, version), (-3, ..7) | (-5, ..9));
+            let expected = if is_too_new { (35, -1, -1) } else { (0, offset, time) };
+            assert_eq!((found.error_code, found.offset, found.timestamp), expected, "{asked} in {version}");
         }
     }
     for version in versions(ApiKey::OffsetForLeaderEpoch) {
