@@ -430,8 +430,15 @@ impl WireEntry {
 /// Encodes the kind as one byte for the entry's context. The raft crate copies the context with the
 /// entry.
 pub(crate) fn kind_context(kind: FrameKind) -> Bytes {
-    const KINDS: [[u8; 1]; 7] = [[0], [1], [2], [3], [4], [5], [6]];
-    Bytes::from_static(&KINDS[kind as usize])
+    Bytes::from_static(match kind {
+        FrameKind::Records => &[FrameKind::Records as u8],
+        FrameKind::NoOp => &[FrameKind::NoOp as u8],
+        FrameKind::Configuration => &[FrameKind::Configuration as u8],
+        FrameKind::Command => &[FrameKind::Command as u8],
+        FrameKind::LogStart => &[FrameKind::LogStart as u8],
+        FrameKind::ProducerExpiry => &[FrameKind::ProducerExpiry as u8],
+        FrameKind::Compaction => &[FrameKind::Compaction as u8],
+    })
 }
 
 /// The kind of an entry that the raft crate holds. An entry without a context is a no-op, which the

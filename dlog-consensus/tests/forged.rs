@@ -37,7 +37,7 @@ fn near(random: &mut Rng, value: u64) -> u64 {
 }
 
 fn entry(random: &mut Rng, machine: &Replica, index: u64, term: u64) -> WireEntry {
-    let kind = FrameKind::from_number(random.u8(1..=6)).expect("a kind");
+    let kind = FrameKind::from_number(random.u8(1..=7)).expect("a kind");
     let kind = if random.bool() { FrameKind::Records } else { kind };
     let offset = machine.progress().log_end.plus(random.u64(0..2));
     let payload = match random.u32(0..4) {
