@@ -89,6 +89,15 @@ groups:
           summary: "Consumers of {{ $labels.instance }} requested damaged data of which no replica has an intact copy"
           runbook: docs/operating/runbook.md#data-is-damaged
 
+      - alert: DlogCompactionStalled
+        expr: dlog_compaction_stalled_partitions > 0
+        for: 5m
+        labels:
+          severity: ticket
+        annotations:
+          summary: "Compaction of {{ $value }} partitions led by {{ $labels.instance }} makes no progress"
+          runbook: docs/operating/runbook.md#a-compacted-topic-keeps-growing
+
       - alert: DlogClocksDiffer
         expr: dlog_wall_clock_agrees == 0
         for: 5m

@@ -58,6 +58,7 @@ macro_rules! ask {
 
 mod batches;
 pub(crate) mod changes;
+mod compacting;
 mod groups;
 mod leader;
 mod partitions;

@@ -43,7 +43,7 @@ enum Command {
     Serve(ServeArgs),
     /// Serve the web console on this machine, using your login
     Console(console::ConsoleArgs),
-    /// Create, list, describe, alter, trim and delete topics
+    /// Create, list, describe, alter, trim, compact and delete topics
     #[command(subcommand)]
     Topic(topic::TopicCommand),
     /// Write records to a topic, one record per input line

@@ -64,6 +64,15 @@ function replicas(one) {
   return [one.replicas.toSorted().join(" "), " ", behind.length > 0 && state("warn.aside", `${behind.join(", ")} behind`)];
 }
 
+function compaction(rows) {
+  const row = ({ partition, compaction: { to, records, dirty_bytes: dirty, running } }) =>
+    [partition, running ? "running" : "–", count(to), count(records), bytes(dirty)];
+  return rows[0]?.compaction && [
+    h("h2", {}, "Compaction"),
+    table("Compaction", ["Partition:short", "Pass", "Compacted below:number.extra", "Records kept:number", "Not yet compacted:number"], rows.map(row)),
+  ];
+}
+
 export function partitions(query, name) {
   // The end offsets of the last 30 seconds. Figures may be two seconds old, so a shorter time would
   // give rates that jump.
@@ -86,6 +95,7 @@ export function partitions(query, name) {
       recent && h("dl.figures", {}, chart("Records in", recent, "records_in", rate), chart("Records out", recent, "records_out", rate)),
       table("Partitions", ["Partition:short", "Leader:short", "Replicas", "First offset:number.extra", "Next offset:number.extra", "Records in:number.extra", "Size:number"],
         found.rows.map((one) => [link(one), leader(one), replicas(one), count(one.log_start), count(one.high_watermark), speed(one), bytes(one.bytes)])),
+      compaction(found.rows),
       pager(query, found, {}),
     ],
   };

@@ -74,7 +74,7 @@ class Topics(unittest.TestCase):
                     self.assertEqual(told["min.insync.replicas"][:2], ("2", NODE))
                     self.assertEqual([sorted(part) for part in reader.partitions(name)], replicas)
         health = nodes.dlog(CLUSTER.servers, "cluster", "health").decode()
-        self.assertIn("topic_not_compacted", health)
+        self.assertNotIn("topic_not_compacted", health)
         for admin in ADMINS:
             admin.delete(f"by-{admin.name}")
         self.assertNotIn("by-", nodes.dlog(CLUSTER.servers, "topic", "list").decode())

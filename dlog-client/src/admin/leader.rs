@@ -8,12 +8,47 @@ use crate::error::Error;
 use crate::metadata::Topic;
 use crate::retry::{Next, Tries};
 use dlog_core::PartitionIndex;
+use std::collections::BTreeMap;
 use std::time::Duration;
+use tokio::task::JoinSet;
 use tokio::time::Instant;
 use tonic::{Response, Status};
 
 /// The longest wait for one leader's answer before the client looks for the leader again.
 const ATTEMPT: Duration = Duration::from_secs(6);
+/// Number of partitions whose leaders are asked at the same time.
+const TOGETHER: usize = 32;
+
+/// Runs `ask` for each of these partitions of a topic, several at a time, until one fails. Nothing
+/// is asked if one of them doesn't exist.
+pub(super) async fn each_partition<T, F>(
+    topic: &Topic,
+    partitions: Vec<u32>,
+    ask: impl Fn(PartitionIndex) -> F,
+) -> Result<BTreeMap<u32, T>, Error>
+where
+    T: Send + 'static,
+    F: Future<Output = Result<T, Error>> + Send + 'static,
+{
+    for partition in &partitions {
+        topic.route(PartitionIndex(*partition))?;
+    }
+    let mut waiting = partitions.into_iter();
+    let mut answers = BTreeMap::new();
+    let mut asked = JoinSet::new();
+    loop {
+        for partition in waiting.by_ref().take(TOGETHER - asked.len()) {
+            let answer = ask(PartitionIndex(partition));
+            asked.spawn(async move { answer.await.map(|answer| (partition, answer)) });
+        }
+        // A task can be cancelled only when the runtime ends, and then no caller waits for the
+        // result.
+        let Some(answer) = asked.join_next().await else { return Ok(answers) };
+        if let Ok(answer) = answer {
+            answers.extend([answer?]);
+        }
+    }
+}
 
 impl Client {
     /// Repeats an idempotent call until the partition's leader answers or the deadline passes.

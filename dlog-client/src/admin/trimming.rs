@@ -1,5 +1,6 @@
 //! Deleting the oldest records of partitions.
 
+use super::leader::each_partition;
 use super::{Admin, topic_name};
 use crate::client::Client;
 use crate::connection::Connection;
@@ -11,12 +12,8 @@ use dlog_protocol::{TopicRef, services, status, v1};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::task::JoinSet;
 use tokio::time::Instant;
 use tonic::Response;
-
-/// Number of partitions that are trimmed at the same time.
-const TOGETHER: usize = 32;
 
 impl Admin {
     /// Permanently deletes the records below the given offset in each of these partitions. Returns
@@ -30,27 +27,11 @@ impl Admin {
     pub async fn trim(&self, name: &str, to: &BTreeMap<u32, Offset>) -> Result<BTreeMap<u32, Offset>, Error> {
         let deadline = self.client.deadline();
         let topic = self.client.refresh(&topic_name(name)?, false, Instant::now(), deadline).await?;
-        for partition in to.keys() {
-            topic.route(PartitionIndex(*partition))?;
-        }
-        let mut waiting = to.iter();
-        let mut trimmed = BTreeMap::new();
-        let mut asked = JoinSet::new();
-        loop {
-            for (&partition, &to) in waiting.by_ref().take(TOGETHER - asked.len()) {
-                let (client, topic) = (self.client.clone(), Arc::clone(&topic));
-                asked.spawn(async move {
-                    let partition = PartitionIndex(partition);
-                    client.trim(&topic, partition, to, deadline).await.map(|start| (partition.0, start))
-                });
-            }
-            // A task can be cancelled only when the runtime ends, and then no caller waits for the
-            // result.
-            let Some(answer) = asked.join_next().await else { return Ok(trimmed) };
-            if let Ok(answer) = answer {
-                trimmed.extend([answer?]);
-            }
-        }
+        each_partition(&topic, to.keys().copied().collect(), |partition| {
+            let (client, topic, to) = (self.client.clone(), Arc::clone(&topic), to[&partition.0]);
+            async move { client.trim(&topic, partition, to, deadline).await }
+        })
+        .await
     }
 
     /// How many records a trim to this offset would delete; `None` if the leader's version can't

@@ -4,6 +4,7 @@ use crate::auth::Auth;
 use crate::base::clock::agreement::Verdict;
 use crate::base::clock::{Clock, wall_clock};
 use crate::base::version;
+use crate::cluster::health_issues::compacted_here;
 use crate::cluster::readiness::{Readiness, Running};
 use crate::metrics::connections::{ConnectionStats, RejectReason};
 use crate::metrics::families::{self, Family, GROUP_LAGS_MAX, PARTITIONS_MAX};
@@ -175,6 +176,8 @@ fn replicas(samples: &mut Samples, context: &NodeContext) {
     samples.whole(families::LED, led);
     samples.whole(families::LEADERLESS, leaderless);
     samples.whole(families::UNDER_REPLICATED, under_replicated);
+    let stalled = compacted_here(context).filter(|(_, status)| status.stalled.is_some());
+    samples.whole(families::COMPACTION_STALLED, stalled.count() as u64);
     samples.whole(families::UNLISTED, all.len().saturating_sub(PARTITIONS_MAX) as u64);
 }
 
@@ -265,6 +268,8 @@ fn traffic(samples: &mut Samples, metrics: &Metrics) {
         (families::SCRUB_BYTES, &metrics.scrub_bytes),
         (families::SCRUB_PASSES, &metrics.scrub_passes),
         (families::COMPARED_RANGES, &metrics.compared_ranges),
+        (families::COMPACTION_PASSES, &metrics.compaction_passes),
+        (families::COMPACTION_COPIED, &metrics.compaction_copied_bytes),
         (families::ELECTIONS_WON, &metrics.elections_won),
         (families::LEADER_CHANGES, &metrics.leader_changes),
     ] {

@@ -4,8 +4,9 @@
 use crate::base::clock::agreement::Verdict;
 use crate::base::clock::show_time;
 use crate::base::names::name_of_log;
+use crate::cluster::report::compacts;
 use crate::metrics::process;
-use crate::shard::replicas::{Difference, ReplicaHandle};
+use crate::shard::replicas::{CompactionStatus, Difference, ReplicaHandle};
 use crate::state::context::NodeContext;
 use crate::state::groups::TopicLag;
 use crate::state::view::INSECURE;
@@ -32,7 +33,59 @@ pub fn health_issues(context: &NodeContext) -> Vec<NodeTrouble> {
     let of_disk = disk(context).or_else(|| nearly_full(context));
     let all = insecure(context).into_iter().chain(clock(context)).chain(of_disk).chain(slow_disk(context));
     let all = all.chain(certificate_ends(context)).chain(bad_certificate(context)).chain(tokens_end(context));
-    all.chain(damaged(context)).chain(different(context)).chain(lost(context)).collect()
+    let all = all.chain(damaged(context)).chain(different(context)).chain(lost(context));
+    all.chain(compaction(context)).collect()
+}
+
+/// The compacted partitions that are led here, with their states.
+pub fn compacted_here(context: &NodeContext) -> impl Iterator<Item = (LogId, CompactionStatus)> {
+    let catalogue = context.catalogue();
+    let led = context.replicas.all().into_iter().filter(|handle| handle.progress().role == Role::Leader);
+    led.filter(move |handle| compacts(&catalogue, handle.log)).map(|handle| (handle.log, handle.compaction()))
+}
+
+/// Warnings for partitions that compaction doesn't keep small.
+fn compaction(context: &NodeContext) -> Vec<NodeTrouble> {
+    let (mut stalled, mut keeping) = (Vec::new(), Vec::new());
+    for (log, status) in compacted_here(context) {
+        let subject = || context.name_of_log(log);
+        if stalled.len() < REASONS_PER_CODE_MAX {
+            stalled.extend(compaction_stalled(&status, subject));
+        }
+        if keeping.len() < REASONS_PER_CODE_MAX {
+            keeping.extend(compaction_keeps_records(&status, subject));
+        }
+    }
+    [stalled, keeping].concat()
+}
+
+fn compaction_stalled(status: &CompactionStatus, subject: impl Fn() -> String) -> Option<NodeTrouble> {
+    let reason = status.stalled.as_ref()?;
+    Some(NodeTrouble {
+        code: "compaction_stalled".into(),
+        subject: subject(),
+        detail: format!("compaction is due but makes no progress, so the partition grows: {reason}"),
+        next: "remove that cause; compaction then continues automatically".into(),
+        warning: true,
+    })
+}
+
+fn compaction_keeps_records(status: &CompactionStatus, subject: impl Fn() -> String) -> Option<NodeTrouble> {
+    let kept = match (status.keyless, status.unreadable) {
+        (0, 0) => return None,
+        (keyless, 0) => format!("{keyless} records without a key"),
+        (0, unreadable) => format!("{unreadable} unreadable records, and all tombstones after them"),
+        (keyless, unreadable) => {
+            format!("{keyless} records without a key, {unreadable} unreadable ones, and all tombstones after those")
+        }
+    };
+    Some(NodeTrouble {
+        code: "compaction_keeps_records".into(),
+        subject: subject(),
+        detail: format!("compaction can't remove {kept}"),
+        next: "correct the producer that wrote them; only `dlog topic trim` or retention deletes such records".into(),
+        warning: true,
+    })
 }
 
 fn certificate_ends(context: &NodeContext) -> Option<NodeTrouble> {
@@ -243,6 +296,18 @@ fn different(context: &NodeContext) -> Vec<NodeTrouble> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn compaction_warns_with_its_reason_and_its_counts() {
+        let subject = || "t/0".to_owned();
+        let well = CompactionStatus { running: true, ..CompactionStatus::default() };
+        assert_eq!((compaction_stalled(&well, subject), compaction_keeps_records(&well, subject)), (None, None));
+        let bad = CompactionStatus { stalled: Some("n2 has no room".into()), keyless: 3, unreadable: 4, ..well };
+        let stalled = compaction_stalled(&bad, subject).expect("a warning");
+        assert!(stalled.warning && stalled.detail.ends_with(": n2 has no room"), "{stalled:?}");
+        let kept = compaction_keeps_records(&bad, subject).expect("a warning");
+        assert!(kept.warning && kept.detail.contains("3 records without a key, 4 unreadable"), "{kept:?}");
+    }
 
     #[test]
     fn a_disk_is_nearly_full_by_its_reserve() {

@@ -2,11 +2,12 @@
 
 use crate::base::clock::wall_clock;
 use crate::cluster::health_issues::{health_issues, space};
-use crate::shard::replicas::ReplicaProgress;
+use crate::shard::replicas::{ReplicaHandle, ReplicaProgress};
 use crate::state::context::NodeContext;
 use dlog_consensus::{Role, Standing, Status};
 use dlog_core::{LogId, NodeId};
-use dlog_protocol::v1::{NodeReportRequest, NodeReportResponse, ReplicaReport, ReplicaRole};
+use dlog_protocol::v1::{Compaction, NodeReportRequest, NodeReportResponse, ReplicaReport, ReplicaRole};
+use dlog_replication::Catalogue;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
@@ -25,10 +26,11 @@ pub async fn local_report(context: &NodeContext, request: &NodeReportRequest) ->
         return NodeReportResponse { node_id: context.node_id().0, replicas, ..NodeReportResponse::default() };
     }
     let wanted: BTreeSet<LogId> = request.logs.iter().map(|log| LogId(*log)).collect();
+    let catalogue = context.catalogue();
     let mut report = NodeReportResponse {
         node_id: context.node_id().0,
         boot_number: context.identity.boot.number,
-        applied_index: context.catalogue().applied().0,
+        applied_index: catalogue.applied().0,
         uptime_ms: context.clock.now().0 / 1_000_000,
         troubles: health_issues(context),
         wall_clock_ms: Some(wall_clock().0),
@@ -43,6 +45,10 @@ pub async fn local_report(context: &NodeContext, request: &NodeReportRequest) ->
             let Some(handle) = context.replicas.get(status.log).filter(|h| h.replica == status.replica) else {
                 continue;
             };
+            let is_wanted = !request.totals_only && (wanted.is_empty() || wanted.contains(&status.log));
+            // Before the progress: a leader that is deposed in between must not report that its pass
+            // has ended.
+            let compaction = (is_wanted && compacts(&catalogue, status.log)).then(|| compaction(&handle));
             let progress = handle.progress();
             let bytes = handle.stored_bytes();
             report.bytes += bytes;
@@ -50,8 +56,9 @@ pub async fn local_report(context: &NodeContext, request: &NodeReportRequest) ->
                 report.replica_count += 1;
                 report.leader_count += u32::from(progress.role == Role::Leader);
             }
-            if !request.totals_only && (wanted.is_empty() || wanted.contains(&status.log)) {
-                report.replicas.push(replica_report(status, &progress, handle.log_start().0, bytes));
+            if is_wanted {
+                let replica = replica_report(status, &progress, handle.log_start().0, bytes);
+                report.replicas.push(ReplicaReport { compaction, ..replica });
             }
         }
     }
@@ -68,6 +75,25 @@ fn lagging(context: &NodeContext) -> Vec<ReplicaReport> {
         reports.extend(statuses.values().filter(lags).map(|status| replica_report(status, &status.progress, 0, 0)));
     }
     reports
+}
+
+/// Whether the policy of a log's topic compacts.
+pub fn compacts(catalogue: &Catalogue, log: LogId) -> bool {
+    let topic = catalogue.partition_of_log(log).and_then(|partition| catalogue.topic(partition.topic));
+    topic.is_some_and(|topic| topic.settings.cleanup_policy().compacts())
+}
+
+/// How far a replica is compacted.
+pub fn compaction(replica: &ReplicaHandle) -> Compaction {
+    let status = replica.compaction();
+    Compaction {
+        to: status.to.0,
+        records: status.records,
+        dirty_bytes: status.dirty_bytes,
+        tombstones_below: status.tombstones_below.0,
+        running: status.running,
+        stalled: status.stalled,
+    }
 }
 
 /// The report about one replica. Its members are from the last update of the status. Its offsets
@@ -104,6 +130,7 @@ fn replica_report(status: &Status, progress: &ReplicaProgress, log_start: u64, b
         learners: membership.learners.iter().map(|replica| replica.0).collect(),
         membership_index: 0,
         changing: !membership.voters_outgoing.is_empty(),
+        compaction: None,
         waits_for: status.change.iter().flat_map(|change| &change.waits_for).map(|replica| replica.0).collect(),
     }
 }

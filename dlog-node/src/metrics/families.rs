@@ -117,6 +117,10 @@ families! {
     DISK_STUCK = Gauge "dlog_disk_stuck", "1 while the disk is unresponsive; the node then gives up its leaderships.";
     DISK_RESERVE = Gauge "dlog_disk_reserve_bytes", "Bytes of the disk that are kept free.";
 
+    COMPACTION_PASSES = Counter "dlog_compaction_passes", "Compaction passes that this node has completed as a leader.";
+    COMPACTION_COPIED = Counter "dlog_compaction_copied_bytes", "Bytes of surviving records that compaction has written again as a leader.";
+    COMPACTION_STALLED = Gauge "dlog_compaction_stalled_partitions", "Partitions led here whose compaction is due but has made no progress for 10 minutes.";
+
     ELECTIONS_STARTED = Counter "dlog_elections_started", "Elections that replicas of this node began.";
     ELECTIONS_WON = Counter "dlog_elections_won", "Elections that replicas of this node won.";
     LEADER_CHANGES = Counter "dlog_leader_changes", "Leader changes seen by replicas on this node.";

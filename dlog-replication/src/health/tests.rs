@@ -76,7 +76,7 @@ fn a_cluster_that_is_being_formed_is_not_healthy_yet() {
 }
 
 #[test]
-fn topics_that_should_be_compacted_are_a_warning() {
+fn topics_that_should_be_compacted_are_a_warning_until_the_upgrade_is_finished() {
     let mut catalogue = cluster(&["", "", ""]);
     for (name, policy) in [("deleted", "delete"), ("kept", "compact"), ("both", "compact,delete")] {
         let settings = TopicSettings::parse([format!("cleanup.policy={policy}")]).expect("valid");
@@ -89,6 +89,8 @@ fn topics_that_should_be_compacted_are_a_warning() {
     assert_eq!(told, [("topic_not_compacted", "kept"), ("topic_not_compacted", "both")]);
     assert!(health.warnings[0].detail.contains("every record is kept"));
     assert!(health.warnings[1].detail.contains("retention alone"));
+    apply(&mut catalogue, CommandBody::RaiseLevel(crate::RaiseLevel { level: crate::level::LEVEL_OF_COMPACTION }));
+    assert_eq!(super::health(&catalogue, &well(&catalogue)).warnings, []);
 }
 
 #[test]

@@ -2,31 +2,22 @@
 
 use super::{Reason, Reasons};
 use crate::catalogue::{Catalogue, TopicInfo};
-use dlog_core::text;
+use crate::level::LEVEL_OF_COMPACTION;
 
-/// Warnings for topics whose policy is compaction, which isn't implemented yet. If retention
-/// doesn't delete records either, the disk fills up.
+/// Warnings for topics whose compaction waits for an upgrade to be finished. If retention doesn't
+/// delete records either, the disk fills up.
 pub(super) fn not_compacted(catalogue: &Catalogue) -> Vec<Reason> {
+    if catalogue.level() >= LEVEL_OF_COMPACTION {
+        return Vec::new();
+    }
     let mut warnings = Reasons::default();
     let compacted = |info: &&TopicInfo| info.settings.cleanup_policy().compacts();
     for info in catalogue.topics().filter(compacted) {
-        let name = info.name.as_str();
         let policy = info.settings.cleanup_policy();
-        let detail = format!("cleanup.policy is {policy}, but nothing is compacted yet");
-        let (detail, next) = match policy.deletes() {
-            true => (
-                detail + ": records are deleted by retention alone",
-                "no action is needed if retention limits its size".to_owned(),
-            ),
-            false => (
-                detail + ": every record is kept",
-                format!(
-                    "watch its size (dlog topic list); if old records may be deleted: {}",
-                    text::command("dlog topic alter", &[name], "--config cleanup.policy=delete")
-                ),
-            ),
-        };
-        warnings.add(Reason::new("topic_not_compacted", name, detail, next));
+        let effect = if policy.deletes() { "records are deleted by retention alone" } else { "every record is kept" };
+        let detail = format!("cleanup.policy is {policy}, but until the upgrade is finished {effect}");
+        let next = "see which topics will lose records: dlog cluster finish-upgrade --dry-run";
+        warnings.add(Reason::new("topic_not_compacted", info.name.as_str(), detail, next));
     }
     warnings.finish()
 }

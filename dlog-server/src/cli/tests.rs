@@ -49,6 +49,7 @@ fn the_contract_parses() {
         "dlog topic trim t --to @-7d -p 0 -p 2 --yes",
         "dlog topic trim t --to -1000 --dry-run",
         "dlog topic trim t --to latest --timeout 5s",
+        "dlog topic compact t -p 0 -p 2 --wait --dry-run -o json",
         "dlog topic describe a b",
         "dlog node ls",
         "dlog node describe n1 n2",

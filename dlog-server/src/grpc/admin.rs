@@ -74,6 +74,13 @@ impl Admin for AdminService {
         )
     }
 
+    async fn compact_partition(
+        &self,
+        request: Request<v1::CompactPartitionRequest>,
+    ) -> Result<Response<v1::CompactPartitionResponse>, Status> {
+        respond(&self.context, admin::compact_partition(&self.context, &caller(&request), request.into_inner()).await)
+    }
+
     async fn list_partitions(
         &self,
         request: Request<v1::ListPartitionsRequest>,

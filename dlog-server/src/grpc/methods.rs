@@ -21,7 +21,9 @@ pub(crate) fn entry(path: &str) -> Option<Entry> {
     Some(match path.strip_prefix('/')?.split_once('/')? {
         ("dlog.v1.Log", "Produce" | "ProduceOnce" | "Consume" | "ListOffsets") => Entry::Login,
         ("dlog.v1.Admin", "CreateTopic" | "DeleteTopic" | "AlterTopic") => Entry::Login,
-        ("dlog.v1.Admin", "AddPartitions" | "TrimPartition" | "AllocateProducerId") => Entry::Login,
+        ("dlog.v1.Admin", "AddPartitions" | "TrimPartition" | "CompactPartition" | "AllocateProducerId") => {
+            Entry::Login
+        }
         ("dlog.v1.Admin", "ListTopics" | "DescribeTopic" | "ListPartitions") => Entry::Login,
         ("dlog.v1.Admin", "TransferLeadership" | "MovePartition") => Entry::Role(Permission::OPERATOR),
         ("dlog.v1.Admin", "ChangeNode" | "FinishUpgrade") => Entry::Role(Permission::OPERATOR),

@@ -53,6 +53,7 @@ fn table() -> Vec<(&'static str, Vec<Right>, Vec<u8>)> {
         row!("Admin/AlterTopic", [topic(AlterConfigs)], AlterTopicRequest { topic: a() }),
         row!("Admin/AddPartitions", [topic(Alter)], AddPartitionsRequest { topic: a(), partitions: 2u32 }),
         row!("Admin/TrimPartition", [topic(Delete)], TrimPartitionRequest { topic: a() }),
+        row!("Admin/CompactPartition", [topic(Delete)], CompactPartitionRequest { topic: a() }),
         row!("Admin/DescribeTopic", [topic(Describe)], DescribeTopicRequest { topic: a() }),
         row!("Admin/ListPartitions", [topic(Describe)], ListPartitionsRequest { topic: a() }),
         row!("Admin/ListPartitions", []),

@@ -1,6 +1,7 @@
 //! `dlog topic`: creates, shows, alters and deletes topics.
 
 mod alter;
+mod compact;
 mod trim;
 
 use super::args::{Confirm, ShowArgs};
@@ -28,6 +29,8 @@ pub enum TopicCommand {
     Alter(alter::AlterArgs),
     /// Permanently delete the oldest records of a topic
     Trim(trim::TrimArgs),
+    /// Compact a topic now: keep only the newest record of each key
+    Compact(compact::CompactArgs),
     /// Permanently delete topics and all their records
     #[command(visible_alias = "rm")]
     Delete(DeleteArgs),
@@ -93,6 +96,7 @@ pub fn run(command: TopicCommand) -> anyhow::Result<Exit> {
         TopicCommand::Describe(args) => runtime::run_until_interrupted(describe(args)),
         TopicCommand::Alter(args) => runtime::run_change("`dlog topic describe NAME`", alter::alter(args)),
         TopicCommand::Trim(args) => trim::trim(args),
+        TopicCommand::Compact(args) => compact::compact(args),
         TopicCommand::Delete(args) => delete(args),
     }
 }

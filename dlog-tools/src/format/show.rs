@@ -5,6 +5,7 @@
 //! `required`; one that is left out when it has no value is marked `nullable = false`.
 
 pub mod cluster;
+pub mod compaction;
 pub mod group;
 pub mod log;
 pub mod node;

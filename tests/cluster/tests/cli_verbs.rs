@@ -212,7 +212,8 @@ fn every_json_has_its_keys() {
     assert_keys(&topics[0], &["name", "id", "partitions", "replicas", "bytes"]);
     let described = json(&["topic", "describe", "a"]);
     assert_keys(&described, &["name", "id", "config", "partitions"]);
-    let of_partition = ["partition", "leader", "replicas", "in_sync", "log_start", "high_watermark", "term", "bytes"];
+    let of_partition =
+        ["partition", "leader", "replicas", "in_sync", "log_start", "high_watermark", "term", "bytes", "compaction"];
     assert_keys(&described["partitions"][0], &of_partition);
 
     let all = json(&["partition", "list"]);

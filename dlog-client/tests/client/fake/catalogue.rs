@@ -147,6 +147,13 @@ impl Admin for Node {
         Err(Status::unimplemented("not needed"))
     }
 
+    async fn compact_partition(
+        &self,
+        _request: Request<v1::CompactPartitionRequest>,
+    ) -> Result<Response<v1::CompactPartitionResponse>, Status> {
+        Err(Status::unimplemented("not needed"))
+    }
+
     async fn list_partitions(
         &self,
         _request: Request<v1::ListPartitionsRequest>,

@@ -2,7 +2,7 @@
 
 use crate::api::lookup;
 use crate::auth::{Caller, Operation};
-use crate::cluster::snapshots;
+use crate::cluster::{report, snapshots};
 use crate::state::context::NodeContext;
 use crate::state::view::ClusterView;
 use dlog_core::ReplicaId;
@@ -131,6 +131,8 @@ fn partition(catalogue: &Catalogue, info: &PartitionInfo, view: &ClusterView) ->
         high_watermark: best.map_or(0, |replica| replica.high_watermark),
         term: leader.map_or_else(|| view.term(info.log), |replica| replica.term),
         bytes: best.map_or(0, |replica| replica.bytes),
+        compaction: report::compacts(catalogue, info.log)
+            .then(|| best.and_then(|replica| replica.compaction.clone()).unwrap_or_default()),
         moving: (!info.is_confirmed()).then(|| moving(catalogue, info, view)),
     }
 }

@@ -7,6 +7,7 @@ use crate::cluster::upgrade::{finished_level, levels};
 use crate::state::context::NodeContext;
 use dlog_core::error::ErrorDetail;
 use dlog_protocol::v1::{FinishUpgradeRequest, FinishUpgradeResponse};
+use dlog_replication::level::LEVEL_OF_COMPACTION;
 use dlog_replication::{CommandBody, CommandOutcome, RaiseLevel};
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -31,5 +32,9 @@ pub async fn finish(
         }
     }
     let versions: BTreeSet<String> = catalogue.nodes().map(|info| info.version.clone()).collect();
-    Ok(FinishUpgradeResponse { before, level, versions: Vec::from_iter(versions) })
+    let compaction_begins = before < LEVEL_OF_COMPACTION && level >= LEVEL_OF_COMPACTION;
+    let compacted = catalogue.topics().filter(|info| compaction_begins && info.settings.cleanup_policy().compacts());
+    let mut compacted_topics = Vec::from_iter(compacted.map(|info| info.name.to_string()));
+    compacted_topics.sort_unstable();
+    Ok(FinishUpgradeResponse { before, level, versions: Vec::from_iter(versions), compacted_topics })
 }

@@ -27,6 +27,7 @@ pub async fn finish_upgrade(args: FinishUpgradeArgs) -> anyhow::Result<Exit> {
             "level": answer.level,
             "versions": answer.versions,
             "changed": answer.level > answer.before && !args.dry_run,
+            "compacted_topics": answer.compacted_topics,
         }))?;
         return Ok(Exit::Done);
     }
@@ -41,9 +42,9 @@ pub async fn finish_upgrade(args: FinishUpgradeArgs) -> anyhow::Result<Exit> {
 }
 
 fn summary(answer: &FinishUpgradeResponse, dry_run: bool) -> String {
-    let FinishUpgradeResponse { before, level, versions } = answer;
+    let FinishUpgradeResponse { before, level, versions, compacted_topics } = answer;
     let versions = versions.join(" and ");
-    match (level > before, dry_run) {
+    let mut text = match (level > before, dry_run) {
         (false, _) => {
             format!(
                 "there is no upgrade to finish: the nodes run dlog {versions}, and the cluster is at \
@@ -58,7 +59,13 @@ fn summary(answer: &FinishUpgradeResponse, dry_run: bool) -> String {
             "the upgrade is finished: every node runs dlog {versions}, the cluster is at feature level \
              {level}, and a downgrade is no longer possible"
         ),
+    };
+    if !compacted_topics.is_empty() {
+        let begins = if dry_run { "compaction would then begin" } else { "compaction begins now" };
+        let topics = compacted_topics.join(", ");
+        text += &format!("\n{begins}, and permanently deletes all but the newest record of each key in: {topics}");
     }
+    text
 }
 
 #[cfg(test)]
@@ -67,9 +74,12 @@ mod tests {
 
     #[test]
     fn it_says_what_changed_or_that_nothing_did() {
-        let answer = |before, level| FinishUpgradeResponse { before, level, versions: vec!["0.2.0".into()] };
+        let answer = |before, level| FinishUpgradeResponse { before, level, ..FinishUpgradeResponse::default() };
         assert!(summary(&answer(2, 3), true).contains("would go from feature level 2 to 3"));
         assert!(summary(&answer(2, 3), false).contains("is finished"));
         assert!(summary(&answer(3, 3), false).contains("no upgrade to finish"));
+        assert!(!summary(&answer(3, 4), true).contains("compaction"));
+        let compacting = FinishUpgradeResponse { compacted_topics: vec!["a".into(), "b".into()], ..answer(3, 4) };
+        assert!(summary(&compacting, true).ends_with("the newest record of each key in: a, b"));
     }
 }

@@ -1,5 +1,6 @@
 //! Shows topics as tables and as JSON.
 
+use crate::format::show::compaction::{self, CompactionJson};
 use crate::format::show::to_value;
 use crate::format::units;
 use dlog_client::v1::{PartitionDescription, PartitionOffsets, Placement, TopicDescription, TopicSummary};
@@ -61,6 +62,9 @@ pub struct PartitionJson<'a> {
     high_watermark: u64,
     term: u64,
     bytes: u64,
+    /// null if the topic's `cleanup.policy` doesn't compact
+    #[schema(required)]
+    compaction: Option<CompactionJson>,
 }
 
 #[derive(Serialize, ToSchema)]
@@ -131,6 +135,7 @@ impl<'a> PartitionJson<'a> {
             high_watermark: partition.high_watermark,
             term: partition.term,
             bytes: partition.bytes,
+            compaction: partition.compaction.as_ref().map(CompactionJson::new),
         }
     }
 
@@ -193,13 +198,16 @@ pub fn partition_row(p: &PartitionDescription) -> Vec<String> {
 pub fn describe_text(topic: &TopicDescription) -> String {
     let mut text = format!("{}  id {}\n", topic.name, topic.id);
     for (key, value) in &topic.config {
-        let note =
-            if key == "cleanup.policy" && value.contains("compact") { "  (nothing is compacted yet)" } else { "" };
-        let note = topic.config_notes.get(key).map_or(note.to_owned(), |note| format!("  ({note})"));
+        let note = topic.config_notes.get(key).map_or_else(String::new, |note| format!("  ({note})"));
         text.push_str(&format!("  {key} = {}{note}\n", value.escape_debug()));
     }
     let rows: Vec<Vec<String>> = topic.partitions.iter().map(partition_row).collect();
     text.push_str(&crate::format::show::table::render(&PARTITION_HEADINGS, &rows));
+    let compacted = topic.partitions.iter().filter_map(|one| Some((one.partition, one.compaction.clone()?)));
+    let compacted = BTreeMap::from_iter(compacted);
+    if !compacted.is_empty() {
+        text.push_str(&format!("\n{}", compaction::text(&compacted)));
+    }
     text
 }
 
@@ -237,7 +245,7 @@ mod tests {
                 high_watermark: 9,
                 term: 3,
                 bytes: 77,
-                moving: None,
+                ..PartitionDescription::default()
             }],
             ..TopicDescription::default()
         }
@@ -248,12 +256,15 @@ mod tests {
         assert_eq!(
             describe_json(&topic()).to_string(),
             "{\"name\":\"t\",\"id\":4,\"config\":{\"a\":\"1\",\"b\":\"2\"},\"partitions\":[{\"partition\":0,\"leader\":null,\
-             \"replicas\":[\"n1\",\"n2\"],\"in_sync\":[],\"log_start\":1,\"high_watermark\":9,\"term\":3,\"bytes\":77}]}"
+             \"replicas\":[\"n1\",\"n2\"],\"in_sync\":[],\"log_start\":1,\"high_watermark\":9,\"term\":3,\"bytes\":77,\
+             \"compaction\":null}]}"
         );
         assert!(describe_text(&topic()).contains("\n0          -       n1,n2"));
-        let config = [("cleanup.policy".to_string(), "compact".to_string())].into();
-        let compacted = describe_text(&TopicDescription { config, ..topic() });
-        assert!(compacted.contains("cleanup.policy = compact  (nothing is compacted yet)\n"));
+        let mut compacted = topic();
+        compacted.partitions[0].compaction = Some(Default::default());
+        assert!(
+            describe_text(&compacted).contains("COMPACTED_TO") && !describe_text(&topic()).contains("COMPACTED_TO")
+        );
     }
 
     #[test]

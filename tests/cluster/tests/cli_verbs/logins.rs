@@ -33,6 +33,8 @@ const REMOTE: &[&str] = &[
     "topic list",
     "topic describe ME",
     "topic trim ME -p 1 --to 1 --yes",
+    "topic alter ME --config cleanup.policy=compact",
+    "topic compact ME -p 0",
     "group list",
     "group describe ME",
     "group seek ME --topic ME --to earliest",

@@ -118,7 +118,10 @@ fn the_old_version_can_come_back_until_the_upgrade_is_finished() {
     administer(&cluster, "upgraded");
     let plan = cluster.dlog(["cluster", "finish-upgrade", "--dry-run", "-o", "json"]).ok().json();
     let version = env!("CARGO_PKG_VERSION");
-    assert_eq!(plan, json!({"level_before": before, "level": before + 1, "versions": [version], "changed": false}));
+    let wanted = json!({
+        "level_before": before, "level": before + 1, "versions": [version], "changed": false, "compacted_topics": []
+    });
+    assert_eq!(plan, wanted);
     assert_eq!(level(&cluster), before);
 
     replace_each(&mut cluster, &old, &mut producing, |_, _| {});

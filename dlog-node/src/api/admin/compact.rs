@@ -1,0 +1,66 @@
+//! Asks a partition's leader for a compaction pass now.
+
+use super::{COMMAND_TIMEOUT, barrier};
+use crate::api::lookup;
+use crate::auth::{Caller, Operation};
+use crate::base::errors::invalid_argument;
+use crate::cluster::{audit, report};
+use crate::state::context::NodeContext;
+use dlog_core::error::{ErrorCode, ErrorDetail, Stage};
+use dlog_core::{PartitionIndex, text};
+use dlog_protocol::TopicRef;
+use dlog_protocol::v1::{CompactPartitionRequest, CompactPartitionResponse};
+use dlog_replication::catalogue::TopicInfo;
+use dlog_replication::level::LEVEL_OF_COMPACTION;
+
+/// Requests a pass over the partition that a request names, and doesn't wait for it.
+///
+/// # Errors
+/// If the partition is unknown or isn't led here; `invalid_argument` if its policy doesn't compact;
+/// `unsupported` until the upgrade is finished.
+pub async fn compact_partition(
+    context: &NodeContext,
+    caller: &Caller,
+    request: CompactPartitionRequest,
+) -> Result<CompactPartitionResponse, ErrorDetail> {
+    let wanted = TopicRef::try_from(request.topic)?;
+    let mut catalogue = context.catalogue();
+    if check(catalogue.level(), lookup::topic_for(caller, Operation::Delete, &catalogue, &wanted)?).is_err() {
+        // Another node may have changed the policy or finished the upgrade a moment ago.
+        barrier(context, COMMAND_TIMEOUT).await?;
+        catalogue = context.catalogue();
+    }
+    let topic = lookup::topic_for(caller, Operation::Delete, &catalogue, &wanted)?;
+    check(catalogue.level(), topic)?;
+    let partition = lookup::partition(&catalogue, topic, PartitionIndex(request.partition))?;
+    // The term is read before the request, so a caller notices every change that can lose it.
+    let (replica, progress) = context.leading_replica(partition.log)?;
+    if !request.dry_run {
+        context.replicas.request_compaction(&replica);
+        let what = format!("compact {}/{} to offset {}", topic.name, partition.index, progress.high_watermark);
+        audit::Line::begin(caller, what).answered(true);
+    }
+    Ok(CompactPartitionResponse {
+        compaction: Some(report::compaction(&replica)),
+        term: progress.term.0,
+        high_watermark: progress.high_watermark.0,
+    })
+}
+
+fn check(level: u32, topic: &TopicInfo) -> Result<(), ErrorDetail> {
+    let policy = topic.settings.cleanup_policy();
+    if !policy.compacts() {
+        let alter = text::command("dlog topic alter", &[topic.name.as_str()], "--config cleanup.policy=compact");
+        return Err(invalid_argument(format!(
+            "topic {} has cleanup.policy={policy}, which doesn't compact; to keep only the newest record of each \
+             key, run `{alter}`",
+            topic.name
+        )));
+    }
+    if level < LEVEL_OF_COMPACTION {
+        let text = "older versions can't store a compacted log, and the upgrade isn't finished: once every node has \
+            the new version, run `dlog cluster finish-upgrade`";
+        return Err(ErrorDetail::rejected(ErrorCode::Unsupported, Stage::Service, text));
+    }
+    Ok(())
+}
