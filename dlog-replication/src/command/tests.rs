@@ -108,29 +108,17 @@ fn commands() -> Vec<(CommandBody, &'static str)> {
         ),
         (CommandBody::RaiseLevel(RaiseLevel { level: 2 }), "ba01020802"),
         (CommandBody::CreateCoordinators(CreateCoordinators {}), "d20100"),
+    ]
+}
+
+fn commands_of_partitions() -> [(CommandBody, &'static str); 3] {
+    let add = AddPartitions { name: text("events"), topic: 5, partitions: 6, avoid: vec![2], ..Default::default() };
+    let assigned = || vec![NodeSet { nodes: vec![3, 1] }];
+    [
+        (CommandBody::AddPartitions(add), "da010f0a066576656e7473100520062a0102"),
+        (CommandBody::CreateTopic(CreateTopic { assignment: assigned(), ..Default::default() }), "62064a040a020301"),
         (
-            CommandBody::AddPartitions(AddPartitions {
-                name: text("events"),
-                topic: 5,
-                namespace: text(""),
-                partitions: 6,
-                avoid: vec![2],
-                assignment: Vec::new(),
-            }),
-            "da010f0a066576656e7473100520062a0102",
-        ),
-        (
-            CommandBody::CreateTopic(CreateTopic {
-                assignment: vec![NodeSet { nodes: vec![3, 1] }],
-                ..Default::default()
-            }),
-            "62064a040a020301",
-        ),
-        (
-            CommandBody::AddPartitions(AddPartitions {
-                assignment: vec![NodeSet { nodes: vec![3, 1] }],
-                ..Default::default()
-            }),
+            CommandBody::AddPartitions(AddPartitions { assignment: assigned(), ..Default::default() }),
             "da010632040a020301",
         ),
     ]
@@ -139,7 +127,7 @@ fn commands() -> Vec<(CommandBody, &'static str)> {
 /// The bytes of version 1: a change here makes every group 0 log unreadable.
 #[test]
 fn golden_bytes() {
-    for (body, expected) in commands().into_iter().chain(commands_of_nodes()) {
+    for (body, expected) in commands().into_iter().chain(commands_of_nodes()).chain(commands_of_partitions()) {
         let command = Command::new(CommandId(0x0102_0304_0506_0708_090a_0b0c_0d0e_0f10), body);
         let bytes = command.encode();
         let id = "090807060504030201".to_owned() + "11100f0e0d0c0b0a09";

@@ -34,7 +34,7 @@ pub(super) const SYNCED: &str = "every record is synced before it counts as comm
 const OWN_FILES: &str = "dlog manages its segment and index files itself";
 const ONE_FORMAT: &str = "dlog has one record format";
 const ANY_TIME: &str = "every timestamp is accepted";
-const OWN_RATE: &str = "dlog limits the rate of replicas that catch up by itself";
+const OWN_RATE: &str = "dlog itself limits how fast replicas catch up";
 const NO_TIERS: &str = "dlog has no tiered storage";
 
 const CODECS: [(&str, &str); 6] = [
@@ -82,7 +82,7 @@ pub static SETTINGS: [Setting; 37] = [
     count(MIN_IN_SYNC, 1, INT, 1).broker(MIN_IN_SYNC).ignored("a majority of the replicas acknowledges each record"),
     switch("unclean.leader.election.enable", false)
         .broker("unclean.leader.election.enable")
-        .ignored("a replica that lacks committed records never becomes the leader"),
+        .ignored("a replica that lacks committed records never leads"),
     count("flush.messages", 1, LONG, 1).broker("log.flush.interval.messages").ignored(SYNCED),
     time("flush.ms", 0, LONG, 0).broker("log.flush.interval.ms").ignored(SYNCED),
     new("follower.replication.throttled.replicas", Values::Replicas).ignored(OWN_RATE),

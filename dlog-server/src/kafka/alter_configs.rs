@@ -1,9 +1,10 @@
 //! AlterConfigs: replaces all settings of a topic. Settings that the request leaves out return to
 //! their defaults.
 
-use super::alteration::Alteration;
+use super::alteration::{Alteration, Repeated};
 use super::errors::KafkaError;
 use super::{Broker, configs, metadata};
+use kafka_protocol::ResponseError;
 use kafka_protocol::messages::alter_configs_request::AlterConfigsResource;
 use kafka_protocol::messages::alter_configs_response::AlterConfigsResourceResponse;
 use kafka_protocol::messages::{AlterConfigsRequest, AlterConfigsResponse, ApiKey};
@@ -12,9 +13,13 @@ use kafka_protocol::messages::{AlterConfigsRequest, AlterConfigsResponse, ApiKey
 pub async fn answer(broker: &Broker, request: AlterConfigsRequest) -> AlterConfigsResponse {
     let topics = request.resources.iter().filter(|resource| resource.resource_type == configs::TOPIC);
     metadata::catch_up_if_missing(broker, topics.map(|resource| resource.resource_name.as_str())).await;
+    let repeated = Repeated::among(request.resources.iter().map(|it| (it.resource_type, it.resource_name.clone())));
     let mut responses = Vec::with_capacity(request.resources.len());
     for resource in request.resources {
-        let done = replace(broker, &resource, request.validate_only).await;
+        let done = match repeated.check(resource.resource_type, &resource.resource_name) {
+            Ok(()) => replace(broker, &resource, request.validate_only).await,
+            refused => refused,
+        };
         let (error, text) = broker.code_and_text(ApiKey::AlterConfigs, done);
         let response = AlterConfigsResourceResponse::default().with_error_code(error).with_error_message(text);
         let response = response.with_resource_type(resource.resource_type);
@@ -25,12 +30,12 @@ pub async fn answer(broker: &Broker, request: AlterConfigsRequest) -> AlterConfi
 
 async fn replace(broker: &Broker, resource: &AlterConfigsResource, validate_only: bool) -> Result<(), KafkaError> {
     let mut alteration = Alteration::begin(broker, resource.resource_type, &resource.resource_name)?;
-    let given = || resource.configs.iter().filter_map(|config| Some((config.name.as_str(), config.value.as_deref()?)));
-    for (name, value) in given() {
-        alteration.set(name, value)?;
+    for config in &resource.configs {
+        let missing = || (ResponseError::InvalidRequest.code(), format!("no value was given for {}", config.name));
+        alteration.set(&config.name, config.value.as_deref().ok_or_else(missing)?)?;
     }
     for config in configs::of_topic(alteration.topic()) {
-        if config.source == configs::Source::Topic && given().all(|(name, _)| name != config.name) {
+        if config.source == configs::Source::Topic && resource.configs.iter().all(|given| *given.name != *config.name) {
             alteration.reset(config.name)?;
         }
     }

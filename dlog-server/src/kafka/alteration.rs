@@ -10,7 +10,8 @@ use dlog_protocol::TopicRef;
 use dlog_protocol::v1::AlterTopicRequest;
 use dlog_replication::catalogue::TopicInfo;
 use kafka_protocol::ResponseError;
-use std::collections::BTreeMap;
+use kafka_protocol::protocol::StrBytes;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// The settings of a topic to change.
 pub struct Alteration {
@@ -34,7 +35,10 @@ impl Alteration {
         match resource_type {
             configs::TOPIC => match broker.context().catalogue().topic_by_name(name).cloned() {
                 Some(info) => Ok(Alteration { info, config: BTreeMap::new() }),
-                None => refused(ResponseError::UnknownTopicOrPartition, "there is no such topic"),
+                None => {
+                    let (error, text) = configs::missing_topic(name);
+                    refused(error, text)
+                }
             },
             configs::NODE => refused(ResponseError::InvalidRequest, "a node's settings can only be set when it starts"),
             _ => refused(ResponseError::InvalidRequest, "only topics have settings that can be changed"),
@@ -54,12 +58,12 @@ impl Alteration {
         self.put(name, configs::to_dlog(name, value)?)
     }
 
-    /// Restores a setting's default.
+    /// Restores a setting's default. As in Kafka, an unknown setting is one that isn't set.
     ///
     /// # Errors
-    /// If the setting doesn't exist, or the request names it twice.
+    /// If the request names the setting twice.
     pub fn reset(&mut self, name: &str) -> Result<(), KafkaError> {
-        self.put(configs::named(name)?.kafka_name, String::new())
+        configs::named(name).map_or(Ok(()), |_| self.put(name, String::new()))
     }
 
     fn put(&mut self, name: &str, value: String) -> Result<(), KafkaError> {
@@ -91,5 +95,27 @@ impl Alteration {
             }
         };
         admin::alter(broker.context(), &broker.caller, request).await.map(drop).map_err(to_kafka)
+    }
+}
+
+/// The resources that a request names more than once. None of their changes is applied.
+pub struct Repeated(BTreeSet<(i8, StrBytes)>);
+
+impl Repeated {
+    /// Takes the type and the name of each resource.
+    pub fn among(resources: impl Iterator<Item = (i8, StrBytes)>) -> Repeated {
+        let mut seen = BTreeSet::new();
+        Repeated(resources.filter(|resource| !seen.insert(resource.clone())).collect())
+    }
+
+    /// # Errors
+    /// If this resource is among them.
+    pub fn check(&self, resource_type: i8, name: &StrBytes) -> Result<(), KafkaError> {
+        match self.0.contains(&(resource_type, name.clone())) {
+            true => {
+                Err((ResponseError::InvalidRequest.code(), "the request names this resource more than once".into()))
+            }
+            false => Ok(()),
+        }
     }
 }

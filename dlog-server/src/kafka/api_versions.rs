@@ -62,6 +62,7 @@ pub fn name_by_id(client: &mut String, request: &[u8]) {
     }
 }
 
-fn printable(client: &str) -> String {
+/// A name that a client chose, short and without control characters.
+pub fn printable(client: &str) -> String {
     client.trim().chars().filter(|item| !item.is_control()).take(CLIENT_MAX).collect()
 }

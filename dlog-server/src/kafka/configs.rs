@@ -1,6 +1,7 @@
 //! Translates topic settings between Kafka's names and values and dlog's.
 
 use super::errors::KafkaError;
+use dlog_core::TopicName;
 use dlog_node::api::NodeContext;
 use dlog_node::api::admin::create::replicas_default;
 use dlog_replication::TopicSettings;
@@ -50,10 +51,20 @@ pub struct Config {
     pub fixed: bool,
     /// The broker setting that defines the default, and the default itself.
     pub default: Option<(&'static str, String)>,
+    /// What a user of Kafka must know about it in dlog.
+    pub documentation: Option<String>,
 }
 
 pub fn invalid(why: impl ToString) -> KafkaError {
     (ResponseError::InvalidConfig.code(), why.to_string())
+}
+
+/// The error for a topic that the catalogue doesn't have.
+pub fn missing_topic(name: &str) -> (ResponseError, &'static str) {
+    match TopicName::new(name) {
+        Ok(_) => (ResponseError::UnknownTopicOrPartition, "there is no such topic"),
+        Err(_) => (ResponseError::InvalidTopicException, "the topic name is not valid"),
+    }
 }
 
 /// Finds a setting by Kafka's name.
@@ -90,6 +101,7 @@ pub fn of_topic(info: &TopicInfo) -> Vec<Config> {
             kind: kind_of(setting),
             fixed: false,
             default: setting.broker_name.map(|name| (name, default)),
+            documentation: no_effect(setting),
         })
     };
     SETTINGS.iter().filter_map(config).collect()
@@ -99,8 +111,11 @@ pub fn of_topic(info: &TopicInfo) -> Vec<Config> {
 pub fn of_node(context: &NodeContext) -> Vec<Config> {
     let auto_create = context.config().auto_create_topics;
     let replicas = replicas_default(&context.catalogue());
-    let default =
-        |setting: &Setting| Some(fixed(setting.broker_name?, default_of(setting, replicas), kind_of(setting)));
+    let default = |setting: &Setting| {
+        let default = fixed(setting.broker_name?, default_of(setting, replicas), kind_of(setting));
+        let meaning = || format!("The default of the topic setting {}.", setting.kafka_name);
+        Some(Config { documentation: Some(no_effect(setting).unwrap_or_else(meaning)), ..default })
+    };
     let others = [
         fixed("auto.create.topics.enable", auto_create.is_some(), Kind::Boolean),
         fixed("broker.id", context.node_id(), Kind::Int),
@@ -115,7 +130,19 @@ pub fn of_node(context: &NodeContext) -> Vec<Config> {
 }
 
 fn fixed(name: &'static str, value: impl ToString, kind: Kind) -> Config {
-    Config { name, value: value.to_string(), source: Source::Node, kind, fixed: true, default: None }
+    Config {
+        name,
+        value: value.to_string(),
+        source: Source::Node,
+        kind,
+        fixed: true,
+        default: None,
+        documentation: None,
+    }
+}
+
+fn no_effect(setting: &Setting) -> Option<String> {
+    setting.ignored.map(|why| format!("This has no effect in dlog: {why}."))
 }
 
 /// The default for a topic with this many replicas, in Kafka's spelling.
@@ -168,6 +195,8 @@ mod tests {
         let own = told.iter().filter(|config| config.source != Source::Default);
         assert_eq!(Vec::from_iter(own.map(|config| (config.name, config.value.as_str()))), given);
         assert!(told.iter().all(|config| !config.fixed));
+        let is_explained = |name| told.iter().any(|config| config.name == name && config.documentation.is_some());
+        assert!(is_explained("compression.type") && !is_explained("retention.ms"));
     }
 
     #[test]

@@ -37,9 +37,9 @@ pub async fn answer(broker: &Broker, request: CreateTopicsRequest, version: i16)
     let result = |(topic, done): (CreatableTopic, Result<Result<Created, ErrorDetail>, KafkaError>)| {
         let done = done.and_then(|done| done.map_err(|error| to_kafka(broker, &topic, error)));
         let (error, text) = broker.code_and_text(ApiKey::CreateTopics, done.as_ref().map(drop).map_err(Clone::clone));
-        let result = CreatableTopicResult::default().with_name(topic.name).with_error_code(error);
+        let result = CreatableTopicResult::default().with_name(topic.name.clone()).with_error_code(error);
         match done {
-            Ok(created) if version >= DETAILS_SINCE => details(broker, created, result, version),
+            Ok(created) if version >= DETAILS_SINCE => details(broker, &topic, created, result, version),
             _ => result,
         }
         .with_error_message(text)
@@ -50,7 +50,6 @@ pub async fn answer(broker: &Broker, request: CreateTopicsRequest, version: i16)
 
 /// Logs that a client counts on a topic being created on first use, which this node doesn't do.
 /// Such a client may wait without a word.
-#[expect(dead_code)]
 pub fn warn_not_created(broker: &Broker, client: &str, topic: &str) {
     if let Some(times) = broker.context().warns(&format!("{client} asks for topics to be created")) {
         tracing::warn!(
@@ -135,12 +134,21 @@ fn to_kafka(broker: &Broker, topic: &CreatableTopic, error: ErrorDetail) -> Kafk
     (number, error.message)
 }
 
-fn details(broker: &Broker, created: Created, result: CreatableTopicResult, version: i16) -> CreatableTopicResult {
+fn details(
+    broker: &Broker,
+    topic: &CreatableTopic,
+    created: Created,
+    result: CreatableTopicResult,
+    version: i16,
+) -> CreatableTopicResult {
     let Some(info) = created.info else { return result };
     let config = |config: configs::Config| {
+        // Kafka repeats the given text here, and normalises it only in DescribeConfigs.
+        let given = topic.configs.iter().rfind(|given| given.name.as_str() == config.name);
+        let given = given.and_then(|given| given.value.clone()).filter(|_| config.source == configs::Source::Topic);
         CreatableTopicConfigs::default()
             .with_name(StrBytes::from_static_str(config.name))
-            .with_value(Some(StrBytes::from_string(config.value)))
+            .with_value(Some(given.unwrap_or_else(|| StrBytes::from_string(config.value))))
             .with_read_only(config.fixed)
             .with_config_source(config.source as i8)
     };

@@ -12,7 +12,7 @@ use kafka_protocol::messages::describe_configs_response::{
 use kafka_protocol::messages::{ApiKey, DescribeConfigsRequest, DescribeConfigsResponse};
 use kafka_protocol::protocol::StrBytes;
 
-/// From this version on, the answer has the type of each value.
+/// From this version on, the answer has the type and the documentation of each setting.
 const KINDS_SINCE: i16 = 3;
 
 pub async fn answer(broker: &Broker, request: DescribeConfigsRequest, version: i16) -> DescribeConfigsResponse {
@@ -29,7 +29,10 @@ pub async fn answer(broker: &Broker, request: DescribeConfigsRequest, version: i
                     let keys = resource.configuration_keys.as_ref().filter(|keys| !keys.is_empty());
                     keys.is_none_or(|keys| keys.iter().any(|key| key.as_str() == config.name))
                 };
-                let selected = configs.into_iter().filter(wanted);
+                let selected = configs.into_iter().filter(wanted).map(|config| Config {
+                    documentation: config.documentation.filter(|_| request.include_documentation),
+                    ..config
+                });
                 result.with_configs(selected.map(|config| message(config, request.include_synonyms, version)).collect())
             }
             Err((error, text)) => {
@@ -55,7 +58,7 @@ fn describe(broker: &Broker, resource: &DescribeConfigsResource) -> Result<Vec<C
         configs::TOPIC => {
             let catalogue = broker.context().catalogue();
             let info = catalogue.topic_by_name(&resource.resource_name);
-            Ok(configs::of_topic(info.ok_or((ResponseError::UnknownTopicOrPartition, "there is no such topic"))?))
+            Ok(configs::of_topic(info.ok_or_else(|| configs::missing_topic(&resource.resource_name))?))
         }
         // An empty name means the settings for all nodes together. dlog has none.
         configs::NODE if resource.resource_name.is_empty() => Ok(Vec::new()),
@@ -70,7 +73,7 @@ fn describe(broker: &Broker, resource: &DescribeConfigsResource) -> Result<Vec<C
 }
 
 fn message(config: Config, with_synonyms: bool, version: i16) -> DescribeConfigsResourceResult {
-    let Config { name, value, source, kind, fixed, default } = config;
+    let Config { name, value, source, kind, fixed, default, documentation } = config;
     let synonym = |name: &'static str, value: &str, source: Source| {
         DescribeConfigsSynonym::default()
             .with_name(StrBytes::from_static_str(name))
@@ -86,5 +89,8 @@ fn message(config: Config, with_synonyms: bool, version: i16) -> DescribeConfigs
         .with_read_only(fixed)
         .with_config_source(source as i8)
         .with_synonyms(if with_synonyms { own.into_iter().chain(default).collect() } else { Vec::new() });
-    if version >= KINDS_SINCE { result.with_config_type(kind as i8) } else { result }
+    match version >= KINDS_SINCE {
+        true => result.with_config_type(kind as i8).with_documentation(documentation.map(StrBytes::from_string)),
+        false => result,
+    }
 }

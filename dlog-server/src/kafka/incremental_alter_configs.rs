@@ -1,7 +1,7 @@
 //! IncrementalAlterConfigs: changes only the settings in the request. It can also add words to a
 //! list or remove them.
 
-use super::alteration::Alteration;
+use super::alteration::{Alteration, Repeated};
 use super::configs::invalid;
 use super::errors::KafkaError;
 use super::{Broker, configs, metadata};
@@ -21,9 +21,13 @@ const SUBTRACT: i8 = 3;
 pub async fn answer(broker: &Broker, request: IncrementalAlterConfigsRequest) -> IncrementalAlterConfigsResponse {
     let topics = request.resources.iter().filter(|resource| resource.resource_type == configs::TOPIC);
     metadata::catch_up_if_missing(broker, topics.map(|resource| resource.resource_name.as_str())).await;
+    let repeated = Repeated::among(request.resources.iter().map(|it| (it.resource_type, it.resource_name.clone())));
     let mut responses = Vec::with_capacity(request.resources.len());
     for resource in request.resources {
-        let done = alter(broker, &resource, request.validate_only).await;
+        let done = match repeated.check(resource.resource_type, &resource.resource_name) {
+            Ok(()) => alter(broker, &resource, request.validate_only).await,
+            refused => refused,
+        };
         let (error, text) = broker.code_and_text(ApiKey::IncrementalAlterConfigs, done);
         let response = AlterConfigsResourceResponse::default().with_error_code(error).with_error_message(text);
         let response = response.with_resource_type(resource.resource_type);

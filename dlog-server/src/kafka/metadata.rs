@@ -31,7 +31,7 @@ const NAMELESS_SINCE: i16 = 12;
 /// A topic in the request, or the error for it.
 type Wanted = Result<TopicRef, ResponseError>;
 
-pub async fn answer(broker: &Broker, request: MetadataRequest, version: i16) -> MetadataResponse {
+pub async fn answer(broker: &Broker, request: MetadataRequest, version: i16, client: &str) -> MetadataResponse {
     let context = broker.context();
     let cluster = context.cluster_id();
     // In version 0, an empty list means all topics.
@@ -39,7 +39,7 @@ pub async fn answer(broker: &Broker, request: MetadataRequest, version: i16) -> 
     let wanted: Option<Vec<(MetadataRequestTopic, Wanted)>> =
         asked.map(|topics| topics.into_iter().map(|topic| meant(broker, topic, version)).collect());
     let refused = match &wanted {
-        Some(wanted) => find_missing(broker, wanted, request.allow_auto_topic_creation).await,
+        Some(wanted) => find_missing(broker, wanted, request.allow_auto_topic_creation, client).await,
         None => None,
     };
     let catalogue = context.catalogue();
@@ -112,7 +112,12 @@ fn add_operations(broker: &Broker, topics: &mut [MetadataResponseTopic]) {
 
 /// Updates the catalogue if it lacks a topic in the request. Creates the topic if both the node and
 /// the client allow that. Returns the error if that fails.
-async fn find_missing(broker: &Broker, wanted: &[(MetadataRequestTopic, Wanted)], may_create: bool) -> Option<i16> {
+async fn find_missing(
+    broker: &Broker,
+    wanted: &[(MetadataRequestTopic, Wanted)],
+    may_create: bool,
+    client: &str,
+) -> Option<i16> {
     let context = broker.context();
     let is_missing = |topic: &&TopicRef| match (topic, context.catalogue()) {
         (TopicRef::Name(name), known) => known.topic_by_name(name.as_str()).is_none(),
@@ -124,7 +129,13 @@ async fn find_missing(broker: &Broker, wanted: &[(MetadataRequestTopic, Wanted)]
         return None;
     }
     catch_up(broker).await;
-    if !may_create || context.config().auto_create_topics.is_none() {
+    if !may_create {
+        return None;
+    }
+    if context.config().auto_create_topics.is_none() {
+        if let Some(TopicRef::Name(name)) = names.iter().find(is_missing) {
+            super::create_topics::warn_not_created(broker, client, name.as_str());
+        }
         return None;
     }
     let refused = broker.metadata.create_missing(&broker.caller, &names).await.err()?;

@@ -3,8 +3,8 @@
 use super::repeats::Distinct;
 use super::request::{EncodedResponse, Fault, Request};
 use super::{
-    Broker, acls, alter_configs, create_partitions, create_topics, delete_records, delete_topics, describe_cluster,
-    describe_configs, describe_log_dirs, describe_quorum, describe_topic_partitions, elect_leaders,
+    Broker, acls, alter_configs, api_versions, create_partitions, create_topics, delete_records, delete_topics,
+    describe_cluster, describe_configs, describe_log_dirs, describe_quorum, describe_topic_partitions, elect_leaders,
     incremental_alter_configs, leader_epochs, list_offsets, metadata, producer_id, quotas, reassignments,
 };
 use kafka_protocol::messages::ApiKey;
@@ -26,7 +26,8 @@ pub async fn answer(broker: &Broker, request: &mut Request) -> Result<Option<Enc
     let version = request.version();
     match request.key() {
         ApiKey::Metadata => {
-            reply!(request, asked => metadata::answer(broker, Distinct::distinct(asked), version).await)
+            let client = api_versions::printable(request.client_id().unwrap_or_default());
+            reply!(request, asked => metadata::answer(broker, Distinct::distinct(asked), version, &client).await)
         }
         ApiKey::ListOffsets => {
             reply!(request, asked => list_offsets::answer(broker, Distinct::distinct(asked), version).await)

@@ -477,7 +477,8 @@ async fn settings_that_can_not_be_are_refused_before_group_0_is_asked() {
             ("min.insync.replicas", 0, Some("3"), config),
             ("retention.ms", 2, Some("1"), config),
             ("retention.ms", 0, Some("7d"), config),
-            ("nonsense", 1, None, config),
+            ("nonsense", 1, None, 0),
+            ("nonsense", 0, Some("1"), config),
             ("retention.ms", 0, None, request),
             ("retention.ms", 9, Some("1"), request),
         ] {

@@ -11,7 +11,7 @@ use std::sync::Arc;
 use tokio::task::JoinSet;
 
 /// Commands in flight. The catalogue must still remember each outcome when it is read.
-const AT_ONCE: usize = dlog_replication::catalogue::REQUESTS_MAX / 16;
+const AT_ONCE: usize = dlog_replication::catalogue::REQUESTS_MAX / 4;
 
 /// A command with the client's request id, or the reason why it isn't sent.
 pub(super) type Prepared = Result<(Option<CommandId>, CommandBody), ErrorDetail>;

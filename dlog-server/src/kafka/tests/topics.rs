@@ -137,3 +137,15 @@ async fn a_nodes_setting_can_be_deleted_but_not_set() {
         assert_eq!(answer.responses[0].error_code, error);
     }
 }
+
+#[tokio::test]
+async fn a_topic_that_is_named_twice_or_wrongly_is_not_altered() {
+    let node = TestNode::start().await;
+    let mut request = change_a("retention.ms", 0, Some("1"));
+    let resource = request.resources[0].clone();
+    request.resources.extend([resource.clone(), resource.with_resource_name(text("a b"))]);
+    let answer: IncrementalAlterConfigsResponse =
+        Client::of(&node).await.ask(ApiKey::IncrementalAlterConfigs, 1, &request).await;
+    let [twice, name] = [ResponseError::InvalidRequest.code(), ResponseError::InvalidTopicException.code()];
+    assert_eq!(Vec::from_iter(answer.responses.iter().map(|response| response.error_code)), [twice, twice, name]);
+}
