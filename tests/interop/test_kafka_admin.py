@@ -15,6 +15,25 @@ SETTINGS = {
     "message.timestamp.type": "LogAppendTime",
     "retention.ms": "3600000",
 }
+# What tools and topic definitions bring along from Kafka, and how it reads back if that differs.
+BROUGHT = {
+    "compression.type": "lz4",
+    "file.delete.delay.ms": "60000",
+    "flush.ms": "1000",
+    "index.interval.bytes": "4096",
+    "local.retention.ms": "-2",
+    "max.compaction.lag.ms": "86400000",
+    "max.message.bytes": "10485760",
+    "message.timestamp.after.max.ms": "3600000",
+    "min.cleanable.dirty.ratio": "0.10",
+    "min.insync.replicas": "1",
+    "remote.storage.enable": "False",
+    "retention.bytes": "0",
+    "retention.ms": "0",
+    "segment.bytes": "2147483647",
+    "segment.ms": "604800000",
+}
+NORMALISED = {"min.cleanable.dirty.ratio": "0.1", "remote.storage.enable": "false"}
 # The numbers of Kafka for where a value comes from.
 TOPIC, NODE, DEFAULT = 1, 4, 5
 
@@ -35,8 +54,13 @@ def tearDownModule():
 def in_kafkas_words(settings):
     """What `dlog topic describe` says, with Kafka's names and values."""
     names = {"max.batch.bytes": "max.message.bytes", "timestamp.type": "message.timestamp.type"}
-    values = {"unlimited": "-1", "create": "CreateTime", "append": "LogAppendTime"}
-    return {names.get(name, name): values.get(value, value) for name, value in settings.items()}
+    values = {"create": "CreateTime", "append": "LogAppendTime"}
+
+    def value_of(name, value):
+        unlimited = "-1" if name.startswith("retention.") else str(2**63 - 1)
+        return unlimited if value == "unlimited" else values.get(value, value)
+
+    return {names.get(name, name): value_of(name, value) for name, value in settings.items()}
 
 
 class Topics(unittest.TestCase):
@@ -64,14 +88,15 @@ class Topics(unittest.TestCase):
                 with self.subTest(maker=maker.name, reader=reader.name):
                     self.eventually(lambda reader=reader, name=name: self.set_for_topic(reader, name), SETTINGS)
                     told = reader.settings(name)
-                    shared = {setting: value for setting, (value, source, _) in told.items() if source != NODE}
-                    self.assertEqual(shared, in_kafkas_words(described["config"]))
+                    values = {setting: value for setting, (value, _, _) in told.items()}
+                    self.assertLessEqual(in_kafkas_words(described["config"]).items(), values.items())
+                    self.assertEqual({source for _, source, _ in told.values()}, {TOPIC, DEFAULT})
                     self.assertEqual(
                         told["retention.ms"],
                         ("3600000", TOPIC, [("retention.ms", "3600000"), ("log.retention.ms", "-1")]),
                     )
                     self.assertEqual(told["segment.bytes"], ("67108864", DEFAULT, [("log.segment.bytes", "67108864")]))
-                    self.assertEqual(told["min.insync.replicas"][:2], ("2", NODE))
+                    self.assertEqual(told["min.insync.replicas"][:2], ("2", DEFAULT))
                     self.assertEqual([sorted(part) for part in reader.partitions(name)], replicas)
         health = nodes.dlog(CLUSTER.servers, "cluster", "health").decode()
         self.assertNotIn("topic_not_compacted", health)
@@ -84,27 +109,40 @@ class Topics(unittest.TestCase):
             name = f"altered-by-{admin.name}"
             admin.create(name, 1, 3, {"retention.ms": "60000", "segment.bytes": "1000000"})
             admin.change(name, [("APPEND", "cleanup.policy", "compact"), ("DELETE", "segment.bytes", None)])
-            changed = {"cleanup.policy": "compact,delete", "retention.ms": "60000"}
+            changed = {"cleanup.policy": "delete,compact", "retention.ms": "60000"}
             for reader in ADMINS:
                 with self.subTest(admin=admin.name, reader=reader.name):
                     self.eventually(lambda reader=reader, name=name: self.set_for_topic(reader, name), changed)
             admin.change(name, [("SUBTRACT", "cleanup.policy", "delete"), ("SET", "retention.bytes", "1000000")])
             changed.update({"cleanup.policy": "compact", "retention.bytes": "1000000"})
             self.eventually(lambda admin=admin, name=name: self.set_for_topic(admin, name), changed)
-            admin.replace(name, {"max.message.bytes": "5000", "min.insync.replicas": "2"})
-            self.eventually(
-                lambda admin=admin, name=name: self.set_for_topic(admin, name), {"max.message.bytes": "5000"}
-            )
+            replaced = {"max.message.bytes": "5000", "min.insync.replicas": "2"}
+            admin.replace(name, replaced)
+            self.eventually(lambda admin=admin, name=name: self.set_for_topic(admin, name), replaced)
             self.assertEqual(self.described(name)["config"]["max.batch.bytes"], "5000")
+
+    def test_what_comes_along_from_kafka_reads_back(self):
+        for admin in ADMINS:
+            with self.subTest(admin=admin.name):
+                name = f"brought-{admin.name}"
+                admin.create(name, 1, 3, BROUGHT)
+                self.eventually(lambda admin=admin, name=name: self.set_for_topic(admin, name), BROUGHT | NORMALISED)
+                notes = self.described(name)["config_notes"]
+                self.assertEqual((notes["max.batch.bytes"], notes["retention.ms"]), ("acts as 8388608", "acts as 1"))
+                self.assertRegex(notes["compression.type"], "^no effect: ")
+                self.assertNotIn("segment.ms", notes)
+                admin.change(name, [("DELETE", setting, None) for setting in BROUGHT])
+                self.eventually(lambda admin=admin, name=name: self.set_for_topic(admin, name), {})
 
     def test_what_can_not_be_is_refused_with_the_reason(self):
         for admin in ADMINS:
             name = f"refused-by-{admin.name}"
             admin.create(name, 1, 1, {})
             refusals = [
-                (lambda: admin.change(name, [("SET", "compression.type", "gzip")]), "as their producer sent them"),
+                (lambda: admin.change(name, [("SET", "remote.storage.enable", "true")]), "no tiered storage"),
                 (lambda: admin.change(name, [("APPEND", "retention.ms", "5")]), "is not a list"),
-                (lambda: admin.change(name, [("SUBTRACT", "cleanup.policy", "delete")]), "cleanup.policy"),
+                (lambda: admin.change(name, [("SET", "max.message.bytes", "-1")]), "max.message.bytes"),
+                (lambda: admin.create("two", 1, 2, {"min.insync.replicas": "1"}), "use 3 replicas"),
                 (lambda: admin.change(name, [("SET", "retention.ms", "soon")]), "retention.ms"),
                 (lambda: admin.replace(name, {"nonsense": "1"}), "the settings are"),
                 (lambda: admin.change("nowhere", [("SET", "retention.ms", "5")]), "no such topic"),

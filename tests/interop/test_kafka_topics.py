@@ -14,9 +14,11 @@ import kafka
 import kafka_admins
 import kafka_clients
 import nodes
+from confluent_kafka.admin import NewPartitions, NewTopic
 
+LONG = bool(os.environ.get("DLOG_KAFKA_LONG"))
 # How often a topic is made anew under each client.
-TIMES = 20 if os.environ.get("DLOG_KAFKA_LONG") else 5
+TIMES = 20 if LONG else 5
 
 
 def setUpModule():
@@ -251,6 +253,68 @@ class Partitions(unittest.TestCase):
                 self.assertEqual(admin.delete_records(topic, 3, -1), 4)
                 self.assertEqual(self.offsets(topic)[3], (4, 4))
             admin.close()
+
+    def test_they_stand_where_the_client_assigns_them(self):
+        admin = kafka_admins.Confluent(CLUSTER.servers)
+        admin.finish(admin.client.create_topics([NewTopic("assigned", 2, replica_assignment=[[3, 1], [3, 2]])]))
+        admin.finish(admin.client.create_partitions([NewPartitions("assigned", 3, replica_assignment=[[2, 1]])]))
+        listed = json.loads(nodes.dlog(CLUSTER.servers, "partition", "list", "assigned", "--output", "json"))
+        self.assertEqual([partition["replicas"] for partition in listed], [["n3", "n1"], ["n3", "n2"], ["n2", "n1"]])
+
+
+class ManyTopics(unittest.TestCase):
+    def seconds(self, admin, names, partitions):
+        """How long it takes to create these topics, to add as many partitions again, and to delete them."""
+        doubled = 2 * partitions
+        steps = {
+            "create": (admin.client.create_topics, [NewTopic(name, partitions, 3) for name in names], partitions),
+            "extend": (admin.client.create_partitions, [NewPartitions(name, doubled) for name in names], doubled),
+            "delete": (admin.client.delete_topics, names, None),
+        }
+        seconds = {}
+        for step, (request, topics, expected) in steps.items():
+            began = time.monotonic()
+            admin.finish(request(topics))
+            seconds[step] = time.monotonic() - began
+            deadline = began + kafka_clients.TIMEOUT
+            while (found := self.partition_counts(names)) != {expected} and time.monotonic() < deadline:
+                time.sleep(0.1)
+            self.assertEqual(found, {expected}, step)
+        return seconds
+
+    def partition_counts(self, names):
+        listed = json.loads(nodes.dlog(CLUSTER.servers, "topic", "list", "--output", "json"))
+        counts = {topic["name"]: topic["partitions"] for topic in listed}
+        return {counts.get(name) for name in names}
+
+    def test_one_request_handles_them_together(self):
+        admin, count = kafka_admins.Confluent(CLUSTER.servers), 600 if LONG else 10
+        many = self.seconds(admin, [f"many-{number}" for number in range(count)], 1)
+        if LONG:
+            one = self.seconds(admin, ["wide"], count)
+            for step, seconds in many.items():
+                print(f"{step}: {count} topics {seconds:.2f} s, one topic of as many partitions {one[step]:.2f} s")
+            self.assertLessEqual(many["create"] / one["create"], 5)
+
+
+class FirstUse(unittest.TestCase):
+    def test_a_topic_is_created_only_with_the_flag_and_the_log_says_so(self):
+        node = nodes.Nodes(1)
+        self.addCleanup(node.stop)
+        producer = confluent_kafka.Producer({"bootstrap.servers": node.servers, "client.id": "connector-7"})
+        for _ in range(3):
+            self.assertIsNotNone(producer.list_topics("new", kafka_clients.TIMEOUT).topics["new"].error)
+        [line] = [line for line in node.log("n1").read_text().splitlines() if "--auto-create-topics" in line]
+        self.assertIn("connector-7", line)
+
+        node.processes["n1"].terminate()
+        node.processes["n1"].wait()
+        node.environment["DLOG_AUTO_CREATE_TOPICS"] = "yes"
+        node.start_again("n1")
+        producer = confluent_kafka.Producer({"bootstrap.servers": node.servers})
+        producer.produce("new", b"first")
+        self.assertEqual(producer.flush(kafka_clients.TIMEOUT), 0)
+        self.assertEqual(nodes.dlog(node.servers, "consume", "new"), b"first\n")
 
 
 if __name__ == "__main__":

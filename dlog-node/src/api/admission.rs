@@ -115,7 +115,9 @@ mod tests {
         let code = |bytes: &[u8]| check_batch(bytes, topic, || true).expect_err("refused").code;
         assert_eq!(code(&[]), ErrorCode::InvalidBatch, "empty");
         assert_eq!(code(&good[..good.len() - 1]), ErrorCode::InvalidBatch, "cut");
-        assert_eq!(code(&batch(1 << 20)), ErrorCode::BatchTooLarge, "the default max.batch.bytes is 1 MiB");
+        let largest = batch(1_048_516);
+        assert_eq!((largest.len(), check_batch(&largest, topic, || true)), (1_048_588, Ok(Origin::Producer)));
+        assert_eq!(code(&batch(1_048_517)), ErrorCode::BatchTooLarge, "the default limit is Kafka's");
         let mut damaged = good.to_vec();
         *damaged.last_mut().expect("not empty") ^= 1;
         assert_eq!(code(&damaged), ErrorCode::InvalidBatch, "checksum");

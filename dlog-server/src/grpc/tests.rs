@@ -336,7 +336,7 @@ async fn metadata_names_leaders_and_what_is_unknown() {
     assert_eq!((partitions[0].leader, partitions[0].term, partitions[0].replicas.len()), (Some(1), 3, 3));
     assert_eq!(partitions[1].leader, None, "the others don't answer");
     assert_eq!(answer.unknown_topics, [named("nothing").expect("named")]);
-    assert_eq!(answer.topics[0].max_batch_bytes, 1 << 20);
+    assert_eq!(answer.topics[0].max_batch_bytes, 1_048_588);
 }
 
 #[tokio::test]

@@ -211,6 +211,6 @@ fn altered_settings_reach_every_running_replica() {
     });
     let after = config(&cluster);
     let shown = (after["max.batch.bytes"].as_str(), after["retention.ms"].as_str(), after["retention.bytes"].as_str());
-    assert_eq!(shown, ("1048576", "unlimited", "67108864"));
+    assert_eq!(shown, ("1048588", "unlimited", "67108864"));
     cluster.finish();
 }

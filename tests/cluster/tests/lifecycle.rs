@@ -20,6 +20,7 @@ mod model;
 mod nodes;
 mod producers;
 mod readers;
+mod settings;
 mod topics;
 
 use dlog_cluster_tests::{Random, Turn};
@@ -34,6 +35,7 @@ const OPERATIONS: &[(&str, usize, Action)] = &[
     ("create", 1, topics::create),
     ("grow", 2, topics::grow),
     ("alter", 1, topics::alter),
+    ("alter-kafka", 1, settings::alter),
     ("trim", 3, topics::trim),
     ("expire", 1, topics::expire),
     ("delete", 1, topics::delete),
@@ -56,6 +58,7 @@ const OPERATIONS: &[(&str, usize, Action)] = &[
 
 const READERS: &[(&str, Action)] = &[
     ("describe", readers::description),
+    ("settings", settings::read_back),
     ("replicas", readers::each_replica),
     ("last", readers::last_records),
     ("time", readers::seeks_by_time),

@@ -73,7 +73,7 @@ fn of_names_and_numbers() {
     dlog(&["topic", "create", "wide", "--replicas", "4"]).run().expect_codes(&[1, 2]).expect_says(&["replicas", "3"]);
     dlog(&["topic", "create", "none", "--partitions", "0"]).run().expect_codes(&[1, 2]).expect_says(&["partitions"]);
     dlog(&["topic", "create", "odd", "--config", "nonsense=1"]).run().expect_codes(&[1, 2]).expect_says(&["nonsense"]);
-    dlog(&["topic", "create", "odd", "--config", "max.batch.bytes=1"])
+    dlog(&["topic", "create", "odd", "--config", "max.batch.bytes=-1"])
         .run()
         .expect_codes(&[1, 2])
         .expect_says(&["max.batch.bytes"]);

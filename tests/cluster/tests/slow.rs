@@ -16,3 +16,4 @@ mod soak;
 mod turnover;
 mod unread;
 mod upgrade;
+mod upgrade_settings;
