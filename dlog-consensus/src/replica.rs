@@ -301,10 +301,11 @@ impl Replica {
         self.send_snapshots(snapshots, out);
         self.ask_for_state(out);
         self.clip();
+        // Whoever gets an ack must find the high watermark above it.
+        self.note_progress(out);
         if self.driver.is_leader() {
             self.pending.release(self.term(), self.reached(), out);
         }
-        self.note_progress(out);
         self.reads.release(self.progress.commit, self.progress.high_watermark, out);
     }
 
