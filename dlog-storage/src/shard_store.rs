@@ -417,6 +417,9 @@ mod compaction_tests;
 #[path = "shard_store_direct_write_tests.rs"]
 mod direct_write_tests;
 #[cfg(test)]
+#[path = "shard_store_pass_tests.rs"]
+mod pass_tests;
+#[cfg(test)]
 #[path = "shard_store_retention_tests.rs"]
 mod retention_tests;
 #[cfg(test)]

@@ -5,6 +5,7 @@ mod batch;
 mod catalogue;
 mod client;
 mod codec;
+mod compaction;
 mod consensus;
 mod directory;
 mod frame;
@@ -23,6 +24,7 @@ pub const TARGETS: &[Target] = &[
     codec::CODEC,
     batch::BATCH,
     frame::FRAME,
+    compaction::COMPACTION,
     small_files::IDENTITY,
     small_files::BOOTS,
     small_files::MANIFEST,

@@ -50,6 +50,7 @@ short_runs! {
     codec
     batch
     frame
+    compaction
     identity
     boots
     manifest
