@@ -5,6 +5,7 @@ pub mod acks;
 pub mod bounds;
 pub mod catalogues;
 pub mod committed_offsets;
+pub mod compaction;
 pub mod leaders;
 pub mod log_matching;
 pub mod members;
@@ -17,6 +18,7 @@ pub mod tables;
 use acks::Acks;
 use catalogues::Catalogues;
 use committed_offsets::CommittedOffsets;
+use compaction::Compaction;
 use dlog_core::{LogId, Offset};
 use leaders::Leaders;
 use log_matching::CommittedLog;
@@ -34,6 +36,8 @@ pub struct LogChecks {
     pub log: CommittedLog,
     /// What was sent and acked.
     pub acks: Acks,
+    /// Its records and passes, if it is compacted.
+    pub compaction: Compaction,
     /// Its append times.
     pub stamps: Stamps,
     /// Its producers as replicas keep them.

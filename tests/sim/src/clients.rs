@@ -56,6 +56,15 @@ pub enum Asker {
         /// The log.
         log: LogId,
     },
+    /// A leader's cleaner: no client, but a thread on the replica's own node.
+    Cleaner {
+        /// The node.
+        node: usize,
+        /// The log that it compacts.
+        log: LogId,
+        /// Counts the proposals of all cleaners.
+        number: u64,
+    },
     /// A client of a consumer group.
     Group {
         /// Which one.
@@ -83,7 +92,7 @@ pub enum Answer {
     Start(Offset),
     /// What became of a command.
     Outcome(CommandOutcome),
-    /// Where a coordinator's entry stands.
+    /// Where a coordinator's or a cleaner's entry stands.
     Committed(LogIndex),
     /// What a coordinator says.
     OfGroup(Result<dlog_groups::Answer, GroupError>),

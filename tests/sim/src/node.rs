@@ -90,6 +90,17 @@ pub enum Inbound {
         /// The term in which it was decided, if it holds results.
         term: Option<Term>,
     },
+    /// An entry of compaction.
+    Compaction {
+        /// Of which log.
+        log: LogId,
+        /// Who waits.
+        asker: Asker,
+        /// Encoded.
+        entry: Bytes,
+        /// The term in which it was made.
+        term: Term,
+    },
     /// A request about a consumer group, for the coordinator that leads this log.
     Group {
         /// The log.
@@ -124,7 +135,7 @@ impl Inbound {
     pub fn bytes(&self) -> usize {
         match self {
             Inbound::Propose { proposal, .. } => proposal.batch.len(),
-            Inbound::Command { command, .. } => command.len(),
+            Inbound::Command { command: bytes, .. } | Inbound::Compaction { entry: bytes, .. } => bytes.len(),
             Inbound::Peer(message) => message.entries.iter().map(|entry| entry.payload.len()).sum(),
             _ => 0,
         }

@@ -4,10 +4,14 @@
 //! Each seed leaves out some faults and exaggerates others (a swarm): a run in which everything
 //! happens all the time tests little but the first seconds after a start.
 
+mod draws;
+
 use crate::broken::Broken;
 use crate::trace::Focus;
 use dlog_consensus::ReplicaOptions;
-use dlog_storage::{DirectWriteOptions, JournalOptions, LogOptions, StateLogOptions, StateLogs, StoreOptions};
+use dlog_storage::StoreOptions;
+use dlog_storage::compaction::{CleanerOptions, CompactionSettings};
+use draws::{draw_compaction, draw_faults, draw_network, draw_replica, draw_store, draw_topics};
 use std::fmt;
 
 /// What kind of run it is.
@@ -33,11 +37,13 @@ pub enum Shape {
     LostDisks,
     /// Coordinators of consumer groups lose the lead and win it back all the time.
     Groups,
+    /// Few keys are written again and again, and leaders compact their logs, under most faults.
+    Compaction,
 }
 
 impl Shape {
     /// All of them.
-    pub const ALL: [Shape; 9] = [
+    pub const ALL: [Shape; 10] = [
         Shape::Mixed,
         Shape::PowerLoss,
         Shape::Splits,
@@ -47,6 +53,7 @@ impl Shape {
         Shape::Moves,
         Shape::LostDisks,
         Shape::Groups,
+        Shape::Compaction,
     ];
 
     /// The name on the command line.
@@ -61,6 +68,7 @@ impl Shape {
             Shape::Moves => "moves",
             Shape::LostDisks => "lost-disks",
             Shape::Groups => "groups",
+            Shape::Compaction => "compaction",
         }
     }
 
@@ -161,6 +169,17 @@ pub struct TopicOptions {
     pub replicas: u32,
 }
 
+/// How all logs of a run are compacted.
+#[derive(Clone, Copy, Debug)]
+pub struct CompactionOptions {
+    /// How many keys the producers choose from. Those with the client's queue use each key once.
+    pub keys: u32,
+    /// The topics' settings.
+    pub settings: CompactionSettings,
+    /// The sizes of a pass.
+    pub cleaner: CleanerOptions,
+}
+
 /// All that a seed draws.
 #[derive(Clone, Debug)]
 pub struct Options {
@@ -204,6 +223,8 @@ pub struct Options {
     pub core_first: bool,
     /// The mean time between two moves of a log start, in milliseconds; 0: logs are kept whole.
     pub retention_ms: u64,
+    /// `None`: no log is compacted.
+    pub compaction: Option<CompactionOptions>,
     /// The mean time between two changes of the catalogue, in milliseconds; 0: there are only the
     /// first topics.
     pub operate_ms: u64,
@@ -253,6 +274,7 @@ impl Options {
             store: draw_store(&mut random, value_bytes_max),
             replica: draw_replica(&mut random, value_bytes_max),
             retention_ms: 0,
+            compaction: None,
             operate_ms: if random.bool() { random.u64(150..=2_000) } else { 0 },
             moving: random.bool(),
             state_sync_ms: [200, 1_000, 10_000][random.usize(0..3)],
@@ -331,6 +353,7 @@ impl Options {
                 self.think_us = random.u64(5_000..=30_000);
             }
             Shape::Groups => self.change_coordinators(random),
+            Shape::Compaction => self.compact(random),
             Shape::Moves => {
                 self.be_small(random.u32(1..=2), random.u32(1..=2));
                 self.nodes = random.usize(3..=5);
@@ -360,99 +383,24 @@ impl Options {
         self.groups = random.u32(1..=2);
     }
 
+    /// Clocks don't jump here: a node would distrust its clock then, and the checker needs the age
+    /// of tombstones.
+    fn compact(&mut self, random: &mut fastrand::Rng) {
+        self.compaction = Some(draw_compaction(random));
+        self.faults.retain(|(fault, _)| *fault != Fault::ClockJump);
+        self.faults.extend([(Fault::Kill, 3), (Fault::Transfer, 3)]);
+        self.topics = vec![TopicOptions { partitions: random.u32(1..=2), replicas: self.topics[0].replicas }];
+        self.producers = random.u32(2..=3);
+        self.think_us = random.u64(10_000..=60_000);
+        self.value_bytes_max = 200;
+        self.store.log.segment_bytes = [4 << 10, 64 << 10][random.usize(0..2)];
+        self.retention_ms = if random.u8(0..3) == 0 { random.u64(500..=4_000) } else { 0 };
+    }
+
     /// Three nodes, and one topic that stays as it is.
     fn be_small(&mut self, partitions: u32, producers: u32) {
         (self.nodes, self.producers, self.operate_ms) = (3, producers, 0);
         self.topics = vec![TopicOptions { partitions, replicas: 3 }];
-    }
-}
-
-/// Mostly few partitions with three replicas.
-fn draw_topics(random: &mut fastrand::Rng, nodes: u32) -> Vec<TopicOptions> {
-    let count = [1, 1, 2, 3][random.usize(0..4)];
-    let most = [2, 2, 2, 2, 2, 5, 5, 16][random.usize(0..8)];
-    let topic = |random: &mut fastrand::Rng| TopicOptions {
-        partitions: random.u32(1..=most),
-        replicas: [1, 3, 3, 3, 5][random.usize(0..5)].min(nodes),
-    };
-    (0..count).map(|_| topic(random)).collect()
-}
-
-fn draw_faults(random: &mut fastrand::Rng) -> Vec<(Fault, u32)> {
-    let weight = |random: &mut fastrand::Rng| if random.u8(0..5) < 2 { 0 } else { random.u32(1..=10) };
-    let drawn = Fault::ALL.into_iter().map(|fault| (fault, weight(random)));
-    let faults: Vec<(Fault, u32)> = drawn.filter(|(_, weight)| *weight > 0).collect();
-    if faults.is_empty() { vec![(Fault::Kill, 1)] } else { faults }
-}
-
-fn draw_network(random: &mut fastrand::Rng) -> NetworkOptions {
-    let latency_us_min = random.u64(20..=300);
-    NetworkOptions {
-        latency_us_min,
-        latency_us_max: latency_us_min + [100, 2_000, 20_000][random.usize(0..3)],
-        lost_per_mille: [0, 5, 50][random.usize(0..3)],
-        twice_per_mille: [0, 10, 100][random.usize(0..3)],
-        late_per_mille: [0, 2, 20][random.usize(0..3)],
-    }
-}
-
-/// Small files, so that a short run fills, checkpoints and reuses them.
-fn draw_store(random: &mut fastrand::Rng, value_bytes_max: usize) -> StoreOptions {
-    let file_bytes = if value_bytes_max > 2_000 { 2 << 20 } else { [256 << 10, 512 << 10][random.usize(0..2)] };
-    // A segment for every batch would be all names and no frames.
-    let segment_bytes_min = 16 * value_bytes_max as u64;
-    let mut options = StoreOptions {
-        journal: JournalOptions {
-            first_file_bytes: file_bytes,
-            file_bytes,
-            files_max: random.usize(4..=6),
-            reserve_bytes: 32 << 10,
-        },
-        log: LogOptions {
-            segment_bytes: [8 << 10, 64 << 10, 1 << 20][random.usize(0..3)].max(segment_bytes_min),
-            index_interval_bytes: 1024,
-        },
-        tail_cache_bytes: [0, 16 << 10, 1 << 20][random.usize(0..3)],
-        segment_unsynced_bytes: [4 << 10, u64::MAX][random.usize(0..2)],
-        // Tables of a few producers stand in checkpoints, or in files of their own.
-        checkpoint_table_bytes: [100, 16 << 10][random.usize(0..2)],
-        state_logs: {
-            let options = StateLogOptions {
-                segment_bytes: [1 << 10, 4 << 10][random.usize(0..2)],
-                kept_entries: random.u64(1..=40),
-                kept_bytes: [2 << 10, 4 << 20][random.usize(0..2)],
-            };
-            StateLogs { group_zero: options, coordinators: options }
-        },
-        ..StoreOptions::default()
-    };
-    // A third sync what was written to longest ago. Not a draw of its own: older seeds go on to
-    // draw what they drew.
-    if options.state_logs.group_zero.kept_entries.is_multiple_of(3) {
-        options.shard_unsynced_bytes = 16 << 10;
-    }
-    // Likewise half of them place what is large there.
-    if options.state_logs.group_zero.kept_entries.is_multiple_of(2) {
-        options.direct_write = DirectWriteOptions { write_bytes: value_bytes_max.min(1000), after_bytes: 2000 };
-    }
-    options
-}
-
-/// An append and a step's proposals must fit into one group of the small journal files.
-fn draw_replica(random: &mut fastrand::Rng, value_bytes_max: usize) -> ReplicaOptions {
-    let batch_bytes = 8 * (value_bytes_max + 200);
-    let append_bytes_max = [4 << 10, 16 << 10][random.usize(0..2)];
-    let uncommitted_bytes_max = [128 << 10, 4 << 20][random.usize(0..2)].max(2 * batch_bytes);
-    // As nodes have it, or with more heartbeats. Not a draw of its own: older seeds go on to draw
-    // what they drew.
-    let calm_or_not = if append_bytes_max > 4 << 10 { ReplicaOptions::of_node() } else { ReplicaOptions::default() };
-    ReplicaOptions {
-        append_bytes_max,
-        in_flight_bytes_max: append_bytes_max.max(batch_bytes) * random.usize(1..=16),
-        batch_bytes_max: batch_bytes,
-        uncommitted_bytes_max,
-        pinned_bytes_max: [uncommitted_bytes_max, 8 << 20][random.usize(0..2)],
-        ..calm_or_not
     }
 }
 
@@ -469,6 +417,9 @@ impl fmt::Display for Options {
         writeln!(f, " safety_ms={} core_first={} retention_ms={}", self.safety_ms, self.core_first, self.retention_ms)?;
         write!(f, "  operate_ms={} moving={}", self.operate_ms, self.moving)?;
         writeln!(f, " state_sync_ms={}", self.state_sync_ms)?;
+        if let Some(compaction) = self.compaction {
+            writeln!(f, "  {compaction:?}")?;
+        }
         write!(f, "  faults every {} ms:", self.fault_ms)?;
         for (fault, weight) in &self.faults {
             write!(f, " {fault:?}={weight}")?;

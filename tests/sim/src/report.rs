@@ -134,6 +134,14 @@ pub struct Counts {
     pub log_start_moves: u64,
     /// Logs whose first segments were dropped.
     pub drops: u64,
+    /// Passes of compaction that have ended.
+    pub passes: u64,
+    /// Those that a later leader has continued.
+    pub resumed_passes: u64,
+    /// Tombstones that passes have removed.
+    pub tombstones_removed: u64,
+    /// Reads from the clean part of a log.
+    pub clean_reads: u64,
     /// Logs that were reset to a snapshot.
     pub installs: u64,
     /// Readers that had to skip what is no longer kept.
@@ -211,6 +219,7 @@ impl fmt::Display for Report {
         write!(f, " checkpoints={} catch_up_reads={} ends={}", c.checkpoints, c.catch_up_reads, c.ends_told)?;
         write!(f, " ends_read={}", c.ends_read)?;
         write!(f, " log_start_moves={} drops={} installs={}", c.log_start_moves, c.drops, c.installs)?;
+        write!(f, " passes={} resumed={} clean_reads={}", c.passes, c.resumed_passes, c.clean_reads)?;
         write!(f, " skips={} rejected={}", c.skips, c.rejected)?;
         write!(f, " commands={} catalogues={}", c.commands, c.published)?;
         write!(f, " deletions={} changes={} confirmed={}", c.deletions, c.changes, c.confirmed)?;

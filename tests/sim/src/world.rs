@@ -1,5 +1,6 @@
 //! The world: nodes, network and clients, and the loop that takes one event after the other.
 
+mod cleaners;
 mod clocks;
 mod cluster;
 pub mod coordinators;
@@ -11,6 +12,7 @@ mod full_disks;
 mod groups;
 mod lost;
 mod metadata;
+mod observing;
 mod peer_check;
 mod phases;
 mod queues;
@@ -89,6 +91,8 @@ pub enum Event {
     ReadEnd { node: usize, life: u64, log: LogId, known: Offset },
     /// A log start is to move.
     Retain,
+    /// The leaders' cleaners go on.
+    Clean,
     /// An apply thread takes what has queued.
     Apply { node: usize, life: u64 },
     /// The same of the coordinators' logs.
@@ -159,6 +163,7 @@ pub struct World {
     /// The topics whose producers were made, or will be.
     pub(crate) served: BTreeSet<TopicId>,
     pub(crate) readers: Vec<Reader>,
+    pub(crate) cleaners: cleaners::Cleaners,
     pub(crate) checkers: Checkers,
     pub(crate) counts: Counts,
     pub(crate) trace: Trace,
@@ -223,6 +228,7 @@ impl World {
             topics_made: 0,
             served: BTreeSet::new(),
             readers: (0..options.readers).map(|_| Reader::default()).collect(),
+            cleaners: cleaners::Cleaners::default(),
             checkers: Checkers::default(),
             counts: Counts::default(),
             trace: Trace::new(options.trace, options.focus),
@@ -256,6 +262,9 @@ impl World {
         self.schedule.after(10 * MILLISECOND, Event::AskEnd);
         if self.options.retention_ms > 0 {
             self.schedule.after(self.options.retention_ms * MILLISECOND, Event::Retain);
+        }
+        if self.options.compaction.is_some() {
+            self.schedule.after(MILLISECOND, Event::Clean);
         }
         self.schedule_fault();
         self.schedule.after(MILLISECOND, Event::Watch);
@@ -303,6 +312,7 @@ impl World {
             Event::AskEnd => self.on_ask_end(),
             Event::ReadEnd { node, life, log, known } => self.on_read_end(node, life, log, known)?,
             Event::Retain => self.on_retain(),
+            Event::Clean => self.on_clean()?,
             Event::Apply { node, life } => self.on_apply(node, life)?,
             Event::ApplyStates { node, life } => self.on_apply_states(node, life)?,
             Event::Coordinate { node, life } => self.on_coordinate(node, life)?,

@@ -125,6 +125,19 @@ fn changing_coordinators_lose_no_committed_offset() {
 }
 
 #[test]
+fn compaction_keeps_the_newest_record_of_each_key() {
+    let reports = run_all(Shape::Compaction, 20, 2_000);
+    let happened = [
+        ("passes", sum(&reports, |c| c.passes)),
+        ("tombstones removed", sum(&reports, |c| c.tombstones_removed)),
+        ("reads of clean parts", sum(&reports, |c| c.clean_reads)),
+        ("snapshots installed", sum(&reports, |c| c.installs)),
+    ];
+    assert_happened("compaction", &reports, &happened);
+    assert!(sum(&reports, |c| c.resumed_passes) > 0, "no new leader has continued a pass");
+}
+
+#[test]
 fn power_loss_of_all_loses_nothing_acked() {
     let reports = run_all(Shape::PowerLoss, 100, 2_000);
     let (losses, acked) = (sum(&reports, |c| c.all_power_losses), sum(&reports, |c| c.acked));

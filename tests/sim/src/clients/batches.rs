@@ -21,13 +21,15 @@ pub fn key_of(batch: &[u8]) -> u64 {
     fingerprint(&batch[BATCH_HEADER_BYTES..])
 }
 
-/// Batch `number` of `producer`; `sequence` is for an idempotent one.
+/// Batch `number` of `producer`; `sequence` is for an idempotent one. With `keys`, records share so
+/// many keys, and some are tombstones or have no key.
 pub fn make(
     random: &mut fastrand::Rng,
     producer: usize,
     number: u64,
     sequence: Option<(ProducerId, i32)>,
     value_bytes_max: usize,
+    keys: Option<u32>,
 ) -> Made {
     let codec = [Codec::None, Codec::None, Codec::None, Codec::Lz4][random.usize(0..4)];
     let mut builder = BatchBuilder::new(codec);
@@ -39,7 +41,12 @@ pub fn make(
         let key = Bytes::from(format!("producer {producer} batch {number} record {record}"));
         let value = vec![random.u8(..); random.usize(0..=value_bytes_max)];
         let timestamp = TimestampMs(1_000_000 + number as i64);
-        let record = Record { timestamp, key: Some(key), value: Some(Bytes::from(value)), headers: Vec::new() };
+        let mut record = Record::new(timestamp, value).with_key(key.clone());
+        if let Some(keys) = keys {
+            record.key = (random.u8(0..100) > 0).then(|| Bytes::from(format!("key {}", random.u32(0..keys))));
+            record.value.take_if(|_| random.u8(0..5) == 0);
+            record = record.with_header("id", Some(key));
+        }
         builder.push(&record).expect("records of the workload are small");
     }
     let bytes = builder.build().expect("a batch of the workload is small");

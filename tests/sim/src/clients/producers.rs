@@ -47,6 +47,8 @@ pub struct Producer {
     pub log: LogId,
     /// The node it takes for the leader.
     pub leader: usize,
+    /// How many keys its records share; `None`: each has its own.
+    pub keys: Option<u32>,
     id: Option<ProducerId>,
     next_number: u64,
     next_sequence: i32,
@@ -57,7 +59,17 @@ pub struct Producer {
 impl Producer {
     /// The producer of this number, for a log. With an id it is idempotent.
     pub fn new(number: usize, log: LogId, id: Option<ProducerId>) -> Producer {
-        Producer { number, log, leader: 0, id, next_number: 0, next_sequence: 0, attempts: 0, out: VecDeque::new() }
+        Producer {
+            number,
+            log,
+            leader: 0,
+            keys: None,
+            id,
+            next_number: 0,
+            next_sequence: 0,
+            attempts: 0,
+            out: VecDeque::new(),
+        }
     }
 
     /// Its log's topic is deleted: it waits for nothing more.
@@ -87,7 +99,7 @@ impl Producer {
         }
         let number = self.next_number;
         let sequence = self.id.map(|id| (id, self.next_sequence));
-        let batch = make(random, self.number, number, sequence, value_bytes_max);
+        let batch = make(random, self.number, number, sequence, value_bytes_max, self.keys);
         self.next_sequence += batch.records as i32;
         self.next_number += 1;
         let acks = match random.u8(0..8) {

@@ -27,12 +27,15 @@ impl Reader {
     /// # Errors
     /// If it isn't taken whole, or not every record from where it began comes out once and in
     /// order.
-    pub fn take(&mut self, log: LogId, from: Offset, batches: &[Bytes]) -> Result<Offset, String> {
+    pub fn take(&mut self, log: LogId, from: Offset, batches: &[Bytes], has_gaps: bool) -> Result<Offset, String> {
         let mut position = Position { next: from, ..Position::default() };
         let mut records = Vec::new();
         position.take(batches, &mut records).map_err(|error| format!("{error:?}"))?;
         let gapless = (from.0..).zip(&records).all(|(at, found)| found.offset.0 == at);
-        if !gapless || from.plus(records.len() as u64) != position.next {
+        let is_whole = gapless && from.plus(records.len() as u64) == position.next;
+        let rises = records.is_sorted_by(|one, next| one.offset < next.offset)
+            && records.iter().all(|found| found.offset >= from);
+        if !(is_whole || has_gaps && rises) {
             return Err(format!("{} records came out from {from} to {}", records.len(), position.next));
         }
         if from == self.position(log) {

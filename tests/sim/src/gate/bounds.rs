@@ -50,6 +50,8 @@ fn bound_of_mutant(mutant: Mutant) -> (Place, u64) {
         Mutant::CutTooFar => (splits, 20),
         Mutant::StaleBootAccepted | Mutant::RecoveredLessAccepted => (Place::Scenario("wiped_node"), 1),
         Mutant::LeavesWithoutHandover => (Place::Scenario("leader_leaves"), 1),
+        Mutant::DroppedBeforeFinish | Mutant::SnapshotWithoutFinish => (Place::Cluster(Shape::Compaction), 40),
+        Mutant::TombstoneInFirstPass => (Place::Cluster(Shape::Compaction), 10),
         Mutant::QueuedIsDurable => (mixed, 80),
         Mutant::NoCheckpointUnreported => (mixed, 300),
         Mutant::TruncationForgotten => (Place::Cluster(Shape::Behind), 60),

@@ -5,6 +5,8 @@ use crate::report::{Failure, Kind};
 /// A part of a failure's text, and whose it is. The first that fits counts.
 const FINDERS: &[(&str, &str)] = &[
     ("scenario ", "its checks"),
+    ("compaction ", "compaction"),
+    ("which are still needed", "replica: dropped too soon"),
     ("is a second empty one", "log matching: empty entries"),
     ("the members as of", "members"),
     ("belongs to its log", "members: deleted too soon"),

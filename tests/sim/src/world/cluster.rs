@@ -198,6 +198,7 @@ impl World {
                 }
                 let producer = self.producers.len();
                 self.producers.push(Producer::new(producer, log, id));
+                self.producers[producer].keys = self.options.compaction.map(|compaction| compaction.keys);
                 let wait = self.client_random.u64(0..20) * MILLISECOND;
                 self.schedule.after(wait, Event::Produce { producer });
             }

@@ -6,6 +6,7 @@ use crate::node::Lost;
 use crate::report::Failure;
 use crate::schedule::MILLISECOND;
 use dlog_core::{LogId, Offset};
+use dlog_storage::StorageError;
 
 /// Of so many who were told an end one reads up to it.
 const READ_ONE_OF: u8 = 4;
@@ -47,9 +48,11 @@ impl World {
         let from = Offset(self.client_random.u64(log_start.0..known.0));
         let mut at = from;
         let text = |what: String| Failure::correctness(format!("a reader of replica {replica}: {what}")).about(log);
-        let mut reads = Vec::new();
+        let (mut reads, clean_to) = (Vec::new(), segments.compaction().to());
         while at < known {
             match segments.read_batches(at, bound, self.client_random.usize(1..READ_BYTES_MAX)) {
+                Ok(read) if read.next <= at && bound < clean_to => return Ok(()),
+                Err(StorageError::Incomplete) if self.options.compaction.is_some() => return Ok(()),
                 Ok(read) if read.next <= at => {
                     return Err(text(format!("nothing at {at}, and {known} was acked before the end was told")));
                 }
@@ -70,7 +73,7 @@ impl World {
         self.observe(node, replica)?;
         for (from, read) in reads {
             if read.next <= self.checkers.of(log).log.end() {
-                self.checkers.of(log).log.read(from, &read.batches, read.next).map_err(text)?;
+                self.check_read(log, from, &read, clean_to).map_err(text)?;
             }
         }
         self.counts.ends_read += known.0 - from.0;

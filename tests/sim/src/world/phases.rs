@@ -136,11 +136,11 @@ impl World {
             && self.founded
             && self.operators.pending().all(|pending| pending.since >= began);
         answered
-            && self
-                .directory
-                .all_logs()
-                .iter()
-                .all(|log| self.fresh.contains(log) || !self.is_used(*log) || !self.is_owed(*log))
+            && self.directory.all_logs().iter().all(|log| {
+                (self.fresh.contains(log) && self.is_compacted_again(*log))
+                    || !self.is_used(*log)
+                    || !self.is_owed(*log)
+            })
             && self.groups.iter().all(|client| {
                 client.question.is_none_or(|question| question.since >= began) || !self.is_owed(client.log)
             })
@@ -280,6 +280,9 @@ impl World {
         for (log, checks) in &self.checkers.logs {
             self.counts.acked += checks.acks.acked_batches();
             self.counts.frames += checks.log.last().0;
+            self.counts.passes += checks.compaction.passes;
+            self.counts.resumed_passes += checks.compaction.resumed;
+            self.counts.tombstones_removed += checks.compaction.tombstones_removed;
             self.counts.changes += checks.members.changes();
             // A deleted log's end may never have been seen.
             if !self.directory.is_deleted(*log) {
@@ -387,7 +390,9 @@ impl World {
             let reader = store.reader(replica.state.replica).ok_or_else(|| fail("no reader".to_owned()))?;
             let last = self.checkers.of(log).log.last();
             let mut at = replica.local_start.index;
-            if *log_starts.entry(log).or_insert(log_start) != log_start || replica.local_start.next_offset > log_start {
+            let lacks_records =
+                replica.local_start.next_offset > log_start && !self.checkers.of(log).compaction.replaces(at);
+            if *log_starts.entry(log).or_insert(log_start) != log_start || lacks_records {
                 return Err(fail(format!("log {log} starts at {log_start}, locally at {:?}", replica.local_start)));
             }
             while at < last {

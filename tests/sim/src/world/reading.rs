@@ -4,8 +4,8 @@
 use super::World;
 use crate::node::{id_of, number_of};
 use crate::report::Failure;
-use bytes::Bytes;
 use dlog_core::{LogId, Offset};
+use dlog_storage::BatchRead;
 
 impl World {
     /// A reader polls the replica whose turn it is: the leader, then the others, then the leader.
@@ -27,10 +27,10 @@ impl World {
         reader: usize,
         log: LogId,
         from: Offset,
-        batches: &[Bytes],
-        end: Offset,
+        read: &BatchRead,
+        has_gaps: bool,
     ) -> Result<(), String> {
-        let taken = self.readers[reader].take(log, from, batches)?;
+        let (taken, end) = (self.readers[reader].take(log, from, &read.batches, has_gaps)?, read.next);
         if taken == end {
             Ok(())
         } else {

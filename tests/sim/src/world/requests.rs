@@ -13,6 +13,7 @@ use crate::schedule::{MICROSECOND, MILLISECOND};
 use dlog_consensus::{Acks, Appended, Proposal};
 use dlog_core::error::Outcome;
 use dlog_core::{LogId, Offset, RequestId};
+use dlog_storage::StorageError;
 
 /// How long a producer waits for an attempt, at most.
 const PATIENCE_MS: u64 = 1_500;
@@ -97,7 +98,7 @@ impl World {
 
     /// An answer leaves a node; sometimes the connection breaks first.
     pub(crate) fn answer(&mut self, asker: Asker, answer: Answer) {
-        if matches!(asker, Asker::Coordinator { .. }) {
+        if matches!(asker, Asker::Coordinator { .. } | Asker::Cleaner { .. }) {
             // It is on the same node.
             return self.schedule.after(MICROSECOND, Event::Answer { asker, answer });
         }
@@ -111,7 +112,7 @@ impl World {
         let log = match asker {
             Asker::Producer { producer, .. } => Some(self.producers[producer].log),
             Asker::PartitionQueue { queue, .. } => Some(self.queues[queue].log),
-            Asker::End { log, .. } | Asker::Retention { log } => Some(log),
+            Asker::End { log, .. } | Asker::Retention { log } | Asker::Cleaner { log, .. } => Some(log),
             Asker::Coordinator { replica, .. } => self.directory.log_of(replica),
             Asker::Group { client, .. } => Some(self.groups[client].log),
             Asker::Command { .. } => Some(LogId::GROUP_ZERO),
@@ -148,6 +149,10 @@ impl World {
             (Asker::Group { client, attempt }, answer) => self.on_group_answer(client, attempt, answer),
             (Asker::Coordinator { replica, life }, answer) => {
                 self.on_coordinator_reply(replica, life, answer);
+                Ok(())
+            }
+            (Asker::Cleaner { node, log, number }, answer) => {
+                self.on_cleaner_answer((node, log), number, answer);
                 Ok(())
             }
             (Asker::End { .. } | Asker::Retention { .. }, _) => Ok(()),
@@ -245,8 +250,12 @@ impl World {
             return Ok(());
         }
         let bytes = self.client_random.usize(1..READ_BYTES_MAX);
+        let clean_to = segments.compaction().to();
         let read = match segments.read_batches(from, bound, bytes) {
+            // After a snapshot, the next record may be above what is known to be committed.
+            Ok(read) if read.batches.is_empty() && bound < clean_to => return Ok(()),
             Ok(read) => read,
+            Err(StorageError::Incomplete) if self.options.compaction.is_some() => return Ok(()),
             Err(_) if self.is_disk_bad(node) => return Ok(()),
             Err(error) if self.is_damage(node, &error) => {
                 if !self.repair(node, replica, &error) {
@@ -269,10 +278,10 @@ impl World {
             // The checkers' own look failed.
             return Ok(());
         }
-        self.checkers.of(log).log.read(from, &read.batches, read.next).map_err(text)?;
+        self.check_read(log, from, &read, clean_to).map_err(text)?;
         self.counts.batches_read += read.batches.len() as u64;
         self.note_of(replica, format_args!("reader {reader} read replica {replica} from {from} to {}", read.next));
-        self.take_answer(reader, log, from, &read.batches, read.next).map_err(text)
+        self.take_answer(reader, log, from, &read, from < clean_to).map_err(text)
     }
 
     /// Every reader reads on from each replica until its end.

@@ -3,9 +3,7 @@
 
 use super::{Event, World};
 use crate::broken::Broken;
-use crate::checkers::log_matching::Seen;
 use crate::checkers::{bounds, progress};
-use crate::clients::batches::key_of;
 use crate::clients::{Answer, Asker};
 use crate::harness::{Bundle, DiskReport, Fetch};
 use crate::node::{ApplyMessage, Inbound, Lost, Process, node_of};
@@ -14,7 +12,7 @@ use crate::schedule::MICROSECOND;
 use dlog_consensus::{FetchError, Input, MessageKind, Output, PeerMessage, Reply, Role, WriteId};
 use dlog_core::error::{ErrorCode, ErrorDetail, Stage};
 use dlog_core::write::{ReplicaWrite, WriteOp};
-use dlog_core::{Frame, FrameKind, LogId, LogIndex, MonotonicTime, Offset, ReplicaId, Term};
+use dlog_core::{Frame, LogId, MonotonicTime, Offset, ReplicaId, Term};
 use dlog_shard::{CommitterMessage, MESSAGES_PER_TURN, ProducerTable, ReplicatorOutput};
 use dlog_storage::LoseUnsynced;
 use std::collections::BTreeMap;
@@ -22,8 +20,6 @@ use std::collections::BTreeMap;
 /// Bytes of proposals in one step: with one request more they still fit into a group of the small
 /// journal files.
 pub(super) const PROPOSED_BYTES_PER_STEP: usize = 32 << 10;
-/// Bytes of frames that the checkers read at once.
-const OBSERVE_BYTES: usize = 64 << 10;
 /// Every so many turns the whole of a replica is checked, not only what is cheap.
 const TURNS_PER_CHECK: u64 = 4;
 
@@ -133,6 +129,11 @@ impl World {
             Inbound::Command { log, asker, command, term } => {
                 let Some(replica) = self.replica_here(process, log, asker) else { return Ok(()) };
                 let input = |request| Input::ProposeCommand { request, command, term };
+                process.shard.replicator.ask(now, replica, asker, input);
+            }
+            Inbound::Compaction { log, asker, entry, term } => {
+                let Some(replica) = self.replica_here(process, log, asker) else { return Ok(()) };
+                let input = |request| Input::ProposeCompaction { request, entry, term };
                 process.shard.replicator.ask(now, replica, asker, input);
             }
             Inbound::Disk(disk) => replicator.set_disk(now, disk),
@@ -427,7 +428,9 @@ impl World {
             Ok(Reply::Appended(appended)) => Answer::Appended(appended),
             Ok(Reply::ReadIndex { high_watermark, .. }) => Answer::End(high_watermark),
             Ok(Reply::LogStart { log_start }) => Answer::Start(log_start),
-            Ok(Reply::Command { index }) if matches!(asker, Asker::Coordinator { .. }) => Answer::Committed(index),
+            Ok(Reply::Command { index }) if matches!(asker, Asker::Coordinator { .. } | Asker::Cleaner { .. }) => {
+                Answer::Committed(index)
+            }
             Ok(Reply::Command { index }) => return self.command_committed(node, index, asker),
             Err(error) => {
                 self.counts.disk_full += u64::from(error.code == ErrorCode::DiskFull);
@@ -435,78 +438,6 @@ impl World {
             }
         };
         self.answer(asker, answer);
-        Ok(())
-    }
-
-    /// Shows the checkers what a replica has committed and written out since the last look.
-    pub(crate) fn observe(&mut self, node: usize, replica: ReplicaId) -> Result<(), Failure> {
-        if self.is_lost(node) {
-            return Ok(());
-        }
-        let Some(process) = &mut self.nodes[node].process else { return Ok(()) };
-        let reader = process.shard.store.readers.get(&replica).cloned();
-        let status = process.shard.replicator.host().get(replica).map(dlog_consensus::Replica::status);
-        if let (Some(log), Some(status)) = (self.directory.log_of(replica), &status) {
-            let seen = self.checkers.of(log).members.seen(status.membership_index, &status.membership);
-            seen.map_err(|what| Failure::correctness(format!("replica {replica}: {what}")).about(Some(log)))?;
-        }
-        // Without room on its disk it may have no segment yet.
-        let Some(reader) = reader else { return Ok(()) };
-        // Segments may still hold frames that the replica has truncated.
-        let start = status.as_ref().map_or(LogIndex::ZERO, |status| status.local_start).max(reader.local_start().index);
-        let to = status.as_ref().map_or(LogIndex::ZERO, |status| status.progress.commit.min(status.written));
-        // While a snapshot is installed the segments are of before, or already gone.
-        if reader.last().index < to {
-            return Ok(());
-        }
-        let mut at = process.observed.get(&replica).copied().unwrap_or(LogIndex::ZERO).max(start);
-        let local_start = reader.local_start();
-        if let Some(log) = self.directory.log_of(replica)
-            && local_start.index > self.checkers.of(log).log.last()
-        {
-            let checks = self.checkers.of(log);
-            let passed = checks.log.pass_over(local_start);
-            checks.acks.pass_over(passed);
-        }
-        while at < to {
-            let frames = match reader.read_frames(at.next(), to.next(), OBSERVE_BYTES) {
-                Ok(frames) => frames,
-                Err(error) if self.is_disk_bad(node) || self.is_damage(node, &error) => {
-                    if !self.is_disk_bad(node) && !self.repair(node, replica, &error) {
-                        self.lose(node, Lost::Damaged);
-                        return Ok(());
-                    }
-                    // What other replicas have shown need not be readable here; readers may be
-                    // given what stands behind it.
-                    let shown = self.directory.log_of(replica).map(|log| self.checkers.of(log).log.last());
-                    let Some(shown) = shown.filter(|shown| at < *shown && *shown < to) else { return Ok(()) };
-                    at = shown;
-                    continue;
-                }
-                Err(error) => {
-                    let log = self.directory.log_of(replica);
-                    return Err(Failure::correctness(format!("replica {replica} can't be read: {error}")).about(log));
-                }
-            };
-            let Some(log) = self.directory.log_of(replica) else { return Ok(()) };
-            for frame in &frames {
-                let seen = self.checkers.of(log).log.observe(frame);
-                let text = |what| Failure::correctness(format!("replica {replica}: {what}")).about(log);
-                if seen.map_err(text)? == Seen::New && frame.kind == FrameKind::Records {
-                    let acks = &mut self.checkers.of(log).acks;
-                    acks.committed(key_of(&frame.payload), frame.base_offset, frame.record_count).map_err(text)?;
-                    let back = self.checkers.of(log).stamps.committed(frame).map_err(text)?;
-                    self.counts.stamps_back += u64::from(back);
-                }
-            }
-            let Some(last) = frames.last() else {
-                return Err(Failure::correctness(format!("replica {replica} has no frame after {at}")));
-            };
-            at = last.index;
-        }
-        if let Some(process) = &mut self.nodes[node].process {
-            process.observed.insert(replica, at);
-        }
         Ok(())
     }
 }

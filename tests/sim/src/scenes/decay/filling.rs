@@ -132,7 +132,7 @@ fn next_frame(of: &mut OfReplica, number: u64, random: &mut fastrand::Rng) -> Fr
         .frames
         .last()
         .map_or((LogIndex(1), Default::default(), 0), |last| (last.index.next(), last.next_offset(), last.crc));
-    let made = batches::make(random, of.log.0 as usize, number, None, VALUE_BYTES_MAX);
+    let made = batches::make(random, of.log.0 as usize, number, None, VALUE_BYTES_MAX, None);
     let payload = batch::stamp(&made.bytes, offset, Term(1), None);
     let frame = Frame::new(of.log, FrameKind::Records, Term(1), index, offset, made.records, crc, payload);
     of.frames.push(frame.clone());
