@@ -100,7 +100,7 @@ impl Cleaners {
     fn run(mut self, stops: &AtomicBool) {
         // Producers come first when the processors are busy. Only on Linux is this per thread.
         #[cfg(target_os = "linux")]
-        let _ = rustix::process::nice(10);
+        let _ = rustix::process::nice(5);
         let (mut next_check, mut next_retry) = (Instant::now(), Instant::now());
         while !stops.load(Ordering::Acquire) {
             let now = Instant::now();
