@@ -21,7 +21,7 @@ WITH_FULL_ROCKSDB = full=$$(scripts/rocksdb.sh --full) && ROCKSDB_LIB_DIR=$$full
 .DEFAULT_GOAL := help
 .PHONY: demo test build check lint lint-sources dist package bench docs interop kafka console compose helm crates
 .PHONY: state-store install-test fresh-machine slow full chaos soak lifecycle sim sim-many mutants fuzz fuzz-corpus
-.PHONY: bench-storage console-load setup map help
+.PHONY: bench-storage bench-compaction console-load setup map help
 
 ##@ Main commands
 
@@ -142,6 +142,9 @@ fuzz-corpus: setup ## regenerate the valid inputs for fuzzing after a format cha
 bench-storage: setup ## compare the storage engine with the raw disk (see BENCH=--help)
 	$(WITH_FULL_ROCKSDB) $(CARGO) run --locked --profile dist -p dlog-bench -- storage $(BENCH)
 
+bench-compaction: dist ## measure a pass of compaction over 2 GB, beside Kafka's cleaner
+	DLOG_BIN=$${CARGO_TARGET_DIR:-target}/dist/dlog scripts/interop.sh --measure-compaction $(BENCH)
+
 console-load: dist ## measure the HTTP API with 10,000 partitions and 1,000 browser tabs
 	DLOG_TEST_FULL=1 DLOG_BIN=$$(realpath "$${CARGO_TARGET_DIR:-target}/dist/dlog") \
 		$(CARGO) test --workspace --locked --test cluster http::load -- --nocapture
@@ -156,4 +159,4 @@ map: ## list each source file with the first line of its documentation
 
 help: ## show this list
 	@awk -F ':.*## ' '/^##@ / { printf "%s%s\n", gap, substr($$0, 5); gap = "\n" } \
-		/^[a-z-]+:.*## / { printf "  make %-15s%s\n", $$1, $$2 }' $(MAKEFILE_LIST)
+		/^[a-z-]+:.*## / { printf "  make %-17s%s\n", $$1, $$2 }' $(MAKEFILE_LIST)

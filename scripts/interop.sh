@@ -4,6 +4,7 @@
 #
 #   scripts/interop.sh [PATTERN [-k WORD]]  all test files, or those of this name; DLOG_BIN names another binary than target/debug/dlog
 #   scripts/interop.sh --console [ARG…] the console in a browser and openapi.json instead; -k WORD chooses tests
+#   scripts/interop.sh --measure-compaction [ARG…]   measures instead of testing
 #   scripts/interop.sh --make-golden    writes tests/interop/golden anew
 #
 # Where the package index can't be reached, it says so in a line that begins with *** SKIPPED, and passes.
@@ -59,6 +60,11 @@ DLOG_BIN=$(realpath -m "${DLOG_BIN:-$build_dir/debug/dlog}")
     say "there is no dlog binary at $DLOG_BIN: run \`make build\` first (or set DLOG_BIN)"
     exit 1
 }
+
+if [ "${1:-}" = --measure-compaction ]; then
+    export DLOG_BIN
+    exec "$venv/bin/python" tests/interop/measure_compaction.py "${@:2}"
+fi
 
 if [ "${1:-}" = --console ]; then
     scripts/setup.sh --browser

@@ -126,9 +126,8 @@ def pass_of_dlog(nodes, path, keys, with_producers):
     for stage, (rate, p99) in beside.items():
         alone.append(producers(nodes))
         rate_alone, p99_alone = (sorted(figures)[len(alone) // 2] for figures in zip(*alone, strict=True))
-        print(
-            f"  while {stage}: {rate / rate_alone:.0%} of {rate_alone:.0f} records/s, p99 {p99 / p99_alone:.2f} times {p99_alone:.1f} ms"
-        )
+        of_rate = f"{rate / rate_alone:.0%} of {rate_alone:.0f} records/s"
+        print(f"  while {stage}: {of_rate}, p99 {p99 / p99_alone:.2f} times {p99_alone:.1f} ms", flush=True)
     dlog(nodes.servers, "topic", "delete", topic, "--yes")
 
 
