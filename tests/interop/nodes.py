@@ -77,7 +77,8 @@ class Nodes:
         """Runs a command as soon as the cluster no longer refuses it as unsafe."""
 
         def done():
-            ran = subprocess.run([DLOG, *arguments, "--server", self.servers], capture_output=True, check=False)
+            command = [DLOG, *arguments, "--server", self.servers, "--timeout", f"{READY_WITHIN}s"]
+            ran = subprocess.run(command, capture_output=True, check=False)
             assert ran.returncode in (0, UNSAFE), f"{arguments}: {ran.stderr.decode(errors='replace')}"
             return ran.returncode == 0
 
@@ -156,4 +157,5 @@ def dlog(servers, *arguments, stdin=b""):
 
 def records(servers, topic):
     """All records of a topic, as `dlog consume` prints them in JSON."""
-    return [json.loads(line) for line in dlog(servers, "consume", topic, "--format", "json").splitlines()]
+    printed = dlog(servers, "consume", topic, "--format", "json", "--timeout", "60s")
+    return [json.loads(line) for line in printed.splitlines()]

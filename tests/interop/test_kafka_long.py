@@ -9,6 +9,7 @@ import tempfile
 import threading
 import time
 import unittest
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 import confluent_kafka
@@ -16,7 +17,7 @@ import kafka_clients
 import nodes
 from kafka_clients import TIMEOUT
 
-# For how long, and how often a node is killed, in seconds.
+# For how long, and about how often a node is killed, in seconds.
 SECONDS = int(os.environ.get("DLOG_KAFKA_SECONDS", "300"))
 EVERY = 10
 # It delays each fdatasync by 2 ms.
@@ -84,8 +85,9 @@ class LeadersDie(unittest.TestCase):
 
     def kill_in_a_burst(self, node, watched):
         """Lets the node lead all topics, and kills it when it has committed the beginning of one writer's burst."""
-        for writer in self.writers:
-            self.cluster.when_safe("partition", "transfer", f"{writer.name}/0", "--to", node, "--wait")
+        with ThreadPoolExecutor(len(self.writers)) as pool:
+            transfer = ("partition", "transfer", "--to", node, "--wait")
+            list(pool.map(lambda writer: self.cluster.when_safe(*transfer, f"{writer.name}/0"), self.writers))
         # Every writer finds this leader first.
         for writer in self.writers:
             writer.burst(1)
