@@ -198,6 +198,9 @@ async fn send(broker: &Broker, order: &Order, version: i16, mut submission: Subm
             if error.code == ErrorCode::InvalidBatch && is_damaged(&submission.batch) {
                 refusal.error = ResponseError::CorruptMessage.code();
             }
+            if error.code == ErrorCode::UnknownTopic && matches!(submission.topic, TopicRef::Id(_)) {
+                refusal.error = ResponseError::UnknownTopicId.code();
+            }
             return refused(log, &error, refusal);
         }
     };
@@ -323,9 +326,9 @@ fn message(
     answer: Result<Acked, Refusal>,
 ) -> PartitionProduceResponse {
     let response = PartitionProduceResponse::default().with_index(index);
-    // Kafka names no log start with this error.
-    let is_too_large = answer.as_ref().is_err_and(|refusal| refusal.error == ResponseError::MessageTooLarge.code());
-    let log = log.filter(|_| !is_too_large);
+    // Kafka names no log start with these errors.
+    let without_start = [ResponseError::MessageTooLarge.code(), ResponseError::NotLeaderOrFollower.code()];
+    let log = log.filter(|_| !answer.as_ref().is_err_and(|refusal| without_start.contains(&refusal.error)));
     // If the producer is unknown and the log start is missing, Kafka's Java client repeats the
     // request forever.
     let log_start =

@@ -66,7 +66,7 @@ pub async fn join(broker: &Broker, client: Client<'_>, request: JoinGroupRequest
             .with_member_id(member)
     };
     if let Err(error) = super::check_permission(broker, ApiKey::JoinGroup, &group) {
-        return refused(error, member);
+        return refused(error, StrBytes::default());
     }
     match context.ask_group(&group, Request::Join(join)).await {
         Ok(Ok(Answer::Joined(joined))) => joined_response(joined, version),
