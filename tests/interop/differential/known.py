@@ -1,0 +1,302 @@
+"""The differences from Kafka that stay, each with its reason. After a change, run `scripts/differential.sh --page`.
+
+A line is a difference as the test prints it. In it, `*` stands for anything, and `(a|b)` for one of several texts.
+"""
+
+
+class Known:
+    """`what` and `why` are sentences for the manual."""
+
+    def __init__(self, what, why, *lines):
+        self.what, self.why, self.lines = what, why, lines
+
+
+CLUSTER = [
+    Known(
+        "Transactions, the new group protocol, share groups and streams groups are missing.",
+        "Their requests are not implemented, and ApiVersions does not list them.",
+        "cluster.versions/all/ApiKeys/(*Txn*|*Transactions|DescribeProducers): * -> absent",
+        "cluster.versions/all/ApiKeys/(ConsumerGroup*|*Share*|StreamsGroup*): * -> absent",
+    ),
+    Known(
+        "There are no requests for SCRAM, delegation tokens, log directories, features and KRaft membership.",
+        "dlog lacks these things, or manages them with its own commands.",
+        "cluster.versions/all/ApiKeys/(*UserScramCredentials|*DelegationToken|AlterReplicaLogDirs): * -> absent",
+        "cluster.versions/all/ApiKeys/(UpdateFeatures|UnregisterBroker|*RaftVoter): * -> absent",
+    ),
+    Known(
+        "ListOffsets ends at version 9, OffsetCommit and OffsetFetch at 9, and DescribeLogDirs at 4.",
+        "Clients choose these by themselves. The newer ones serve tiered storage, the new group protocol and "
+        "cordoned log directories.",
+        "cluster.versions/all/ApiKeys/ListOffsets: 1-11 -> 1-9",
+        "cluster.versions/all/ApiKeys/(OffsetCommit: 2-10 -> 2-9|OffsetFetch: 1-10 -> 1-9)",
+        "cluster.versions/all/ApiKeys/DescribeLogDirs: 1-5 -> 1-4",
+    ),
+    Known(
+        "CreateTopics 0 and 1 and DeleteTopics 0 work.",
+        "Kafka 4 has dropped them, but releases of aiokafka and kafka-go that are still in use send them.",
+        "cluster.versions/all/ApiKeys/(CreateTopics: 2-7 -> 0-7|DeleteTopics: 1-6 -> 0-6)",
+    ),
+    Known(
+        "The only feature is `dlog.level`, and the quorum's listener is called `PEER`.",
+        "Kafka's features and its controller listener describe parts that dlog does not have.",
+        "cluster.versions/all/(Supported|Finalized)Features/(*.version: * -> absent|dlog.level: absent -> *)",
+        "admin.describe_quorum/usual/Nodes/1/Listeners/(CONTROLLER: * -> absent|PEER: absent -> *)",
+    ),
+    Known(
+        "ApiVersions accepts any name and version of a client library.",
+        "They are only shown to operators, so a refusal would lock a program out for nothing.",
+        "cluster.versions/invalid software name: 42 -> 0",
+    ),
+    Known(
+        "There is no topic `__consumer_offsets`.",
+        "Committed offsets are stored in another format. Read them with OffsetFetch or from the metrics.",
+        "cluster.topics/offsets topic: 0 -> 3",
+    ),
+    Known(
+        "A partition, group or resource that a reading request names twice gets one response.",
+        "Otherwise a small request could ask for a huge response. Kafka answers twice, or refuses it in ListOffsets.",
+        "commits.(from_outside/read a partition|several_groups/)*twice/*+: {error 0} -> absent",
+        "(groups|configs).describe/twice/*+: {error 0} -> absent",
+        "offsets.wrong_place/partition twice/*/(ErrorCode: 42 -> 0|Offset: -1 -> 0|LeaderEpoch: -1 -> E+0)",
+    ),
+    Known(
+        "A malformed request gets a specific error.",
+        "In these cases Kafka answers `UNKNOWN_SERVER_ERROR` or closes the connection: a batch that cannot be "
+        "decompressed, an unknown operation in a setting or ACL, and a login without a handshake.",
+        "produce.bad_batches/(garbage as gzip|unknown codec): -1 -> 87",
+        "configs.change/unknown operation/*/ErrorCode: -1 -> 42",
+        "grants.refused/(any resource|any operation|matching pattern|unknown operation): (-1|closed) -> 42",
+        "grants.usual/(describe|delete by an) unknown type: closed -> *",
+        "logins.authenticate/no handshake, 1: closed -> {error 34}",
+    ),
+    Known(
+        "A reassignment cannot change the number of replicas.",
+        "That number is a property of the whole topic in dlog.",
+        "replicas.move/(same number required|more replicas)/*/ErrorCode: 0 -> 38",
+    ),
+]
+
+RECORDS = [
+    Known(
+        "Some odd batches that Kafka stores are refused.",
+        "These are batches whose offsets are out of order, or that claim to have an append time. Kafka rewrites "
+        "them, whereas dlog keeps a producer's bytes.",
+        "produce.bad_batches/(offsets out of order: 0 -> 87|append time: 0 -> 35)",
+    ),
+    Known(
+        "A batch of an unknown format gets `INVALID_RECORD`, and a transactional one `UNSUPPORTED_VERSION`.",
+        "Kafka's `CORRUPT_MESSAGE` would make a client repeat it in vain, and dlog has no transactions.",
+        "produce.bad_batches/(format 3: 2 -> 87|transactional: 53 -> 35)",
+    ),
+    Known(
+        "Timestamps are not checked, whatever `message.timestamp.after.max.ms` says.",
+        "Kafka 4 refuses those more than an hour ahead, which would delay retention. In dlog that counts from arrival.",
+        "produce.times/next year: 32 -> 0",
+    ),
+    Known(
+        "A repeated batch gets no append time, unless the topic uses append times.",
+        "Kafka returns the producer's own timestamp there, although it returns none for the first attempt.",
+        "produce.idempotence/*repeated/*/LogAppendTimeMs: T+0 -> -1",
+    ),
+    Known(
+        "A compacted topic accepts records without a key, and DeleteRecords.",
+        "Version 0.2 accepted both. Such records are never compacted away.",
+        "compaction.no_key/record: 87 -> 0",
+        "offsets.trimming/compacted topic/*/(ErrorCode: 44 -> 0|LowWatermark: -1 -> 0)",
+    ),
+    Known(
+        "ListOffsets gives no leader epoch for an offset in the compacted part of a log.",
+        "The index of epochs covers only the rest. Clients take -1 as unknown, and skip their check of the offset.",
+        "compaction.(survivors|tombstones)/(earliest|greatest time|at *)/*/LeaderEpoch: E+0 -> -1",
+    ),
+    Known(
+        "Fetch opens no sessions.",
+        "The protocol lets a broker decline them, and clients then name all partitions in each request.",
+        "fetch.sessions/new/SessionId: True -> False",
+    ),
+    Known(
+        "Each partition's first batch may exceed the limit for a partition, within that for the response.",
+        "Kafka allows this for one partition only, so large batches in the others have to wait for their turn.",
+        "fetch.limits/(0|1) for each partition/*/Partitions/0/Records/0: absent -> *",
+    ),
+    Known(
+        "Followers send Kafka consumers to the leader.",
+        "A follower that is cut off would otherwise keep its consumers waiting without an error.",
+        "replicas.wrong_node/follower, Fetch/*/ErrorCode: 0 -> 6",
+        "replicas.wrong_node/follower, Fetch/*/(HighWatermark|LastStableOffset|LogStartOffset): 0 -> -1",
+        "replicas.wrong_node/follower, Fetch/*/(AbortedTransactions: null -> absent|CurrentLeader/*: -1 -> *)",
+        "replicas.wrong_node/follower, Fetch/NodeEndpoints/2: absent -> *",
+    ),
+    Known(
+        "A node without a replica of a partition does not name the leader in its error.",
+        "Only the replicas know it at all times. The client asks for metadata instead.",
+        "replicas.wrong_node/no replica, */(CurrentLeader/*: * -> -1|NodeEndpoints/2: * -> absent)",
+    ),
+    Known(
+        "A Fetch from a Kafka broker closes the connection.",
+        "Kafka brokers cannot be replicas in a dlog cluster.",
+        "fetch.wrong_place/as a broker: * -> closed",
+    ),
+    Known(
+        "The search for the greatest timestamp ignores deleted records.",
+        "Kafka can return an offset below the log start, which nobody can read.",
+        "offsets.by_time/trimmed to 7, greatest time/*: * -> -1",
+    ),
+]
+
+TOPICS = [
+    Known(
+        "Some defaults differ.",
+        "Records are kept forever, segments are smaller and have no age limit, and every write is synced. See the "
+        "[topic settings](topic-settings.md).",
+        "configs.defaults/*/(retention.ms|local.retention.ms|local.retention.bytes|segment.bytes|segment.ms)/Value: *",
+        "configs.defaults/*/(flush.ms|flush.messages|message.timestamp.after.max.ms)/Value: *",
+        "configs.defaults/*/min.insync.replicas/ConfigSource: 3 -> 5",
+    ),
+    Known(
+        "`min.insync.replicas` is refused if it asks for a guarantee that dlog does not give.",
+        "A write needs a majority, so two replicas do not outlive a node, and three do not wait for the third.",
+        "replicas.replication/(2 replicas, 1|3 replicas, 3) in sync/(ErrorCode: 0 -> 40|ReplicationFactor: * -> -1)",
+    ),
+    Known(
+        "`segment.bytes` may be below 1 MiB, and three settings that Kafka 4 has dropped are accepted.",
+        "Topic definitions from Kafka 3 keep working.",
+        "configs.(values|stored_values)/segment.bytes/'1048575': error 40 -> *1048575",
+        "configs.combinations/(dropped in Kafka 4|downconversion|time difference): 40 -> 0",
+    ),
+    Known(
+        "`min.compaction.lag.ms` may exceed `max.compaction.lag.ms`, and `compression.gzip.level` may be 0.",
+        "The minimum lag overrides the maximum, and the level has no effect because dlog never recompresses.",
+        "configs.combinations/lags crossed: 40 -> 0",
+        "configs.(values|stored_values)/compression.gzip.level/'0': error 40 -> *0",
+    ),
+    Known(
+        "The synonyms of `retention.ms` include the default `log.retention.ms`.",
+        "Kafka leaves it out because its own default is given in hours.",
+        "configs.describe/synonyms/*/retention.ms/Synonyms/log.retention.ms: absent -> *",
+    ),
+    Known(
+        "A topic that DeleteTopics names both by name and by id is deleted.",
+        "Kafka refuses the request as a duplicate, but what it asks for is clear.",
+        "topics.delete_by_id/once by each/Responses/(v/ErrorCode: 42 -> 0|<id of v>: absent -> {error 100})",
+    ),
+    Known(
+        "Only topics have settings that can be changed.",
+        "Nodes take theirs at the start. Loggers, groups and client metrics have none, so ListConfigResources is "
+        "missing too.",
+        "configs.(replace|change)/broker/*/ErrorCode: 0 -> 42",
+        "configs.describe/(loggers|client metrics|group)/*/ErrorCode: 0 -> 42",
+        "cluster.versions/all/ApiKeys/ListConfigResources: * -> absent",
+    ),
+    Known(
+        "`a.b` and `a_b` can both be topics.",
+        "They collide in the names of Kafka's metrics, but not in dlog's labels.",
+        "topics.create/underscore in its place/*",
+    ),
+    Known(
+        "A topic with too many partitions gets `INVALID_PARTITIONS`.",
+        "The limit applies to each topic. Kafka's `POLICY_VIOLATION` is about the size of the whole request.",
+        "topics.create/a million partitions/*/ErrorCode: 44 -> 37",
+    ),
+    Known(
+        "A topic that is only validated gets no id.",
+        "Kafka makes one up that is never used.",
+        "topics.validate/only/Topics/new/TopicId: <id> -> <no id>",
+    ),
+]
+
+GROUPS = [
+    Known(
+        "A group's name has 1 to 1,024 bytes.",
+        "It is part of the key of each committed offset. Kafka also stores offsets under the empty name.",
+        "commits.odd_groups/(empty|long) name/*/ErrorCode: 0 -> 24",
+        "commits.odd_groups/read the empty name/*/CommittedOffset: 1 -> -1",
+    ),
+    Known(
+        "A session timeout may be as short as 1 s.",
+        "Kafka's minimum of 6 s can be lowered by a broker setting, which dlog does not have.",
+        "membership.refused_joins/session of 3 s: True -> False",
+    ),
+    Known(
+        "A member's commit to a deleted group always gets `ILLEGAL_GENERATION`.",
+        "That makes the member join again. Kafka answers `GROUP_ID_NOT_FOUND` from version 9 on.",
+        "commits.odd_groups/generation of an unknown group/*/ErrorCode: 69 -> 22",
+    ),
+    Known(
+        "A group's generation does not rise when its last member leaves.",
+        "The next join raises it, which is enough to fence old members.",
+        "membership.rebalance/c joins the empty group/GenerationId: 6 -> 5",
+    ),
+    Known(
+        "A static member that restarts with other topics starts a rebalance.",
+        "In Kafka it keeps its old assignment, and does not read the new topics until the next rebalance.",
+        "membership.static_member_with_other_topics/restart/(GenerationId: 1 -> 2|SkipAssignment: True -> False)",
+    ),
+    Known(
+        "A static leader that restarts is told no leader before JoinGroup 9.",
+        "Kafka tells it its former id. Either keeps it from assigning partitions again.",
+        'membership.static_members/restart/Leader: <a> -> ""',
+    ),
+]
+
+SECURITY = [
+    Known(
+        "Without TLS, SaslHandshake answers `UNSUPPORTED_SASL_MECHANISM` with advice in place of a mechanism.",
+        "Clients print that list, and do not send their token in plain text.",
+        "logins.without_authentication/handshake, 1/(ErrorCode: 34 -> 33|Mechanisms/0: absent -> *)",
+    ),
+    Known(
+        "ACLs are refused if no grant can express them.",
+        "These are DENY, single hosts, unknown users, ClusterAction, delegation tokens and a `*` inside a name.",
+        "grants.refused/(deny|one host|unknown user|cluster action|delegation token|star in a name): 0 -> 42",
+    ),
+    Known(
+        "DeleteAcls lists an ACL only under the first filter that matches it.",
+        "This keeps the response no larger than the list of all ACLs.",
+        "grants.usual/delete by overlapping filters/1/MatchingAcls/*",
+    ),
+    Known(
+        "Reading or writing includes DescribeConfigs, and idempotence needs no permission.",
+        "An application then needs only one grant for each topic.",
+        "permissions.topic_operations/(READ|WRITE), DescribeConfigs: 29 -> allowed",
+        "permissions.topic_operations/(READ, operations: 264 -> 1288|WRITE, operations: 272 -> 1296)",
+        "permissions.group_operations/READ, operations/*/AuthorizedOperations: 264 -> 1288",
+        "permissions.cluster_operations/*, InitProducerId: 31 -> allowed",
+        "permissions.nothing_granted/InitProducerId, cluster/*",
+    ),
+    Known(
+        "Describe, Alter and All on the cluster are the [roles](../operating/security.md#permissions) viewer, "
+        "operator and admin.",
+        "All three see every topic and the nodes' settings. Only an admin reads every topic, and sees or changes "
+        "ACLs and quotas.",
+        "permissions.cluster_operations/(DESCRIBE, operations: 256 -> 1280|ALTER, operations: 384 -> 1408)",
+        "permissions.cluster_operations/(DESCRIBE|ALTER), DescribeConfigs: 31 -> allowed",
+        "permissions.cluster_operations/((DESCRIBE|ALTER|ALL), Metadata|ALL, Fetch): 29 -> allowed",
+        "permissions.cluster_operations/(DESCRIBE|ALTER), (Describe|Create|Delete)Acls: allowed -> 31",
+        "permissions.cluster_operations/*_CONFIGS, (Describe|Alter)ClientQuotas: allowed -> 31",
+    ),
+    Known(
+        "A topic that the user may not see is unknown by its id, and a refused deletion does not name it.",
+        "Topic ids can be guessed in dlog, so Kafka's authorization error would reveal which topics exist.",
+        "permissions.by_id/nothing, */ErrorCode: 29 -> 100",
+        "permissions.by_id/describe, DeleteTopics/Responses/(t: * -> absent|<id of t>: absent -> {error 29})",
+        "permissions.(topic|cluster)_operations/*, (Fetch|Produce): 29 -> 100",
+        "permissions.nothing_granted/(Fetch|Produce)/Responses/<id of t>/*/ErrorCode: 29 -> 100",
+    ),
+    Known(
+        "Quotas are byte rates of existing users.",
+        "They are stored with the users, so they need an admin's login. Client ids and request times have none.",
+        "quotas.refused/(unknown user|client id|request percentage): 0 -> 42",
+        "quotas.without_authentication/alter/*/ErrorCode: 0 -> 31",
+    ),
+]
+
+SECTIONS = {
+    "Requests and the cluster": CLUSTER,
+    "Records": RECORDS,
+    "Topics and settings": TOPICS,
+    "Consumer groups": GROUPS,
+    "Security": SECURITY,
+}
+KNOWN = [known for section in SECTIONS.values() for known in section]
