@@ -42,7 +42,8 @@ pub async fn alter(
         .with_allow_replication_factor_change(request.allow_replication_factor_change);
     if let refused @ Err(_) = prepare(broker).await {
         let (error, text) = broker.code_and_text(KEY, refused);
-        return answer.with_error_code(error).with_error_message(text);
+        let topics = responses(request.topics, std::iter::repeat((error, None)));
+        return answer.with_error_code(error).with_error_message(text).with_responses(topics);
     }
     let catalogue = broker.context().catalogue();
     let (mut checks, mut wanted) = (Vec::new(), Vec::new());
@@ -52,19 +53,27 @@ pub async fn alter(
         }
     }
     let mut started = reassign(broker.context(), &broker.caller, &catalogue, &wanted, deadline).await.into_iter();
-    let mut results = checks.into_iter().map(|checked| {
+    let results = checks.into_iter().map(|checked| {
         checked.and_then(|()| started.next().expect("one for each").map_err(|error| to_kafka(broker, error)))
     });
+    let results = results.map(|result| broker.code_and_text(KEY, result));
+    answer.with_error_message(None).with_responses(responses(request.topics, results))
+}
+
+/// Gives each partition of the request the next error code and text.
+fn responses(
+    topics: Vec<ReassignableTopic>,
+    mut results: impl Iterator<Item = (i16, Option<StrBytes>)>,
+) -> Vec<ReassignableTopicResponse> {
     let topic = |topic: ReassignableTopic| {
-        let partitions = topic.partitions.iter().zip(&mut results).map(|(partition, result)| {
-            let (error, text) = broker.code_and_text(KEY, result);
+        let partitions = topic.partitions.iter().zip(&mut results).map(|(partition, (error, text))| {
             let answer = ReassignablePartitionResponse::default().with_partition_index(partition.partition_index);
             answer.with_error_code(error).with_error_message(text)
         });
         let partitions = partitions.collect();
         ReassignableTopicResponse::default().with_name(topic.name).with_partitions(partitions)
     };
-    answer.with_error_message(None).with_responses(request.topics.into_iter().map(topic).collect())
+    topics.into_iter().map(topic).collect()
 }
 
 /// Checks the permission, and updates the catalogue: a move that was started through another node

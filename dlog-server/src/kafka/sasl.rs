@@ -61,14 +61,18 @@ impl Login {
         let is_plain = connection.transport.is_plain();
         // Without TLS there is no mechanism, so the client doesn't send its token. The answer has no
         // error message, but clients print the list, so the advice stands there.
-        let offered = vec![StrBytes::from_static_str(if is_plain { without_tls(context, connection) } else { PLAIN })];
+        let mut offered =
+            vec![StrBytes::from_static_str(if is_plain { without_tls(context, connection) } else { PLAIN })];
         let error = match self {
             Login::NotBegun if !is_plain && asked.mechanism.as_str() == PLAIN => {
                 *self = if request.version() == 0 { Login::AgreedBare } else { Login::Agreed };
                 0
             }
             Login::NotBegun => ResponseError::UnsupportedSaslMechanism.code(),
-            _ => ResponseError::IllegalSaslState.code(),
+            _ => {
+                offered.clear();
+                ResponseError::IllegalSaslState.code()
+            }
         };
         request.answer(&SaslHandshakeResponse::default().with_error_code(error).with_mechanisms(offered))
     }

@@ -1,4 +1,5 @@
-//! What Kafka's tools see of a cluster with a dead node, and how they move a partition.
+//! What Kafka's tools see of a cluster with a dead node, how they move a partition, and how a
+//! node explains the clients that it refuses.
 
 use dlog_cluster_tests::kafka::{Kafka, text};
 use dlog_cluster_tests::{Cluster, Node, Turn, wait};
@@ -6,7 +7,9 @@ use kafka_protocol::messages::alter_partition_reassignments_request::{Reassignab
 use kafka_protocol::messages::metadata_request::MetadataRequestTopic;
 use kafka_protocol::messages::{
     AlterPartitionReassignmentsRequest, BrokerId, ListPartitionReassignmentsRequest, MetadataRequest,
+    SaslHandshakeRequest,
 };
+use std::io::Write;
 
 fn ids(nodes: &[BrokerId]) -> Vec<i32> {
     nodes.iter().map(|node| node.0).collect()
@@ -60,6 +63,15 @@ fn await_on(node: &Node, holder: i32) {
     wait::until(&format!("the partition is on node {holder}"), wait::LONG, || has_settled().then_some(()));
 }
 
+/// The log explains the clients that can't be served: one that is too old, and SASL without TLS.
+fn check_refusals(node: &Node) {
+    Kafka::to(node).socket.write_all(b"\0\0\0\x10\0\x01\0\x03\0\0\0\x01\0\x06pinned").expect("a Fetch in version 3");
+    assert_eq!(Kafka::to(node).ask(1, &SaslHandshakeRequest::default().with_mechanism(text("PLAIN"))).error_code, 33);
+    for words in ["pinned", "api_version", "security.protocol=PLAINTEXT"] {
+        wait::until(&format!("the log has {words}"), wait::LONG, || node.stderr().contains(words).then_some(()));
+    }
+}
+
 #[test]
 fn tools_move_a_partition_and_see_replicas_that_are_not_in_sync() {
     let turn = Turn::take("kafka-admin");
@@ -69,6 +81,7 @@ fn tools_move_a_partition_and_see_replicas_that_are_not_in_sync() {
     cluster.dlog(["produce", "single"]).stdin("kept\n").ok();
     await_in_sync(&cluster.nodes[0], &[1, 2, 3], Some(&[]));
     let first = &cluster.nodes[0];
+    check_refusals(first);
     start_move(first, 2);
     await_on(first, 2);
     start_move(first, 3);
