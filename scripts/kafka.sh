@@ -7,7 +7,7 @@
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
-parts=(clients examples librdkafka go-suites mirror)
+parts=(clients examples librdkafka go-suites differential tools mirror streams)
 folder=$PWD/target/kafka
 logging=org.slf4j:slf4j-simple:1.7.36
 export DLOG_KAFKA_LONG=1
@@ -46,10 +46,22 @@ part_go-suites() {
     scripts/interop.sh long_go_suites.py
 }
 
+part_differential() { scripts/differential.sh; }
+
+part_tools() {
+    scripts/jars.sh "$folder/tools" org.apache.kafka:{kafka-tools,kafka_2.13}:4.3.0 $logging
+    DLOG_KAFKA_TOOLS="$folder/tools/*" scripts/interop.sh test_kafka_tools.py
+}
+
 part_mirror() {
     scripts/kafka-broker.sh --jars >/dev/null
     scripts/jars.sh "$folder/mirror" org.apache.kafka:connect-{mirror,runtime}:4.3.0 $logging
     DLOG_KAFKA_MIRROR="$folder/mirror/*" scripts/interop.sh long_mirror.py
+}
+
+part_streams() {
+    scripts/jars.sh "$folder/streams" org.apache.kafka:kafka-streams:4.3.0 $logging
+    DLOG_KAFKA_STREAMS="$folder/streams/*" scripts/interop.sh long_streams.py
 }
 
 if [ "${1:-}" = clients ] && [[ ${2:-} == *.py ]]; then

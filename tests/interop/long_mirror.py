@@ -1,5 +1,6 @@
 """A move from a real Kafka to dlog with MirrorMaker 2, as docs/operating/migrating.md describes it."""
 
+import json
 import os
 import subprocess
 import tempfile
@@ -115,11 +116,12 @@ class MirrorMaker(unittest.TestCase):
             future.result(TIMEOUT)
 
     def committed(self, group):
-        """Of `orders` in dlog."""
-        reader = consumer(self.new, group)
-        places = reader.committed([TopicPartition("orders", number) for number in range(3)], TIMEOUT)
-        reader.close()
-        return [place.offset for place in places]
+        """The offsets of `orders` in dlog, as the manual's command shows them; 0 while there is none."""
+        offsets, as_json = [0] * TOPICS["orders"][0], ("--output", "json", "--timeout", f"{TIMEOUT}s")
+        if any(one["group"] == group for one in json.loads(nodes.dlog(self.new, "group", "list", *as_json))):
+            for position in json.loads(nodes.dlog(self.new, "group", "describe", group, *as_json))["positions"]:
+                offsets[position["partition"]] = position["committed"]
+        return offsets
 
     def test_topics_settings_and_committed_offsets_move(self):
         self.fill_kafka()

@@ -123,8 +123,9 @@ class LeadersDie(unittest.TestCase):
         finally:
             for writer in self.writers:
                 writer.bursts.put(None)
-        for writer in self.writers:
-            writer.join(5 * TIMEOUT)
+            # Also after a failure: without the cluster, some of their processes would retry forever.
+            for writer in self.writers:
+                writer.join(5 * TIMEOUT)
         for writer in self.writers:
             with self.subTest(writer=writer.name):
                 self.check(writer)
