@@ -114,15 +114,15 @@ impl Asked {
             Some(below) => Some(self.handle.count_records(log_start..below.min(high_watermark).max(log_start)).await?),
             None => None,
         };
-        let compaction = self.handle.compaction();
+        let compacted = self.handle.compacted();
         Ok(PartitionOffsets {
             log_start: log_start.0,
             high_watermark: high_watermark.0,
             at_offset: at_offset.map(|offset| offset.0),
             last_records_offset,
             records_below,
-            compacted_to: compaction.to.0,
-            tombstones_below: compaction.tombstones_below.0,
+            compacted_to: compacted.to.0,
+            tombstones_below: compacted.tombstones_below.0,
             ..PartitionOffsets::default()
         })
     }

@@ -248,14 +248,14 @@ impl Consumer {
 
     fn answer(&self, batches: Vec<Bytes>, next: Offset, progress: &ReplicaProgress) -> ConsumeResponse {
         // Taken after the read, so that it covers every gap in the batches.
-        let compaction = self.handle.compaction();
+        let compacted = self.handle.compacted();
         ConsumeResponse {
             batches,
             next_offset: next.0,
             high_watermark: progress.high_watermark.0,
             log_start: self.handle.log_start().0,
-            compacted_to: compaction.to.0,
-            tombstones_below: compaction.tombstones_below.0,
+            compacted_to: compacted.to.0,
+            tombstones_below: compacted.tombstones_below.0,
         }
     }
 
@@ -273,7 +273,7 @@ impl Consumer {
             match reading.read(&self.handle, from..bound, self.input.max_bytes).await? {
                 Read::Batches(read) => {
                     let (mut read, mut memory) = (trim(read, until), reading.finish());
-                    if self.needs_fillers && from < self.handle.compaction().to {
+                    if self.needs_fillers && from < self.handle.compacted().to {
                         read = filling::fill(read, from, self.input.max_bytes, &mut memory);
                     }
                     return Ok((read, memory));

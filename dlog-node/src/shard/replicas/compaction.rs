@@ -35,7 +35,20 @@ pub(crate) struct Cleaning {
     pub stalled: Option<String>,
 }
 
+/// The part of [`CompactionStatus`] that readers need.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Compacted {
+    pub to: Offset,
+    pub tombstones_below: Offset,
+}
+
 impl ReplicaHandle {
+    /// How far the log is compacted. Unlike the whole status, this is cheap enough for every read.
+    pub fn compacted(&self) -> Compacted {
+        let Some(state) = self.reader().map(|reader| reader.compaction()) else { return Compacted::default() };
+        Compacted { to: state.to(), tombstones_below: state.outcome().tombstones_below }
+    }
+
     /// The present status. It never waits for the disk.
     pub fn compaction(&self) -> CompactionStatus {
         // First, so that a pass that isn't running any more has its result in the status.
