@@ -2,7 +2,6 @@
 
 mod backups;
 mod commands;
-mod ends;
 mod pages;
 
 use dlog_cluster_tests::{Cluster, Ran, Turn};
@@ -78,7 +77,6 @@ fn every_reader_sees_exactly_the_records_that_exist() {
     backups::keep_records_and_committed_offsets(&source, &target, &turn.dir().join("of-t"), &existing);
     commands::trim(&source, &existing);
     backups::never_bring_a_deleted_key_back(&source, &target, &turn.dir().join("of-deleting"));
-    ends::move_with_a_compaction(&source);
     source.finish();
     target.finish();
 }

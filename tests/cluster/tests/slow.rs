@@ -10,6 +10,7 @@ mod linearizable;
 mod memory;
 mod moves;
 mod node_changes;
+mod overtaken_reads;
 mod produce_ends;
 mod released_readers;
 mod soak;

@@ -4,7 +4,7 @@ use dlog_cluster_tests::http::{EVENTS, Http, Reply};
 use dlog_cluster_tests::{Cluster, Scrape};
 use serde_json::Value;
 
-pub const LINES: &str = "Accept: application/x-ndjson\r\n";
+const LINES: &str = "Accept: application/x-ndjson\r\n";
 
 fn get(cluster: &Cluster, rest: &str, headers: &str) -> Reply {
     Http::to(&cluster.nodes[0]).ask(&format!("GET /v1/topics/t/records{rest}"), headers, "")

@@ -88,7 +88,8 @@ impl PartitionBackup {
                 let rest = tokio::task::block_in_place(|| batch_cut::from_offset(bytes, from)).with_context(|| {
                     let (Replicas { topic, partition, .. }, end) = (&self.replicas, header.next_offset());
                     format!(
-                        "{topic}/{partition} begins inside a batch that can't be decoded; the next begins at offset {end}"
+                        "{topic}/{partition} begins inside a batch that can't be decoded; the next begins at \
+                         offset {end}"
                     )
                 })?;
                 batches.splice(..1, rest);
