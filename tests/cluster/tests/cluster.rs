@@ -5,6 +5,7 @@ mod backup;
 mod changes;
 mod cli_verbs;
 mod clocks;
+mod compaction;
 mod consume_ends;
 mod consume_gap;
 mod consume_linearizable;

@@ -22,14 +22,14 @@ fn free(dir: &Path) -> u64 {
 
 /// A disk of which so much is free that a node can keep all but a gap of it in reserve, and a file
 /// that takes twice the gap.
-struct Filling {
+pub struct Filling {
     reserve: u64,
     gap: u64,
     file: PathBuf,
 }
 
 impl Filling {
-    fn new(turn: &Turn) -> Option<Filling> {
+    pub fn new(turn: &Turn) -> Option<Filling> {
         let free = free(turn.dir());
         let gap = (free / 8).min(GAP_BYTES_MAX);
         if gap < GAP_BYTES_MIN {
@@ -39,12 +39,12 @@ impl Filling {
         Some(Filling { reserve: free - gap, gap, file: turn.dir().join("filler") })
     }
 
-    fn flag(&self) -> String {
+    pub fn flag(&self) -> String {
         format!("{}B", self.reserve)
     }
 
     /// Allocated, not written: it takes a moment.
-    fn fill(&self) -> bool {
+    pub fn fill(&self) -> bool {
         let file = File::create(&self.file).expect("a file can be made");
         let filled = fallocate(&file, FallocateFlags::empty(), 0, 2 * self.gap);
         if let Err(error) = filled {
@@ -53,7 +53,7 @@ impl Filling {
         filled.is_ok()
     }
 
-    fn empty(&self) {
+    pub fn empty(&self) {
         std::fs::remove_file(&self.file).expect("it is there");
     }
 }

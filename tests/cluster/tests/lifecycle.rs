@@ -12,6 +12,7 @@
 //! | `DLOG_LIFECYCLE_WITHOUT` | names of operations and readers to leave out, with commas between |
 
 mod backup;
+mod compaction;
 mod groups;
 mod http;
 mod kafka;
@@ -38,6 +39,8 @@ const OPERATIONS: &[(&str, usize, Action)] = &[
     ("alter-kafka", 1, settings::alter),
     ("trim", 3, topics::trim),
     ("expire", 1, topics::expire),
+    ("compact", 1, compaction::compact),
+    ("purge", 1, compaction::purge),
     ("delete", 1, topics::delete),
     ("recreate", 1, topics::recreate),
     ("produce-grpc", 4, producers::by_grpc),

@@ -9,10 +9,13 @@ use std::fs::{self, File};
 use std::net::TcpListener;
 use std::path::Path;
 use std::process::{Command, Stdio};
-use std::sync::{Mutex, PoisonError};
+use std::sync::{Mutex, MutexGuard, PoisonError};
 
 /// The directories of all releases name the same ports.
-static PORTS: Mutex<()> = Mutex::new(());
+pub fn lock_ports() -> MutexGuard<'static, ()> {
+    static PORTS: Mutex<()> = Mutex::new(());
+    PORTS.lock().unwrap_or_else(PoisonError::into_inner)
+}
 
 /// Unpacks what a release made.
 fn unpack(commit: &str, into: &Path) {
@@ -54,7 +57,7 @@ fn sha256(text: &str) -> String {
 
 /// Finishes the upgrade, stops the nodes, and checks every checksum of their directories.
 #[track_caller]
-fn finish_and_verify(mut cluster: Cluster) {
+pub fn finish_and_verify(mut cluster: Cluster) {
     let finished = cluster.dlog(["cluster", "finish-upgrade", "-o", "json"]).ok().json();
     assert_eq!(finished["level"], dlog_replication::LEVEL);
     cluster.nodes.iter_mut().for_each(|node| assert_eq!(node.terminate(), 0));
@@ -68,7 +71,7 @@ fn finish_and_verify(mut cluster: Cluster) {
 /// `expect.txt`: for each topic the digest of its records, and its offsets.
 #[test]
 fn of_version_0_1_hold_all_that_they_held() {
-    let _ports = PORTS.lock().unwrap_or_else(PoisonError::into_inner);
+    let _ports = lock_ports();
     let turn = Turn::take("released-directories");
     unpack("10476b0", turn.dir());
     let expected = fs::read_to_string(turn.dir().join("expect.txt")).expect("it is there");
@@ -95,7 +98,7 @@ fn fields(list: &Value, names: &[&str]) -> Value {
 }
 
 /// SHA-256 of the newest value of each key, as Python's `json.dumps(…, sort_keys=True)` prints them.
-fn digest_of_newest(cluster: &Cluster, topic: &str) -> String {
+pub fn digest_of_newest(cluster: &Cluster, topic: &str) -> String {
     let records = cluster.dlog(["consume", topic, "-f", "json"]).ok().json_lines();
     let mut newest = BTreeMap::from_iter(records.iter().map(|record| (record["key"].as_str(), &record["value"])));
     // A tombstone deletes its key.
@@ -115,23 +118,29 @@ fn assert_has_the_user(cluster: &Cluster) {
     assert!(["grown", "orders*", "10485760"].iter().all(|part| shown.contains(part)), "{shown}");
 }
 
+/// Starts a healthy cluster from the directories of version 0.2. Also returns their `expect.json`.
+pub fn start_version_0_2(dir: &Path) -> (Cluster, Value) {
+    unpack("ce388af", dir);
+    let expected = fs::read_to_string(dir.join("expect.json")).expect("it is there");
+    let expected: Value = expected.parse().expect("JSON");
+
+    let certs = dir.join("certs");
+    let members = "n1=127.0.0.1:27012,n2=127.0.0.1:27022,n3=127.0.0.1:27032";
+    Verb::new("", ["cert", "new", "--initial-cluster", members]).args([&certs]).ok();
+    let mut cluster = start_released(dir, |name| vec!["--certs".into(), certs.join(name).display().to_string()]);
+    cluster.login = Some(certs.join("admin.login"));
+    cluster.wait_healthy();
+    (cluster, expected)
+}
+
 /// As above, with added partitions, a trim, consumer groups and a user; beside them `expect.json`
 /// and a backup.
 #[test]
 fn and_the_backup_of_version_0_2_hold_all_that_they_held() {
-    let _ports = PORTS.lock().unwrap_or_else(PoisonError::into_inner);
+    let _ports = lock_ports();
     let turn = Turn::take("released-directories");
-    unpack("ce388af", turn.dir());
-    let expected = fs::read_to_string(turn.dir().join("expect.json")).expect("it is there");
-    let expected: Value = expected.parse().expect("JSON");
+    let (cluster, expected) = start_version_0_2(turn.dir());
     let each = |key: &str| expected[key].as_object().expect("an object");
-
-    let certs = turn.dir().join("certs");
-    let members = "n1=127.0.0.1:27012,n2=127.0.0.1:27022,n3=127.0.0.1:27032";
-    Verb::new("", ["cert", "new", "--initial-cluster", members]).args([&certs]).ok();
-    let mut cluster = start_released(turn.dir(), |name| vec!["--certs".into(), certs.join(name).display().to_string()]);
-    cluster.login = Some(certs.join("admin.login"));
-    cluster.wait_healthy();
     for (topic, wanted) in each("offsets") {
         let offsets = cluster.dlog(["offsets", topic, "-o", "json"]).ok().json();
         assert_eq!(&fields(&offsets, &["log_start", "high_watermark"]), wanted, "{topic}");

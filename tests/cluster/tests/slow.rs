@@ -2,6 +2,7 @@
 //! them out.
 
 mod bench_memory;
+mod compaction;
 mod cuts;
 mod few_handles;
 mod flood;

@@ -1,11 +1,12 @@
 //! Backups into one folder, and their restore into a second cluster that follows the first.
 
+use super::compaction::missed_tombstones;
 use super::groups::GROUPS;
 use super::life::{Life, start_cluster};
 use super::model::{Partition, Row, Topic, assert_rows};
 use super::readers::{assert_described, rows_of};
 use dlog_cluster_tests::Cluster;
-use serde_json::{Value, json};
+use serde_json::Value;
 use std::collections::BTreeMap;
 
 #[derive(Default)]
@@ -24,17 +25,28 @@ pub fn back_up(life: &mut Life) {
     life.note("dlog cluster backup");
     let folder = life.dir.join("saved");
     let back_up = |life: &Life| life.admin("cluster backup -o json --timeout 60s").args([&folder]).run();
-    let is_other = |saved: &&Topic| life.topics.get(saved.name).is_some_and(|topic| topic.id != saved.id);
-    let made_again = Vec::from_iter(life.backup.topics.values().filter(is_other).map(|saved| saved.name));
-    if !made_again.is_empty() {
-        // The old topic's records are neither mixed with the new one's nor overwritten.
-        assert_eq!(back_up(life).expect_code(1).json()["failed"], json!(made_again));
-        for name in made_again {
-            std::fs::remove_dir_all(folder.join("topics").join(name)).expect("the topic's folder");
-            life.backup.topics.remove(name);
-        }
+    let first = back_up(life);
+    let failed: Vec<String> = serde_json::from_value(first.json()["failed"].take()).expect("names");
+    assert_eq!(first.code, Some(i32::from(!failed.is_empty())), "{first}");
+    for (name, topic) in &life.topics {
+        let (may_fail, must_fail) = match life.backup.topics.get(name) {
+            // The old topic's records are neither mixed with the new one's nor overwritten.
+            Some(saved) if saved.id != topic.id => (true, true),
+            Some(saved) => missed_tombstones(saved, topic),
+            None => (false, false),
+        };
+        let has_failed = failed.iter().any(|one| one == name);
+        assert!(if has_failed { may_fail } else { !must_fail }, "the backup of {name}: {first}");
     }
-    back_up(life).expect_code(0);
+    for name in &failed {
+        std::fs::remove_dir_all(folder.join("topics").join(name)).expect("the topic's folder");
+        life.backup.topics.remove(name.as_str());
+        // The next restore begins anew too.
+        life.backup.restored.get_mut(name.as_str()).into_iter().for_each(|id| *id = 0);
+    }
+    if !failed.is_empty() {
+        back_up(life).expect_code(0);
+    }
     for topic in life.topics.values() {
         let saved =
             life.backup.topics.entry(topic.name).or_insert_with(|| Topic { partitions: Vec::new(), ..topic.clone() });
@@ -48,7 +60,7 @@ pub fn back_up(life: &mut Life) {
 /// What was saved stays, even if the cluster has deleted it since.
 fn save(saved: &mut Partition, partition: &Partition) {
     let next = saved.rows.last().map_or(0, |row| row.offset + 1);
-    saved.rows.extend_from_slice(partition.from(next));
+    saved.rows.extend(partition.from(next));
     let moved = |offset: u64| saved.rows.partition_point(|row| row.offset < offset) as u64;
     saved.committed = partition.committed.iter().map(|(group, offset)| (*group, moved(*offset))).collect();
 }

@@ -83,7 +83,7 @@ fn resume(
         rows.extend(more);
         (next >= end.max(model.end())).then_some(())
     });
-    assert_rows(&what, rows.iter().map(|(row, _)| row.clone()).collect(), model.from(model.next_of(group)).to_vec());
+    assert_rows(&what, rows.iter().map(|(row, _)| row.clone()).collect(), model.from(model.next_of(group)));
     (start, rows)
 }
 
@@ -106,7 +106,7 @@ pub fn lag(life: &mut Life) {
         let reads = |topic: &&Topic| topic.partitions.iter().any(|partition| partition.committed.contains_key(group));
         let partitions = Vec::from_iter(life.topics.values().filter(reads).flat_map(|topic| &topic.partitions));
         if !partitions.is_empty() {
-            let wanted: u64 = partitions.iter().map(|partition| partition.end() - partition.next_of(group)).sum();
+            let wanted: usize = partitions.iter().map(|partition| partition.from(partition.next_of(group)).len()).sum();
             // The figures come from the nodes' reports, which may be a moment old.
             wait::until_ok(&format!("the lag of {group} is {wanted}"), wait::LONG / 3, || {
                 let described = life.admin(&format!("group describe {group} -o json")).ok().json();

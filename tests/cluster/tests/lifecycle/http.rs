@@ -49,7 +49,7 @@ fn wanted(topic: &Topic, cursor: Option<&Cursor>) -> Result<Vec<Row>, u16> {
     }
     // A partition that was added since is read from its start.
     let next = cursor.ends.iter().copied().chain(std::iter::repeat(0));
-    Ok(topic.partitions.iter().zip(next).flat_map(|(partition, next)| partition.from(next)).cloned().collect())
+    Ok(topic.partitions.iter().zip(next).flat_map(|(partition, next)| partition.from(next)).collect())
 }
 
 /// Reads from a cursor on, at least so many records. Returns them and the next cursor, or a status.

@@ -202,7 +202,7 @@ fn rows_of(partition: u32, mut batches: Bytes) -> Vec<(Row, i32)> {
             let found = found.expect("a valid record");
             let (offset, record) = (found.offset.0, found.record);
             let headers = record.headers.into_iter().map(|header| (header.key, text(header.value.unwrap_or_default())));
-            let (key, value) = (record.key.map(text), text(record.value.unwrap_or_default()));
+            let (key, value) = (record.key.map(text), record.value.map(text));
             let row = Row { partition, offset, timestamp: record.timestamp.0, key, value, headers: headers.collect() };
             rows.push((row, header.leader_epoch));
         }

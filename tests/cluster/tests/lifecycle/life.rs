@@ -171,7 +171,7 @@ impl Life {
                 // Out of order, as with several producers.
                 timestamp: FIRST_TIMESTAMP + 1_000 * number + self.between(0, 4_000) as i64,
                 key: (number % 3 > 0).then(|| format!("key-{}", number % 7)),
-                value: format!("record {number}{}", ".".repeat(padding)),
+                value: (number % 5 > 0).then(|| format!("record {number}{}", ".".repeat(padding))),
                 headers: Vec::from_iter((number % 4 == 0).then(|| ("number".to_owned(), number.to_string()))),
             }
         }));

@@ -1,7 +1,7 @@
 //! What the cluster must hold.
 
 use serde_json::{Value, json};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// A record and its place.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -10,7 +10,8 @@ pub struct Row {
     pub offset: u64,
     pub timestamp: i64,
     pub key: Option<String>,
-    pub value: String,
+    /// `None` in a tombstone.
+    pub value: Option<String>,
     pub headers: Vec<(String, String)>,
 }
 
@@ -19,6 +20,10 @@ pub struct Partition {
     /// Every record that was acknowledged, deleted ones too: the index is the offset.
     pub rows: Vec<Row>,
     pub log_start: u64,
+    /// The offsets that compaction has removed.
+    pub removed: BTreeSet<u64>,
+    /// The tombstones among them that were the newest record of their key.
+    pub purged: Vec<Row>,
     /// By the group's name.
     pub committed: BTreeMap<&'static str, u64>,
     /// The next sequence number of the one producer that speaks Kafka's protocol.
@@ -48,7 +53,7 @@ impl Row {
                 offset: record["offset"].as_u64()?,
                 timestamp: record["timestamp"].as_i64()?,
                 key: text(&record["key"]),
-                value: text(&record["value"])?,
+                value: text(&record["value"]),
                 headers: record["headers"].as_array()?.iter().map(header).collect::<Option<_>>()?,
             })
         };
@@ -69,8 +74,9 @@ impl Partition {
     }
 
     /// The records that are kept, from this offset on.
-    pub fn from(&self, offset: u64) -> &[Row] {
-        &self.rows[offset.max(self.log_start) as usize..]
+    pub fn from(&self, offset: u64) -> Vec<Row> {
+        let rows = self.rows[offset.max(self.log_start) as usize..].iter();
+        rows.filter(|row| !self.removed.contains(&row.offset)).cloned().collect()
     }
 
     /// Where a group reads on.
@@ -91,7 +97,7 @@ impl Topic {
 
     /// All records that are kept.
     pub fn rows(&self) -> Vec<Row> {
-        self.partitions.iter().flat_map(|partition| partition.from(0)).cloned().collect()
+        self.partitions.iter().flat_map(|partition| partition.from(0)).collect()
     }
 }
 

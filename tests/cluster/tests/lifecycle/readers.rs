@@ -43,7 +43,7 @@ pub fn each_replica(life: &mut Life) {
         }
         for (number, partition) in topic.numbered() {
             for node in replicas_of(life, topic.name, number) {
-                compare(format!("consume {} -p {number} --node {node}", topic.name), partition.from(0).to_vec());
+                compare(format!("consume {} -p {number} --node {node}", topic.name), partition.from(0));
             }
         }
     }
@@ -53,9 +53,12 @@ pub fn each_replica(life: &mut Life) {
 pub fn last_records(life: &mut Life) {
     for topic in life.available() {
         let count = life.between(1, 30);
-        let last = topic.partitions.iter().flat_map(|partition| partition.from(partition.end().saturating_sub(count)));
+        let last = topic.partitions.iter().flat_map(|partition| {
+            let mut rows = partition.from(0);
+            rows.split_off(rows.len().saturating_sub(count as usize))
+        });
         let line = format!("consume {} --from -{count}", topic.name);
-        assert_rows(&line, rows_of(life.user(&line)), last.cloned().collect());
+        assert_rows(&line, rows_of(life.user(&line)), last.collect());
     }
 }
 
