@@ -58,7 +58,7 @@ CLUSTER = [
         "Otherwise a small request could ask for a huge response. Kafka answers twice, or refuses it in ListOffsets.",
         "commits.(from_outside/read a partition|several_groups/)*twice/*+: {error 0} -> absent",
         "(groups|configs).describe/twice/*+: {error 0} -> absent",
-        "offsets.wrong_place/partition twice/*/(ErrorCode: 42 -> 0|Offset: -1 -> 0|LeaderEpoch: -1 -> E+0)",
+        "offsets.wrong_place/partition twice/*/(ErrorCode: 42 -> 0|Offset: -1 -> 0|LeaderEpoch: -1 -> <epoch>)",
     ),
     Known(
         "A malformed request gets a specific error.",
@@ -108,7 +108,7 @@ RECORDS = [
     Known(
         "ListOffsets gives no leader epoch for an offset in the compacted part of a log.",
         "The index of epochs covers only the rest. Clients take -1 as unknown, and skip their check of the offset.",
-        "compaction.(survivors|tombstones)/(earliest|greatest time|at *)/*/LeaderEpoch: E+0 -> -1",
+        "compaction.(survivors|tombstones)/(earliest|greatest time|at *)/*/LeaderEpoch: <epoch> -> -1",
     ),
     Known(
         "Fetch opens no sessions.",

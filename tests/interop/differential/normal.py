@@ -23,9 +23,7 @@ class Normaliser:
     def __init__(self, prefix, cluster):
         self.prefix, self.aliases = prefix, {}
         self.ports = {port: f"<port {node}>" for node, port in cluster.ports.items()}
-        # Leader epochs count from this one: Kafka's first is 0, and dlog's is a Raft term.
-        self.epoch = 0
-        # Names for epochs, where a change of leader may take any number of them.
+        # Names for leader epochs. Kafka's begin at 0; dlog's are Raft terms, and begin above those of deleted topics.
         self.epochs = {}
 
     def alias(self, value, name):
@@ -57,7 +55,7 @@ class Normaliser:
         if field in AMOUNTS and value > 0:
             return "<some>"
         if field in EPOCHS and value >= 0:
-            return self.epochs.get(value, f"E{value - self.epoch:+}")
+            return self.epochs.get(value, "<unknown epoch>")
         if "Time" in field and abs(value - time.time() * 1000) < 600_000:
             return "<now>"
         return f"T{value - batches.T:+}" if "Time" in field and value > 10**12 else value

@@ -13,8 +13,9 @@ HEAD = """\
 
 A [test](../../tests/interop/differential/README.md) sends the same requests to Apache Kafka 4.3 and
 to dlog, in every version that dlog supports, and compares the responses field by field. This page
-lists every difference that it finds, apart from ids, addresses, error texts and the order of lists.
-[Kafka clients](../kafka.md) covers durability, limits and missing features.
+lists every difference that it finds, apart from ids, addresses, error texts, the order of lists and
+the numbers of leader epochs. [Kafka clients](../kafka.md) covers durability, limits and missing
+features.
 """
 
 

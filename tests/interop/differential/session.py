@@ -149,8 +149,9 @@ class Session:
 
         topic = until(described, f"the leaders of {name}")
         self.normal.alias(topic["TopicId"], f"id of {name.removeprefix(self.prefix)}")
-        self.normal.epoch = min(topic["Partitions"], key=lambda one: one["PartitionIndex"])["LeaderEpoch"]
-        return Topic(name, topic["TopicId"], self.normal.epoch)
+        epochs = {one["PartitionIndex"]: one["LeaderEpoch"] for one in topic["Partitions"]}
+        self.normal.epochs |= dict.fromkeys(epochs.values(), "<epoch>")
+        return Topic(name, topic["TopicId"], epochs[0])
 
     def describe(self, name):
         """What Metadata says of a topic, whichever version is under test."""
