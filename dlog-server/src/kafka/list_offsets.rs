@@ -112,6 +112,7 @@ impl Asked {
             time => TimeQuery::AtOrAfter(TimestampMs(time)),
         };
         let Some(offset) = replica.find_time(query, end, deadline).await? else { return Ok(None) };
-        Ok(Some(Found { offset, time: replica.timestamp_of(offset, end).await?, term: replica.term_of(offset) }))
+        let (time, term) = replica.stamps_of(offset, end).await?.unzip();
+        Ok(Some(Found { offset, time: time.unwrap_or(TimestampMs::NONE), term }))
     }
 }

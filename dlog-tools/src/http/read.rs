@@ -86,7 +86,7 @@ pub async fn records(mut call: Call) -> HttpResult {
         end: options.newest_first.then(|| end_of(&all)),
         left: (remaining > 0).then_some(remaining),
         compacted: source.may_have_gaps(&rest).then_some(true),
-        searched: options.filter.is_some().then(|| SearchedJson {
+        searched: options.filter.is_some().then_some(SearchedJson {
             records: page.scanned,
             until: page.reached,
             complete: remaining == 0,

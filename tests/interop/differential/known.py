@@ -106,9 +106,9 @@ RECORDS = [
         "offsets.trimming/compacted topic/*/(ErrorCode: 44 -> 0|LowWatermark: -1 -> 0)",
     ),
     Known(
-        "ListOffsets gives no leader epoch for an offset in the compacted part of a log.",
-        "The index of epochs covers only the rest. Clients take -1 as unknown, and skip their check of the offset.",
-        "compaction.(survivors|tombstones)/(earliest|greatest time|at *)/*/LeaderEpoch: <epoch> -> -1",
+        "ListOffsets gives no leader epoch for the earliest offset of a compacted log.",
+        "Its record may be gone, and the epoch with it. Clients take -1 as unknown, and skip their check.",
+        "compaction.(survivors|tombstones)/earliest/*/LeaderEpoch: <epoch> -> -1",
     ),
     Known(
         "Fetch opens no sessions.",

@@ -134,17 +134,18 @@ impl ReplicaHandle {
         Ok(self.read(false, find).await?.flatten())
     }
 
-    /// The timestamp of a readable record below `end`; [`TimestampMs::NONE`] if it is gone.
+    /// The timestamp of a readable record below `end`, and the term in which it was appended.
+    /// `None` if the record is gone.
     ///
     /// # Errors
     /// If the log can't be read.
-    pub async fn timestamp_of(&self, offset: Offset, end: Offset) -> Result<TimestampMs, ErrorDetail> {
-        let LogRead::Batches(read) = self.read_batches(offset..end, 1, false).await? else {
-            return Ok(TimestampMs::NONE);
-        };
-        let find =
-            |first: &Bytes| batch::timestamps(&BatchHeader::decode(first).ok()?, first).find(|(at, _)| *at == offset);
-        Ok(read.batches.first().and_then(find).map_or(TimestampMs::NONE, |(_, time)| time))
+    pub async fn stamps_of(&self, offset: Offset, end: Offset) -> Result<Option<(TimestampMs, Term)>, ErrorDetail> {
+        let LogRead::Batches(read) = self.read_batches(offset..end, 1, false).await? else { return Ok(None) };
+        Ok(read.batches.first().and_then(|first: &Bytes| {
+            let header = BatchHeader::decode(first).ok()?;
+            let found = batch::timestamps(&header, first).find(|(at, _)| *at == offset);
+            Some((found.map_or(TimestampMs::NONE, |(_, time)| time), header.term()?))
+        }))
     }
 
     /// The greatest timestamp of the first batch in a range. It blocks, so that the lag in thousands
@@ -186,7 +187,7 @@ impl ReplicaHandle {
         self.reader().is_none_or(|reader| offset >= reader.compaction().to())
     }
 
-    /// The term in which a readable record was appended.
+    /// The term in which a readable record was appended. `None` in the clean part.
     pub fn term_of(&self, offset: Offset) -> Option<Term> {
         self.reader()?.term_of(offset)
     }
