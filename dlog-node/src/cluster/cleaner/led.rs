@@ -25,8 +25,9 @@ use std::time::Duration;
 use tokio::runtime::Handle;
 use tokio::sync::oneshot;
 
-/// A replica that was heard within this many ticks is reachable: two election timeouts.
-const REACHABLE_TICKS: u64 = 20;
+/// A replica that was heard within this many ticks is reachable: one election timeout. One whose
+/// process has ended is always just beyond that.
+const REACHABLE_TICKS: u64 = 10;
 /// A smaller copy isn't worth asking the other nodes. Full disks refuse its chunks anyway.
 const ROOM_ASKED_FROM_BYTES: u64 = MIB as u64;
 /// How long a requested pass is tried often. Then it waits for the regular checks.

@@ -13,7 +13,7 @@ use dlog_storage::{BatchRead, LogReader, SimDisk, StorageError};
 use std::collections::{BTreeMap, VecDeque};
 
 /// A replica that was heard within this many ticks is reachable.
-const REACHABLE_TICKS: u64 = 20;
+const REACHABLE_TICKS: u64 = 10;
 /// One of so many idle cleaners is asked for a pass.
 const REQUESTED_ONE_OF: u8 = 20;
 
