@@ -62,9 +62,7 @@ impl Spans {
 fn merge_two(spans: &mut Vec<Span>) {
     let time = |at: usize| spans[at].arrived.0 as f64;
     let newest = time(spans.len() - 1);
-    let cost = |first: usize| {
-        (time(first + 1) - time(first - 1)).abs() / ((newest - time(first + 1)).abs() + 1.0)
-    };
+    let cost = |first: usize| (time(first + 1) - time(first - 1)).abs() / ((newest - time(first + 1)).abs() + 1.0);
     // Nothing tells how old the first span's records are, so it stays as it is.
     let first = (1..spans.len() - 1).min_by(|one, other| cost(*one).total_cmp(&cost(*other))).expect("there are two");
     let (earlier, later) = (spans.remove(first), &mut spans[first]);
