@@ -8,6 +8,7 @@ import http.client
 import json
 import os
 import random
+import statistics
 import subprocess
 import tempfile
 import threading
@@ -104,30 +105,51 @@ def create(nodes, topic, *settings):
     dlog(nodes.servers, "topic", "create", topic, "--partitions", "1", *configs)
 
 
-def pass_of_dlog(nodes, path, keys, with_producers):
-    topic = f"keys-{keys}"
+def fill(nodes, topic, path):
+    """Loads a compacted topic, and holds its first pass back."""
     create(nodes, topic, "cleanup.policy=compact", "min.compaction.lag.ms=36500d")
     load(nodes.servers, topic, path)
-    before, copied = partition_of(nodes, topic), copied_bytes(nodes)
-    alone = [producers(nodes) for _ in range(2 * with_producers)]
-    usage = Usage(nodes.processes[before["leader"]])
+
+
+def start_pass(nodes, topic):
     dlog(nodes.servers, "topic", "alter", topic, "--config", "min.compaction.lag.ms=0")
     dlog(nodes.servers, "topic", "compact", topic)
-    beside = {}
-    if with_producers:
-        beside["keys are mapped"] = producers(nodes)
-        until(lambda: copied_bytes(nodes) > copied, "the first chunk", PASS_WITHIN)
-        beside["survivors are copied"] = producers(nodes)
-    until(lambda: not partition_of(nodes, topic)["compaction"]["running"], "the end of the pass", PASS_WITHIN, 0.5)
+
+
+def is_running(nodes, topic):
+    return partition_of(nodes, topic)["compaction"]["running"]
+
+
+def pass_of_dlog(nodes, path, keys):
+    topic = f"keys-{keys}"
+    fill(nodes, topic, path)
+    before, copied = partition_of(nodes, topic), copied_bytes(nodes)
+    usage = Usage(nodes.processes[before["leader"]])
+    start_pass(nodes, topic)
+    until(lambda: not is_running(nodes, topic), "the end of the pass", PASS_WITHIN, 0.5)
     used, after = usage.stop(), partition_of(nodes, topic)["compaction"]
     assert (after["to"], after["records"]) == (2 * keys, keys), after
     chunks = (copied_bytes(nodes) - copied) / MIB
     print(f"dlog, {before['bytes'] / MIB:.0f} MiB, {keys} keys: {chunks:.0f} MiB of chunks; leader: {used}", flush=True)
+    dlog(nodes.servers, "topic", "delete", topic, "--yes")
+
+
+def producers_beside_a_pass(nodes, path):
+    """Needs a pass of its own, because the producers add to the time, the bytes and the memory."""
+    topic = "under-load"
+    fill(nodes, topic, path)
+    copied, alone = copied_bytes(nodes), [producers(nodes) for _ in range(2)]
+    start_pass(nodes, topic)
+    beside = {"keys are mapped": producers(nodes)}
+    until(lambda: copied_bytes(nodes) > copied, "the first chunk", PASS_WITHIN)
+    beside["survivors are copied"] = producers(nodes)
+    assert is_running(nodes, topic), "the pass was too short for this measurement"
+    until(lambda: not is_running(nodes, topic), "the end of the pass", PASS_WITHIN, 0.5)
+    alone.append(producers(nodes))
+    rate_alone, p99_alone = map(statistics.median, zip(*alone, strict=True))
     for stage, (rate, p99) in beside.items():
-        alone.append(producers(nodes))
-        rate_alone, p99_alone = (sorted(figures)[len(alone) // 2] for figures in zip(*alone, strict=True))
         of_rate = f"{rate / rate_alone:.0%} of {rate_alone:.0f} records/s"
-        print(f"  while {stage}: {of_rate}, p99 {p99 / p99_alone:.2f} times {p99_alone:.1f} ms", flush=True)
+        print(f"producers while {stage}: {of_rate}, p99 {p99 / p99_alone:.2f} times {p99_alone:.1f} ms", flush=True)
     dlog(nodes.servers, "topic", "delete", topic, "--yes")
 
 
@@ -161,7 +183,7 @@ def doublings(nodes, path):
         load(nodes.servers, "inserts", path)
         # Nothing shows that a check has found nothing to do. There is one every 6 s at most.
         time.sleep(7.5)
-        until(lambda: not partition_of(nodes, "inserts")["compaction"]["running"], "the pass", PASS_WITHIN)
+        until(lambda: not is_running(nodes, "inserts"), "the pass", PASS_WITHIN)
         print(
             f"{1 << doubling} MiB of new keys: {(copied_bytes(nodes) - copied) / MIB:.0f} MiB copied so far", flush=True
         )
@@ -192,8 +214,10 @@ def main():
             create(nodes, "beside", "retention.bytes=256MiB")
             for keys in arguments.keys:
                 write_input(path, Scattered(keys))
-                pass_of_dlog(nodes, path, keys, with_producers=keys == max(arguments.keys))
+                pass_of_dlog(nodes, path, keys)
                 pass_of_kafka(broker, folder, server, path, keys)
+            if arguments.keys:
+                producers_beside_a_pass(nodes, path)
             if not arguments.no_doublings:
                 doublings(nodes, path)
         finally:
