@@ -158,7 +158,7 @@ mod tests {
     #[test]
     fn appends_in_flight_are_bounded_by_bytes() {
         let mut options = ReplicaOptions::default();
-        assert_eq!(options.appends_in_flight_max(), 16);
+        assert_eq!(options.appends_in_flight_max(), 15, "a batch may have a little more than 1 MiB");
         options.batch_bytes_max = limits::BATCH_BYTES_MAX;
         assert_eq!(options.appends_in_flight_max(), 2);
         options.in_flight_bytes_max = 1;

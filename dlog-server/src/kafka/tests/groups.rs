@@ -77,7 +77,8 @@ pub(super) fn sample(key: ApiKey, version: i16) -> Bytes {
         ApiKey::OffsetDelete => {
             let partitions = vec![OffsetDeleteRequestPartition::default()];
             let topic = OffsetDeleteRequestTopic::default().with_name(text("a").into()).with_partitions(partitions);
-            OffsetDeleteRequest::default().with_topics(vec![topic]).encode(&mut bytes, version)
+            let request = OffsetDeleteRequest::default().with_group_id(text("g").into());
+            request.with_topics(vec![topic]).encode(&mut bytes, version)
         }
         ApiKey::ListGroups => {
             let mut request = ListGroupsRequest::default();
