@@ -35,6 +35,9 @@ const WAIT_MAX: Duration = Duration::from_secs(300);
 const BETWEEN: Duration = Duration::from_millis(2);
 /// The longest wait until a majority confirms where a log ends.
 const END_TIMEOUT: Duration = Duration::from_secs(5);
+/// That wait if the client allows less. Without it, such a client would not learn that its offset is
+/// beyond the end.
+const END_WAIT_MIN: Duration = Duration::from_millis(500);
 /// The longest wait for the memory of a first batch. Clients give up on a request after 30 seconds.
 const MEMORY_TIMEOUT: Duration = Duration::from_secs(10);
 /// How long a client that wants no wait still waits for committed records to become readable.
@@ -108,6 +111,7 @@ async fn collect(
     parts: &mut [Part],
 ) -> Option<Reservation> {
     let mut deadline = Instant::now() + Duration::from_millis(asked.max_wait_ms.max(0) as u64).min(WAIT_MAX);
+    let confirm_by = Instant::now() + END_WAIT_MIN;
     let bytes_min = usize::try_from(asked.min_bytes).unwrap_or_default();
     let bytes_max = usize::try_from(asked.max_bytes).unwrap_or_default().min(limits::KAFKA_ANSWER_BYTES_MAX);
     // An answer has the bytes of one second at most, so that the client's pauses stay short.
@@ -121,7 +125,7 @@ async fn collect(
     loop {
         let (mut is_refused, mut has_more) = (false, false);
         for part in parts.iter_mut() {
-            part.refresh(broker, deadline).await;
+            part.refresh(broker, deadline.max(confirm_by)).await;
             is_refused |= part.answer.error != 0 || part.answer.diverging.is_some();
             has_more |= part.has_more();
         }
