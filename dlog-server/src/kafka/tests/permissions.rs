@@ -120,7 +120,7 @@ table! {
 }
 
 fn errors(answer: &str) -> Vec<i16> {
-    let codes = answer.split("error_code: ").skip(1).filter_map(|rest| rest.split(',').next()?.parse().ok());
+    let codes = answer.split("error_code: ").skip(1).filter_map(|rest| rest.split([',', ' ']).next()?.parse().ok());
     codes.filter(|code| *code != 0).collect()
 }
 
