@@ -346,7 +346,7 @@ fn diverging(replica: &ReplicaHandle, last_epoch: i32, from: Offset, log_end: Op
     }
 }
 
-fn other_leader(broker: &Broker, log: LogId) -> Option<(NodeId, Term)> {
+pub fn other_leader(broker: &Broker, log: LogId) -> Option<(NodeId, Term)> {
     broker.metadata.own_hint(log).filter(|(node, _)| *node != broker.context().node_id())
 }
 

@@ -2,6 +2,7 @@
 //! [`Admitted::answer`] waits for the acks.
 
 use super::connection::Session;
+use super::fetch::other_leader;
 use super::metadata::{broker_id, endpoint};
 use super::order::Order;
 use super::request::Fault;
@@ -79,11 +80,10 @@ impl Refusal {
     }
 
     fn of(broker: &Broker, log: Option<LogId>, error: &ErrorDetail) -> Refusal {
-        let context = broker.context();
-        context.metrics().error(error.code);
+        broker.context().metrics().error(error.code);
         let number = errors::number(error);
         let leader = match number == ResponseError::NotLeaderOrFollower.code() {
-            true => log.and_then(|log| broker.metadata.own_hint(log)).filter(|(node, _)| *node != context.node_id()),
+            true => log.and_then(|log| other_leader(broker, log)),
             false => None,
         };
         Refusal { error: number, text: error.message.clone(), leader }
