@@ -17,7 +17,7 @@ use crate::retry::Tries;
 use crate::security::Security;
 use dlog_core::{ErrorCode, ErrorDetail, NodeId, Offset, Outcome, PartitionIndex, Stage, TopicId, TopicName};
 use dlog_protocol::token::Token;
-use dlog_protocol::{ClusterId, TopicRef, services, status, v1};
+use dlog_protocol::{ClusterId, Isolation, TopicRef, services, status, v1};
 use std::collections::{BTreeMap, BTreeSet};
 use std::future::Future;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
@@ -38,6 +38,7 @@ pub(crate) const LONGEST_CALL: Duration = Duration::from_secs(3600);
 #[derive(Clone, Debug)]
 pub struct Client {
     inner: Arc<Inner>,
+    pub(crate) isolation: Isolation,
 }
 
 #[derive(Debug)]
@@ -105,7 +106,8 @@ impl Client {
         if !self.connections().are_encrypted() {
             return Err(Error::rejected(ErrorCode::InvalidArgument, "a token is never sent without TLS"));
         }
-        Ok(Client::over(Arc::clone(&self.inner.connections), self.inner.options.clone(), Some(token)))
+        let client = Client::over(Arc::clone(&self.inner.connections), self.inner.options.clone(), Some(token));
+        Ok(client.with_isolation(self.isolation))
     }
 
     fn over(connections: Arc<Connections>, options: ClientOptions, token: Option<Token>) -> Client {
@@ -118,7 +120,7 @@ impl Client {
             turn: AtomicUsize::new(0),
             renewing: AtomicBool::new(false),
         };
-        Client { inner: Arc::new(inner) }
+        Client { inner: Arc::new(inner), isolation: Isolation::Committed }
     }
 
     async fn found(self) -> Result<Client, Error> {

@@ -191,6 +191,7 @@ impl Client {
             last_records: query.last_records,
             count_below: None,
             linearizable: *marks == Marks::Confirmed,
+            isolation: self.isolation().to_message(),
         };
         let request = self.timed_request(request, *within);
         let call = |connection: Connection| async move {

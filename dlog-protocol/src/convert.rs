@@ -65,6 +65,35 @@ pub enum OnceBody {
     Records(Vec<Record>, Codec),
 }
 
+/// Which records of transactions a reader gets.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Isolation {
+    /// No records of aborted transactions, and nothing from the first record of an open one on.
+    #[default]
+    Committed,
+    /// The records of open and aborted transactions too.
+    Uncommitted,
+}
+
+impl Isolation {
+    /// The value of a request's field.
+    pub fn to_message(self) -> i32 {
+        match self {
+            Isolation::Committed => v1::Isolation::Committed.into(),
+            Isolation::Uncommitted => v1::Isolation::Uncommitted.into(),
+        }
+    }
+
+    fn from_message(number: i32) -> Result<Isolation, ErrorDetail> {
+        match v1::Isolation::try_from(number) {
+            Ok(v1::Isolation::Unspecified | v1::Isolation::Committed) => Ok(Isolation::Committed),
+            Ok(v1::Isolation::Uncommitted) => Ok(Isolation::Uncommitted),
+            Err(_) => Err(refused(format!("isolation {number} is unknown; use committed or uncommitted"))),
+        }
+    }
+}
+
 /// A checked [`v1::ConsumeRequest`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ConsumeInput {
@@ -84,6 +113,7 @@ pub struct ConsumeInput {
     pub linearizable: bool,
     /// Whether the client has said that it allows gaps between batches.
     pub accepts_gaps: bool,
+    pub isolation: Isolation,
 }
 
 /// A checked [`v1::ListOffsetsRequest`].
@@ -103,6 +133,7 @@ pub struct ListOffsetsInput {
     /// Only with `local`: whether this replica first waits until it has all records that were acked
     /// before the request.
     pub linearizable: bool,
+    pub isolation: Isolation,
 }
 
 fn refused(message: impl Into<String>) -> ErrorDetail {
@@ -246,6 +277,7 @@ impl TryFrom<v1::ConsumeRequest> for ConsumeInput {
             max_wait: Duration::from_millis(u64::from(wait_ms)),
             linearizable: request.linearizable,
             accepts_gaps: request.accepts_gaps,
+            isolation: Isolation::from_message(request.isolation)?,
         })
     }
 }
@@ -265,6 +297,7 @@ impl TryFrom<v1::ListOffsetsRequest> for ListOffsetsInput {
             last_records: request.last_records,
             count_below: request.count_below.map(|below| offset("count_below", below)).transpose()?,
             linearizable: request.linearizable,
+            isolation: Isolation::from_message(request.isolation)?,
         })
     }
 }

@@ -17,6 +17,7 @@ fn produce() -> v1::ProduceRequest {
         batch: Bytes::from_static(b"batch"),
         acks: v1::Acks::All.into(),
         timeout_ms: 1500,
+        transactional_id: String::new(),
     }
 }
 
@@ -97,6 +98,7 @@ fn a_consume_request_is_checked_and_bounded() {
     let wrong = [
         v1::ConsumeRequest { from: u64::MAX, ..base() },
         v1::ConsumeRequest { until: Some(4), ..base() },
+        v1::ConsumeRequest { isolation: 3, ..base() },
         v1::ConsumeRequest { max_wait_ms: CONSUME_WAIT_MS_MAX + 1, ..base() },
     ];
     for request in wrong {

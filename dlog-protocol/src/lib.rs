@@ -6,7 +6,7 @@
 //! and back. [`services`] creates clients and servers with the same limits on message sizes, and
 //! [`codec`] encodes their messages. [`cluster_id`] sends the cluster's id with every call.
 //! [`peer_stream`] sends consensus messages, which don't use gRPC. [`tls`] encrypts all
-//! connections, and a [`token`] says who calls. [`gaps`] covers the offsets that compaction removed.
+//! connections, and a [`token`] says who calls. [`gaps`] covers the offsets that have no record.
 
 pub mod cluster_id;
 pub mod codec;
@@ -25,7 +25,7 @@ pub mod wire;
 mod released_tests;
 
 pub use cluster_id::ClusterId;
-pub use convert::{ConsumeInput, ListOffsetsInput, OnceBody, ProduceInput, ProduceOnceInput, TopicRef};
+pub use convert::{ConsumeInput, Isolation, ListOffsetsInput, OnceBody, ProduceInput, ProduceOnceInput, TopicRef};
 pub use dlog_core::Acks;
 
 /// The compiled .proto files, for gRPC reflection and for programs that read the protocol at run

@@ -317,6 +317,7 @@ impl Driver {
             batch: send.batch,
             acks: self.shared.options.acks.to_message(),
             timeout_ms: (send.within.as_millis() as u32).clamp(1, PRODUCE_TIMEOUT_MS_MAX),
+            transactional_id: String::new(),
         };
         let request_id = request.request_id;
         link.submit(request, send.attempt, &self.event_sender)?;

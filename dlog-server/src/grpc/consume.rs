@@ -256,6 +256,7 @@ impl Consumer {
             log_start: self.handle.log_start().0,
             compacted_to: compacted.to.0,
             tombstones_below: compacted.tombstones_below.0,
+            uncommitted_end: progress.high_watermark.0,
         }
     }
 

@@ -55,6 +55,7 @@ impl Reader {
             // needn't ask its leader.
             linearizable: self.options.follow && self.options.read == ReadLevel::Linearizable,
             accepts_gaps: true,
+            isolation: self.client.isolation().to_message(),
         });
         let within = self.deadline.remaining(OPENING);
         let connections = self.client.connections();

@@ -184,7 +184,7 @@ impl Node {
                     high_watermark: next,
                     log_start,
                     compacted_to: self.fake.state().compacted_to,
-                    tombstones_below: 0,
+                    ..Default::default()
                 };
                 if answers.send(Ok(answer)).is_err() {
                     return Ok(());
