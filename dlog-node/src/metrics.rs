@@ -90,6 +90,8 @@ pub struct Metrics {
     pub group_writes: Histogram,
     /// Acked batches.
     pub produced: Traffic,
+    /// Records that the logs of all replicas here have got.
+    pub appended_records: Count,
     /// Acked batches that were retries of batches in the log.
     pub duplicates: Count,
     /// Batches sent to readers.
@@ -141,6 +143,7 @@ impl Metrics {
             group_bytes: Histogram::new(families::GROUP_BYTES_BOUNDS),
             group_writes: Histogram::new(families::GROUP_WRITES_BOUNDS),
             produced: Traffic::default(),
+            appended_records: Count::default(),
             duplicates: Count::default(),
             consumed: Traffic::default(),
             elections_started: Count::default(),

@@ -2,15 +2,16 @@
 //! led here, and it runs their passes in turns, at a limited rate.
 
 mod led;
+mod pace;
 
 use crate::base::random::random;
 use crate::shard::replicas::ReplicaHandle;
 use crate::state::context::NodeContext;
-use dlog_core::limits::MIB;
 use dlog_core::{LogId, TimestampMs};
-use dlog_storage::compaction::{CleanerOptions, Step};
+use dlog_storage::compaction::CleanerOptions;
 use dlog_storage::retention::{ClockGuard, ClockVerdict};
 use led::{Led, Turn};
+use pace::Pace;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -27,8 +28,6 @@ const REQUESTED_EVERY: Duration = Duration::from_millis(100);
 const POLL_EVERY: Duration = Duration::from_millis(10);
 /// The most passes at once. Those of small logs mostly wait for commits.
 const PASSES_MAX: usize = 16;
-const READ_BYTES_PER_SECOND: usize = 128 * MIB;
-const PROPOSED_BYTES_PER_SECOND: usize = 32 * MIB;
 
 /// The running thread. It ends when this is dropped.
 pub struct CleanerThread {
@@ -86,15 +85,14 @@ struct Cleaners {
     passes: BTreeMap<LogId, u64>,
     /// Logs whose requested pass hasn't begun.
     requested: BTreeSet<LogId>,
-    /// The work so far is within the rates at this time.
-    paid_until: Instant,
+    pace: Pace,
 }
 
 impl Cleaners {
     fn new(context: Arc<NodeContext>, runtime: Handle) -> Cleaners {
         let waker = Waker::from(Arc::new(Unpark(thread::current())));
         let (guard, logs, queue, passes, requested) = Default::default();
-        Cleaners { context, runtime, waker, guard, logs, queue, passes, requested, paid_until: Instant::now() }
+        Cleaners { context, runtime, waker, guard, logs, queue, passes, requested, pace: Pace::new(Instant::now()) }
     }
 
     fn run(mut self, stops: &AtomicBool) {
@@ -116,7 +114,7 @@ impl Cleaners {
             }
             urgent.into_iter().for_each(|log| self.queue.push_front(log));
             let wait = match self.take_turns() {
-                true => self.paid_until.saturating_duration_since(Instant::now()),
+                true => self.pace.pause(Instant::now()),
                 false if !self.passes.is_empty() => POLL_EVERY,
                 false if !self.requested.is_empty() => REQUESTED_EVERY,
                 false => next_check.saturating_duration_since(Instant::now()),
@@ -146,7 +144,8 @@ impl Cleaners {
 
     /// Steps each running pass once, and checks the next log. Returns whether there is more to do.
     fn take_turns(&mut self) -> bool {
-        if Instant::now() < self.paid_until {
+        self.pace.observe(Instant::now(), self.context.metrics.appended_records.get());
+        if !self.pace.pause(Instant::now()).is_zero() {
             return true;
         }
         let mut logs: Vec<LogId> = self.passes.keys().copied().collect();
@@ -178,15 +177,7 @@ impl Cleaners {
         if led.is_about_to_begin(self.context.clock.now()) {
             self.requested.insert(log);
         }
-        let seconds = match step {
-            Step::Read(bytes) => bytes as f64 / READ_BYTES_PER_SECOND as f64,
-            Step::Propose(entry) => entry.len() as f64 / PROPOSED_BYTES_PER_SECOND as f64,
-            Step::Idle | Step::Waits => return false,
-        };
-        // Sleeps are too coarse for single steps, so a little unused time counts.
-        let earliest = began.checked_sub(POLL_EVERY).unwrap_or(began);
-        self.paid_until = self.paid_until.max(earliest) + Duration::from_secs_f64(seconds);
-        true
+        self.pace.pay(began, &step, led.may_yield(&handle))
     }
 
     /// Gives a log a cleaner for its present term and settings. Returns `false` if it needs none.

@@ -50,6 +50,8 @@ pub struct Led {
     term: Term,
     /// The pending proposals, each with its bytes of survivors.
     answers: VecDeque<(oneshot::Receiver<ReplyResult>, usize)>,
+    /// The bytes of the log's segments when the pass began, with the chunks proposed since.
+    own_bytes: u64,
 }
 
 impl Led {
@@ -70,12 +72,19 @@ impl Led {
             if was_running {
                 cleaner.request();
             }
-            Some(Led { cleaner, term: progress.term, answers: VecDeque::new() })
+            Some(Led { cleaner, term: progress.term, answers: VecDeque::new(), own_bytes: 0 })
         })
     }
 
     pub fn pass_bytes(&self) -> Option<u64> {
         self.cleaner.pass_bytes()
+    }
+
+    /// Whether the pass may slow down for producers: its log is large, and hasn't grown by a
+    /// quarter since the pass began.
+    pub fn may_yield(&self, handle: &ReplicaHandle) -> bool {
+        let is_large = |bytes: u64| bytes > CleanerOptions::default().large_log_bytes;
+        self.pass_bytes().is_some_and(|bytes| is_large(bytes) && handle.stored_bytes() < self.own_bytes + bytes / 4)
     }
 
     pub fn waits_since(&self) -> Option<MonotonicTime> {
@@ -113,6 +122,7 @@ impl Led {
             Step::Idle
         });
         if was_idle && self.pass_bytes().is_some() {
+            self.own_bytes = handle.stored_bytes();
             tracing::debug!(
                 partition = context.name_of_log(handle.log),
                 bytes = self.pass_bytes(),
@@ -139,6 +149,7 @@ impl Led {
 
     fn propose(&mut self, handle: &ReplicaHandle, entry: Bytes) {
         let (reply, answer) = oneshot::channel();
+        self.own_bytes += entry.len() as u64;
         self.answers.push_back((answer, if is_chunk(&entry) { entry.len() } else { 0 }));
         handle.inbox.send(ShardMessage::Compaction { replica: handle.replica, entry, term: self.term, reply });
     }

@@ -158,7 +158,10 @@ impl Port {
 
     pub fn publish(&self, replica: ReplicaId, now: ReplicaProgress) {
         if let Some(sender) = self.progress.get(&replica) {
-            sender.send_if_modified(|known| std::mem::replace(known, now) != now);
+            sender.send_if_modified(|known| {
+                self.channels.metrics.appended_records.add(now.log_end.0.saturating_sub(known.log_end.0));
+                std::mem::replace(known, now) != now
+            });
         }
     }
 }
