@@ -330,6 +330,11 @@ impl BatchHeader {
         self.attributes.control
     }
 
+    /// [`BatchHeader::is_control`] for a batch that isn't decoded.
+    pub fn has_control_flag(batch: &[u8]) -> bool {
+        batch.get(BATCH_CRC_START + 1).is_some_and(|low| i16::from(*low) & Attributes::CONTROL != 0)
+    }
+
     /// The producer's id, epoch and sequence number, if the producer is idempotent.
     pub const fn producer(&self) -> Option<ProducerSequence> {
         if self.producer_id < 0 {
@@ -342,14 +347,11 @@ impl BatchHeader {
     /// Checks that clients may produce such a batch. The leader calls this after [`validate`].
     ///
     /// # Errors
-    /// [`BatchError::NotProducible`] for control batches, transactional batches, batches with an
-    /// append time, and batches that compaction wrote.
+    /// [`BatchError::NotProducible`] for control batches, batches with an append time, and batches
+    /// that compaction wrote.
     pub fn check_producible(&self) -> Result<(), BatchError> {
         if self.attributes.control {
             return Err(BatchError::NotProducible("control markers"));
-        }
-        if self.attributes.transactional {
-            return Err(BatchError::NotProducible("part of a transaction"));
         }
         if self.attributes.delete_horizon {
             return Err(BatchError::NotProducible("marked by compaction"));

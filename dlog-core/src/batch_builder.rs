@@ -2,7 +2,7 @@
 //! beforehand.
 
 use crate::batch::{Attributes, BATCH_CRC_START, BATCH_HEADER_BYTES, BATCH_LENGTH_END};
-use crate::batch::{BatchError, BatchHeader, ProducerSequence, TimestampType};
+use crate::batch::{BatchError, BatchHeader, ProducerSequence};
 use crate::limits::{BATCH_BYTES_MAX, RECORDS_PER_BATCH_MAX};
 use crate::record::Rules;
 use crate::{Codec, CodecError, Offset, ProducerId, Record, TimestampMs, varint};
@@ -18,6 +18,8 @@ pub struct BatchBuilder {
     codec: Codec,
     rules: Rules,
     producer: Option<ProducerSequence>,
+    /// The flags of the header.
+    pub(crate) attributes: Attributes,
     bytes: Vec<u8>,
     records: u32,
     base_timestamp: TimestampMs,
@@ -31,6 +33,7 @@ impl BatchBuilder {
             codec,
             rules: Rules::Admission,
             producer: None,
+            attributes: Attributes::default(),
             bytes: vec![0; BATCH_HEADER_BYTES],
             records: 0,
             base_timestamp: TimestampMs::NONE,
@@ -54,6 +57,11 @@ impl BatchBuilder {
     /// Sets or clears the producer's sequence. It may be called after all records were added.
     pub fn set_producer(&mut self, producer: Option<ProducerSequence>) {
         self.producer = producer;
+    }
+
+    /// Makes the batch part of its producer's transaction.
+    pub fn set_transactional(&mut self, is_transactional: bool) {
+        self.attributes.transactional = is_transactional;
     }
 
     /// Adds a record. After an error the batch is unchanged.
@@ -127,7 +135,7 @@ impl BatchBuilder {
             batch_length: (bytes.len() - BATCH_LENGTH_END) as u32,
             leader_epoch: -1,
             crc: 0,
-            attributes: Attributes { codec, timestamp_type: TimestampType::Create, ..Attributes::default() },
+            attributes: Attributes { codec, ..self.attributes },
             last_offset_delta: self.records - 1,
             base_timestamp: self.base_timestamp,
             max_timestamp: self.max_timestamp,

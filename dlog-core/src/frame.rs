@@ -53,6 +53,8 @@ pub enum FrameKind {
     ProducerExpiry = 6,
     /// A step of key compaction ([`crate::compaction::entry`]).
     Compaction = 7,
+    /// The begin of a transaction, or a list of aborted ones ([`crate::transaction::Entry`]).
+    Transaction = 9,
 }
 
 impl FrameKind {
@@ -66,6 +68,7 @@ impl FrameKind {
             5 => FrameKind::LogStart,
             6 => FrameKind::ProducerExpiry,
             7 => FrameKind::Compaction,
+            9 => FrameKind::Transaction,
             _ => return None,
         })
     }

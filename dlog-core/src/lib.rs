@@ -35,6 +35,7 @@ mod snappy;
 pub mod text;
 pub mod time;
 pub mod topic_name;
+pub mod transaction;
 pub mod units;
 pub mod varint;
 pub mod write;

@@ -103,6 +103,13 @@ mutants! {
     BacklogKept "backlog-kept" "The flusher doesn't take the groups that it has written from its backlog."
     NoCheckpointUnreported "no-checkpoint-unreported" "The flusher gives up a checkpoint, and doesn't tell the committer."
 
+    // Transactions.
+    MarkerBeforeDecision "marker-before-decision" "Markers leave before the coordinator's decision is committed."
+    MarkerOfAnyNumber "marker-of-any-number" "A marker ends its producer's open transaction, whatever its number."
+    MarkerIgnoredInCheck "marker-ignored-in-check" "A transaction begins in a partition though its marker came during the check."
+    CheckUnconfirmed "check-unconfirmed" "A coordinator answers a check without asking whether it still leads."
+    LateRequestTaken "late-request-taken" "A request of the old protocol counts though a newer connection has used its id."
+
     // Storage.
     GroupUnsynced "group-unsynced" "A group is written, but not synced, whatever is in it."
     PlacedUnsynced "placed-unsynced" "The journal says that frames stand in a segment before that is synced."

@@ -14,6 +14,7 @@ mod kafka;
 mod log_files;
 mod protocol;
 mod small_files;
+mod transaction;
 mod varint;
 
 use crate::target::Target;
@@ -25,6 +26,7 @@ pub const TARGETS: &[Target] = &[
     batch::BATCH,
     frame::FRAME,
     compaction::COMPACTION,
+    transaction::TRANSACTION,
     small_files::IDENTITY,
     small_files::BOOTS,
     small_files::MANIFEST,

@@ -51,6 +51,7 @@ short_runs! {
     batch
     frame
     compaction
+    transaction
     identity
     boots
     manifest
