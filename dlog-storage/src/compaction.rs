@@ -18,7 +18,9 @@ mod tests;
 pub use cleaner::{Cleaner, Resources, Step};
 
 use dlog_core::limits::{KIB, MIB};
+use dlog_core::transaction::AbortIndex;
 use dlog_core::{LogIndex, MonotonicTime, Offset, Term, TimestampMs};
+use std::sync::Arc;
 
 /// A topic's settings for compaction.
 #[derive(Clone, Copy, Debug, PartialEq)]
@@ -63,15 +65,17 @@ impl Default for CleanerOptions {
 }
 
 /// What a leader knows at one moment.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Debug)]
 pub struct Leader {
     pub now: MonotonicTime,
     /// The wall clock; `None` if it can't be trusted.
     pub wall: Option<TimestampMs>,
     pub term: Term,
     pub commit: LogIndex,
-    /// No pass covers records at or above this offset.
+    /// No pass covers records at or above this offset. It is at most the last stable offset.
     pub bound: Offset,
+    /// Taken after `bound`.
+    pub aborts: Arc<AbortIndex>,
     /// The last entry of the slowest replica that is reachable, but not in sync. A pass beyond it
     /// would make that replica start again from a snapshot.
     pub lagging: Option<LogIndex>,

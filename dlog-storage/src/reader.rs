@@ -4,6 +4,7 @@
 //! All returned data was checked: each frame's CRC, its place in the chain, and the batch's own
 //! CRC. Frames from the tail cache need no check, because they weren't read from a disk.
 
+mod aborts;
 mod by_time;
 mod compacted;
 mod sizes;
@@ -15,6 +16,7 @@ use crate::segment::OpenSegment;
 use crate::view::{Shared, View};
 use crate::walk::Walk;
 use bytes::Bytes;
+use dlog_core::transaction::Abort;
 use dlog_core::write::LogPoint;
 use dlog_core::{Frame, LogIndex, Offset, Term};
 use std::sync::Arc;
@@ -48,6 +50,16 @@ pub struct BatchRead {
     pub next: Offset,
     /// Whether the batches came from the tail cache.
     pub from_cache: bool,
+    /// The aborted transactions that overlap the batches, by their first offsets. Only
+    /// [`LogReader::read_with_aborts`] finds them.
+    pub aborts: Vec<Abort>,
+}
+
+impl BatchRead {
+    /// The result without batches, of a read from `from`.
+    pub fn none(from: Offset) -> BatchRead {
+        BatchRead { batches: Vec::new(), next: from, from_cache: false, aborts: Vec::new() }
+    }
 }
 
 impl<D: Disk> LogReader<D> {
@@ -89,31 +101,39 @@ impl<D: Disk> LogReader<D> {
     /// [`StorageError::Corrupt`] if the first batch is damaged (later damage is reported by the
     /// read that begins there); [`StorageError::Incomplete`]; [`StorageError::Io`].
     pub fn read_batches(&self, from: Offset, bound: Offset, bytes_max: usize) -> Result<BatchRead, StorageError> {
-        self.shared.with_view(|view| {
-            let end = view.last.next_offset;
-            if from < view.log_start || from > end {
-                return Err(StorageError::OutOfRange { log_start: view.log_start, end });
-            }
-            let bound = bound.min(end);
-            if from >= bound {
-                return Ok(BatchRead { batches: Vec::new(), next: from, from_cache: false });
-            }
-            if let Some(clean) = self.clean_part_at(view, from)? {
-                return self.clean_batches(view, &clean, from..bound, bytes_max);
-            }
-            let replica = self.shared.identity.replica;
-            if let Some((batches, next)) = self.shared.cache.batches(replica, from, bound, bytes_max) {
-                return Ok(BatchRead { batches, next, from_cache: true });
-            }
-            // The record is in the first segment that ends after it.
-            let mut segments = view.segments_from(|at| at.last.next_offset <= from);
-            let Some(at) = segments.next() else {
-                return Err(StorageError::OutOfRange { log_start: view.log_start, end });
-            };
-            let (batches, next) =
-                self.shared.in_segment(at, |open| self.batches_in(open, at.end, from, bound, bytes_max))?;
-            Ok(BatchRead { batches, next, from_cache: false })
-        })
+        self.shared.with_view(|view| self.batches_of(view, from, bound, bytes_max))
+    }
+
+    fn batches_of(
+        &self,
+        view: &View<D>,
+        from: Offset,
+        bound: Offset,
+        bytes_max: usize,
+    ) -> Result<BatchRead, StorageError> {
+        let end = view.last.next_offset;
+        if from < view.log_start || from > end {
+            return Err(StorageError::OutOfRange { log_start: view.log_start, end });
+        }
+        let bound = bound.min(end);
+        if from >= bound {
+            return Ok(BatchRead::none(from));
+        }
+        if let Some(clean) = self.clean_part_at(view, from)? {
+            return self.clean_batches(view, &clean, from..bound, bytes_max);
+        }
+        let replica = self.shared.identity.replica;
+        if let Some((batches, next)) = self.shared.cache.batches(replica, from, bound, bytes_max) {
+            return Ok(BatchRead { batches, next, from_cache: true, aborts: Vec::new() });
+        }
+        // The record is in the first segment that ends after it.
+        let mut segments = view.segments_from(|at| at.last.next_offset <= from);
+        let Some(at) = segments.next() else {
+            return Err(StorageError::OutOfRange { log_start: view.log_start, end });
+        };
+        let (batches, next) =
+            self.shared.in_segment(at, |open| self.batches_in(open, at.end, from, bound, bytes_max))?;
+        Ok(BatchRead { batches, next, from_cache: false, aborts: Vec::new() })
     }
 
     fn batches_in(

@@ -2,7 +2,7 @@
 
 use super::copying::{Collecting, Copied, Copying};
 use super::marking::Marking;
-use super::plan::{LogFacts, Occasion, Plan, plan};
+use super::plan::{LogFacts, NOT_STABLE, Occasion, Plan, plan};
 use super::source::Source;
 use super::spans::Spans;
 use super::{CleanerOptions, CompactionSettings, Leader};
@@ -235,6 +235,10 @@ impl<D: Disk> Cleaner<D> {
                 self.reader.load_clean_part()?;
                 (Stage::Idle, Step::Idle)
             }
+            stage @ Stage::Rolling(Some(index)) if self.reader.last().index.min(leader.commit) >= index => {
+                self.hinder(leader.now, NOT_STABLE.to_owned());
+                (stage, Step::Waits)
+            }
             stage @ (Stage::Rolling(_) | Stage::Finishing(..)) => (stage, Step::Waits),
         })
     }
@@ -293,12 +297,12 @@ impl<D: Disk> Cleaner<D> {
             }
             Plan::Roll => (Stage::Rolling(None), Step::Propose(Entry::Roll.encode())),
             Plan::Resume(pass) => {
-                let (job, spans) = self.job(&log, clean.clone(), pass, false);
+                let (job, spans) = self.job(&log, clean.clone(), (pass, false), leader);
                 let open = state.open.expect("only an open pass is resumed");
                 (Stage::Collecting(job, Collecting::new(open), spans), Step::Read(0))
             }
             Plan::Pass { pass, by_ratio } => {
-                let (mut job, spans) = self.job(&log, clean.clone(), pass, by_ratio);
+                let (mut job, spans) = self.job(&log, clean.clone(), (pass, by_ratio), leader);
                 job.is_requested = std::mem::take(&mut self.requested);
                 (self.begin_marking(job, None, spans), Step::Read(0))
             }
@@ -309,13 +313,14 @@ impl<D: Disk> Cleaner<D> {
         &self,
         log: &LogFacts<'_>,
         clean: Option<Arc<CleanPart>>,
-        pass: Pass,
-        by_ratio: bool,
+        (pass, by_ratio): (Pass, bool),
+        leader: &Leader,
     ) -> (Box<Job<D>>, Spans) {
         let spans = Spans::new(clean.as_ref().map_or(&[], |clean| &clean.finish.spans), log.dirty(), pass.to);
         let dirty_from = log.dirty().next().map_or(pass.to, |first| first.start.min(pass.to));
         let (reader, step_bytes) = (self.reader.clone(), self.options.step_bytes);
-        let source = Source { reader, pass, clean, from: log.log_start, dirty_from, step_bytes };
+        let aborts = Arc::clone(&leader.aborts);
+        let source = Source { reader, pass, clean, aborts, from: log.log_start, dirty_from, step_bytes };
         let optional_at = (by_ratio && self.log_bytes > self.options.large_log_bytes).then(|| log.dirty_bytes());
         (Box::new(Job { source, optional_at, is_requested: false }), spans)
     }

@@ -103,6 +103,10 @@ impl Marking {
 
     /// Fails with the offset of the record whose key didn't fit.
     fn take<D: Disk>(&mut self, source: &Source<D>, batch: &Numbered) -> Result<(), Offset> {
+        if batch.is_hidden {
+            self.take_hidden(source, batch);
+            return Ok(());
+        }
         let split = SplitBatch::parse(&batch.bytes);
         self.count(batch, split.as_ref());
         for record in split.iter().flat_map(SplitBatch::records) {
@@ -125,6 +129,16 @@ impl Marking {
         Ok(())
     }
 
+    /// Its keys replace nothing. The last batch stays all the same, so that readers reach the end.
+    fn take_hidden<D: Disk>(&mut self, source: &Source<D>, batch: &Numbered) {
+        self.count_bytes(batch);
+        if batch.header.next_offset() < source.pass.to {
+            for offset in (batch.header.base_offset.0..batch.header.next_offset().0).map(Offset) {
+                self.marks.remove(Newest { number: batch.number_of(offset), bytes: batch.record_bytes() });
+            }
+        }
+    }
+
     fn take_tombstone<D: Disk>(&mut self, source: &Source<D>, record: &Keyed<'_>, this: Newest) {
         let (marks, after) = (&mut self.marks, record.offset.plus(1));
         // The last record always stays, so that every gap ends at a record.
@@ -140,13 +154,22 @@ impl Marking {
         }
     }
 
+    /// Returns `false` if an earlier round has counted the batch.
+    fn count_bytes(&mut self, batch: &Numbered) -> bool {
+        let counted = &mut self.counted[usize::from(self.in_dirty_part)];
+        let is_new = batch.header.base_offset >= *counted;
+        if is_new {
+            *counted = batch.header.next_offset();
+            self.marks.bytes += batch.bytes.len() as u64;
+        }
+        is_new
+    }
+
     fn count(&mut self, batch: &Numbered, split: Option<&SplitBatch>) {
-        let (marks, counted) = (&mut self.marks, &mut self.counted[usize::from(self.in_dirty_part)]);
-        if batch.header.base_offset < *counted {
+        if !self.count_bytes(batch) {
             return;
         }
-        *counted = batch.header.next_offset();
-        marks.bytes += batch.bytes.len() as u64;
+        let marks = &mut self.marks;
         match split {
             Some(split) => {
                 marks.outcome.keyless += split.records().filter(|record| record.key.is_none()).count() as u64

@@ -11,6 +11,9 @@ use dlog_core::{LogIndex, Offset};
 /// The age at which the active segment is ready if `segment.ms` is unlimited.
 const READY_MS_DEFAULT: u64 = 5 * 60_000;
 
+/// Why a pass waits for the last stable offset.
+pub(super) const NOT_STABLE: &str = "a transaction is still open; `dlog transaction list` shows it";
+
 /// A log at one moment.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct LogFacts<'a> {
@@ -66,7 +69,7 @@ pub(super) fn plan(log: &LogFacts<'_>, settings: &CompactionSettings, leader: &L
     if let Some(open) = log.state.open
         && log.facts().take_while(|segment| segment.start < open.pass.to).all(is_old)
     {
-        return Plan::Resume(open.pass);
+        return if open.pass.to <= leader.bound { Plan::Resume(open.pass) } else { Plan::Waits(NOT_STABLE) };
     }
     let last = log.facts().last().filter(|segment| log.is_dirty(segment));
     let last_is_ready = last.is_some_and(|last| occasion.requested || log.is_ready(last, settings, leader));

@@ -6,7 +6,9 @@ use crate::error::StorageError;
 use crate::reader::LogReader;
 use bytes::Bytes;
 use dlog_core::compaction::Pass;
+use dlog_core::transaction::AbortIndex;
 use dlog_core::{BatchHeader, Offset};
+use std::ops::Range;
 use std::sync::Arc;
 
 /// The records of one pass. Each has a *number* that is the same in every scan, and numbers have
@@ -15,6 +17,7 @@ pub(super) struct Source<D: Disk> {
     pub reader: LogReader<D>,
     pub pass: Pass,
     pub clean: Option<Arc<CleanPart>>,
+    pub aborts: Arc<AbortIndex>,
     /// The log start when the pass began.
     pub from: Offset,
     /// Where the dirty batches begin. It is the start of a batch.
@@ -26,6 +29,8 @@ pub(super) struct Source<D: Disk> {
 pub(super) struct Numbered {
     pub header: BatchHeader,
     pub bytes: Bytes,
+    /// Whether it is a marker or aborted, so that no reader gets its records.
+    pub is_hidden: bool,
     first: u64,
 }
 
@@ -54,11 +59,24 @@ impl<D: Disk> Source<D> {
     /// deleted in the meantime are skipped, so that a long pass ends all the same.
     pub fn read(&self, at: &mut Offset) -> Result<Vec<Numbered>, StorageError> {
         *at = self.reader.log_start().clamp(*at, self.pass.to);
-        let read = if *at < self.dirty_from { self.read_clean(at) } else { self.read_dirty(at) };
-        match read {
-            Err(_) if self.reader.log_start() > *at => Ok(Vec::new()),
-            read => read,
+        let (from, mut next) = (*at, *at);
+        let read = if from < self.dirty_from { self.read_clean(&mut next) } else { self.read_dirty(&mut next) };
+        match read.and_then(|batches| self.find_hidden(batches, from..next)) {
+            Err(_) if self.reader.log_start() > from => Ok(Vec::new()),
+            read => read.inspect(|_| *at = next),
         }
+    }
+
+    fn find_hidden(&self, mut batches: Vec<Numbered>, range: Range<Offset>) -> Result<Vec<Numbered>, StorageError> {
+        if batches.iter().any(|batch| batch.header.is_transactional()) {
+            // Of the aborted batches, an earlier pass has left at most its last one.
+            let start = range.start.max(self.clean.as_ref().map_or(Offset::ZERO, |clean| clean.to()));
+            let aborts = self.reader.aborts_of(&self.aborts, &(start..range.end))?.ok_or(StorageError::Incomplete)?;
+            for Numbered { header, is_hidden, .. } in &mut batches {
+                *is_hidden = header.is_control() || aborts.iter().any(|abort| abort.covers(header));
+            }
+        }
+        Ok(batches)
     }
 
     fn read_clean(&self, at: &mut Offset) -> Result<Vec<Numbered>, StorageError> {
@@ -68,7 +86,7 @@ impl<D: Disk> Source<D> {
         };
         let numbered = self.reader.read_chunk(chunk)?.into_iter().map(|(header, bytes): (BatchHeader, Bytes)| {
             next += u64::from(header.record_count);
-            Numbered { header, bytes, first: next - u64::from(header.record_count) }
+            Numbered { header, bytes, is_hidden: false, first: next - u64::from(header.record_count) }
         });
         let batches = numbered.filter(|batch| batch.header.next_offset() > *at).collect();
         *at = chunk.end;
@@ -80,7 +98,8 @@ impl<D: Disk> Source<D> {
         let clean_records = self.records() - self.dirty_records();
         let numbered = read.batches.into_iter().map(|bytes| {
             let header = BatchHeader::decode(&bytes).ok().filter(|header| header.base_offset >= self.dirty_from)?;
-            Some(Numbered { header, bytes, first: clean_records + header.base_offset.since(self.dirty_from) })
+            let first = clean_records + header.base_offset.since(self.dirty_from);
+            Some(Numbered { header, bytes, is_hidden: false, first })
         });
         let batches = numbered.collect::<Option<Vec<_>>>().filter(|_| read.next > *at || *at == self.pass.to);
         let detail = || format!("the batches from offset {at} on don't fit {:?}", self.pass);

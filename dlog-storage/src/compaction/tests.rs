@@ -3,6 +3,7 @@
 mod passes;
 mod plans;
 mod reads;
+mod transactions;
 
 use super::*;
 use crate::log::tests::{DIR, disk, read_all};
@@ -60,6 +61,9 @@ struct Bench {
     all_in_sync: bool,
     room: u64,
     copied_bytes: usize,
+    aborts: AbortIndex,
+    /// The first offset of each producer's open transaction.
+    open: BTreeMap<i64, Offset>,
 }
 
 fn record(key: Option<u32>, value: Option<u32>) -> Record {
@@ -97,6 +101,8 @@ impl Bench {
             all_in_sync: true,
             room: u64::MAX,
             copied_bytes: 0,
+            aborts: AbortIndex::default(),
+            open: BTreeMap::new(),
         }
     }
 
@@ -106,6 +112,7 @@ impl Bench {
         self.log.append(std::slice::from_ref(&frame)).expect("appended");
         if kind == FrameKind::Compaction {
             self.state.apply(&frame).expect("valid");
+            self.aborts.forget_below(self.state.to());
             self.log.set_compaction(self.state);
             self.log.retire_replaced(LogIndex::MAX).expect("retired");
         }
@@ -145,11 +152,12 @@ impl Bench {
     fn step(&mut self, refuses: bool) -> Step {
         let last = self.log.last();
         let leader = Leader {
+            aborts: Arc::new(self.aborts.clone()),
             now: self.now(),
             wall: self.is_clock_trusted.then_some(TimestampMs(self.ms as i64)),
             term: self.maker.term,
             commit: last.index,
-            bound: last.next_offset,
+            bound: self.open.values().copied().min().unwrap_or(last.next_offset),
             lagging: self.lagging,
             all_in_sync: self.all_in_sync,
         };

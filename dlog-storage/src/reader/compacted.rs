@@ -100,7 +100,7 @@ impl<D: Disk> LogReader<D> {
         Range { start: from, end: bound }: Range<Offset>,
         bytes_max: usize,
     ) -> Result<BatchRead, StorageError> {
-        let mut read = BatchRead { batches: Vec::new(), next: from, from_cache: false };
+        let mut read = BatchRead::none(from);
         let mut bytes = 0;
         for chunk in clean.chunks_from(from) {
             let mut batches = match self.chunk_in(view, chunk) {
