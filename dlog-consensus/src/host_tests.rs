@@ -96,6 +96,7 @@ impl Hosts {
             append_time: None,
             any_first_sequence: false,
             chain: None,
+            transaction: None,
             acks: Acks::Quorum,
         };
         self.step(0, Input::Propose(proposal));

@@ -6,6 +6,7 @@ use crate::output::{FetchId, Output, WriteId};
 use crate::state_image::StateImage;
 use bytes::Bytes;
 use dlog_core::error::ErrorDetail;
+use dlog_core::transaction::{CheckId, InTransaction, Marker};
 use dlog_core::write::LogPoint;
 use dlog_core::{Acks, DiskState, Fault, Frame, LogIndex, Offset, Repaired, ReplicaId, RequestId, Term, TimestampMs};
 use dlog_replication::Intent;
@@ -39,6 +40,20 @@ pub enum Input {
         entry: Bytes,
         /// The term in which it was made. It is refused in any other.
         term: Term,
+    },
+    /// End a transaction, if it is open here. Any answer but an error acknowledges the marker.
+    ProposeMarker {
+        /// Names the reply.
+        request: RequestId,
+        marker: Marker,
+        /// The marker's timestamp.
+        at: TimestampMs,
+    },
+    /// The answer to [`crate::Output::CheckTransaction`].
+    TransactionChecked {
+        check: CheckId,
+        /// The number of the open transaction, or the error for the producer.
+        result: Result<u64, ErrorDetail>,
     },
     /// A message from another replica of this log.
     Peer(PeerMessage),
@@ -156,6 +171,7 @@ impl Input {
             Input::ProposeAll(proposals) => proposals.iter().map(|proposal| proposal.request).collect(),
             Input::ProposeCommand { request, .. }
             | Input::ProposeCompaction { request, .. }
+            | Input::ProposeMarker { request, .. }
             | Input::ReadIndex { request }
             | Input::MoveLogStart { request, .. } => vec![*request],
             _ => Vec::new(),
@@ -178,6 +194,8 @@ pub struct Proposal {
     pub any_first_sequence: bool,
     /// Links it to the earlier proposals that it must not overtake.
     pub chain: Option<Chain>,
+    /// The request's transactional id. A transactional batch needs one.
+    pub transaction: Option<InTransaction>,
     /// When to reply.
     pub acks: Acks,
 }

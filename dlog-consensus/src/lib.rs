@@ -107,6 +107,7 @@ pub mod replica_loader;
 pub mod snapshot;
 pub mod state_image;
 pub mod status;
+mod transactions;
 
 pub use chain::Chain;
 pub use damaged::{DamagedReplica, Intact};
@@ -121,6 +122,8 @@ pub use options::ReplicaOptions;
 pub use output::{Appended, FetchId, Output, ReplicaProgress, Reply, Role, WriteId};
 pub use repair::FaultStatus;
 pub use replica::Replica;
+pub use replica::held::retry as retry_transactional;
 pub use replica_loader::{ReplicaLoader, StateFound};
 pub use state_image::{StateImage, StateImageError};
-pub use status::{ChangeStatus, ChangeStep, PeerStatus, Status};
+pub use status::{ChangeStatus, ChangeStep, PeerStatus, ProducerStatus, Status};
+pub use transactions::OpenTransaction;

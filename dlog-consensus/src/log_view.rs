@@ -5,6 +5,7 @@
 //! segment. The raft crate must get unapplied entries at once, and a truncation needs the CRC of
 //! the frame before it. Both are above the applied index, so both are always in memory.
 
+use crate::transactions::Boundary;
 use dlog_core::write::{LogPoint, RestoredReplica, TermStart};
 use dlog_core::{Frame, LogIndex, Offset, Term};
 use std::collections::VecDeque;
@@ -21,13 +22,15 @@ pub(crate) struct LogView {
     term_starts: Vec<TermStart>,
     pinned: VecDeque<Frame>,
     pinned_bytes: usize,
+    /// The frames above the applied index that begin or end a transaction.
+    boundaries: VecDeque<Boundary>,
     applied: LogIndex,
     written: LogPoint,
 }
 
 impl LogView {
     /// The view of a log as storage restored it. All of it is in segments. Frames above `applied`
-    /// must be added with [`LogView::pin_restored`] before anything else.
+    /// must be added with [`LogView::pin`] before anything else.
     pub(crate) fn new(restored: &RestoredReplica, applied: LogIndex) -> LogView {
         LogView {
             local_start: restored.local_start,
@@ -35,6 +38,7 @@ impl LogView {
             term_starts: restored.term_starts.clone(),
             pinned: VecDeque::new(),
             pinned_bytes: 0,
+            boundaries: VecDeque::new(),
             applied,
             written: restored.last,
         }
@@ -59,6 +63,11 @@ impl LogView {
 
     pub(crate) fn pinned_bytes(&self) -> usize {
         self.pinned_bytes
+    }
+
+    /// The unapplied frames that begin or end a transaction, in order.
+    pub(crate) fn boundaries(&self) -> impl DoubleEndedIterator<Item = &Boundary> {
+        self.boundaries.iter()
     }
 
     /// The first pinned index. If no frame is pinned, the index after the last frame.
@@ -93,8 +102,9 @@ impl LogView {
         self.frame(index.next()).map(|frame| frame.base_offset)
     }
 
-    /// Pins a restored frame above the applied index. Frames must come in order.
-    pub(crate) fn pin_restored(&mut self, frame: Frame) {
+    /// Pins a frame above the applied index. Frames must come in order.
+    pub(crate) fn pin(&mut self, frame: Frame) {
+        self.boundaries.extend(Boundary::of(&frame));
         self.pinned_bytes += frame.encoded_bytes();
         self.pinned.push_back(frame);
     }
@@ -110,8 +120,7 @@ impl LogView {
         }
         assert!(frame.term >= self.last.term, "terms never go back within a log");
         self.last = frame.point();
-        self.pinned_bytes += frame.encoded_bytes();
-        self.pinned.push_back(frame);
+        self.pin(frame);
     }
 
     /// Removes every frame at or above `from`, which is not committed and therefore pinned.
@@ -128,6 +137,7 @@ impl LogView {
         }
         self.last = LogPoint { index, term, next_offset, crc };
         self.term_starts.retain(|start| start.index < from);
+        self.boundaries.retain(|boundary| boundary.index < from);
         if self.written.index > index {
             self.written = self.last;
         }
@@ -140,6 +150,7 @@ impl LogView {
         (self.local_start, self.last, self.written) = (at, at, at);
         self.applied = at.index;
         self.term_starts.clear();
+        self.boundaries.clear();
         self.pinned.clear();
         self.pinned_bytes = 0;
     }
@@ -160,6 +171,7 @@ impl LogView {
     pub(crate) fn set_applied(&mut self, index: LogIndex) {
         assert!(index >= self.applied && index <= self.last.index, "applied {} then {index}", self.applied);
         self.applied = index;
+        self.boundaries.drain(..self.boundaries.partition_point(|boundary| boundary.index <= index));
         self.unpin();
     }
 

@@ -6,6 +6,7 @@
 
 use crate::error::Refusal;
 use bytes::Bytes;
+use dlog_core::batch::BatchHeader;
 use dlog_core::compaction::entry::is_chunk;
 use dlog_core::{Frame, FrameKind, LogId, LogIndex, ReplicaId, SpaceLevel, Term, limits};
 use raft_proto::eraftpb::{Entry, EntryType, Message, MessageType};
@@ -214,9 +215,13 @@ pub struct WireEntry {
 }
 
 impl WireEntry {
-    /// Whether it holds new or compacted records. They must not use a disk's reserve.
+    /// Whether it holds new or compacted records. They must not use a disk's reserve; a marker may.
     pub(crate) fn has_records(&self) -> bool {
-        self.kind == FrameKind::Records || (self.kind == FrameKind::Compaction && is_chunk(&self.payload))
+        match self.kind {
+            FrameKind::Records => !BatchHeader::has_control_flag(&self.payload),
+            FrameKind::Compaction => is_chunk(&self.payload),
+            _ => false,
+        }
     }
 }
 
@@ -438,6 +443,7 @@ pub(crate) fn kind_context(kind: FrameKind) -> Bytes {
         FrameKind::LogStart => &[FrameKind::LogStart as u8],
         FrameKind::ProducerExpiry => &[FrameKind::ProducerExpiry as u8],
         FrameKind::Compaction => &[FrameKind::Compaction as u8],
+        FrameKind::Transaction => &[FrameKind::Transaction as u8],
     })
 }
 

@@ -40,6 +40,8 @@ pub struct ReplicaOptions {
     /// A producer is forgotten after it has appended nothing for this time. It may take a sixteenth
     /// longer, and still longer after a restart.
     pub producer_expiry: Duration,
+    /// How many aborts the producer table collects before the leader moves them into the log.
+    pub aborts_per_list: usize,
     /// How long a leader waits for an append that carries a new commit index to its followers,
     /// before it sends the index alone. 0: it doesn't wait. Waiting halves the number of messages
     /// for a steady stream of records, but a follower's readers may get the newest record later by
@@ -64,6 +66,7 @@ impl Default for ReplicaOptions {
             pinned_bytes_max: 2 * limits::UNCOMMITTED_BYTES_MAX,
             producers_max: limits::PRODUCERS_PER_PARTITION_MAX,
             producer_expiry: Duration::from_secs(24 * 3600),
+            aborts_per_list: 1024,
             commit_notice_after: Duration::ZERO,
             stuck_disk: Duration::from_secs(10),
             first_term: Term::ZERO,
@@ -99,6 +102,7 @@ impl ReplicaOptions {
                 (1..=limits::PRODUCERS_PER_PARTITION_MAX).contains(&self.producers_max),
                 "producers_max is out of its range",
             ),
+            (self.aborts_per_list >= 1, "aborts_per_list must be at least 1"),
             (!self.producer_expiry.is_zero(), "producer_expiry must be more than 0"),
         ];
         match rules.into_iter().find(|(holds, _)| !holds) {

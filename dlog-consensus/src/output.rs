@@ -11,8 +11,10 @@ use crate::state_image::StateImage;
 use bytes::Bytes;
 use dlog_core::compaction::CompactionState;
 use dlog_core::error::ErrorDetail;
+use dlog_core::transaction::{AbortIndex, Check, CheckId};
 use dlog_core::write::ReplicaWrite;
 use dlog_core::{Fault, Frame, LogIndex, NodeId, Offset, RepairPlace, ReplicaId, RequestId, Term};
+use std::sync::Arc;
 
 /// The number of a replica's write: 1 for the first write after a start, then rising.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Default)]
@@ -62,6 +64,11 @@ pub enum Output {
     },
     /// Give the log's segments this state of compaction, after all writes that are durable.
     Compacted(Box<CompactionState>),
+    /// The aborted transactions have changed. Readers need them before the next progress.
+    Aborts(Arc<AbortIndex>),
+    /// Ask the transaction's coordinator, then send [`crate::Input::TransactionChecked`]. The
+    /// question or the answer may get lost.
+    CheckTransaction { check: CheckId, ask: Check },
     /// The term, role or leader has changed.
     Role(ReplicaProgress),
     /// Apply these committed commands to the log's state machine, in order.
@@ -137,6 +144,10 @@ pub struct ReplicaProgress {
     /// The first readable offset. It never decreases while the replica runs. It may be above the
     /// high watermark while the replica catches up after a snapshot.
     pub log_start: Offset,
+    /// The least first offset of the transactions that haven't ended here.
+    pub open_from: Option<Offset>,
+    /// Whether the log has had transactions. Otherwise it has no markers and no aborted batches.
+    pub has_transactions: bool,
     /// The current term.
     pub term: Term,
     /// This replica's role in the term.
@@ -146,6 +157,11 @@ pub struct ReplicaProgress {
 }
 
 impl ReplicaProgress {
+    /// The last stable offset: every record below it is committed, and its transaction has ended.
+    pub fn last_stable(&self) -> Offset {
+        self.open_from.map_or(self.high_watermark, |first| first.min(self.high_watermark))
+    }
+
     /// The leader's node, if the leader is known and isn't on the node `own`. A client can retry
     /// there.
     pub fn other_leader(&self, own: NodeId) -> Option<NodeId> {
@@ -172,7 +188,7 @@ pub enum Reply {
         /// The first readable offset.
         log_start: Offset,
     },
-    /// The command, or the entry of compaction, is committed. Its result is available once `index` is applied.
+    /// The command, entry of compaction or marker is committed. It takes effect once `index` is applied.
     Command { index: LogIndex },
 }
 

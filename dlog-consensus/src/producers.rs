@@ -10,23 +10,25 @@
 //! its next batch, it gets `unknown_producer_id`, unless its proposal allows any first sequence. If
 //! it retries its very first batch, the batch is appended again, because the producer looks new.
 //!
-//! The log start and the state of compaction as of the same entry are stored with the table. A
-//! start replays only the entries after the table's, so the effects of all older ones must be
-//! stored.
+//! A producer with an open transaction is never removed.
+//!
+//! The log start and the states of compaction and transactions as of the same entry are stored with
+//! the table. A start replays only the entries after the table's, so the effects of all older ones
+//! must be stored.
+
+mod encoding;
 
 use crate::payload::Expired;
-use bytes::Bytes;
+use crate::status::ProducerStatus;
+use crate::transactions::Transactions;
 use dlog_core::batch::{BatchHeader, ProducerSequence};
+use dlog_core::compaction::CompactionState;
 use dlog_core::compaction::entry::EntryError;
-use dlog_core::compaction::{CompactionState, CopiesProto};
 use dlog_core::limits::PRODUCER_WINDOW_BATCHES;
 use dlog_core::mutants::{self, Mutant};
+use dlog_core::transaction::{self, ProducerEpoch};
 use dlog_core::{Frame, LogIndex, Offset, ProducerId};
-use prost::Message as _;
 use std::collections::{BTreeMap, VecDeque};
-
-/// The version of the table's encoding.
-const TABLE_VERSION: u32 = 1;
 
 /// An appended batch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -141,64 +143,12 @@ pub(crate) struct ProducerTable {
     max: usize,
     log_start: Offset,
     pub(crate) compaction: CompactionState,
+    pub(crate) transactions: Transactions,
     /// The highest last index of all producers that were removed because the table was full; 0 if
     /// there is none.
     pushed_out: LogIndex,
     producers: BTreeMap<ProducerId, Producer>,
     by_age: BTreeMap<LogIndex, ProducerId>,
-}
-
-/// Why bytes are not a producer table.
-#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub(crate) enum TableError {
-    #[error("{0}")]
-    Encoding(String),
-    #[error("version {0} is not known")]
-    Version(u32),
-    #[error("producer {0} is not valid")]
-    Producer(i64),
-    #[error("log start {0} is out of range")]
-    LogStart(u64),
-    #[error("the state of compaction is not valid: {0}")]
-    Compaction(#[from] EntryError),
-}
-
-#[derive(Clone, PartialEq, prost::Message)]
-struct TableProto {
-    #[prost(uint32, tag = "1")]
-    version: u32,
-    #[prost(message, repeated, tag = "2")]
-    producers: Vec<ProducerProto>,
-    #[prost(uint64, tag = "3")]
-    log_start: u64,
-    #[prost(uint64, tag = "4")]
-    pushed_out: u64,
-    #[prost(message, optional, tag = "5")]
-    finished_pass: Option<CopiesProto>,
-    #[prost(message, optional, tag = "6")]
-    open_pass: Option<CopiesProto>,
-}
-
-#[derive(Clone, PartialEq, prost::Message)]
-struct ProducerProto {
-    #[prost(int64, tag = "1")]
-    id: i64,
-    #[prost(int32, tag = "2")]
-    epoch: i32,
-    #[prost(message, repeated, tag = "3")]
-    batches: Vec<BatchProto>,
-}
-
-#[derive(Clone, PartialEq, prost::Message)]
-struct BatchProto {
-    #[prost(int32, tag = "1")]
-    first_sequence: i32,
-    #[prost(uint32, tag = "2")]
-    count: u32,
-    #[prost(uint64, tag = "3")]
-    base_offset: u64,
-    #[prost(uint64, tag = "4")]
-    index: u64,
 }
 
 impl ProducerTable {
@@ -207,6 +157,7 @@ impl ProducerTable {
             max,
             log_start: Offset::ZERO,
             compaction: CompactionState::default(),
+            transactions: Transactions::default(),
             pushed_out: LogIndex::ZERO,
             producers: BTreeMap::new(),
             by_age: BTreeMap::new(),
@@ -221,6 +172,14 @@ impl ProducerTable {
     /// Applies a committed move of the log start.
     pub(crate) fn move_log_start(&mut self, to: Offset) {
         self.log_start = self.log_start.max(to);
+        self.transactions.forget_below(to);
+    }
+
+    /// Applies a committed entry of compaction.
+    pub(crate) fn compact(&mut self, frame: &Frame) -> Result<(), EntryError> {
+        self.compaction.apply(frame)?;
+        self.transactions.forget_below(self.compaction.to());
+        Ok(())
     }
 
     /// The highest last index of all producers that were removed because the table was full; 0 if
@@ -231,8 +190,22 @@ impl ProducerTable {
 
     /// The first `most` producers whose last batch is at or below `through`, oldest first.
     pub(crate) fn silent(&self, through: LogIndex, most: usize) -> Vec<Expired> {
-        let old = self.by_age.range(..=through).take(most);
+        let old = self.by_age.range(..=through).filter(|(_, id)| self.may_forget(**id)).take(most);
         old.map(|(last_index, id)| Expired { id: *id, last_index: *last_index }).collect()
+    }
+
+    fn may_forget(&self, producer: ProducerId) -> bool {
+        !self.transactions.open().contains_key(&producer)
+    }
+
+    pub(crate) fn statuses(&self) -> Vec<ProducerStatus> {
+        let status = |(id, producer): (&ProducerId, &Producer)| {
+            let KnownBatch { last_sequence, last_offset, .. } = *producer.batches.back()?;
+            let open_from = self.transactions.open().get(id).map(|open| open.first);
+            let producer = ProducerEpoch { id: *id, epoch: producer.epoch };
+            Some(ProducerStatus { producer, last_sequence, last_offset, open_from })
+        };
+        self.producers.iter().filter_map(status).collect()
     }
 
     /// Applies a committed expiry. Producers that have appended another batch since stay.
@@ -255,7 +228,10 @@ impl ProducerTable {
     }
 
     /// Applies a committed batch at entry `index`.
-    pub(crate) fn apply(&mut self, header: &BatchHeader, index: LogIndex) {
+    pub(crate) fn apply(&mut self, header: &BatchHeader, bytes: &[u8], index: LogIndex) {
+        if header.is_control() {
+            return self.transactions.end(header, bytes);
+        }
         let Some(batch) = header.producer() else { return };
         let known = self.producers.get(&batch.id);
         if let Some(known) = known {
@@ -269,81 +245,12 @@ impl ProducerTable {
 
     fn forget_oldest(&mut self) {
         while self.producers.len() > self.max {
-            let Some((last_index, oldest)) = self.by_age.pop_first() else { break };
+            let Some((&last_index, &oldest)) = self.by_age.iter().find(|(_, id)| self.may_forget(**id)) else { break };
+            self.by_age.remove(&last_index);
             self.producers.remove(&oldest);
             self.pushed_out = self.pushed_out.max(last_index);
         }
     }
-
-    pub(crate) fn encode(&self) -> Bytes {
-        let batch = |known: &KnownBatch| BatchProto {
-            first_sequence: known.first_sequence,
-            count: known.last_offset.since(known.base_offset) as u32 + 1,
-            base_offset: known.base_offset.0,
-            index: known.index.0,
-        };
-        let producers = self.producers.iter().map(|(id, producer)| ProducerProto {
-            id: id.0,
-            epoch: i32::from(producer.epoch),
-            batches: producer.batches.iter().map(batch).collect(),
-        });
-        let (finished_pass, open_pass) = self.compaction.to_protos();
-        let table = TableProto {
-            version: TABLE_VERSION,
-            producers: producers.collect(),
-            log_start: self.log_start.0,
-            pushed_out: self.pushed_out.0,
-            finished_pass,
-            open_pass,
-        };
-        Bytes::from(table.encode_to_vec())
-    }
-
-    /// Decodes the output of [`ProducerTable::encode`] and checks the invariants.
-    pub(crate) fn decode(bytes: &[u8], max: usize) -> Result<ProducerTable, TableError> {
-        let proto = TableProto::decode(bytes).map_err(|error| TableError::Encoding(error.to_string()))?;
-        if proto.version != TABLE_VERSION {
-            return Err(TableError::Version(proto.version));
-        }
-        if proto.log_start > Offset::MAX.0 {
-            return Err(TableError::LogStart(proto.log_start));
-        }
-        let mut table = ProducerTable::new(max);
-        table.log_start = Offset(proto.log_start);
-        table.pushed_out = LogIndex(proto.pushed_out);
-        table.compaction = CompactionState::from_protos(proto.finished_pass, proto.open_pass)?;
-        for encoded in proto.producers {
-            let id = encoded.id;
-            let producer = decode_producer(encoded).ok_or(TableError::Producer(id))?;
-            let age = table.by_age.insert(producer.last_index(), ProducerId(id));
-            if age.is_some() || table.producers.insert(ProducerId(id), producer).is_some() {
-                return Err(TableError::Producer(id));
-            }
-        }
-        table.forget_oldest();
-        Ok(table)
-    }
-}
-
-fn decode_producer(proto: ProducerProto) -> Option<Producer> {
-    let epoch = i16::try_from(proto.epoch).ok().filter(|epoch| *epoch >= 0 && proto.id >= 0)?;
-    let mut batches: VecDeque<KnownBatch> = VecDeque::new();
-    for batch in proto.batches {
-        let last_offset = batch.base_offset.checked_add(u64::from(batch.count.checked_sub(1)?))?;
-        let known = KnownBatch {
-            first_sequence: batch.first_sequence,
-            last_sequence: last_sequence(batch.first_sequence, batch.count),
-            base_offset: Offset(batch.base_offset),
-            last_offset: Offset(last_offset),
-            index: LogIndex(batch.index),
-        };
-        let rises = batches.back().is_none_or(|last| last.index < known.index && last.last_offset < known.base_offset);
-        if batch.first_sequence < 0 || last_offset > Offset::MAX.0 || !rises {
-            return None;
-        }
-        batches.push_back(known);
-    }
-    (1..=PRODUCER_WINDOW_BATCHES).contains(&batches.len()).then_some(Producer { epoch, batches })
 }
 
 /// Table and overlay of one replica.
@@ -376,7 +283,12 @@ impl Producers {
 
     /// Applies a committed entry of compaction.
     pub(crate) fn compact(&mut self, frame: &Frame) -> Result<(), EntryError> {
-        self.table.compaction.apply(frame)
+        self.table.compact(frame)
+    }
+
+    /// Applies the committed begin of a transaction, or a list of aborts.
+    pub(crate) fn transact(&mut self, frame: &Frame) -> Result<(), transaction::EntryError> {
+        self.table.transactions.apply(frame)
     }
 
     /// Applies a committed expiry.
@@ -428,8 +340,8 @@ impl Producers {
     }
 
     /// Applies a committed batch at entry `index`.
-    pub(crate) fn apply(&mut self, header: &BatchHeader, index: LogIndex) {
-        self.table.apply(header, index);
+    pub(crate) fn apply(&mut self, header: &BatchHeader, bytes: &[u8], index: LogIndex) {
+        self.table.apply(header, bytes, index);
         let Some(batch) = header.producer() else { return };
         if self.overlay.get(&batch.id).is_some_and(|producer| producer.last_index() <= index) {
             self.overlay.remove(&batch.id);

@@ -53,9 +53,9 @@ fn the_window_answers_duplicates() {
 #[test]
 fn sequences_wrap() {
     let mut producers = Producers::new(ProducerTable::new(10));
-    producers.table.apply(&header(sequence(1, 0, i32::MAX - 1), 2, Offset(0)), LogIndex(1));
+    producers.table.apply(&header(sequence(1, 0, i32::MAX - 1), 2, Offset(0)), &[], LogIndex(1));
     assert_eq!(admit(&mut producers, sequence(1, 0, 0), 3, 2), Ok(Decision::Append), "0 follows i32::MAX");
-    producers.table.apply(&header(sequence(2, 0, i32::MAX - 1), 4, Offset(10)), LogIndex(2));
+    producers.table.apply(&header(sequence(2, 0, i32::MAX - 1), 4, Offset(10)), &[], LogIndex(2));
     assert_eq!(admit(&mut producers, sequence(2, 0, 2), 1, 3), Ok(Decision::Append), "a batch across the wrap");
 }
 
@@ -65,9 +65,9 @@ fn the_overlay_ends_with_its_last_entry_or_with_leadership() {
     assert_eq!(admit(&mut producers, sequence(1, 0, 0), 1, 1), Ok(Decision::Append));
     assert_eq!(admit(&mut producers, sequence(1, 0, 1), 1, 2), Ok(Decision::Append));
     producers.keep();
-    producers.apply(&header(sequence(1, 0, 0), 1, Offset(10)), LogIndex(1));
+    producers.apply(&header(sequence(1, 0, 0), 1, Offset(10)), &[], LogIndex(1));
     assert_eq!(producers.overlay.len(), 1, "its second batch is in flight");
-    producers.apply(&header(sequence(1, 0, 1), 1, Offset(20)), LogIndex(2));
+    producers.apply(&header(sequence(1, 0, 1), 1, Offset(20)), &[], LogIndex(2));
     assert!(producers.overlay.is_empty());
     assert_eq!(admit(&mut producers, sequence(1, 0, 2), 1, 3), Ok(Decision::Append));
     producers.drop_overlay();
@@ -91,7 +91,7 @@ fn the_oldest_is_forgotten_first() {
     let mut table = ProducerTable::new(2);
     for (at, id) in [(1, 7), (2, 5), (3, 7), (4, 6)] {
         let batch = sequence(id, 0, if at == 3 { 1 } else { 0 });
-        table.apply(&header(batch, 1, Offset(at)), LogIndex(at));
+        table.apply(&header(batch, 1, Offset(at)), &[], LogIndex(at));
     }
     let ids: Vec<i64> = table.producers.keys().map(|id| id.0).collect();
     assert_eq!(ids, [6, 7]);
@@ -103,7 +103,7 @@ fn the_oldest_is_forgotten_first() {
 #[test]
 fn golden_bytes() {
     let mut table = ProducerTable::new(2);
-    table.apply(&header(sequence(3, 1, 4), 2, Offset(9)), LogIndex(8));
+    table.apply(&header(sequence(3, 1, 4), 2, Offset(9)), &[], LogIndex(8));
     let hex: String = table.encode().iter().map(|byte| format!("{byte:02x}")).collect();
     assert_eq!(hex, "0801120e080310011a080804100218092008");
     table.set_max(0);
@@ -117,7 +117,7 @@ proptest! {
         let mut table = ProducerTable::new(4);
         let mut offset = Offset(0);
         for (at, (id, epoch, first, count)) in batches.into_iter().enumerate() {
-            table.apply(&header(sequence(id, epoch, first), count, offset), LogIndex(at as u64 + 1));
+            table.apply(&header(sequence(id, epoch, first), count, offset), &[], LogIndex(at as u64 + 1));
             offset = offset.plus(u64::from(count));
             prop_assert!(table.len() <= 4 && table.by_age.len() == table.len());
         }

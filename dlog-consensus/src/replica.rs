@@ -16,6 +16,7 @@ pub(crate) mod expiry;
 mod failover;
 pub(crate) mod guard;
 pub(crate) mod handover;
+pub(crate) mod held;
 pub(crate) mod log_start;
 pub(crate) mod peers;
 pub(crate) mod quiescence;
@@ -25,6 +26,7 @@ pub(crate) mod reporting;
 pub(crate) mod snapshots;
 pub(crate) mod state_receiving;
 pub(crate) mod state_sending;
+mod transacting;
 
 use crate::error::LoadError;
 use crate::input::Input;
@@ -42,11 +44,13 @@ use crate::snapshot::Snapshot;
 use changes::Changes;
 use dlog_core::error::{ErrorCode, ErrorDetail, Stage};
 use dlog_core::mutants::{self, Mutant};
+use dlog_core::transaction::AbortIndex;
 use dlog_core::write::{Create, LogPoint, ReplicaState, RestoredReplica};
 use dlog_core::{Frame, LogId, LogIndex, MonotonicTime, Offset, ReplicaId, Term};
 use early::Early;
 use expiry::Expiry;
 use handover::Handover;
+use held::Held;
 use log_start::LogStartMove;
 use peers::Peers;
 use raft::StateRole;
@@ -56,6 +60,7 @@ use reporting::refuse_halted;
 use snapshots::Sending;
 use state_receiving::Incoming;
 use state_sending::StateSending;
+use std::sync::Arc;
 
 /// The parts from which a loader builds a replica.
 pub(crate) struct Parts {
@@ -112,6 +117,10 @@ pub struct Replica {
     restart: Option<Box<Snapshot>>,
     pending: PendingQueue,
     early: Early,
+    held: Held,
+    reported_aborts: Option<Arc<AbortIndex>>,
+    /// The last list of aborts that this replica has proposed.
+    listed: LogIndex,
     reads: Reads,
     peers: Peers,
     /// The progress that was reported last.
@@ -200,6 +209,9 @@ impl Replica {
             pending: PendingQueue::default(),
             early: Early::default(),
             reads: Reads::new(restored.state.replica, random.u64(..)),
+            held: Held::new(random.u64(..)),
+            reported_aborts: None,
+            listed: LogIndex::ZERO,
             untold: commands,
             ticks: 0,
             state_applied,
@@ -244,6 +256,8 @@ impl Replica {
             Input::ProposeCompaction { request, entry, term } => {
                 self.propose_compaction(now, request, (entry, term), out)
             }
+            Input::ProposeMarker { request, marker, at } => self.propose_marker(now, request, (marker, at), out),
+            Input::TransactionChecked { check, result } => self.on_checked(now, (check, result), out),
             Input::Peer(message) => self.on_peer(message, out),
             Input::Persisted { write } => {
                 if !self.driver.on_persisted(write, out) {
@@ -275,6 +289,7 @@ impl Replica {
         self.advance_handover(now, out);
         self.settle(now, out);
         self.take_early(now, out);
+        self.list_aborts(now, out);
         self.advance_changes(now, out);
         self.advance_repair(out);
     }
@@ -315,6 +330,7 @@ impl Replica {
         self.changes.wake();
         self.peers.tick(self.driver.commit());
         self.reads.expire(self.ticks, out);
+        self.held.expire(now, out);
         self.ask_again();
         self.expire_snapshots();
         self.tick_states(out);
@@ -396,6 +412,7 @@ impl Replica {
             if before.role == Role::Leader {
                 let error = self.not_leader(true);
                 self.pending.fail_all(&error, out);
+                self.held.fail_all(&self.not_leader(false), out);
                 if !mutants::is(Mutant::OverlayKept) {
                     self.producers.drop_overlay();
                 }
@@ -415,38 +432,6 @@ impl Replica {
             self.reads.fail_unconfirmed(&error, out);
         }
         out.push(Output::Role(now));
-    }
-
-    fn measure(&self) -> ReplicaProgress {
-        let view = &self.driver.storage().view;
-        let commit = self.driver.commit();
-        let high_watermark = view.offset_after(commit).expect("every frame above the applied one is pinned");
-        // While the log is being reset, its segments may still contain old frames. So the read
-        // bound stays where it was.
-        let read_bound = match self.driver.is_installing() {
-            true => self.progress.read_bound,
-            false if mutants::is(Mutant::ReadPastWritten) => high_watermark,
-            false if mutants::is(Mutant::ReadUncommitted) => view.written().next_offset,
-            false => high_watermark.min(view.written().next_offset),
-        };
-        let (log_end, log_start) = (view.last().next_offset, self.log_start);
-        ReplicaProgress { high_watermark, commit, read_bound, log_end, log_start, ..self.progress }
-    }
-
-    fn note_progress(&mut self, out: &mut Vec<Output>) {
-        let progress = self.measure();
-        if progress == self.progress {
-            return;
-        }
-        let before = std::mem::replace(&mut self.progress, progress);
-        assert!(
-            progress.commit >= before.commit,
-            "the commit index went from {} to {}",
-            before.commit,
-            progress.commit
-        );
-        assert!(progress.high_watermark >= before.high_watermark && progress.read_bound >= before.read_bound);
-        out.push(Output::Progress(progress));
     }
 
     /// The last index that satisfies each kind of ack. Only for leaders.
@@ -489,6 +474,7 @@ impl Replica {
     fn fail_all(&mut self, error: &ErrorDetail, out: &mut Vec<Output>) {
         self.pending.fail_all(error, out);
         self.early.fail_all(error, out);
+        self.held.fail_all(error, out);
         self.reads.fail_all(error, out);
     }
 }

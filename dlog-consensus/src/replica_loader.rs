@@ -194,7 +194,7 @@ impl ReplicaLoader {
         }
         match frame.kind {
             FrameKind::Records | FrameKind::NoOp | FrameKind::LogStart | FrameKind::ProducerExpiry => {}
-            FrameKind::Compaction => {}
+            FrameKind::Compaction | FrameKind::Transaction => {}
             FrameKind::Configuration if found > self.changed_up_to() && found <= self.commit => {
                 self.apply_change(&frame).map_err(|reason| wrong(&reason))?;
             }
@@ -207,7 +207,7 @@ impl ReplicaLoader {
             FrameKind::Command => {}
         }
         if found > self.commit {
-            self.view.pin_restored(frame);
+            self.view.pin(frame);
         }
         self.before = Some(point);
         self.next = found.next();
@@ -225,7 +225,7 @@ impl ReplicaLoader {
             FrameKind::Records if mutants::is(Mutant::ProducersNotRebuilt) => {}
             FrameKind::Records => {
                 let header = BatchHeader::decode(&frame.payload).map_err(|error| error.to_string())?;
-                self.table.apply(&header, frame.index);
+                self.table.apply(&header, &frame.payload, frame.index);
             }
             FrameKind::LogStart => {
                 let to = payload::decode_log_start(&frame.payload).map_err(|error| error.to_string())?;
@@ -235,7 +235,8 @@ impl ReplicaLoader {
                 let expired = payload::decode_expiry(&frame.payload).map_err(|error| error.to_string())?;
                 self.table.expire(&expired);
             }
-            FrameKind::Compaction => self.table.compaction.apply(frame).map_err(|error| error.to_string())?,
+            FrameKind::Compaction => self.table.compact(frame).map_err(|error| error.to_string())?,
+            FrameKind::Transaction => self.table.transactions.apply(frame).map_err(|error| error.to_string())?,
             FrameKind::NoOp | FrameKind::Command | FrameKind::Configuration => {}
         }
         Ok(())

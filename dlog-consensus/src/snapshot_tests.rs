@@ -27,7 +27,7 @@ fn header(id: i64, base_offset: u64) -> BatchHeader {
 fn snapshot(index: u64, as_of: u64, producers: &[i64]) -> Snapshot {
     let mut table = ProducerTable::new(PRODUCERS_MAX);
     for (at, id) in producers.iter().enumerate() {
-        table.apply(&header(*id, at as u64), LogIndex(at as u64 + 1));
+        table.apply(&header(*id, at as u64), &[], LogIndex(at as u64 + 1));
     }
     Snapshot {
         point: LogPoint { index: LogIndex(index), term: Term(3), next_offset: Offset(20), crc: 0xdead_beef },
@@ -90,7 +90,7 @@ fn the_largest_table_fits() {
                 base_sequence: sequence,
                 ..header(i64::MAX - id as i64, Offset::MAX.0 - 1_000_000 + at)
             };
-            snapshot.table.apply(&header, LogIndex(NUMBER_MAX - 1_000_000 + at));
+            snapshot.table.apply(&header, &[], LogIndex(NUMBER_MAX - 1_000_000 + at));
         }
     }
     assert_eq!(snapshot.table.len(), max);

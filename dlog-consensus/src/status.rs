@@ -3,6 +3,7 @@
 use crate::membership::{Membership, Standing};
 use crate::output::ReplicaProgress;
 use crate::repair::FaultStatus;
+use dlog_core::transaction::ProducerEpoch;
 use dlog_core::{LogId, LogIndex, MonotonicTime, Offset, ReplicaId, Term};
 
 /// The status of one replica.
@@ -119,4 +120,15 @@ pub enum ChangeStep {
     Confirm,
     /// The catalogue has confirmed the membership.
     Done,
+}
+
+/// A producer that a partition remembers.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct ProducerStatus {
+    pub producer: ProducerEpoch,
+    /// The sequence number of its last record, and that record's offset.
+    pub last_sequence: i32,
+    pub last_offset: Offset,
+    /// Where its open transaction begins.
+    pub open_from: Option<Offset>,
 }

@@ -127,6 +127,7 @@ impl Target {
                     append_time: None,
                     any_first_sequence: false,
                     chain: None,
+                    transaction: None,
                     acks,
                 }));
             }

@@ -15,7 +15,8 @@ use dlog_core::Acks;
 use dlog_core::batch::{self, BatchHeader, ProducerSequence};
 use dlog_core::error::{ErrorCode, ErrorDetail, Stage};
 use dlog_core::mutants::{self, Mutant};
-use dlog_core::{FrameKind, LogIndex, MonotonicTime, Offset, RequestId, Term, limits};
+use dlog_core::transaction::ProducerEpoch;
+use dlog_core::{FrameKind, LogIndex, MonotonicTime, Offset, ProducerId, RequestId, Term, limits};
 use raft_proto::eraftpb::{Entry, Message, MessageType};
 
 /// The most bytes of entries in one step; a single larger batch is still taken. They become one
@@ -34,6 +35,13 @@ struct Step {
     next_offset: Offset,
 }
 
+/// When a proposal gets its entry.
+enum Admitted {
+    Now,
+    /// Once the coordinator has confirmed this producer's transaction.
+    AfterCheck(ProducerEpoch),
+}
+
 impl Replica {
     fn begin_step(&self) -> Step {
         let last = self.driver.storage().view.last();
@@ -50,7 +58,11 @@ impl Replica {
                 step = self.begin_step();
             }
             let (request, chain) = (proposal.request, proposal.chain.clone());
-            if let Err(error) = self.admit(now, proposal, &mut step) {
+            let result = self.admit(now, &proposal, &mut step).and_then(|admitted| match admitted {
+                Admitted::Now => Ok(()),
+                Admitted::AfterCheck(producer) => self.hold(now, (proposal, producer), out),
+            });
+            if let Err(error) = result {
                 if let Some(chain) = chain {
                     chain.note(&error);
                 }
@@ -124,17 +136,23 @@ impl Replica {
     }
 
     /// Checks one proposal and adds it to the step. After an error the step is unchanged.
-    fn admit(&mut self, now: MonotonicTime, proposal: Proposal, step: &mut Step) -> Result<(), ErrorDetail> {
-        let Proposal { request, batch, append_time, any_first_sequence, chain, acks } = proposal;
+    fn admit(&mut self, now: MonotonicTime, proposal: &Proposal, step: &mut Step) -> Result<Admitted, ErrorDetail> {
+        let Proposal { request, ref batch, append_time, any_first_sequence, ref chain, acks, .. } = *proposal;
         self.check_leading()?;
-        chain.map_or(Ok(()), |chain| self.check_chain(&chain))?;
+        chain.as_ref().map_or(Ok(()), |chain| self.check_chain(chain))?;
         self.check_room(batch.len(), step)?;
         if self.log.has_state() {
             let text = "the topic is internal to dlog and accepts no records";
             return Err(ErrorDetail::rejected(ErrorCode::InvalidArgument, Stage::Admission, text));
         }
-        let header = BatchHeader::decode(&batch).map_err(|error| error.to_detail(Stage::Admission))?;
-        check_batch(&batch, &header, step.next_offset)?;
+        let header = BatchHeader::decode(batch).map_err(|error| error.to_detail(Stage::Admission))?;
+        check_batch(proposal, &header, step.next_offset)?;
+        let producer = ProducerEpoch { id: ProducerId(header.producer_id), epoch: header.producer_epoch };
+        if self.held.has(producer.id) {
+            return Ok(Admitted::AfterCheck(producer));
+        }
+        // A commit must not rest on a batch that a new leader lacks.
+        let acks = if header.is_transactional() && acks == Acks::Leader { Acks::Quorum } else { acks };
         let term = self.term();
         if let Some(original) = self.find_original(now, &header, any_first_sequence)? {
             let (base_offset, last_offset) = (original.base_offset, original.last_offset);
@@ -142,9 +160,12 @@ impl Replica {
             let at_once = mutants::is(Mutant::DuplicateAckedAtOnce);
             let index = if at_once { LogIndex::ZERO } else { original.index };
             step.waiting.push(Pending { request, acks, index, term, reply });
-            return Ok(());
+            return Ok(Admitted::Now);
         }
         self.check_space()?;
+        if self.needs_check(&header)? {
+            return Ok(Admitted::AfterCheck(producer));
+        }
         let (index, base_offset) = (step.next_index, step.next_offset);
         if let Some(sequence) = header.producer() {
             self.producers.note(sequence, header.record_count, base_offset, index);
@@ -152,11 +173,11 @@ impl Replica {
         let last_offset = base_offset.plus(u64::from(header.record_count - 1));
         let reply = Reply::Appended(Appended { base_offset, last_offset, duplicate: false });
         step.waiting.push(Pending { request, acks, index, term, reply });
-        let payload = batch::stamp(&batch, base_offset, term, append_time);
+        let payload = batch::stamp(batch, base_offset, term, append_time);
         step.entries.push(raft_entry(FrameKind::Records, term, index, payload));
         step.bytes += batch.len();
         (step.next_index, step.next_offset) = (index.next(), last_offset.plus(1));
-        Ok(())
+        Ok(Admitted::Now)
     }
 
     fn admit_command(
@@ -270,8 +291,12 @@ impl Replica {
 
 /// Checks the header fields that the frame needs. The service has already validated the whole
 /// batch.
-fn check_batch(bytes: &Bytes, header: &BatchHeader, next_offset: Offset) -> Result<(), ErrorDetail> {
+fn check_batch(proposal: &Proposal, header: &BatchHeader, next_offset: Offset) -> Result<(), ErrorDetail> {
     let wrong = |code, text: String| Err(ErrorDetail::rejected(code, Stage::Admission, text));
+    let bytes = &proposal.batch;
+    if header.is_control() || (header.is_transactional() && proposal.transaction.is_none()) {
+        return wrong(ErrorCode::InvalidBatch, "the batch is a marker, or lacks its transactional id".to_owned());
+    }
     if bytes.len() > limits::BATCH_BYTES_MAX {
         return wrong(ErrorCode::BatchTooLarge, format!("the batch has {} bytes", bytes.len()));
     }

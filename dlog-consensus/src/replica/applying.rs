@@ -30,6 +30,7 @@ impl Replica {
         if self.log_start > log_start {
             self.driver.write_log_start(now, self.log_start, out);
         }
+        self.report_aborts(out);
         self.report_compaction(out);
         if let Some((index, membership)) = drained.membership {
             self.take_membership(now, index, membership, out);
@@ -61,7 +62,7 @@ impl Replica {
         match frame.kind {
             FrameKind::Records if is_news => {
                 let header = BatchHeader::decode(&frame.payload).map_err(|error| error.to_string())?;
-                self.producers.apply(&header, frame.index);
+                self.producers.apply(&header, &frame.payload, frame.index);
             }
             FrameKind::LogStart => {
                 let to = payload::decode_log_start(&frame.payload).map_err(|error| error.to_string())?;
@@ -78,7 +79,8 @@ impl Replica {
                 self.producers.compact(frame).map_err(|error| error.to_string())?;
                 self.compaction_unsaid = true;
             }
-            FrameKind::Records | FrameKind::ProducerExpiry | FrameKind::Compaction => {}
+            FrameKind::Transaction if is_news => self.producers.transact(frame).map_err(|error| error.to_string())?,
+            FrameKind::Records | FrameKind::ProducerExpiry | FrameKind::Compaction | FrameKind::Transaction => {}
             kind => return Err(format!("this version does not support {kind:?} here")),
         }
         Ok(())

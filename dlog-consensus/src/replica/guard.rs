@@ -10,6 +10,7 @@ use crate::options::PENDING_READS_MAX;
 use crate::payload;
 use dlog_core::batch::{self, BatchLimits};
 use dlog_core::compaction::entry::Entry;
+use dlog_core::transaction;
 use dlog_core::{FrameKind, LogId, LogIndex, Offset, Term};
 
 impl Replica {
@@ -151,6 +152,9 @@ pub(crate) fn check_entry(log: LogId, entry: &WireEntry, next_offset: Offset) ->
         FrameKind::Compaction if !log.has_state() => {
             let checked = Entry::decode(&entry.payload).and_then(|entry| entry.check_place(index, next_offset));
             checked.map(|()| next_offset).map_err(|error| wrong(error.to_string()))
+        }
+        FrameKind::Transaction if !log.has_state() => {
+            transaction::Entry::decode(&entry.payload).map(|_| next_offset).map_err(|error| wrong(error.to_string()))
         }
         kind => Err(wrong(format!("{kind:?} is not valid in this log, or is malformed"))),
     }

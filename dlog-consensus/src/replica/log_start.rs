@@ -68,6 +68,10 @@ impl Replica {
             let text = format!("the log can't start at {to}: records are committed up to {end} only");
             return Err(ErrorDetail::rejected(ErrorCode::OffsetOutOfRange, Stage::Admission, text));
         }
+        if let Some(first) = self.progress.open_from.filter(|first| to > *first) {
+            let text = format!("the log can't start at {to}: an open transaction begins at {first}");
+            return Err(ErrorDetail::rejected(ErrorCode::OffsetOutOfRange, Stage::Admission, text));
+        }
         Ok(())
     }
 

@@ -130,7 +130,7 @@ impl Replica {
     /// logs.
     fn is_quiescent(&self) -> bool {
         let driver = &self.driver;
-        let asked = self.pending.len() + self.early.len() + self.reads.len() > 0;
+        let asked = self.pending.len() + self.early.len() + self.held.len() + self.reads.len() > 0;
         let waits = driver.is_writing() || driver.owes_commit() || asked;
         if waits || self.log.has_state() || self.halted {
             return false;

@@ -32,6 +32,40 @@ impl Replica {
         self.progress
     }
 
+    pub(super) fn measure(&self) -> ReplicaProgress {
+        let view = &self.driver.storage().view;
+        let commit = self.driver.commit();
+        let high_watermark = view.offset_after(commit).expect("every frame above the applied one is pinned");
+        // While the log is being reset, its segments may still contain old frames. So the read
+        // bound stays where it was.
+        let read_bound = match self.driver.is_installing() {
+            true => self.progress.read_bound,
+            false if mutants::is(Mutant::ReadPastWritten) => high_watermark,
+            false if mutants::is(Mutant::ReadUncommitted) => view.written().next_offset,
+            false => high_watermark.min(view.written().next_offset),
+        };
+        let (log_end, log_start) = (view.last().next_offset, self.log_start);
+        let (open_from, has_transactions) = (self.open_from(), self.has_transactions());
+        let progress = ReplicaProgress { high_watermark, commit, read_bound, log_end, log_start, ..self.progress };
+        ReplicaProgress { open_from, has_transactions, ..progress }
+    }
+
+    pub(super) fn note_progress(&mut self, out: &mut Vec<Output>) {
+        let progress = self.measure();
+        if progress == self.progress {
+            return;
+        }
+        let before = std::mem::replace(&mut self.progress, progress);
+        assert!(
+            progress.commit >= before.commit,
+            "the commit index went from {} to {}",
+            before.commit,
+            progress.commit
+        );
+        assert!(progress.high_watermark >= before.high_watermark && progress.read_bound >= before.read_bound);
+        out.push(Output::Progress(progress));
+    }
+
     /// The log's current membership.
     pub fn membership(&self) -> &Membership {
         &self.membership
@@ -63,7 +97,7 @@ impl Replica {
             change: self.change_status(),
             peers: if self.driver.is_leader() { self.peer_statuses() } else { Vec::new() },
             pinned_bytes: view.pinned_bytes(),
-            pending_requests: self.pending.len() + self.early.len() + self.reads.len(),
+            pending_requests: self.pending.len() + self.early.len() + self.held.len() + self.reads.len(),
             producers: self.producers.table().len(),
             unpersisted_since: self.driver.writing_since(),
             failed_fetches: self.failed_fetches,
@@ -129,7 +163,7 @@ impl Replica {
         assert!(!self.driver.is_leader() || self.driver.membership().is_voter(self.replica), "only a voter leads");
         assert!(raft.raft_log.unstable_entries().is_empty(), "every entry is in the view");
         assert!(
-            self.pending.len() + self.early.len() == 0 || self.driver.is_leader(),
+            self.pending.len() + self.early.len() + self.held.len() == 0 || self.driver.is_leader(),
             "requests wait only on a leader"
         );
         assert!(self.progress.read_bound <= self.progress.high_watermark);
