@@ -1,15 +1,16 @@
-//! [`Coordinator`]: all groups of one log.
+//! [`Coordinator`]: all groups and transactional ids of one log.
+
+mod offsets;
 
 use crate::changes::Change;
 use crate::error::GroupError;
 use crate::group::{Answers, Caller, Group, SOLE_READER};
 use crate::machine::{self, Machine, Now, StateView};
-use crate::request::{
-    Answer, Commit, CommittedOffset, Join, Listed, METADATA_BYTES_MAX, Membership, NAME_BYTES_MAX, Partition,
-    PhaseName, Request,
-};
-use crate::state::{GROUPS, GroupValue, encode_offset, group_key, offset_key, offsets_prefix};
+use crate::request::{Answer, Join, Listed, Membership, NAME_BYTES_MAX, Partition, PhaseName, Request};
+use crate::staging::Staging;
+use crate::state::{GROUPS, GroupValue, group_key, offset_key, offsets_prefix};
 use crate::subscription;
+use crate::transactions::{self, Transactions};
 use dlog_core::{MonotonicTime, TopicId};
 use prost::Message as _;
 use std::collections::{BTreeMap, BTreeSet};
@@ -26,27 +27,31 @@ const STEP_EVERY: Duration = Duration::from_millis(500);
 /// The result of a coordinator's step.
 pub type Outcome<C> = machine::Outcome<C, Result<Answer, GroupError>>;
 
-/// The groups of one log, while this node leads it.
-pub struct Coordinator<C> {
+/// The groups and transactional ids of one log, while this node leads it. The simulator makes
+/// `EPOCH_MAX` small, so that a short run reaches it.
+pub struct Coordinator<C, const EPOCH_MAX: i16 = { transactions::EPOCH_MAX }> {
     groups: BTreeMap<String, Group<C>>,
     /// Groups that may have changed since the last step.
     touched: BTreeSet<String>,
     stepped: MonotonicTime,
+    staging: Staging<C>,
+    transactions: Transactions<C>,
 }
 
-impl<C: Caller> Machine for Coordinator<C> {
+impl<C: Caller, const EPOCH_MAX: i16> Machine for Coordinator<C, EPOCH_MAX> {
     type Request = Request;
     type Caller = C;
     type Answer = Result<Answer, GroupError>;
 
-    fn load(now: MonotonicTime, state: &impl StateView) -> Result<Coordinator<C>, String> {
+    fn load(now: MonotonicTime, state: &impl StateView) -> Result<Self, String> {
         let mut groups = BTreeMap::new();
         for (key, value) in state.scan(GROUPS) {
             let name = String::from_utf8_lossy(&key[GROUPS.len()..]).into_owned();
             let value = GroupValue::decode(value).map_err(|error| format!("{name}: {error}"))?;
             groups.insert(name, Group::load(value, now));
         }
-        Ok(Coordinator { groups, touched: BTreeSet::new(), stepped: now })
+        let (staging, transactions) = (Staging::load(now, state)?, Transactions::load(now, state, EPOCH_MAX)?);
+        Ok(Coordinator { groups, touched: BTreeSet::new(), stepped: now, staging, transactions })
     }
 
     fn take(&mut self, now: Now, state: &impl StateView, request: Request, caller: C, outcome: &mut Outcome<C>) {
@@ -79,6 +84,25 @@ impl<C: Caller> Machine for Coordinator<C> {
                 answers.push((caller, Ok(Answer::Offsets(offsets))));
                 outcome.reads = true;
             }
+            Request::StableOffsets { group, partitions } => {
+                answers.push((caller, Ok(self.stable_offsets(state, &group, partitions))));
+                outcome.reads = true;
+            }
+            Request::Stage { commit, .. } if !is_name(&commit.from.group) => {
+                answers.push((caller, Err(GroupError::InvalidName)));
+            }
+            Request::Stage { commit, transaction, producer, connected } => {
+                self.staging.hold(at, (commit, transaction.check(producer), connected), caller, outcome);
+            }
+            Request::Checked { id, result } => self.stage(now, id, result, outcome),
+            Request::Marker { group, marker } => {
+                answers.push((caller, Ok(Answer::Done)));
+                self.touch(&group);
+                self.staging.end(&group, &marker, now.wall_ms, &mut outcome.changes);
+                // A newer coordinator may have staged offsets.
+                outcome.reads = true;
+            }
+            Request::Transaction(request) => self.transactions.take(now, state, request, caller, outcome),
             Request::List => answers.push((caller, Ok(self.list()))),
             Request::Describe { group } => {
                 let described = self.groups.get(&group).map(|group| Answer::Described(group.describe()));
@@ -101,6 +125,8 @@ impl<C: Caller> Machine for Coordinator<C> {
 
     fn finish(&mut self, now: Now, outcome: &mut Outcome<C>) {
         let at = now.monotonic;
+        self.transactions.finish(now, outcome);
+        self.staging.finish(at, outcome);
         let pause = at.since(self.stepped);
         self.stepped = at;
         for (name, group) in &mut self.groups {
@@ -123,7 +149,7 @@ impl<C: Caller> Machine for Coordinator<C> {
             self.groups.iter().map(|(name, group)| (name.clone(), group.empty_since_ms())).collect();
         for (name, empty_since_ms) in groups {
             // The state lacks what this step has committed, so a new commit would look old.
-            if empty_since_ms.is_some() && self.touched.contains(&name) {
+            if empty_since_ms.is_some() && (self.touched.contains(&name) || self.staging.has(&name)) {
                 continue;
             }
             let times = (now.wall_ms, empty_since_ms);
@@ -136,16 +162,18 @@ impl<C: Caller> Machine for Coordinator<C> {
     }
 
     fn next_step(&self) -> Option<MonotonicTime> {
-        let due = self.groups.values().filter_map(Group::next_tick).min()?;
-        Some(due.min(self.stepped.plus(STEP_EVERY)))
+        let of_groups = self.groups.values().filter_map(Group::next_tick).min();
+        let of_groups = of_groups.map(|due| due.min(self.stepped.plus(STEP_EVERY)));
+        [of_groups, self.staging.next_step(), self.transactions.next_step()].into_iter().flatten().min()
     }
 
     fn into_callers(self) -> impl Iterator<Item = C> {
-        self.groups.into_values().flat_map(Group::into_callers)
+        let of_groups = self.groups.into_values().flat_map(Group::into_callers);
+        of_groups.chain(self.staging.into_callers()).chain(self.transactions.into_callers())
     }
 }
 
-impl<C: Caller> Coordinator<C> {
+impl<C: Caller, const EPOCH_MAX: i16> Coordinator<C, EPOCH_MAX> {
     /// Returns a group that the caller may change.
     fn touch(&mut self, name: &str) -> Option<&mut Group<C>> {
         let group = self.groups.get_mut(name)?;
@@ -169,36 +197,6 @@ impl<C: Caller> Coordinator<C> {
         answers.push((caller, Err(error)));
     }
 
-    fn commit(&mut self, now: Now, commit: Commit, changes: &mut Vec<Change>) -> Result<Answer, GroupError> {
-        let Commit { from, positions } = commit;
-        if !is_name(&from.group) {
-            return Err(GroupError::InvalidName);
-        }
-        if !self.groups.contains_key(&from.group) {
-            if from.generation >= 0 {
-                return Err(GroupError::OldGeneration);
-            }
-            self.groups.insert(from.group.clone(), Group::new());
-        }
-        if let Some(group) = self.touch(&from.group) {
-            group.check_commit(now.monotonic, &from)?;
-        }
-        // A partition that is named many times is stored once, with its last offset.
-        let mut kept = BTreeMap::new();
-        let keep = |(partition, position): (Partition, CommittedOffset)| {
-            if position.metadata.len() > METADATA_BYTES_MAX {
-                return Err(GroupError::Metadata);
-            }
-            kept.insert(partition, CommittedOffset { at_ms: now.wall_ms, ..position });
-            Ok(())
-        };
-        let results = positions.into_iter().map(keep).collect();
-        for (partition, position) in kept {
-            changes.push((offset_key(&from.group, partition), Some(encode_offset(&position))));
-        }
-        Ok(Answer::Committed(results))
-    }
-
     fn list(&self) -> Answer {
         let listed = |(name, group): (&String, &Group<C>)| Listed {
             group: name.clone(),
@@ -213,6 +211,9 @@ impl<C: Caller> Coordinator<C> {
         let group = self.groups.get(name).ok_or(GroupError::UnknownGroup)?;
         if group.phase() != PhaseName::Empty {
             return Err(GroupError::HasMembers);
+        }
+        if self.staging.has(name) {
+            return Err(GroupError::InTransaction);
         }
         let prefix = offsets_prefix(name);
         // Commits of this step aren't in the state yet.

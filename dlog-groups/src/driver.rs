@@ -6,7 +6,7 @@
 //! 1. The machine handles the waiting requests and its timeouts.
 //! 2. Their changes are proposed for this term alone, so that a deposed leader can't commit them.
 //!    If the step only read, a majority confirms that this node still leads instead.
-//! 3. The answers are sent. So no answer depends on an uncommitted or outdated state.
+//! 3. The answers and messages are sent. So none depends on an uncommitted or outdated state.
 //! 4. The next step waits until the changes are applied here, because it reads the state.
 //!
 //! When the term ends or a step fails, the machine is dropped, and its callers have to ask again.
@@ -16,6 +16,7 @@
 
 use crate::changes::{self, Change};
 use crate::machine::{Machine, Now, Outcome, StateView};
+use crate::message::Message;
 use bytes::Bytes;
 use dlog_core::error::{ErrorCode, ErrorDetail};
 use dlog_core::limits::COMMAND_BYTES_MAX;
@@ -73,6 +74,8 @@ pub enum Action<C, A> {
     ReadIndex,
     /// Send each answer to its caller.
     Answer(Vec<(C, A)>),
+    /// Send each message, without waiting for its result.
+    Send(Vec<Message>),
     /// Tell these callers to find the leader and ask again. Their requests may have taken effect.
     Redirect { callers: Vec<C>, cause: Cause },
     /// Poll again when a request or a result arrives, when [`ReplicaStatus::leads`] changes, or
@@ -126,6 +129,9 @@ struct Leader<M: Machine> {
     entries: VecDeque<Bytes>,
     /// The current step's answers.
     answers: Vec<(M::Caller, M::Answer)>,
+    /// The current step's messages, and those that may leave.
+    messages: Vec<Message>,
+    released: Vec<Message>,
 }
 
 enum Phase {
@@ -217,6 +223,9 @@ impl<M: Machine> Driver<M> {
         node: &impl Environment,
     ) -> Result<Option<ActionOf<M>>, Cause> {
         let Some(leader) = &mut self.leader else { return Ok(self.follow(replica)) };
+        if !leader.released.is_empty() {
+            return Ok(Some(Action::Send(std::mem::take(&mut leader.released))));
+        }
         let is_deposed = replica.leads != Some(leader.term);
         let (phase, action) = match std::mem::replace(&mut leader.phase, Phase::Idle) {
             Phase::Proposing => {
@@ -279,6 +288,8 @@ impl<M: Machine> Leader<M> {
             expire_at: MonotonicTime::default(),
             entries: VecDeque::from([changes::encode(Vec::new())]),
             answers: Vec::new(),
+            messages: Vec::new(),
+            released: Vec::new(),
         }
     }
 
@@ -314,14 +325,17 @@ impl<M: Machine> Leader<M> {
             }
         }
         machine.finish(now, &mut outcome);
-        self.answers = outcome.answers;
+        (self.answers, self.messages) = (outcome.answers, outcome.messages);
+        if mutants::is(Mutant::MarkerBeforeDecision) {
+            self.released.append(&mut self.messages);
+        }
         Ok(if !outcome.changes.is_empty() {
             // The commit also shows that this node still leads, so reads need nothing more.
             self.entries = split(outcome.changes, options.entry_bytes).into_iter().map(changes::encode).collect();
             (Phase::Proposing, if mutants::is(Mutant::AnswerBeforeCommit) { self.release_answers() } else { None })
         } else if outcome.reads && !mutants::is(Mutant::ReadUnconfirmed) {
             (Phase::InFlight, Some(Action::ReadIndex))
-        } else if self.answers.is_empty() {
+        } else if self.answers.is_empty() && self.messages.is_empty() && self.released.is_empty() {
             // The shell gets control back even if the next step is due already.
             (Phase::Idle, Some(Action::Wait(Some(Wake::At(due(machine, self.expire_at))))))
         } else {
@@ -330,6 +344,7 @@ impl<M: Machine> Leader<M> {
     }
 
     fn release_answers(&mut self) -> Option<ActionOf<M>> {
+        self.released.append(&mut self.messages);
         (!self.answers.is_empty()).then(|| Action::Answer(std::mem::take(&mut self.answers)))
     }
 

@@ -42,4 +42,10 @@ pub enum GroupError {
     InUse(String),
     #[error("the metadata of a position has at most {} bytes", crate::request::METADATA_BYTES_MAX)]
     Metadata,
+    /// The group can't be deleted yet.
+    #[error("the group has offsets in an open transaction; `dlog transaction list` shows it")]
+    InTransaction,
+    /// The refusal of a request about a transaction, or of the check for offsets in one.
+    #[error(transparent)]
+    Transaction(#[from] crate::transactions::TransactionError),
 }

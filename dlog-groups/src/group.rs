@@ -487,6 +487,15 @@ impl<C: Caller> Group<C> {
         if matches!(self.phase, Phase::Completing { .. }) { Err(GroupError::Rebalancing) } else { Ok(()) }
     }
 
+    /// Checks the sender of offsets in a transaction. The phase doesn't matter, and older clients
+    /// name no member.
+    pub(crate) fn check_stage(&mut self, now: MonotonicTime, from: &Membership) -> Result<(), GroupError> {
+        if from.generation < 0 && from.member.is_empty() && from.instance.is_none() {
+            return Ok(());
+        }
+        self.check(now, from).map(drop)
+    }
+
     /// Removes a member that leaves, or an invited client that no longer wants to join.
     pub(crate) fn leave(
         &mut self,

@@ -1,4 +1,5 @@
 //! Consumer groups: their members, the partitions of each member, and the committed offsets.
+//! The same logs keep [`transactions`].
 //!
 //! A [`Coordinator`] has the groups of one log. It is a plain state machine: it gets the time and
 //! the requests, and returns answers and *changes* of keys. The [`driver`] runs it while this node
@@ -18,14 +19,18 @@
 
 pub mod changes;
 pub mod committed_offsets;
+mod connections;
 pub mod coordinator;
 pub mod driver;
 pub mod error;
 pub mod group;
 pub mod machine;
+pub mod message;
 pub mod request;
+mod staging;
 mod state;
 mod subscription;
+pub mod transactions;
 
 pub use changes::Change;
 pub use coordinator::Coordinator;
@@ -34,7 +39,8 @@ pub use group::Caller;
 pub use machine::{Now, StateView};
 pub use request::{Answer, Request};
 
-/// The partition of the topic `__coordinator` that stores the group of this name.
+/// The partition of the topic `__coordinator` that stores the group, or the transactional id, of
+/// this name.
 pub fn coordinator_of(group: &str) -> u32 {
     crc32c::crc32c(group.as_bytes()) % dlog_core::limits::COORDINATORS
 }

@@ -2,6 +2,7 @@
 //! [`Driver`](crate::driver::Driver) calls it.
 
 use crate::changes::Change;
+use crate::message::Message;
 use bytes::Bytes;
 use dlog_core::{MonotonicTime, TopicId};
 
@@ -26,6 +27,8 @@ pub struct Outcome<C, A> {
     pub changes: Vec<Change>,
     /// Each answer with the caller that waits for it.
     pub answers: Vec<(C, A)>,
+    /// They leave with the answers.
+    pub messages: Vec<Message>,
     /// Whether an answer must reflect the newest state. If so, a majority must first confirm that
     /// this node still leads.
     pub reads: bool,
@@ -33,7 +36,7 @@ pub struct Outcome<C, A> {
 
 impl<C, A> Default for Outcome<C, A> {
     fn default() -> Outcome<C, A> {
-        Outcome { changes: Vec::new(), answers: Vec::new(), reads: false }
+        Outcome { changes: Vec::new(), answers: Vec::new(), messages: Vec::new(), reads: false }
     }
 }
 

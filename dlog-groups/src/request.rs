@@ -1,8 +1,10 @@
 //! The requests to a coordinator, and its answers.
 
 use crate::error::GroupError;
+use crate::transactions::{self, TransactionError};
 use bytes::Bytes;
-use dlog_core::{Offset, PartitionIndex, TopicId};
+use dlog_core::transaction::{CheckId, InTransaction, Marker, ProducerEpoch};
+use dlog_core::{MonotonicTime, Offset, PartitionIndex, TopicId};
 use std::time::Duration;
 
 /// The most bytes of a group's name.
@@ -34,6 +36,23 @@ pub enum Request {
         /// `None` means all partitions.
         partitions: Option<Vec<Partition>>,
     },
+    /// Like [`Request::Offsets`], and also finds the partitions that have an offset in a transaction
+    /// which hasn't ended.
+    StableOffsets { group: String, partitions: Option<Vec<Partition>> },
+    /// Offsets that become committed offsets if their transaction commits.
+    Stage {
+        commit: Commit,
+        transaction: InTransaction,
+        producer: ProducerEpoch,
+        /// When the connection of a request of Kafka's old protocol was accepted.
+        connected: Option<MonotonicTime>,
+    },
+    /// The answer to a [`crate::message::Message::Check`]. It gets no answer itself.
+    Checked { id: CheckId, result: Result<u64, TransactionError> },
+    /// Ends a transaction in a group.
+    Marker { group: String, marker: Marker },
+    /// A request about a transactional id.
+    Transaction(transactions::Request),
     /// Lists the groups of this coordinator.
     List,
     /// Describes a group and its members.
@@ -159,16 +178,20 @@ pub enum Answer {
         /// The member's assignment, in the protocol's own format.
         assignment: Bytes,
     },
-    /// To [`Request::Heartbeat`], [`Request::Delete`] and [`Request::DeleteOffsets`].
+    /// To [`Request::Heartbeat`], [`Request::Delete`], [`Request::DeleteOffsets`] and [`Request::Marker`].
     Done,
     /// To [`Request::Leave`]: a result for each member.
     Left(Vec<Result<(), GroupError>>),
-    /// To [`Request::Commit`]: a result for each offset.
+    /// To [`Request::Commit`] and [`Request::Stage`]: a result for each offset.
     Committed(Vec<Result<(), GroupError>>),
     /// To [`Request::DeleteUnusedOffsets`]: a result for each topic.
     Deleted(Vec<Result<(), GroupError>>),
     /// To [`Request::Offsets`]. Partitions without a committed offset are left out.
     Offsets(Vec<(Partition, CommittedOffset)>),
+    /// To [`Request::StableOffsets`]. Unstable partitions are left out of `offsets`.
+    StableOffsets { offsets: Vec<(Partition, CommittedOffset)>, unstable: Vec<Partition> },
+    /// To [`Request::Transaction`].
+    Transaction(transactions::Answer),
     /// To [`Request::List`].
     Groups(Vec<Listed>),
     /// To [`Request::Describe`].

@@ -4,13 +4,18 @@
 //! |---|---|
 //! | `group/` and the group's name | the group: [`GroupValue`] |
 //! | `position/`, the name's length (u16 BE), the name, topic id (u64 BE), partition (u32 BE) | [`OffsetValue`] |
+//! | `staged/`, the same with a producer id (i64 BE) before the topic id | [`StagedValue`] |
+//!
+//! `transactions/stored.rs` has the keys of transactional ids.
 
 use crate::request::{CommittedOffset, Partition};
-use dlog_core::{PartitionIndex, TopicId};
+use crate::staging::Staged;
+use dlog_core::{PartitionIndex, ProducerId, TopicId};
 use prost::Message as _;
 
 pub(crate) const GROUPS: &[u8] = b"group/";
 pub(crate) const OFFSETS: &[u8] = b"position/";
+pub(crate) const STAGED: &[u8] = b"staged/";
 /// Bytes of the topic id and partition at the end of a committed offset's key.
 const PARTITION_BYTES: usize = 12;
 
@@ -75,6 +80,17 @@ struct OffsetValue {
     at_ms: i64,
 }
 
+#[derive(Clone, PartialEq, prost::Message)]
+struct StagedValue {
+    #[prost(uint64, tag = "1")]
+    number: u64,
+    #[prost(uint64, tag = "2")]
+    order: u64,
+    /// An [`OffsetValue`].
+    #[prost(bytes = "vec", tag = "3")]
+    offset: Vec<u8>,
+}
+
 pub(crate) fn group_key(group: &str) -> Vec<u8> {
     [GROUPS, group.as_bytes()].concat()
 }
@@ -86,7 +102,14 @@ pub(crate) fn offsets_prefix(group: &str) -> Vec<u8> {
 }
 
 pub(crate) fn offset_key(group: &str, partition: Partition) -> Vec<u8> {
-    let mut key = offsets_prefix(group);
+    with_partition(offsets_prefix(group), partition)
+}
+
+pub(crate) fn staged_key(group: &str, producer: ProducerId, partition: Partition) -> Vec<u8> {
+    with_partition([STAGED, &offsets_prefix(group)[OFFSETS.len()..], &producer.0.to_be_bytes()].concat(), partition)
+}
+
+fn with_partition(mut key: Vec<u8>, partition: Partition) -> Vec<u8> {
     key.extend_from_slice(&partition.0.0.to_be_bytes());
     key.extend_from_slice(&partition.1.0.to_be_bytes());
     key
@@ -101,8 +124,25 @@ pub(crate) fn partition_of(key: &[u8]) -> Option<Partition> {
 
 /// The group in a committed offset's key.
 pub(crate) fn group_of(key: &[u8]) -> Option<&str> {
-    let (length, rest) = key.strip_prefix(OFFSETS)?.split_first_chunk::<2>()?;
-    str::from_utf8(rest.get(..usize::from(u16::from_be_bytes(*length)))?).ok()
+    split_name(key.strip_prefix(OFFSETS)?).map(|(group, _)| group)
+}
+
+fn split_name(bytes: &[u8]) -> Option<(&str, &[u8])> {
+    let (length, rest) = bytes.split_first_chunk::<2>()?;
+    let (name, rest) = rest.split_at_checked(usize::from(u16::from_be_bytes(*length)))?;
+    Some((str::from_utf8(name).ok()?, rest))
+}
+
+pub(crate) fn encode_staged(staged: &Staged) -> Vec<u8> {
+    StagedValue { number: staged.number, order: staged.order, offset: encode_offset(&staged.offset) }.encode_to_vec()
+}
+
+/// The group of a staged offset, its partition and producer, and the offset.
+pub(crate) fn decode_staged<'a>(key: &'a [u8], value: &[u8]) -> Option<(&'a str, (Partition, ProducerId), Staged)> {
+    let (group, rest) = split_name(key.strip_prefix(STAGED)?)?;
+    let producer = ProducerId(i64::from_be_bytes(*rest.first_chunk()?));
+    let StagedValue { number, order, offset } = StagedValue::decode(value).ok()?;
+    Some((group, (partition_of(rest)?, producer), Staged { number, order, offset: decode_offset(&offset)? }))
 }
 
 pub(crate) fn encode_offset(position: &CommittedOffset) -> Vec<u8> {

@@ -3,10 +3,12 @@
 mod deletion;
 mod identities;
 mod sizes;
+mod staging;
 mod timeouts;
+mod transactions;
 
 use super::*;
-use crate::request::{Joined, Leaver, Sync};
+use crate::request::{Commit, CommittedOffset, Joined, Leaver, Sync};
 use bytes::Bytes;
 use dlog_core::PartitionIndex;
 use std::cell::RefCell;
@@ -39,11 +41,12 @@ impl Caller for Waiting {
 /// A coordinator whose changes are committed at once.
 struct World {
     state: Map,
-    coordinator: Coordinator<Waiting>,
+    coordinator: Coordinator<Waiting, 5>,
     now: Now,
     requests: u64,
     gone: Rc<RefCell<BTreeSet<u64>>>,
     answers: BTreeMap<u64, Result<Answer, GroupError>>,
+    messages: Vec<crate::message::Message>,
 }
 
 impl World {
@@ -51,10 +54,11 @@ impl World {
         let now = Now { monotonic: MonotonicTime(1), wall_ms: 1_000_000 };
         let coordinator = Coordinator::load(now.monotonic, &Map::default()).expect("empty");
         let (gone, answers) = Default::default();
-        World { state: Map::default(), coordinator, now, requests: 0, gone, answers }
+        World { state: Map::default(), coordinator, now, requests: 0, gone, answers, messages: Vec::new() }
     }
 
     fn keep(&mut self, outcome: Outcome<Waiting>) {
+        self.messages.extend(outcome.messages);
         for (key, value) in outcome.changes {
             let entry = crate::changes::encode(vec![(key.clone(), value.clone())]);
             assert!(entry.len() <= dlog_core::limits::COMMAND_BYTES_MAX, "a change has {} bytes", entry.len());

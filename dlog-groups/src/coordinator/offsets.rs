@@ -1,0 +1,86 @@
+//! The requests that commit offsets, at once or in a transaction.
+
+use super::{Coordinator, Outcome, is_name};
+use crate::changes::Change;
+use crate::error::GroupError;
+use crate::group::{Caller, Group};
+use crate::machine::{Now, StateView};
+use crate::request::{Answer, Commit, CommittedOffset, METADATA_BYTES_MAX, Membership, Partition};
+use crate::state::{encode_offset, offset_key};
+use crate::transactions::TransactionError;
+use dlog_core::transaction::CheckId;
+use std::collections::BTreeMap;
+
+impl<C: Caller, const EPOCH_MAX: i16> Coordinator<C, EPOCH_MAX> {
+    pub(super) fn commit(&mut self, now: Now, commit: Commit, changes: &mut Vec<Change>) -> Result<Answer, GroupError> {
+        let Commit { from, positions } = commit;
+        self.group_of(&from)?.check_commit(now.monotonic, &from)?;
+        let (offsets, answer) = accept(positions, now.wall_ms);
+        for (partition, offset) in offsets {
+            changes.push((offset_key(&from.group, partition), Some(encode_offset(&offset))));
+            // The later request wins, as in Kafka.
+            self.staging.remove(&from.group, partition, |_, _| true, changes);
+        }
+        Ok(answer)
+    }
+
+    /// Stages the offsets that have waited for this check.
+    pub(super) fn stage(
+        &mut self,
+        now: Now,
+        id: CheckId,
+        result: Result<u64, TransactionError>,
+        outcome: &mut Outcome<C>,
+    ) {
+        let Some(held) = self.staging.take_held(id) else { return };
+        let number = result.and_then(|number| match held.is_overtaken(number) {
+            true => Err(TransactionError::Ending),
+            false => Ok(number),
+        });
+        let Commit { from, positions } = held.commit;
+        let answer = number.map_err(GroupError::from).and_then(|number| {
+            self.group_of(&from)?.check_stage(now.monotonic, &from)?;
+            let (offsets, answer) = accept(positions, now.wall_ms);
+            self.staging.stage(&from.group, (held.producer, number), offsets, &mut outcome.changes);
+            Ok(answer)
+        });
+        outcome.answers.push((held.caller, answer));
+    }
+
+    pub(super) fn stable_offsets(&self, state: &impl StateView, group: &str, of: Option<Vec<Partition>>) -> Answer {
+        let mut offsets = crate::committed_offsets::read(state, group, of.as_deref());
+        let mut unstable = self.staging.unstable(group);
+        offsets.retain(|(partition, _)| unstable.binary_search(partition).is_err());
+        if let Some(mut asked) = of {
+            asked.sort_unstable();
+            unstable.retain(|partition| asked.binary_search(partition).is_ok());
+        }
+        Answer::StableOffsets { offsets, unstable }
+    }
+
+    /// The sender's group. A client outside a group makes it.
+    fn group_of(&mut self, from: &Membership) -> Result<&mut Group<C>, GroupError> {
+        if !is_name(&from.group) {
+            return Err(GroupError::InvalidName);
+        }
+        if from.generation < 0 && !self.groups.contains_key(&from.group) {
+            self.groups.insert(from.group.clone(), Group::new());
+        }
+        self.touch(&from.group).ok_or(GroupError::OldGeneration)
+    }
+}
+
+/// The valid offsets of a request, and its answer. Of a partition that is named many times, the
+/// last offset counts.
+fn accept(offsets: Vec<(Partition, CommittedOffset)>, wall_ms: i64) -> (BTreeMap<Partition, CommittedOffset>, Answer) {
+    let mut kept = BTreeMap::new();
+    let keep = |(partition, offset): (Partition, CommittedOffset)| {
+        if offset.metadata.len() > METADATA_BYTES_MAX {
+            return Err(GroupError::Metadata);
+        }
+        kept.insert(partition, CommittedOffset { at_ms: wall_ms, ..offset });
+        Ok(())
+    };
+    let results = offsets.into_iter().map(keep).collect();
+    (kept, Answer::Committed(results))
+}
