@@ -89,6 +89,14 @@ groups:
           summary: "Consumers of {{ $labels.instance }} requested damaged data of which no replica has an intact copy"
           runbook: docs/operating/runbook.md#data-is-damaged
 
+      - alert: DlogTransactionStuck
+        expr: dlog_transaction_oldest_seconds > 600
+        labels:
+          severity: ticket
+        annotations:
+          summary: "A transaction coordinated by {{ $labels.instance }} has held readers back for over 10 minutes"
+          runbook: docs/operating/runbook.md#a-transaction-is-stuck
+
       - alert: DlogCompactionStalled
         expr: dlog_compaction_stalled_partitions > 0
         for: 5m

@@ -13,8 +13,10 @@ pub mod peers;
 pub mod reading;
 pub mod security;
 pub mod successor;
+pub mod transactions;
 
 pub use crate::cluster::readiness::Readiness;
 pub use crate::shard::replicas::reads::{EndAsked, TimeQuery};
 pub use crate::shard::replicas::{CompactionStatus, ReplicaHandle, ReplicaProgress};
 pub use crate::state::context::NodeContext;
+pub use dlog_consensus::ProducerStatus;

@@ -22,6 +22,7 @@ pub mod registration;
 pub mod report;
 pub mod sampling;
 pub mod snapshots;
+pub mod transactions;
 pub mod unread;
 pub mod upgrade;
 pub mod voters;

@@ -7,6 +7,7 @@ mod formation;
 
 use crate::api::metrics_page::Page;
 use crate::api::peers::{Formed, Greeter, PeerApi};
+use crate::api::transactions::courier;
 use crate::auth::Auth;
 use crate::base::clock::Clock;
 use crate::base::config::NodeConfig;
@@ -15,8 +16,8 @@ use crate::cluster::cleaner::CleanerThread;
 use crate::cluster::readiness::{Readiness, Running};
 use crate::cluster::reconciler::Reconciler;
 use crate::cluster::{
-    auth_rules, clocks, compare, confirmations, lag, leaders, leadership, planner, registration, sampling, upgrade,
-    voters,
+    auth_rules, clocks, compare, confirmations, lag, leaders, leadership, planner, registration, sampling,
+    transactions, upgrade, voters,
 };
 use crate::metrics::Metrics;
 use crate::peer::address_book::AddressBook;
@@ -244,7 +245,7 @@ impl Node {
 }
 
 /// Starts the background tasks for leaders, voters, replicas, the clock and the log.
-fn background_tasks(context: &Arc<NodeContext>) -> [JoinHandle<()>; 11] {
+fn background_tasks(context: &Arc<NodeContext>) -> [JoinHandle<()>; 13] {
     [
         tokio::spawn(auth_rules::follow_catalogue(Arc::clone(context))),
         tokio::spawn(auth_rules::follow_folder(Arc::clone(context))),
@@ -257,6 +258,8 @@ fn background_tasks(context: &Arc<NodeContext>) -> [JoinHandle<()>; 11] {
         tokio::spawn(clocks::compare(Arc::clone(context))),
         tokio::spawn(lag::keep_measuring(Arc::clone(context))),
         tokio::spawn(sampling::keep(Arc::clone(context))),
+        tokio::spawn(courier::run(Arc::clone(context))),
+        tokio::spawn(transactions::keep_watching(Arc::clone(context))),
     ]
 }
 

@@ -110,6 +110,8 @@ pub struct Metrics {
     pub compaction_passes: Count,
     /// Bytes of the chunks that they have committed.
     pub compaction_copied_bytes: Count,
+    /// Transactions that coordinators here have decided, by [`dlog_groups::message::Decision`].
+    pub transactions: [Count; 3],
     /// Bytes that the scrub read.
     pub scrub_bytes: Count,
     /// Times that the scrub has read everything.
@@ -151,6 +153,7 @@ impl Metrics {
             leader_changes: Count::default(),
             faults_found: Count::default(),
             faults_repaired: Count::default(),
+            transactions: Default::default(),
             scrub_bytes: Count::default(),
             scrub_passes: Count::default(),
             compaction_passes: Count::default(),

@@ -8,6 +8,7 @@ pub mod committer_thread;
 pub mod confirmation;
 pub mod convert;
 pub mod disk_health;
+pub mod errands;
 pub mod flusher_thread;
 pub mod heartbeats;
 pub mod inbox;

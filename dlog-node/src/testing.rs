@@ -139,6 +139,7 @@ pub fn config(data_dir: &Path) -> NodeConfig {
         single: false,
         disk_reserve: None,
         disk_stall: DISK_STALL,
+        transaction_timeout_max: crate::base::config::TRANSACTION_TIMEOUT_MAX,
         file_handles: u64::MAX,
     }
 }
@@ -146,6 +147,8 @@ pub fn config(data_dir: &Path) -> NodeConfig {
 /// A leader with an empty log.
 pub fn leading(replica: ReplicaId) -> ReplicaProgress {
     ReplicaProgress {
+        open_from: None,
+        has_transactions: false,
         high_watermark: Offset::ZERO,
         commit: LogIndex::ZERO,
         read_bound: Offset::ZERO,

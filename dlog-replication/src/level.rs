@@ -25,6 +25,7 @@
 //! - the settings `cleanup.policy`, `delete.retention.ms` and `min.compaction.lag.ms`
 //!
 //! Level 4 allows:
+//! - compaction and transactions
 //! - all other topic settings, and values beyond dlog's limits
 //! - partitions on nodes that the client chose: [`CreateTopic::assignment`](crate::command::CreateTopic)
 
@@ -41,6 +42,8 @@ pub const LEVEL_BEFORE: u32 = 3;
 pub const LEVEL_OF_ACCESS: u32 = 3;
 /// The level from which logs are compacted.
 pub const LEVEL_OF_COMPACTION: u32 = 4;
+/// The level from which producers may use transactions.
+pub const LEVEL_OF_TRANSACTIONS: u32 = 4;
 
 impl CommandBody {
     /// The level that the catalogue must have before such a command may be proposed.

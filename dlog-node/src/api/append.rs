@@ -2,7 +2,7 @@
 //! to the shard, and [`Submitted::acked`] waits for the result. [`submit`] does the first two.
 
 use super::admission::{self, Origin};
-use super::lookup;
+use super::{lookup, transactions};
 use crate::auth::{Caller, Direction, Operation, Permission};
 use crate::base::clock::wall_clock;
 use crate::base::errors::{invalid_argument, shutting_down};
@@ -12,8 +12,9 @@ use crate::shard::replicas::ReplicaHandle;
 use crate::state::context::NodeContext;
 use bytes::Bytes;
 use dlog_consensus::{Appended, Proposal, Reply};
-use dlog_core::batch::TimestampType;
+use dlog_core::batch::{BatchHeader, TimestampType};
 use dlog_core::error::{ErrorCode, ErrorDetail, Stage};
+use dlog_core::transaction::InTransaction;
 use dlog_core::{LogId, Offset, PartitionIndex, RequestId, TimestampMs};
 use dlog_protocol::{Acks, TopicRef};
 use std::sync::Arc;
@@ -45,6 +46,8 @@ pub struct Submission {
     pub batch: Bytes,
     /// How durable the batch must be before the answer.
     pub acks: Acks,
+    /// The request's transactional id. A transactional batch needs one.
+    pub transaction: Option<InTransaction>,
     /// The time until which the producer waits for the answer.
     pub deadline: Instant,
 }
@@ -138,9 +141,24 @@ pub fn check(context: &NodeContext, caller: &Caller, submission: &Submission) ->
     let may_restore =
         || context.auth.is_open() || caller.has(Permission::topic(Operation::AlterConfigs, topic.name.as_str()));
     let origin = admission::check_batch(&submission.batch, topic, may_restore).map_err(refused)?;
+    check_transaction(context, caller, submission).map_err(refused)?;
     caller.charge(Direction::Produce, submission.batch.len());
     let append_time = (topic.settings.timestamp_type() == TimestampType::Append).then(wall_clock);
     Ok(Checked { log, any_first_sequence: false, origin, append_time })
+}
+
+/// Checks that a transactional batch names an id that the caller may use.
+fn check_transaction(context: &NodeContext, caller: &Caller, submission: &Submission) -> Result<(), ErrorDetail> {
+    if !BatchHeader::decode(&submission.batch).is_ok_and(|header| header.is_transactional()) {
+        return Ok(());
+    }
+    let Some(transaction) = &submission.transaction else {
+        let text = "the batch is part of a transaction, and the request names no transactional id";
+        return Err(ErrorDetail::rejected(ErrorCode::Unsupported, Stage::Admission, text));
+    };
+    let may = caller.may(Permission::transactional_id(Operation::Write, &transaction.id));
+    may.map_err(|error| ErrorDetail { stage: Stage::Apply, ..error })?;
+    if transactions::is_enabled(context) { Ok(()) } else { Err(transactions::not_enabled()) }
 }
 
 /// Passes a checked batch to its shard. `in_flight` is released when the answer is known. If it is
@@ -163,8 +181,8 @@ pub fn hand_over(
     let (reply, answer) = oneshot::channel();
     let sent = submission.batch.len();
     // The replicator numbers the request.
-    let proposal =
-        Proposal { request: RequestId(0), batch: submission.batch, append_time, any_first_sequence, chain, acks };
+    let Submission { batch, transaction, .. } = submission;
+    let proposal = Proposal { request: RequestId(0), batch, append_time, any_first_sequence, chain, transaction, acks };
     if !handle.inbox.send(ShardMessage::Propose { replica: handle.replica, proposal, permit, reply }) {
         return Err(shutting_down());
     }

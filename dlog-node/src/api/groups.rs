@@ -108,6 +108,8 @@ fn refusal(error: &GroupError) -> ErrorDetail {
         | GroupError::Protocol
         | GroupError::HasMembers
         | GroupError::Subscribed
+        | GroupError::InTransaction
+        | GroupError::Transaction(_)
         | GroupError::InUse(_) => ErrorCode::GroupInUse,
     };
     ErrorDetail::rejected(code, Stage::Service, error.to_string())

@@ -135,6 +135,12 @@ fn groups(samples: &mut Samples, context: &NodeContext) {
         samples.add(families::GROUP_LAG_SECONDS, labels(), Value::Real(seconds));
         samples.add(families::GROUP_LOST, labels(), Value::Whole(lag.lost));
     }
+    for (result, count) in ["committed", "aborted", "timed_out"].into_iter().zip(&context.metrics.transactions) {
+        samples.labelled(families::TRANSACTIONS, "result", result, count.get());
+    }
+    let oldest = context.groups.busy_transactions().iter().filter_map(|id| id.began_ms).min();
+    let seconds = oldest.map_or(0.0, |since| (now_ms - since).max(0) as f64 / 1000.0);
+    samples.add(families::TRANSACTION_OLDEST, Vec::new(), Value::Real(seconds));
 }
 
 fn disks(samples: &mut Samples, context: &NodeContext) {

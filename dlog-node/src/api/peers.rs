@@ -4,6 +4,7 @@ pub mod incoming;
 
 pub use incoming::PeerConnection;
 
+use super::transactions::targets;
 use crate::api::groups::GroupApi;
 use crate::auth::{Auth, Transport};
 use crate::base::errors::shutting_down;
@@ -153,6 +154,17 @@ impl PeerApi {
     /// The records after some offsets, for the lag of consumer groups.
     pub async fn unread(&self, request: v1::UnreadRequest) -> Result<v1::UnreadResponse, ErrorDetail> {
         Ok(v1::UnreadResponse { places: unread::here(self.context(&request.cluster_id)?, request.places).await })
+    }
+
+    pub async fn check_transaction(
+        &self,
+        request: v1::CheckTransactionRequest,
+    ) -> Result<v1::CheckTransactionResponse, ErrorDetail> {
+        targets::answer_check(self.context(&request.cluster_id)?, request).await
+    }
+
+    pub async fn write_marker(&self, request: v1::WriteMarkerRequest) -> Result<v1::WriteMarkerResponse, ErrorDetail> {
+        targets::answer_marker(self.context(&request.cluster_id)?, request).await
     }
 
     pub fn access_report(&self, request: &v1::AccessReportRequest) -> Result<v1::AccessReportResponse, ErrorDetail> {

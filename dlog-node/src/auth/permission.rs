@@ -29,6 +29,10 @@ impl<'a> Permission<'a> {
         Permission { operation, resource: Resource::Group, name }
     }
 
+    pub fn transactional_id(operation: Operation, name: &'a str) -> Permission<'a> {
+        Permission { operation, resource: Resource::TransactionalId, name }
+    }
+
     /// Says what a user may not do, and the command that allows it.
     pub(super) fn refusal(self, user: &str) -> String {
         use Operation::{Alter, Create, Delete, Describe, DescribeConfigs, Read, Write};
@@ -53,7 +57,14 @@ impl<'a> Permission<'a> {
                      groups"
                 );
             }
-            (Resource::Group | Resource::TransactionalId, _) => {
+            (Resource::TransactionalId, _) => {
+                let or_grant = grant_with("--transactional-id").map(|command| format!(", or: {command}"));
+                let or_grant = or_grant.unwrap_or_default();
+                return format!(
+                    "{user} may use the transactional ids {user} and {user}.…, not {name}. Rename it{or_grant}"
+                );
+            }
+            (Resource::Group, _) => {
                 let or_grant = grant_with("--group").map(|command| format!(", or: {command}")).unwrap_or_default();
                 return format!("{user} may use the groups {user} and {user}.…, not {name}. Rename it{or_grant}");
             }

@@ -6,6 +6,7 @@ use crate::base::listen_on::ListenOn;
 use anyhow::{bail, ensure};
 use dlog_core::limits;
 use dlog_core::text::check_name;
+use dlog_groups::transactions::IDLE_KEPT;
 use dlog_protocol::tls::TlsClient;
 use dlog_storage::StallBounds;
 use std::collections::BTreeMap;
@@ -50,6 +51,8 @@ pub struct NodeConfig {
     pub disk_reserve: Option<u64>,
     /// How long the disk may take for one operation.
     pub disk_stall: StallBounds,
+    /// The longest timeout that a producer may choose for its transactions.
+    pub transaction_timeout_max: Duration,
     /// The node's limit on file descriptors: that of the process, or its share of it.
     pub file_handles: u64,
 }
@@ -68,6 +71,8 @@ pub const SHARDS_MAX: u16 = 64;
 /// enough for clients.
 pub const DISK_STALL: StallBounds =
     StallBounds { stuck_after: Duration::from_secs(10), hopeless_after: Duration::from_secs(60) };
+/// The default for the longest timeout of a transaction. It is the one that Flink asks for.
+pub const TRANSACTION_TIMEOUT_MAX: Duration = Duration::from_secs(3600);
 /// The shortest disk timeout: several ticks of the thread that checks it.
 const DISK_STALL_MIN: Duration = Duration::from_millis(500);
 
@@ -101,6 +106,11 @@ impl NodeConfig {
             stuck_after >= DISK_STALL_MIN && stuck_after <= hopeless_after,
             "--disk-stuck-after is {stuck_after:?} and --disk-exit-after {hopeless_after:?}; \
              the first must be at least {DISK_STALL_MIN:?}, and at most the second"
+        );
+        ensure!(
+            (Duration::from_secs(1)..=IDLE_KEPT).contains(&self.transaction_timeout_max),
+            "--transaction-timeout-max is {:?}; it must be between 1s and 7d",
+            self.transaction_timeout_max
         );
         let clients = self.clients.iter().map(|client| &client.listen);
         let listeners: Vec<&ListenOn> = clients.chain([&self.peer_listen]).chain(&self.ops_listen).collect();

@@ -82,6 +82,8 @@ mod tests {
 
     fn progress(leader: Option<ReplicaId>) -> ReplicaProgress {
         ReplicaProgress {
+            open_from: None,
+            has_transactions: false,
             high_watermark: Offset::ZERO,
             commit: LogIndex::ZERO,
             read_bound: Offset::ZERO,

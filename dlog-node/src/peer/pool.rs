@@ -11,8 +11,9 @@ use dlog_protocol::tls::{self, TlsClient};
 use dlog_protocol::v1::groups_client::GroupsClient;
 use dlog_protocol::v1::peer_client::PeerClient;
 use dlog_protocol::v1::{
-    AccessReportRequest, AccessReportResponse, DigestsRequest, DigestsResponse, ForwardRequest, LogPlace,
-    NodeReportRequest, NodeReportResponse, UnreadRequest, UnreadResponse,
+    AccessReportRequest, AccessReportResponse, CheckTransactionRequest, CheckTransactionResponse, DigestsRequest,
+    DigestsResponse, ForwardRequest, LogPlace, NodeReportRequest, NodeReportResponse, UnreadRequest, UnreadResponse,
+    WriteMarkerRequest,
 };
 use dlog_replication::CommandOutcome;
 use dlog_storage::ClusterId;
@@ -30,8 +31,17 @@ pub struct PeerPool {
     node: NodeId,
     book: Arc<AddressBook>,
     auth: Arc<Auth>,
-    /// The connections by address, each with the TLS settings that it was made with.
-    channels: Mutex<BTreeMap<String, (Option<TlsClient>, Channel)>>,
+    /// The connections by address and lane, each with the TLS settings that it was made with.
+    channels: Mutex<BTreeMap<(String, Lane), (Option<TlsClient>, Channel)>>,
+}
+
+/// A connection to a peer. Each has a limit on its calls. Checks wait for markers, and both can be
+/// many while a majority is missing, so neither may use up the limit of other calls.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Lane {
+    Common,
+    Checks,
+    Markers,
 }
 
 /// How every connection between nodes is set up.
@@ -77,16 +87,20 @@ impl PeerPool {
     }
 
     fn channel(&self, node: NodeId) -> Result<Channel, ErrorDetail> {
+        self.channel_of(node, Lane::Common)
+    }
+
+    fn channel_of(&self, node: NodeId, lane: Lane) -> Result<Channel, ErrorDetail> {
         let unavailable = |text: String| ErrorDetail::rejected(ErrorCode::Unavailable, Stage::Connection, text);
         let address = self.book.get(node).ok_or_else(|| unavailable(format!("node {node} has no known address")))?;
         let tls = self.auth.tls_to_peers();
         let mut channels = self.channels.lock().expect("no holder panics");
-        let channel = match channels.get(&address) {
+        let channel = match channels.get(&(address.clone(), lane)) {
             // A new certificate or a revocation needs a new handshake.
             Some((made_with, channel)) if *made_with == tls => channel.clone(),
             _ => {
                 let channel = tls::connect_lazy(&endpoint(&address).map_err(unavailable)?, tls.as_ref());
-                channels.insert(address, (tls, channel.clone()));
+                channels.insert((address, lane), (tls, channel.clone()));
                 channel
             }
         };
@@ -148,6 +162,36 @@ impl PeerPool {
         let request = UnreadRequest { cluster_id: self.cluster.0.to_vec().into(), places };
         let mut client = self.client(node)?;
         answered(node, timeout, client.unread(tonic::Request::new(request))).await
+    }
+
+    /// Asks the coordinator on `node` about a transaction.
+    ///
+    /// # Errors
+    /// As [`PeerPool::digests`], and if `node` isn't the coordinator.
+    pub async fn check_transaction(
+        &self,
+        node: NodeId,
+        mut request: CheckTransactionRequest,
+        timeout: Duration,
+    ) -> Result<CheckTransactionResponse, ErrorDetail> {
+        request.cluster_id = self.cluster.0.to_vec().into();
+        let mut client = self.channel_of(node, Lane::Checks).map(services::peer_client)?;
+        answered(node, timeout, client.check_transaction(request)).await
+    }
+
+    /// Sends a marker to the leader on `node`, and waits for its acknowledgement.
+    ///
+    /// # Errors
+    /// As [`PeerPool::digests`], and the leader's.
+    pub async fn write_marker(
+        &self,
+        node: NodeId,
+        mut request: WriteMarkerRequest,
+        timeout: Duration,
+    ) -> Result<(), ErrorDetail> {
+        request.cluster_id = self.cluster.0.to_vec().into();
+        let mut client = self.channel_of(node, Lane::Markers).map(services::peer_client)?;
+        answered(node, timeout, client.write_marker(request)).await.map(drop)
     }
 
     /// Asks `node` for a report about logins.

@@ -8,10 +8,11 @@
 use super::repair::RepairMessage;
 use crate::shard::heartbeats::Heartbeat;
 use bytes::Bytes;
-use dlog_consensus::{FetchId, PeerMessage, Proposal, Reply, StateImage, WriteId};
+use dlog_consensus::{FetchId, PeerMessage, ProducerStatus, Proposal, Reply, StateImage, WriteId};
 use dlog_core::error::{ErrorCode, ErrorDetail, Outcome, Stage};
+use dlog_core::transaction::{CheckId, Marker};
 use dlog_core::write::LogPoint;
-use dlog_core::{Frame, LogId, LogIndex, Offset, ReplicaId, Space, Term, limits};
+use dlog_core::{Frame, LogId, LogIndex, Offset, ReplicaId, Space, Term, TimestampMs, limits};
 use dlog_replication::Intent;
 use dlog_storage::retention::RetentionLimits;
 use dlog_storage::{Arrival, GroupNumber, WrittenOut};
@@ -31,6 +32,12 @@ pub enum ShardMessage {
     Command { replica: ReplicaId, command: Bytes, term: Option<Term>, reply: oneshot::Sender<ReplyResult> },
     /// An entry of compaction, which is refused in any other term.
     Compaction { replica: ReplicaId, entry: Bytes, term: Term, reply: oneshot::Sender<ReplyResult> },
+    /// Ends a transaction in a partition that is led here.
+    Marker { replica: ReplicaId, marker: Marker, at: TimestampMs, reply: oneshot::Sender<ReplyResult> },
+    /// A coordinator's answer about the transaction of held batches.
+    Checked { replica: ReplicaId, check: CheckId, result: Result<u64, ErrorDetail> },
+    /// Asks for the producers that a partition remembers.
+    Producers { replica: ReplicaId, reply: oneshot::Sender<Vec<ProducerStatus>> },
     /// Asks for the end of a log, which a leader confirms with a read index.
     ReadIndex { replica: ReplicaId, reply: oneshot::Sender<ReplyResult> },
     /// Delete the records below `to`. A leader replies once the new log start is committed.

@@ -3,14 +3,17 @@
 
 pub mod compaction;
 pub mod reads;
+mod transactions;
 
 use crate::base::names::Names;
 use crate::metrics::Traffic;
+use crate::shard::errands::Errands;
 use crate::shard::inbox::{Inbox, ShardMessage};
 use crate::shard::repair::RepairMessage;
 use compaction::Cleaning;
 pub use compaction::CompactionStatus;
 pub use dlog_consensus::ReplicaProgress;
+use dlog_core::transaction::AbortIndex;
 use dlog_core::{LogId, LogIndex, NodeId, Offset, ReplicaId};
 use dlog_storage::{LogReader, OsDisk, StorageError, WrittenOut};
 use std::collections::btree_map::Entry;
@@ -41,6 +44,7 @@ pub struct ReplicaHandle {
     reader: OnceLock<LogReader<OsDisk>>,
     difference: Mutex<Option<Difference>>,
     cleaning: Mutex<Cleaning>,
+    aborts: Mutex<Arc<AbortIndex>>,
     progress: watch::Receiver<ReplicaProgress>,
 }
 
@@ -59,8 +63,8 @@ impl ReplicaHandle {
             // The cell is new, so this can't fail.
             let _ = cell.set(reader);
         }
-        let (difference, cleaning) = Default::default();
-        ReplicaHandle { log, replica, inbox, reads: Traffic::default(), reader: cell, difference, cleaning, progress }
+        let (reads, difference, cleaning, aborts) = Default::default();
+        ReplicaHandle { log, replica, inbox, reads, reader: cell, difference, cleaning, aborts, progress }
     }
 
     /// The result of the last comparison with the other replicas. Only a leader compares.
@@ -121,6 +125,7 @@ pub struct Replicas {
     /// The thread that compacts, and the logs with a request that it hasn't seen yet.
     pub(crate) cleaner: OnceLock<Thread>,
     pub(crate) compaction_requests: Mutex<BTreeSet<LogId>>,
+    pub(crate) errands: Errands,
 }
 
 impl Replicas {

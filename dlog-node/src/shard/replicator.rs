@@ -121,6 +121,7 @@ impl ReplicatorShell {
         self.port.progress.insert(replica, sender);
         self.port.logs.insert(replica, log);
         let handle = ReplicaHandle::new(log, replica, self.port.inbox.clone(), receiver, reader);
+        handle.set_aborts(self.replicator.host().get(replica).map(|found| found.aborts()).unwrap_or_default());
         self.port.replicas.insert(Arc::new(handle));
     }
 
@@ -184,6 +185,15 @@ impl ReplicatorShell {
             }
             ShardMessage::Compaction { replica, entry, term, reply } => {
                 self.ask(replica, reply, |request| Input::ProposeCompaction { request, entry, term });
+            }
+            ShardMessage::Marker { replica, marker, at, reply } => {
+                self.ask(replica, reply, |request| Input::ProposeMarker { request, marker, at });
+            }
+            ShardMessage::Checked { replica, check, result } => {
+                self.step(replica, Input::TransactionChecked { check, result })
+            }
+            ShardMessage::Producers { replica, reply } => {
+                drop(self.replicator.host().get(replica).map(|found| reply.send(found.producers())))
             }
             ShardMessage::ReadIndex { replica, reply } => {
                 self.ask(replica, reply, |request| Input::ReadIndex { request });
@@ -291,7 +301,7 @@ impl ReplicatorShell {
             let reader = self.port.logs.get(&replica).and_then(|log| self.port.replicas.reader(*log));
             let reader = reader.filter(|_| progress.role == Role::Leader);
             let Some(segments) = reader.and_then(|reader| reader.segments()) else { continue };
-            let bounds = (progress.log_start, progress.high_watermark);
+            let bounds = (progress.log_start, progress.last_stable());
             let plan = self.retention.plan(replica, now, bounds, &segments);
             if plan.end_segment {
                 self.port.command(SegmentCommand::EndSegment(replica));

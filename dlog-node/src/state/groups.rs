@@ -1,4 +1,4 @@
-//! The coordinators of consumer groups on this node.
+//! The coordinators of consumer groups and transactions on this node.
 
 pub mod coordinator;
 pub mod states;
@@ -9,8 +9,9 @@ use dlog_core::error::{ErrorCode, ErrorDetail, Stage};
 use dlog_core::limits::COORDINATORS;
 use dlog_core::{LogId, PartitionIndex, ReplicaId, Term};
 use dlog_groups::request::Listed;
+use dlog_groups::transactions::Described;
 use dlog_groups::{Answer, GroupError, Request, coordinator_of};
-use states::States;
+use states::{LogState, States};
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 use tokio::sync::{mpsc, oneshot};
@@ -25,6 +26,7 @@ pub struct Groups {
     /// For each log, the term in which this node led it and caught up with group 0.
     pub(crate) caught_up: Mutex<BTreeMap<LogId, Term>>,
     pub(crate) lags: Mutex<Arc<Vec<TopicLag>>>,
+    pub(crate) busy: Mutex<Arc<Vec<Described>>>,
 }
 
 /// The lag of a group in a topic.
@@ -50,7 +52,8 @@ pub fn log_of(coordinator: u32) -> LogId {
 impl Groups {
     /// Creates the coordinators over the stored states of this node's replicas.
     pub fn new(states: States) -> Groups {
-        Groups { states, queues: Mutex::default(), caught_up: Mutex::default(), lags: Mutex::default() }
+        let (queues, caught_up, lags, busy) = Default::default();
+        Groups { states, queues, caught_up, lags, busy }
     }
 
     /// The lag of the groups that this node coordinates, as last measured.
@@ -72,7 +75,7 @@ impl Groups {
         let (reply, answer) = oneshot::channel();
         let _ = queue.send((request, Waiting(reply)));
         answer.await.map_err(|_| {
-            let text = "the group's coordinator has moved; ask for it again";
+            let text = "the coordinator has moved; ask for it again";
             ErrorDetail::unknown(ErrorCode::NotLeader, Stage::Replication, text)
         })
     }
@@ -94,8 +97,30 @@ impl Groups {
         lists
     }
 
-    /// The queue of the coordinator of a log that this node leads. The first request starts its
-    /// task.
+    /// Starts the task of a log that this node leads, unless it runs.
+    pub(crate) fn start(&self, context: &NodeContext, log: LogId) {
+        let _ = self.queue(context, log);
+    }
+
+    /// Passes the result of a message to its coordinator. A coordinator that has moved repeats the
+    /// message.
+    pub(crate) fn tell(&self, context: &NodeContext, log: LogId, request: Request) {
+        let _ = self.queue(context, log).map(|queue| queue.send((request, Waiting(oneshot::channel().0))));
+    }
+
+    /// The states of the coordinators that this node leads, by their numbers.
+    pub(crate) fn led_states(&self, context: &NodeContext) -> Vec<(u32, Arc<LogState>)> {
+        let led =
+            (0..COORDINATORS).filter_map(|number| Some((number, context.leading_replica(log_of(number)).ok()?.0)));
+        led.map(|(number, handle)| (number, self.states.of(handle.replica))).collect()
+    }
+
+    /// The transactions of the coordinators on this node that are open or ending, as last seen.
+    pub fn busy_transactions(&self) -> Arc<Vec<Described>> {
+        Arc::clone(&self.busy.lock().expect("no holder panics"))
+    }
+
+    /// The queue of the coordinator of a log that this node leads. The first call starts its task.
     fn queue(&self, context: &NodeContext, log: LogId) -> Result<mpsc::UnboundedSender<Asked>, ErrorDetail> {
         let (handle, _) = context.leading_replica(log)?;
         let mut queues = self.queues.lock().expect("no holder panics");
@@ -110,6 +135,7 @@ impl Groups {
             handle,
             catalogue: context.catalogue.clone(),
             clock: context.clock,
+            replicas: Arc::clone(&context.replicas),
             clock_agreement: Arc::clone(&context.clock_agreement),
         };
         tokio::spawn(task.run(queue));

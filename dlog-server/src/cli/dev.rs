@@ -66,6 +66,7 @@ impl DevArgs {
             single: true,
             disk_reserve: None,
             disk_stall: dlog_node::base::config::DISK_STALL,
+            transaction_timeout_max: dlog_node::base::config::TRANSACTION_TIMEOUT_MAX,
             file_handles: process::max_fds().unwrap_or(u64::MAX) / u64::from(self.nodes),
         };
         (1..=self.nodes).map(node).collect()

@@ -52,6 +52,20 @@ impl Peer for PeerService {
         respond(self.0.access_report(request.get_ref()))
     }
 
+    async fn check_transaction(
+        &self,
+        request: Request<v1::CheckTransactionRequest>,
+    ) -> Result<Response<v1::CheckTransactionResponse>, Status> {
+        respond(self.0.check_transaction(request.into_inner()).await)
+    }
+
+    async fn write_marker(
+        &self,
+        request: Request<v1::WriteMarkerRequest>,
+    ) -> Result<Response<v1::WriteMarkerResponse>, Status> {
+        respond(self.0.write_marker(request.into_inner()).await)
+    }
+
     async fn node_report(
         &self,
         request: Request<v1::NodeReportRequest>,

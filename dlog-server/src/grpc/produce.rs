@@ -98,7 +98,8 @@ async fn take(
     let named = (request.topic.clone(), request.partition);
     let submitted = match if is_refused { Err(no_memory()) } else { ProduceInput::try_from(request) } {
         Ok(ProduceInput { topic, partition, batch, acks, timeout, .. }) => {
-            let submission = Submission { topic, partition, batch, acks, deadline: Instant::now() + timeout };
+            let submission =
+                Submission { topic, partition, batch, acks, transaction: None, deadline: Instant::now() + timeout };
             submit(&service.context, &connection.in_flight, caller, submission).await
         }
         Err(error) => Err(AppendError { log: log_of(&service.context, named), error }),

@@ -152,7 +152,7 @@ fn number(error: &GroupError) -> ResponseError {
         GroupError::Protocol | GroupError::InUse(_) => ResponseError::InconsistentGroupProtocol,
         GroupError::Session => ResponseError::InvalidSessionTimeout,
         GroupError::Full => ResponseError::GroupMaxSizeReached,
-        GroupError::HasMembers => ResponseError::NonEmptyGroup,
+        GroupError::HasMembers | GroupError::InTransaction | GroupError::Transaction(_) => ResponseError::NonEmptyGroup,
         GroupError::Subscribed => ResponseError::GroupSubscribedToTopic,
         GroupError::Metadata => ResponseError::OffsetMetadataTooLarge,
     }

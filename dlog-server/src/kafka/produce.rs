@@ -131,7 +131,13 @@ pub async fn admit(broker: &Broker, order: &Order, request: ProduceRequest, vers
                 (Ok(topic), Ok(acks)) => {
                     let batch = partition.records.clone().unwrap_or_default();
                     let partition = PartitionIndex(u32::try_from(partition.index).unwrap_or(u32::MAX));
-                    send(broker, order, version, Submission { topic, partition, batch, acks, deadline }).await
+                    send(
+                        broker,
+                        order,
+                        version,
+                        Submission { topic, partition, batch, acks, transaction: None, deadline },
+                    )
+                    .await
                 }
                 (Err(error), _) | (_, Err(error)) => Part::refused(Refusal::new(error, "")),
             });

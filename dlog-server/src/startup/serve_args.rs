@@ -102,6 +102,10 @@ pub struct ServeArgs {
     /// Exit with code 1 if a disk write takes this long [default: 60s]
     #[arg(long, env = "DLOG_DISK_EXIT_AFTER", value_name = "DURATION")]
     pub disk_exit_after: Option<String>,
+    /// Longest timeout that a producer may choose for its transactions, from 1s to 7d. Set the same
+    /// on every node [default: 1h]
+    #[arg(long, env = "DLOG_TRANSACTION_TIMEOUT_MAX", value_name = "DURATION")]
+    pub transaction_timeout_max: Option<String>,
     #[arg(skip)]
     pub places: Sources,
 }
@@ -143,6 +147,12 @@ impl ServeArgs {
             insecure: self.insecure.unwrap_or(false),
             single: self.single.unwrap_or(false),
             disk_reserve: parsed("--disk-reserve", self.disk_reserve, units::size)?,
+            transaction_timeout_max: parsed(
+                "--transaction-timeout-max",
+                self.transaction_timeout_max,
+                units::duration,
+            )?
+            .unwrap_or(dlog_node::base::config::TRANSACTION_TIMEOUT_MAX),
             disk_stall: StallBounds {
                 stuck_after: parsed("--disk-stuck-after", self.disk_stuck_after, units::duration)?
                     .unwrap_or(DISK_STALL.stuck_after),
@@ -288,6 +298,7 @@ mod tests {
             (ServeArgs { disk_reserve: Some("much".into()), ..args() }, "--disk-reserve"),
             (ServeArgs { disk_stuck_after: Some("1ms".into()), ..args() }, "--disk-stuck-after"),
             (ServeArgs { disk_exit_after: Some("5s".into()), ..args() }, "--disk-exit-after"),
+            (ServeArgs { transaction_timeout_max: Some("8d".into()), ..args() }, "--transaction-timeout-max"),
         ] {
             let error = format!("{:#}", bad.into_config().expect_err(flag));
             assert!(error.contains(flag), "{error}");

@@ -109,7 +109,8 @@ impl Led {
             wall: turn.wall,
             term: self.term,
             commit: progress.commit,
-            bound: progress.read_bound,
+            bound: progress.read_bound.min(progress.last_stable()),
+            aborts: handle.aborts(),
             lagging: peers.iter().filter(is_lagging).map(|peer| peer.matched).min(),
             all_in_sync: peers.iter().all(|peer| peer.in_sync || peer.replica == handle.replica),
         };

@@ -106,7 +106,7 @@ impl ReplicaHandle {
         bytes_max: usize,
         is_cached: bool,
     ) -> Result<LogRead, ErrorDetail> {
-        let none = move || LogRead::Batches(BatchRead { batches: Vec::new(), next: start, from_cache: is_cached });
+        let none = move || LogRead::Batches(BatchRead { from_cache: is_cached, ..BatchRead::none(start) });
         let read = move |reader: &LogReader<OsDisk>| match reader.read_batches(start, end, bytes_max) {
             Ok(read) => Ok(LogRead::Batches(read)),
             Err(StorageError::OutOfRange { log_start, .. }) if start >= log_start => Ok(none()),

@@ -4,11 +4,13 @@
 use super::{PendingReply, ReplicatorChannels};
 use crate::shard::apply::ApplyMessage;
 use crate::shard::confirmation::Confirmation;
+use crate::shard::errands::Errand;
 use crate::shard::inbox::Inbox;
 use crate::shard::outbox::TurnMessages;
 use crate::shard::read_thread::{FetchRequest, ReadRequest};
 use crate::shard::replicas::{ReplicaProgress, Replicas};
 use dlog_consensus::{Output, Refusal, Role};
+use dlog_core::transaction::AbortIndex;
 use dlog_core::{LogId, ReplicaId, limits};
 use dlog_shard::{CommitterMessage, ReplicatorOutput, SegmentCommand};
 use std::collections::BTreeMap;
@@ -96,6 +98,17 @@ impl Port {
                 tracing::debug!(partition = self.name(replica), term = %now.term, role = ?now.role, leader = ?now.leader, "role");
                 self.count_role(replica, now);
                 self.publish(replica, now);
+                if let Some(log) =
+                    self.logs.get(&replica).filter(|log| now.role == Role::Leader && is_coordinator(**log))
+                {
+                    self.replicas.errands.send(Errand::Leads(*log));
+                }
+            }
+            Output::Aborts(aborts) => self.publish_aborts(replica, aborts),
+            Output::CheckTransaction { check: id, ask: check } => {
+                if let Some(&log) = self.logs.get(&replica) {
+                    self.replicas.errands.send(Errand::Check { log, id, check });
+                }
             }
             Output::Apply { frames } => {
                 self.apply(replica, ApplyMessage::Frames { replica, frames });
@@ -156,6 +169,11 @@ impl Port {
         metrics.leader_changes.add(u64::from(now.leader.is_some() && now.leader != before.leader));
     }
 
+    pub fn publish_aborts(&self, replica: ReplicaId, aborts: Arc<AbortIndex>) {
+        let handle = self.logs.get(&replica).and_then(|log| self.replicas.get(*log));
+        handle.filter(|handle| handle.replica == replica).inspect(|handle| handle.set_aborts(aborts));
+    }
+
     pub fn publish(&self, replica: ReplicaId, now: ReplicaProgress) {
         if let Some(sender) = self.progress.get(&replica) {
             sender.send_if_modified(|known| {
@@ -164,6 +182,10 @@ impl Port {
             });
         }
     }
+}
+
+fn is_coordinator(log: LogId) -> bool {
+    log.has_state() && log != LogId::GROUP_ZERO
 }
 
 /// Whether a refusal is expected in normal operation.

@@ -69,6 +69,7 @@ impl ReplicatorShell {
     fn adopt_loaded(&mut self, replica: ReplicaId, loaded: Loaded) {
         match &loaded {
             Loaded::Running(machine) => {
+                self.port.publish_aborts(replica, machine.aborts());
                 self.port.publish(replica, machine.progress());
                 tracing::info!(partition = self.port.name(replica), "starting a repaired replica");
             }

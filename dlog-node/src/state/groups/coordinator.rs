@@ -5,8 +5,9 @@
 use super::states::LogState;
 use crate::base::clock::agreement::ClockAgreement;
 use crate::base::clock::{Clock, wall_clock};
+use crate::shard::errands::Errand;
 use crate::shard::inbox::ShardMessage;
-use crate::shard::replicas::ReplicaHandle;
+use crate::shard::replicas::{ReplicaHandle, Replicas};
 use bytes::Bytes;
 use dlog_consensus::{ReplicaProgress, Reply, Role};
 use dlog_core::error::ErrorDetail;
@@ -45,6 +46,8 @@ pub struct Task {
     pub clock: Clock,
     /// Whether the wall clock can be trusted to expire committed offsets.
     pub clock_agreement: Arc<ClockAgreement>,
+    /// For its queue of errands.
+    pub replicas: Arc<Replicas>,
 }
 
 impl Environment for Task {
@@ -85,6 +88,7 @@ impl Task {
                     // Heartbeats need no commit, so a stream of them would never let other tasks run.
                     tokio::task::coop::consume_budget().await;
                 }
+                Action::Send(messages) => self.replicas.errands.send(Errand::Messages(self.handle.log, messages)),
                 Action::Redirect { callers, cause } => {
                     self.log_restart(&cause);
                     drop(callers);
@@ -129,7 +133,7 @@ impl Task {
             Cause::NotLeader => {}
             Cause::Failed(error) => tracing::debug!(log = self.handle.log.0, %error, "a coordinator starts again"),
             Cause::Unreadable(reason) => {
-                tracing::error!(reason, "a consumer group can't be read; use the version that wrote it");
+                tracing::error!(reason, "a consumer group or transaction can't be read; use the version that wrote it");
             }
         }
     }
@@ -166,6 +170,7 @@ mod tests {
             catalogue: watch::channel(Arc::default()).1,
             clock: Clock::start(),
             clock_agreement: Arc::default(),
+            replicas: Arc::default(),
         };
         let (ask, queue) = mpsc::unbounded_channel();
         tokio::spawn(task.run(queue));

@@ -29,6 +29,7 @@ fn batches_beyond_the_end_are_left_out() {
     let read = || BatchRead {
         batches: vec![batch_at(0, 3), batch_at(3, 3), batch_at(6, 2)],
         next: Offset(8),
+        aborts: Vec::new(),
         from_cache: true,
     };
     let ends: Vec<(usize, u64)> = [None, Some(9), Some(8), Some(7), Some(6), Some(4), Some(3), Some(1)]
@@ -41,7 +42,12 @@ fn batches_beyond_the_end_are_left_out() {
 
 #[test]
 fn an_end_inside_a_gap_is_reached() {
-    let read = || BatchRead { batches: vec![batch_at(10, 2), batch_at(20, 2)], next: Offset(22), from_cache: true };
+    let read = || BatchRead {
+        batches: vec![batch_at(10, 2), batch_at(20, 2)],
+        next: Offset(22),
+        aborts: Vec::new(),
+        from_cache: true,
+    };
     let ends = [5, 10, 11, 15, 20, 21].map(|until| trim(read(), Some(Offset(until))));
     assert_eq!(
         ends.map(|read| (read.batches.len(), read.next.0)),
@@ -81,7 +87,7 @@ impl ReleasedPosition {
 fn read_at(log: &[Bytes], from: u64) -> BatchRead {
     let end = |bytes: &Bytes| BatchHeader::decode(bytes).expect("a batch").next_offset();
     let batches: Vec<Bytes> = log.iter().filter(|bytes| end(bytes).0 > from).cloned().collect();
-    BatchRead { next: batches.last().map_or(Offset(from), end), batches, from_cache: false }
+    BatchRead { next: batches.last().map_or(Offset(from), end), batches, aborts: Vec::new(), from_cache: false }
 }
 
 #[test]

@@ -59,7 +59,7 @@ async fn produce(
             (partition, encode(&records, codec)?)
         }
     };
-    let submission = Submission { topic, partition, batch, acks, deadline };
+    let submission = Submission { topic, partition, batch, acks, transaction: None, deadline };
     let submitted = match submit(&service.context, &connection.in_flight, caller, submission).await {
         Ok(submitted) => submitted,
         Err(AppendError { log: Some(log), error }) => return Err(successor::named(&service.context, log, error).await),

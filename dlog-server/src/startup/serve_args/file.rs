@@ -67,6 +67,7 @@ impl ServeArgs {
             disk_reserve: self.disk_reserve.or(file.disk_reserve),
             disk_stuck_after: self.disk_stuck_after.or(file.disk_stuck_after),
             disk_exit_after: self.disk_exit_after.or(file.disk_exit_after),
+            transaction_timeout_max: self.transaction_timeout_max.or(file.transaction_timeout_max),
             places: Sources::default(),
         };
         Ok((merged, places))

@@ -1,0 +1,117 @@
+//! Transactions, for every protocol: the requests to a coordinator on this node.
+
+pub(crate) mod courier;
+pub(super) mod targets;
+
+use super::admin;
+use super::cluster::metadata::Metadata;
+use crate::auth::{Caller, Operation, Permission};
+use crate::state::context::NodeContext;
+use dlog_core::error::{ErrorCode, ErrorDetail, Stage};
+use dlog_groups::transactions::{self, Answer, Described, Request, TransactionError};
+use dlog_groups::{GroupError, coordinator_of};
+use dlog_replication::level::LEVEL_OF_TRANSACTIONS;
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use tokio::task::JoinSet;
+use tokio::time::Instant;
+
+/// Whether every node supports transactions, as far as this one knows.
+pub fn is_enabled(context: &NodeContext) -> bool {
+    context.catalogue.borrow().level() >= LEVEL_OF_TRANSACTIONS
+}
+
+/// As [`is_enabled`], but a node that is behind catches up before it refuses.
+///
+/// # Errors
+/// `unsupported` until the upgrade is finished; those of group 0.
+pub async fn check_enabled(context: &Arc<NodeContext>) -> Result<(), ErrorDetail> {
+    if !is_enabled(context) {
+        Metadata::new(Arc::clone(context)).catch_up(Instant::now()).await?;
+    }
+    if is_enabled(context) { Ok(()) } else { Err(not_enabled()) }
+}
+
+pub(super) fn not_enabled() -> ErrorDetail {
+    let text = "transactions need version 0.3.0 on every node; then run `dlog cluster finish-upgrade`";
+    ErrorDetail::rejected(ErrorCode::Unsupported, Stage::Service, text)
+}
+
+/// Sends a client's request to the coordinator of its id, if that is on this node. The caller
+/// checks the permissions on topics and groups, and that the topics exist.
+///
+/// # Errors
+/// `permission_denied`, those of [`check_enabled`], and those of [`NodeContext::ask_group`]. The
+/// inner result is the coordinator's answer.
+pub async fn ask(
+    context: &Arc<NodeContext>,
+    caller: &Caller,
+    mut request: Request,
+) -> Result<Result<Answer, TransactionError>, ErrorDetail> {
+    let id = request.id().unwrap_or_default();
+    match &request {
+        Request::Abort { .. } | Request::Describe { .. } if caller.has(Permission::OPERATOR) => {
+            caller.may(Permission::OPERATOR)?;
+        }
+        Request::Describe { .. } => caller.may(Permission::transactional_id(Operation::Describe, id))?,
+        _ => caller.may(Permission::transactional_id(Operation::Write, id))?,
+    }
+    check_enabled(context).await?;
+    let (coordinator, most) = (coordinator_of(id), context.config.transaction_timeout_max);
+    if matches!(&request, Request::Init { timeout, .. } if timeout.is_zero() || *timeout > most) {
+        return Ok(Err(TransactionError::InvalidTimeout(most)));
+    }
+    let answer = ask_coordinator(context, coordinator, request.clone()).await?;
+    match (&answer, &mut request) {
+        (Err(TransactionError::NeedsProducerId), Request::Init { spare, .. } | Request::End { spare, .. }) => {
+            *spare = Some(admin::allocate_producer_ids(context, 1).await?.0);
+            ask_coordinator(context, coordinator, request).await
+        }
+        _ => Ok(answer),
+    }
+}
+
+async fn ask_coordinator(
+    context: &NodeContext,
+    coordinator: u32,
+    request: Request,
+) -> Result<Result<Answer, TransactionError>, ErrorDetail> {
+    match context.groups.ask_number(context, coordinator, dlog_groups::Request::Transaction(request)).await? {
+        Ok(dlog_groups::Answer::Transaction(answer)) => Ok(Ok(answer)),
+        Err(GroupError::Transaction(error)) => Ok(Err(error)),
+        other => {
+            let text = format!("unexpected answer from the coordinator: {other:?}; this is a bug in dlog");
+            Err(ErrorDetail::unknown(ErrorCode::Internal, Stage::Service, text))
+        }
+    }
+}
+
+/// The transactional ids that the caller may see, sorted, by the number of their coordinator.
+/// Coordinators that don't answer on this node are missing. Without `all`, only ids with a
+/// transaction that is open or ending are listed.
+pub async fn list_here(context: &Arc<NodeContext>, caller: &Caller, all: bool) -> BTreeMap<u32, Vec<Described>> {
+    let mut asked = JoinSet::new();
+    for (number, state) in context.groups.led_states(context) {
+        let context = Arc::clone(context);
+        asked.spawn(async move {
+            let Ok(Ok(Answer::Listed(active))) = ask_coordinator(&context, number, Request::List).await else {
+                return None;
+            };
+            let idle = if all {
+                tokio::task::spawn_blocking(move || transactions::idle(&*state)).await.ok()?
+            } else {
+                Vec::new()
+            };
+            // The coordinator's own state of an id is the newer one.
+            let ids: BTreeMap<_, _> = idle.into_iter().chain(active).map(|id| (id.id.clone(), id)).collect();
+            Some((number, ids))
+        });
+    }
+    let sees_all = context.auth.is_open() || caller.has(Permission::OPERATOR);
+    let is_listed = |id: &Described| {
+        (all || id.began_ms.is_some())
+            && (sees_all || caller.has(Permission::transactional_id(Operation::Describe, &id.id)))
+    };
+    let lists = asked.join_all().await.into_iter().flatten();
+    lists.map(|(number, ids)| (number, ids.into_values().filter(is_listed).collect())).collect()
+}

@@ -1,0 +1,42 @@
+//! What the rest of the node asks a partition's replica about transactions.
+
+use super::ReplicaHandle;
+use crate::base::clock::wall_clock;
+use crate::base::errors::shutting_down;
+use crate::shard::inbox::ShardMessage;
+use dlog_consensus::ProducerStatus;
+use dlog_core::error::ErrorDetail;
+use dlog_core::transaction::{AbortIndex, CheckId, Marker};
+use std::sync::Arc;
+use tokio::sync::oneshot;
+
+impl ReplicaHandle {
+    /// The aborted transactions. They are complete below every last stable offset that
+    /// [`ReplicaHandle::progress`] has returned before.
+    pub fn aborts(&self) -> Arc<AbortIndex> {
+        Arc::clone(&self.aborts.lock().expect("no holder panics"))
+    }
+
+    pub(crate) fn set_aborts(&self, aborts: Arc<AbortIndex>) {
+        *self.aborts.lock().expect("no holder panics") = aborts;
+    }
+
+    /// The producers that the partition remembers, by their ids.
+    pub async fn producers(&self) -> Vec<ProducerStatus> {
+        let (reply, answer) = oneshot::channel();
+        self.inbox.send(ShardMessage::Producers { replica: self.replica, reply });
+        answer.await.unwrap_or_default()
+    }
+
+    /// Returns once the log has the marker, or is known to need none.
+    pub(crate) async fn write_marker(&self, marker: Marker) -> Result<(), ErrorDetail> {
+        let (reply, answer) = oneshot::channel();
+        self.inbox.send(ShardMessage::Marker { replica: self.replica, marker, at: wall_clock(), reply });
+        answer.await.map_err(|_| shutting_down())?.map(drop)
+    }
+
+    /// Passes on the answer for which the replica holds batches.
+    pub(crate) fn checked(&self, check: CheckId, result: Result<u64, ErrorDetail>) {
+        self.inbox.send(ShardMessage::Checked { replica: self.replica, check, result });
+    }
+}
