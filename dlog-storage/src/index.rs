@@ -232,10 +232,12 @@ impl SparseIndex {
     }
 }
 
-/// The frame's header and the greatest timestamp in its batch's header, without the payload.
+/// The frame's header and the greatest timestamp in its batch's header, without the payload. A
+/// marker counts as time 0: no search returns it, and it may be much newer than the records.
 pub(crate) fn direct(frame: &Frame) -> DirectFrame {
     let batch = (frame.kind == FrameKind::Records).then(|| BatchHeader::decode(&frame.payload).ok()).flatten();
-    let greatest_time = batch.and_then(|batch| batch.greatest_timestamp()).unwrap_or(TimestampMs::NONE);
+    let time = |batch: BatchHeader| if batch.is_control() { Some(TimestampMs(0)) } else { batch.greatest_timestamp() };
+    let greatest_time = batch.and_then(time).unwrap_or(TimestampMs::NONE);
     DirectFrame { header: frame.header(), greatest_time }
 }
 

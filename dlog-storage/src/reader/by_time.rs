@@ -1,4 +1,4 @@
-//! Searches a log by the timestamps of its records.
+//! Searches a log by the timestamps of its records. Markers of transactions don't count.
 //!
 //! Segments and their indexes know the greatest timestamp that batches have in their headers. That
 //! leaves out batches without one, so a search also asks for those ([`crate::untimed`]). In the clean
@@ -35,8 +35,20 @@ impl<D: Disk> LogReader<D> {
     /// # Errors
     /// [`StorageError::Corrupt`] if the search meets damage; [`StorageError::Io`].
     pub fn offset_for_time(&self, at: TimestampMs, bound: Offset) -> Result<Option<Offset>, StorageError> {
+        self.offset_for_time_in(at, Offset::ZERO..bound)
+    }
+
+    /// As [`LogReader::offset_for_time`], among the records in a range.
+    ///
+    /// # Errors
+    /// As [`LogReader::offset_for_time`].
+    pub fn offset_for_time_in(
+        &self,
+        at: TimestampMs,
+        Range { start: from, end: bound }: Range<Offset>,
+    ) -> Result<Option<Offset>, StorageError> {
         self.shared.with_view(|view| {
-            let mut range = view.log_start..bound;
+            let mut range = view.log_start.max(from)..bound;
             if let Some(clean) = self.clean_part_at(view, range.start)? {
                 for chunk in clean.chunks_from(range.start).iter().filter(|chunk| chunk.greatest_time >= at) {
                     let batches = self.chunk_in(view, chunk)?;
@@ -188,7 +200,7 @@ fn header_of(frame: &Frame) -> Option<BatchHeader> {
 
 /// The greatest timestamp of a batch's records in `range`.
 fn greatest_in(header: &BatchHeader, batch: &[u8], range: &Range<Offset>, trust_header: bool) -> Option<TimestampMs> {
-    if header.next_offset() <= range.start {
+    if header.next_offset() <= range.start || header.is_control() {
         return None;
     }
     if trust_header && header.base_offset >= range.start && header.next_offset() <= range.end {
@@ -200,7 +212,7 @@ fn greatest_in(header: &BatchHeader, batch: &[u8], range: &Range<Offset>, trust_
 
 /// The first record of a batch at or above `floor` whose timestamp is `at` or later, or may be.
 fn first_at(header: &BatchHeader, batch: &[u8], at: TimestampMs, floor: Offset) -> Option<Offset> {
-    if header.next_offset() <= floor || batch::greatest_timestamp(header, batch) < at {
+    if header.next_offset() <= floor || header.is_control() || batch::greatest_timestamp(header, batch) < at {
         return None;
     }
     let mut unread = header.base_offset;

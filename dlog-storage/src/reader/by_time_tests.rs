@@ -6,6 +6,8 @@ use crate::index::SparseIndex;
 use crate::log::tests::{DIR, disk, filled, open};
 use crate::testing::FrameMaker;
 use crate::{Log, SimDisk};
+use dlog_core::ProducerId;
+use dlog_core::transaction::{Marker, ProducerEpoch};
 use dlog_core::write::LogPoint;
 
 /// A closed log of 90 records, whose times are ten times their offsets. `header` gives the greatest
@@ -96,4 +98,23 @@ fn a_segment_without_untimed_batches_is_inspected_once() {
 fn only_the_last_of_the_early_segments_are_inspected() {
     let half = EARLY_BYTES_INSPECTED / 2;
     assert_eq!([&[][..], &[half], &[half; 5], &[half, 9 * half, 1]].map(first_inspected), [0, 0, 3, 1]);
+}
+
+#[test]
+fn markers_are_never_found_and_leave_the_index_useful() {
+    let disk = disk(1);
+    let mut log = open(&disk, &crate::LogState::empty(LogPoint::default()), 0);
+    let (mut maker, late) = (FrameMaker::new(LogPoint::default()), TimestampMs(1 << 40));
+    let marker = Marker { producer: ProducerEpoch { id: ProducerId(1), epoch: 0 }, number: 1, commits: true };
+    for offset in (0..60).step_by(2) {
+        let records = maker.records(&[100 + offset as i64], 60);
+        let batch = batch::stamp(&marker.batch(late), Offset(offset + 1), records.term, None);
+        log.append(&[records, maker.frame(FrameKind::Records, 1, batch)]).expect("appended");
+    }
+    let (reader, end) = (log.reader(), Offset(60));
+    let found = |at, from| reader.offset_for_time_in(TimestampMs(at), Offset(from)..end).expect("readable");
+    let wanted = [Some(0), Some(42), Some(52), None, None].map(|offset| offset.map(Offset));
+    assert_eq!([found(0, 0), found(141, 0), found(0, 51), found(159, 0), found(0, 59)], wanted);
+    assert_eq!(reader.offset_of_greatest_time(end).expect("readable"), Some(Offset(58)));
+    assert!(log.state().segments.iter().all(|segment| segment.greatest_time < late));
 }
