@@ -1,7 +1,8 @@
 //! Gaps in a log's offsets, as a consume stream shows them.
 //!
-//! Compaction leaves gaps between batches. Versions 0.1 and 0.2 of `dlog-client` take a gap for
-//! damage, so a node covers it with *fillers* for them: control batches that are only a header.
+//! Compaction leaves gaps between batches, and so do the markers and aborted batches of
+//! transactions. Versions 0.1 and 0.2 of `dlog-client` take a gap for damage, so a node covers it
+//! with *fillers* for them: control batches that are only a header.
 //! Their record count is the number of offsets that they cover. They claim to be compressed, because
 //! only then may a batch have more records than bytes, and no client decompresses a control batch.
 

@@ -1,17 +1,18 @@
 //! Returns the first and last offsets of partitions. Without `local`, only a leader answers, after
 //! a majority has confirmed its leadership. So the answer includes all records acked before the
 //! request. With `local` and `linearizable`, any replica gives the same guarantee: it asks the
-//! leader, and waits until it can return all these records.
+//! leader, and waits until it can return all these records. For committed readers, an open
+//! transaction ends the log earlier.
 
 use super::lookup;
 use crate::auth::{Caller, Operation};
 use crate::shard::replicas::ReplicaHandle;
-use crate::shard::replicas::reads::{EndAsked, TimeQuery};
+use crate::shard::replicas::reads::EndAsked;
 use crate::state::context::NodeContext;
 use dlog_core::error::ErrorDetail;
 use dlog_core::{LogId, PartitionIndex};
-use dlog_protocol::ListOffsetsInput;
 use dlog_protocol::v1::{ListOffsetsRequest, ListOffsetsResponse, PartitionOffsets};
+use dlog_protocol::{Isolation, ListOffsetsInput};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
@@ -94,6 +95,7 @@ fn ask(context: &NodeContext, log: LogId, request: &ListOffsetsInput) -> Result<
 
 impl Asked {
     async fn offsets(self, request: &ListOffsetsInput, deadline: Instant) -> Result<PartitionOffsets, ErrorDetail> {
+        let (isolation, is_confirmed) = (request.isolation, self.answer.is_some());
         let high_watermark = match self.answer {
             Some(answer) => answer.answer(deadline).await?,
             None => self.handle.progress().high_watermark,
@@ -101,13 +103,18 @@ impl Asked {
         if self.readable {
             self.handle.readable(high_watermark, deadline).await?;
         }
+        let end = match isolation {
+            Isolation::Committed if is_confirmed => self.handle.stable_end(high_watermark, deadline).await?,
+            Isolation::Committed => self.handle.progress().last_stable().min(high_watermark),
+            _ => high_watermark,
+        };
         let log_start = self.handle.log_start();
         let at_offset = match request.at {
-            Some(at) => self.handle.find_time(TimeQuery::AtOrAfter(at), high_watermark, deadline).await?,
+            Some(at) => self.handle.find_visible_time(at, end, isolation, deadline).await?,
             None => None,
         };
         let last_records_offset = match request.last_records {
-            Some(count) => Some(self.handle.last_records(count, high_watermark).await?.0),
+            Some(count) => Some(self.handle.last_visible_records(count, end, isolation, deadline).await?.0),
             None => None,
         };
         let records_below = match request.count_below {
@@ -117,7 +124,9 @@ impl Asked {
         let compacted = self.handle.compacted();
         Ok(PartitionOffsets {
             log_start: log_start.0,
-            high_watermark: high_watermark.0,
+            high_watermark: end.0,
+            uncommitted_end: high_watermark.0,
+            has_transactions: self.handle.progress().has_transactions,
             at_offset: at_offset.map(|offset| offset.0),
             last_records_offset,
             records_below,

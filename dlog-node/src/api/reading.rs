@@ -6,8 +6,11 @@ use bytes::Bytes;
 use dlog_core::Offset;
 use dlog_core::error::ErrorDetail;
 use dlog_memory::{Memory, Reservation};
+use dlog_protocol::Isolation;
 use dlog_storage::BatchRead;
 use std::ops::Range;
+
+pub use crate::shard::replicas::visible::{bound, drop_hidden, end};
 
 /// The batches that are being collected for one answer.
 pub struct Reading<'a> {
@@ -18,6 +21,7 @@ pub struct Reading<'a> {
     /// Whether the last read came from memory. The next one then runs on the caller's thread. If it
     /// needs the disk after all, the following ones run on a thread that may block.
     pub is_cached: bool,
+    isolation: Isolation,
 }
 
 /// The result of one read.
@@ -33,7 +37,15 @@ pub enum Read {
 
 impl<'a> Reading<'a> {
     pub fn new(memory: &'a Memory, is_cached: bool) -> Reading<'a> {
-        Reading { memory, reservation: memory.answers.reservation(), bytes: 0, is_cached }
+        let reservation = memory.answers.reservation();
+        Reading { memory, reservation, bytes: 0, is_cached, isolation: Isolation::Uncommitted }
+    }
+
+    /// With [`Isolation::Committed`], each read also returns the aborts that overlap its batches.
+    /// Its range must then end at or below [`bound`].
+    #[must_use]
+    pub fn with_isolation(self, isolation: Isolation) -> Reading<'a> {
+        Reading { isolation, ..self }
     }
 
     /// The bytes of the batches so far.
@@ -54,7 +66,7 @@ impl<'a> Reading<'a> {
         let _permit = if self.is_cached { None } else { Some(self.memory.reads.acquire().await) };
         self.reservation.grow_if_spare(self.bytes + bytes_max);
         let bytes_max = bytes_max.min(self.reservation.bytes() - self.bytes);
-        let read = replica.read_batches(range, bytes_max, self.is_cached).await;
+        let read = replica.read_batches(range, bytes_max, self.is_cached, self.isolation).await;
         let bytes = match &read {
             Ok(LogRead::Batches(read)) => read.batches.iter().map(Bytes::len).sum(),
             _ => 0,

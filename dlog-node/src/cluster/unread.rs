@@ -24,15 +24,17 @@ pub async fn here(context: &NodeContext, places: Vec<LogPlace>) -> Vec<UnreadRec
 fn behind(handle: &ReplicaHandle, place: LogPlace) -> UnreadRecords {
     let (log_start, high_watermark) = (handle.log_start(), handle.progress().high_watermark);
     let next = Offset(place.offset).max(log_start);
-    let first = handle.blocking_first_timestamp(next..high_watermark);
+    // Markers and aborted records behind the first unread record count, since it would take too
+    // long to find them.
+    let (first, since) = handle.blocking_first_visible(next..high_watermark);
     let offsets = high_watermark.0.saturating_sub(next.0);
     // If the records can't be counted, every offset counts, so that lag is never too low.
-    let records = if offsets > 0 { handle.blocking_count_records(next..high_watermark) } else { None };
+    let records = if offsets > 0 { handle.blocking_count_records(first..high_watermark) } else { None };
     UnreadRecords {
         place: Some(place),
         log_start: log_start.0,
         high_watermark: high_watermark.0,
-        since_ms: first.map(|at| at.0),
+        since_ms: since.map(|at| at.0),
         removed: records.map_or(0, |records| offsets.saturating_sub(records)),
     }
 }

@@ -4,6 +4,7 @@
 pub mod compaction;
 pub mod reads;
 mod transactions;
+pub mod visible;
 
 use crate::base::names::Names;
 use crate::metrics::Traffic;

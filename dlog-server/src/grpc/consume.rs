@@ -1,5 +1,5 @@
 //! The consume streams. They return complete batches that are committed and readable on this node's
-//! replica.
+//! replica, without the markers of transactions, and by default without aborted and open ones.
 //!
 //! Each stream is a task that reads a chunk, sends it, and reads the next. At the end of the log it
 //! waits for the replica's progress. It does so only if it has read everything up to the last bound
@@ -18,7 +18,7 @@ use dlog_core::batch::BATCH_HEADER_BYTES;
 use dlog_core::error::{ErrorCode, ErrorDetail, Stage};
 use dlog_core::{BatchHeader, Offset, TopicName, limits};
 use dlog_memory::Reservation;
-use dlog_node::api::reading::{Read, Reading};
+use dlog_node::api::reading::{self, Read, Reading};
 use dlog_node::api::{NodeContext, ReplicaHandle, ReplicaProgress, lookup};
 use dlog_node::auth::{Caller, Direction, Operation, Permission};
 use dlog_node::base::errors::{no_memory, shutting_down};
@@ -173,7 +173,7 @@ impl Consumer {
         if reads_to_the_end {
             let all = watch.wait_for(|progress| progress.read_bound >= progress.high_watermark);
             let _ = tokio::time::timeout(JUST_COMMITTED, all).await;
-            until = Some(watch.borrow().read_bound);
+            until = Some(reading::bound(&watch.borrow(), self.input.isolation));
         }
         let mut next = self.input.from;
         let mut silent_until = Instant::now() + self.input.max_wait;
@@ -183,11 +183,12 @@ impl Consumer {
             if watch.has_changed().is_err() {
                 return Err(self.gone().into());
             }
-            match next_step(next, until, progress.read_bound) {
+            let bound = reading::bound(&progress, self.input.isolation);
+            match next_step(next, until, bound) {
                 Step::End => return Ok(()),
                 Step::Read => {
-                    let chunk = self.read(next, progress.read_bound, until, inline).await?;
-                    let (read, mut memory) = self.throttle(chunk, next..progress.read_bound, answers).await?;
+                    let chunk = self.read(next, bound, until, inline).await?;
+                    let (read, mut memory) = self.throttle(chunk, next..bound, answers).await?;
                     if read.next <= next {
                         tokio::time::sleep(BETWEEN).await;
                         continue;
@@ -209,6 +210,7 @@ impl Consumer {
                         self.send_marks(next, &progress, answers).await?;
                         silent_until = Instant::now() + self.input.max_wait;
                     }
+                    Err(_) if bound < progress.read_bound => return Err(held_back(bound).into()),
                     Err(_) => return Err(self.not_yet(next, progress.read_bound).into()),
                 },
             }
@@ -252,7 +254,7 @@ impl Consumer {
         ConsumeResponse {
             batches,
             next_offset: next.0,
-            high_watermark: progress.high_watermark.0,
+            high_watermark: reading::end(progress, self.input.isolation).0,
             log_start: self.handle.log_start().0,
             compacted_to: compacted.to.0,
             tombstones_below: compacted.tombstones_below.0,
@@ -269,12 +271,16 @@ impl Consumer {
         until: Option<Offset>,
         inline: bool,
     ) -> Result<Chunk, ErrorDetail> {
-        let mut reading = Reading::new(self.context.memory(), inline);
+        let mut reading = Reading::new(self.context.memory(), inline).with_isolation(self.input.isolation);
         loop {
             match reading.read(&self.handle, from..bound, self.input.max_bytes).await? {
                 Read::Batches(read) => {
                     let (mut read, mut memory) = (trim(read, until), reading.finish());
-                    if self.needs_fillers && from < self.handle.compacted().to {
+                    let has_transactions = self.handle.progress().has_transactions;
+                    if has_transactions {
+                        reading::drop_hidden(&mut read);
+                    }
+                    if self.needs_fillers && (has_transactions || from < self.handle.compacted().to) {
                         read = filling::fill(read, from, self.input.max_bytes, &mut memory);
                     }
                     return Ok((read, memory));
@@ -315,6 +321,15 @@ impl Consumer {
         let text = "the replica has moved off this node; continue at another node";
         ErrorDetail::rejected(ErrorCode::NotLeader, Stage::Service, text)
     }
+}
+
+/// The error of a stream whose end is behind an open transaction.
+fn held_back(last_stable: Offset) -> ErrorDetail {
+    let text = format!(
+        "an open transaction holds back the records from offset {last_stable} on; try again, or see `dlog \
+         transaction list`"
+    );
+    ErrorDetail::rejected(ErrorCode::NotYetAvailable, Stage::Service, text)
 }
 
 /// Drops the batches that begin at or after `until`. If that offset is in a gap, the read ends there.

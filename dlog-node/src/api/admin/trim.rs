@@ -51,7 +51,7 @@ pub struct Trimming {
 }
 
 /// Asks a leader to delete the records below `to`, without waiting for the result. Without `to`, it
-/// deletes all committed records.
+/// deletes all records below the last stable offset.
 ///
 /// # Errors
 /// `shutting_down`.
@@ -61,7 +61,7 @@ pub fn begin(
     replica: &Arc<ReplicaHandle>,
     to: Option<Offset>,
 ) -> Result<Trimming, ErrorDetail> {
-    let to = to.unwrap_or_else(|| replica.progress().high_watermark);
+    let to = to.unwrap_or_else(|| replica.progress().last_stable());
     let line =
         audit::Line::begin(caller, format!("trim {} to offset {to}", context.replicas.names.of_log(replica.log)));
     let (reply, answer) = oneshot::channel();
@@ -76,8 +76,8 @@ impl Trimming {
     /// returns it.
     ///
     /// # Errors
-    /// `not_leader`; `offset_out_of_range` above the high watermark; `timeout` and `shutting_down`
-    /// with outcome unknown.
+    /// `not_leader`; `offset_out_of_range` above the last stable offset; `timeout` and
+    /// `shutting_down` with outcome unknown.
     pub async fn log_start(mut self) -> Result<Offset, ErrorDetail> {
         match tokio::time::timeout_at(self.deadline, self.answer).await {
             Ok(Ok(Ok(Reply::LogStart { log_start }))) => {

@@ -7,7 +7,9 @@ use crate::shard::inbox::{ReplyResult, ShardMessage};
 use bytes::Bytes;
 use dlog_consensus::Reply;
 use dlog_core::error::{ErrorCode, ErrorDetail, Stage};
+use dlog_core::transaction::AbortIndex;
 use dlog_core::{BatchHeader, Offset, Term, TimestampMs, batch};
+use dlog_protocol::Isolation;
 use dlog_storage::{BatchRead, LogReader, OsDisk, StorageError};
 use std::ops::Range;
 use tokio::sync::oneshot;
@@ -56,6 +58,19 @@ impl EndAsked {
     }
 }
 
+/// Reads batches, and with an index also the aborts that overlap them.
+pub(super) fn read_with(
+    reader: &LogReader<OsDisk>,
+    Range { start, end }: Range<Offset>,
+    bytes_max: usize,
+    aborts: Option<&AbortIndex>,
+) -> Result<BatchRead, StorageError> {
+    match aborts {
+        Some(aborts) => reader.read_with_aborts(start, end, bytes_max, aborts),
+        None => reader.read_batches(start, end, bytes_max),
+    }
+}
+
 impl ReplicaHandle {
     /// Requests the end of the log, without waiting for the answer.
     ///
@@ -99,15 +114,18 @@ impl ReplicaHandle {
     }
 
     /// Reads at least one batch of a range, and at most about `bytes_max` bytes. With `is_cached`
-    /// the batches are expected in memory, and are read on the caller's thread.
+    /// the batches are expected in memory, and are read on the caller's thread. Only a committed
+    /// reader gets their aborts.
     pub(crate) async fn read_batches(
         &self,
         Range { start, end }: Range<Offset>,
         bytes_max: usize,
         is_cached: bool,
+        isolation: Isolation,
     ) -> Result<LogRead, ErrorDetail> {
         let none = move || LogRead::Batches(BatchRead { from_cache: is_cached, ..BatchRead::none(start) });
-        let read = move |reader: &LogReader<OsDisk>| match reader.read_batches(start, end, bytes_max) {
+        let aborts = self.aborts_for(isolation);
+        let read = move |reader: &LogReader<OsDisk>| match read_with(reader, start..end, bytes_max, aborts.as_deref()) {
             Ok(read) => Ok(LogRead::Batches(read)),
             Err(StorageError::OutOfRange { log_start, .. }) if start >= log_start => Ok(none()),
             Err(StorageError::OutOfRange { log_start, .. }) => Ok(LogRead::BeforeStart(log_start)),
@@ -116,7 +134,8 @@ impl ReplicaHandle {
         Ok(self.read(is_cached, read).await?.unwrap_or_else(none))
     }
 
-    /// Finds a record below `end` by its timestamp, once all of them are readable here.
+    /// Finds a record below `end` by its timestamp, once all of them are readable here. It may be
+    /// an aborted one, but no marker.
     ///
     /// # Errors
     /// Those of [`ReplicaHandle::readable`], and if the log can't be read.
@@ -140,7 +159,8 @@ impl ReplicaHandle {
     /// # Errors
     /// If the log can't be read.
     pub async fn stamps_of(&self, offset: Offset, end: Offset) -> Result<Option<(TimestampMs, Term)>, ErrorDetail> {
-        let LogRead::Batches(read) = self.read_batches(offset..end, 1, false).await? else { return Ok(None) };
+        let read = self.read_batches(offset..end, 1, false, Isolation::Uncommitted).await?;
+        let LogRead::Batches(read) = read else { return Ok(None) };
         Ok(read.batches.first().and_then(|first: &Bytes| {
             let header = BatchHeader::decode(first).ok()?;
             let found = batch::timestamps(&header, first).find(|(at, _)| *at == offset);
@@ -148,15 +168,7 @@ impl ReplicaHandle {
         }))
     }
 
-    /// The greatest timestamp of the first batch in a range. It blocks, so that the lag in thousands
-    /// of partitions can be measured with one change of thread.
-    pub(crate) fn blocking_first_timestamp(&self, Range { start, end }: Range<Offset>) -> Option<TimestampMs> {
-        let read = self.reader().filter(|_| start < end)?.read_batches(start, end, 1).ok()?;
-        let first = read.batches.first()?;
-        Some(batch::greatest_timestamp(&BatchHeader::decode(first).ok()?, first)).filter(|at| *at != TimestampMs::NONE)
-    }
-
-    /// The number of readable records in a range.
+    /// The number of readable records in a range, with aborted ones and markers.
     ///
     /// # Errors
     /// If the log's clean part can't be read.
@@ -176,7 +188,7 @@ impl ReplicaHandle {
     ///
     /// # Errors
     /// If the log's clean part can't be read.
-    pub async fn last_records(&self, count: u64, end: Offset) -> Result<Offset, ErrorDetail> {
+    pub(super) async fn last_records(&self, count: u64, end: Offset) -> Result<Offset, ErrorDetail> {
         let if_dense = Offset(end.0.saturating_sub(count));
         let found = self.read(self.is_dense_from(if_dense), move |reader| reader.last_records(count, end));
         Ok(found.await?.unwrap_or(if_dense))
@@ -204,7 +216,7 @@ impl ReplicaHandle {
     }
 
     /// Runs a read. Returns `None` if the log has no segment yet.
-    async fn read<T: Send + 'static>(
+    pub(super) async fn read<T: Send + 'static>(
         &self,
         is_cached: bool,
         read: impl FnOnce(&LogReader<OsDisk>) -> Result<T, StorageError> + Send + 'static,

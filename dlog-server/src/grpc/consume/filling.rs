@@ -30,7 +30,7 @@ pub fn fill(read: BatchRead, from: Offset, bytes_max: usize, memory: &mut Reserv
 fn covered(read: &BatchRead, from: Offset) -> impl Iterator<Item = (Bytes, Offset)> {
     let places = read.batches.iter().map_while(|batch| Some((BatchHeader::decode(batch).ok()?, batch)));
     let places = places.map(|(header, batch)| (header.base_offset..header.next_offset(), Some(batch)));
-    // A stream's `until` may end a read inside a gap.
+    // A read may end inside a gap: at a stream's `until`, or after hidden batches.
     let mut next = from;
     places.chain([(read.next..read.next, None)]).flat_map(move |(offsets, batch)| {
         let gap = std::mem::replace(&mut next, offsets.end)..offsets.start;

@@ -2,7 +2,8 @@
 
 use super::*;
 use dlog_core::limits::MIB;
-use dlog_core::{BatchBuilder, BatchLimits, Codec, Record, Term, TimestampMs, batch};
+use dlog_core::transaction::{Abort, Marker, ProducerEpoch};
+use dlog_core::{BatchBuilder, BatchLimits, Codec, ProducerId, Record, Term, TimestampMs, batch};
 use dlog_memory::Pool;
 
 fn batch_at(base: u64, records: u32) -> Bytes {
@@ -109,6 +110,38 @@ fn a_released_client_crosses_gaps_from_every_start_to_every_end() {
                 assert!(position.next > at && position.next == read.next.0.min(until), "{from}..{until} at {at}");
             }
             let wanted = Vec::from_iter(existing.into_iter().filter(|offset| (from..until).contains(offset)));
+            assert_eq!(offsets, wanted, "{from}..{until}");
+        }
+    }
+}
+
+#[test]
+fn a_released_client_gets_neither_markers_nor_aborted_records() {
+    let producer = ProducerEpoch { id: ProducerId(7), epoch: 0 };
+    let pair = |base| {
+        let mut builder = BatchBuilder::new(Codec::None).producer(producer.id, producer.epoch, 0);
+        builder.set_transactional(true);
+        (0..2).for_each(|_| builder.push(&Record::new(TimestampMs(1), "v")).expect("fits"));
+        batch::stamp(&builder.build().expect("records"), Offset(base), Term(1), None)
+    };
+    let marker = |at, commits| {
+        batch::stamp(&Marker { producer, number: 1, commits }.batch(TimestampMs(1)), Offset(at), Term(1), None)
+    };
+    let log = [pair(0), batch_at(2, 1), marker(3, false), pair(4), marker(6, true), pair(7), marker(9, false)];
+    let abort = |(first, marker)| Abort { producer: producer.id, first: Offset(first), marker: Offset(marker) };
+    let pool = Pool::new(64 * MIB);
+    for (from, until) in (0..10).flat_map(|from| (from..=10).map(move |until| (from, until))) {
+        for bytes_max in [1, MIB] {
+            let (mut position, mut offsets) = (ReleasedPosition { next: from, until }, Vec::new());
+            while position.next < until {
+                let (at, aborts) = (position.next, [(0, 3), (7, 9)].map(abort).into());
+                let mut read = trim(BatchRead { aborts, ..read_at(&log, at) }, Some(Offset(until)));
+                reading::drop_hidden(&mut read);
+                let read = filling::fill(read, Offset(at), bytes_max, &mut pool.reservation());
+                position.take(&read.batches, &mut offsets);
+                assert!(position.next > at, "{from}..{until} at {at}");
+            }
+            let wanted = Vec::from_iter([2, 4, 5].into_iter().filter(|offset| (from..until).contains(offset)));
             assert_eq!(offsets, wanted, "{from}..{until}");
         }
     }
