@@ -18,7 +18,7 @@ use tokio::time::Instant;
 /// `dry_run` argument only validates the change if that is true.
 #[derive(Clone, Debug)]
 pub struct Admin {
-    client: Client,
+    pub(crate) client: Client,
     max_age_ms: u32,
 }
 
@@ -169,7 +169,9 @@ impl Admin {
 
     /// The log start and high watermark of each of these partitions, or of all if `partitions` is
     /// empty. The leaders answer after a read index, so every record acknowledged before the call
-    /// is below the high watermark.
+    /// is below the high watermark. While a transaction is open, the field `high_watermark` is the
+    /// last stable offset, unless the client's [isolation](Client::with_isolation) is uncommitted.
+    /// `uncommitted_end` then has the true one.
     ///
     /// # Errors
     /// `unknown_topic`, `unknown_partition`, or `timeout` if a partition has no leader.

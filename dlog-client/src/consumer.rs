@@ -38,7 +38,8 @@ const CHUNKS_AHEAD: usize = 4;
 /// memory stays bounded while the caller pauses.
 const PARTITIONS_AHEAD: usize = 16;
 
-/// Where a consumer begins to read.
+/// Where a consumer begins to read. While a transaction is open, the last stable offset takes the
+/// place of the high watermark; see [`Client::with_isolation`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Default)]
 pub enum Start {
     /// At the log start: the oldest record that has not been deleted.
@@ -46,7 +47,7 @@ pub enum Start {
     Earliest,
     /// At the high watermark: reads only records that are committed later.
     Latest,
-    /// At this offset of each partition, or at the next record if compaction has removed that one.
+    /// At this offset of each partition, or at the next record if that offset is in a gap.
     Offset(Offset),
     /// This many existing records before the high watermark of each partition.
     Last(u64),
@@ -64,7 +65,8 @@ pub enum End {
 }
 
 /// What a consumer does if the next offset is below the log start or above the log's end. Offsets
-/// that compaction has removed are always passed, without a warning.
+/// that compaction has removed, and those of markers and aborted records, are always passed,
+/// without a warning.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Default)]
 pub enum OnGap {
     /// Fail with `offset_out_of_range`.
@@ -86,7 +88,8 @@ pub enum ReadLevel {
     /// Returns every record that was acknowledged before the read began, whichever replica it
     /// reads. For this the consumer first asks each partition's leader where the log ends. A read
     /// without [`ConsumerOptions::follow`] ends there. With it, each replica first confirms that it
-    /// has all records that were acknowledged by then.
+    /// has all records that were acknowledged by then. If an open transaction holds such records
+    /// back, a read without `follow` waits for its timeout, and then fails with `not_yet_available`.
     Linearizable,
 }
 
@@ -104,7 +107,8 @@ pub struct ConsumerOptions {
     pub from: Start,
     /// Where to end. Without `follow`, each partition ends at the latest at its high watermark as
     /// of the start. That is also the default, unless compaction passes that offset during the read:
-    /// the read then goes on to the end of the compacted records, so that it misses no key.
+    /// the read then goes on to the end of the compacted records, so that it misses no key. If an open
+    /// transaction holds records back for more than a second, the read ends before it, with a warning.
     pub to: Option<End>,
     /// Whether to wait for new records at the end of the log. Default: no.
     pub follow: bool,
@@ -180,6 +184,8 @@ pub struct Consumer {
     positions: BTreeMap<u32, Offset>,
     /// The current chunk's partition, and the offset after it.
     chunk_end: Option<(u32, Offset)>,
+    /// The positions that gaps have moved since a group last took them.
+    pub(crate) passed: BTreeMap<u32, Offset>,
     _readers: JoinSet<()>,
 }
 
@@ -257,9 +263,18 @@ impl Consumer {
                 readers.spawn(reader.run(ahead.clone(), sender.clone()));
             }
         }
-        let (current, chunk_end) = (VecDeque::new(), None);
-        let topic = topic.id;
-        Ok(Consumer { topic, chunks, current, warnings, failed: false, positions, chunk_end, _readers: readers })
+        let (topic, current, chunk_end, passed) = (topic.id, VecDeque::new(), None, BTreeMap::new());
+        Ok(Consumer {
+            topic,
+            chunks,
+            current,
+            warnings,
+            failed: false,
+            positions,
+            chunk_end,
+            passed,
+            _readers: readers,
+        })
     }
 
     /// The id of the topic that it reads. A topic that is deleted and created again gets another
@@ -310,6 +325,8 @@ impl Stream for Consumer {
                 Some(Ok(chunk)) => {
                     self.warnings.extend(chunk.warning);
                     let end = chunk.records.back().map(|last| (last.partition, last.offset.plus(1)));
+                    let end = end.or(chunk.passed);
+                    self.passed.extend(chunk.passed);
                     if let Some((partition, next)) = std::mem::replace(&mut self.chunk_end, end) {
                         self.positions.insert(partition, next);
                     }

@@ -104,6 +104,16 @@ impl GroupConsumer {
         self.ask(Command::Close).await
     }
 
+    /// A gap is done as soon as the records before it are.
+    fn pass_gaps(&mut self) {
+        while let Some((partition, next)) = self.consumer.passed.pop_first() {
+            match self.read.get_mut(&partition) {
+                Some(unmarked) => *unmarked = next,
+                None => _ = self.done.lock().unwrap_or_else(PoisonError::into_inner).insert(partition, next),
+            }
+        }
+    }
+
     async fn ask(&self, command: fn(oneshot::Sender<Result<(), Error>>) -> Command) -> Result<(), Error> {
         let (reply, answer) = oneshot::channel();
         let _ = self.commands.send(command(reply)).await;
@@ -146,6 +156,7 @@ impl Stream for GroupConsumer {
             return Poll::Ready(Some(Err(error)));
         }
         let next = Pin::new(&mut self.consumer).poll_next(context);
+        self.pass_gaps();
         if let Poll::Ready(Some(Ok(record))) = &next {
             self.last = Some((record.partition, record.offset.plus(1)));
         }

@@ -83,6 +83,8 @@ pub use dlog_protocol::token::{NotAToken, Token};
 pub use dlog_protocol::{Acks, ClusterId, Isolation, v1};
 pub use error::Error;
 pub use group::GroupConsumer;
+#[doc(hidden)]
+pub use isolation::HeldBack;
 pub use login::Login;
 pub use offsets::OffsetsQuery;
 pub use options::ClientOptions;

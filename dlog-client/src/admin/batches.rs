@@ -46,8 +46,9 @@ impl Admin {
     /// Reads the batches that hold these committed offsets from the leader, neither checked nor
     /// decompressed. It stops early once it has received `enough_bytes`; each response adds up to
     /// 1 MiB, or one larger batch. A batch that begins below the log start is encoded again without
-    /// its deleted records, and without its producer id. Offsets that compaction has removed are
-    /// covered by control batches without a body, which must be skipped and can't be decoded.
+    /// its deleted records, and without its producer id. Offsets without a record for this reader,
+    /// after compaction or a transaction, are covered by control batches without a body, which must
+    /// be skipped and can't be decoded.
     ///
     /// # Errors
     /// `unknown_topic`, `unknown_partition`, `offset_out_of_range`, `corrupt_data`, `timeout`.
@@ -94,6 +95,7 @@ impl Admin {
             partition,
             from: offsets.start,
             until: Some(offsets.end),
+            isolation: client.isolation().to_message(),
             ..v1::ConsumeRequest::default()
         };
         let call = |connection: Connection, within: Duration| {

@@ -22,8 +22,8 @@ impl Admin {
     ///
     /// # Errors
     /// `unknown_topic`, `unknown_partition`; `offset_out_of_range` for an offset above the high
-    /// watermark; `timeout`. Partitions that were trimmed before the error stay trimmed. Safe to
-    /// repeat.
+    /// watermark, or behind the start of an open transaction; `timeout`. Partitions that were
+    /// trimmed before the error stay trimmed. Safe to repeat.
     pub async fn trim(&self, name: &str, to: &BTreeMap<u32, Offset>) -> Result<BTreeMap<u32, Offset>, Error> {
         let deadline = self.client.deadline();
         let topic = self.client.refresh(&topic_name(name)?, false, Instant::now(), deadline).await?;

@@ -9,7 +9,7 @@ use crate::deadline::Deadline;
 use crate::error::Error;
 use crate::metadata::{NodeInfo, Topic};
 use dlog_core::PartitionIndex;
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use tokio::sync::{Semaphore, mpsc};
 use tokio::task::JoinSet;
@@ -36,7 +36,7 @@ impl Added {
             let mut warnings = Vec::new();
             let found = self.look(&mut warnings).await;
             for warning in warnings {
-                let told = Chunk { records: VecDeque::new(), warning: Some(warning) };
+                let told = Chunk { warning: Some(warning), ..Chunk::default() };
                 chunks.send(Ok(told)).await.unwrap_or(());
             }
             match found {

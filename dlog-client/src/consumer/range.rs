@@ -5,6 +5,7 @@ use super::{ConsumerOptions, End, OnGap, ReadLevel, Start, jumped, out_of_range}
 use crate::client::Client;
 use crate::deadline::Deadline;
 use crate::error::Error;
+use crate::isolation::HeldBack;
 use crate::metadata::{NodeInfo, Topic};
 use crate::offsets::{Marks, OffsetsQuery};
 use dlog_core::{Offset, PartitionIndex};
@@ -44,14 +45,29 @@ pub(crate) async fn find(
         Start::Last(count) => OffsetsQuery { at: None, last_records: Some(count) },
         Start::Earliest | Start::Latest | Start::Offset(_) => OffsetsQuery::default(),
     };
-    let marks = ask.offsets(query).await?;
-    let ends = match options.to {
-        Some(End::Time(at)) => Some(ask.offsets(OffsetsQuery { at: Some(at), last_records: None }).await?),
-        Some(End::Offset(_)) | None => None,
-    };
+    let (mut marks, mut ends) = (ask.offsets(query).await?, ask.ends().await?);
+    let mut held = HeldBack::default();
+    for (at, marks) in marks.iter().enumerate() {
+        let reads_nothing = options.from == Start::Latest && !starts.contains_key(&marks.partition);
+        if !options.follow && !reads_nothing {
+            held.note(marks, asked_end(options, ends.as_ref().map(|ends| &ends[at])).map(|end| end.0));
+        }
+    }
+    if !held.is_empty() {
+        ask.wait_for_transactions(held).await?;
+        (marks, ends) = (ask.offsets(query).await?, ask.ends().await?);
+    }
     let pairs = marks.iter().enumerate().map(|(at, marks)| (marks, ends.as_ref().map(|ends| &ends[at])));
     let start = |marks: &PartitionOffsets| starts.get(&marks.partition).map_or(options.from, |at| Start::Offset(*at));
     pairs.map(|(marks, end)| range(topic, marks, end, start(marks), options, warnings)).collect()
+}
+
+/// The end that the options name. `end` is the answer to the search for their time.
+fn asked_end(options: &ConsumerOptions, end: Option<&PartitionOffsets>) -> Option<Offset> {
+    match options.to? {
+        End::Offset(offset) => Some(offset),
+        End::Time(_) => end?.at_offset.map(Offset),
+    }
 }
 
 fn range(
@@ -63,30 +79,28 @@ fn range(
     warnings: &mut Vec<String>,
 ) -> Result<Range, Error> {
     let (log_start, high_watermark) = (Offset(marks.log_start), Offset(marks.high_watermark));
+    // A reader of uncommitted records may have left a group behind an open transaction.
+    let existing = log_start..=high_watermark.max(Offset(marks.uncommitted_end));
     let next = match start {
         Start::Earliest => log_start,
         Start::Latest => high_watermark,
         Start::Last(_) => marks.last_records_offset.map_or(log_start, Offset),
         Start::Time(_) => marks.at_offset.map_or(high_watermark, Offset),
-        Start::Offset(offset) if (log_start..=high_watermark).contains(&offset) => offset,
+        Start::Offset(offset) if existing.contains(&offset) => offset,
         Start::Offset(offset) => {
             let partition = PartitionIndex(marks.partition);
             let next = match options.on_gap {
                 OnGap::Earliest => log_start,
                 OnGap::Latest => high_watermark,
                 OnGap::Fail => {
-                    return Err(out_of_range(topic.name.as_str(), partition, offset, log_start, high_watermark));
+                    return Err(out_of_range(topic.name.as_str(), partition, offset, log_start, *existing.end()));
                 }
             };
             warnings.push(jumped(topic.name.as_str(), partition, offset, next));
             next
         }
     };
-    let asked = match options.to {
-        Some(End::Offset(offset)) => Some(offset),
-        Some(End::Time(_)) => end.and_then(|end| end.at_offset).map(Offset),
-        None => None,
-    };
+    let asked = asked_end(options, end);
     let until = if options.follow { asked } else { Some(asked.unwrap_or(high_watermark).min(high_watermark)) };
     let until_time = match options.to {
         Some(End::Time(at)) if until.is_none() => Some(at),
@@ -135,6 +149,31 @@ impl Asking<'_> {
             }
         }
         self.of_node(node, Marks::Local, query).await
+    }
+
+    /// Searches for the time at which the read ends, if it has one.
+    async fn ends(&mut self) -> Result<Option<Vec<PartitionOffsets>>, Error> {
+        let Some(End::Time(at)) = self.options.to else { return Ok(None) };
+        self.offsets(OffsetsQuery { at: Some(at), last_records: None }).await.map(Some)
+    }
+
+    /// Gives open transactions time to end. If one doesn't, a linearizable read fails, and others
+    /// get a warning.
+    async fn wait_for_transactions(&mut self, mut held: HeldBack) -> Result<(), Error> {
+        let (timeout, name) = (self.options.timeout, self.topic.name.as_str());
+        let is_linearizable = self.options.read == ReadLevel::Linearizable;
+        let (wait, replica) = match self.node {
+            node if is_linearizable => (timeout, node.map(|node| (node, Marks::Confirmed))),
+            node => (HeldBack::WAIT.min(timeout), node.filter(|_| self.local).map(|node| (node, Marks::Local))),
+        };
+        held.wait_at(self.client, self.topic, replica, wait).await?;
+        self.deadline = Deadline::after(timeout);
+        match held.is_empty() {
+            true => {}
+            false if is_linearizable => return Err(held.error(name)),
+            false => self.warnings.push(held.warning(name)),
+        }
+        Ok(())
     }
 
     async fn of_node(

@@ -36,11 +36,13 @@ const UNREAD: Duration = Duration::from_secs(1);
 const CHUNK_BYTES: usize = 8 * MIB;
 
 /// Records of one response.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(crate) struct Chunk {
     pub(crate) records: VecDeque<ConsumedRecord>,
     /// A warning for the caller's user about an event before these records.
     pub(crate) warning: Option<String>,
+    /// Only without records: a partition, and the offset to which a gap has moved its position.
+    pub(crate) passed: Option<(u32, Offset)>,
 }
 
 /// One partition's reading.
@@ -154,7 +156,7 @@ impl Reader {
             let warning = jumped(self.topic.name.as_str(), self.partition, self.position.next, next);
             self.position.next = next;
             // If the consumer is gone, sending the next chunk fails and ends the reader.
-            chunks.send(Ok(Chunk { records: VecDeque::new(), warning: Some(warning) })).await.unwrap_or(());
+            chunks.send(Ok(Chunk { warning: Some(warning), ..Chunk::default() })).await.unwrap_or(());
         }
         Ok(error)
     }
@@ -208,27 +210,9 @@ impl Reader {
             if let Err(error) = self.begin(&answer) {
                 return Ended::Failed(error);
             }
-            let mut batches = &answer.batches[..];
-            loop {
-                let mut records = VecDeque::new();
-                let taken = self.take(&mut batches, &mut records);
-                let has_records = !records.is_empty();
-                // Intact records are passed on even if damaged ones follow. The next attempt begins
-                // after them.
-                if has_records && !self.hand_on(records, &ahead, &mut stream, chunks).await {
-                    return Ended::Done;
-                }
-                if has_records || taken.is_ok() {
-                    self.progress(&answer);
-                }
-                match taken {
-                    Err(error) => return Ended::Failed(error),
-                    Ok(()) if self.position.is_at_end() => return Ended::Done,
-                    Ok(()) if batches.is_empty() => break,
-                    Ok(()) => {}
-                }
+            if let Some(ended) = self.take_answer(&answer, &ahead, &mut stream, chunks).await {
+                return ended;
             }
-            self.position.skip_to(Offset(answer.next_offset));
             // The reader's own end may have moved further.
             if stream_end.is_some_and(|end| self.position.next >= end) {
                 return Ended::Again;
@@ -241,6 +225,47 @@ impl Reader {
             }
         }
         Ended::Again
+    }
+
+    /// Passes on the records of a response, and the gap after them. `None` if there is more to read.
+    async fn take_answer(
+        &mut self,
+        answer: &v1::ConsumeResponse,
+        ahead: &Ahead,
+        stream: &mut Option<RecordStream>,
+        chunks: &mpsc::Sender<Result<Chunk, Error>>,
+    ) -> Option<Ended> {
+        let (mut batches, mut handed_on) = (&answer.batches[..], self.position.next);
+        let advances = answer.next_offset > handed_on.0;
+        loop {
+            let mut chunk = Chunk::default();
+            let taken = self.take(&mut batches, &mut chunk.records);
+            let end = chunk.records.back().map(|last| last.offset.plus(1));
+            // Intact records are passed on even if damaged ones follow. The next attempt begins
+            // after them.
+            if end.is_some() && !self.hand_on(chunk, ahead, stream, chunks).await {
+                return Some(Ended::Done);
+            }
+            handed_on = end.unwrap_or(handed_on);
+            if end.is_some() || taken.is_ok() {
+                self.progress(advances);
+            }
+            match taken {
+                Err(error) => return Some(Ended::Failed(error)),
+                Ok(()) if batches.is_empty() || self.position.is_at_end() => break,
+                Ok(()) => {}
+            }
+        }
+        self.position.skip_to(Offset(answer.next_offset));
+        if self.position.next > handed_on {
+            // A group commits this offset, since retention may delete those before it.
+            let chunk = Chunk { passed: Some((self.partition.0, self.position.next)), ..Chunk::default() };
+            if !self.hand_on(chunk, ahead, stream, chunks).await {
+                return Some(Ended::Done);
+            }
+            self.progress(advances);
+        }
+        self.position.is_at_end().then_some(Ended::Done)
     }
 
     /// Takes what a response says besides its records.
@@ -259,12 +284,12 @@ impl Reader {
         Ok(())
     }
 
-    /// Passes records to the consumer, and waits as long as it takes. `false` if the consumer is
+    /// Passes a chunk to the consumer, and waits as long as it takes. `false` if the consumer is
     /// gone. If the wait is long, the stream ends when another reader needs its permit, or when
     /// there is no room for further records.
     async fn hand_on(
         &mut self,
-        records: VecDeque<ConsumedRecord>,
+        chunk: Chunk,
         ahead: &Ahead,
         stream: &mut Option<RecordStream>,
         chunks: &mpsc::Sender<Result<Chunk, Error>>,
@@ -273,7 +298,7 @@ impl Reader {
         loop {
             match tokio::time::timeout(UNREAD, &mut room).await {
                 Ok(Ok(room)) => {
-                    room.send(Ok(Chunk { records, warning: None }));
+                    room.send(Ok(chunk));
                     return true;
                 }
                 Ok(Err(_)) => return false,
@@ -294,14 +319,14 @@ impl Reader {
     }
 
     /// A response was passed on, so the wait for the next one begins. With `follow`, that wait is
-    /// unbounded.
-    fn progress(&mut self, answer: &v1::ConsumeResponse) {
+    /// unbounded. `advances` is false if the response only showed that the stream is alive.
+    fn progress(&mut self, advances: bool) {
         if self.options.follow {
             self.deadline = Deadline::never();
-        } else if !answer.batches.is_empty() {
+        } else if advances {
             self.deadline = Deadline::after(self.options.timeout);
         }
-        if self.options.follow || !answer.batches.is_empty() {
+        if self.options.follow || advances {
             self.tries.reset();
             self.turns.succeeded();
         }
