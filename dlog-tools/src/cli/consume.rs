@@ -9,7 +9,9 @@ use crate::format::records::format::{Format, RecordView};
 use crate::format::records::range::{From, To};
 use crate::format::{out, units};
 use anyhow::Context as _;
-use dlog_client::{ConsumedRecord, ConsumerOptions, End, Error, Offset, OnGap, ReadLevel, Start, TimestampMs};
+use dlog_client::{
+    ConsumedRecord, ConsumerOptions, End, Error, Isolation, Offset, OnGap, ReadLevel, Start, TimestampMs,
+};
 use dlog_core::TopicName;
 use sink::Sink;
 use source::Source;
@@ -58,8 +60,12 @@ pub struct ConsumeArgs {
     /// error
     #[arg(long, value_enum, default_value_t, value_name = "committed|linearizable", hide_possible_values = true)]
     read: Read,
+    /// Which records of transactions to print. committed: no aborted ones, and nothing behind the
+    /// start of an open transaction. uncommitted: those too
+    #[arg(long, value_enum, default_value_t, value_name = "committed|uncommitted", hide_possible_values = true)]
+    isolation: Transactions,
     /// What to do if the next offset is out of range: fail, or print a warning and continue at the
-    /// earliest or latest offset. Offsets that compaction has removed are always skipped
+    /// earliest or latest offset. Gaps from compaction and transactions are always skipped
     #[arg(long, value_enum, default_value_t, value_name = "fail|earliest|latest", hide_possible_values = true)]
     on_gap: Gap,
     /// Record format: raw (the value and a newline), json, or a template with %t (topic), %p
@@ -79,6 +85,15 @@ enum Read {
     Committed,
     /// All records acknowledged before the read began
     Linearizable,
+}
+
+#[derive(clap::ValueEnum, Clone, Copy, Debug, Default, PartialEq, Eq)]
+enum Transactions {
+    /// Only records of committed transactions, and those outside of any
+    #[default]
+    Committed,
+    /// The records of open and aborted transactions too
+    Uncommitted,
 }
 
 #[derive(clap::ValueEnum, Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -160,7 +175,10 @@ pub fn run(args: ConsumeArgs) -> anyhow::Result<Exit> {
         });
         let topic = args.topic.as_str();
         let opening = async {
-            let client = args.client.connect().await?;
+            let client = args.client.connect().await?.with_isolation(match args.isolation {
+                Transactions::Committed => Isolation::Committed,
+                Transactions::Uncommitted => Isolation::Uncommitted,
+            });
             let consumer = Source::open(&client, args.group.as_deref(), args.options()).await;
             similar::explain(&client.admin(), topic, consumer)
                 .await

@@ -4,7 +4,7 @@ use super::each::each;
 use super::{ClientArgs, Output, runtime, similar};
 use crate::format::exit::Exit;
 use crate::format::show::table;
-use crate::format::show::topic::offsets_json;
+use crate::format::show::topic::{high_watermark, offsets_json};
 use crate::format::{out, units};
 use anyhow::Context;
 use dlog_client::OffsetsQuery;
@@ -62,15 +62,23 @@ pub fn run(args: OffsetsArgs) -> anyhow::Result<Exit> {
 }
 
 fn print_table(found: &[(&str, PartitionOffsets)], several: bool, at: bool) -> anyhow::Result<()> {
-    let shown = usize::from(!several)..if at { 5 } else { 4 };
+    let is_held_back = found.iter().any(|(_, o)| o.high_watermark < o.uncommitted_end);
+    let columns = [
+        ("TOPIC", several),
+        ("PARTITION", true),
+        ("LOG_START", true),
+        ("HIGH_WATERMARK", true),
+        ("LAST_STABLE", is_held_back),
+        ("AT", at),
+    ];
     let row = |(topic, o): &(&str, PartitionOffsets)| {
         let at = o.at_offset.map_or_else(|| "-".into(), |offset| offset.to_string());
-        let row =
-            [(*topic).to_owned(), o.partition.to_string(), o.log_start.to_string(), o.high_watermark.to_string(), at];
-        row[shown.clone()].to_vec()
+        let offsets = [o.log_start, high_watermark(o), o.high_watermark].map(|offset| offset.to_string());
+        let cells = [(*topic).to_owned(), o.partition.to_string()].into_iter().chain(offsets).chain([at]);
+        cells.zip(columns).filter_map(|(cell, (_, is_shown))| is_shown.then_some(cell)).collect()
     };
     let rows: Vec<Vec<String>> = found.iter().map(row).collect();
-    table::print(&["TOPIC", "PARTITION", "LOG_START", "HIGH_WATERMARK", "AT"][shown.clone()], &rows)
+    table::print(&Vec::from_iter(columns.into_iter().filter_map(|(name, is_shown)| is_shown.then_some(name))), &rows)
 }
 
 #[cfg(test)]
@@ -83,10 +91,11 @@ mod tests {
         let mut offsets = PartitionOffsets { partition: 1, log_start: 2, high_watermark: 9, ..Default::default() };
         assert_eq!(
             offsets_json("t", &offsets, false).to_string(),
-            "{\"partition\":1,\"log_start\":2,\"high_watermark\":9,\"at\":null}"
+            "{\"partition\":1,\"log_start\":2,\"high_watermark\":9,\"last_stable\":9,\"at\":null}"
         );
-        offsets.at_offset = Some(4);
+        (offsets.at_offset, offsets.uncommitted_end) = (Some(4), 12);
         let entry = offsets_json("t", &offsets, true);
         assert_eq!((&entry["at"], &entry["topic"]), (&json!(4), &json!("t")));
+        assert_eq!((&entry["high_watermark"], &entry["last_stable"]), (&json!(12), &json!(9)));
     }
 }

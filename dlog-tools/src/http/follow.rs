@@ -69,6 +69,8 @@ pub async fn lines(mut call: Call, options: ReadOptions) -> HttpResult {
 /// browser that reconnects misses no record and gets none twice.
 pub async fn events(mut call: Call, options: ReadOptions) -> HttpResult {
     let mut span = Span::take(&mut call.query, From::Latest)?;
+    // It gets the records of open transactions when they come.
+    span.is_linearizable = false;
     if span.has_end() {
         return Err(Problem::invalid("an event stream has no end: leave out `to`, or accept application/x-ndjson"));
     }
@@ -89,7 +91,7 @@ async fn start(mut call: Call, options: ReadOptions, span: Span, form: Form) -> 
     let (mut answer, sink) =
         HttpResponse::stream(if form == Form::Events { EVENTS } else { LINES }, &call.gateway.memory);
     // HTTP/1.0, which proxies often speak, can't tell the end of an answer from a broken
-    // connection. The number of records is known unless they are filtered or compacted.
+    // connection. The number of records is known unless they are filtered or have gaps.
     let is_known = form != Form::Events && options.filter.is_none() && !source.may_have_gaps(&ranges);
     let announced = is_known.then(|| left(&ranges).min(count as u64));
     if let Some(records) = announced {

@@ -36,7 +36,7 @@ const SEARCH_BYTES: usize = 64 * MIB;
 /// The offsets of each partition that are still to be read.
 pub type Ranges = BTreeMap<u32, Range<u64>>;
 
-/// The number of offsets in these ranges. In a compacted partition, not all have a record.
+/// The number of offsets in these ranges. After compaction or a transaction, not all have a record.
 pub fn left(ranges: &Ranges) -> u64 {
     ranges.values().map(|range| range.end - range.start).sum()
 }

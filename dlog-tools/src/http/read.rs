@@ -7,7 +7,7 @@ use super::query::Query;
 use super::response::{BYTES, EVENTS, HttpResponse, HttpResult, JSON, LINES, json_line};
 use super::routes::Call;
 use super::search::Filter;
-use super::span::{BOOKMARK_PARTITIONS_MAX, Bookmark, Span};
+use super::span::{BOOKMARK_PARTITIONS_MAX, Span};
 use super::{follow, names};
 use crate::format::records::format::RecordJson;
 use crate::format::records::range::{From, To};
@@ -37,7 +37,7 @@ pub struct PageJson<'a> {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     left: Option<u64>,
-    /// True if `left` is only an upper bound, because it includes offsets that compaction has covered
+    /// True if `left` is only an upper bound, because compaction or transactions may have left gaps
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     compacted: Option<bool>,
@@ -104,7 +104,8 @@ async fn one(call: Call, shape: Shape, kind: &'static str, after: &str) -> HttpR
         return Err(Problem::invalid("a record's path ends with its partition and its offset, like records/0/17"));
     };
     let (from, to) = (From::Offset(offset), Some(To::Offset(offset.saturating_add(1))));
-    let span = Span { partitions: vec![partition], from, to, starts: Bookmark::default(), ends: Bookmark::default() };
+    let (starts, ends) = Default::default();
+    let span = Span { partitions: vec![partition], from, to, starts, ends, is_linearizable: false };
     let options = Arc::new(ReadOptions { topic: call.name().to_owned(), shape, ..ReadOptions::default() });
     let (source, mut ranges) = span.find(&call, 1).await?;
     let page = source.confirm(&call, Page::read(&call, &options, &mut ranges, 1).await).await?;

@@ -4,13 +4,16 @@ mod bookmark;
 
 pub use bookmark::Bookmark;
 
+use super::TIMEOUT;
 use super::page::Ranges;
 use super::problem::Problem;
 use super::query::Query;
 use super::routes::{Call, TOPIC_AGE};
 use crate::format::records::range::{From, To};
+use crate::format::show::topic::high_watermark;
 use crate::format::units;
-use dlog_client::{OffsetsQuery, TimestampMs};
+use dlog_client::v1::PartitionOffsets;
+use dlog_client::{HeldBack, OffsetsQuery, TimestampMs};
 use dlog_core::TopicId;
 use dlog_core::error::ErrorCode;
 use dlog_core::limits::PARTITIONS_PER_TOPIC_MAX;
@@ -35,6 +38,8 @@ pub struct Span {
     pub starts: Bookmark,
     /// Offsets that count instead of `to`.
     pub ends: Bookmark,
+    /// Whether the read waits for open transactions, instead of ending before them.
+    pub is_linearizable: bool,
 }
 
 /// The topic in which a span was resolved.
@@ -43,7 +48,7 @@ pub struct Source {
     /// Whether the span has all its partitions, including those that are added later.
     is_all: bool,
     /// The offset of each partition from which there were no gaps.
-    compacted_to: BTreeMap<u32, u64>,
+    dense_from: BTreeMap<u32, u64>,
 }
 
 impl Source {
@@ -61,8 +66,8 @@ impl Source {
 
     /// Whether these ranges may have fewer records than offsets.
     pub fn may_have_gaps(&self, ranges: &Ranges) -> bool {
-        let is_compacted = |partition, offset| self.compacted_to.get(partition).is_some_and(|to| offset < *to);
-        ranges.iter().any(|(partition, range)| !range.is_empty() && is_compacted(partition, range.start))
+        let is_sparse = |partition, offset| self.dense_from.get(partition).is_some_and(|from| offset < *from);
+        ranges.iter().any(|(partition, range)| !range.is_empty() && is_sparse(partition, range.start))
     }
 
     /// Passes on the result of a read, if the name still means this topic. Reads go by name, so
@@ -106,18 +111,19 @@ impl Span {
             Bookmark { offsets, .. } => offsets.keys().copied().collect(),
         };
         let partitions = query.read("partition", partitions)?.unwrap_or_else(named);
-        // The leaders say where each read ends, so every read meets both levels.
-        query.choice("read", READ_LEVELS)?;
+        // The leaders say where each read ends, so the levels differ only behind an open transaction.
+        let is_linearizable = query.choice("read", READ_LEVELS)? == "linearizable";
         // All records of an added partition came after the bookmark.
         let from = if starts.is_of_all { From::Earliest } else { from.unwrap_or(default) };
-        Ok(Span { partitions, from, to, starts, ends })
+        Ok(Span { partitions, from, to, starts, ends, is_linearizable })
     }
 
     /// Asks the leaders which offsets are meant now.
     ///
     /// # Errors
     /// 400 if there are more than `partitions_max` partitions, 410 if a bookmark is from a deleted
-    /// topic, 416 if a start isn't in the log.
+    /// topic, 416 if a start isn't in the log, 503 if a linearizable read has waited in vain for a
+    /// transaction.
     pub async fn find(&self, call: &Call, partitions_max: usize) -> Result<(Source, Ranges), Problem> {
         // Cached metadata may lack added partitions. For named ones it either works or fails.
         if !self.partitions.is_empty() {
@@ -133,7 +139,7 @@ impl Span {
     async fn find_as_of(&self, call: &Call, age: Duration, partitions_max: usize) -> Result<(Source, Ranges), Problem> {
         let partitions = self.partitions_as_of(call, age).await?;
         let topic = call.admin().topic_id(call.name()).await?;
-        let mut source = Source { topic, is_all: self.partitions.is_empty(), compacted_to: BTreeMap::new() };
+        let mut source = Source { topic, is_all: self.partitions.is_empty(), dense_from: BTreeMap::new() };
         if [&self.starts, &self.ends].iter().any(|bookmark| bookmark.topic.is_some_and(|id| id != source.topic)) {
             return Err(recreated(call.name()));
         }
@@ -159,7 +165,12 @@ impl Span {
         self.to.is_some() || !self.ends.offsets.is_empty()
     }
 
-    async fn ranges(&self, call: &Call, partitions: &[u32], source: &mut Source) -> Result<Ranges, Problem> {
+    /// The offsets of the partitions, and the ends that the request names.
+    async fn offsets(
+        &self,
+        call: &Call,
+        partitions: &[u32],
+    ) -> Result<(Vec<PartitionOffsets>, BTreeMap<u32, u64>), Problem> {
         let (admin, topic) = (call.admin(), call.name());
         let ask = |query| admin.offsets(topic, partitions, query);
         let at = |ms| OffsetsQuery { at: Some(TimestampMs(ms)), last_records: None };
@@ -169,7 +180,6 @@ impl Span {
             _ => OffsetsQuery::default(),
         };
         let all = ask(query).await?;
-        source.compacted_to.extend(all.iter().map(|one| (one.partition, one.compacted_to)));
         let mut ends = self.ends.offsets.clone();
         match self.to {
             Some(To::At(ms)) => {
@@ -178,8 +188,25 @@ impl Span {
             Some(To::Offset(offset)) => ends.extend(all.iter().map(|one| (one.partition, offset))),
             None => {}
         }
+        Ok((all, ends))
+    }
+
+    async fn ranges(&self, call: &Call, partitions: &[u32], source: &mut Source) -> Result<Ranges, Problem> {
+        let (admin, topic) = (call.admin(), call.name());
+        let ((mut all, mut ends), mut held) = (self.offsets(call, partitions).await?, HeldBack::default());
+        for one in all.iter().filter(|_| self.is_linearizable) {
+            held.note(one, ends.get(&one.partition).copied());
+        }
+        if !held.is_empty() {
+            held.wait(&admin, topic, TIMEOUT).await?;
+            if !held.is_empty() {
+                return Err(held.error(topic).into());
+            }
+            (all, ends) = self.offsets(call, partitions).await?;
+        }
         let mut ranges = Ranges::new();
         for one in all {
+            source.dense_from.insert(one.partition, if one.has_transactions { u64::MAX } else { one.compacted_to });
             let (partition, first, last) = (one.partition, one.log_start, one.high_watermark);
             let start = self.starts.offsets.get(&partition).copied().unwrap_or(match self.from {
                 From::Earliest => first,
@@ -188,14 +215,16 @@ impl Span {
                 From::Last(_) => one.last_records_offset.unwrap_or(first),
                 From::At(_) => one.at_offset.unwrap_or(last),
             });
-            if !(first..=last).contains(&start) {
+            // An offset behind an open transaction exists, but has no record yet.
+            let true_end = high_watermark(&one);
+            if !(first..=true_end).contains(&start) {
                 let text = format!(
-                    "offset {start} of {topic}/{partition} can't be read; there are {first} to {last}, exclusive"
+                    "offset {start} of {topic}/{partition} can't be read; there are {first} to {true_end}, exclusive"
                 );
                 return Err(Problem::new(StatusCode::RANGE_NOT_SATISFIABLE, ErrorCode::OffsetOutOfRange, text));
             }
             let end = ends.get(&partition).copied().unwrap_or(if self.ends.is_of_all { start } else { last });
-            ranges.insert(partition, start..end.clamp(start, last));
+            ranges.insert(partition, start..end.min(last).max(start));
         }
         // Offsets need less permission than records. A caller without permission to read must get an
         // error, not an empty page.

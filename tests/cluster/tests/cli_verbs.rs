@@ -224,7 +224,7 @@ fn every_json_has_its_keys() {
     assert_eq!(table.text().lines().count(), 3, "{table}");
     assert!(table.text().starts_with("TOPIC  PARTITION  LEADER  REPLICAS"), "{table}");
 
-    assert_keys(&json(&["offsets", "a"])[0], &["partition", "log_start", "high_watermark", "at"]);
+    assert_keys(&json(&["offsets", "a"])[0], &["partition", "log_start", "high_watermark", "last_stable", "at"]);
     let health = json(&["cluster", "health"]);
     assert_keys(&health, &["healthy", "reasons", "nodes", "partitions"]);
     assert_keys(&health["nodes"][0], &["name", "id", "alive", "role", "address", "rack"]);

@@ -86,6 +86,10 @@ pub struct TopicFile {
     /// saved record belongs to a key that a tombstone below it has deleted.
     #[serde(default)]
     pub tombstones_below: Vec<u64>,
+    /// The offset up to which a partition was read, if markers or aborted records followed its last
+    /// saved record. Their deletion is no loss.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub read_to: BTreeMap<u32, u64>,
 }
 
 impl TopicFile {
@@ -353,6 +357,7 @@ mod tests {
             partitions,
             log_starts: vec![4],
             tombstones_below: vec![2],
+            read_to: [(0, 6)].into(),
         };
         archive.write_topic(&topic).expect("written");
         assert_eq!(archive.topic("t").expect("readable"), Some(topic));

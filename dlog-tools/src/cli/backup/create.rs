@@ -13,7 +13,7 @@ use crate::cli::{ClientArgs, Output, runtime};
 use crate::format::exit::Exit;
 use crate::format::{out, units};
 use anyhow::{Context, bail, ensure};
-use copying::PartitionBackup;
+use copying::{PartitionBackup, PartitionResult};
 use dlog_client::v1::TopicSummary;
 use dlog_client::{Client, ErrorCode, OffsetsQuery};
 use dlog_core::{TopicId, TopicName};
@@ -57,6 +57,8 @@ struct TopicResult {
     topic: TopicFile,
     /// Records that weren't in the directory before.
     new: u64,
+    /// The partitions that an open transaction has cut short, as `TOPIC/N`.
+    held_back: Vec<String>,
 }
 
 pub async fn backup(args: BackupArgs) -> anyhow::Result<Exit> {
@@ -177,6 +179,7 @@ impl Backup {
             config_defaults: described.config_defaults,
             partitions: known.as_ref().map(|known| known.partitions.clone()).unwrap_or_default(),
             tombstones_below: known.as_ref().map(|known| known.tombstones_below.clone()).unwrap_or_default(),
+            read_to: known.as_ref().map(|known| known.read_to.clone()).unwrap_or_default(),
             ..TopicFile::default()
         };
         let added = topic.partitions.len() as u32..shape.partitions.max(described.partitions.len() as u32);
@@ -194,22 +197,18 @@ impl Backup {
             let (client, timeout, partition) = (self.client.clone(), self.args.client.timeout(), known.partition);
             let replicas = Replicas { client, topic: name.to_owned(), id: shape.id, partition, timeout };
             let (path, meter) = (self.archive.partition_path(name, partition), Arc::clone(meter));
-            PartitionBackup { replicas, path, known: *known, tombstones_below: *tombstones_below, meter }.run()
+            let (tombstones_below, read_to) = (*tombstones_below, topic.read_to.get(&partition).copied());
+            PartitionBackup { replicas, path, known: *known, tombstones_below, read_to, meter }.run()
         });
         let mut copied = concurrent::run(jobs.collect::<Vec<_>>()).await?;
         copied.sort_by_key(|one| one.has.partition);
-        for one in copied.iter().filter(|one| one.missed > 0) {
-            let (partition, missed, up_to) =
-                (one.has.partition, one.missed, if one.is_compacted { "up to " } else { "" });
-            out::note(format!(
-                "{name}/{partition}: retention or a trim deleted {up_to}{missed} records before they could be backed up"
-            ));
-        }
+        let held_back = report_unsaved(name, &copied);
+        topic.read_to = copied.iter().filter_map(|one| Some((one.has.partition, one.read_to?))).collect();
         topic.tombstones_below = copied.iter().map(|one| one.tombstones_below).collect();
         (topic.partitions, topic.log_starts) = copied.iter().map(|one| (one.has, one.log_start)).unzip();
         topic.backed_up_at = Some(Timestamp::now().to_string());
         self.archive.write_topic(&topic)?;
-        Ok(TopicResult { topic, new: copied.iter().map(|one| one.new).sum() })
+        Ok(TopicResult { topic, new: copied.iter().map(|one| one.new).sum(), held_back })
     }
 
     /// Sets `tombstones_below` for the partitions of which nothing is saved yet, and returns whether
@@ -253,6 +252,7 @@ impl Backup {
             return out::json(&json!({
                 "topics": Value::from_iter(done.iter().map(topic_json)), "new_records": new, "left_out": left_out,
                 "failed": failed, "limited_by_login": !sees_all,
+                "held_back": Vec::from_iter(done.iter().flat_map(|one| &one.held_back)),
             }));
         }
         let records: u64 = done.iter().map(|one| one.topic.records()).sum();
@@ -267,6 +267,25 @@ impl Backup {
     }
 }
 
+/// Says which records of a topic weren't saved. Returns the partitions that were held back.
+fn report_unsaved(name: &str, copied: &[PartitionResult]) -> Vec<String> {
+    for one in copied.iter().filter(|one| one.missed > 0) {
+        let (partition, missed, up_to) = (one.has.partition, one.missed, if one.may_have_gaps { "up to " } else { "" });
+        out::note(format!(
+            "{name}/{partition}: retention or a trim deleted {up_to}{missed} records before they could be backed up"
+        ));
+    }
+    let held_back = copied.iter().filter(|one| one.is_held_back);
+    let held_back = Vec::from_iter(held_back.map(|one| format!("{name}/{}", one.has.partition)));
+    if !held_back.is_empty() {
+        out::note(format!(
+            "warning: an open transaction holds back the last records of {}; a backup after its end will add them",
+            selection::list(&held_back)
+        ));
+    }
+    held_back
+}
+
 /// Whether the cluster's lists of topics and groups are complete for this login.
 async fn sees_all(client: &Client) -> anyhow::Result<bool> {
     match client.security().who_am_i().await {
@@ -277,7 +296,7 @@ async fn sees_all(client: &Client) -> anyhow::Result<bool> {
 }
 
 fn topic_json(one: &TopicResult) -> Value {
-    let TopicResult { topic, new } = one;
+    let TopicResult { topic, new, .. } = one;
     json!({
         "name": topic.name, "partitions": topic.partitions.len(), "records": topic.records(), "new_records": new,
         "bytes": topic.bytes(),

@@ -247,6 +247,7 @@ async fn open(
         until: Some(until),
         max_bytes: CONSUME_ANSWER_BYTES_MAX as u32,
         accepts_gaps: true,
+        isolation: replicas.client.isolation().to_message(),
         ..v1::ConsumeRequest::default()
     };
     Ok(with_timeout(node.consume(replicas.request(request))).await?.into_inner())

@@ -17,7 +17,7 @@ use crate::cli::{ClientArgs, Output, runtime};
 use crate::format::exit::{Exit, ExitError};
 use crate::format::out;
 use anyhow::{Context, bail, ensure};
-use dlog_client::{Client, ErrorCode};
+use dlog_client::{Client, ErrorCode, Isolation};
 use dlog_core::{TopicId, TopicName};
 use filling::PartitionRestore;
 use plan::{Planner, TopicPlan};
@@ -49,7 +49,8 @@ struct Restore {
 
 pub async fn restore(args: RestoreArgs) -> anyhow::Result<Exit> {
     let archive = Archive::for_restore(&args.dir)?;
-    let client = args.client.connect().await?;
+    // The records of open and aborted transactions take offsets too, so a restore must see them.
+    let client = args.client.connect().await?.with_isolation(Isolation::Uncommitted);
     let dry_run = args.dry_run;
     let restore = Restore { args, client, archive };
     tokio::select! {

@@ -51,6 +51,8 @@ struct Cut {
     to: u64,
     /// Fewer than the offsets if the partition is compacted.
     records: u64,
+    /// Whether `records` may include markers and aborted records. An exact count would read them all.
+    has_transactions: bool,
 }
 
 /// Trims the topic.
@@ -80,13 +82,15 @@ async fn trim_now(args: TrimArgs) -> anyhow::Result<Exit> {
         return Ok(Exit::Done);
     }
     if args.dry_run {
-        for Cut { partition, log_start, to, records } in cuts {
+        for Cut { partition, log_start, to, records, has_transactions } in cuts {
+            let records = show_count(records, has_transactions);
             out::line(&format!("{name}/{partition}: {records} records would go, {log_start} to {}", to - 1))?;
         }
         out::note("nothing was changed");
         return Ok(Exit::Done);
     }
     let partitions = if cuts.len() == 1 { "partition" } else { "partitions" };
+    let records = show_count(records, cuts.iter().any(|cut| cut.has_transactions));
     let what = format!("{records} records of {} {partitions}", cuts.len());
     if !args.confirm.yes {
         out::note(format!("{what} of topic {name} will be permanently deleted. Type its name to confirm:"));
@@ -96,6 +100,10 @@ async fn trim_now(args: TrimArgs) -> anyhow::Result<Exit> {
     client.admin().trim(name, &places).await.with_context(cannot)?;
     out::note(format!("trimmed topic {name}: {what} were deleted"));
     Ok(Exit::Done)
+}
+
+fn show_count(records: u64, is_upper_bound: bool) -> String {
+    if is_upper_bound { format!("up to {records}") } else { records.to_string() }
 }
 
 /// The records to delete, for each partition that has any.
@@ -127,12 +135,24 @@ fn cut(name: &str, marks: &PartitionOffsets, to: From) -> Result<Cut, ErrorDetai
         From::Last(_) => marks.last_records_offset.unwrap_or(log_start),
         From::At(_) => marks.at_offset.unwrap_or(end),
         From::Offset(offset) if offset > end => {
-            let text = format!("{name}/{partition} ends at {end}, so it can't begin at {offset}");
+            let text = match end < marks.uncommitted_end {
+                true => format!(
+                    "an open transaction begins at offset {end} of {name}/{partition}, so the partition can't begin \
+                     at {offset} yet; see `dlog transaction list`"
+                ),
+                false => format!("{name}/{partition} ends at {end}, so it can't begin at {offset}"),
+            };
             return Err(ErrorDetail::rejected(ErrorCode::OffsetOutOfRange, Stage::Client, text));
         }
         From::Offset(offset) => offset,
     };
-    Ok(Cut { partition, log_start, to, records: to.saturating_sub(log_start) })
+    Ok(Cut {
+        partition,
+        log_start,
+        to,
+        records: to.saturating_sub(log_start),
+        has_transactions: marks.has_transactions,
+    })
 }
 
 #[cfg(test)]

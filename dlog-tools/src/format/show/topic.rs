@@ -73,6 +73,8 @@ pub struct OffsetsJson {
     partition: u32,
     log_start: u64,
     high_watermark: u64,
+    /// The first offset of the oldest open transaction; the high watermark if there is none
+    last_stable: u64,
     #[schema(required)]
     at: Option<u64>,
 }
@@ -150,9 +152,15 @@ impl<'a> PartitionJson<'a> {
 
 impl OffsetsJson {
     pub fn new(offsets: &PartitionOffsets) -> Self {
-        let PartitionOffsets { partition, log_start, high_watermark, at_offset, .. } = *offsets;
-        OffsetsJson { partition, log_start, high_watermark, at: at_offset }
+        let PartitionOffsets { partition, log_start, high_watermark: last_stable, at_offset, .. } = *offsets;
+        OffsetsJson { partition, log_start, high_watermark: high_watermark(offsets), last_stable, at: at_offset }
     }
+}
+
+/// The true high watermark. The field of that name has the last stable offset, and nodes of version
+/// 0.2 send only that.
+pub fn high_watermark(offsets: &PartitionOffsets) -> u64 {
+    offsets.high_watermark.max(offsets.uncommitted_end)
 }
 
 /// `topic list -o json`.

@@ -147,7 +147,7 @@ pub fn read_records(mut call: Operation) -> Operation {
         text("from", "earliest, latest, an offset, -N, @TIME, or `next` of the previous page"),
         text("to", "End before this offset or @TIME; with newest, `next` of the previous page"),
         number("count", 1, None, "The maximum number of records; for a page 100 by default, and at most 1000"),
-        choice("read", READ_LEVELS, "The consistency level; every read meets both"),
+        choice("read", READ_LEVELS, "linearizable waits for open transactions, instead of ending before them"),
         number("newest", 1, Some(COUNT_MAX as u32), "The newest N records of up to 100 partitions, newest first"),
         switch("summary", "NDJSON only: a last line says that the export is complete"),
         text("key", "Only records with this key"),

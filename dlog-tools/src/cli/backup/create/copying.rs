@@ -4,7 +4,8 @@ use crate::cli::backup::archive::batches::{BatchWriter, Extent};
 use crate::cli::backup::meter::Meter;
 use crate::cli::backup::replicas::{Answer, Replicas};
 use anyhow::{Context, bail};
-use dlog_client::{Error, ErrorCode};
+use dlog_client::v1::PartitionOffsets;
+use dlog_client::{Error, ErrorCode, HeldBack};
 use dlog_core::{Offset, batch_cut};
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -18,6 +19,8 @@ pub struct PartitionBackup {
     pub known: Extent,
     /// The partition's `tombstones_below` when the file got its first record.
     pub tombstones_below: u64,
+    /// How far an earlier backup has read, if that was beyond the file's last record.
+    pub read_to: Option<u64>,
     pub meter: Arc<Meter>,
 }
 
@@ -27,8 +30,12 @@ pub struct PartitionResult {
     pub new: u64,
     /// Offsets that were trimmed or expired before a backup could save them.
     pub missed: u64,
-    /// Whether compaction may have removed the records of some of them before.
-    pub is_compacted: bool,
+    /// Whether compaction or transactions may have left some of them without a record.
+    pub may_have_gaps: bool,
+    /// Whether the copy has ended at an open transaction.
+    pub is_held_back: bool,
+    /// See [`PartitionBackup::read_to`].
+    pub read_to: Option<u64>,
     pub log_start: u64,
     pub tombstones_below: u64,
 }
@@ -37,30 +44,35 @@ impl PartitionBackup {
     pub async fn run(mut self) -> anyhow::Result<PartitionResult> {
         let mut file = tokio::task::block_in_place(|| BatchWriter::open(&self.path, self.known))?;
         self.meter.add(file.has.bytes);
-        let (mut until, mut tried, mut missed) = (None, None, 0);
-        let marks = loop {
-            let (marks, before) = (self.replicas.offsets().await?, file.has);
-            let (until, next) = (until.get_or_insert(marks.high_watermark), before.next_offset);
-            *until = marks.compacted_to.max(*until);
-            if next > *until {
+        let (mut marks, is_held_back) = self.stable_offsets().await?;
+        let (mut until, mut tried, mut missed) = (marks.high_watermark, None, 0);
+        loop {
+            let (before, next) = (file.has, file.has.next_offset);
+            until = until.max(marks.compacted_to);
+            if next > until {
                 let Replicas { topic, partition, .. } = &self.replicas;
                 bail!(
                     "{topic}/{partition} ends at offset {until}, but its backup ends at {next}: use another directory"
                 );
             }
-            let copied = self.copy(&mut file, marks.log_start, *until).await;
+            let copied = self.copy(&mut file, marks.log_start, until).await;
+            let lost = marks.log_start.saturating_sub(next.max(self.read_to.unwrap_or(0)));
             // Each loss is reported once: by the backup that saves the first record after it.
-            if before.records > 0 && file.has.records > before.records {
-                missed += marks.log_start.saturating_sub(next);
+            let has_saved = file.has.records > before.records;
+            if has_saved && before.records > 0 {
+                missed += lost;
+            }
+            if copied.is_ok() && (has_saved || lost == 0) {
+                self.read_to = Some(until);
             }
             match copied {
                 // Retention has moved the log start in the meantime.
                 Err(error) if has_code(&error, ErrorCode::OffsetOutOfRange) && tried != Some(marks.log_start) => {
-                    tried = Some(marks.log_start);
+                    (tried, marks) = (Some(marks.log_start), self.replicas.offsets().await?);
                 }
-                copied => break copied.map(|()| marks)?,
+                copied => break copied?,
             }
-        };
+        }
         if file.has != self.known {
             tokio::task::block_in_place(|| file.sync())?;
         }
@@ -68,10 +80,24 @@ impl PartitionBackup {
             has: file.has,
             new: file.has.records - self.known.records,
             missed,
-            is_compacted: marks.compacted_to > self.known.next_offset,
+            may_have_gaps: marks.has_transactions || marks.compacted_to > self.known.next_offset,
+            is_held_back,
+            read_to: self.read_to.filter(|read_to| *read_to > file.has.next_offset),
             log_start: marks.log_start,
             tombstones_below: self.tombstones_below,
         })
+    }
+
+    /// The partition's offsets after a short wait for its open transactions, and whether one of
+    /// them is still open.
+    async fn stable_offsets(&self) -> Result<(PartitionOffsets, bool), Error> {
+        let (marks, mut held) = (self.replicas.offsets().await?, HeldBack::default());
+        held.note(&marks, None);
+        if held.is_empty() {
+            return Ok((marks, false));
+        }
+        held.wait(&self.replicas.client.admin(), &self.replicas.topic, HeldBack::WAIT).await?;
+        Ok((self.replicas.offsets().await?, !held.is_empty()))
     }
 
     /// Saves the records that the file lacks, from the log start on.

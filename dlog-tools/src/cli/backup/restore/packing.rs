@@ -1,11 +1,12 @@
 //! [`Repacker`]: prepares a partition's batches for sending. Large ones are sent unchanged. Small
 //! ones are joined, since each batch that is sent waits for a sync. A batch whose records are
-//! malformed or above a limit can't be built again, so it is sent unchanged too.
+//! malformed or above a limit can't be built again, so it is sent unchanged too. No batch is
+//! part of a transaction afterwards.
 
 use crate::cli::backup::archive::batches::{BatchReader, Extent};
 use anyhow::Context;
 use bytes::Bytes;
-use dlog_core::batch::{BATCH_HEADER_BYTES, BatchHeader, TimestampType, check_records, decode_records};
+use dlog_core::batch::{self, BATCH_HEADER_BYTES, BatchHeader, TimestampType, check_records, decode_records};
 use dlog_core::limits::BATCH_BYTES_MAX;
 use dlog_core::{BatchBuilder, Codec, Record};
 use std::collections::VecDeque;
@@ -75,7 +76,7 @@ impl Repacker {
             && (is_large || check_records(header, &bytes, BATCH_BYTES_MAX - BATCH_HEADER_BYTES).is_err())
         {
             self.close()?;
-            self.ready.push_back(Packed { bytes, records: header.record_count });
+            self.ready.push_back(Packed { bytes: without_transaction(*header, bytes), records: header.record_count });
             return Ok(());
         }
         let records = decode_records(&bytes).context("a batch can't be read")?;
@@ -109,6 +110,14 @@ impl Repacker {
         }
         Ok(())
     }
+}
+
+fn without_transaction(mut header: BatchHeader, bytes: Bytes) -> Bytes {
+    if !std::mem::take(&mut header.attributes.transactional) {
+        return bytes;
+    }
+    // Stamping computes the CRC.
+    batch::stamp_max_timestamp(&[&header.encode()[..], &bytes[BATCH_HEADER_BYTES..]].concat(), header.max_timestamp)
 }
 
 #[cfg(test)]
