@@ -18,6 +18,7 @@ pub mod services;
 pub mod status;
 pub mod tls;
 pub mod token;
+mod transaction;
 pub mod v1;
 pub mod wire;
 

@@ -33,6 +33,7 @@ bounded! {
     admin_client, admin_server: admin_client::AdminClient, admin_server::AdminServer, Admin;
     cluster_client, cluster_server: cluster_client::ClusterClient, cluster_server::ClusterServer, Cluster;
     groups_client, groups_server: groups_client::GroupsClient, groups_server::GroupsServer, Groups;
+    transactions_client, transactions_server: transactions_client::TransactionsClient, transactions_server::TransactionsServer, Transactions;
     security_client, security_server: security_client::SecurityClient, security_server::SecurityServer, Security;
     peer_client, peer_server: peer_client::PeerClient, peer_server::PeerServer, Peer;
 }

@@ -18,6 +18,7 @@ pub mod produce;
 pub mod responses;
 pub mod security;
 pub mod status;
+pub mod transactions;
 
 #[cfg(test)]
 mod memory_tests;

@@ -4,12 +4,15 @@
 mod assignment;
 mod committed_offsets;
 pub mod finding;
+pub(crate) mod gathering;
 mod reader;
 mod show;
 
 pub use crate::state::groups::partition_of;
+use dlog_core::NodeId;
 use dlog_core::error::{ErrorCode, ErrorDetail, Stage};
 use dlog_core::limits::COORDINATOR_TOPIC;
+use dlog_core::transaction::ProducerEpoch;
 use dlog_groups::{Answer, GroupError};
 use dlog_protocol::status::from_status;
 use dlog_protocol::v1;
@@ -54,13 +57,33 @@ impl GroupApi {
         &self.context
     }
 
-    /// A client of the node that coordinates a group; `None` if that is this node.
-    async fn coordinator(&self, group: &str) -> Result<Option<GroupsClient<Channel>>, ErrorDetail> {
-        if !self.passes_on {
+    pub(super) fn passes_on(&self) -> bool {
+        self.passes_on
+    }
+
+    /// The node to which requests about a group or a transactional id are forwarded; `None` if this
+    /// node handles them.
+    pub(super) async fn other_node(&self, name: &str) -> Result<Option<NodeId>, ErrorDetail> {
+        let number = partition_of(name).0;
+        if !self.passes_on || self.context.leading_replica(crate::state::groups::log_of(number)).is_ok() {
             return Ok(None);
         }
-        let node = finding::node_of(&self.context, &self.metadata, partition_of(group).0).await?;
-        if node == self.context.node_id() { Ok(None) } else { self.context.peers.groups(node).map(Some) }
+        let node = finding::node_of(&self.context, &self.metadata, number).await?;
+        Ok(Some(node).filter(|node| *node != self.context.node_id()))
+    }
+
+    /// A client of the node that coordinates a group; `None` if that is this node.
+    async fn coordinator(&self, group: &str) -> Result<Option<GroupsClient<Channel>>, ErrorDetail> {
+        self.other_node(group).await?.map(|node| self.context.peers.groups(node)).transpose()
+    }
+
+    /// Adds offsets to a transaction, at their group's coordinator on this node.
+    pub(super) async fn stage(
+        &self,
+        producer: ProducerEpoch,
+        request: v1::AddPositionsRequest,
+    ) -> Result<(), ErrorDetail> {
+        committed_offsets::stage(self, producer, request).await
     }
 
     /// Sends a request to a group's coordinator on this node.
@@ -70,7 +93,7 @@ impl GroupApi {
 
     /// Whether no consumer group was ever used. A list of groups is then empty, and needn't create
     /// the coordinators.
-    async fn is_unused(&self) -> Result<bool, ErrorDetail> {
+    pub(super) async fn is_unused(&self) -> Result<bool, ErrorDetail> {
         let has_none = || self.context.catalogue().topic_by_name(COORDINATOR_TOPIC).is_none();
         if has_none() {
             // This node may be behind, and a backup would then lack all committed offsets.
@@ -80,7 +103,7 @@ impl GroupApi {
     }
 
     /// Checks a permission on a group, and the permission to read each of these topics.
-    fn check<'a>(
+    pub(super) fn check<'a>(
         &self,
         caller: &Caller,
         operation: Operation,
@@ -96,6 +119,7 @@ impl GroupApi {
 /// Converts a coordinator's error to the error for a client.
 fn refusal(error: &GroupError) -> ErrorDetail {
     let code = match error {
+        GroupError::Transaction(error) => return super::transactions::service::refusal(error),
         GroupError::UnknownGroup => ErrorCode::UnknownGroup,
         GroupError::InvalidName | GroupError::Metadata | GroupError::Session | GroupError::Full => {
             ErrorCode::InvalidArgument
@@ -109,7 +133,6 @@ fn refusal(error: &GroupError) -> ErrorDetail {
         | GroupError::HasMembers
         | GroupError::Subscribed
         | GroupError::InTransaction
-        | GroupError::Transaction(_)
         | GroupError::InUse(_) => ErrorCode::GroupInUse,
     };
     ErrorDetail::rejected(code, Stage::Service, error.to_string())
@@ -128,7 +151,7 @@ fn unknown_group(group: &str) -> ErrorDetail {
 }
 
 /// Converts another node's answer.
-fn forwarded<T>(answer: Result<Response<T>, Status>) -> Result<T, ErrorDetail> {
+pub(super) fn forwarded<T>(answer: Result<Response<T>, Status>) -> Result<T, ErrorDetail> {
     answer.map(Response::into_inner).map_err(|status| from_status(&status))
 }
 

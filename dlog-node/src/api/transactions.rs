@@ -1,6 +1,7 @@
 //! Transactions, for every protocol: the requests to a coordinator on this node.
 
 pub(crate) mod courier;
+pub mod service;
 pub(super) mod targets;
 
 use super::admin;

@@ -10,6 +10,7 @@ use dlog_protocol::status::from_status;
 use dlog_protocol::tls::{self, TlsClient};
 use dlog_protocol::v1::groups_client::GroupsClient;
 use dlog_protocol::v1::peer_client::PeerClient;
+use dlog_protocol::v1::transactions_client::TransactionsClient;
 use dlog_protocol::v1::{
     AccessReportRequest, AccessReportResponse, CheckTransactionRequest, CheckTransactionResponse, DigestsRequest,
     DigestsResponse, ForwardRequest, LogPlace, NodeReportRequest, NodeReportResponse, UnreadRequest, UnreadResponse,
@@ -77,6 +78,14 @@ impl PeerPool {
     /// `unavailable` if its address is unknown.
     pub fn groups(&self, node: NodeId) -> Result<GroupsClient<Channel>, ErrorDetail> {
         self.channel(node).map(services::groups_client)
+    }
+
+    /// The coordinators of transactions at `node`.
+    ///
+    /// # Errors
+    /// `unavailable` if its address is unknown.
+    pub fn transactions(&self, node: NodeId) -> Result<TransactionsClient<Channel>, ErrorDetail> {
+        self.channel(node).map(services::transactions_client)
     }
 
     /// A call that only nodes of this cluster answer.

@@ -10,6 +10,7 @@ use crate::grpc::groups::GroupsService;
 use crate::grpc::log::LogService;
 use crate::grpc::security::SecurityService;
 use crate::grpc::status::to_status;
+use crate::grpc::transactions::TransactionsService;
 use crate::grpc::{consume, produce};
 use crate::net::incoming::ConnectionInfo;
 use bytes::Bytes;
@@ -18,6 +19,7 @@ use dlog_core::limits::{GRPC_MESSAGE_BYTES_MAX, MIB};
 use dlog_memory::{ELEMENT_BYTES, RESERVATION_BYTES_MAX, Reservation, heavy};
 use dlog_node::api::cluster::metadata::{self, Metadata};
 use dlog_node::api::groups::GroupApi;
+use dlog_node::api::transactions::service::TransactionApi;
 use dlog_node::api::{NodeContext, offsets};
 use dlog_node::auth::Caller;
 use dlog_node::base::errors::{invalid_argument, no_memory};
@@ -26,6 +28,7 @@ use dlog_protocol::v1::admin_server::AdminServer;
 use dlog_protocol::v1::cluster_server::ClusterServer;
 use dlog_protocol::v1::groups_server::GroupsServer;
 use dlog_protocol::v1::security_server::SecurityServer;
+use dlog_protocol::v1::transactions_server::TransactionsServer;
 use http_body_util::StreamBody;
 use hyper::body::Frame;
 use std::sync::Arc;
@@ -48,6 +51,7 @@ pub(crate) struct Services {
     admin: AdminServer<AdminService>,
     cluster: ClusterServer<ClusterService>,
     groups: GroupsServer<GroupsService>,
+    transactions: TransactionsServer<TransactionsService>,
     security: SecurityServer<SecurityService>,
 }
 
@@ -66,11 +70,12 @@ fn only_reads(head: &Parts) -> bool {
 impl Services {
     pub(crate) fn new(log: LogService, metadata: Arc<Metadata>) -> Services {
         let context = || Arc::clone(&log.context);
-        let groups = GroupsService(GroupApi::for_clients(context(), Arc::clone(&metadata), log.closing.clone()));
+        let groups = GroupApi::for_clients(context(), Arc::clone(&metadata), log.closing.clone());
         Services {
             admin: services::admin_server(AdminService::new(context())),
             cluster: services::cluster_server(ClusterService::new(context(), metadata)),
-            groups: services::groups_server(groups),
+            groups: services::groups_server(GroupsService(groups.clone())),
+            transactions: services::transactions_server(TransactionsService(TransactionApi::new(groups))),
             security: services::security_server(SecurityService::new(context())),
             log,
         }
@@ -170,6 +175,9 @@ impl Services {
         let Ok(response) = match (service_of(head.uri.path()), method_of(head)) {
             (<AdminServer<AdminService> as NamedService>::NAME, _) => self.admin.clone().call(request(message)),
             (<GroupsServer<GroupsService> as NamedService>::NAME, _) => self.groups.clone().call(request(message)),
+            (<TransactionsServer<TransactionsService> as NamedService>::NAME, _) => {
+                self.transactions.clone().call(request(message))
+            }
             (<SecurityServer<SecurityService> as NamedService>::NAME, _) => {
                 self.security.clone().call(request(message))
             }

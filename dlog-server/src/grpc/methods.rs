@@ -7,7 +7,7 @@ use dlog_protocol::v1;
 /// What the caller of a method needs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Entry {
-    /// A login. The service checks the permissions on the topics and groups that the request names.
+    /// A login. The service checks the permissions on the topics, groups and ids that the request names.
     Login,
     /// A login with this role.
     Role(Permission<'static>),
@@ -32,6 +32,7 @@ pub(crate) fn entry(path: &str) -> Option<Entry> {
         ("dlog.v1.Cluster", "Placement" | "NodeStats") => Entry::Role(Permission::VIEWER),
         ("dlog.v1.Groups", "JoinGroup" | "CommitPositions") => Entry::Login,
         ("dlog.v1.Groups", "ListGroups" | "DescribeGroup" | "DeleteGroup") => Entry::Login,
+        ("dlog.v1.Transactions", "Init" | "AddPositions" | "End" | "List" | "Describe" | "Abort") => Entry::Login,
         ("dlog.v1.Security", "WhoAmI") => Entry::Login,
         ("dlog.v1.Security", "DescribeAccess" | "Audit") => Entry::Role(Permission::ADMIN),
         ("dlog.v1.Security", "ChangeAccess") => Entry::ChangesLogins,
@@ -58,11 +59,12 @@ pub fn service_of(path: &str) -> &str {
 }
 
 /// The names under which the services report their health.
-pub const SERVICES: [&str; 5] = [
+pub const SERVICES: [&str; 6] = [
     v1::log_server::SERVICE_NAME,
     v1::admin_server::SERVICE_NAME,
     v1::cluster_server::SERVICE_NAME,
     v1::groups_server::SERVICE_NAME,
+    v1::transactions_server::SERVICE_NAME,
     v1::security_server::SERVICE_NAME,
 ];
 
@@ -73,7 +75,8 @@ mod tests {
     #[test]
     fn paths_name_a_service() {
         assert_eq!(service_of("/dlog.v1.Log/Produce"), "dlog.v1.Log");
-        assert_eq!(SERVICES, ["dlog.v1.Log", "dlog.v1.Admin", "dlog.v1.Cluster", "dlog.v1.Groups", "dlog.v1.Security"]);
+        let names = ["Log", "Admin", "Cluster", "Groups", "Transactions", "Security"];
+        assert_eq!(SERVICES.map(String::from), names.map(|name| format!("dlog.v1.{name}")));
         for odd in ["", "/", "dlog.v1.Log/Produce", "/dlog.v1.Log", "//"] {
             assert!(!SERVICES.contains(&service_of(odd)), "{odd:?}");
         }

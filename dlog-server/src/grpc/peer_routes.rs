@@ -4,20 +4,21 @@ use super::methods::service_of;
 use crate::grpc::groups::GroupsService;
 use crate::grpc::peer::PeerService;
 use crate::grpc::status::refuse;
+use crate::grpc::transactions::TransactionsService;
 use crate::net::incoming::ConnectionInfo;
 use dlog_core::error::{ErrorDetail, Outcome};
 use dlog_node::api::peers::PeerApi;
+use dlog_node::api::transactions::service::TransactionApi;
 use dlog_node::auth::Caller;
 use dlog_protocol::services;
-use dlog_protocol::v1::groups_server::GroupsServer;
 use dlog_protocol::v1::peer_server::PeerServer;
+use dlog_protocol::v1::{groups_server, transactions_server};
 use std::convert::Infallible;
 use std::sync::Arc;
 use std::task::{Context, Poll};
 use tonic::body::Body;
 use tonic::codegen::http::{Request, Response};
 use tonic::codegen::{BoxFuture, Service};
-use tonic::server::NamedService;
 
 /// The services of the listener for other nodes.
 #[derive(Clone)]
@@ -32,13 +33,16 @@ impl PeerRoutes {
     }
 
     fn route(&mut self, request: Request<Body>) -> BoxFuture<Response<Body>, Infallible> {
-        if service_of(request.uri().path()) != <GroupsServer<GroupsService> as NamedService>::NAME {
-            return self.peer.call(request);
-        }
-        match self.api.groups() {
-            Ok(groups) => services::groups_server(GroupsService(groups)).call(request),
-            Err(error) => refuse(&error),
-        }
+        let forwarded = match service_of(request.uri().path()) {
+            groups_server::SERVICE_NAME => {
+                self.api.groups().map(|groups| services::groups_server(GroupsService(groups)).call(request))
+            }
+            transactions_server::SERVICE_NAME => self.api.groups().map(|groups| {
+                services::transactions_server(TransactionsService(TransactionApi::new(groups))).call(request)
+            }),
+            _ => return self.peer.call(request),
+        };
+        forwarded.unwrap_or_else(|error| refuse(&error))
     }
 }
 

@@ -8,6 +8,7 @@ use dlog_core::TopicId;
 use dlog_node::auth::Operation::{Alter, AlterConfigs, Create, Delete, Describe, Read, Write};
 use dlog_node::testing::batch_of;
 use dlog_protocol::{FILE_DESCRIPTOR_SET, TopicRef, services, status, tls};
+use dlog_replication::access::Resource;
 use http_body_util::{BodyExt, StreamBody};
 use hyper::body::Frame;
 use prost::Message;
@@ -43,6 +44,7 @@ macro_rules! row {
 fn table() -> Vec<(&'static str, Vec<Right>, Vec<u8>)> {
     let (a, reads) = (|| named("a"), [group(Read), topic(Read)]);
     let position = v1::GroupPosition { topic: "a".into(), ..Default::default() };
+    let (id, t) = (|operation| (operation, Resource::TransactionalId, "t"), || "t".to_owned());
     vec![
         ("Log/Produce", vec![topic(Write)], produce("a").encode_to_vec()),
         row!("Log/ProduceOnce", [topic(Write)], ProduceOnceRequest { topic: a(), partition: 0, batch: batch_of(1, 1) }),
@@ -72,10 +74,17 @@ fn table() -> Vec<(&'static str, Vec<Right>, Vec<u8>)> {
         row!("Cluster/Placement", [VIEWER]),
         row!("Cluster/NodeStats", [VIEWER]),
         row!("Groups/JoinGroup", reads, JoinGroupRequest { group: "h", reader: "r", topics: ["a".to_owned()] }),
-        row!("Groups/CommitPositions", reads, CommitPositionsRequest { group: "g", positions: [position] }),
+        row!("Groups/CommitPositions", reads, CommitPositionsRequest { group: "g", positions: [position.clone()] }),
         row!("Groups/ListGroups", []),
         row!("Groups/DescribeGroup", [group(Describe)], DescribeGroupRequest { group: "g" }),
         row!("Groups/DeleteGroup", [group(Delete)], DeleteGroupRequest { group: "g" }),
+        row!("Transactions/Init", [id(Write)], InitTransactionsRequest { transactional_id: t(), timeout_ms: 60_000u32 }),
+        row!("Transactions/Init", [], InitTransactionsRequest { timeout_ms: 60_000u32 }),
+        row!("Transactions/AddPositions", [id(Write), group(Read), topic(Read)], AddPositionsRequest { transactional_id: t(), group: "g", positions: [position] }),
+        row!("Transactions/End", [id(Write)], EndTransactionRequest { transactional_id: t() }),
+        row!("Transactions/List", [], ListTransactionsRequest { all: true }),
+        row!("Transactions/Describe", [id(Describe)], DescribeTransactionRequest { transactional_id: t() }),
+        row!("Transactions/Abort", [id(Write)], AbortTransactionRequest { transactional_id: t() }),
         row!("Security/WhoAmI", []),
         row!("Security/DescribeAccess", [ADMIN]),
         row!("Security/ChangeAccess", [ADMIN]),
@@ -152,7 +161,9 @@ async fn every_method_needs_a_login_and_exactly_its_rights() {
         let codes = <[_; 4]>::from(anonymous).map(|answer| answer.expect_err(method).code);
         assert_eq!(codes, [ErrorCode::Unauthenticated; 4], "{method}");
         let mut said = Vec::new();
-        for rights in near_misses(&needed) {
+        for mut rights in near_misses(&needed) {
+            // Operators may abort every transaction.
+            rights.retain(|right| method != "Transactions/Abort" || *right != OPERATOR);
             let error = call(&encrypted, &path, Some(&node.user(&rights).await), &message).await.expect_err(method);
             assert_eq!(error.code, ErrorCode::PermissionDenied, "{method}: {error}");
             said.push(error.message);

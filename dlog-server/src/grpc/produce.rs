@@ -20,12 +20,13 @@ use crate::grpc::status::to_status;
 use crate::net::incoming::ConnectionInfo;
 use answer_order::AnswerOrder;
 use dlog_core::error::ErrorDetail;
-use dlog_core::{LogId, PartitionIndex};
+use dlog_core::transaction::{InTransaction, TRANSACTIONAL_ID_BYTES_MAX};
+use dlog_core::{BatchHeader, LogId, PartitionIndex};
 use dlog_node::api::append::{Acked, AppendError, Submission, submit};
 use dlog_node::api::{NodeContext, lookup};
 use dlog_node::auth::{Caller, Direction};
-use dlog_node::base::errors::{no_memory, shutting_down};
-use dlog_protocol::v1::{ProduceResponse, TopicSelector};
+use dlog_node::base::errors::{invalid_argument, no_memory, shutting_down};
+use dlog_protocol::v1::{ProduceRequest, ProduceResponse, TopicSelector};
 use dlog_protocol::{ProduceInput, TopicRef};
 use receiving::Next;
 use std::sync::Arc;
@@ -96,12 +97,8 @@ async fn take(
 ) {
     let id = request.request_id;
     let named = (request.topic.clone(), request.partition);
-    let submitted = match if is_refused { Err(no_memory()) } else { ProduceInput::try_from(request) } {
-        Ok(ProduceInput { topic, partition, batch, acks, timeout, .. }) => {
-            let submission =
-                Submission { topic, partition, batch, acks, transaction: None, deadline: Instant::now() + timeout };
-            submit(&service.context, &connection.in_flight, caller, submission).await
-        }
+    let submitted = match if is_refused { Err(no_memory()) } else { submission(request) } {
+        Ok(submission) => submit(&service.context, &connection.in_flight, caller, submission).await,
         Err(error) => Err(AppendError { log: log_of(&service.context, named), error }),
     };
     match submitted {
@@ -125,6 +122,30 @@ async fn take(
         }
         Err(AppendError { error, .. }) => drop(answers.send(Ok(refusal(&service.context, id, error))).await),
     }
+}
+
+fn submission(mut request: ProduceRequest) -> Result<Submission, ErrorDetail> {
+    let transactional_id = std::mem::take(&mut request.transactional_id);
+    let ProduceInput { topic, partition, batch, acks, timeout, .. } = ProduceInput::try_from(request)?;
+    let transaction = transaction(&transactional_id, &batch)?;
+    Ok(Submission { topic, partition, batch, acks, transaction, deadline: Instant::now() + timeout })
+}
+
+/// The transaction that a request names, if any.
+///
+/// # Errors
+/// `invalid_argument` if the batch isn't transactional, since it would then stay after an abort.
+fn transaction(id: &str, batch: &[u8]) -> Result<Option<InTransaction>, ErrorDetail> {
+    if id.is_empty() {
+        return Ok(None);
+    }
+    if id.len() > TRANSACTIONAL_ID_BYTES_MAX {
+        return Err(invalid_argument(format!("`transactional_id` has more than {TRANSACTIONAL_ID_BYTES_MAX} bytes")));
+    }
+    if BatchHeader::decode(batch).is_ok_and(|header| !header.is_transactional()) {
+        return Err(invalid_argument("`transactional_id` needs a `batch` with the transactional flag"));
+    }
+    Ok(Some(InTransaction { id: id.into(), registers: true }))
 }
 
 /// The log of a malformed request, if it named one. Its refusal is sent in that log's order.

@@ -6,6 +6,7 @@ use crate::api::groups::finding::catalogue_for;
 use crate::api::lookup;
 use crate::base::errors;
 use dlog_core::error::{ErrorCode, ErrorDetail, Stage};
+use dlog_core::transaction::{InTransaction, ProducerEpoch};
 use dlog_core::{PartitionIndex, TopicName};
 use dlog_groups::coordinator::outside;
 use dlog_groups::request::{Commit, CommittedOffset, METADATA_BYTES_MAX, Membership, Partition};
@@ -78,6 +79,26 @@ pub(super) async fn commit(
     service: &GroupApi,
     request: v1::CommitPositionsRequest,
 ) -> Result<v1::CommitPositionsResponse, ErrorDetail> {
+    store(service, request, Request::Commit).await.map(|()| v1::CommitPositionsResponse {})
+}
+
+/// Stores offsets that are committed if their transaction is.
+pub(super) async fn stage(
+    service: &GroupApi,
+    producer: ProducerEpoch,
+    request: v1::AddPositionsRequest,
+) -> Result<(), ErrorDetail> {
+    let v1::AddPositionsRequest { transactional_id, group, membership, positions, topic_ids, .. } = request;
+    let transaction = InTransaction { id: transactional_id.into(), registers: true };
+    let request = v1::CommitPositionsRequest { group, membership, positions, topic_ids };
+    store(service, request, |commit| Request::Stage { commit, transaction, producer, connected: None }).await
+}
+
+async fn store(
+    service: &GroupApi,
+    request: v1::CommitPositionsRequest,
+    as_request: impl FnOnce(Commit) -> Request,
+) -> Result<(), ErrorDetail> {
     let resolve = |catalogue: &Catalogue| -> Result<Vec<(Partition, CommittedOffset)>, ErrorDetail> {
         check_ids(catalogue, &request.topic_ids)?;
         let one = |requested: &GroupPosition| {
@@ -96,13 +117,12 @@ pub(super) async fn commit(
         }
         None => outside(&request.group),
     };
-    let Answer::Committed(results) = service.ask(&request.group, Request::Commit(Commit { from, positions })).await?
-    else {
+    let Answer::Committed(results) = service.ask(&request.group, as_request(Commit { from, positions })).await? else {
         return Err(unexpected());
     };
     match results.iter().find_map(|result| result.as_ref().err()) {
         Some(error) => Err(refusal(error)),
-        None => Ok(v1::CommitPositionsResponse {}),
+        None => Ok(()),
     }
 }
 
@@ -125,6 +145,31 @@ pub(super) async fn of_group(
     group: &str,
 ) -> Result<Vec<(GroupPosition, Partition, i64)>, ErrorDetail> {
     stored(service, group).await.map(|(catalogue, known)| named(&catalogue, known))
+}
+
+/// The committed offsets of a group in these topics.
+///
+/// # Errors
+/// `not_yet_available` while a transaction has offsets there: a reader that began at the older ones
+/// would process records again.
+pub(super) async fn stable(
+    service: &GroupApi,
+    group: &str,
+    topics: &[String],
+) -> Result<Vec<GroupPosition>, ErrorDetail> {
+    let catalogue = catalogue_for(&service.context, &service.metadata, group, |_| true).await?;
+    let request = Request::StableOffsets { group: group.to_owned(), partitions: None };
+    let Answer::StableOffsets { offsets, unstable } = service.ask(group, request).await? else {
+        return Err(unexpected());
+    };
+    let is_read =
+        |(topic, _): &Partition| catalogue.topic(*topic).is_some_and(|it| topics.contains(&it.name.to_string()));
+    if unstable.iter().any(is_read) {
+        let text = "the group has offsets in a transaction that hasn't ended; `dlog transaction list` shows it";
+        return Err(ErrorDetail::rejected(ErrorCode::NotYetAvailable, Stage::Service, text));
+    }
+    let offsets = offsets.into_iter().filter(|(partition, _)| is_read(partition)).collect();
+    Ok(named(&catalogue, offsets).into_iter().map(|(position, ..)| position).collect())
 }
 
 /// Deletes a group, or its committed offsets in some topics.

@@ -29,7 +29,8 @@ const READER_BYTES_MAX: usize = 255;
 /// Joins the group for a reader, and keeps the membership as long as the call is open.
 ///
 /// # Errors
-/// `group_in_use` with the name of the present reader, and those of the coordinator.
+/// `group_in_use` with the name of the present reader, `not_yet_available` while a transaction has
+/// offsets of the group, and those of the coordinator.
 pub(super) async fn join(
     service: &GroupApi,
     mut first: v1::JoinGroupRequest,
@@ -46,9 +47,10 @@ pub(super) async fn join(
     first.topics.iter().try_for_each(|topic| committed_offsets::topic_name(topic).map(drop))?;
     let (group, topics) = (first.group.clone(), first.topics.clone());
     committed_offsets::confirm_ids(service, &group, &first.topic_ids).await?;
+    // Asked before the join too, so that a reader that is refused doesn't keep the group from others.
+    committed_offsets::stable(service, &group, &topics).await?;
     let membership = enter(service, first).await?;
-    let known = committed_offsets::of_group(service, &group).await?;
-    let positions = known.into_iter().map(|(said, ..)| said).filter(|said| topics.contains(&said.topic)).collect();
+    let positions = committed_offsets::stable(service, &group, &topics).await?;
     let answer = v1::JoinGroupResponse {
         membership: Some(v1::GroupMembership { member: membership.member.clone(), generation: membership.generation }),
         positions,

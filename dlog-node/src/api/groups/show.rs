@@ -1,10 +1,11 @@
 //! Lists and describes groups.
 
+use super::gathering::Part;
 use super::{GroupApi, assignment, committed_offsets, unexpected};
-use crate::cluster::report::REPORT_TIMEOUT;
 use crate::cluster::{lag, unread};
+use crate::state::context::NodeContext;
 use crate::state::groups::Groups;
-use dlog_core::error::{ErrorCode, ErrorDetail, Stage};
+use dlog_core::error::ErrorDetail;
 use dlog_core::limits::COORDINATORS;
 use dlog_core::{Offset, TopicId};
 use dlog_groups::request::{DescribedMember, Listed, Partition, PhaseName};
@@ -12,13 +13,6 @@ use dlog_groups::{Answer, Request};
 use dlog_protocol::v1::{self, GroupLag, GroupMember, GroupPosition, GroupState, GroupSummary};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
-use std::time::Duration;
-use tokio::task::JoinSet;
-use tokio::time::Instant;
-
-/// The longest wait until all coordinators have answered. It is enough for several elections.
-const LIST_WITHIN: Duration = Duration::from_secs(5);
-const ASK_EVERY: Duration = Duration::from_millis(50);
 
 fn state(phase: PhaseName) -> GroupState {
     match phase {
@@ -57,38 +51,21 @@ pub(super) async fn list_here(service: &GroupApi) -> v1::ListGroupsResponse {
 /// # Errors
 /// `no_leader` if a coordinator has no leader.
 pub(super) async fn list_all(service: &GroupApi) -> Result<v1::ListGroupsResponse, ErrorDetail> {
-    let deadline = Instant::now() + LIST_WITHIN;
-    while !service.is_unused().await? {
-        let (own, context) = (service.context.node_id(), &service.context);
-        let mut asked = JoinSet::new();
-        for node in context.catalogue().nodes().map(|info| info.node).filter(|node| *node != own) {
-            let context = Arc::clone(context);
-            asked.spawn(async move {
-                let request = context.peers.request(v1::ListGroupsRequest {});
-                let mut node = context.peers.groups(node).ok()?;
-                Some(tokio::time::timeout(REPORT_TIMEOUT, node.list_groups(request)).await.ok()?.ok()?.into_inner())
-            });
+    let list = |context: Arc<NodeContext>, node| {
+        let service = service.clone();
+        async move {
+            let listed = match node == context.node_id() {
+                true => list_here(&service).await,
+                false => {
+                    let request = context.peers.request(v1::ListGroupsRequest {});
+                    context.peers.groups(node).ok()?.list_groups(request).await.ok()?.into_inner()
+                }
+            };
+            Some(Part { items: listed.groups, coordinators: listed.coordinators })
         }
-        let mut answers = vec![list_here(service).await];
-        while let Some(answer) = asked.join_next().await {
-            answers.extend(answer.ok().flatten());
-        }
-        let coordinators: BTreeSet<u32> = answers.iter().flat_map(|answer| &answer.coordinators).copied().collect();
-        if coordinators.len() == COORDINATORS as usize {
-            // If a coordinator moves to another node meanwhile, its groups are reported twice.
-            let all = answers.into_iter().flat_map(|answer| answer.groups);
-            let groups: BTreeMap<String, GroupSummary> = all.map(|group| (group.group.clone(), group)).collect();
-            let coordinators = coordinators.into_iter().collect();
-            return Ok(v1::ListGroupsResponse { groups: groups.into_values().collect(), coordinators });
-        }
-        if Instant::now() >= deadline {
-            let missing = COORDINATORS as usize - coordinators.len();
-            let text = format!("{missing} of the {COORDINATORS} group coordinators have no leader at the moment");
-            return Err(ErrorDetail::rejected(ErrorCode::NoLeader, Stage::Service, text));
-        }
-        tokio::time::sleep(ASK_EVERY).await;
-    }
-    Ok(v1::ListGroupsResponse { groups: Vec::new(), coordinators: (0..COORDINATORS).collect() })
+    };
+    let by_name = BTreeMap::from_iter(service.gather(list).await?.into_iter().map(|it| (it.group.clone(), it)));
+    Ok(v1::ListGroupsResponse { groups: by_name.into_values().collect(), coordinators: (0..COORDINATORS).collect() })
 }
 
 fn member(member: DescribedMember) -> GroupMember {

@@ -40,8 +40,9 @@ async fn produce(
     service: &LogService,
     connection: &ConnectionInfo,
     caller: &Caller,
-    request: v1::ProduceOnceRequest,
+    mut request: v1::ProduceOnceRequest,
 ) -> Result<v1::ProduceOnceResponse, ErrorDetail> {
+    let transactional_id = std::mem::take(&mut request.transactional_id);
     let deadline = Instant::now() + ONCE_TIMEOUT;
     let ProduceOnceInput { topic, partition, body, acks } = ProduceOnceInput::from_request(request, wall_clock())?;
     lookup::check_permission(caller, Operation::Write, &service.context.catalogue(), &topic)?;
@@ -59,7 +60,8 @@ async fn produce(
             (partition, encode(&records, codec)?)
         }
     };
-    let submission = Submission { topic, partition, batch, acks, transaction: None, deadline };
+    let transaction = super::transaction(&transactional_id, &batch)?;
+    let submission = Submission { topic, partition, batch, acks, transaction, deadline };
     let submitted = match submit(&service.context, &connection.in_flight, caller, submission).await {
         Ok(submitted) => submitted,
         Err(AppendError { log: Some(log), error }) => return Err(successor::named(&service.context, log, error).await),
