@@ -63,6 +63,7 @@ mod groups;
 mod leader;
 mod partitions;
 mod placing;
+mod transactions;
 mod trimming;
 
 impl Admin {

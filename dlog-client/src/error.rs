@@ -43,6 +43,11 @@ impl Error {
         Error { detail: Arc::new(detail), cause: last.map(Arc::new) }
     }
 
+    /// This timeout of `what`, given that an attempt before it may have been applied.
+    pub(crate) fn unconfirmed(self, what: &str) -> Error {
+        Error::timeout(Outcome::Unknown, what, self.cause.as_deref().cloned())
+    }
+
     /// The kind of error. Match on this rather than on the message, which may change.
     pub fn code(&self) -> ErrorCode {
         self.detail.code

@@ -32,8 +32,9 @@
 //! ```
 //!
 //! To continue where a previous run stopped, read with [`Client::group_consumer`]. For a cluster with
-//! TLS and authentication, connect with [`Client::connect_with`] and a [`Login`]. The crate's
-//! `examples` folder has a program for each, and its file `GUIDE.md` is the full guide.
+//! TLS and authentication, connect with [`Client::connect_with`] and a [`Login`]. To write several
+//! records atomically, use [`Client::transactional_producer`]. The crate's `examples` folder has a
+//! program for each, and its file `GUIDE.md` is the full guide.
 
 #![deny(missing_docs)]
 // Users read these pages without private items.
@@ -88,6 +89,7 @@ pub use isolation::HeldBack;
 pub use login::Login;
 pub use offsets::OffsetsQuery;
 pub use options::ClientOptions;
+pub use producer::transactional::{Sent, Transaction, TransactionOptions, TransactionalProducer};
 pub use producer::{Delivered, Deliveries, Delivery, Producer, ProducerOptions};
 pub use security::Security;
 

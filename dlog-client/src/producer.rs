@@ -10,6 +10,7 @@ mod in_flight;
 mod link;
 pub(crate) mod queue;
 mod together;
+pub(crate) mod transactional;
 mod window;
 
 use crate::admin::topic_name;
@@ -233,18 +234,29 @@ impl Producer {
     /// Always with outcome rejected: `unknown_topic`, `unknown_partition`, `invalid_topic_name`,
     /// `batch_too_large`, `timeout` if there was no capacity or no metadata in time, or
     /// `shutting_down` after [`Producer::close`].
-    pub async fn send(&self, topic: &str, partition: Option<u32>, mut record: Record) -> Result<Delivery, Error> {
+    pub async fn send(&self, topic: &str, partition: Option<u32>, record: Record) -> Result<Delivery, Error> {
+        let (topic, partition, pending, delivery) = self.prepare(topic, partition, record).await?;
+        // No code below awaits, so a cancelled call can't take capacity without queueing its
+        // record.
+        self.to_queue(&topic, partition, Command::Record(pending));
+        Ok(delivery)
+    }
+
+    /// Checks a record, takes its capacity and chooses its partition.
+    async fn prepare(
+        &self,
+        topic: &str,
+        partition: Option<u32>,
+        mut record: Record,
+    ) -> Result<(Arc<Topic>, PartitionIndex, Pending, Delivery), Error> {
         let name = topic_name(topic)?;
         ready_to_go(&mut record)?;
         let cost = cost(&record);
         let (topic, room, deadline) = self.admit(&name, partition, cost).await?;
-        // No code below awaits, so a cancelled call can't take capacity without queueing its
-        // record.
         let partition = self.choose(&topic, partition, &record, cost)?;
         let (reply, answer) = oneshot::channel();
         let pending = Pending { record, deadline, reply: Reply::Alone(reply), room };
-        self.to_queue(&topic, partition, Command::Record(pending));
-        Ok(Delivery { answer })
+        Ok((topic, partition, pending, Delivery { answer }))
     }
 
     /// Queues many records in one call. Each goes to the partition paired with it or, without one,
@@ -381,6 +393,17 @@ impl Producer {
     }
 
     fn to_queue(&self, topic: &Topic, partition: PartitionIndex, command: Command) {
+        self.with_queue(topic, partition, command, |_| ());
+    }
+
+    /// Sends a command to a partition's queue, and passes the queue to `then`.
+    fn with_queue<T>(
+        &self,
+        topic: &Topic,
+        partition: PartitionIndex,
+        command: Command,
+        then: impl FnOnce(&mpsc::UnboundedSender<Command>) -> T,
+    ) -> T {
         let mut queues = self.inner.queues.lock().unwrap_or_else(PoisonError::into_inner);
         let start = |own_id| Driver::start(self.inner.shared.clone(), topic, partition, own_id);
         let queue = queues.entry((topic.id, partition)).or_insert_with(|| start(false));
@@ -392,6 +415,7 @@ impl Producer {
             // If the new queue has ended too, the record's future returns an error.
             queue.send(command).unwrap_or(());
         }
+        then(queue)
     }
 }
 
@@ -409,12 +433,7 @@ impl Shared {
 
     /// Stops the producer after a record failed with this error.
     fn stop(&self, error: &Error) {
-        let first = |stopped: &mut Option<Error>| {
-            let first = stopped.is_none();
-            stopped.get_or_insert_with(|| error.clone());
-            first
-        };
-        if self.stopped.send_if_modified(first) {
+        if note_first(&self.stopped, error) {
             self.room.close();
         }
     }
@@ -429,6 +448,15 @@ impl Shared {
     fn selector(id: TopicId) -> dlog_protocol::v1::TopicSelector {
         (&dlog_protocol::TopicRef::Id(id)).into()
     }
+}
+
+/// Stores the error unless there is an earlier one. Returns whether it is the first.
+fn note_first(errors: &watch::Sender<Option<Error>>, error: &Error) -> bool {
+    errors.send_if_modified(|stored| {
+        let is_first = stored.is_none();
+        stored.get_or_insert_with(|| error.clone());
+        is_first
+    })
 }
 
 /// Checks a record, and gives it a time if it has none.

@@ -6,12 +6,13 @@ use super::queue::{
     Find, Found, NewId, Output, PartitionQueue, PartitionQueueOptions, Placed, QueuedRecord, Refused, Send,
 };
 use super::together::Reply;
-use super::{Delivered, Shared};
+use super::{Delivered, Shared, note_first};
 use crate::backoff::random_seed;
 use crate::clock::TICK;
 use crate::deadline::Deadline;
 use crate::error::Error;
 use crate::metadata::Topic;
+use dlog_core::transaction::ProducerEpoch;
 use dlog_core::{MonotonicTime, Offset, PartitionIndex, Record, TopicId, TopicName};
 use dlog_protocol::convert::PRODUCE_TIMEOUT_MS_MAX;
 use dlog_protocol::v1::{ProduceRequest, ProduceResponse};
@@ -30,6 +31,18 @@ pub(crate) enum Command {
     Records(Vec<Pending>),
     /// Answer once every earlier record is acknowledged or has failed.
     Flush(oneshot::Sender<()>),
+    /// The records that follow belong to this transaction.
+    Begin(OpenTransaction),
+}
+
+/// What a queue knows of its transaction.
+#[derive(Clone, Debug)]
+pub(crate) struct OpenTransaction {
+    /// The transactional id.
+    pub(crate) id: Arc<str>,
+    pub(crate) producer: ProducerEpoch,
+    /// The first error of a record. It stops the transaction's queues, and not the producer.
+    pub(crate) failure: watch::Sender<Option<Error>>,
 }
 
 /// A record on its way to the queue.
@@ -89,8 +102,9 @@ pub(crate) struct Driver {
     /// The request and its link, by the queue's attempt.
     out: BTreeMap<u64, (Arc<Link>, u64)>,
     finding: Option<Finding>,
-    /// The error that stopped the producer. It may come from any of the producer's queues.
+    /// The error that stopped the producer or the transaction. It may come from any of their queues.
     stopped: watch::Receiver<Option<Error>>,
+    transaction: Option<OpenTransaction>,
 }
 
 impl Driver {
@@ -134,6 +148,7 @@ impl Driver {
             out: BTreeMap::new(),
             finding: None,
             stopped,
+            transaction: None,
         };
         tokio::spawn(driver.run());
         sender
@@ -143,10 +158,13 @@ impl Driver {
         let mut closing = false;
         loop {
             let now = self.turn();
-            self.answer_flushes();
-            if let Some(error) = self.queue.stopped() {
-                self.shared.stop(error);
+            // A commit looks for a failure as soon as its flush is answered.
+            match (self.queue.stopped(), &self.transaction) {
+                (Some(error), Some(transaction)) => _ = note_first(&transaction.failure, error),
+                (Some(error), None) => self.shared.stop(error),
+                (None, _) => {}
             }
+            self.answer_flushes();
             if self.queue.is_done() {
                 return;
             }
@@ -204,6 +222,11 @@ impl Driver {
                 records.into_iter().for_each(|pending| self.give(now, pending));
             }
             Command::Flush(reply) => self.flushes.push((self.queue.flush(), reply)),
+            Command::Begin(transaction) => {
+                self.queue.begin_transaction(transaction.producer);
+                self.stopped = transaction.failure.subscribe();
+                self.transaction = Some(transaction);
+            }
         }
     }
 
@@ -317,7 +340,7 @@ impl Driver {
             batch: send.batch,
             acks: self.shared.options.acks.to_message(),
             timeout_ms: (send.within.as_millis() as u32).clamp(1, PRODUCE_TIMEOUT_MS_MAX),
-            transactional_id: String::new(),
+            transactional_id: self.transaction.as_ref().map(|open| open.id.to_string()).unwrap_or_default(),
         };
         let request_id = request.request_id;
         link.submit(request, send.attempt, &self.event_sender)?;
@@ -352,7 +375,7 @@ async fn found(finding: &mut Option<Finding>) -> Result<(Arc<Link>, Found), Erro
     }
 }
 
-/// Waits for the error that stops the producer.
+/// Waits for the error that stops the producer or the transaction.
 async fn stopped(stopped: &mut watch::Receiver<Option<Error>>) -> Error {
     let error = stopped.wait_for(Option::is_some).await.ok().and_then(|error| error.clone());
     match error {

@@ -19,6 +19,7 @@
 mod answers;
 mod sealing;
 mod stopping;
+mod transaction;
 
 use super::in_flight::{InFlightBatch, timed_out};
 use crate::error::Error;
@@ -181,6 +182,7 @@ pub struct PartitionQueue<W> {
     own_id: bool,
     /// Whether the sequence has a gap, so that the next batch must begin a new epoch.
     renew: bool,
+    is_transactional: bool,
     way: Option<Way>,
     finding: bool,
     retry_at: Option<MonotonicTime>,
@@ -211,6 +213,7 @@ impl<W> PartitionQueue<W> {
             attempts: 0,
             sequence: None,
             renew: false,
+            is_transactional: false,
             way: None,
             finding: false,
             retry_at: None,

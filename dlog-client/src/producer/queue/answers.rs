@@ -72,7 +72,7 @@ impl<W> PartitionQueue<W> {
         }
         let error = &refused.error;
         let doubtful = self.in_flight_batches.iter().any(|in_flight| in_flight.is_doubtful());
-        if doubtful || self.in_flight_batches[0].renewals >= RENEWALS_MAX {
+        if doubtful || self.is_transactional || self.in_flight_batches[0].renewals >= RENEWALS_MAX {
             return self.give_up(0, error);
         }
         self.recall_rejected(node);

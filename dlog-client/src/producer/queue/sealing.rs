@@ -44,6 +44,7 @@ impl<W> PartitionQueue<W> {
     /// first. Call it only while no batch is in flight.
     fn begin_epoch(&mut self) -> bool {
         debug_assert!(self.in_flight_batches.is_empty(), "an epoch ends when all of its batches are settled");
+        debug_assert!(!self.is_transactional, "a queue in a transaction stops at a gap");
         self.renew = false;
         let Some(sequence) = self.sequence else { return true };
         self.sequence = next_epoch(sequence);
@@ -88,6 +89,7 @@ impl<W> PartitionQueue<W> {
         }
         let count = builder.record_count();
         builder.set_producer(self.sequence);
+        builder.set_transactional(self.is_transactional);
         match builder.build() {
             Ok(bytes) => {
                 if let Some(sequence) = &mut self.sequence {
