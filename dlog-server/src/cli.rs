@@ -18,7 +18,7 @@ use crate::startup::serve_args::file::Sources;
 use clap::{CommandFactory, FromArgMatches, Parser, Subcommand};
 use dlog_tools::cli::{
     args, audit, bench, cert, cluster, console, consume, group, login, node, offsets, partition, placement, produce,
-    token, topic, user,
+    token, topic, transaction, user,
 };
 use dlog_tools::format::show::problem;
 use dlog_tools::format::{exit, out};
@@ -55,6 +55,9 @@ enum Command {
     /// Show consumer groups and their lag, reset their offsets, or delete them
     #[command(subcommand)]
     Group(group::GroupCommand),
+    /// List, describe and abort transactions
+    #[command(subcommand)]
+    Transaction(transaction::TransactionCommand),
     /// Create, show and revoke TLS certificates for nodes and admins
     #[command(subcommand)]
     Cert(cert::CertCommand),
@@ -124,6 +127,7 @@ pub fn run(cli: Cli) -> ExitCode {
         Command::Consume(args) => consume::run(args),
         Command::Offsets(args) => offsets::run(args),
         Command::Group(command) => group::run(command),
+        Command::Transaction(command) => transaction::run(command),
         Command::Cert(command) => cert::run(command),
         Command::User(command) => user::run(command),
         Command::Token(command) => token::run(command),

@@ -26,6 +26,7 @@ pub mod signals;
 mod similar;
 pub mod token;
 pub mod topic;
+pub mod transaction;
 pub mod user;
 pub mod waiting;
 pub mod wrong_port;

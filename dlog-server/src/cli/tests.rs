@@ -79,6 +79,12 @@ const CONTRACT: &[&str] = &[
     "dlog bench latency --rate 200/s",
     "dlog bench consume --topic t --duration 5s --rate 200 --window 9 --acks all -o json",
     "dlog bench disk --dir d",
+    "dlog bench transaction --producers 32 --records 10 --partitions 3 --duration 10s -o json",
+    "dlog produce t --transaction --transactional-id load --transaction-timeout 1m",
+    "dlog transaction ls --all -o json",
+    "dlog transaction describe load -o json",
+    "dlog transaction abort load --dry-run --yes",
+    "dlog user grant shop --transactional-id load*",
 ];
 
 #[test]
@@ -130,6 +136,10 @@ fn nonsense_and_what_is_not_built_is_refused() {
         "dlog consume t --read dirty",
         "dlog consume t --prefer-rack r --node n1",
         "dlog consume t -o xml",
+        "dlog produce t --transactional-id=",
+        "dlog produce t --transaction-timeout 0",
+        "dlog transaction abort",
+        "dlog bench transaction --records 0",
         "dlog node drain",
         "dlog offsets t --at noon",
         "dlog topic delete --yes",

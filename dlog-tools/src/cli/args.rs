@@ -5,6 +5,7 @@ use crate::format::{out, units};
 use anyhow::Context;
 use dlog_client::{Client, ClientOptions, Login};
 use dlog_core::error::{ErrorCode, ErrorDetail, Stage};
+use dlog_core::transaction::TRANSACTIONAL_ID_BYTES_MAX;
 use std::path::PathBuf;
 use std::sync::Once;
 use std::time::Duration;
@@ -141,6 +142,14 @@ fn timeout(text: &str) -> Result<Duration, String> {
         return Err(format!("{text} is out of range: 1ms to 10m are allowed"));
     }
     Ok(timeout)
+}
+
+/// Parses a transactional id.
+pub(super) fn transactional_id(text: &str) -> Result<String, String> {
+    match text.len() {
+        1..=TRANSACTIONAL_ID_BYTES_MAX => Ok(text.to_owned()),
+        bytes => Err(format!("the id has {bytes} bytes: 1 to {TRANSACTIONAL_ID_BYTES_MAX} are allowed")),
+    }
 }
 
 /// `host:port`, `1.2.3.4:port` or `[::1]:port`.

@@ -7,11 +7,12 @@ pub mod load;
 pub mod reading;
 pub mod sending;
 pub mod temporary_topic;
+pub mod transactions;
 
 use super::{ClientArgs, Output, runtime};
-use crate::format::exit::Exit;
+use crate::format::exit::{Exit, ExitError};
 use crate::format::{out, units};
-use dlog_client::{Acks, Client};
+use dlog_client::{Acks, Client, ProducerOptions};
 use dlog_core::TopicName;
 use dlog_core::limits::{PARTITIONS_PER_TOPIC_MAX, RECORD_VALUE_BYTES_MAX};
 use figures::Figures;
@@ -20,6 +21,7 @@ use reading::ReadLoad;
 use sending::{Pace, Spread};
 use std::time::Duration;
 use tokio_util::sync::CancellationToken;
+use transactions::TransactionLoad;
 
 /// The default number of partitions of a temporary topic.
 const PARTITIONS_DEFAULT: u32 = 3;
@@ -39,6 +41,8 @@ pub enum BenchCommand {
     /// Measure write latency at a fixed rate, counted from each record's scheduled send time (open
     /// loop)
     Latency(LatencyArgs),
+    /// Measure transactions per second, and the time from begin to commit
+    Transaction(TransactionArgs),
     /// Measure the fdatasync latency and write throughput of a local disk
     Disk(disk::DiskArgs),
 }
@@ -139,6 +143,22 @@ pub struct LatencyArgs {
     load: LoadArgs,
 }
 
+#[derive(clap::Args, Debug)]
+pub struct TransactionArgs {
+    /// Number of producers; each commits one transaction after the other
+    #[arg(long, value_name = "N", default_value_t = 1)]
+    #[arg(value_parser = clap::value_parser!(u32).range(1..=PRODUCERS_MAX))]
+    producers: u32,
+    /// Number of records in each transaction; they go to the partitions in turn
+    #[arg(long, value_name = "N", default_value_t = 10, value_parser = clap::value_parser!(u32).range(1..=WINDOW_MAX))]
+    records: u32,
+    /// How long to commit transactions before the measurement starts
+    #[arg(long, value_name = "DURATION", default_value = "1s", value_parser = units::duration)]
+    warm_up: Duration,
+    #[command(flatten)]
+    load: LoadArgs,
+}
+
 fn record_bytes(text: &str) -> Result<usize, String> {
     match units::size(text)? {
         bytes if (1..=RECORD_VALUE_BYTES_MAX as u64).contains(&bytes) => Ok(bytes as usize),
@@ -165,6 +185,7 @@ pub fn run(command: BenchCommand) -> anyhow::Result<Exit> {
             run_load(args.load, args.sending, (args.window, 1), (Pace::Open(args.rate), Spread::Record))
         }
         BenchCommand::Consume(args) => run_reading(args),
+        BenchCommand::Transaction(args) => run_transactions(args),
         BenchCommand::Disk(args) => disk::run(args),
     }
 }
@@ -208,6 +229,25 @@ fn run_reading(args: ConsumeArgs) -> anyhow::Result<Exit> {
         timeout: args.client.timeout(),
     };
     measure(args, async move |client: &Client, stop: &CancellationToken| reading.run(client, stop).await)
+}
+
+fn run_transactions(
+    TransactionArgs { producers, records, warm_up, load: args }: TransactionArgs,
+) -> anyhow::Result<Exit> {
+    if args.acks == Acks::Leader {
+        return Err(ExitError::usage("a transaction is always synced on a majority: remove --acks leader"));
+    }
+    let load = TransactionLoad {
+        topic: args.topic.as_ref().map(|topic| topic.as_str().to_string()),
+        partitions: args.partitions,
+        producers,
+        records,
+        record_bytes: args.record_bytes,
+        warm_up,
+        duration: args.duration,
+        options: ProducerOptions { acks: args.acks, timeout: args.client.timeout(), ..ProducerOptions::default() },
+    };
+    measure(args, async move |client: &Client, stop: &CancellationToken| load.run(client, stop).await)
 }
 
 /// Runs a measurement until its end or Ctrl-C, and prints what it found either way.

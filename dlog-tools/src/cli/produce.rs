@@ -9,17 +9,18 @@ pub mod pick;
 pub mod pipeline;
 pub mod reader;
 pub mod stamp;
+pub mod transaction;
 
 use super::progress::{Counted, Progress};
 use super::{ClientArgs, Output, runtime};
 use crate::format::exit::{Exit, ExitError};
 use crate::format::records::ranges::Ranges;
-use crate::format::show::problem;
+use crate::format::show::{problem, to_value};
 use crate::format::{out, units};
 use advice::Invocation;
 use anyhow::Context;
 use bytes::Bytes;
-use dlog_client::{Acks, Codec, Header, ProducerOptions};
+use dlog_client::{Acks, Client, Codec, Header, ProducerOptions, TransactionalProducer};
 use dlog_core::TopicName;
 use dlog_core::codec::UnknownCodec;
 use dlog_core::limits::{BATCH_BYTES_MAX, BATCH_BYTES_MIN};
@@ -33,6 +34,7 @@ use reader::Plan;
 use stamp::{Stamp, Unit};
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
+use transaction::{Interrupts, TransactionArgs};
 
 #[derive(clap::Args, Debug)]
 #[command(group(clap::ArgGroup::new("keys").args(["key", "key_separator", "key_json"])))]
@@ -109,6 +111,8 @@ pub struct ProduceArgs {
     #[arg(short, long)]
     verbose: bool,
     #[command(flatten)]
+    transaction: TransactionArgs,
+    #[command(flatten)]
     client: ClientArgs,
     #[command(flatten)]
     output: Output,
@@ -170,6 +174,9 @@ impl ProduceArgs {
         if self.linger > self.client.timeout() {
             return refuse("--linger is longer than --timeout: no record would be sent in time");
         }
+        if self.transaction.is_wanted() && self.acks == Acks::Leader {
+            return refuse("a transaction is always synced on a majority: remove --acks leader");
+        }
         let has_key = self.key.is_some() || self.key_separator.is_some() || self.key_json.is_some();
         match self.format {
             InputFormat::Json if has_key || self.timestamp_json.is_some() => refuse(
@@ -206,6 +213,18 @@ impl ProduceArgs {
             create_missing: true,
             ..ProducerOptions::default()
         }
+    }
+
+    /// Connects, and takes over the transactional id if there is to be a transaction.
+    async fn connect(&self) -> anyhow::Result<(Client, Target, Option<TransactionalProducer>)> {
+        let (client, topic) = (self.client.connect().await?, self.topic.as_str().to_string());
+        let limit = Limit::find(&client, &topic, self.compression).await;
+        let by_crc32 = match self.partitioner {
+            Partitioner::Murmur2 => None,
+            Partitioner::Crc32 => Some(client.admin().partition_count(&topic).await?),
+        };
+        let transactional = self.transaction.open(&client, self.options()).await?;
+        Ok((client, Target { topic, partition: self.partition, by_crc32, limit }, transactional))
     }
 
     fn reads_stdin(&self) -> bool {
@@ -257,7 +276,7 @@ impl ProduceArgs {
         ended.tally.unsent(&self.asked(), 1, None);
         let exit = error.as_ref().map_or(Exit::Interrupted, Exit::of_error);
         ended.error = error.map(|error| (0, error));
-        end(self, &ended, Duration::ZERO, exit)
+        end(self, (&ended, self.transaction.not_begun()), Duration::ZERO, exit)
     }
 }
 
@@ -272,48 +291,67 @@ pub fn run(args: ProduceArgs) -> anyhow::Result<Exit> {
         Err(error) => return args.nothing_sent(Some(error)),
     };
     runtime::run(async move {
-        let topic = args.topic.as_str().to_string();
-        let limit = async {
-            let client = args.client.connect().await?;
-            let limit = Limit::find(&client, &topic, args.compression).await;
-            let by_crc32 = match args.partitioner {
-                Partitioner::Murmur2 => None,
-                Partitioner::Crc32 => Some(client.admin().partition_count(&topic).await?),
-            };
-            anyhow::Ok((client, limit, by_crc32))
-        };
-        let found = tokio::select! {
-            found = limit => found,
+        let connected = tokio::select! {
+            connected = args.connect() => connected,
             () = runtime::interrupted() => return args.nothing_sent(None),
         };
-        let (client, limit, by_crc32) = match found {
-            Ok(found) => found,
+        let (client, to, transactional) = match connected {
+            Ok(connected) => connected,
             Err(error) => return args.nothing_sent(Some(error)),
         };
-        let producer = client.fail_stop_producer(args.options()).context("can't produce")?;
-        let to = Target { producer, topic, partition: args.partition, by_crc32, limit };
         let (input, read) = Counted::new(input);
         // A progress bar would garble the output of -v.
         let progress = size.filter(|_| !args.verbose).map_or_else(Progress::none, Progress::new);
-        let began = Instant::now();
-        let starts = FileStarts::default();
-        let pipeline = Pipeline::start(to, args.plan(starts.clone()), input);
-        let mut ended = pipeline.run(args.verbose, ReadProgress { progress, read }).await;
+        let (began, starts) = (Instant::now(), FileStarts::default());
+        let start = || {
+            let (pipeline, task) = Pipeline::start(to, args.plan(starts.clone()), input);
+            (pipeline.run(args.verbose, ReadProgress { progress, read }), task)
+        };
+        let (mut ended, transaction) = match transactional {
+            None => {
+                let mut producer = client.fail_stop_producer(args.options()).context("can't produce")?;
+                let (counting, task) = start();
+                tokio::spawn(async move { task.run(&mut producer).await });
+                (counting.await, None)
+            }
+            Some(mut producer) => {
+                let (id, interrupts) = (producer.id().to_owned(), Interrupts::listen()?);
+                let ((counting, task), mut open) = (start(), producer.begin());
+                let (mut ended, ()) = tokio::join!(counting, task.run(&mut open));
+                let transaction = transaction::end(id, open, interrupts, (&mut ended, &args.asked())).await;
+                (ended, Some(transaction))
+            }
+        };
         args.explain(&mut ended, &starts);
-        if ended.is_unread() {
+        if ended.is_unread() && transaction.is_none() {
             return Ok(Exit::Done);
         }
-        end(&args, &ended, began.elapsed(), ended.exit())
+        end(&args, (&ended, transaction), began.elapsed(), ended.exit())
     })
 }
 
 /// Prints the error, if there is one, and the report. There is always a report, so programs can
 /// rely on it.
-fn end(args: &ProduceArgs, ended: &RunResult, took: Duration, mut exit: Exit) -> anyhow::Result<Exit> {
+fn end(
+    args: &ProduceArgs,
+    (ended, transaction): (&RunResult, Option<transaction::Ended>),
+    took: Duration,
+    mut exit: Exit,
+) -> anyhow::Result<Exit> {
     if let Some((_, error)) = &ended.error {
         out::note(problem::text(error));
     }
     let report = ended.tally.report(took);
+    if let Some(transaction) = transaction {
+        let mut json = to_value(&report);
+        json["transaction"] = transaction.json();
+        // Scripts decide by the exit code whether to send the lines again, so a report that can't
+        // be printed doesn't change it.
+        if !args.output.is_json() || out::json(&json).is_err() {
+            out::note(format!("{}{}", report.text(), transaction.text()));
+        }
+        return Ok(transaction.exit(exit));
+    }
     if args.output.is_json() {
         match out::json(&report) {
             Err(error) if !error.is::<out::Closed>() => {

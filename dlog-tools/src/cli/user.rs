@@ -48,6 +48,9 @@ struct Permissions {
     /// Permission to use these consumer groups, in addition to USER and USER.*; can be repeated
     #[arg(long, value_name = "PATTERN")]
     group: Vec<String>,
+    /// Permission to use these transactional ids, in addition to USER and USER.*; can be repeated
+    #[arg(long, value_name = "PATTERN")]
+    transactional_id: Vec<String>,
     /// Cluster-wide role
     #[arg(long, value_enum)]
     role: Option<Role>,
@@ -137,6 +140,8 @@ impl Permissions {
         grants.extend(self.write.iter().map(|pattern| grant(Operation::Write, Resource::Topic, pattern)));
         grants.extend(self.admin.iter().map(|pattern| grant(Operation::All, Resource::Topic, pattern)));
         grants.extend(self.group.iter().map(|pattern| grant(Operation::Read, Resource::Group, pattern)));
+        let ids = self.transactional_id.iter();
+        grants.extend(ids.map(|pattern| grant(Operation::Write, Resource::TransactionalId, pattern)));
         grants
     }
 }
@@ -144,7 +149,9 @@ impl Permissions {
 impl GrantArgs {
     fn grants(&self) -> anyhow::Result<Vec<Grant>> {
         let grants = Some(self.permissions.grants(&self.user)).filter(|grants| !grants.is_empty());
-        grants.ok_or_else(|| ExitError::usage("specify a permission: --read, --write, --admin, --group or --role"))
+        grants.ok_or_else(|| {
+            ExitError::usage("specify a permission: --read, --write, --admin, --group, --transactional-id or --role")
+        })
     }
 }
 

@@ -13,6 +13,7 @@ pub mod problem;
 pub mod series;
 pub mod table;
 pub mod topic;
+pub mod transaction;
 
 /// Converts a document to a tree with the same order of keys.
 pub(crate) fn to_value(document: impl serde::Serialize) -> serde_json::Value {

@@ -5,10 +5,13 @@ use dlog_client::histogram::{between, quantile_us};
 use dlog_client::v1::NodeStatsResponse;
 use hdrhistogram::Histogram;
 use serde_json::{Value, json};
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 /// The result of a load.
 pub struct Figures {
+    /// Committed transactions, if the load has any. Errors and latencies are then theirs.
+    pub transactions: Option<u64>,
     /// Records acked, or read.
     pub records: u64,
     /// Bytes of their values.
@@ -37,7 +40,16 @@ pub struct NodeSync {
     pub p99_us: Option<u64>,
 }
 
+/// The statistics of each node by name; `None` for a node that doesn't answer.
+pub type NodeStats = BTreeMap<String, Option<NodeStatsResponse>>;
+
 impl NodeSync {
+    /// For each node that was there before the load.
+    pub fn all(before: &NodeStats, after: &NodeStats) -> Vec<NodeSync> {
+        let after = |name| after.get(name).and_then(Option::as_ref);
+        before.iter().map(|(name, before)| NodeSync::new(name.clone(), before.as_ref(), after(name))).collect()
+    }
+
     /// From two reports of the node, before and after the load; `None` if it didn't answer.
     pub fn new(name: String, before: Option<&NodeStatsResponse>, after: Option<&NodeStatsResponse>) -> NodeSync {
         let before = before.and_then(|stats| stats.journal_sync.as_ref());
@@ -68,7 +80,7 @@ impl Figures {
                 "journal_sync_p99_ms": node.p99_us.map(ms),
             })
         };
-        json!({
+        let mut json = json!({
             "records": self.records,
             "seconds": self.took.as_secs_f64(),
             "records_per_s": self.per_second(self.records as f64),
@@ -80,16 +92,24 @@ impl Figures {
             "errors": self.errors,
             "durability": self.durability,
             "nodes": self.nodes.iter().map(node).collect::<Vec<_>>(),
-        })
+        });
+        if let Some(transactions) = self.transactions {
+            json["transactions"] = transactions.into();
+            json["transactions_per_s"] = self.per_second(transactions as f64).into();
+        }
+        json
     }
 
     /// The default output.
     pub fn text(&self) -> String {
         let at = |share| ms(self.latencies.value_at_quantile(share));
+        let transactions =
+            |count| format!("{count} transactions: {:.0} transactions/s\n", self.per_second(count as f64));
         let mut text = format!(
-            "{} records in {:.1} s: {:.0} records/s, {:.1} MB/s, {} errors\n\
+            "{}{} records in {:.1} s: {:.0} records/s, {:.1} MB/s, {} errors\n\
              {}  p50 {:.2} ms  p99 {:.2} ms  p99.9 {:.2} ms  max {:.2} ms\n\
              durability {}\n\n",
+            self.transactions.map(transactions).unwrap_or_default(),
             self.records,
             self.took.as_secs_f64(),
             self.per_second(self.records as f64),
@@ -125,6 +145,7 @@ mod tests {
         let mut latencies = Histogram::new_with_bounds(1, 1_000_000, 3).expect("good bounds");
         latencies.saturating_record(2000);
         let figures = Figures {
+            transactions: None,
             records: 10,
             bytes: 5_000_000,
             errors: 1,

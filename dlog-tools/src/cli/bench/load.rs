@@ -2,16 +2,15 @@
 //! times.
 
 use super::PARTITIONS_DEFAULT;
-use super::figures::{Figures, NodeSync};
+use super::figures::{Figures, NodeStats, NodeSync};
 use super::sending::{self, Order, Pace, Sender, Span, Spread};
 use super::temporary_topic::TemporaryTopic;
 use crate::cli::progress::Rate;
 use crate::cli::similar;
 use crate::format::out;
 use anyhow::{Context, bail};
-use dlog_client::v1::{NodeStatsResponse, TopicDescription};
+use dlog_client::v1::TopicDescription;
 use dlog_client::{Acks, Admin, Client, ProducerOptions};
-use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 use tokio_util::sync::CancellationToken;
@@ -73,7 +72,7 @@ impl Load {
         let admin = client.admin();
         let described = similar::explain(&admin, topic, admin.describe_topic(topic).await).await;
         let described = described.with_context(|| format!("can't use topic {topic}"))?;
-        let partitions = self.partition_count(&described)?;
+        let partitions = partition_count(&described, self.partitions)?;
         let options = ProducerOptions {
             acks: self.acks,
             timeout: self.timeout,
@@ -108,11 +107,8 @@ impl Load {
             out::note(format!("{} records failed, the last with: {error}", measured.errors));
         }
         let records = measured.latencies.len();
-        let nodes = before.iter().map(|(name, before)| {
-            let after = after.get(name).and_then(Option::as_ref);
-            NodeSync::new(name.clone(), before.as_ref(), after)
-        });
         Ok(Figures {
+            transactions: None,
             records,
             bytes: records * self.record_bytes as u64,
             errors: measured.errors,
@@ -120,7 +116,7 @@ impl Load {
             what: "ack after",
             latencies: measured.latencies,
             durability: durability(self.acks, &described),
-            nodes: nodes.collect(),
+            nodes: NodeSync::all(&before, &after),
         })
     }
 
@@ -134,21 +130,21 @@ impl Load {
         };
         Order { producers: self.producers.into(), partitions: partitions.into(), stay, together }
     }
+}
 
-    fn partition_count(&self, topic: &TopicDescription) -> anyhow::Result<u32> {
-        let there = topic.partitions.len() as u32;
-        match self.partitions {
-            Some(wanted) if wanted > there => {
-                bail!("topic {} has {there} partitions, but --partitions asks for {wanted}", topic.name)
-            }
-            wanted => Ok(wanted.unwrap_or(there)),
+/// The number of partitions to write to: those that are `wanted`, or all.
+pub(super) fn partition_count(topic: &TopicDescription, wanted: Option<u32>) -> anyhow::Result<u32> {
+    let there = topic.partitions.len() as u32;
+    match wanted {
+        Some(wanted) if wanted > there => {
+            bail!("topic {} has {there} partitions, but --partitions asks for {wanted}", topic.name)
         }
+        wanted => Ok(wanted.unwrap_or(there)),
     }
 }
 
-/// The statistics of each node by name; `None` for a node that doesn't answer.
-pub(super) async fn node_stats(admin: &Admin) -> BTreeMap<String, Option<NodeStatsResponse>> {
-    let mut stats = BTreeMap::new();
+pub(super) async fn node_stats(admin: &Admin) -> NodeStats {
+    let mut stats = NodeStats::new();
     for status in admin.nodes().await.unwrap_or_default() {
         let name = status.node.unwrap_or_default().name;
         // One that is down would only cost its timeout.
@@ -159,7 +155,7 @@ pub(super) async fn node_stats(admin: &Admin) -> BTreeMap<String, Option<NodeSta
 }
 
 /// Describes the guarantee that an acknowledgement gives.
-fn durability(acks: Acks, topic: &TopicDescription) -> String {
+pub(super) fn durability(acks: Acks, topic: &TopicDescription) -> String {
     let replicas = topic.partitions.first().map_or(0, |partition| partition.replicas.len());
     match acks {
         Acks::Quorum => format!("quorum: fdatasync on {} of {replicas} replicas before each ack", replicas / 2 + 1),

@@ -123,11 +123,8 @@ impl ReadLoad {
         }
         let took = began.elapsed();
         let after = node_stats(&admin).await;
-        let nodes = before.iter().map(|(name, before)| {
-            let after = after.get(name).and_then(Option::as_ref);
-            NodeSync::new(name.clone(), before.as_ref(), after)
-        });
         Ok(Figures {
+            transactions: None,
             records: read.records,
             bytes: read.bytes,
             errors: 0,
@@ -135,7 +132,7 @@ impl ReadLoad {
             what: "wait for a record",
             latencies: read.waits,
             durability: "read: what a majority of the replicas has synced, up to the high watermark".to_owned(),
-            nodes: nodes.collect(),
+            nodes: NodeSync::all(&before, &after),
         })
     }
 

@@ -114,13 +114,16 @@ pub struct Sender {
     pub acked: Arc<AtomicU64>,
 }
 
+/// Random bytes, so that compression can't improve the results.
+pub(super) fn random_value(bytes: usize) -> Bytes {
+    let mut random = crate::cli::runtime::random();
+    std::iter::repeat_with(|| random.u8(..)).take(bytes).collect()
+}
+
 impl Sender {
     /// Every value has `record_bytes` bytes.
     pub fn new(producers: Vec<Producer>, topic: &str, order: Order, record_bytes: usize) -> Sender {
-        // Random bytes, so that compression can't improve the results.
-        let mut random = crate::cli::runtime::random();
-        let value: Vec<u8> = std::iter::repeat_with(|| random.u8(..)).take(record_bytes).collect();
-        Sender { producers, topic: topic.to_string(), order, value: value.into(), acked: Arc::default() }
+        Sender { producers, topic: topic.to_string(), order, value: random_value(record_bytes), acked: Arc::default() }
     }
 
     fn record(&self) -> Record {

@@ -32,9 +32,34 @@ const CHUNKS_AHEAD: usize = 2;
 /// it ends earlier if no more input arrives.
 const COUNT_SECONDS: usize = 10;
 
+/// Takes the records: a producer, or a transaction.
+pub trait Outlet {
+    fn send(
+        &mut self,
+        topic: &str,
+        partition: Option<u32>,
+        record: Record,
+    ) -> impl Future<Output = Result<Delivery, Error>> + Send;
+    fn flush(&mut self) -> impl Future<Output = ()> + Send;
+}
+
+impl Outlet for Producer {
+    fn send(
+        &mut self,
+        topic: &str,
+        partition: Option<u32>,
+        record: Record,
+    ) -> impl Future<Output = Result<Delivery, Error>> + Send {
+        Producer::send(self, topic, partition, record)
+    }
+
+    fn flush(&mut self) -> impl Future<Output = ()> + Send {
+        Producer::flush(self)
+    }
+}
+
 /// Where the records go.
 pub struct Target {
-    pub producer: Producer,
     pub topic: String,
     /// The partition, if it was chosen.
     pub partition: Option<u32>,
@@ -110,6 +135,8 @@ pub struct RunResult {
     pub error: Option<(u64, anyhow::Error)>,
     /// That line has to be corrected.
     pub bad_line: Option<u64>,
+    /// The last line that was passed to the producer; 0 if none was.
+    pub last_sent: u64,
     /// Ctrl-C ended it.
     pub interrupted: bool,
 }
@@ -144,7 +171,8 @@ impl RunResult {
 }
 
 impl Pipeline {
-    pub fn start(to: Target, plan: Plan, input: impl Read + Send + 'static) -> Pipeline {
+    /// Starts to read. The caller runs both results at the same time.
+    pub fn start(to: Target, plan: Plan, input: impl Read + Send + 'static) -> (Pipeline, SendTask) {
         let (chunks, parsed) = mpsc::channel(CHUNKS_AHEAD);
         let (last_line_to, last_line) = oneshot::channel();
         let asked = plan.asked.clone();
@@ -152,8 +180,8 @@ impl Pipeline {
         std::thread::spawn(move || plan.read(input, chunks, last_line_to));
         let (events_to, events) = mpsc::unbounded_channel();
         let (stop, give_up) = (CancellationToken::new(), CancellationToken::new());
-        tokio::spawn(SendTask { to, events: events_to, stop: stop.clone(), give_up: give_up.clone() }.run(parsed));
-        Pipeline { events, stop, give_up, last_line, asked }
+        let task = SendTask { to, parsed, events: events_to, stop: stop.clone(), give_up: give_up.clone() };
+        (Pipeline { events, stop, give_up, last_line, asked }, task)
     }
 
     /// Counts until everything is settled. The first Ctrl-C or error stops the sending, a second
@@ -211,6 +239,7 @@ impl Pipeline {
             Event::Completed(settled) => {
                 let mut wrong = false;
                 for one in settled {
+                    ended.last_sent = ended.last_sent.max(one.line);
                     if let Err((line, error)) = count(&mut ended.tally, sink.as_deref_mut(), one) {
                         ended.note(line, error);
                         wrong = true;
@@ -218,7 +247,10 @@ impl Pipeline {
                 }
                 return wrong;
             }
-            Event::GivenUp(lines) => lines.into_iter().for_each(|line| ended.tally.unknown(line)),
+            Event::GivenUp(lines) => {
+                ended.last_sent = lines.iter().copied().fold(ended.last_sent, u64::max);
+                lines.into_iter().for_each(|line| ended.tally.unknown(line));
+            }
             Event::Rejected { line, error } => {
                 ended.tally.rejected(line);
                 ended.note(line, anyhow::Error::new(error).context(format!("line {line} was not sent")));
@@ -281,8 +313,10 @@ async fn end_of_input(last: &mut oneshot::Receiver<u64>, read: &AtomicU64, patie
     None
 }
 
-struct SendTask {
+/// Passes the lines to an [`Outlet`].
+pub struct SendTask {
     to: Target,
+    parsed: mpsc::Receiver<Result<Records, BadInput>>,
     events: mpsc::UnboundedSender<Event>,
     stop: CancellationToken,
     give_up: CancellationToken,
@@ -290,19 +324,19 @@ struct SendTask {
 
 impl SendTask {
     /// Ends with the last line, with a refusal, or when it is stopped.
-    async fn run(mut self, mut parsed: mpsc::Receiver<Result<Records, BadInput>>) {
+    pub async fn run(mut self, outlet: &mut impl Outlet) {
         let mut next = 1;
         let ended_early = loop {
             let chunk = tokio::select! {
                 biased;
                 () = self.stop.cancelled() => break true,
-                chunk = parsed.recv() => chunk,
+                chunk = self.parsed.recv() => chunk,
             };
             match chunk {
                 None => break false,
                 Some(Ok(chunk)) => {
                     let last = chunk.last().map_or(next, |(line, _)| *line);
-                    let unsent = self.send_chunk(chunk).await;
+                    let unsent = self.send_chunk(outlet, chunk).await;
                     next = unsent.unwrap_or(last + 1);
                     if unsent.is_some() {
                         break true;
@@ -315,13 +349,14 @@ impl SendTask {
             }
         };
         if ended_early {
-            self.emit(Event::Unsent { first: next, more: parsed.try_recv().is_ok() });
+            let more = self.parsed.try_recv().is_ok();
+            self.emit(Event::Unsent { first: next, more });
         }
         // The reader then only counts.
-        drop(parsed);
+        drop(self.parsed);
         tokio::select! {
             // Send the batches that are still lingering.
-            () = self.to.producer.flush() => {}
+            () = outlet.flush() => {}
             () = self.give_up.cancelled() => {}
         }
     }
@@ -331,7 +366,7 @@ impl SendTask {
     }
 
     /// Sends a chunk. Returns the first unsent line, if it had to stop early.
-    async fn send_chunk(&mut self, chunk: Records) -> Option<u64> {
+    async fn send_chunk(&mut self, outlet: &mut impl Outlet, chunk: Records) -> Option<u64> {
         let mut waiting = Vec::with_capacity(chunk.len());
         let mut unsent = None;
         for (line, Line { partition, record }) in chunk {
@@ -341,7 +376,7 @@ impl SendTask {
             let sending = async {
                 to.limit.check(&record).await?;
                 let partition = to.partition.or(partition).or_else(|| to.partition_by_crc32(&record));
-                to.producer.send(&to.topic, partition, record).await
+                outlet.send(&to.topic, partition, record).await
             };
             let sent = tokio::select! {
                 biased;

@@ -54,6 +54,20 @@ impl Tally {
         self.missing.add_part(asked, first, last.unwrap_or(u64::MAX));
     }
 
+    /// The transaction of the `asked` lines up to `last` is aborted.
+    pub fn reject_all(&mut self, asked: &Ranges, last: u64) {
+        let (rejected, missing) = (self.acked + self.unknown + self.rejected, std::mem::take(&mut self.missing));
+        *self = Tally { rejected, missing, ..Tally::default() };
+        self.missing.add_part(asked, 1, last);
+    }
+
+    /// The transaction of the `asked` lines up to `last`, which are all acked, may be committed or
+    /// not.
+    pub fn doubt_all(&mut self, asked: &Ranges, last: u64) {
+        *self = Tally { unknown: self.acked, ..Tally::default() };
+        self.unknown_lines.add_part(asked, 1, last);
+    }
+
     /// The number of records whose outcome is unknown.
     pub fn unknown_count(&self) -> u64 {
         self.unknown
