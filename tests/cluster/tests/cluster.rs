@@ -52,6 +52,7 @@ mod stopped_minority;
 mod stored_batches;
 mod sync_before_ack;
 mod tour;
+mod transactions;
 mod two_down;
 mod whole_file;
 mod wire;

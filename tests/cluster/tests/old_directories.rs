@@ -165,5 +165,6 @@ fn and_the_backup_of_version_0_2_hold_all_that_they_held() {
     cluster.dlog(["produce", "grown", "--partition", "3"]).stdin("one\ntwo\n").ok();
     let saved = cluster.dlog(["cluster", "backup", "-o", "json"]).args([turn.dir().join("backup")]).ok().json();
     assert_eq!(saved["new_records"], 2, "{saved}");
+    crate::transactions::assert_they_need_the_upgrade(&cluster, "grown");
     finish_and_verify(cluster);
 }
