@@ -230,7 +230,7 @@ impl<C: Caller, const EPOCH_MAX: i16> Coordinator<C, EPOCH_MAX> {
     }
 
     fn delete_offsets(
-        &self,
+        &mut self,
         name: &str,
         partitions: &[Partition],
         topics: &[String],
@@ -240,12 +240,12 @@ impl<C: Caller, const EPOCH_MAX: i16> Coordinator<C, EPOCH_MAX> {
         if topics.iter().any(|topic| read.contains(topic)) {
             return Err(GroupError::Subscribed);
         }
-        changes.extend(deletions(name, partitions));
+        self.delete_each(name, partitions, changes);
         Ok(())
     }
 
     fn delete_unused_offsets(
-        &self,
+        &mut self,
         name: &str,
         topics: &[(String, Vec<Partition>)],
         changes: &mut Vec<Change>,
@@ -257,19 +257,27 @@ impl<C: Caller, const EPOCH_MAX: i16> Coordinator<C, EPOCH_MAX> {
         }
         let read = topics_read(group);
         let unused = topics.iter().filter(|(topic, _)| !read.contains(topic));
-        changes.extend(deletions(name, unused.flat_map(|(_, partitions)| partitions)));
+        self.delete_each(name, unused.flat_map(|(_, partitions)| partitions), changes);
         let result = |topic| if read.contains(topic) { Err(GroupError::Subscribed) } else { Ok(()) };
         Ok(Answer::Deleted(topics.iter().map(|(topic, _)| result(topic)).collect()))
+    }
+
+    /// Deletes the committed and the staged offsets of each partition.
+    fn delete_each<'a>(
+        &mut self,
+        group: &str,
+        partitions: impl IntoIterator<Item = &'a Partition>,
+        changes: &mut Vec<Change>,
+    ) {
+        for partition in BTreeSet::from_iter(partitions) {
+            changes.push((offset_key(group, *partition), None));
+            self.staging.remove(group, *partition, |_, _| true, changes);
+        }
     }
 }
 
 fn topics_read<C: Caller>(group: &Group<C>) -> BTreeSet<String> {
     group.subscriptions().filter_map(|metadata| subscription::topics(metadata)).flatten().collect()
-}
-
-/// The changes that delete committed offsets, one for each partition.
-fn deletions<'a>(group: &str, partitions: impl IntoIterator<Item = &'a Partition>) -> Vec<Change> {
-    BTreeSet::from_iter(partitions).into_iter().map(|partition| (offset_key(group, *partition), None)).collect()
 }
 
 fn is_name(group: &str) -> bool {

@@ -180,7 +180,7 @@ impl<C> Active<C> {
         }
         match self.id.last.filter(|last| last.producer == asked.producer) {
             Some(last) if last.commits == asked.commits => Ok(()),
-            Some(last) if !last.is_forced => Err(TransactionError::InvalidState),
+            Some(last) if !last.is_forced && self.id.open.is_none() => Err(TransactionError::InvalidState),
             _ => checked.and(Err(TransactionError::InvalidState)),
         }
     }

@@ -93,6 +93,10 @@ fn the_later_request_wins() {
     world.send(marker(8, 1, true));
     world.send(marker(7, 2, true));
     assert_eq!(world.stable(), Some(30));
+    world.staged(7, 3, 40);
+    world.send(Request::DeleteOffsets { group: "g".into(), partitions: vec![PARTITION], topics: Vec::new() });
+    world.send(marker(7, 3, true));
+    assert_eq!(world.stable(), Some(-1));
 }
 
 #[test]
