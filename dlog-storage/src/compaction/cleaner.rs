@@ -80,6 +80,8 @@ pub struct Cleaner<D: Disk> {
     log_bytes: u64,
     /// A request that no pass has taken yet.
     requested: bool,
+    /// A request that came after the roll, and so needs a further pass.
+    requested_late: bool,
     passes: u64,
     unanswered: usize,
     retry_at: Option<MonotonicTime>,
@@ -105,6 +107,7 @@ impl<D: Disk> Cleaner<D> {
             stage: Stage::Idle,
             log_bytes: 0,
             requested: false,
+            requested_late: false,
             passes: 0,
             unanswered: 0,
             retry_at: None,
@@ -123,6 +126,7 @@ impl<D: Disk> Cleaner<D> {
     /// Asks for a pass over all committed records that are old enough.
     pub fn request(&mut self) {
         self.requested = true;
+        self.requested_late |= matches!(self.stage, Stage::Rolling(_));
     }
 
     /// Whether a pass runs, or a request waits.
@@ -278,10 +282,10 @@ impl<D: Disk> Cleaner<D> {
 
         let plan = plan(&log, &self.settings, leader, Occasion { requested: self.requested, rolled });
         self.lacked.take_if(|(_, at)| leader.now.since(*at) >= STALLED_AFTER);
-        let idle = (Stage::Idle, Step::Idle);
+        let (idle, late) = ((Stage::Idle, Step::Idle), std::mem::take(&mut self.requested_late) && rolled);
         Ok(match plan {
             Plan::Nothing => {
-                (self.requested, self.obstacle) = (false, None);
+                (self.requested, self.obstacle) = (late, None);
                 idle
             }
             Plan::Waits(reason) => {
@@ -303,7 +307,7 @@ impl<D: Disk> Cleaner<D> {
             }
             Plan::Pass { pass, by_ratio } => {
                 let (mut job, spans) = self.job(&log, clean.clone(), (pass, by_ratio), leader);
-                job.is_requested = std::mem::take(&mut self.requested);
+                job.is_requested = std::mem::replace(&mut self.requested, late);
                 (self.begin_marking(job, None, spans), Step::Read(0))
             }
         })
