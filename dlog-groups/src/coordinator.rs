@@ -5,8 +5,8 @@ mod offsets;
 use crate::changes::Change;
 use crate::error::GroupError;
 use crate::group::{Answers, Caller, Group, SOLE_READER};
-use crate::machine::{self, Machine, Now, StateView};
-use crate::request::{Answer, Join, Listed, Membership, NAME_BYTES_MAX, Partition, PhaseName, Request};
+use crate::machine::{Machine, Now, StateView};
+use crate::request::{Answer, Join, Listed, Membership, NAME_BYTES_MAX, Outcome, Partition, PhaseName, Request};
 use crate::staging::Staging;
 use crate::state::{GROUPS, GroupValue, group_key, offset_key, offsets_prefix};
 use crate::subscription;
@@ -23,9 +23,6 @@ const CONSUMER: &str = "consumer";
 const PAUSE_MIN: Duration = Duration::from_secs(1);
 /// The longest time between two steps while a group has members.
 const STEP_EVERY: Duration = Duration::from_millis(500);
-
-/// The result of a coordinator's step.
-pub type Outcome<C> = machine::Outcome<C, Result<Answer, GroupError>>;
 
 /// The groups and transactional ids of one log, while this node leads it. The simulator makes
 /// `EPOCH_MAX` small, so that a short run reaches it.

@@ -165,6 +165,9 @@ impl CommittedOffset {
     }
 }
 
+/// The result of a coordinator's step.
+pub type Outcome<C> = crate::machine::Outcome<C, Result<Answer, GroupError>>;
+
 /// A coordinator's answer.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Answer {

@@ -6,9 +6,9 @@
 
 use crate::changes::Change;
 use crate::connections::Connections;
-use crate::coordinator::Outcome;
 use crate::machine::StateView;
 use crate::message::Message;
+use crate::request::Outcome;
 use crate::request::{Commit, CommittedOffset, Partition};
 use crate::state::{self, STAGED, encode_offset, offset_key, staged_key};
 use crate::transactions::TransactionError;

@@ -14,8 +14,8 @@ pub use request::{Answer, Described, GROUPS_MAX, PARTITIONS_MAX, Protocol, Reque
 pub use stored::{IDLE_KEPT, busy, expired, idle};
 
 use crate::connections::Connections;
-use crate::coordinator::Outcome;
 use crate::machine::{Now, StateView};
+use crate::request::Outcome;
 use active::Active;
 use dlog_core::MonotonicTime;
 use dlog_core::mutants::{self, Mutant};

@@ -7,9 +7,9 @@
 
 use super::id::{Id, Last};
 use super::{Answer, Described, Protocol, Request, State, Target, TransactionError, stored};
-use crate::coordinator::Outcome;
 use crate::machine::Now;
 use crate::message::{Decision, Message};
+use crate::request::Outcome;
 use dlog_core::transaction::{Marker, ProducerEpoch};
 use dlog_core::{MonotonicTime, ProducerId};
 use std::collections::BTreeMap;

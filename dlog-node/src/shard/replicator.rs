@@ -17,7 +17,10 @@ use crate::shard::apply::ApplySenders;
 use crate::shard::confirmation::Confirmation;
 use crate::shard::outbox::Outboxes;
 use crate::shard::replicas::{ReplicaHandle, ReplicaProgress, Replicas};
+use dlog_consensus::ProducerStatus;
 use dlog_consensus::{FetchError, Host, Input, PeerMessage, ReplicaOptions, Role, Status};
+use dlog_core::ErrorDetail;
+use dlog_core::transaction::CheckId;
 use dlog_core::write::{Create, LogPoint};
 use dlog_core::{LogId, LogIndex, MonotonicTime, ReplicaId, RequestId};
 use dlog_shard::{CommitterMessage, MESSAGES_PER_TURN, Next, Replicator, SegmentCommand};
@@ -189,12 +192,8 @@ impl ReplicatorShell {
             ShardMessage::Marker { replica, marker, at, reply } => {
                 self.ask(replica, reply, |request| Input::ProposeMarker { request, marker, at });
             }
-            ShardMessage::Checked { replica, check, result } => {
-                self.step(replica, Input::TransactionChecked { check, result })
-            }
-            ShardMessage::Producers { replica, reply } => {
-                drop(self.replicator.host().get(replica).map(|found| reply.send(found.producers())))
-            }
+            ShardMessage::Checked { replica, check, result } => self.checked(replica, check, result),
+            ShardMessage::Producers { replica, reply } => drop(reply.send(self.producers(replica))),
             ShardMessage::ReadIndex { replica, reply } => {
                 self.ask(replica, reply, |request| Input::ReadIndex { request });
             }
@@ -245,6 +244,14 @@ impl ReplicatorShell {
             }
             ShardMessage::Stop => self.stopping = true,
         }
+    }
+
+    fn checked(&mut self, replica: ReplicaId, check: CheckId, result: Result<u64, ErrorDetail>) {
+        self.step(replica, Input::TransactionChecked { check, result });
+    }
+
+    fn producers(&self, replica: ReplicaId) -> Vec<ProducerStatus> {
+        self.replicator.host().get(replica).map(|found| found.producers()).unwrap_or_default()
     }
 
     fn hear(&mut self, messages: FromPeers) {
