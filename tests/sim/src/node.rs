@@ -7,6 +7,7 @@ use crate::harness::{DiskReport, Shard};
 use crate::world::coordinators::Coordinators;
 use bytes::Bytes;
 use dlog_consensus::{FetchError, FetchId, PeerMessage, Proposal, ReplicaProgress, StateImage};
+use dlog_core::transaction::AbortIndex;
 use dlog_core::{DiskState, Fault, Frame, LogId, LogIndex, LogKind, MonotonicTime, NodeId, Repaired, ReplicaId, Term};
 use dlog_replication::leadership::Balancer;
 use dlog_replication::{Catalogue, Intent, LocalReplicas};
@@ -16,6 +17,7 @@ use dlog_storage::{GroupNumber, LoseUnsynced, SimDisk, StallWatch};
 use states::States;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::rc::Rc;
+use std::sync::Arc;
 
 /// What waits for a node's replicator.
 #[derive(Debug)]
@@ -287,6 +289,8 @@ pub struct Process {
     pub local: LocalReplicas,
     /// As published to readers.
     pub progress: BTreeMap<ReplicaId, ReplicaProgress>,
+    /// Likewise, of logs that have had transactions.
+    pub aborts: BTreeMap<ReplicaId, Arc<AbortIndex>>,
     /// Replicas with damage that is known.
     pub faulty: BTreeSet<ReplicaId>,
     /// The last index that the checkers have looked at in this life.

@@ -11,6 +11,7 @@ pub fn moved(before: &ReplicaProgress, now: &ReplicaProgress) -> Result<(), Stri
         || now.commit < before.commit
         || now.read_bound < before.read_bound
         || now.log_start < before.log_start
+        || now.last_stable() < before.last_stable()
         || now.read_bound > now.high_watermark
         || now.high_watermark > now.log_end;
     if back { Err(format!("progress went from {before:?} to {now:?}")) } else { Ok(()) }

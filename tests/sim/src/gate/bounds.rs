@@ -52,6 +52,11 @@ fn bound_of_mutant(mutant: Mutant) -> (Place, u64) {
         Mutant::LeavesWithoutHandover => (Place::Scenario("leader_leaves"), 1),
         Mutant::DroppedBeforeFinish | Mutant::SnapshotWithoutFinish => (Place::Cluster(Shape::Compaction), 40),
         Mutant::TombstoneInFirstPass => (Place::Cluster(Shape::Compaction), 10),
+        Mutant::MarkerBeforeDecision
+        | Mutant::MarkerOfAnyNumber
+        | Mutant::MarkerIgnoredInCheck
+        | Mutant::CheckUnconfirmed
+        | Mutant::LateRequestTaken => (groups, 100),
         Mutant::QueuedIsDurable => (mixed, 80),
         Mutant::NoCheckpointUnreported => (mixed, 300),
         Mutant::TruncationForgotten => (Place::Cluster(Shape::Behind), 60),

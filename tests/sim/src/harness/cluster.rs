@@ -26,6 +26,7 @@ use crate::checkers::leaders::Leaders;
 use crate::checkers::tables::Tables;
 use bytes::Bytes;
 use dlog_consensus::{Intent, Membership, Refusal, Replica, ReplicaOptions};
+use dlog_core::transaction::{Check, CheckId};
 use dlog_core::{Frame, LogId, LogIndex, MonotonicTime, NodeId, Offset, ReplicaId, RequestId, TimestampMs};
 use dlog_storage::{JournalOptions, LogOptions, StoreOptions};
 use fastrand::Rng;
@@ -119,6 +120,8 @@ pub struct Cluster {
     /// The end of the records that a client knows to be committed.
     known_end: Offset,
     pub refusals: Vec<(ReplicaId, Refusal)>,
+    /// Questions to the coordinators of transactions. The caller answers them, or doesn't.
+    pub transaction_checks: Vec<(CheckId, Check)>,
     /// Reads for lagging peers.
     pub fetches: u64,
     /// Snapshots that logs were reset to.
@@ -158,6 +161,7 @@ impl Cluster {
             next_request: 0,
             known_end: Offset::ZERO,
             refusals: Vec::new(),
+            transaction_checks: Vec::new(),
             fetches: 0,
             installs: 0,
         }

@@ -119,12 +119,14 @@ impl World {
     fn leader(&mut self, node: usize, now: MonotonicTime, status: &Status) -> Leader {
         let behind = || status.peers.iter().filter(|peer| peer.replica != status.replica && !peer.in_sync);
         let is_reachable = |peer: &&PeerStatus| peer.silent_ticks.is_some_and(|ticks| ticks <= REACHABLE_TICKS);
+        let aborts = self.nodes[node].process.as_ref().and_then(|process| process.aborts.get(&status.replica).cloned());
         Leader {
             now,
             wall: (self.random.u8(0..16) > 0).then(|| self.wall_clock(node)),
             term: status.term,
             commit: status.progress.commit,
-            bound: status.progress.read_bound,
+            bound: status.progress.read_bound.min(status.progress.last_stable()),
+            aborts: aborts.unwrap_or_default(),
             lagging: behind().filter(is_reachable).map(|peer| peer.matched).min(),
             all_in_sync: behind().next().is_none(),
         }

@@ -161,6 +161,7 @@ impl World {
                 Action::Answer(answers) => {
                     answers.into_iter().for_each(|(asker, answer)| self.answer(asker, Answer::OfGroup(answer)));
                 }
+                Action::Send(_) => unreachable!("no client opens a transaction"),
                 Action::Redirect { cause: Cause::Unreadable(group), .. } => {
                     return Err(Failure::crash(format!("node {node}: {group}")));
                 }

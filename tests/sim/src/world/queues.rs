@@ -129,6 +129,7 @@ impl World {
             append_time: wants_append_time(log),
             any_first_sequence: false,
             chain: None,
+            transaction: None,
             acks,
         };
         if safety && self.client_random.u8(0..100) == 0 {

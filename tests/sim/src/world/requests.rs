@@ -63,6 +63,7 @@ impl World {
             append_time: wants_append_time(log),
             any_first_sequence: false,
             chain: None,
+            transaction: None,
             acks: request.acks,
         };
         let asker = Asker::Producer { producer, number, attempt };

@@ -130,6 +130,7 @@ impl World {
             balancer: Balancer::default(),
             local,
             progress: BTreeMap::new(),
+            aborts: BTreeMap::new(),
             faulty: BTreeSet::new(),
             observed: BTreeMap::new(),
             inbox: VecDeque::new(),
@@ -188,6 +189,7 @@ impl World {
         if let Loaded::Running(replica) = &loaded {
             self.note_of(id, format_args!("restored {text}"));
             process.progress.insert(id, replica.progress());
+            process.aborts.insert(id, replica.aborts());
         } else {
             self.counts.faults += missing.len() as u64;
             self.counts.starts_held += 1;

@@ -249,6 +249,10 @@ impl World {
                 self.note_of(replica, format_args!("{replica} progress {now:?}"));
                 self.observe(node, replica)?;
             }
+            Output::Aborts(aborts) => {
+                self.nodes[node].process.as_mut().expect("it speaks").aborts.insert(replica, aborts);
+            }
+            Output::CheckTransaction { .. } => unreachable!("no client sends a transactional batch"),
             Output::Role(now) => {
                 self.note_of(replica, format_args!("{replica} role {now:?}"));
                 if let Some(process) = self.nodes[node].process.as_mut().filter(|process| process.has_groups(replica)) {

@@ -7,11 +7,13 @@ use crate::checkers::promises::Promises;
 use crate::harness::{DiskReport, Fetch, Shard};
 use bytes::Bytes;
 use dlog_consensus::{Replica, ReplicaProgress, StateImage, WriteId};
+use dlog_core::transaction::AbortIndex;
 use dlog_core::write::{ReplicaWrite, WriteOp};
 use dlog_core::{Boot, Frame, LogIndex, ReplicaId, RequestId};
 use dlog_shard::ProducerTable;
 use dlog_storage::SimDisk;
 use std::collections::{BTreeSet, VecDeque};
+use std::sync::Arc;
 
 /// What waits for the committer.
 #[derive(Clone, Debug)]
@@ -73,6 +75,8 @@ pub struct Node {
     pub(super) last_write: WriteId,
     pub(super) promises: Promises,
     pub progress: ReplicaProgress,
+    /// As published to readers.
+    pub aborts: Arc<AbortIndex>,
     /// Committed frames that were compared with the ledger.
     pub(super) checked: LogIndex,
     /// What the replica was told to be in segments.
@@ -112,6 +116,7 @@ impl Node {
             last_write: WriteId(0),
             promises: Promises::default(),
             progress: ReplicaProgress::default(),
+            aborts: Arc::default(),
             checked: LogIndex::ZERO,
             written: LogIndex::ZERO,
             flushed: LogIndex::ZERO,

@@ -46,7 +46,8 @@ pub fn batch_of(producer: Option<(i64, i16, i32)>, values: impl IntoIterator<Ite
 
 /// An ordinary proposal. The replicator gives it its request id.
 pub fn proposal(batch: Bytes, acks: Acks) -> Proposal {
-    Proposal { request: RequestId(0), batch, append_time: None, any_first_sequence: false, chain: None, acks }
+    let (request, any_first_sequence) = (RequestId(0), false);
+    Proposal { request, batch, append_time: None, any_first_sequence, chain: None, transaction: None, acks }
 }
 
 impl Cluster {

@@ -88,6 +88,7 @@ impl Cluster {
         self.machine(id).assert_invariants();
         let status = self.machine(id).status();
         self.node_mut(id).progress = status.progress;
+        self.node_mut(id).aborts = self.machine(id).aborts();
         if status.local_start > self.node(id).said.start.index {
             // The log was reset to its state's origin: it says so with the first step.
             self.step(id, Input::Tick);

@@ -93,6 +93,8 @@ impl Cluster {
                 self.node_mut(id).progress = progress;
                 self.check_progress(id);
             }
+            Output::Aborts(aborts) => self.node_mut(id).aborts = aborts,
+            Output::CheckTransaction { check, ask } => self.transaction_checks.push((check, ask)),
             Output::Role(change) => self.transcript.event(|| format!("{} {}", who(), words::role(&change))),
             Output::Apply { frames } => {
                 self.node(id).check_applied(&frames);

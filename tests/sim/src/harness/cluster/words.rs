@@ -35,6 +35,7 @@ pub fn content(kind: FrameKind, payload: &Bytes) -> String {
         FrameKind::Command => String::from_utf8_lossy(payload).into_owned(),
         FrameKind::Compaction => "compaction".to_owned(),
         FrameKind::ProducerExpiry => "producer expiry".to_owned(),
+        FrameKind::Transaction => "transaction".to_owned(),
     }
 }
 
