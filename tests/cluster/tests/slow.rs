@@ -6,6 +6,7 @@ mod compaction;
 mod cuts;
 mod few_handles;
 mod flood;
+mod held_back;
 mod idle;
 mod linearizable;
 mod memory;

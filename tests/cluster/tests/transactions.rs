@@ -4,6 +4,7 @@ mod commands;
 mod library;
 mod offsets;
 mod permissions;
+pub mod readers;
 
 use dlog_client::{Client, ClientOptions, Error, Login, Record, TimestampMs};
 use dlog_client::{Transaction, TransactionOptions, TransactionalProducer};

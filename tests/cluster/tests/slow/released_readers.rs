@@ -1,6 +1,8 @@
-//! The commands of the last release, which know nothing of gaps, read and back up a compacted topic.
+//! The commands of the last release, which know nothing of gaps, read and back up a compacted topic,
+//! and one with transactions.
 
 use crate::gaps::{numbers, prepare, run, write};
+use crate::transactions::readers::{self, OPEN, STABLE, records};
 use dlog_cluster_tests::{Cluster, Turn, Verb, binary, skip};
 
 #[test]
@@ -44,6 +46,45 @@ fn the_last_release_reads_and_backs_up_a_compacted_topic() {
     released("cluster backup").args([&dir]).ok();
     restore(&[]);
     assert_eq!(numbers(&run(&target, "consume t")), [&existing[..], &[2, 4]].concat());
+    source.finish();
+    target.finish();
+}
+
+#[test]
+fn the_last_release_reads_and_backs_up_committed_records_only() {
+    let old = match binary::released() {
+        Ok(old) => old,
+        Err(why) => return skip("released readers", &why),
+    };
+    let turn = Turn::take("released-readers-transactions");
+    let [source, target] = ["source", "target"].map(|name| Cluster::start_in(&turn.dir().join(name), 1, &[]));
+    let (mut writers, dir) = (readers::writers(&source), turn.dir().join("backup"));
+    source.create_topic("t", 1, &[]);
+    readers::prepare(&source, "t", &mut writers);
+    let open = writers[0].open_with("t", 0, records(OPEN));
+    let released = |line: &str| Verb::of(&old, &source.servers(), line.split(' '));
+    let read = |flags: &str| numbers(&released(&format!("consume t {flags}")).ok());
+    assert_eq!(read("--read linearizable"), STABLE);
+    assert_eq!(read("--from -3"), STABLE[5..]);
+    assert_eq!(read("--from 4 --follow -n 4"), STABLE[4..]);
+    for (from, to) in [(3, 11), (4, 10), (6, 13), (16, 22)] {
+        let wanted = Vec::from_iter(STABLE.into_iter().filter(|offset| (from..to).contains(offset)));
+        assert_eq!(read(&format!("--from {from} --to {to}")), wanted, "{from}..{to}");
+    }
+    assert_eq!(read("--group g -n 4"), STABLE[..4]);
+    released("cluster backup").args([&dir]).ok();
+
+    // Both versions add to the backup in turn.
+    open.commit();
+    let saved = source.dlog(["cluster", "backup", "-o", "json"]).args([&dir]).ok().json();
+    assert_eq!(saved["topics"][0]["records"], STABLE.len() + 2);
+    writers[0].open_with("t", 0, records(23..24)).commit();
+    released("cluster backup").args([&dir]).ok();
+    let all = [&STABLE[..], &[20, 21, 23]].concat();
+    target.dlog(["cluster", "restore"]).args([&dir]).ok();
+    assert_eq!(numbers(&run(&target, "consume t")), all);
+    assert_eq!(numbers(&run(&target, "consume t --group g")), all[4..]);
+    assert_eq!(read("--group g"), all[4..]);
     source.finish();
     target.finish();
 }
