@@ -6,6 +6,7 @@
 //! replicas, like dlog's own protocol.
 
 mod acls;
+mod age;
 mod alter_configs;
 mod alteration;
 mod api_versions;
@@ -21,6 +22,7 @@ mod delete_topics;
 mod describe_cluster;
 mod describe_configs;
 mod describe_log_dirs;
+mod describe_producers;
 mod describe_quorum;
 mod describe_topic_partitions;
 mod dispatch;
@@ -49,12 +51,14 @@ mod shape;
 pub mod stats;
 mod topic_ids;
 mod topic_list;
+mod transactions;
 
 #[cfg(test)]
 mod tests;
 
 pub use connection::{Connection, begins_request};
 
+use age::Age;
 use budget::Budget;
 use dlog_core::error::ErrorDetail;
 use dlog_core::{PartitionIndex, Term};
@@ -67,6 +71,7 @@ use kafka_protocol::ResponseError;
 use kafka_protocol::messages::{ApiKey, TopicName};
 use kafka_protocol::protocol::StrBytes;
 use std::sync::Arc;
+use std::time::Instant;
 use tokio_util::sync::CancellationToken;
 
 /// Answers the requests of Kafka clients on a running node. Clones share all state.
@@ -80,13 +85,16 @@ pub struct Broker {
     budget: Budget,
     /// Whose request it answers. A connection sets this in its own clone.
     caller: Caller,
+    /// The age of the request's connection, which sets this in its own clone.
+    age: Arc<Age>,
 }
 
 impl Broker {
     /// Creates the broker of one listener.
     pub fn new(context: Arc<NodeContext>, metadata: Arc<Metadata>, closing: CancellationToken) -> Broker {
         let budget = Budget::new(context.memory().requests.reservation());
-        Broker { caller: Caller::anonymous(context.auth()), context, closing, metadata, budget }
+        let age = Arc::new(Age::new(Instant::now()));
+        Broker { caller: Caller::anonymous(context.auth()), context, closing, metadata, budget, age }
     }
 
     fn context(&self) -> &Arc<NodeContext> {

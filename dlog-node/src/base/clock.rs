@@ -18,7 +18,12 @@ impl Clock {
 
     /// Time since the start.
     pub fn now(self) -> MonotonicTime {
-        MonotonicTime(u64::try_from(self.start.elapsed().as_nanos()).unwrap_or(u64::MAX))
+        self.at(Instant::now())
+    }
+
+    /// What the clock showed at an instant; zero before its start.
+    pub fn at(self, instant: Instant) -> MonotonicTime {
+        MonotonicTime(u64::try_from(instant.saturating_duration_since(self.start).as_nanos()).unwrap_or(u64::MAX))
     }
 }
 

@@ -2,6 +2,7 @@
 
 use super::apis::APIS;
 use super::{Broker, request};
+use dlog_node::api::transactions::is_enabled;
 use dlog_replication::{LEVEL, LEVEL_BEFORE};
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::api_versions_response::{ApiVersion, FinalizedFeatureKey, SupportedFeatureKey};
@@ -9,22 +10,30 @@ use kafka_protocol::messages::{ApiKey, ApiVersionsRequest, ApiVersionsResponse};
 
 /// The most characters that are kept of a client's description.
 const CLIENT_MAX: usize = 100;
-/// The only feature: the cluster's feature level, which `dlog cluster finish-upgrade` raises.
+/// The cluster's feature level, which `dlog cluster finish-upgrade` raises.
 const FEATURE: &str = "dlog.level";
+/// This feature lets clients use the new protocol of transactions (KIP-890).
+const TRANSACTIONS: (&str, i16) = ("transaction.version", 2);
 
-/// All supported requests and feature levels. Once the node runs, also the cluster's level.
+/// All supported requests and feature levels. Once the node runs, also the cluster's levels.
 pub fn all(broker: Option<&Broker>) -> ApiVersionsResponse {
-    let supported = SupportedFeatureKey::default().with_name(FEATURE.into());
-    let supported = supported.with_min_version(LEVEL_BEFORE as i16).with_max_version(LEVEL as i16);
+    let supported = |name: &'static str, min, max| {
+        SupportedFeatureKey::default().with_name(name.into()).with_min_version(min).with_max_version(max)
+    };
+    let (transactions, version) = TRANSACTIONS;
+    let supported = [supported(FEATURE, LEVEL_BEFORE as i16, LEVEL as i16), supported(transactions, version, version)];
     let answer = ApiVersionsResponse::default().with_api_keys(versions(|_| true));
-    let answer = answer.with_supported_features(vec![supported]);
+    let answer = answer.with_supported_features(supported.into());
+    let Some(context) = broker.map(Broker::context) else { return answer };
     // Kafka's clients take only levels above 0.
-    let Some(level @ 1..) = broker.map(|broker| broker.context().catalogue().level() as i16) else { return answer };
-    let finalized = FinalizedFeatureKey::default().with_name(FEATURE.into());
+    let level @ 1.. = context.catalogue().level() as i16 else { return answer };
+    let levels = [(FEATURE, level)].into_iter().chain(is_enabled(context).then_some(TRANSACTIONS));
+    let finalized = levels.map(|(name, level)| {
+        let feature = FinalizedFeatureKey::default().with_name(name.into());
+        feature.with_min_version_level(level).with_max_version_level(level)
+    });
     // The level never falls, so it can be its own epoch.
-    answer
-        .with_finalized_features(vec![finalized.with_min_version_level(level).with_max_version_level(level)])
-        .with_finalized_features_epoch(level.into())
+    answer.with_finalized_features(finalized.collect()).with_finalized_features_epoch(level.into())
 }
 
 /// The answer to an ApiVersions request of an unknown version. It lists the versions that the

@@ -367,6 +367,64 @@ pub const APIS: &[Api] = &[
         ],
         brokers_tags: 0,
     },
+    // Only Kafka's brokers send the later versions.
+    Api {
+        key: ApiKey::AddPartitionsToTxn,
+        versions: 0..=3,
+        announced_from: 0,
+        fields: &[always(Text), always(Fixed(10)), always(List(&[always(Text), always(Numbers(4))]))],
+        brokers_tags: 0,
+    },
+    Api {
+        key: ApiKey::AddOffsetsToTxn,
+        versions: 0..=4,
+        announced_from: 0,
+        fields: &[always(Text), always(Fixed(10)), always(Text)],
+        brokers_tags: 0,
+    },
+    Api {
+        key: ApiKey::EndTxn,
+        versions: 0..=5,
+        announced_from: 0,
+        fields: &[always(Text), always(Fixed(11))],
+        brokers_tags: 0,
+    },
+    Api {
+        key: ApiKey::TxnOffsetCommit,
+        versions: 0..=5,
+        announced_from: 0,
+        fields: &[
+            always(Text),
+            always(Text),
+            always(Fixed(10)),
+            since(3, Fixed(4)),
+            since(3, Text),
+            since(3, Text),
+            always(List(&[always(Text), always(List(&[always(Fixed(12)), since(2, Fixed(4)), always(Text)]))])),
+        ],
+        brokers_tags: 0,
+    },
+    Api {
+        key: ApiKey::DescribeProducers,
+        versions: 0..=0,
+        announced_from: 0,
+        fields: &[always(List(&[always(Text), always(Numbers(4))]))],
+        brokers_tags: 0,
+    },
+    Api {
+        key: ApiKey::DescribeTransactions,
+        versions: 0..=0,
+        announced_from: 0,
+        fields: &[always(Texts)],
+        brokers_tags: 0,
+    },
+    Api {
+        key: ApiKey::ListTransactions,
+        versions: 0..=1,
+        announced_from: 0,
+        fields: &[always(Texts), always(Numbers(8)), since(1, Fixed(8))],
+        brokers_tags: 0,
+    },
 ];
 
 /// The fields of an ACL, and of a filter for ACLs.

@@ -1,6 +1,7 @@
 //! A connection of a Kafka client. It answers in the order of the requests, and handles one at a
 //! time. Only Produce requests overlap ([`super::pipeline`]).
 
+use super::age::Age;
 use super::budget::Budget;
 use super::framing::Received;
 use super::pipeline::Pipeline;
@@ -17,6 +18,7 @@ use dlog_protocol::wire::Wire;
 use kafka_protocol::messages::{ApiKey, ApiVersionsRequest};
 use std::convert::Infallible;
 use std::io;
+use std::sync::Arc;
 use std::time::Duration;
 use tokio::net::TcpStream;
 use tokio::time::{Instant, timeout_at};
@@ -51,6 +53,7 @@ pub struct Connection {
     slot: ConnectionSlot,
     session: Session,
     login: Login,
+    age: Arc<Age>,
     /// Whether the client has closed the connection. The requests that it sent before are still
     /// handled, without answers.
     is_closed: bool,
@@ -59,7 +62,8 @@ pub struct Connection {
 impl Connection {
     /// Creates a connection whose first four bytes were read already.
     pub fn new(stream: Wire, info: ConnectionInfo, slot: ConnectionSlot) -> Connection {
-        Connection { stream, info, slot, session: Session::default(), login: Login::default(), is_closed: false }
+        let age = Arc::new(Age::new(info.accepted));
+        Connection { stream, info, slot, age, session: Session::default(), login: Login::default(), is_closed: false }
     }
 
     /// Answers requests until the client disconnects, another connection needs the slot, or the
@@ -161,6 +165,9 @@ impl Connection {
         if let Some((answer, memory)) = answer {
             framing::write_if_open(&mut self.stream, &mut self.is_closed, answer, memory).await?;
         }
+        if self.age.is_too_old() {
+            return Err(Fault::Later("a newer connection has used its transactional id"));
+        }
         if matches!(self.login, Login::Failed) { Err(Fault::NoLogin) } else { Ok(()) }
     }
 
@@ -211,6 +218,7 @@ impl Connection {
             _ => self.login.caller(auth, &self.info).await?,
         };
         broker.budget = Budget::new(memory);
+        broker.age = Arc::clone(&self.age);
         if self.is_closed && dispatch::only_reads(request.key()) {
             return Ok(None);
         }

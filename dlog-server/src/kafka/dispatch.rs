@@ -4,7 +4,7 @@ use super::connection::Session;
 use super::groups::membership::Client;
 use super::repeats::Distinct;
 use super::request::{EncodedResponse, Fault, Request};
-use super::{Broker, fetch, groups, produce, questions};
+use super::{Broker, fetch, groups, produce, questions, transactions};
 use dlog_core::limits::BATCH_BYTES_MAX;
 use dlog_memory::{ELEMENT_BYTES, NoMemory, RESERVATION_BYTES_MAX, Reservation, heavy};
 use dlog_node::api::cluster::metadata;
@@ -31,6 +31,9 @@ pub fn only_reads(key: ApiKey) -> bool {
             | ApiKey::OffsetFetch
             | ApiKey::ListGroups
             | ApiKey::DescribeGroups
+            | ApiKey::ListTransactions
+            | ApiKey::DescribeTransactions
+            | ApiKey::DescribeProducers
             | ApiKey::DescribeConfigs
             | ApiKey::DescribeLogDirs
             | ApiKey::DescribeCluster
@@ -99,6 +102,9 @@ async fn handle(
         return Ok(Some(answer));
     }
     if let Some(answer) = questions::answer(broker, &mut request).await? {
+        return Ok(Some(answer));
+    }
+    if let Some(answer) = transactions::answer(broker, &mut request).await? {
         return Ok(Some(answer));
     }
     let name = request.client_id().unwrap_or_default().to_owned();

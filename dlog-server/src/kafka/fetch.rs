@@ -1,5 +1,6 @@
 //! Fetch: returns whole batches of many partitions, as they are stored. If there are no new
-//! records, the answer waits for some.
+//! records, the answer waits for some. Clients skip aborted transactions themselves, by a list in
+//! the answer.
 
 use super::connection::Session;
 use super::fetch_answer::{self, PartitionAnswer, TopicAnswer};
@@ -11,10 +12,10 @@ use dlog_consensus::Role;
 use dlog_core::error::ErrorCode;
 use dlog_core::{LogId, NodeId, Offset, PartitionIndex, Term, limits};
 use dlog_memory::Reservation;
-use dlog_node::api::reading::{Read, Reading};
+use dlog_node::api::reading::{self, Read, Reading};
 use dlog_node::api::{ReplicaHandle, ReplicaProgress, lookup};
 use dlog_node::auth::{Direction, Operation};
-use dlog_protocol::{TopicRef, gaps};
+use dlog_protocol::{Isolation, TopicRef, gaps};
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::fetch_request::FetchPartition;
 use kafka_protocol::messages::fetch_response::NodeEndpoint;
@@ -56,7 +57,8 @@ struct Part {
     needs_leader: bool,
     /// Whether a majority has confirmed that the log doesn't end before the offset.
     end_checked: bool,
-    /// The end of what this node can read. It follows the high watermark closely.
+    /// The end of what the client can read here. It closely follows the high watermark, or the last
+    /// stable offset.
     read_bound: Offset,
     /// The leader and its term, for a client that has to go there.
     leader: Option<(NodeId, Term)>,
@@ -95,8 +97,19 @@ pub async fn answer(
         let partitions = topic.partitions.iter().zip(&mut parts).map(|(_, part)| part.answer).collect();
         TopicAnswer { name: topic.topic.0, id: topic.topic_id, partitions }
     });
-    let answer = fetch_answer::write(request, asked.isolation_level == 1, throttle_ms, topics.collect(), &leaders)?;
+    let answer = fetch_answer::write(
+        request,
+        isolation(asked.isolation_level) == Isolation::Committed,
+        throttle_ms,
+        topics.collect(),
+        &leaders,
+    )?;
     Ok((answer, memory.unwrap_or_else(no_memory)))
+}
+
+/// Converts the isolation level of a request.
+pub fn isolation(level: i8) -> Isolation {
+    if level == 1 { Isolation::Committed } else { Isolation::Uncommitted }
 }
 
 fn replica_id(version: i16, asked: &FetchRequest) -> i32 {
@@ -111,6 +124,7 @@ async fn collect(
     parts: &mut [Part],
 ) -> Option<Reservation> {
     let mut deadline = Instant::now() + Duration::from_millis(asked.max_wait_ms.max(0) as u64).min(WAIT_MAX);
+    let isolation = isolation(asked.isolation_level);
     let confirm_by = Instant::now() + END_WAIT_MIN;
     let bytes_min = usize::try_from(asked.min_bytes).unwrap_or_default();
     let bytes_max = usize::try_from(asked.max_bytes).unwrap_or_default().min(limits::KAFKA_ANSWER_BYTES_MAX);
@@ -125,13 +139,13 @@ async fn collect(
     loop {
         let (mut is_refused, mut has_more) = (false, false);
         for part in parts.iter_mut() {
-            part.refresh(broker, deadline.max(confirm_by)).await;
+            part.refresh(broker, isolation, deadline.max(confirm_by)).await;
             is_refused |= part.answer.error != 0 || part.answer.diverging.is_some();
             has_more |= part.has_more();
         }
         let is_late = Instant::now() >= deadline;
         if has_more {
-            let mut reading = Reading::new(broker.context().memory(), session.reads_memory);
+            let mut reading = Reading::new(broker.context().memory(), session.reads_memory).with_isolation(isolation);
             let is_cut = read(broker, &mut reading, parts, bytes_max).await;
             session.reads_memory = reading.is_cached;
             is_refused |= parts.iter().any(|part| part.answer.error != 0);
@@ -144,7 +158,9 @@ async fn collect(
                 continue;
             }
             // The batches may stay only as long as their memory is reserved.
-            parts.iter_mut().for_each(|part| part.answer.batches.clear());
+            for part in parts.iter_mut() {
+                (part.answer.batches, part.answer.aborts) = (Vec::new(), Vec::new());
+            }
         }
         if is_refused || is_late || bytes_min == 0 || parts.is_empty() {
             break None;
@@ -274,7 +290,7 @@ impl Part {
     }
 
     /// Updates the partition's high watermark, and checks that the client may read at its offset.
-    async fn refresh(&mut self, broker: &Broker, deadline: Instant) {
+    async fn refresh(&mut self, broker: &Broker, isolation: Isolation, deadline: Instant) {
         if self.answer.error != 0 || self.answer.diverging.is_some() {
             return;
         }
@@ -285,7 +301,8 @@ impl Part {
         // Clients that stop at the end of a partition compare their position with this. So it
         // includes committed records that can't be read yet.
         self.answer.high_watermark = progress.high_watermark.0 as i64;
-        self.read_bound = progress.read_bound;
+        self.answer.last_stable = progress.last_stable().0 as i64;
+        self.read_bound = reading::bound(&progress, isolation);
         let (replica, is_gone) = (Arc::clone(replica), watch.has_changed().is_err());
         if is_gone || (self.needs_leader && progress.role != Role::Leader) {
             self.leader = other_leader(broker, replica.log);
@@ -372,7 +389,7 @@ async fn read(broker: &Broker, reading: &mut Reading<'_>, parts: &mut [Part], by
             Ok(Read::Batches(_)) if before > 0 && reading.bytes() > bytes_max => return true,
             Ok(Read::Batches(read)) => {
                 is_cut |= !read.batches.is_empty() && read.next < end;
-                part.answer.batches = read.batches;
+                (part.answer.batches, part.answer.aborts) = (read.batches, read.aborts);
             }
             Ok(Read::Lacks(_)) => return true,
             Ok(Read::BeforeStart(_)) => part.refuse(ResponseError::OffsetOutOfRange),

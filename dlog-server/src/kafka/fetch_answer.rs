@@ -2,6 +2,7 @@
 
 use super::request::{EncodedResponse, Fault, Request};
 use bytes::{BufMut, Bytes, BytesMut};
+use dlog_core::transaction::Abort;
 use kafka_protocol::messages::fetch_response::NodeEndpoint;
 use kafka_protocol::protocol::StrBytes;
 use std::collections::VecDeque;
@@ -20,6 +21,8 @@ pub struct PartitionAnswer {
     pub error: i16,
     /// The end of the committed records. It isn't sent with an error.
     pub high_watermark: i64,
+    /// Where the oldest open transaction begins, or else the high watermark.
+    pub last_stable: i64,
     /// The first offset that can be read. It isn't sent with an error.
     pub log_start: i64,
     /// If the client's log differs from this one: an epoch, and where it ends here. The client's
@@ -28,6 +31,8 @@ pub struct PartitionAnswer {
     /// The leader's node id and its epoch.
     pub leader: Option<(i32, i32)>,
     pub batches: Vec<Bytes>,
+    /// The aborted transactions that overlap the batches, sorted by their first offsets.
+    pub aborts: Vec<Abort>,
 }
 
 #[derive(Debug)]
@@ -142,20 +147,27 @@ impl Writer {
         }
     }
 
+    fn aborts(&mut self, aborts: &[Abort]) {
+        self.count(aborts.len());
+        for abort in aborts {
+            self.open.put_i64(abort.producer.0);
+            self.open.put_u64(abort.first.0);
+            self.tags(&[]);
+        }
+    }
+
     fn partition(&mut self, committed_only: bool, partition: PartitionAnswer) {
         self.open.put_i32(partition.index);
         self.open.put_i16(partition.error);
         let is_ok = partition.error == 0;
-        let (log_start, high_watermark) =
-            if is_ok { (partition.log_start, partition.high_watermark) } else { (-1, -1) };
-        self.open.put_i64(high_watermark);
-        // The last stable offset. Without transactions it is the high watermark.
-        self.open.put_i64(high_watermark);
+        let unless_refused = |offset| if is_ok { offset } else { -1 };
+        self.open.put_i64(unless_refused(partition.high_watermark));
+        self.open.put_i64(unless_refused(partition.last_stable));
         if self.version >= 5 {
-            self.open.put_i64(log_start);
+            self.open.put_i64(unless_refused(partition.log_start));
         }
         match (committed_only, self.is_flexible()) {
-            (true, _) => self.count(0),
+            (true, _) => self.aborts(&partition.aborts),
             (false, true) => self.varint(0),
             (false, false) => self.open.put_i32(-1),
         }

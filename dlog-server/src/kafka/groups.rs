@@ -1,14 +1,16 @@
 //! Requests about consumer groups. This node must be the group's coordinator.
 
+pub mod commits;
 pub mod committed_offsets;
 pub mod find_coordinator;
 pub mod listing;
 pub mod membership;
 
-use super::Broker;
 use super::repeats::Distinct;
 use super::request::{EncodedResponse, Fault, Request};
+use super::{Broker, transactions};
 use dlog_core::error::{ErrorCode, ErrorDetail};
+use dlog_groups::request::{CommittedOffset, Partition};
 use dlog_groups::{Answer, GroupError};
 use dlog_memory::ELEMENT_BYTES;
 use dlog_node::auth::{Operation, Permission};
@@ -52,7 +54,11 @@ pub async fn answer(
         }
         ApiKey::OffsetCommit => {
             let asked = request.decode()?;
-            request.answer(&committed_offsets::commit(broker, asked).await)
+            request.answer(&commits::commit(broker, asked).await)
+        }
+        ApiKey::TxnOffsetCommit => {
+            let asked = request.decode()?;
+            request.answer(&commits::stage(broker, asked, version).await)
         }
         ApiKey::OffsetFetch => {
             let asked = request.decode()?;
@@ -108,6 +114,10 @@ async fn ask(
             Ok(()) => return Ok(answer),
             Err(_) => ResponseError::CoordinatorNotAvailable,
         },
+        Ok(Err(GroupError::Transaction(error))) => {
+            broker.age.note(&error);
+            transactions::number(&error)
+        }
         Ok(Err(error)) => number(&error),
         Err(error) => not_here(&error),
     };
@@ -124,9 +134,14 @@ fn description_bytes(answer: &Answer) -> usize {
             let blobs = group.members.iter().map(|member| member.metadata.len() + member.assignment.len());
             group.members.len() * ELEMENT_BYTES + texts.chain(blobs).sum::<usize>()
         }
-        Answer::Offsets(all) => all.iter().map(|(_, position)| OFFSET_BYTES + 2 * position.metadata.len()).sum(),
+        Answer::Offsets(offsets) => offsets_bytes(offsets),
+        Answer::StableOffsets { offsets, unstable } => offsets_bytes(offsets) + unstable.len() * OFFSET_BYTES,
         _ => 0,
     }
+}
+
+fn offsets_bytes(offsets: &[(Partition, CommittedOffset)]) -> usize {
+    offsets.iter().map(|(_, position)| OFFSET_BYTES + 2 * position.metadata.len()).sum()
 }
 
 /// The error for a client whose coordinator isn't here. It makes the client search for the
@@ -152,8 +167,9 @@ fn number(error: &GroupError) -> ResponseError {
         GroupError::Protocol | GroupError::InUse(_) => ResponseError::InconsistentGroupProtocol,
         GroupError::Session => ResponseError::InvalidSessionTimeout,
         GroupError::Full => ResponseError::GroupMaxSizeReached,
-        GroupError::HasMembers | GroupError::InTransaction | GroupError::Transaction(_) => ResponseError::NonEmptyGroup,
+        GroupError::HasMembers | GroupError::InTransaction => ResponseError::NonEmptyGroup,
         GroupError::Subscribed => ResponseError::GroupSubscribedToTopic,
         GroupError::Metadata => ResponseError::OffsetMetadataTooLarge,
+        GroupError::Transaction(error) => transactions::number(error),
     }
 }

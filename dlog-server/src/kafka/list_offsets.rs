@@ -1,11 +1,12 @@
 //! ListOffsets: finds the start and end of partitions, and offsets by time. Only the leader
 //! answers, after a majority has confirmed it.
 
-use super::{Broker, errors};
+use super::{Broker, errors, fetch};
 use dlog_core::error::ErrorDetail;
 use dlog_core::{Offset, Term, TimestampMs};
 use dlog_node::api::{EndAsked, ReplicaHandle, TimeQuery};
 use dlog_node::auth::Operation;
+use dlog_protocol::Isolation;
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::list_offsets_request::ListOffsetsPartition;
 use kafka_protocol::messages::list_offsets_response::{ListOffsetsPartitionResponse, ListOffsetsTopicResponse};
@@ -14,7 +15,7 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
 
-/// Asks for the end of the log.
+/// Asks for the end of the log, or for the last stable offset if the client reads committed records.
 const LATEST: i64 = -1;
 /// Asks for the start of the log.
 const EARLIEST: i64 = -2;
@@ -39,6 +40,7 @@ struct Asked {
 /// Handles each partition on its own: one may fail and another succeed.
 pub async fn answer(broker: &Broker, request: ListOffsetsRequest, version: i16) -> ListOffsetsResponse {
     let deadline = Instant::now() + TIMEOUT;
+    let isolation = fetch::isolation(request.isolation_level);
     // All requests start before the first is awaited. So one heartbeat of each Raft group can
     // confirm them together.
     let questions = request.topics.iter().flat_map(|topic| topic.partitions.iter().map(|part| (&topic.name, part)));
@@ -50,7 +52,9 @@ pub async fn answer(broker: &Broker, request: ListOffsetsRequest, version: i16) 
         let mut partitions = Vec::with_capacity(topic.partitions.len());
         for (partition, asked) in topic.partitions.iter().zip(&mut asked) {
             let found = match asked {
-                Ok(asked) => asked.find(partition.timestamp, deadline).await.map_err(|error| broker.number(&error)),
+                Ok(asked) => {
+                    asked.find(partition.timestamp, isolation, deadline).await.map_err(|error| broker.number(&error))
+                }
                 Err(error) => Err(error),
             };
             let response = ListOffsetsPartitionResponse::default().with_partition_index(partition.partition_index);
@@ -97,9 +101,12 @@ struct Found {
 }
 
 impl Asked {
-    async fn find(self, what: i64, deadline: Instant) -> Result<Option<Found>, ErrorDetail> {
+    async fn find(self, what: i64, isolation: Isolation, deadline: Instant) -> Result<Option<Found>, ErrorDetail> {
         let Asked { replica, end, term } = self;
-        let end = end.answer(deadline).await?;
+        let mut end = end.answer(deadline).await?;
+        if isolation == Isolation::Committed {
+            end = replica.stable_end(end, deadline).await?;
+        }
         let place = |offset, term| Ok(Some(Found { offset, time: TimestampMs::NONE, term }));
         let query = match what {
             LATEST => return place(end, Some(term)),

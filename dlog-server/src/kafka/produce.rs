@@ -6,15 +6,16 @@ use super::fetch::other_leader;
 use super::metadata::{broker_id, endpoint};
 use super::order::Order;
 use super::request::Fault;
-use super::{Broker, errors, topic_ids};
+use super::{Broker, errors, topic_ids, transactions};
 use dlog_core::batch::{self, BatchError, BatchHeader, BatchLimits, ProducerSequence};
-use dlog_core::error::{ErrorCode, ErrorDetail, Outcome};
+use dlog_core::error::{ErrorCode, ErrorDetail, Outcome, Stage};
 use dlog_core::limits::RECORD_VALUE_BYTES_MAX;
+use dlog_core::transaction::InTransaction;
 use dlog_core::{Codec, LogId, NodeId, Offset, PartitionIndex, RecordError, Term};
 use dlog_node::api::admission::{self, NotAdmitted, Origin};
 use dlog_node::api::append::{Acked, AppendError, Checked, Submission, Submitted, check, hand_over};
 use dlog_node::api::successor;
-use dlog_node::auth::Direction;
+use dlog_node::auth::{Direction, Operation};
 use dlog_protocol::{Acks, TopicRef};
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::produce_response::{
@@ -39,6 +40,8 @@ const ZSTD_SINCE: i16 = 7;
 const TEXTS_SINCE: i16 = 8;
 /// From this version on, the answer names the new leader.
 const LEADERS_SINCE: i16 = 10;
+/// From this version on, a transactional batch adds its partition to the transaction.
+const REGISTERS_SINCE: i16 = 12;
 /// The pause before a batch is sent again to a shard that had no capacity for it.
 const OVERLOAD_PAUSE: Duration = Duration::from_millis(5);
 
@@ -120,6 +123,8 @@ pub async fn admit(broker: &Broker, order: &Order, request: ProduceRequest, vers
     let least = if acks == Ok(Acks::Leader) { LEADER_WAIT_MIN } else { Duration::ZERO };
     let deadline = Instant::now() + timeout.clamp(least, TIMEOUT_MAX);
     let cluster = broker.context().cluster_id();
+    let in_transaction = |id: &str| InTransaction { id: id.into(), registers: version >= REGISTERS_SINCE };
+    let transaction = request.transactional_id.as_ref().map(|id| in_transaction(id));
     let mut parts = Vec::new();
     for topic in &request.topic_data {
         let named = match version {
@@ -131,13 +136,9 @@ pub async fn admit(broker: &Broker, order: &Order, request: ProduceRequest, vers
                 (Ok(topic), Ok(acks)) => {
                     let batch = partition.records.clone().unwrap_or_default();
                     let partition = PartitionIndex(u32::try_from(partition.index).unwrap_or(u32::MAX));
-                    send(
-                        broker,
-                        order,
-                        version,
-                        Submission { topic, partition, batch, acks, transaction: None, deadline },
-                    )
-                    .await
+                    let transaction = transaction.clone();
+                    let submission = Submission { topic, partition, batch, acks, deadline, transaction };
+                    send(broker, order, version, submission).await
                 }
                 (Err(error), _) | (_, Err(error)) => Part::refused(Refusal::new(error, "")),
             });
@@ -161,7 +162,7 @@ impl Admitted {
             let mut partitions = Vec::with_capacity(topic.partition_data.len());
             for (partition, part) in topic.partition_data.iter().zip(&mut parts) {
                 let log = part.log;
-                let answer = part.answer(broker, order).await;
+                let answer = part.answer(broker, order, version).await;
                 if let Err(refusal) = &answer {
                     broker.count_error(ApiKey::Produce, refusal.error);
                     if request.acks == 0 {
@@ -185,7 +186,7 @@ impl Admitted {
 
 /// Sends a batch to its shard, or returns it as refused.
 async fn send(broker: &Broker, order: &Order, version: i16, mut submission: Submission) -> Part {
-    let producer = match one_batch(&submission.batch, version) {
+    let producer = match check_header(broker, &mut submission, version).await {
         Ok(header) => header.producer(),
         Err(refusal) => return Part::refused(refusal),
     };
@@ -224,13 +225,49 @@ async fn send(broker: &Broker, order: &Order, version: i16, mut submission: Subm
     };
     let waits = producer.and_then(|producer| order.waits(log, producer));
     // As in Kafka, a producer that was silent for a day may go on with its next sequence number. An
-    // error would end the producer.
-    checked.any_first_sequence = waits.is_none();
+    // error would end the producer. In the new protocol, every transaction begins with 0.
+    checked.any_first_sequence = waits.is_none() && !registers(&submission);
     let sent = order.join(log).and_then(|chain| {
         let sent = hand_over(broker.context(), submission.clone(), checked, None, Some(chain));
         sent.inspect_err(|error| order.stop(log, error))
     });
     Part { log: Some(log), producer, waits, state: State::Sent(submission, checked, sent) }
+}
+
+/// Returns the batch's header. A transactional batch must come with an id that the caller may use.
+/// Other batches ignore the id of their request.
+async fn check_header(broker: &Broker, submission: &mut Submission, version: i16) -> Result<BatchHeader, Refusal> {
+    let header = one_batch(&submission.batch, version)?;
+    if !header.is_transactional() {
+        submission.transaction = None;
+        return Ok(header);
+    }
+    let Some(transaction) = &submission.transaction else {
+        let text = "a transactional batch needs a transactional id";
+        return Err(Refusal::new(ResponseError::TransactionalIdAuthorizationFailed, text));
+    };
+    transactions::check_id(broker, Operation::Write, &transaction.id).await.map(|()| header).map_err(|error| {
+        let text = if error == ResponseError::InvalidRequest { transactions::NOT_ENABLED } else { "" };
+        Refusal::new(transactions::in_version(ApiKey::Produce, version, error), text)
+    })
+}
+
+fn registers(submission: &Submission) -> bool {
+    submission.transaction.as_ref().is_some_and(|transaction| transaction.registers)
+}
+
+/// The error for a batch that doesn't fit the state of its producer's transaction.
+fn transaction_error(submission: &Submission, error: &ErrorDetail) -> Option<ResponseError> {
+    match (error.stage, error.code) {
+        (Stage::Apply, ErrorCode::UnknownProducerId) => Some(ResponseError::InvalidProducerIdMapping),
+        (Stage::Apply, ErrorCode::InvalidArgument) if submission.transaction.is_none() => {
+            Some(ResponseError::InvalidTxnState)
+        }
+        (Stage::Apply, ErrorCode::InvalidArgument) => Some(ResponseError::TransactionAbortable),
+        (Stage::Apply, ErrorCode::PermissionDenied) => Some(ResponseError::TransactionalIdAuthorizationFailed),
+        (_, ErrorCode::UnknownProducerId) if registers(submission) => Some(ResponseError::OutOfOrderSequenceNumber),
+        _ => None,
+    }
 }
 
 /// Java's producer splits a batch that is too large, and sends the parts. That helps only against
@@ -272,11 +309,11 @@ impl Part {
         Part { log: None, producer: None, waits: None, state: State::Refused(refusal) }
     }
 
-    async fn answer(self, broker: &Broker, order: &Order) -> Result<Acked, Refusal> {
+    async fn answer(self, broker: &Broker, order: &Order, version: i16) -> Result<Acked, Refusal> {
         let (log, producer) = (self.log, self.producer);
         let mut answer = match self.state {
             State::Refused(refusal) => Err(refusal),
-            State::Sent(submission, checked, sent) => acked(broker, order, submission, checked, sent).await,
+            State::Sent(submission, checked, sent) => acked(broker, order, version, submission, checked, sent).await,
         };
         if let (Err(refusal), Some(error)) = (&mut answer, self.waits)
             && refusal.error == ResponseError::UnknownProducerId.code()
@@ -296,6 +333,7 @@ impl Part {
 async fn acked(
     broker: &Broker,
     order: &Order,
+    version: i16,
     submission: Submission,
     checked: Checked,
     mut sent: Result<Submitted, ErrorDetail>,
@@ -310,6 +348,10 @@ async fn acked(
             Ok(acked) => return Ok(acked),
             Err(error) => error,
         };
+        if let Some(kafka) = transaction_error(&submission, &error) {
+            let number = transactions::in_version(ApiKey::Produce, version, kafka).code();
+            return Err(Refusal { error: number, ..Refusal::of(broker, Some(checked.log), &error) });
+        }
         if order.has_failed(checked.log) {
             return Err(Refusal::of(broker, Some(checked.log), &error));
         }

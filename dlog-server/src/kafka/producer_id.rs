@@ -1,19 +1,15 @@
-//! InitProducerId: gives an idempotent producer its id.
+//! InitProducerId without a transactional id: gives an idempotent producer its id.
 
-use super::{Broker, errors};
+use super::{Broker, errors, transactions};
+use dlog_core::transaction::ProducerEpoch;
 use dlog_node::api::admin::allocate_producer_ids;
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::{ApiKey, InitProducerIdRequest, InitProducerIdResponse, ProducerId};
 
-pub async fn answer(broker: &Broker, request: InitProducerIdRequest) -> InitProducerIdResponse {
+pub async fn answer(broker: &Broker, request: &InitProducerIdRequest) -> InitProducerIdResponse {
     let response = InitProducerIdResponse::default().with_producer_id(ProducerId(-1)).with_producer_epoch(-1);
-    if request.transactional_id.is_some() {
-        // A permanent error is needed here: after a temporary one, clients would repeat the request
-        // forever.
-        return response.with_error_code(ResponseError::InvalidRequest.code());
-    }
-    if (request.producer_id.0 == -1) != (request.producer_epoch == -1) {
-        return response.with_error_code(ResponseError::InvalidRequest.code());
+    if let Err(error) = present(request) {
+        return response.with_error_code(error.code());
     }
     match allocate_producer_ids(broker.context(), 1).await {
         Ok((first, _)) => response.with_producer_id(ProducerId(first.0)).with_producer_epoch(0),
@@ -26,5 +22,17 @@ pub async fn answer(broker: &Broker, request: InitProducerIdRequest) -> InitProd
             broker.count_error(ApiKey::InitProducerId, number);
             response.with_error_code(number)
         }
+    }
+}
+
+/// The producer id and epoch that the sender has had so far.
+///
+/// # Errors
+/// If it names only one of them.
+pub fn present(request: &InitProducerIdRequest) -> Result<Option<ProducerEpoch>, ResponseError> {
+    match (request.producer_id.0, request.producer_epoch) {
+        (-1, -1) => Ok(None),
+        (-1, _) | (_, -1) => Err(ResponseError::InvalidRequest),
+        _ => Ok(Some(transactions::producer(request.producer_id, request.producer_epoch))),
     }
 }

@@ -4,8 +4,9 @@ use super::repeats::Distinct;
 use super::request::{EncodedResponse, Fault, Request};
 use super::{
     Broker, acls, alter_configs, api_versions, create_partitions, create_topics, delete_records, delete_topics,
-    describe_cluster, describe_configs, describe_log_dirs, describe_quorum, describe_topic_partitions, elect_leaders,
-    incremental_alter_configs, leader_epochs, list_offsets, metadata, producer_id, quotas, reassignments,
+    describe_cluster, describe_configs, describe_log_dirs, describe_producers, describe_quorum,
+    describe_topic_partitions, elect_leaders, incremental_alter_configs, leader_epochs, list_offsets, metadata, quotas,
+    reassignments,
 };
 use kafka_protocol::messages::ApiKey;
 
@@ -18,7 +19,7 @@ macro_rules! reply {
     }};
 }
 
-/// Answers a request. Returns `None` if it is about consumer groups.
+/// Answers a request. Returns `None` if it is for a coordinator.
 ///
 /// # Errors
 /// If the request can't be decoded.
@@ -33,7 +34,9 @@ pub async fn answer(broker: &Broker, request: &mut Request) -> Result<Option<Enc
             reply!(request, asked => list_offsets::answer(broker, Distinct::distinct(asked), version).await)
         }
         ApiKey::OffsetForLeaderEpoch => reply!(request, asked => leader_epochs::answer(broker, asked).await),
-        ApiKey::InitProducerId => reply!(request, asked => producer_id::answer(broker, asked).await),
+        ApiKey::DescribeProducers => {
+            reply!(request, asked => describe_producers::answer(broker, Distinct::distinct(asked)).await)
+        }
         ApiKey::CreateTopics => reply!(request, asked => create_topics::answer(broker, asked, version).await),
         ApiKey::CreatePartitions => reply!(request, asked => create_partitions::answer(broker, asked).await),
         ApiKey::DeleteRecords => reply!(request, asked => delete_records::answer(broker, asked).await),

@@ -2,9 +2,9 @@
 //! description, or the same read, any number of times.
 
 use kafka_protocol::messages::{
-    AlterPartitionReassignmentsRequest, DeleteGroupsRequest, DescribeConfigsRequest, DescribeGroupsRequest,
-    ElectLeadersRequest, FetchRequest, ListOffsetsRequest, ListPartitionReassignmentsRequest, MetadataRequest,
-    OffsetFetchRequest,
+    AddPartitionsToTxnRequest, AlterPartitionReassignmentsRequest, DeleteGroupsRequest, DescribeConfigsRequest,
+    DescribeGroupsRequest, DescribeProducersRequest, DescribeTransactionsRequest, ElectLeadersRequest, FetchRequest,
+    ListOffsetsRequest, ListPartitionReassignmentsRequest, MetadataRequest, OffsetFetchRequest,
 };
 
 use std::collections::hash_map::Entry;
@@ -166,6 +166,34 @@ impl Distinct for OffsetFetchRequest {
         for group in &mut self.groups {
             distinct_partitions!(&mut group.topics);
         }
+        self
+    }
+}
+
+impl Distinct for AddPartitionsToTxnRequest {
+    fn distinct(mut self) -> Self {
+        let topics = &mut self.v3_and_below_topics;
+        merge(topics, |topic| topic.name.clone(), |first, other| first.partitions.extend(other.partitions));
+        topics.iter_mut().for_each(|topic| keep_first(&mut topic.partitions, |index| *index));
+        self
+    }
+}
+
+impl Distinct for DescribeProducersRequest {
+    fn distinct(mut self) -> Self {
+        merge(
+            &mut self.topics,
+            |topic| topic.name.clone(),
+            |first, other| first.partition_indexes.extend(other.partition_indexes),
+        );
+        self.topics.iter_mut().for_each(|topic| keep_first(&mut topic.partition_indexes, |index| *index));
+        self
+    }
+}
+
+impl Distinct for DescribeTransactionsRequest {
+    fn distinct(mut self) -> Self {
+        keep_first(&mut self.transactional_ids, Clone::clone);
         self
     }
 }

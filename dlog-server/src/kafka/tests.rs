@@ -105,6 +105,7 @@ mod overlap;
 mod permissions;
 mod refused_batches;
 mod topics;
+mod transactions;
 
 fn alter_a(name: &str, value: Option<&str>) -> AlterConfigsRequest {
     let config = AlterableConfig::default().with_name(text(name)).with_value(value.map(text));

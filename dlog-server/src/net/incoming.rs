@@ -18,7 +18,7 @@ use std::net::{IpAddr, SocketAddr};
 use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, ReadBuf};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::mpsc;
@@ -69,6 +69,8 @@ pub struct ConnectionInfo {
     pub remote: Option<SocketAddr>,
     /// The number of the listener that accepted it, from 0.
     pub listener: usize,
+    /// When the listener accepted it.
+    pub accepted: Instant,
     /// Whether it is encrypted, and the certificate that it has shown.
     pub transport: Transport,
     /// The bytes of its produce requests in flight.
@@ -101,6 +103,7 @@ impl Default for ConnectionInfo {
         ConnectionInfo {
             remote: None,
             listener: 0,
+            accepted: Instant::now(),
             transport: Transport::Plain,
             in_flight: InFlight::default(),
             refused: None,

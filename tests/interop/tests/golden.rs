@@ -80,14 +80,13 @@ fn uncompressed_batches_are_encoded_to_the_same_bytes() {
     }
 }
 
-/// What a client may send is what kafka-python's producers send, but for transactions; append times
-/// are the leader's.
+/// What a client may send is what kafka-python's producers send; append times are the leader's.
 #[test]
 fn golden_batches_are_admitted() {
     for (set, (compression, _)) in BatchSet::all().iter().flat_map(|set| COMPRESSIONS.map(|c| (set, c))) {
         let header = validate_records(&set.batch(compression)).expect("valid");
         let refused = header.check_producible().err().map(|error| error.code());
-        let expected = (set.transactional || set.append_time.is_some()).then_some(ErrorCode::Unsupported);
+        let expected = set.append_time.is_some().then_some(ErrorCode::Unsupported);
         assert_eq!(refused, expected, "{}", set.name);
         assert_eq!(check_compressed(&header, &set.batch(compression)).err(), None, "{}.{compression}", set.name);
     }

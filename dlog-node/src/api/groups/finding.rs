@@ -13,6 +13,7 @@ use dlog_groups::coordinator_of;
 use dlog_groups::request::Listed;
 use dlog_replication::Catalogue;
 use dlog_replication::command::{CommandBody, CreateCoordinators};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
@@ -91,10 +92,18 @@ async fn prepare(context: &Arc<NodeContext>) -> Result<(), ErrorDetail> {
     Ok(())
 }
 
-/// The groups that this node coordinates, and whether all other groups have a coordinator on
-/// another node. A client joins the lists of all nodes, and can't tell by itself that some groups
-/// are missing.
+/// The groups that this node coordinates, as [`own_lists`] returns them.
 pub async fn own_groups(context: &Arc<NodeContext>) -> (Vec<Listed>, bool) {
+    own_lists(context, || Groups::list_here(context)).await
+}
+
+/// Joins what `list_here` gets from the coordinators on this node, and says whether all others are
+/// on other nodes. A client joins the lists of all nodes, and can't tell by itself that some are
+/// missing.
+pub async fn own_lists<T, F>(context: &Arc<NodeContext>, list_here: impl Fn() -> F) -> (Vec<T>, bool)
+where
+    F: Future<Output = BTreeMap<u32, Vec<T>>>,
+{
     let Some(topic) = context.catalogue().topic_by_name(COORDINATOR_TOPIC).map(|info| info.topic) else {
         return (Vec::new(), true);
     };
@@ -105,7 +114,7 @@ pub async fn own_groups(context: &Arc<NodeContext>) -> (Vec<Listed>, bool) {
         let is_elsewhere = |number| {
             view.leader(log_of(number)).is_some_and(|leader| ReplicaId(leader.replica).node() != context.node_id())
         };
-        let lists = Groups::list_here(context).await;
+        let lists = list_here().await;
         let is_complete = (0..COORDINATORS).all(|number| lists.contains_key(&number) || is_elsewhere(number));
         if is_complete || Instant::now() >= deadline {
             return (lists.into_values().flatten().collect(), is_complete);

@@ -1,26 +1,22 @@
-//! OffsetCommit, OffsetFetch and OffsetDelete: the committed offsets of groups. Kafka names topics,
-//! but dlog stores their ids. So a topic that is created again under an old name has no committed
-//! offsets.
+//! OffsetFetch and OffsetDelete: the committed offsets of groups. Kafka names topics, but dlog stores
+//! their ids. So a topic that is created again under an old name has no committed offsets.
 
 use super::ask;
 use crate::kafka::Broker;
 use dlog_core::{PartitionIndex, TopicId};
-use dlog_groups::request::{Commit, CommittedOffset, Membership, Partition};
+use dlog_groups::request::{CommittedOffset, Partition};
 use dlog_groups::{Answer, Request};
 use dlog_node::api::groups::finding::catalogue_for;
 use dlog_node::auth::{Operation, Permission};
 use dlog_replication::Catalogue;
 use kafka_protocol::ResponseError;
-use kafka_protocol::messages::offset_commit_request::OffsetCommitRequestPartition;
-use kafka_protocol::messages::offset_commit_response::{OffsetCommitResponsePartition, OffsetCommitResponseTopic};
 use kafka_protocol::messages::offset_delete_response::{OffsetDeleteResponsePartition, OffsetDeleteResponseTopic};
 use kafka_protocol::messages::offset_fetch_response::{
     OffsetFetchResponseGroup, OffsetFetchResponsePartition, OffsetFetchResponsePartitions, OffsetFetchResponseTopic,
     OffsetFetchResponseTopics,
 };
 use kafka_protocol::messages::{
-    ApiKey, OffsetCommitRequest, OffsetCommitResponse, OffsetDeleteRequest, OffsetDeleteResponse, OffsetFetchRequest,
-    OffsetFetchResponse, TopicName,
+    ApiKey, OffsetDeleteRequest, OffsetDeleteResponse, OffsetFetchRequest, OffsetFetchResponse, TopicName,
 };
 use kafka_protocol::protocol::StrBytes;
 use std::collections::BTreeMap;
@@ -32,7 +28,7 @@ const SEVERAL_SINCE: i16 = 8;
 const GROUP_ERROR_SINCE: i16 = 2;
 
 /// Finds a partition by the topic's name and its number.
-fn partition_of(catalogue: &Catalogue, topic: &str, index: i32) -> Option<Partition> {
+pub fn partition_of(catalogue: &Catalogue, topic: &str, index: i32) -> Option<Partition> {
     let info = catalogue.topic_by_name(topic)?;
     let index = u32::try_from(index).ok().filter(|index| *index < info.partitions)?;
     Some((info.topic, PartitionIndex(index)))
@@ -46,7 +42,7 @@ fn check_topic(broker: &Broker, key: ApiKey, topic: &str) -> Result<(), Response
 }
 
 /// Finds partitions of a topic whose committed offsets the caller wants to change.
-fn resolve(
+pub(super) fn resolve(
     broker: &Broker,
     key: ApiKey,
     catalogue: &Catalogue,
@@ -58,83 +54,21 @@ fn resolve(
     indexes.map(|index| allowed.and_then(|()| find(index))).collect()
 }
 
-pub async fn commit(broker: &Broker, request: OffsetCommitRequest) -> OffsetCommitResponse {
-    let group = request.group_id.to_string();
-    let from = Membership {
-        group: group.clone(),
-        generation: request.generation_id_or_member_epoch,
-        member: request.member_id.to_string(),
-        instance: request.group_instance_id.map(|id| id.to_string()),
-    };
-    let knows_all = |catalogue: &Catalogue| {
-        let mut topics = request.topics.iter();
-        topics.all(|topic| {
-            topic.partitions.iter().all(|p| partition_of(catalogue, &topic.name, p.partition_index).is_some())
-        })
-    };
-    let catalogue = catalogue(broker, ApiKey::OffsetCommit, &group, knows_all).await;
-    let known = request.topics.iter().map(|topic| {
-        let indexes = topic.partitions.iter().map(|requested| requested.partition_index);
-        match &catalogue {
-            Ok(catalogue) => resolve(broker, ApiKey::OffsetCommit, catalogue, &topic.name, indexes),
-            Err(error) => vec![Err(*error); topic.partitions.len()],
-        }
-    });
-    let known: Vec<Vec<Result<Partition, ResponseError>>> = known.collect();
-    let requested = request.topics.iter().flat_map(|topic| &topic.partitions).zip(known.iter().flatten());
-    let positions: Vec<_> =
-        requested.filter_map(|(requested, partition)| Some((partition.ok()?, position(requested)))).collect();
-    // Even an empty commit would create the group.
-    let answer = match positions.is_empty() {
-        true => Ok(Answer::Committed(Vec::new())),
-        false => ask(broker, ApiKey::OffsetCommit, &group, Request::Commit(Commit { from, positions })).await,
-    };
-    let mut results = match &answer {
-        Ok(Answer::Committed(results)) => results.iter(),
-        _ => [].iter(),
-    };
-    let mut code = |partition: Result<Partition, ResponseError>| match (&partition, &answer) {
-        (Err(error), _) | (_, Err(error)) => error.code(),
-        (Ok(_), Ok(_)) => match results.next() {
-            Some(Ok(())) => 0,
-            Some(Err(error)) => super::number(error).code(),
-            None => ResponseError::UnknownServerError.code(),
-        },
-    };
-    let topics = request.topics.into_iter().zip(known).map(|(topic, known)| {
-        let partitions = topic.partitions.iter().zip(known).map(|(requested, known)| {
-            let response = OffsetCommitResponsePartition::default().with_partition_index(requested.partition_index);
-            response.with_error_code(code(known))
-        });
-        OffsetCommitResponseTopic::default().with_partitions(partitions.collect()).with_name(topic.name)
-    });
-    OffsetCommitResponse::default().with_topics(topics.collect())
-}
-
-fn position(requested: &OffsetCommitRequestPartition) -> CommittedOffset {
-    CommittedOffset {
-        offset: requested.committed_offset,
-        epoch: requested.committed_leader_epoch,
-        metadata: requested.committed_metadata.as_ref().map(|text| text.to_string()).unwrap_or_default(),
-        at_ms: 0,
-    }
-}
-
 /// The requested partitions by topic; `None` means all with a committed offset.
 type Wanted = Option<Vec<(TopicName, Vec<i32>)>>;
+
+/// A partition's committed offset, if it has one.
+type Position = Result<Option<CommittedOffset>, ResponseError>;
 
 /// What was found of one topic.
 struct Found {
     topic: TopicName,
-    /// Kafka's error code for each partition.
-    error: i16,
-    /// The committed offset of each partition, if it has one.
-    partitions: Vec<(i32, Option<CommittedOffset>)>,
+    partitions: Vec<(i32, Position)>,
 }
 
 impl Found {
     fn refused((topic, indexes): (TopicName, Vec<i32>), error: ResponseError) -> Found {
-        Found { topic, error: error.code(), partitions: indexes.into_iter().map(|index| (index, None)).collect() }
+        Found { topic, partitions: indexes.into_iter().map(|index| (index, Err(error))).collect() }
     }
 }
 
@@ -143,7 +77,7 @@ pub async fn fetch(broker: &Broker, request: OffsetFetchRequest, version: i16) -
         let wanted: Wanted =
             request.topics.map(|all| all.into_iter().map(|topic| (topic.name, topic.partition_indexes)).collect());
         let named = wanted.clone();
-        let (found, error) = match find(broker, &request.group_id, wanted).await {
+        let (found, error) = match find(broker, &request.group_id, wanted, request.require_stable).await {
             Ok(found) => (found, 0),
             // Older versions have an error for each partition only.
             Err(error) if version < GROUP_ERROR_SINCE => {
@@ -159,7 +93,7 @@ pub async fn fetch(broker: &Broker, request: OffsetFetchRequest, version: i16) -
         let wanted =
             group.topics.map(|all| all.into_iter().map(|topic| (topic.name, topic.partition_indexes)).collect());
         let response = OffsetFetchResponseGroup::default();
-        let response = match find(broker, &group.group_id, wanted).await {
+        let response = match find(broker, &group.group_id, wanted, request.require_stable).await {
             Ok(found) => response.with_topics(found.into_iter().map(topic_response).collect()),
             Err(error) => response.with_error_code(error.code()),
         };
@@ -168,9 +102,9 @@ pub async fn fetch(broker: &Broker, request: OffsetFetchRequest, version: i16) -
     OffsetFetchResponse::default().with_groups(groups)
 }
 
-fn old_topic_response(Found { topic, error, partitions }: Found) -> OffsetFetchResponseTopic {
+fn old_topic_response(Found { topic, partitions }: Found) -> OffsetFetchResponseTopic {
     let partitions = partitions.into_iter().map(|(index, position)| {
-        let (offset, epoch, metadata) = to_kafka(position);
+        let (error, offset, epoch, metadata) = to_kafka(position);
         OffsetFetchResponsePartition::default()
             .with_error_code(error)
             .with_partition_index(index)
@@ -181,9 +115,9 @@ fn old_topic_response(Found { topic, error, partitions }: Found) -> OffsetFetchR
     OffsetFetchResponseTopic::default().with_partitions(partitions.collect()).with_name(topic)
 }
 
-fn topic_response(Found { topic, error, partitions }: Found) -> OffsetFetchResponseTopics {
+fn topic_response(Found { topic, partitions }: Found) -> OffsetFetchResponseTopics {
     let partitions = partitions.into_iter().map(|(index, position)| {
-        let (offset, epoch, metadata) = to_kafka(position);
+        let (error, offset, epoch, metadata) = to_kafka(position);
         OffsetFetchResponsePartitions::default()
             .with_error_code(error)
             .with_partition_index(index)
@@ -194,16 +128,17 @@ fn topic_response(Found { topic, error, partitions }: Found) -> OffsetFetchRespo
     OffsetFetchResponseTopics::default().with_partitions(partitions.collect()).with_name(topic)
 }
 
-/// Converts a committed offset to Kafka's offset, epoch and metadata. If there is none, the offset
-/// and the epoch are -1.
-fn to_kafka(position: Option<CommittedOffset>) -> (i64, i32, StrBytes) {
-    let CommittedOffset { offset, epoch, metadata, .. } =
-        position.unwrap_or_else(|| CommittedOffset { offset: -1, epoch: -1, ..CommittedOffset::default() });
-    (offset, epoch, StrBytes::from_string(metadata))
+/// Converts a position to Kafka's error code, offset, epoch and metadata. If there is no committed
+/// offset, the offset and the epoch are -1.
+fn to_kafka(position: Position) -> (i16, i64, i32, StrBytes) {
+    let error = position.as_ref().err().map_or(0, ResponseError::code);
+    let none = || CommittedOffset { offset: -1, epoch: -1, ..CommittedOffset::default() };
+    let CommittedOffset { offset, epoch, metadata, .. } = position.ok().flatten().unwrap_or_else(none);
+    (error, offset, epoch, StrBytes::from_string(metadata))
 }
 
 /// Like [`catalogue_for`], with Kafka's error code. It first checks the permission on the group.
-async fn catalogue(
+pub(super) async fn catalogue(
     broker: &Broker,
     key: ApiKey,
     group: &str,
@@ -214,7 +149,8 @@ async fn catalogue(
     found.map_err(|error| super::not_here(&error)).inspect_err(|error| broker.count_error(key, error.code()))
 }
 
-async fn find(broker: &Broker, group: &str, wanted: Wanted) -> Result<Vec<Found>, ResponseError> {
+/// With `only_stable`, a partition gets an error while a transaction may still change its offset.
+async fn find(broker: &Broker, group: &str, wanted: Wanted, only_stable: bool) -> Result<Vec<Found>, ResponseError> {
     let catalogue = catalogue(broker, ApiKey::OffsetFetch, group, |_| true).await?;
     let partitions = wanted.as_ref().map(|topics| {
         let known = |(topic, indexes): &(TopicName, Vec<i32>)| {
@@ -222,37 +158,44 @@ async fn find(broker: &Broker, group: &str, wanted: Wanted) -> Result<Vec<Found>
         };
         topics.iter().flat_map(known).collect()
     });
-    let request = Request::Offsets { group: group.to_owned(), partitions };
-    let Answer::Offsets(known) = ask(broker, ApiKey::OffsetFetch, group, request).await? else {
-        return Err(ResponseError::UnknownServerError);
+    let request = match only_stable {
+        true => Request::StableOffsets { group: group.to_owned(), partitions },
+        false => Request::Offsets { group: group.to_owned(), partitions },
     };
+    let (offsets, unstable) = match ask(broker, ApiKey::OffsetFetch, group, request).await? {
+        Answer::Offsets(offsets) => (offsets, Vec::new()),
+        Answer::StableOffsets { offsets, unstable } => (offsets, unstable),
+        _ => return Err(ResponseError::UnknownServerError),
+    };
+    let offsets = offsets.into_iter().map(|(partition, offset)| (partition, Ok(Some(offset))));
+    let unstable = unstable.into_iter().map(|partition| (partition, Err(ResponseError::UnstableOffsetCommit)));
+    let known: BTreeMap<Partition, Position> = offsets.chain(unstable).collect();
     let Some(wanted) = wanted else {
         return Ok(by_topic(&catalogue, known)
             .into_iter()
             .filter(|found| broker.caller.sees_topic(&found.topic))
             .collect());
     };
-    let known: BTreeMap<Partition, CommittedOffset> = known.into_iter().collect();
     let find = |(topic, indexes): (TopicName, Vec<i32>)| {
         if let Err(error) = check_topic(broker, ApiKey::OffsetFetch, &topic) {
             return Found::refused((topic, indexes), error);
         }
         let position = |index: i32| known.get(&partition_of(&catalogue, &topic, index)?).cloned();
-        let partitions = indexes.into_iter().map(|index| (index, position(index))).collect();
-        Found { topic, error: 0, partitions }
+        let partitions = indexes.into_iter().map(|index| (index, position(index).unwrap_or(Ok(None)))).collect();
+        Found { topic, partitions }
     };
     Ok(wanted.into_iter().map(find).collect())
 }
 
-fn by_topic(catalogue: &Catalogue, known: Vec<(Partition, CommittedOffset)>) -> Vec<Found> {
-    let mut topics: BTreeMap<TopicId, Vec<(i32, Option<CommittedOffset>)>> = BTreeMap::new();
+fn by_topic(catalogue: &Catalogue, known: BTreeMap<Partition, Position>) -> Vec<Found> {
+    let mut topics: BTreeMap<TopicId, Vec<(i32, Position)>> = BTreeMap::new();
     for ((topic, index), position) in known {
-        topics.entry(topic).or_default().push((index.0 as i32, Some(position)));
+        topics.entry(topic).or_default().push((index.0 as i32, position));
     }
     // Committed offsets of deleted topics are left out.
     let named = topics.into_iter().filter_map(|(topic, partitions)| {
         let name = catalogue.topic(topic)?.name.to_string();
-        Some(Found { topic: StrBytes::from_string(name).into(), error: 0, partitions })
+        Some(Found { topic: StrBytes::from_string(name).into(), partitions })
     });
     named.collect()
 }

@@ -6,13 +6,14 @@ use crate::testing::closed::{ADMIN, ClosedNode, OPERATOR, Right, VIEWER, group, 
 use bytes::{Bytes, BytesMut};
 use dlog_client::Token;
 use dlog_node::auth::Operation::{Alter, AlterConfigs, Create, Delete, Describe, DescribeConfigs, Read, Write};
+use dlog_replication::access::{Operation, Resource};
 use kafka_protocol::messages::*;
 use kafka_protocol::protocol::Encodable;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 
-/// Kafka's errors for a missing permission on a topic, a group and the cluster.
-const DENIED: [i16; 3] = [29, 30, 31];
+/// Kafka's errors for a missing permission on a topic, a group, the cluster and a transactional id.
+const DENIED: [i16; 4] = [29, 30, 31, 53];
 /// The last version in which Produce and Fetch have names of topics.
 const WITH_NAMES: i16 = 12;
 
@@ -20,6 +21,11 @@ pub(super) fn encode(request: &impl Encodable, version: i16) -> Bytes {
     let mut bytes = BytesMut::new();
     request.encode(&mut bytes, version).expect("a request");
     bytes.freeze()
+}
+
+/// A permission on all transactional ids.
+const fn any_id(operation: Operation) -> Right {
+    (operation, Resource::TransactionalId, "*")
 }
 
 fn handshake() -> SaslHandshakeRequest {
@@ -36,7 +42,7 @@ pub(super) fn sample(key: ApiKey, version: i16) -> Option<Bytes> {
         ApiKey::DescribeAcls => encode(&DescribeAclsRequest::default(), version),
         ApiKey::CreateAcls => encode(&CreateAclsRequest::default().with_creations(vec![Default::default()]), version),
         ApiKey::DeleteAcls => encode(&DeleteAclsRequest::default().with_filters(vec![Default::default()]), version),
-        _ => return super::cluster::sample(key, version),
+        _ => return super::transactions::sample(key, version).or_else(|| super::cluster::sample(key, version)),
     })
 }
 
@@ -107,6 +113,13 @@ table! {
     ListGroups, ListGroupsResponse: [];
     DescribeGroups, DescribeGroupsResponse: [group(Describe)];
     DeleteGroups, DeleteGroupsResponse: [group(Delete)];
+    AddPartitionsToTxn, AddPartitionsToTxnResponse: [any_id(Write), topic(Write)];
+    AddOffsetsToTxn, AddOffsetsToTxnResponse: [any_id(Write), group(Read)];
+    TxnOffsetCommit, TxnOffsetCommitResponse: [any_id(Write), group(Read), topic(Read)];
+    EndTxn, EndTxnResponse: [any_id(Write)];
+    DescribeTransactions, DescribeTransactionsResponse: [any_id(Describe)];
+    ListTransactions, ListTransactionsResponse: [];
+    DescribeProducers, DescribeProducersResponse: [topic(Read)];
     DescribeAcls, DescribeAclsResponse: [ADMIN];
     CreateAcls, CreateAclsResponse: [ADMIN];
     DeleteAcls, DeleteAclsResponse: [ADMIN];
@@ -170,6 +183,19 @@ async fn every_request_needs_a_login_and_exactly_its_rights() {
             told(&mut logged_in(&node, &needed).await, key, version, &request(key, version)).await.expect("an answer");
         assert!(!errors(&answer).iter().any(|code| DENIED.contains(code)), "{answer}");
         eprintln!("{key:?}: no login: cut off; no right: {refusals:?}; with it: {:?}", errors(&answer));
+    }
+    node.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_transactional_id_needs_a_right_of_its_own() {
+    let node = ClosedNode::start().await;
+    for (key, version, body) in super::transactions::with_id() {
+        let needed = any_id(if key == ApiKey::FindCoordinator { Describe } else { Write });
+        for (rights, is_denied) in [([topic(Write), group(Read)], true), ([topic(Write), needed], false)] {
+            let answer = told(&mut logged_in(&node, &rights).await, key, version, &body).await.expect("an answer");
+            assert_eq!(errors(&answer).contains(&53), is_denied, "{answer}");
+        }
     }
     node.stop().await;
 }

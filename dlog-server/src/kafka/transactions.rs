@@ -1,0 +1,151 @@
+//! Requests about transactional ids. This node must be the id's coordinator.
+
+mod listing;
+mod steps;
+
+use super::repeats::Distinct;
+use super::request::{EncodedResponse, Fault, Request};
+use super::{Broker, producer_id};
+use dlog_core::error::{ErrorCode, ErrorDetail};
+use dlog_core::transaction::ProducerEpoch;
+use dlog_core::{MonotonicTime, ProducerId};
+use dlog_groups::transactions::{self, Answer, TransactionError};
+use dlog_node::api;
+use dlog_node::auth::{Operation, Permission};
+use kafka_protocol::ResponseError;
+use kafka_protocol::messages::{self, ApiKey, InitProducerIdRequest};
+
+/// Tells a client why the cluster has no transactions.
+pub const NOT_ENABLED: &str = "transactions need a finished upgrade: run `dlog cluster finish-upgrade`";
+
+/// Answers a request about producer ids or transactional ids. Returns `None` for other requests.
+///
+/// # Errors
+/// If the connection has to end.
+pub async fn answer(broker: &Broker, request: &mut Request) -> Result<Option<EncodedResponse>, Fault> {
+    let call = Call { broker, key: request.key(), version: request.version() };
+    let reply = match request.key() {
+        ApiKey::InitProducerId => {
+            let asked: InitProducerIdRequest = request.decode()?;
+            request.answer(&match &asked.transactional_id {
+                Some(id) => steps::init(&call, id, &asked).await,
+                None => producer_id::answer(broker, &asked).await,
+            })
+        }
+        ApiKey::AddPartitionsToTxn => {
+            let asked = request.decode()?;
+            request.answer(&steps::add_partitions(&call, Distinct::distinct(asked)).await)
+        }
+        ApiKey::AddOffsetsToTxn => {
+            let asked = request.decode()?;
+            request.answer(&steps::add_group(&call, asked).await)
+        }
+        ApiKey::EndTxn => {
+            let asked = request.decode()?;
+            request.answer(&steps::end(&call, asked).await)
+        }
+        ApiKey::DescribeTransactions => {
+            let asked = request.decode()?;
+            request.answer(&listing::describe(&call, Distinct::distinct(asked)).await)
+        }
+        ApiKey::ListTransactions => {
+            let asked = request.decode()?;
+            request.answer(&listing::list(broker, asked).await)
+        }
+        _ => return Ok(None),
+    };
+    reply.map(Some)
+}
+
+/// A request that is being handled.
+struct Call<'a> {
+    broker: &'a Broker,
+    key: ApiKey,
+    version: i16,
+}
+
+impl Call<'_> {
+    /// Sends a request to the id's coordinator, if the caller may.
+    async fn ask(&self, request: transactions::Request) -> Result<Answer, ResponseError> {
+        match api::transactions::ask(self.broker.context(), &self.broker.caller, request).await {
+            Ok(Ok(answer)) => Ok(answer),
+            Ok(Err(error)) => {
+                self.broker.age.note(&error);
+                Err(number(&error))
+            }
+            Err(error) => Err(not_asked(&error)),
+        }
+    }
+
+    fn connected(&self) -> MonotonicTime {
+        self.broker.age.accepted(self.broker.context())
+    }
+
+    /// Returns the error code for a result, and counts the error.
+    fn code<T>(&self, result: &Result<T, ResponseError>) -> i16 {
+        let code = result.as_ref().err().map_or(0, |error| in_version(self.key, self.version, *error).code());
+        self.broker.count_error(self.key, code);
+        code
+    }
+}
+
+/// Checks the caller's permission on a transactional id, and that the cluster has transactions.
+///
+/// # Errors
+/// Kafka's error code; `NotCoordinator` if the node can't tell now.
+pub async fn check_id(broker: &Broker, operation: Operation, id: &str) -> Result<(), ResponseError> {
+    let allowed = broker.may(Permission::transactional_id(operation, id));
+    allowed.map_err(|_| ResponseError::TransactionalIdAuthorizationFailed)?;
+    api::transactions::check_enabled(broker.context()).await.map_err(|error| not_asked(&error))
+}
+
+/// The sender of a request. A coordinator refuses negative numbers like any other wrong ones.
+pub fn producer(id: messages::ProducerId, epoch: i16) -> ProducerEpoch {
+    ProducerEpoch { id: ProducerId(id.0), epoch }
+}
+
+/// The error for a request that got no answer from a coordinator.
+fn not_asked(error: &ErrorDetail) -> ResponseError {
+    match error.code {
+        // After a temporary error, clients would repeat the request forever.
+        ErrorCode::Unsupported => ResponseError::InvalidRequest,
+        ErrorCode::PermissionDenied | ErrorCode::Unauthenticated => ResponseError::TransactionalIdAuthorizationFailed,
+        _ => ResponseError::NotCoordinator,
+    }
+}
+
+/// Kafka's error code for a coordinator's refusal, before [`in_version`].
+pub fn number(error: &TransactionError) -> ResponseError {
+    match error {
+        TransactionError::InvalidId => ResponseError::InvalidRequest,
+        TransactionError::InvalidTimeout(_) => ResponseError::InvalidTransactionTimeout,
+        TransactionError::UnknownId => ResponseError::TransactionalIdNotFound,
+        TransactionError::WrongProducerId => ResponseError::InvalidProducerIdMapping,
+        TransactionError::Fenced => ResponseError::ProducerFenced,
+        TransactionError::InvalidState => ResponseError::InvalidTxnState,
+        TransactionError::NotRegistered => ResponseError::TransactionAbortable,
+        TransactionError::TooLarge => ResponseError::PolicyViolation,
+        TransactionError::Ending => ResponseError::ConcurrentTransactions,
+        TransactionError::Late | TransactionError::NeedsProducerId => ResponseError::NotCoordinator,
+    }
+}
+
+/// Replaces an error that clients don't expect in this version of this request.
+pub fn in_version(key: ApiKey, version: i16, error: ResponseError) -> ResponseError {
+    use ApiKey::{AddOffsetsToTxn, AddPartitionsToTxn, DescribeTransactions, EndTxn, InitProducerId, TxnOffsetCommit};
+    use ResponseError::{InvalidProducerIdMapping, ProducerFenced, TransactionAbortable, TransactionalIdNotFound};
+    match (error, key, version) {
+        (TransactionalIdNotFound, DescribeTransactions, _)
+        | (ProducerFenced, AddPartitionsToTxn | AddOffsetsToTxn | EndTxn, 2..)
+        | (TransactionAbortable, TxnOffsetCommit, 4..)
+        | (TransactionAbortable, ApiKey::Produce, 11..) => error,
+        (ProducerFenced | InvalidProducerIdMapping, InitProducerId, 4..) => ProducerFenced,
+        (ProducerFenced, ..) | (InvalidProducerIdMapping, InitProducerId, _) => ResponseError::InvalidProducerEpoch,
+        (TransactionalIdNotFound, ..) => InvalidProducerIdMapping,
+        (TransactionAbortable, ..) => ResponseError::InvalidTxnState,
+        (ResponseError::NotCoordinator, ApiKey::Produce, _) => ResponseError::NotEnoughReplicas,
+        (ResponseError::NotCoordinator, ApiKey::FindCoordinator, _) => ResponseError::CoordinatorNotAvailable,
+        (ResponseError::ConcurrentTransactions, TxnOffsetCommit, _) => ResponseError::CoordinatorLoadInProgress,
+        _ => error,
+    }
+}
