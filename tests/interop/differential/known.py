@@ -13,9 +13,8 @@ class Known:
 
 CLUSTER = [
     Known(
-        "Transactions, the new group protocol, share groups and streams groups are missing.",
+        "The new group protocol, share groups and streams groups are missing.",
         "Their requests are not implemented, and ApiVersions does not list them.",
-        "cluster.versions/all/ApiKeys/(*Txn*|*Transactions|DescribeProducers): * -> absent",
         "cluster.versions/all/ApiKeys/(ConsumerGroup*|*Share*|StreamsGroup*): * -> absent",
     ),
     Known(
@@ -38,9 +37,10 @@ CLUSTER = [
         "cluster.versions/all/ApiKeys/(CreateTopics: 2-7 -> 0-7|DeleteTopics: 1-6 -> 0-6)",
     ),
     Known(
-        "The only feature is `dlog.level`, and the quorum's listener is called `PEER`.",
-        "Kafka's features and its controller listener describe parts that dlog does not have.",
+        "The only features are `dlog.level` and `transaction.version`, and the quorum's listener is called `PEER`.",
+        "Kafka's other features and its controller listener describe parts that dlog does not have.",
         "cluster.versions/all/(Supported|Finalized)Features/(*.version: * -> absent|dlog.level: absent -> *)",
+        "cluster.versions/all/SupportedFeatures/transaction.version(: absent -> *|/MinVersion: 0 -> 2)",
         "admin.describe_quorum/usual/Nodes/1/Listeners/(CONTROLLER: * -> absent|PEER: absent -> *)",
     ),
     Known(
@@ -54,10 +54,12 @@ CLUSTER = [
         "cluster.topics/offsets topic: 0 -> 3",
     ),
     Known(
-        "A partition, group or resource that a reading request names twice gets one response.",
-        "Otherwise a small request could ask for a huge response. Kafka answers twice, or refuses it in ListOffsets.",
+        "A partition, group, id or resource that a reading request names twice gets one response.",
+        "Otherwise a small request could ask for a huge response. Kafka answers twice, or refuses it in ListOffsets. "
+        "AddPartitionsToTxn also answers once.",
         "commits.(from_outside/read a partition|several_groups/)*twice/*+: {error 0} -> absent",
         "(groups|configs).describe/twice/*+: {error 0} -> absent",
+        "transactions.(describe|add_partitions)/twice/*+: * -> absent",
         "offsets.wrong_place/partition twice/*/(ErrorCode: 42 -> 0|Offset: -1 -> 0|LeaderEpoch: -1 -> <epoch>)",
     ),
     Known(
@@ -85,9 +87,9 @@ RECORDS = [
         "produce.bad_batches/(offsets out of order: 0 -> 87|append time: 0 -> 35)",
     ),
     Known(
-        "A batch of an unknown format gets `INVALID_RECORD`, and a transactional one `UNSUPPORTED_VERSION`.",
-        "Kafka's `CORRUPT_MESSAGE` would make a client repeat it in vain, and dlog has no transactions.",
-        "produce.bad_batches/(format 3: 2 -> 87|transactional: 53 -> 35)",
+        "A batch of an unknown format gets `INVALID_RECORD`.",
+        "Kafka's `CORRUPT_MESSAGE` would make a client repeat it in vain.",
+        "produce.bad_batches/format 3: 2 -> 87",
     ),
     Known(
         "Timestamps are not checked, whatever `message.timestamp.after.max.ms` says.",
@@ -97,7 +99,7 @@ RECORDS = [
     Known(
         "A repeated batch gets no append time, unless the topic uses append times.",
         "Kafka returns the producer's own timestamp there, although it returns none for the first attempt.",
-        "produce.idempotence/*repeated/*/LogAppendTimeMs: T+0 -> -1",
+        "(produce.idempotence|transactional_writes.batches)/*repeated/*/LogAppendTimeMs: T+0 -> -1",
     ),
     Known(
         "A compacted topic accepts records without a key, and DeleteRecords.",
@@ -240,6 +242,85 @@ GROUPS = [
     ),
 ]
 
+TRANSACTIONS = [
+    Known(
+        "WriteTxnMarkers is missing, AddPartitionsToTxn ends at version 3, and ListTransactions at 1.",
+        "Only Kafka's brokers send the first two, and `kafka-transactions abort`. The last has no filter by pattern.",
+        "cluster.versions/all/ApiKeys/(WriteTxnMarkers: * -> absent|AddPartitionsToTxn: 0-5 -> 0-3)",
+        "cluster.versions/all/ApiKeys/ListTransactions: 0-2 -> 0-1",
+    ),
+    Known(
+        "A transaction's timeout may be one hour, and its id has 1 to 1,024 bytes.",
+        "Kafka's limit of 15 minutes refuses Flink's default. Groups in a transaction need a valid name too.",
+        "transactions.init/(an hour's timeout: 50 -> allowed|long id: allowed -> 42)",
+        "transactions.add_offsets/empty group/ErrorCode: 0 -> 24",
+        "transactional_writes.batches/first, empty id: 42 -> 49",
+    ),
+    Known(
+        "A repeat of the last EndTxn succeeds in any version, and also during the next transaction.",
+        "It changes nothing, and Flink repeats its commit after a restart. Kafka answers `PRODUCER_FENCED`.",
+        "transactions.end/(commit|abort), repeated in the next transaction/*",
+        "transactions.recovery/repeated in the other protocol/ErrorCode: 90 -> 0",
+    ),
+    Known(
+        "After a timeout, an abort succeeds and a commit gets `PRODUCER_FENCED`.",
+        "Kafka refuses that abort before EndTxn 5, and answers the commit with `INVALID_TXN_STATE` from then on.",
+        "transactions.timeout/(abort/ErrorCode: (47|90) -> 0|commit/ErrorCode: 48 -> 90)",
+    ),
+    Known(
+        "A request of the old protocol on an older connection gets `NOT_COORDINATOR`.",
+        "It may be [late](../kafka.md#transactions), and in Kafka it would end the wrong transaction.",
+        "transactions.late_request/on an older connection/ErrorCode: 0 -> 16",
+    ),
+    Known(
+        "A partition gets no marker if the transaction has written nothing to it.",
+        "There is nothing to end.",
+        "transactional_writes.markers/nothing written/*/Offset: 1 -> 0",
+    ),
+    Known(
+        "Fetch lists only the aborted transactions that overlap its batches.",
+        "Kafka may list later ones too, which clients don't need.",
+        "transactional_writes.reading/one batch/*/AbortedTransactions/1: * -> absent",
+    ),
+    Known(
+        "A search by time finds no markers, and for `read_committed` looks only below the last stable offset.",
+        "A marker has the time of its commit, so Kafka finds it in place of the records, if those have older times.",
+        "transactional_writes.offsets/(marker, level 0|greatest time, level (0|1))/*/(Timestamp|Offset|LeaderEpoch): *",
+    ),
+    Known(
+        "DeleteRecords stops at an open transaction, and a group with offsets in one cannot be deleted.",
+        "In Kafka, the transaction then commits without these parts.",
+        "transactional_writes.offsets/trim into an open transaction/*/(ErrorCode: 0 -> 1|LowWatermark: 3 -> -1)",
+        "transactional_writes.stable/delete the group/*/ErrorCode: 0 -> 68",
+    ),
+    Known(
+        "A committed offset is unstable exactly while a transaction can still change it.",
+        "Kafka waits for one that a later commit has overridden, and leaves a partition's first offset out of a list "
+        "of all.",
+        "transactional_writes.stable/after a plain commit/*/0/(ErrorCode: 88 -> 0|CommittedOffset: -1 -> 3)",
+        "transactional_writes.stable/all, True/*/Partitions/2: absent -> {error 88}",
+    ),
+    Known(
+        "TxnOffsetCommit always needs the producer's own transactional id.",
+        "From version 5 on, Kafka accepts any id once the group is part of the transaction.",
+        "transactional_writes.staged/unknown id/*/ErrorCode: 0 -> 49",
+    ),
+    Known(
+        "A transaction that has ended has no start time, and its groups are not among its topics.",
+        "So a filter by duration finds only unfinished ones. `dlog transaction describe` shows the groups.",
+        "transactions.*/*/TransactionStartTimeMs: <now> -> -1",
+        "transactions.listing/any for an hour/TransactionStates/empty: * -> absent",
+        "transactions.add_offsets/open/*/Topics/__consumer_offsets: * -> absent",
+    ),
+    Known(
+        "DescribeProducers describes a producer's last batch, and gives its time only in an open transaction.",
+        "Kafka also counts markers, and has a coordinator's epoch. It calls an invalid name invalid, not unknown.",
+        "transactions.producers/(open|ended)/*/LastTimestamp: * -> -1",
+        "transactions.producers/ended/*/(ProducerEpoch: 1 -> 0|LastSequence: -1 -> *|CoordinatorEpoch: 0 -> -1)",
+        "transactions.producers/invalid name/*/ErrorCode: 17 -> 3",
+    ),
+]
+
 SECURITY = [
     Known(
         "Without TLS, SaslHandshake answers `UNSUPPORTED_SASL_MECHANISM` with advice in place of a mechanism.",
@@ -282,6 +363,7 @@ SECURITY = [
         "permissions.by_id/nothing, */ErrorCode: 29 -> 100",
         "permissions.by_id/describe, DeleteTopics/Responses/(t: * -> absent|<id of t>: absent -> {error 29})",
         "permissions.(topic|cluster)_operations/*, (Fetch|Produce): 29 -> 100",
+        "permissions.transactions/no topic, * Produce: 29 -> 100",
         "permissions.nothing_granted/(Fetch|Produce)/Responses/<id of t>/*/ErrorCode: 29 -> 100",
     ),
     Known(
@@ -297,6 +379,7 @@ SECTIONS = {
     "Records": RECORDS,
     "Topics and settings": TOPICS,
     "Consumer groups": GROUPS,
+    "Transactions": TRANSACTIONS,
     "Security": SECURITY,
 }
 KNOWN = [known for section in SECTIONS.values() for known in section]

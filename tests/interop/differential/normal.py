@@ -15,7 +15,7 @@ AMOUNTS = {"PartitionSize", "TotalBytes", "UsableBytes"}
 EPOCHS = {"LeaderEpoch", "Epoch"}
 # What identifies an element of a list. Clients look elements up, and Kafka's order is often that of a hash map.
 KEYS = ["Name", "Topic", "TopicName", "ResourceName", "GroupId", "Key", "TopicId", "MemberId", "ApiKey", "NodeId"]
-KEYS += ["BrokerId", "PartitionIndex", "Partition", "PartitionId", "Index"]
+KEYS += ["BrokerId", "PartitionIndex", "Partition", "PartitionId", "Index", "TransactionalId"]
 ABSENT = "absent"
 
 

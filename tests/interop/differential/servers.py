@@ -68,6 +68,13 @@ class Cluster:
         for connection in self.own.values():
             until(lambda: connection.send(request("ListGroups"), 0)()["ErrorCode"] == 0, "all coordinators")
 
+        def coordinates_transactions():
+            found = ask("FindCoordinator", 1, Key="any", KeyType=1)
+            init = request("InitProducerId", TransactionalId="any", TransactionTimeoutMs=1000)
+            return found["ErrorCode"] == 0 and self.own[found["NodeId"]].send(init, 0)()["ErrorCode"] == 0
+
+        until(coordinates_transactions, "a coordinator of transactions")
+
     def settle(self):
         """Waits until all nodes act on all changes of metadata so far, by following a later change."""
         topic = {"ResourceType": 2, "ResourceName": "marks"}
@@ -100,6 +107,7 @@ class Kafka(Cluster):
                 f"default.replication.factor={setup.nodes}",
                 "auto.leader.rebalance.enable=false",
                 "log.cleaner.backoff.ms=500",
+                "transaction.abort.timed.out.transaction.cleanup.interval.ms=100",
             ]
             if node > 1:
                 settings += ["process.roles=broker", f"node.id={node}", f"listeners=PLAINTEXT://127.0.0.1:{port}"]

@@ -50,9 +50,14 @@ class Topic(NamedTuple):
 
 def error_codes(answer):
     if isinstance(answer, dict):
-        own = [answer["ErrorCode"]] if "ErrorCode" in answer else []
+        own = [code for name, code in answer.items() if name in ("ErrorCode", "PartitionErrorCode")]
         return own + error_codes(list(answer.values()))
     return [code for part in answer for code in error_codes(part)] if isinstance(answer, list) else []
+
+
+def errors(answer):
+    """A view of an answer's errors."""
+    return " ".join(str(code) for code in error_codes(answer) if code) or "allowed"
 
 
 def is_ok(answer):

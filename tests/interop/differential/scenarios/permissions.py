@@ -5,7 +5,8 @@ from ..acls import PREFIXED, acl, create_acls, delete_acls, matching
 from ..batches import batch
 from ..members import Member
 from ..servers import ADMIN
-from ..session import error_codes, scenario
+from ..session import errors, scenario
+from ..transactional import Producer, describe_producers, describe_transactions, find_coordinator
 from ..wire import request
 
 OPERATIONS = ["READ", "WRITE", "CREATE", "DELETE", "ALTER", "DESCRIBE", "DESCRIBE_CONFIGS", "ALTER_CONFIGS", "ALL"]
@@ -20,10 +21,6 @@ def become(s, *granted):
     s.user = "alice"
 
 
-def errors(answer):
-    return " ".join(str(code) for code in error_codes(answer) if code) or "allowed"
-
-
 def about_a_topic(s, t):
     return [
         build.metadata(t.name).but(IncludeTopicAuthorizedOperations=True),
@@ -31,6 +28,7 @@ def about_a_topic(s, t):
         build.fetch(t),
         build.list_offsets(t),
         build.epoch_end(t, -1),
+        describe_producers(t),
         build.produce(t, batch(b"a")),
         build.delete_records(t, 0),
         build.describe_configs(t.name, ["cleanup.policy"]),
@@ -153,3 +151,23 @@ def one_of_two_topics(s):
         s.check("read all", build.committed(g))
     s.check("delete", build.delete_offsets(g, t, secret))
     s.check("left", build.committed(g, t))
+
+
+@scenario("EndTxn", since=5, setup="secure")
+def transactions(s):
+    t, g = s.topic(), s.name("g")
+    needed = {"topic": acl(t.name, acls.ALL), "group": acl(g, acls.READ, build.GROUP)}
+    needed["id"] = acl(s.prefix, acls.WRITE, build.TRANSACTIONAL_ID, PREFIXED)
+    cases = {f"no {missing}": [one for name, one in needed.items() if name != missing] for missing in needed}
+    cases["describe"] = [*cases["no id"], needed["id"] | {"Operation": acls.DESCRIBE}]
+    cases["read the topic"] = [*cases["no topic"], acl(t.name)]
+    for case, granted in (cases | {"all": needed.values()}).items():
+        s.user = ADMIN
+        x = Producer(s, case).start()
+        x.write(t)
+        become(s, *granted)
+        s.check(f"{case}, listed", request("ListTransactions", ProducerIdFilters=[x.id]))
+        s.check(f"{case}, described", describe_transactions(x.transactional_id))
+        steps = find_coordinator(x.transactional_id), x.add(t, s.missing()), x.add(t), x.produce(t), x.add_group(g)
+        for asked in *steps, x.stage(g, t, {0: 1}), x.end(), Producer(s, f"{case} too").init():
+            s.check(f"{case}, {len(s.answers)} {asked.api}", asked, errors)
