@@ -42,6 +42,10 @@ const REMOTE: &[&str] = &[
     "group delete ME --yes",
     "topic delete ME --yes",
     "cluster restore ./backup",
+    "topic create ME-2",
+    "produce ME-2 --transactional-id ME",
+    "transaction list",
+    "transaction describe ME",
     "partition list",
     "partition transfer ME/0 --to n1",
     "partition move ME/0 --replicas n1 --dry-run",
@@ -69,11 +73,14 @@ const REMOTE: &[&str] = &[
     "cluster open --dry-run",
     "bench produce --duration 100ms --warm-up 0s",
     "bench latency --duration 100ms --warm-up 0s",
+    "bench transaction --duration 100ms --warm-up 0s --topic ME-2",
     "bench consume --duration 100ms --topic ME",
 ];
 
-/// Commands that the cluster judges and refuses as unsafe, since it has only one node.
-const UNSAFE: [&str; 3] = ["node drain n1", "node decommission n1", "node remove n1 --force"];
+/// Commands that the cluster judges and refuses as unsafe: it has only one node, and the transaction
+/// is committed.
+const UNSAFE: [&str; 4] =
+    ["node drain n1", "node decommission n1", "node remove n1 --force", "transaction abort ME --yes"];
 
 /// The commands that `--help` lists, from these words on.
 fn commands(words: &[&str]) -> Vec<String> {
@@ -128,7 +135,7 @@ fn run_all(cluster: &Cluster, name: &str, dir: &Path) {
         cluster.dlog(line.split(' ').map(word)).stdin("trimmed\nkept\n").ok();
     }
     for line in UNSAFE {
-        cluster.dlog(line.split(' ')).run().expect_code(11);
+        cluster.dlog(line.split(' ').map(word)).run().expect_code(11);
     }
     assert!(cluster.dlog(["consume", name]).ok().text().ends_with("kept\n"), "the restore brought it back");
     assert!(through_console(cluster, &format!("/v1/topics/{name}/records")).contains("kept"));

@@ -3,7 +3,7 @@
 use super::{Writer, committed, describe, records, wait_for_state};
 use crate::wire;
 use dlog_client::{Error, ErrorCode, Outcome, v1};
-use dlog_cluster_tests::{Cluster, Turn, short_or_full};
+use dlog_cluster_tests::{Cluster, Turn, short_or_full, wait};
 use dlog_protocol::services;
 use std::time::Duration;
 
@@ -74,9 +74,11 @@ fn a_producer_goes_on_after_every_failure_until_it_is_fenced() {
 fn coordinator(cluster: &Cluster, id: &str) -> usize {
     let request = v1::InitTransactionsRequest { transactional_id: Some(id.into()), timeout_ms: 1000, producer: None };
     let address = cluster.nodes[0].options().client_address();
-    let answer = wire::run(async { services::transactions_client(wire::channel(&address).await).init(request).await });
+    let init = async || services::transactions_client(wire::channel(&address).await).init(request.clone()).await;
+    let answer =
+        wait::until_ok("the id has a coordinator", wait::LONG, || wire::run(init()).map_err(|it| it.to_string()));
     // The founders' ids follow their order.
-    answer.expect("any node forwards").into_inner().coordinator as usize - 1
+    answer.into_inner().coordinator as usize - 1
 }
 
 #[test]
@@ -85,10 +87,14 @@ fn transactions_go_on_while_their_coordinator_and_a_leader_are_killed() {
     let mut cluster = Cluster::start(&turn, 3);
     cluster.create_topic("t", 3, &[]);
     let mut expected = Vec::new();
-    for round in 0..short_or_full(2, 20) {
-        drop(Writer::new(&cluster, "w"));
-        let dead =
-            if round % 2 == 0 { coordinator(&cluster, "w") } else { cluster.index_of(&cluster.leader_of("t", 0)) };
+    for round in 0..short_or_full(1, 20) {
+        if let Some(stopped) = cluster.nodes.iter().position(|node| !node.is_started()) {
+            cluster.restart(stopped);
+            cluster.wait_in_sync("t");
+        }
+        // In even rounds, the leader that dies is the coordinator too.
+        let dead = (coordinator(&cluster, "w") + round % 2) % 3;
+        cluster.dlog(["partition", "transfer", "t/0", "--to", cluster.nodes[dead].name(), "--wait"]).ok();
         let (mut writer, mut other) = (Writer::new(&cluster, "w"), Writer::new(&cluster, "other"));
         let value = |name: &str, partition| format!("{round}-{name}-{partition}");
         let (mut open, mut doomed) = (writer.begin(), other.begin());
@@ -106,7 +112,6 @@ fn transactions_go_on_while_their_coordinator_and_a_leader_are_killed() {
         expected.push(value("next", 0));
         expected.sort_unstable();
         assert_eq!(committed(&cluster, "t"), expected.join(" "), "without {}", cluster.nodes[dead].name());
-        cluster.restart(dead);
     }
     let listed = cluster.dlog(["transaction", "list", "--all", "-o", "json"]).ok().json();
     assert_eq!((&listed[0]["state"], &listed[1]["state"]), (&"aborted".into(), &"committed".into()), "{listed}");

@@ -1,6 +1,6 @@
 //! A generated gRPC client commits records and a group's offsets in one transaction.
 
-use super::{committed, describe};
+use super::{Writer, committed, describe};
 use crate::wire;
 use dlog_cluster_tests::{Cluster, Turn};
 use dlog_core::{BatchBuilder, Codec, ErrorCode, ProducerId, ProducerSequence, Record, TimestampMs};
@@ -26,6 +26,8 @@ fn offsets_count_with_their_transaction_and_no_reader_joins_before_its_end() {
         cluster.create_topic(topic, 1, &[]);
     }
     cluster.dlog(["produce", "in"]).stdin("a\nb\nc\n").ok();
+    // The library retries until the coordinators exist.
+    drop(Writer::new(&cluster, ID));
     wire::run(async {
         let channel = wire::channel(&cluster.servers()).await;
         let (mut log, mut groups) = (services::log_client(channel.clone()), services::groups_client(channel.clone()));
