@@ -79,39 +79,50 @@ fn every_reader_gets_committed_records_only() {
     open.commit();
     protocols::end_waiting(waiting);
     backups::continue_and_restore(&source, &target, &dir, first);
+    run(&source, "topic delete t --yes");
+    compacted(&source);
     source.finish();
     target.finish();
 }
 
-#[test]
-fn followers_and_compacted_topics_hide_the_same_records() {
-    let turn = Turn::take("transaction-readers-compacted");
-    let cluster = Cluster::start(&turn, 3);
-    let mut writers = writers(&cluster);
-    create(&cluster, "t");
-    prepare(&cluster, "t", &mut writers);
+/// Makes a compacted topic, and reads it from each node.
+fn compacted(cluster: &Cluster) {
+    let mut writers = writers(cluster);
+    create(cluster, "t");
+    prepare(cluster, "t", &mut writers);
     let expect = |flags: &str, wanted: &[u64]| {
-        for node in ["n1", "n2", "n3"] {
-            let line = format!("consume t --node {node} --read linearizable {flags}");
-            assert_eq!(numbers(&run(&cluster, &line)), wanted, "{line}");
+        for node in &cluster.nodes {
+            let line = format!("consume t --node {} --read linearizable {flags}", node.name());
+            assert_eq!(numbers(&run(cluster, &line)), wanted, "{line}");
         }
     };
     expect("--to 20", &STABLE);
 
     // Neither aborted nor open records replace the committed ones of their keys.
-    run(&cluster, "topic compact t --wait");
+    run(cluster, "topic compact t --wait");
     let open = writers[0].open_with("t", 0, records(OPEN));
-    run(&cluster, "topic compact t");
-    assert_eq!(numbers(&run(&cluster, "consume t --to 20")), [10, 14, 15]);
+    run(cluster, "topic compact t");
+    assert_eq!(numbers(&run(cluster, "consume t --to 20")), [10, 14, 15]);
     expect("--from -2 --to 20", &[14, 15]);
     expect(&format!("--from @{} --to 20", TIME + 12), &[14, 15]);
-    assert_eq!(protocols::page(&cluster, "?newest=5"), [15, 14, 10]);
-    run(&cluster, "group seek g --topic t --to 16");
-    assert_eq!(commands::place(&cluster, "g"), (16, 2), "only the open records are lag");
+    assert_eq!(protocols::page(cluster, "?newest=5"), [15, 14, 10]);
+    run(cluster, "group seek g --topic t --to 16");
+    assert_eq!(commands::place(cluster, "g"), (16, 2), "only the open records are lag");
 
     open.commit();
     expect("--from 16", &[20, 21]);
-    run(&cluster, "topic compact t --wait");
-    assert_eq!(numbers(&run(&cluster, "consume t --from -3")), [10, 20, 21]);
-    cluster.finish();
+    run(cluster, "topic compact t --wait");
+    assert_eq!(numbers(&run(cluster, "consume t --from -3")), [10, 20, 21]);
+}
+
+mod slow {
+    use dlog_cluster_tests::{Cluster, Turn};
+
+    #[test]
+    fn followers_hide_the_same_records() {
+        let turn = Turn::take("transaction-readers-followers");
+        let cluster = Cluster::start(&turn, 3);
+        super::compacted(&cluster);
+        cluster.finish();
+    }
 }
