@@ -23,6 +23,7 @@ mod producers;
 mod readers;
 mod settings;
 mod topics;
+mod transactions;
 
 use dlog_cluster_tests::{Random, Turn};
 use life::Life;
@@ -47,6 +48,8 @@ const OPERATIONS: &[(&str, usize, Action)] = &[
     ("produce-kafka", 4, producers::by_kafka),
     ("produce-kafka-overlapping", 3, producers::by_kafka_overlapping),
     ("produce-http", 3, producers::by_http),
+    ("transaction-grpc", 2, transactions::by_grpc),
+    ("transaction-kafka", 3, transactions::by_kafka),
     ("commit-grpc", 2, groups::read_by_grpc),
     ("commit-kafka", 4, groups::read_by_kafka),
     ("seek", 1, groups::seek),

@@ -77,11 +77,12 @@ fn resume(
         panic!("Java's consumer of {what} would reset the valid {start:?}: {why}");
     }
     let mut rows: Vec<(Row, i32)> = Vec::new();
+    let mut next = start.offset;
     wait::until("a Kafka client has read to the end", wait::LONG, || {
-        let next = rows.last().map_or(start.offset, |(row, _)| row.offset + 1);
-        let (more, end) = client.fetch(name, number, next).unwrap_or_else(|| panic!("{what}: {next} is out of range"));
-        rows.extend(more);
-        (next >= end.max(model.end())).then_some(())
+        let fetched = client.fetch(name, number, next).unwrap_or_else(|| panic!("{what}: {next} is out of range"));
+        rows.extend(fetched.rows);
+        next = fetched.next;
+        (next >= fetched.end.max(model.end())).then_some(())
     });
     assert_rows(&what, rows.iter().map(|(row, _)| row.clone()).collect(), model.from(model.next_of(group)));
     (start, rows)
@@ -106,11 +107,18 @@ pub fn lag(life: &mut Life) {
         let reads = |topic: &&Topic| topic.partitions.iter().any(|partition| partition.committed.contains_key(group));
         let partitions = Vec::from_iter(life.topics.values().filter(reads).flat_map(|topic| &topic.partitions));
         if !partitions.is_empty() {
-            let wanted: usize = partitions.iter().map(|partition| partition.from(partition.next_of(group)).len()).sum();
+            let (mut least, mut hidden) = (0, 0);
+            for partition in partitions {
+                let unread = partition.from(partition.next_of(group));
+                least += unread.len() as u64;
+                // Markers and aborted records count if they are behind an unread record.
+                hidden += unread.first().map_or(0, |first| partition.hidden.range(first.offset..).count() as u64);
+            }
+            let wanted = least..=least + hidden;
             // The figures come from the nodes' reports, which may be a moment old.
-            wait::until_ok(&format!("the lag of {group} is {wanted}"), wait::LONG / 3, || {
+            wait::until_ok(&format!("the lag of {group} is {wanted:?}"), wait::LONG / 3, || {
                 let described = life.admin(&format!("group describe {group} -o json")).ok().json();
-                (described["lag"] == wanted).then_some(()).ok_or_else(|| described.to_string())
+                described["lag"].as_u64().is_some_and(|lag| wanted.contains(&lag)).then_some(()).ok_or_else(|| described.to_string())
             });
         }
     }

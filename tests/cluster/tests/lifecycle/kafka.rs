@@ -1,6 +1,10 @@
 //! [`Client`]: as much of a Kafka client as the lifecycle needs. It finds leaders and coordinators,
 //! and repeats what Java's client repeats.
 
+mod transactions;
+
+pub use transactions::Transactional;
+
 use super::life::Life;
 use super::model::Row;
 use bytes::Bytes;
@@ -21,7 +25,8 @@ use kafka_protocol::messages::{
     DeleteRecordsRequest, FetchRequest, FindCoordinatorRequest, InitProducerIdRequest, ListOffsetsRequest,
     MetadataRequest, OffsetCommitRequest, OffsetFetchRequest, OffsetForLeaderEpochRequest, ProduceRequest,
 };
-use std::collections::BTreeMap;
+use kafka_protocol::messages::fetch_response::AbortedTransaction;
+use std::collections::{BTreeMap, BTreeSet};
 
 const TIMEOUT_MS: i32 = 10_000;
 /// The time for which ListOffsets gives the log start.
@@ -32,6 +37,15 @@ pub const EARLIEST: i64 = -2;
 pub struct Position {
     pub offset: u64,
     pub epoch: i32,
+}
+
+/// What one Fetch gives a reader of committed records.
+pub struct Fetched {
+    /// With their leader epochs.
+    pub rows: Vec<(Row, i32)>,
+    pub next: u64,
+    /// The high watermark.
+    pub end: u64,
 }
 
 pub struct Client<'a> {
@@ -47,7 +61,7 @@ pub struct Client<'a> {
 fn check(code: i16) -> Result<(), String> {
     match ResponseError::try_from_code(code) {
         None => Ok(()),
-        Some(error) if error.is_retriable() => Err(format!("{error:?}")),
+        Some(error) if error.is_retriable() || error == ResponseError::ConcurrentTransactions => Err(format!("{error:?}")),
         Some(error) => panic!("a Kafka client gets {error:?}"),
     }
 }
@@ -79,11 +93,15 @@ impl Client<'_> {
     }
 
     fn at_coordinator<T>(&mut self, group: &str, ask: impl Fn(&mut Kafka) -> Result<T, String>) -> T {
-        wait::until_ok(&format!("the coordinator of {group} answers"), wait::LONG, || {
-            let found =
-                self.connection(self.bootstrap)?.ask(3, &FindCoordinatorRequest::default().with_key(text(group)));
+        self.at_coordinator_of(FindCoordinatorRequest::default().with_key(text(group)), ask)
+    }
+
+    fn at_coordinator_of<T>(&mut self, find: FindCoordinatorRequest, ask: impl Fn(&mut Kafka) -> Result<T, String>) -> T {
+        wait::until_ok(&format!("the coordinator of {} answers", find.key), wait::LONG, || {
+            let found = self.connection(self.bootstrap)?.ask(3, &find);
             check(found.error_code)?;
-            ask(self.connection(found.port)?)
+            // A coordinator closes a connection that is older than its term.
+            ask(self.connection(found.port)?).inspect_err(|_| self.connections.clear())
         })
     }
 
@@ -101,7 +119,9 @@ impl Client<'_> {
         let requests = Vec::from_iter(batches.iter().map(|batch| {
             let data = PartitionProduceData::default().with_index(partition as i32).with_records(Some(batch.clone()));
             let data = TopicProduceData::default().with_name(text(topic).into()).with_partition_data(vec![data]);
-            ProduceRequest::default().with_acks(-1).with_timeout_ms(TIMEOUT_MS).with_topic_data(vec![data])
+            let is_transactional = BatchHeader::decode(batch).is_ok_and(|header| header.is_transactional());
+            let request = ProduceRequest::default().with_transactional_id(is_transactional.then(transactions::id));
+            request.with_acks(-1).with_timeout_ms(TIMEOUT_MS).with_topic_data(vec![data])
         }));
         self.at_leader(topic, partition, |kafka, _| {
             requests.iter().for_each(|request| kafka.send(11, request));
@@ -149,22 +169,23 @@ impl Client<'_> {
         is_valid.then_some(()).ok_or_else(|| format!("OffsetForLeaderEpoch answers epoch {epoch} and end {end}"))
     }
 
-    /// One Fetch: records with their leader epochs, and the high watermark. `None`: out of range.
-    pub fn fetch(&mut self, topic: &str, partition: u32, from: u64) -> Option<(Vec<(Row, i32)>, u64)> {
+    /// One Fetch. `None`: out of range.
+    pub fn fetch(&mut self, topic: &str, partition: u32, from: u64) -> Option<Fetched> {
         let one = FetchPartition::default().with_partition(partition as i32).with_fetch_offset(from as i64);
         let answer = self.at_leader(topic, partition, |kafka, epoch| {
             let partitions = vec![one.clone().with_partition_max_bytes(100_000).with_current_leader_epoch(epoch)];
             let of = FetchTopic::default().with_topic(text(topic).into()).with_partitions(partitions);
-            let request = FetchRequest::default().with_max_bytes(1 << 20).with_topics(vec![of]);
+            let request = FetchRequest::default().with_isolation_level(1).with_max_bytes(1 << 20).with_topics(vec![of]);
             let answer = kafka.ask(12, &request).responses.remove(0).partitions.remove(0);
             if answer.error_code == ResponseError::OffsetOutOfRange.code() {
                 return Ok(None);
             }
             check(answer.error_code).map(|()| Some(answer))
         })?;
-        let mut rows = rows_of(partition, answer.records.unwrap_or_default());
+        let aborts = answer.aborted_transactions.unwrap_or_default();
+        let (mut rows, next) = rows_of(partition, answer.records.unwrap_or_default(), &aborts);
         rows.retain(|(row, _)| row.offset >= from);
-        Some((rows, answer.high_watermark as u64))
+        Some(Fetched { rows, next: next.max(from), end: answer.high_watermark as u64 })
     }
 
     pub fn committed(&mut self, group: &str, topic: &str, partition: u32) -> Option<Position> {
@@ -193,12 +214,24 @@ impl Client<'_> {
     }
 }
 
-fn rows_of(partition: u32, mut batches: Bytes) -> Vec<(Row, i32)> {
+/// The committed records, and the offset after the last batch. A producer is aborted from a listed
+/// first offset to its next marker.
+fn rows_of(partition: u32, mut batches: Bytes, aborts: &[AbortedTransaction]) -> (Vec<(Row, i32)>, u64) {
     let text = |bytes: Bytes| String::from_utf8(bytes.into()).expect("text");
-    let mut rows = Vec::new();
+    let (mut rows, mut next, mut aborts, mut aborted) = (Vec::new(), 0, aborts.iter().peekable(), BTreeSet::new());
     while !batches.is_empty() {
         let header = BatchHeader::decode(&batches).expect("a batch");
-        for found in decode_records(&batches.split_to(header.total_bytes())).expect("a valid batch") {
+        let batch = batches.split_to(header.total_bytes());
+        next = header.next_offset().0;
+        let begun = std::iter::from_fn(|| aborts.next_if(|abort| abort.first_offset < next as i64));
+        aborted.extend(begun.map(|abort| abort.producer_id.0));
+        if header.is_control() {
+            aborted.remove(&header.producer_id);
+        }
+        if header.is_control() || aborted.contains(&header.producer_id) {
+            continue;
+        }
+        for found in decode_records(&batch).expect("a valid batch") {
             let found = found.expect("a valid record");
             let (offset, record) = (found.offset.0, found.record);
             let headers = record.headers.into_iter().map(|header| (header.key, text(header.value.unwrap_or_default())));
@@ -207,5 +240,5 @@ fn rows_of(partition: u32, mut batches: Bytes) -> Vec<(Row, i32)> {
             rows.push((row, header.leader_epoch));
         }
     }
-    rows
+    (rows, next)
 }

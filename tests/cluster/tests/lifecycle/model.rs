@@ -24,6 +24,8 @@ pub struct Partition {
     pub removed: BTreeSet<u64>,
     /// The tombstones among them that were the newest record of their key.
     pub purged: Vec<Row>,
+    /// The offsets of markers and aborted records.
+    pub hidden: BTreeSet<u64>,
     /// By the group's name.
     pub committed: BTreeMap<&'static str, u64>,
     /// The next sequence number of the one producer that speaks Kafka's protocol.
@@ -76,7 +78,7 @@ impl Partition {
     /// The records that are kept, from this offset on.
     pub fn from(&self, offset: u64) -> Vec<Row> {
         let rows = self.rows[offset.max(self.log_start) as usize..].iter();
-        rows.filter(|row| !self.removed.contains(&row.offset)).cloned().collect()
+        rows.filter(|row| !self.removed.contains(&row.offset) && !self.hidden.contains(&row.offset)).cloned().collect()
     }
 
     /// Where a group reads on.

@@ -72,7 +72,7 @@ fn by_kafka_in_requests(life: &mut Life, requests: usize) {
     }
 }
 
-fn record_of(row: &Row) -> Record {
+pub fn record_of(row: &Row) -> Record {
     let (key, value) = (row.key.clone().map(Bytes::from), row.value.clone().map(Bytes::from));
     let record = Record { key, value, ..Record::new(TimestampMs(row.timestamp), "") };
     row.headers.iter().fold(record, |record, (key, value)| record.with_header(key, Some(value.clone().into())))

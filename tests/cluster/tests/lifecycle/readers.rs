@@ -78,7 +78,10 @@ pub fn seeks_by_time(life: &mut Life) {
             times.into_iter().flat_map(|time| topic.numbered().map(move |one| (time, one)))
         {
             let found = client.offset_at(topic.name, number, time).map(|position| position.offset);
-            assert_eq!(found, partition.offset_at(time), "ListOffsets of {}/{number} at {time}", topic.name);
+            // As in Kafka, it may find an aborted record.
+            let wanted = partition.offset_at(time);
+            let is_aborted = found.is_some_and(|at| partition.hidden.contains(&at) && wanted.is_none_or(|w| at < w));
+            assert!(found == wanted || is_aborted, "ListOffsets of {}/{number} at {time}: {found:?}", topic.name);
         }
     }
 }
