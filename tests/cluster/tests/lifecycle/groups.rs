@@ -118,7 +118,11 @@ pub fn lag(life: &mut Life) {
             // The figures come from the nodes' reports, which may be a moment old.
             wait::until_ok(&format!("the lag of {group} is {wanted:?}"), wait::LONG / 3, || {
                 let described = life.admin(&format!("group describe {group} -o json")).ok().json();
-                described["lag"].as_u64().is_some_and(|lag| wanted.contains(&lag)).then_some(()).ok_or_else(|| described.to_string())
+                described["lag"]
+                    .as_u64()
+                    .is_some_and(|lag| wanted.contains(&lag))
+                    .then_some(())
+                    .ok_or_else(|| described.to_string())
             });
         }
     }

@@ -15,6 +15,7 @@ use dlog_core::batch::decode_records;
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::delete_records_request::{DeleteRecordsPartition, DeleteRecordsTopic};
 use kafka_protocol::messages::fetch_request::{FetchPartition, FetchTopic};
+use kafka_protocol::messages::fetch_response::AbortedTransaction;
 use kafka_protocol::messages::list_offsets_request::{ListOffsetsPartition, ListOffsetsTopic};
 use kafka_protocol::messages::metadata_request::MetadataRequestTopic;
 use kafka_protocol::messages::offset_commit_request::{OffsetCommitRequestPartition, OffsetCommitRequestTopic};
@@ -25,7 +26,6 @@ use kafka_protocol::messages::{
     DeleteRecordsRequest, FetchRequest, FindCoordinatorRequest, InitProducerIdRequest, ListOffsetsRequest,
     MetadataRequest, OffsetCommitRequest, OffsetFetchRequest, OffsetForLeaderEpochRequest, ProduceRequest,
 };
-use kafka_protocol::messages::fetch_response::AbortedTransaction;
 use std::collections::{BTreeMap, BTreeSet};
 
 const TIMEOUT_MS: i32 = 10_000;
@@ -61,7 +61,9 @@ pub struct Client<'a> {
 fn check(code: i16) -> Result<(), String> {
     match ResponseError::try_from_code(code) {
         None => Ok(()),
-        Some(error) if error.is_retriable() || error == ResponseError::ConcurrentTransactions => Err(format!("{error:?}")),
+        Some(error) if error.is_retriable() || error == ResponseError::ConcurrentTransactions => {
+            Err(format!("{error:?}"))
+        }
         Some(error) => panic!("a Kafka client gets {error:?}"),
     }
 }
@@ -96,7 +98,11 @@ impl Client<'_> {
         self.at_coordinator_of(FindCoordinatorRequest::default().with_key(text(group)), ask)
     }
 
-    fn at_coordinator_of<T>(&mut self, find: FindCoordinatorRequest, ask: impl Fn(&mut Kafka) -> Result<T, String>) -> T {
+    fn at_coordinator_of<T>(
+        &mut self,
+        find: FindCoordinatorRequest,
+        ask: impl Fn(&mut Kafka) -> Result<T, String>,
+    ) -> T {
         wait::until_ok(&format!("the coordinator of {} answers", find.key), wait::LONG, || {
             let found = self.connection(self.bootstrap)?.ask(3, &find);
             check(found.error_code)?;

@@ -4,7 +4,9 @@ use super::{Client, check};
 use crate::lifecycle::transactions::ID;
 use dlog_cluster_tests::kafka::{Kafka, text};
 use kafka_protocol::messages::add_partitions_to_txn_request::AddPartitionsToTxnTopic;
-use kafka_protocol::messages::txn_offset_commit_request::{TxnOffsetCommitRequestPartition, TxnOffsetCommitRequestTopic};
+use kafka_protocol::messages::txn_offset_commit_request::{
+    TxnOffsetCommitRequestPartition, TxnOffsetCommitRequestTopic,
+};
 use kafka_protocol::messages::{
     AddOffsetsToTxnRequest, AddPartitionsToTxnRequest, EndTxnRequest, FindCoordinatorRequest, InitProducerIdRequest,
     TransactionalId, TxnOffsetCommitRequest,
@@ -62,7 +64,8 @@ impl Client<'_> {
         let one = TxnOffsetCommitRequestPartition::default().with_committed_offset(offset as i64);
         let of = TxnOffsetCommitRequestTopic::default().with_name(text(topic).into()).with_partitions(vec![one]);
         let request = TxnOffsetCommitRequest::default().with_transactional_id(id()).with_group_id(text(group).into());
-        let request = request.with_producer_id(producer.id.into()).with_producer_epoch(producer.epoch).with_topics(vec![of]);
+        let request =
+            request.with_producer_id(producer.id.into()).with_producer_epoch(producer.epoch).with_topics(vec![of]);
         self.at_coordinator(group, |kafka| check(kafka.ask(3, &request).topics[0].partitions[0].error_code));
     }
 
