@@ -18,4 +18,5 @@ mod refusals;
 mod retention;
 mod retries;
 mod successors;
+mod transactions;
 mod work;

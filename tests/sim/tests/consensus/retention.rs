@@ -20,13 +20,13 @@ fn append(cluster: &mut Cluster, leader: ReplicaId, sequences: std::ops::Range<i
     }
 }
 
-fn move_log_start(cluster: &mut Cluster, leader: ReplicaId, to: u64) {
+pub fn move_log_start(cluster: &mut Cluster, leader: ReplicaId, to: u64) {
     let request = cluster.move_log_start(leader, Offset(to));
     assert_eq!(cluster.await_answer(request), Ok(Reply::LogStart { log_start: Offset(to) }));
 }
 
 /// Every node that is up writes down its producers and drops all that it may.
-fn drop_segments(cluster: &mut Cluster) {
+pub fn drop_segments(cluster: &mut Cluster) {
     let up: Vec<ReplicaId> = cluster.ids().into_iter().filter(|id| cluster.is_up(*id)).collect();
     for id in &up {
         cluster.checkpoint(*id);
