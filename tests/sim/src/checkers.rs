@@ -14,6 +14,7 @@ pub mod promises;
 pub mod stamps;
 pub mod states;
 pub mod tables;
+pub mod transactions;
 
 use acks::Acks;
 use catalogues::Catalogues;
@@ -28,6 +29,7 @@ use stamps::Stamps;
 use states::LogStates;
 use std::collections::BTreeMap;
 use tables::Tables;
+use transactions::Transactions;
 
 /// What is known of one log.
 #[derive(Debug, Default)]
@@ -63,6 +65,8 @@ pub struct Checkers {
     pub promises: Promises,
     /// Committed offsets of consumer groups.
     pub committed_offsets: CommittedOffsets,
+    /// The transfers of transactional producers.
+    pub transactions: Transactions,
 }
 
 impl Checkers {

@@ -7,10 +7,11 @@ pub mod operators;
 pub mod producers;
 pub mod queues;
 pub mod readers;
+pub mod transactions;
 
 use dlog_consensus::Appended;
 use dlog_core::error::ErrorDetail;
-use dlog_core::{LogId, LogIndex, Offset, ReplicaId};
+use dlog_core::{LogId, LogIndex, Offset, ReplicaId, Term};
 use dlog_groups::GroupError;
 use dlog_replication::CommandOutcome;
 
@@ -72,6 +73,24 @@ pub enum Asker {
         /// Counts its attempts.
         attempt: u64,
     },
+    /// A transactional producer.
+    Instance {
+        /// Which one.
+        instance: usize,
+        /// Counts its attempts.
+        attempt: u64,
+    },
+    /// A node that has sent a check or a marker.
+    Node {
+        /// Counts the calls of all nodes.
+        call: u64,
+        /// The node that has called.
+        from: usize,
+        /// The node that is called.
+        to: usize,
+        /// The newest term in which the called log had committed by then.
+        term: Term,
+    },
     /// A coordinator of consumer groups: no client, but a task on the replica's own node.
     Coordinator {
         /// The replica that leads.
@@ -92,7 +111,7 @@ pub enum Answer {
     Start(Offset),
     /// What became of a command.
     Outcome(CommandOutcome),
-    /// Where a coordinator's or a cleaner's entry stands.
+    /// Where a marker, or a coordinator's or a cleaner's entry stands.
     Committed(LogIndex),
     /// What a coordinator says.
     OfGroup(Result<dlog_groups::Answer, GroupError>),

@@ -7,7 +7,8 @@ use crate::harness::{DiskReport, Shard};
 use crate::world::coordinators::Coordinators;
 use bytes::Bytes;
 use dlog_consensus::{FetchError, FetchId, PeerMessage, Proposal, ReplicaProgress, StateImage};
-use dlog_core::transaction::AbortIndex;
+use dlog_core::error::ErrorDetail;
+use dlog_core::transaction::{AbortIndex, CheckId, Marker};
 use dlog_core::{DiskState, Fault, Frame, LogId, LogIndex, LogKind, MonotonicTime, NodeId, Repaired, ReplicaId, Term};
 use dlog_replication::leadership::Balancer;
 use dlog_replication::{Catalogue, Intent, LocalReplicas};
@@ -103,7 +104,18 @@ pub enum Inbound {
         /// The term in which it was made.
         term: Term,
     },
-    /// A request about a consumer group, for the coordinator that leads this log.
+    /// The end of a transaction.
+    Marker {
+        /// Of which log.
+        log: LogId,
+        /// Who waits.
+        asker: Asker,
+        /// The coordinator's decision.
+        marker: Marker,
+    },
+    /// The answer to a replica's check of a transaction.
+    Checked(ReplicaId, CheckId, Result<u64, ErrorDetail>),
+    /// A request about a consumer group or a transaction, for the leader of this log.
     Group {
         /// The log.
         log: LogId,

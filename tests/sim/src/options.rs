@@ -39,11 +39,13 @@ pub enum Shape {
     Groups,
     /// Few keys are written again and again, and leaders compact their logs, under most faults.
     Compaction,
+    /// Transactional producers move amounts between two topics, under most faults.
+    Transactions,
 }
 
 impl Shape {
     /// All of them.
-    pub const ALL: [Shape; 10] = [
+    pub const ALL: [Shape; 11] = [
         Shape::Mixed,
         Shape::PowerLoss,
         Shape::Splits,
@@ -54,6 +56,7 @@ impl Shape {
         Shape::LostDisks,
         Shape::Groups,
         Shape::Compaction,
+        Shape::Transactions,
     ];
 
     /// The name on the command line.
@@ -69,6 +72,7 @@ impl Shape {
             Shape::LostDisks => "lost-disks",
             Shape::Groups => "groups",
             Shape::Compaction => "compaction",
+            Shape::Transactions => "transactions",
         }
     }
 
@@ -180,6 +184,17 @@ pub struct CompactionOptions {
     pub cleaner: CleanerOptions,
 }
 
+/// The transactional producers of a run.
+#[derive(Clone, Copy, Debug)]
+pub struct TransactionOptions {
+    /// How many transactional ids there are.
+    pub ids: usize,
+    /// Of a hundred instances so many speak Kafka's old protocol.
+    pub old_percent: u32,
+    /// The timeout of a transaction, in milliseconds.
+    pub timeout_ms: u64,
+}
+
 /// All that a seed draws.
 #[derive(Clone, Debug)]
 pub struct Options {
@@ -197,7 +212,7 @@ pub struct Options {
     pub producers: u32,
     /// Of the idempotent ones so many of a hundred run the client library's queue.
     pub lanes_percent: u32,
-    /// Consumer groups; 0: there are no coordinators.
+    /// Consumer groups with clients of their own.
     pub groups: u32,
     /// Readers, each of all logs.
     pub readers: u32,
@@ -225,6 +240,8 @@ pub struct Options {
     pub retention_ms: u64,
     /// `None`: no log is compacted.
     pub compaction: Option<CompactionOptions>,
+    /// `None`: there are no transactions.
+    pub transactions: Option<TransactionOptions>,
     /// The mean time between two changes of the catalogue, in milliseconds; 0: there are only the
     /// first topics.
     pub operate_ms: u64,
@@ -275,6 +292,7 @@ impl Options {
             replica: draw_replica(&mut random, value_bytes_max),
             retention_ms: 0,
             compaction: None,
+            transactions: None,
             operate_ms: if random.bool() { random.u64(150..=2_000) } else { 0 },
             moving: random.bool(),
             state_sync_ms: [200, 1_000, 10_000][random.usize(0..3)],
@@ -302,10 +320,9 @@ impl Options {
         match self.shape {
             Shape::Mixed => {}
             Shape::PowerLoss => {
-                self.faults = vec![(Fault::PowerAll, 1)];
+                (self.faults, self.core_first) = (vec![(Fault::PowerAll, 1)], false);
                 self.safety_ms = random.u64(5_000..=9_000);
                 self.fault_ms = random.u64(1_800..=3_000);
-                self.core_first = false;
             }
             Shape::Splits => {
                 let (split, slow) = ((Fault::Partition, 6), (Fault::SlowDisk, 3));
@@ -354,6 +371,7 @@ impl Options {
             }
             Shape::Groups => self.change_coordinators(random),
             Shape::Compaction => self.compact(random),
+            Shape::Transactions => self.transact(random),
             Shape::Moves => {
                 self.be_small(random.u32(1..=2), random.u32(1..=2));
                 self.nodes = random.usize(3..=5);
@@ -397,6 +415,30 @@ impl Options {
         self.retention_ms = if random.u8(0..3) == 0 { random.u64(500..=4_000) } else { 0 };
     }
 
+    /// Network and disks are fast, since a transaction waits for them a dozen times.
+    fn transact(&mut self, random: &mut fastrand::Rng) {
+        self.faults.extend([(Fault::Transfer, 12), (Fault::Pause, 16), (Fault::Kill, 2)]);
+        (self.value_bytes_max, self.store.log.segment_bytes) = (200, 4 << 10);
+        if random.u8(0..3) == 0 {
+            self.compact(random);
+        }
+        self.nodes = [3, 3, 3, 4][random.usize(0..4)];
+        self.topics = [(); 2].map(|()| TopicOptions { partitions: random.u32(1..=2), replicas: 3 }).into();
+        (self.producers, self.readers, self.think_us) = (1, 1, random.u64(100_000..=300_000));
+        self.network.latency_us_max = self.network.latency_us_max.min(2_000);
+        self.sync_us_max = self.sync_us_max.min(2_000);
+        (self.safety_ms, self.fault_ms) = (random.u64(3_000..=5_000), random.u64(400..=1_200));
+        self.replica.aborts_per_list = random.usize(1..=4);
+        let old_percent = [0, 50, 50, 100][random.usize(0..4)];
+        let timeout_ms = random.u64(500..=1_500);
+        self.transactions = Some(TransactionOptions { ids: random.usize(2..=3), old_percent, timeout_ms });
+    }
+
+    /// Whether the run needs the coordinators' logs.
+    pub fn has_coordinators(&self) -> bool {
+        self.groups > 0 || self.transactions.is_some()
+    }
+
     /// Three nodes, and one topic that stays as it is.
     fn be_small(&mut self, partitions: u32, producers: u32) {
         (self.nodes, self.producers, self.operate_ms) = (3, producers, 0);
@@ -419,6 +461,9 @@ impl fmt::Display for Options {
         writeln!(f, " state_sync_ms={}", self.state_sync_ms)?;
         if let Some(compaction) = self.compaction {
             writeln!(f, "  {compaction:?}")?;
+        }
+        if let Some(transactions) = self.transactions {
+            writeln!(f, "  {transactions:?}")?;
         }
         write!(f, "  faults every {} ms:", self.fault_ms)?;
         for (fault, weight) in &self.faults {

@@ -164,6 +164,20 @@ pub struct Counts {
     pub offset_commits: u64,
     /// Fetches of committed offsets that were answered.
     pub offset_fetches: u64,
+    /// Transactions that coordinators have committed.
+    pub commits: u64,
+    /// Those that they have aborted on request, or for a new epoch.
+    pub aborts: u64,
+    /// Those that have timed out.
+    pub timeouts: u64,
+    /// Instances of a transactional id that have ended because a newer one fenced them.
+    pub fenced: u64,
+    /// Times at which a transactional id was out of epochs.
+    pub new_producer_ids: u64,
+    /// Lists of aborts in logs.
+    pub abort_lists: u64,
+    /// Aborted batches that committed readers have left out.
+    pub aborted_reads: u64,
     /// Entries that changed a log's members.
     pub changes: u64,
     /// Intents that a log's leader confirmed.
@@ -226,6 +240,7 @@ impl fmt::Display for Report {
         write!(f, " states={} copies={} restored={} wiped={}", c.states_installed, c.copies, c.restored, c.wiped)?;
         write!(f, " offset_commits={} offset_fetches={}", c.offset_commits, c.offset_fetches)?;
         write!(f, " group_states={} forgotten={}", c.group_states_installed, c.group_states_forgotten)?;
+        write!(f, " commits={} aborts={} timeouts={} fenced={}", c.commits, c.aborts, c.timeouts, c.fenced)?;
         write!(f, " faults={} repaired={} starts_held={}", c.faults, c.repaired, c.starts_held)?;
         write!(f, " decayed={} lost={} refused_starts={}", c.decayed, c.lost, c.refused_starts)?;
         write!(f, " full_disks={} no_room={} less_room={}", c.full_disks, c.no_room, c.less_room)?;

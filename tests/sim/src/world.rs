@@ -1,8 +1,10 @@
 //! The world: nodes, network and clients, and the loop that takes one event after the other.
 
+mod calls;
 mod cleaners;
 mod clocks;
 mod cluster;
+mod committed_reads;
 pub mod coordinators;
 pub mod directory;
 mod disks;
@@ -22,6 +24,8 @@ mod requests;
 mod segments;
 mod starts;
 mod states;
+mod transactions;
+mod transfers;
 mod turns;
 
 use crate::checkers::Checkers;
@@ -69,6 +73,8 @@ pub enum Event {
     Start { node: usize },
     /// A client's request arrives at a node.
     Ask { node: usize, inbound: Box<Inbound> },
+    /// The same, on a connection that its client has given up.
+    AskLate { node: usize, life: u64, inbound: Box<Inbound> },
     /// A node's answer arrives at a client.
     Answer { asker: Asker, answer: Answer },
     /// A producer may send something new.
@@ -103,6 +109,10 @@ pub enum Event {
     Group { client: usize },
     /// It asks again.
     ResendGroup { client: usize, attempt: u64 },
+    /// A transactional producer goes on.
+    Transact { instance: usize, attempt: u64 },
+    /// Somebody reads committed records.
+    ReadCommitted,
     /// A reconciler looks at its catalogue.
     Reconcile { node: usize, life: u64 },
     /// The first topics are made, if there is a cluster.
@@ -155,6 +165,7 @@ pub struct World {
     pub(crate) queues: Vec<QueueProducer>,
     /// The clients of consumer groups.
     pub(crate) groups: Vec<GroupClient>,
+    pub(crate) transactions: transactions::Transactions,
     pub(crate) operators: Operators,
     /// Whether the first topics were asked for.
     pub(crate) founded: bool,
@@ -223,6 +234,7 @@ impl World {
             producers: Vec::new(),
             queues: Vec::new(),
             groups: Vec::new(),
+            transactions: transactions::Transactions::default(),
             operators: Operators::default(),
             founded: false,
             topics_made: 0,
@@ -266,6 +278,9 @@ impl World {
         if self.options.compaction.is_some() {
             self.schedule.after(MILLISECOND, Event::Clean);
         }
+        if self.options.transactions.is_some() {
+            self.schedule.after(MILLISECOND, Event::ReadCommitted);
+        }
         self.schedule_fault();
         self.schedule.after(MILLISECOND, Event::Watch);
         while self.phase != Phase::Over {
@@ -301,6 +316,8 @@ impl World {
             Event::Arrive(bundle) => self.on_arrive(*bundle)?,
             Event::Start { node } => self.on_start(node)?,
             Event::Ask { node, inbound } => self.on_ask(node, *inbound),
+            Event::AskLate { node, life, inbound } if self.is_alive(node, life) => self.on_ask(node, *inbound),
+            Event::AskLate { .. } => {}
             Event::Answer { asker, answer } => self.on_answer(asker, answer)?,
             Event::Produce { producer } => self.on_produce(producer),
             Event::Resend { producer, number } => self.send(producer, number),
@@ -318,6 +335,8 @@ impl World {
             Event::Coordinate { node, life } => self.on_coordinate(node, life)?,
             Event::Group { client } => self.on_group(client),
             Event::ResendGroup { client, attempt } => self.on_resend_group(client, attempt),
+            Event::Transact { instance, attempt } => self.on_transact(instance, attempt),
+            Event::ReadCommitted => self.on_read_committed()?,
             Event::Reconcile { node, life } => self.on_reconcile(node, life),
             Event::FoundTopics => self.on_found_topics(),
             Event::Operate => self.on_operate(),

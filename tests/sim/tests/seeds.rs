@@ -138,6 +138,23 @@ fn compaction_keeps_the_newest_record_of_each_key() {
 }
 
 #[test]
+fn transactions_are_whole_and_only_committed_ones_are_read() {
+    let reports = run_all(Shape::Transactions, 20, 2_000);
+    let happened = [
+        ("commits", sum(&reports, |c| c.commits)),
+        ("aborts", sum(&reports, |c| c.aborts)),
+        ("timeouts", sum(&reports, |c| c.timeouts)),
+        ("fenced instances", sum(&reports, |c| c.fenced)),
+        ("ids out of epochs", sum(&reports, |c| c.new_producer_ids)),
+        ("lists of aborts", sum(&reports, |c| c.abort_lists)),
+        ("aborted batches left out", sum(&reports, |c| c.aborted_reads)),
+        ("log starts moved", sum(&reports, |c| c.log_start_moves)),
+        ("passes", sum(&reports, |c| c.passes)),
+    ];
+    assert_happened("transactions", &reports, &happened);
+}
+
+#[test]
 fn power_loss_of_all_loses_nothing_acked() {
     let reports = run_all(Shape::PowerLoss, 100, 2_000);
     let (losses, acked) = (sum(&reports, |c| c.all_power_losses), sum(&reports, |c| c.acked));

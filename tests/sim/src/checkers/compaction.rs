@@ -1,12 +1,14 @@
 //! Compaction removes only what it may: readers get a subsequence of the committed records that has
-//! the newest one of each key, and no deleted key returns.
+//! the newest one of each key, and no deleted key returns. Markers and aborted records replace
+//! nothing, and go.
 
 use crate::trace::fingerprint;
 use bytes::Bytes;
 use dlog_core::batch::{self, OffsetRecord};
 use dlog_core::compaction::CompactionState;
 use dlog_core::compaction::entry::{Chunk, Entry, Finish, TIME_UNTRUSTED};
-use dlog_core::{Frame, FrameKind, LogIndex, Offset, Term, TimestampMs};
+use dlog_core::transaction::Marker;
+use dlog_core::{BatchHeader, Frame, FrameKind, LogIndex, Offset, Term, TimestampMs};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// A committed record.
@@ -14,6 +16,8 @@ use std::collections::{BTreeMap, BTreeSet};
 struct Known {
     hash: u64,
     is_tombstone: bool,
+    /// For a marker, and a record of a transaction that hasn't committed: the end of its batch.
+    hidden_until: Option<Offset>,
     /// The next record with the same key.
     replaced_by: Option<Offset>,
     /// When a pass with a trusted clock first covered it.
@@ -32,7 +36,9 @@ impl Known {
 pub struct Compaction {
     /// By offset.
     records: Vec<Known>,
-    newest: BTreeMap<Bytes, Offset>,
+    by_key: BTreeMap<Bytes, BTreeSet<Offset>>,
+    /// The records of each producer's open transaction.
+    open: BTreeMap<i64, Vec<OffsetRecord>>,
     chunks: BTreeMap<LogIndex, Chunk>,
     state: CompactionState,
     log_start: Offset,
@@ -75,7 +81,7 @@ impl Compaction {
         self.is_blind |= std::mem::replace(&mut self.last, frame.index).next() != frame.index;
         match frame.kind {
             _ if self.is_blind => {}
-            FrameKind::Records => records_of([&frame.payload].into_iter())?.iter().for_each(|found| self.add(found)),
+            FrameKind::Records => self.add(&frame.payload)?,
             FrameKind::LogStart => {
                 let offset = <u64 as prost::Message>::decode(frame.payload.clone());
                 self.log_start = self.log_start.max(Offset(offset.map_err(|error| error.to_string())?));
@@ -100,16 +106,44 @@ impl Compaction {
         Ok(())
     }
 
-    fn add(&mut self, found: &OffsetRecord) {
-        let (hash, is_tombstone) = (hash_of(found), found.record.value.is_none() && found.record.key.is_some());
-        self.records.push(Known { hash, is_tombstone, replaced_by: None, compacted: None, is_removed: false });
-        if let Some(before) = found.record.key.clone().and_then(|key| self.newest.insert(key, found.offset)) {
-            self.records[before.0 as usize].replaced_by = Some(found.offset);
+    fn add(&mut self, batch: &Bytes) -> Result<(), String> {
+        let header = BatchHeader::decode(batch).map_err(|error| error.to_string())?;
+        let mut records = records_of([batch].into_iter())?;
+        self.records.extend(records.iter().map(|found| Known {
+            hash: hash_of(found),
+            is_tombstone: false,
+            hidden_until: Some(header.next_offset()),
+            replaced_by: None,
+            compacted: None,
+            is_removed: false,
+        }));
+        if header.is_control() {
+            records =
+                self.open.remove(&header.producer_id).filter(|_| Marker::batch_commits(batch)).unwrap_or_default();
+        } else if header.is_transactional() {
+            self.open.entry(header.producer_id).or_default().append(&mut records);
         }
+        records.iter().for_each(|found| self.show(found));
+        Ok(())
+    }
+
+    /// A record counts from now on. If it is of a transaction, newer ones may count already.
+    fn show(&mut self, OffsetRecord { offset, record }: &OffsetRecord) {
+        let known = &mut self.records[offset.0 as usize];
+        (known.hidden_until, known.is_tombstone) = (None, record.value.is_none() && record.key.is_some());
+        let Some(same) = record.key.clone().map(|key| self.by_key.entry(key).or_default()) else { return };
+        known.replaced_by = same.range(*offset..).next().copied();
+        if let Some(before) = same.range(..*offset).next_back() {
+            self.records[before.0 as usize].replaced_by = Some(*offset);
+        }
+        same.insert(*offset);
     }
 
     fn check_pass(&mut self, finish: &Finish, delete_retention_ms: u64) -> Result<(), String> {
         let (to, mut kept) = (finish.pass.to, BTreeSet::new());
+        if let Some(open) = self.open.values().flatten().find(|found| found.offset < to) {
+            return Err(format!("compaction to {to} has passed the open transaction at {}", open.offset));
+        }
         for listed in &finish.directory {
             let batches = self.chunks.get(&listed.index).and_then(|chunk| chunk.batches().ok());
             let batches = batches.ok_or_else(|| format!("compaction lists a chunk that isn't there: {listed:?}"))?;
@@ -121,7 +155,9 @@ impl Compaction {
             let is_old =
                 known.compacted.is_some_and(|at| finish.at.0.saturating_sub(at.0) >= delete_retention_ms as i64);
             let may_expire = known.is_tombstone && is_old && offset.plus(1) < to && offset < below;
-            let must_go = known.is_removed || known.is_replaced_below(to);
+            // The last batch stays, whatever it is.
+            let is_hidden = known.hidden_until.is_some_and(|end| end < to);
+            let must_go = known.is_removed || is_hidden || known.is_replaced_below(to);
             match kept.contains(&offset) {
                 true if must_go => return Err(format!("compaction to {to} has kept the outdated record {offset}")),
                 false if !must_go && !may_expire => {
@@ -165,7 +201,8 @@ impl Compaction {
         if offsets.last().map(|last| last.plus(1)) != Some(next) {
             return Err(format!("a read from {from} has the records {offsets:?}, but says {next}"));
         }
-        let may_be_missing = |known: &Known| known.is_tombstone || known.is_replaced_below(to);
+        let may_be_missing =
+            |known: &Known| known.is_tombstone || known.hidden_until.is_some() || known.is_replaced_below(to);
         let is_lost = |offset: &Offset| {
             offsets.binary_search(offset).is_err() && !may_be_missing(&self.records[offset.0 as usize])
         };

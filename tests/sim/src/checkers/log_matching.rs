@@ -111,6 +111,11 @@ impl CommittedLog {
         self.frames.last().map_or(Offset::ZERO, |frame| frame.next_offset)
     }
 
+    /// The term of the last frame.
+    pub fn term(&self) -> Term {
+        self.frames.last().map_or(Term::ZERO, |frame| frame.term)
+    }
+
     /// The last index.
     pub fn last(&self) -> LogIndex {
         LogIndex(self.frames.len() as u64)

@@ -52,11 +52,9 @@ fn bound_of_mutant(mutant: Mutant) -> (Place, u64) {
         Mutant::LeavesWithoutHandover => (Place::Scenario("leader_leaves"), 1),
         Mutant::DroppedBeforeFinish | Mutant::SnapshotWithoutFinish => (Place::Cluster(Shape::Compaction), 40),
         Mutant::TombstoneInFirstPass => (Place::Cluster(Shape::Compaction), 10),
-        Mutant::MarkerBeforeDecision
-        | Mutant::MarkerOfAnyNumber
-        | Mutant::MarkerIgnoredInCheck
-        | Mutant::CheckUnconfirmed
-        | Mutant::LateRequestTaken => (groups, 100),
+        Mutant::MarkerBeforeDecision | Mutant::MarkerOfAnyNumber => (Place::Cluster(Shape::Transactions), 30),
+        Mutant::LateRequestTaken => (Place::Cluster(Shape::Transactions), 100),
+        Mutant::MarkerIgnoredInCheck | Mutant::CheckUnconfirmed => (Place::Cluster(Shape::Transactions), 300),
         Mutant::QueuedIsDurable => (mixed, 80),
         Mutant::NoCheckpointUnreported => (mixed, 300),
         Mutant::TruncationForgotten => (Place::Cluster(Shape::Behind), 60),

@@ -6,6 +6,8 @@ use crate::report::{Failure, Kind};
 const FINDERS: &[(&str, &str)] = &[
     ("scenario ", "its checks"),
     ("compaction ", "compaction"),
+    ("is torn", "transactions: torn"),
+    ("transaction", "transactions"),
     ("which are still needed", "replica: dropped too soon"),
     ("is a second empty one", "log matching: empty entries"),
     ("the members as of", "members"),

@@ -91,7 +91,10 @@ impl World {
             (Purpose::Found { node, life }, _) => self.register(node, life),
             (Purpose::Confirm(..), CommandOutcome::ReplicasConfirmed { .. }) => self.counts.confirmed += 1,
             (Purpose::Create, CommandOutcome::TopicCreated { topic, .. }) => self.allocate(*topic),
-            (Purpose::Coordinators, CommandOutcome::TopicCreated { .. }) => self.make_groups(),
+            (Purpose::Coordinators, CommandOutcome::TopicCreated { .. }) => {
+                self.make_groups();
+                self.make_instances();
+            }
             (Purpose::Producers(topic), CommandOutcome::ProducerIds { first, .. }) => {
                 self.make_producers(topic, *first)
             }
@@ -147,7 +150,7 @@ impl World {
         for topic in self.options.topics.clone() {
             self.create_topic(topic);
         }
-        if self.options.groups > 0 {
+        if self.options.has_coordinators() {
             self.command(CommandBody::CreateCoordinators(CreateCoordinators {}), Purpose::Coordinators);
         }
         if self.options.operate_ms > 0 {
@@ -280,6 +283,8 @@ impl World {
         let is_own = topic.is_some_and(|topic| topic.name.is_reserved());
         let kind = match self.options.moving && self.client_random.u8(0..3) > 0 {
             true => 6,
+            // Transfers need their two topics.
+            false if self.options.transactions.is_some() => 4,
             false => self.client_random.u8(0..14),
         };
         match (kind, topic) {

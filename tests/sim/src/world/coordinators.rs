@@ -1,6 +1,7 @@
 //! The tasks of a node's coordinators. Each is a shell around the production [`Driver`]: it passes
 //! proposals and read indexes to the replica, and answers to the clients.
 
+use super::calls::check_not_deposed;
 use super::{Event, Phase, World};
 use crate::clients::{Answer, Asker};
 use crate::node::{Inbound, Process, node_of};
@@ -23,8 +24,13 @@ const OPTIONS: DriverOptions = DriverOptions { entry_bytes: 500, expire_every: D
 /// Now and then a busy machine doesn't run a task, for as long as it takes to lose the lead and win
 /// it back.
 const STALL_MS_MAX: u64 = 1_500;
-/// A task stalls before one in this many of its proposals and read indexes.
+/// A task stalls before one in this many of its proposals and read indexes. A transaction has
+/// about eight.
 const STALL_ONE_IN: u8 = 24;
+/// The leader hands over just before one in this many decisions about a transaction is proposed.
+const DEPOSED_ONE_IN: u8 = 10;
+/// So low that every transactional id gets new producer ids.
+const EPOCH_MAX: i16 = 5;
 
 impl Caller for Asker {
     fn is_gone(&self) -> bool {
@@ -69,11 +75,17 @@ pub struct Coordinators {
 
 struct Task {
     log: LogId,
-    driver: Driver<Coordinator<Asker>>,
+    driver: Driver<Coordinator<Asker, EPOCH_MAX>>,
     /// Whether the replica's next reply is to a read index, and not to a proposal.
     awaits_read_index: bool,
     /// A request to the replica that the task sends only at this time, in nanoseconds.
     stalled: Option<(u64, Inbound)>,
+}
+
+impl Task {
+    fn new(log: LogId) -> Task {
+        Task { log, driver: Driver::new(OPTIONS), awaits_read_index: false, stalled: None }
+    }
 }
 
 impl Coordinators {
@@ -84,18 +96,19 @@ impl Coordinators {
 }
 
 impl World {
-    /// A request about a group has arrived at a node. The first one starts its coordinator's task.
+    /// A request has arrived at a node. The first one starts its coordinator's task.
     pub(crate) fn ask_coordinator(&mut self, node: usize, log: LogId, asker: Asker, request: Request) {
-        if matches!(request, Request::Commit(_)) && self.outruns_shard(node) {
-            // The commit is lost, so its client finds the next leader while this one still gets fetches.
+        let changes = matches!(request, Request::Commit(_)) || matches!(asker, Asker::Instance { .. });
+        if changes && self.outruns_shard(node) {
+            // The request is lost, so its client finds the next leader while this one still gets
+            // fetches and checks.
             return self.answer(asker, Answer::Broken);
         }
         let Some(process) = &mut self.nodes[node].process else { return self.answer(asker, Answer::Broken) };
         let here = process.by_log.get(&log).and_then(|replica| Some((*replica, process.progress.get(replica)?)));
         let progress = here.map(|(_, progress)| progress);
         if let Some((replica, _)) = here.filter(|(_, progress)| progress.role == Role::Leader) {
-            let new = || Task { log, driver: Driver::new(OPTIONS), awaits_read_index: false, stalled: None };
-            process.coordinators.tasks.entry(replica).or_insert_with(new).driver.request(request, asker);
+            process.coordinators.tasks.entry(replica).or_insert_with(|| Task::new(log)).driver.request(request, asker);
             return self.want_coordinate(node);
         }
         let leader = progress.and_then(|progress| progress.leader).map(|replica| replica.node());
@@ -103,9 +116,27 @@ impl World {
         self.answer(asker, Answer::Refused(Box::new(error.with_leader(leader, None))));
     }
 
+    /// A new leader finishes the transactions of the old one, and waits for no request.
+    pub(crate) fn resume_transactions(&mut self, replica: ReplicaId) {
+        let log = self.directory.log_of(replica).filter(|log| self.transactions.logs.contains(log));
+        if let (Some(log), Some(process)) = (log, &mut self.nodes[node_of(replica)].process) {
+            process.coordinators.tasks.entry(replica).or_insert_with(|| Task::new(log));
+        }
+    }
+
+    /// Gives a task the result of one of its messages.
+    pub(crate) fn tell_coordinator(&mut self, replica: ReplicaId, asker: Asker, request: Request) {
+        let process = self.nodes[node_of(replica)].process.as_mut();
+        if let Some(task) = process.and_then(|process| process.coordinators.tasks.get_mut(&replica)) {
+            task.driver.request(request, asker);
+            self.want_coordinate(node_of(replica));
+        }
+    }
+
     /// Whether a node is paused but for its coordinators, which then don't learn that they are deposed.
     fn outruns_shard(&self, node: usize) -> bool {
-        self.options.shape == Shape::Groups && self.nodes[node].paused_until > self.schedule.now()
+        matches!(self.options.shape, Shape::Groups | Shape::Transactions)
+            && self.nodes[node].paused_until > self.schedule.now()
     }
 
     /// Gives the tasks of a node their turn soon. Every tick does so too, which serves their timers.
@@ -159,9 +190,10 @@ impl World {
                 }
                 Action::ReadIndex => self.ask_replica(process, task, Inbound::ReadIndex { log, asker }),
                 Action::Answer(answers) => {
+                    answers.iter().try_for_each(|(asker, _)| check_not_deposed(*asker, status.leads))?;
                     answers.into_iter().for_each(|(asker, answer)| self.answer(asker, Answer::OfGroup(answer)));
                 }
-                Action::Send(_) => unreachable!("no client opens a transaction"),
+                Action::Send(messages) => messages.into_iter().try_for_each(|it| self.send_message(replica, it))?,
                 Action::Redirect { cause: Cause::Unreadable(group), .. } => {
                     return Err(Failure::crash(format!("node {node}: {group}")));
                 }
@@ -174,8 +206,13 @@ impl World {
     /// Passes a proposal or a read index to the replica, sometimes after a stall.
     fn ask_replica(&mut self, process: &mut Process, task: &mut Task, inbound: Inbound) {
         task.awaits_read_index = matches!(inbound, Inbound::ReadIndex { .. });
+        let decides = task.driver.decided_callers().any(|asker| self.is_ending(*asker));
+        if decides && self.phase == Phase::Safety && self.random.u8(0..DEPOSED_ONE_IN) == 0 {
+            process.inbox.push_back(Inbound::Transfer(task.log));
+        }
         let has_decided = task.driver.decided_callers().next().is_some();
-        if !has_decided || self.phase != Phase::Safety || self.random.u8(0..STALL_ONE_IN) != 0 {
+        let one_in = if self.options.transactions.is_some() { STALL_ONE_IN * 8 } else { STALL_ONE_IN };
+        if !has_decided || self.phase != Phase::Safety || self.random.u8(0..one_in) != 0 {
             return process.inbox.push_back(inbound);
         }
         task.stalled = Some((self.schedule.now() + self.random.u64(0..=STALL_MS_MAX) * MILLISECOND, inbound));

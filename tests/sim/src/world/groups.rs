@@ -126,6 +126,7 @@ impl World {
 
     /// Whether a log has clients.
     pub(crate) fn is_used(&self, log: LogId) -> bool {
-        !log.has_state() || self.groups.iter().any(|client| client.log == log)
+        let has_group = self.groups.iter().any(|client| client.log == log);
+        !log.has_state() || has_group || self.transactions.logs.contains(&log)
     }
 }

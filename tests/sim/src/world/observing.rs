@@ -5,7 +5,8 @@ use crate::checkers::log_matching::Seen;
 use crate::clients::batches::key_of;
 use crate::node::Lost;
 use crate::report::Failure;
-use dlog_core::{Frame, FrameKind, LogId, LogIndex, ReplicaId};
+use dlog_core::transaction::Entry;
+use dlog_core::{BatchHeader, Frame, FrameKind, LogId, LogIndex, ReplicaId};
 
 /// Bytes of frames that the checkers read at once.
 const OBSERVE_BYTES: usize = 64 << 10;
@@ -80,11 +81,17 @@ impl World {
         if checks.log.observe(frame)? == Seen::Known {
             return Ok(());
         }
-        if frame.kind == FrameKind::Records {
+        if frame.kind == FrameKind::Records && !BatchHeader::has_control_flag(&frame.payload) {
             checks.acks.committed(key_of(&frame.payload), frame.base_offset, frame.record_count)?;
             self.counts.stamps_back += u64::from(checks.stamps.committed(frame)?);
         }
         let delete_retention_ms = self.options.compaction.map(|options| options.settings.delete_retention_ms);
-        delete_retention_ms.map_or(Ok(()), |ms| checks.compaction.committed(frame, ms))
+        delete_retention_ms.map_or(Ok(()), |ms| checks.compaction.committed(frame, ms))?;
+        if self.options.transactions.is_some() && !log.has_state() {
+            self.counts.abort_lists +=
+                u64::from(frame.kind == FrameKind::Transaction && !Entry::is_begin(&frame.payload));
+            self.checkers.transactions.committed(log, frame)?;
+        }
+        Ok(())
     }
 }

@@ -136,9 +136,11 @@ impl World {
             && self.founded
             && self.operators.pending().all(|pending| pending.since >= began);
         answered
+            && self.transactions_go_on()
             && self.directory.all_logs().iter().all(|log| {
                 (self.fresh.contains(log) && self.is_compacted_again(*log))
                     || !self.is_used(*log)
+                    || self.transactions.logs.contains(log)
                     || !self.is_owed(*log)
             })
             && self.groups.iter().all(|client| {
@@ -166,6 +168,7 @@ impl World {
         let settled = logs.iter().all(|log| self.directory.is_settled(*log)) && self.is_evacuated();
         quiet
             && answered
+            && self.running_instances().next().is_none()
             && settled
             && (0..self.nodes.len()).all(|node| !self.owes_checkpoint(node))
             && self.is_catalogue_equal()
@@ -208,7 +211,8 @@ impl World {
             let status = machine.status();
             let all = [status.last, status.progress.commit, status.persisted, status.written];
             let starts = status.progress.log_start >= checks.log_start;
-            starts && all.iter().all(|index| *index == last) && status.progress.read_bound == end
+            let ends = status.progress.read_bound == end && status.progress.open_from.is_none();
+            starts && all.iter().all(|index| *index == last) && ends
         })
     }
 
@@ -249,7 +253,7 @@ impl World {
                         let now = s.progress;
                         text += &format!("\n    node {node}: {:?} term {} leader {:?}", now.role, now.term, now.leader);
                         text += &format!(" last {} persisted {} written {}", s.last, s.persisted, s.written);
-                        text += &format!(" commit {} bound {}", now.commit, now.read_bound);
+                        text += &format!(" commit {} bound {} open {:?}", now.commit, now.read_bound, now.open_from);
                         text += &format!(" pinned {} waits {:?}", s.pinned_bytes, s.unpersisted_since);
                     }
                     None => text += &format!("\n    node {node}: down"),
@@ -262,6 +266,9 @@ impl World {
         }
         for client in self.groups.iter().filter(|client| client.question.is_some()) {
             text += &format!("\n  a client of {} waits: {client:?}", client.group);
+        }
+        for instance in self.running_instances() {
+            text += &format!("\n  an instance of id {} is at {:?}", instance.id, instance.steps.front());
         }
         for queue in self.queues.iter().filter(|queue| queue.waits() > 0) {
             text += &format!(
@@ -293,6 +300,10 @@ impl World {
         finished.map_err(Failure::correctness)?;
         self.counts.elections = self.checkers.leaders.elections();
         self.read_to_the_end()?;
+        if self.options.transactions.is_some() {
+            self.checkers.transactions.finish().map_err(Failure::correctness)?;
+            self.read_all_committed()?;
+        }
         if self.options.shape == Shape::PowerLoss {
             for node in 0..self.nodes.len() {
                 self.nodes[node].process = None;

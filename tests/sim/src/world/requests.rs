@@ -103,6 +103,12 @@ impl World {
             // It is on the same node.
             return self.schedule.after(MICROSECOND, Event::Answer { asker, answer });
         }
+        if let Asker::Node { from, to, .. } = asker {
+            for delay in self.call_delays(to, from) {
+                self.schedule.after(delay, Event::Answer { asker, answer: answer.clone() });
+            }
+            return;
+        }
         let delay = self.client_random.u64(50..2_000) * MICROSECOND;
         let broken = self.phase == Phase::Safety && self.client_random.u8(0..100) == 0;
         let answer = if broken { Answer::Broken } else { answer };
@@ -117,6 +123,7 @@ impl World {
             Asker::Coordinator { replica, .. } => self.directory.log_of(replica),
             Asker::Group { client, .. } => Some(self.groups[client].log),
             Asker::Command { .. } => Some(LogId::GROUP_ZERO),
+            Asker::Instance { .. } | Asker::Node { .. } => None,
         };
         self.trace.note(self.schedule.now(), log, format_args!("answer to {asker:?}: {answer:?}"));
         match (asker, answer) {
@@ -148,6 +155,11 @@ impl World {
                 Ok(())
             }
             (Asker::Group { client, attempt }, answer) => self.on_group_answer(client, attempt, answer),
+            (Asker::Instance { instance, attempt }, answer) => self.on_instance_answer(instance, attempt, answer),
+            (Asker::Node { call, .. }, answer) => {
+                self.on_call_answer(asker, call, answer);
+                Ok(())
+            }
             (Asker::Coordinator { replica, life }, answer) => {
                 self.on_coordinator_reply(replica, life, answer);
                 Ok(())
@@ -282,7 +294,8 @@ impl World {
         self.check_read(log, from, &read, clean_to).map_err(text)?;
         self.counts.batches_read += read.batches.len() as u64;
         self.note_of(replica, format_args!("reader {reader} read replica {replica} from {from} to {}", read.next));
-        self.take_answer(reader, log, from, &read, from < clean_to).map_err(text)
+        let has_gaps = from < clean_to || self.options.transactions.is_some();
+        self.take_answer(reader, log, from, &read, has_gaps).map_err(text)
     }
 
     /// Every reader reads on from each replica until its end.
@@ -377,6 +390,7 @@ fn asker_of(inbound: &Inbound) -> Option<Asker> {
         | Inbound::ReadIndex { asker, .. }
         | Inbound::Command { asker, .. }
         | Inbound::Group { asker, .. }
+        | Inbound::Marker { asker, .. }
         | Inbound::MoveLogStart { asker, .. } => Some(*asker),
         _ => None,
     }

@@ -36,7 +36,7 @@ impl World {
     pub(crate) fn tick_states(&mut self, node: usize) {
         let every = self.options.state_sync_ms * MILLISECOND;
         let due = |process: &Process| self.schedule.now() >= process.states.synced_at + every;
-        if self.options.groups > 0 && self.nodes[node].process.as_ref().is_some_and(due) {
+        if self.options.has_coordinators() && self.nodes[node].process.as_ref().is_some_and(due) {
             self.want_apply_states(node);
         }
     }

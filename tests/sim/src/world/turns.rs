@@ -12,7 +12,7 @@ use crate::schedule::MICROSECOND;
 use dlog_consensus::{FetchError, Input, MessageKind, Output, PeerMessage, Reply, Role, WriteId};
 use dlog_core::error::{ErrorCode, ErrorDetail, Stage};
 use dlog_core::write::{ReplicaWrite, WriteOp};
-use dlog_core::{Frame, LogId, MonotonicTime, Offset, ReplicaId, Term};
+use dlog_core::{Frame, LogId, MonotonicTime, Offset, ReplicaId, Term, TimestampMs};
 use dlog_shard::{CommitterMessage, MESSAGES_PER_TURN, ProducerTable, ReplicatorOutput};
 use dlog_storage::LoseUnsynced;
 use std::collections::BTreeMap;
@@ -111,30 +111,18 @@ impl World {
         let replicator = &mut process.shard.replicator;
         match inbound {
             Inbound::TakeProducers | Inbound::Stop | Inbound::Group { .. } => unreachable!("taken by the caller"),
-            Inbound::Propose { log, asker, proposal } => {
-                let Some(replica) = self.replica_here(process, log, asker) else { return Ok(()) };
-                process.shard.replicator.propose(now, replica, proposal, asker);
+            Inbound::Propose { log, asker, .. }
+            | Inbound::ReadIndex { log, asker }
+            | Inbound::MoveLogStart { log, asker, .. }
+            | Inbound::Command { log, asker, .. }
+            | Inbound::Compaction { log, asker, .. }
+            | Inbound::Marker { log, asker, .. } => {
+                if let Some(replica) = self.replica_here(process, log, asker) {
+                    take_request(process, (now, self.wall_clock(node)), replica, inbound);
+                }
             }
-            Inbound::ReadIndex { log, asker } => {
-                let Some(replica) = self.replica_here(process, log, asker) else { return Ok(()) };
-                process.shard.replicator.ask(now, replica, asker, |request| Input::ReadIndex { request });
-            }
-            Inbound::MoveLogStart { log, asker, per_mille } => {
-                let Some(replica) = self.replica_here(process, log, asker) else { return Ok(()) };
-                let machine = process.shard.replicator.host().get(replica);
-                let end = machine.map_or(0, |machine| machine.progress().high_watermark.0);
-                let to = Offset(end * per_mille / 1000);
-                process.shard.replicator.ask(now, replica, asker, |request| Input::MoveLogStart { request, to });
-            }
-            Inbound::Command { log, asker, command, term } => {
-                let Some(replica) = self.replica_here(process, log, asker) else { return Ok(()) };
-                let input = |request| Input::ProposeCommand { request, command, term };
-                process.shard.replicator.ask(now, replica, asker, input);
-            }
-            Inbound::Compaction { log, asker, entry, term } => {
-                let Some(replica) = self.replica_here(process, log, asker) else { return Ok(()) };
-                let input = |request| Input::ProposeCompaction { request, entry, term };
-                process.shard.replicator.ask(now, replica, asker, input);
+            Inbound::Checked(at, check, result) => {
+                replicator.step(now, at, Input::TransactionChecked { check, result })
             }
             Inbound::Disk(disk) => replicator.set_disk(now, disk),
             Inbound::Report(report) => process.shard.hear(now, report),
@@ -252,11 +240,12 @@ impl World {
             Output::Aborts(aborts) => {
                 self.nodes[node].process.as_mut().expect("it speaks").aborts.insert(replica, aborts);
             }
-            Output::CheckTransaction { .. } => unreachable!("no client sends a transactional batch"),
+            Output::CheckTransaction { check, ask } => self.send_partition_check(replica, check, ask),
             Output::Role(now) => {
                 self.note_of(replica, format_args!("{replica} role {now:?}"));
                 if let Some(process) = self.nodes[node].process.as_mut().filter(|process| process.has_groups(replica)) {
                     process.progress.insert(replica, now);
+                    self.resume_transactions(replica);
                     self.want_coordinate(node);
                 }
             }
@@ -432,9 +421,7 @@ impl World {
             Ok(Reply::Appended(appended)) => Answer::Appended(appended),
             Ok(Reply::ReadIndex { high_watermark, .. }) => Answer::End(high_watermark),
             Ok(Reply::LogStart { log_start }) => Answer::Start(log_start),
-            Ok(Reply::Command { index }) if matches!(asker, Asker::Coordinator { .. } | Asker::Cleaner { .. }) => {
-                Answer::Committed(index)
-            }
+            Ok(Reply::Command { index }) if !matches!(asker, Asker::Command { .. }) => Answer::Committed(index),
             Ok(Reply::Command { index }) => return self.command_committed(node, index, asker),
             Err(error) => {
                 self.counts.disk_full += u64::from(error.code == ErrorCode::DiskFull);
@@ -443,6 +430,30 @@ impl World {
         };
         self.answer(asker, answer);
         Ok(())
+    }
+}
+
+/// Gives a request to the replica that it is for.
+fn take_request(process: &mut Process, (now, at): (MonotonicTime, TimestampMs), replica: ReplicaId, inbound: Inbound) {
+    let replicator = &mut process.shard.replicator;
+    match inbound {
+        Inbound::Propose { asker, proposal, .. } => replicator.propose(now, replica, proposal, asker),
+        Inbound::ReadIndex { asker, .. } => replicator.ask(now, replica, asker, |request| Input::ReadIndex { request }),
+        Inbound::MoveLogStart { asker, per_mille, .. } => {
+            let end = replicator.host().get(replica).map_or(0, |machine| machine.progress().high_watermark.0);
+            let to = Offset(end * per_mille / 1000);
+            replicator.ask(now, replica, asker, |request| Input::MoveLogStart { request, to });
+        }
+        Inbound::Command { asker, command, term, .. } => {
+            replicator.ask(now, replica, asker, |request| Input::ProposeCommand { request, command, term });
+        }
+        Inbound::Compaction { asker, entry, term, .. } => {
+            replicator.ask(now, replica, asker, |request| Input::ProposeCompaction { request, entry, term });
+        }
+        Inbound::Marker { asker, marker, .. } => {
+            replicator.ask(now, replica, asker, |request| Input::ProposeMarker { request, marker, at });
+        }
+        _ => unreachable!("only requests name a log and an asker"),
     }
 }
 
