@@ -32,9 +32,12 @@ pub struct PeerPool {
     node: NodeId,
     book: Arc<AddressBook>,
     auth: Arc<Auth>,
-    /// The connections by address and lane, each with the TLS settings that it was made with.
-    channels: Mutex<BTreeMap<(String, Lane), (Option<TlsClient>, Channel)>>,
+    /// By address and lane.
+    channels: Mutex<BTreeMap<(String, Lane), Kept>>,
 }
+
+/// A connection, and the TLS settings that it was made with.
+type Kept = (Option<TlsClient>, Channel);
 
 /// A connection to a peer. Each has a limit on its calls. Checks wait for markers, and both can be
 /// many while a majority is missing, so neither may use up the limit of other calls.

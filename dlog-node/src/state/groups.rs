@@ -105,7 +105,9 @@ impl Groups {
     /// Passes the result of a message to its coordinator. A coordinator that has moved repeats the
     /// message.
     pub(crate) fn tell(&self, context: &NodeContext, log: LogId, request: Request) {
-        let _ = self.queue(context, log).map(|queue| queue.send((request, Waiting(oneshot::channel().0))));
+        if let Ok(queue) = self.queue(context, log) {
+            let _ = queue.send((request, Waiting(oneshot::channel().0)));
+        }
     }
 
     /// The states of the coordinators that this node leads, by their numbers.
