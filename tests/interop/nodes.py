@@ -101,13 +101,16 @@ class Nodes:
                 self.commands[name], stdin=subprocess.DEVNULL, stderr=log, stdout=log, env=self.environment
             )
 
+    def kill(self, name):
+        """Kills a node; returns its name."""
+        self.processes[name].kill()
+        self.processes[name].wait()
+        return name
+
     def kill_leader(self, topic):
         """Kills who leads partition 0 of a topic; returns its name."""
         partitions = json.loads(dlog(self.servers, "partition", "list", topic, "--output", "json"))
-        leader = partitions[0]["leader"]
-        self.processes[leader].kill()
-        self.processes[leader].wait()
-        return leader
+        return self.kill(partitions[0]["leader"])
 
     def start_again(self, name):
         self.start(name)

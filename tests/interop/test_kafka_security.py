@@ -11,6 +11,7 @@ import urllib.request
 import confluent_kafka
 import kafka
 import kafka_clients
+import kafka_transactions
 from confluent_kafka import admin as acl
 from kafka_clients import TIMEOUT
 from nodes import DLOG, Nodes, dlog
@@ -91,6 +92,17 @@ class Closed(unittest.TestCase):
         self.addCleanup(consumer.close)
         consumer.subscribe([topic])
         return consumer
+
+    def test_a_user_has_transactions_under_its_own_name_only(self):
+        settings = self.owner("bank")
+        producer = kafka_transactions.Confluent(self.nodes.servers, "bank.transfers", **settings)
+        self.addCleanup(producer.close)
+        producer.begin()
+        producer.write("bank", [(0, b"one")])
+        producer.commit()
+        self.assertEqual(producer.read("bank", 1, 1), [(0, 0, b"one")])
+        with self.assertRaisesRegex(confluent_kafka.KafkaException, "TRANSACTIONAL_ID_AUTHORIZATION_FAILED"):
+            kafka_transactions.Confluent(self.nodes.servers, "transfers", **settings)
 
     def test_librdkafka_needs_no_more_than_write_and_read(self):
         settings = self.owner("shop")
