@@ -6,7 +6,9 @@ use crate::testing::TestNode;
 use crate::testing::closed::{ADMIN, ClosedNode};
 use bytes::Bytes;
 use dlog_core::{BatchBuilder, Codec, Record, TimestampMs};
-use dlog_replication::command::{Command, CommandBody, CommandId, RaiseLevel};
+use dlog_node::testing::apply;
+use dlog_node::testing::groups::Coordinating;
+use dlog_replication::command::{CommandBody, RaiseLevel, RegisterNode};
 use dlog_replication::{Catalogue, LEVEL_BEFORE};
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::*;
@@ -237,9 +239,13 @@ async fn transactions_wait_for_the_end_of_an_upgrade() {
     let client = &mut Client::of(&node).await;
     assert!(is_announced(client).await);
     let mut old = Catalogue::new();
-    let raise = Command::new(CommandId(1), CommandBody::RaiseLevel(RaiseLevel { level: LEVEL_BEFORE }));
-    old.apply(dlog_core::LogIndex(1), &raise.encode());
+    apply(&mut old, CommandBody::RaiseLevel(RaiseLevel { level: LEVEL_BEFORE }));
+    let (name, client_address, peer_address) = ("n1".into(), "127.0.0.1:7001".into(), "127.0.0.1:8001".into());
+    let register = RegisterNode { node: 1, name, client_address, peer_address, ..RegisterNode::default() };
+    apply(&mut old, CommandBody::RegisterNode(RegisterNode { version: "0".into(), shards: 1, boot: 1, ..register }));
     node.catalogue.send_replace(old.into());
+    // The node asks group 0 before it refuses.
+    let _world = Coordinating::start(node, "t");
     assert!(!is_announced(client).await);
     let found: FindCoordinatorResponse = client.ask(ApiKey::FindCoordinator, 3, &find()).await;
     assert!(found.error_message.is_some_and(|text| text.contains("finish-upgrade")));
