@@ -8,15 +8,24 @@ use kafka_protocol::ResponseError;
 use kafka_protocol::messages::delete_records_request::DeleteRecordsPartition;
 use kafka_protocol::messages::delete_records_response::{DeleteRecordsPartitionResult, DeleteRecordsTopicResult};
 use kafka_protocol::messages::{ApiKey, DeleteRecordsRequest, DeleteRecordsResponse, TopicName};
+use std::time::Duration;
+use tokio::time::Instant;
 
 /// Delete all records up to the high watermark.
 const ALL: i64 = -1;
+/// The longest wait for the transactions among the records. A client may have committed one just now,
+/// and then its marker is still on its way.
+const MARKERS_WAIT: Duration = Duration::from_secs(1);
 
 /// Handles each partition on its own: one may fail and another succeed.
 pub async fn answer(broker: &Broker, request: DeleteRecordsRequest) -> DeleteRecordsResponse {
     // All deletions start before the first one is awaited, so they run in parallel.
-    let partitions = request.topics.iter().flat_map(|topic| topic.partitions.iter().map(|part| (&topic.name, part)));
-    let begun: Vec<Result<Trimming, i16>> = partitions.map(|(topic, part)| begin(broker, topic, part)).collect();
+    let (mut begun, deadline) = (Vec::new(), Instant::now() + MARKERS_WAIT);
+    for topic in &request.topics {
+        for partition in &topic.partitions {
+            begun.push(begin(broker, &topic.name, partition, deadline).await);
+        }
+    }
     let mut begun = begun.into_iter();
     let mut topics = Vec::with_capacity(request.topics.len());
     for topic in request.topics {
@@ -40,12 +49,21 @@ pub async fn answer(broker: &Broker, request: DeleteRecordsRequest) -> DeleteRec
     DeleteRecordsResponse::default().with_topics(topics)
 }
 
-fn begin(broker: &Broker, topic: &TopicName, partition: &DeleteRecordsPartition) -> Result<Trimming, i16> {
+async fn begin(
+    broker: &Broker,
+    topic: &TopicName,
+    partition: &DeleteRecordsPartition,
+    deadline: Instant,
+) -> Result<Trimming, i16> {
     // The request has no leader epoch.
     let (replica, _) = broker.leading(Operation::Delete, topic, partition.partition_index, -1)?;
     let to = match partition.offset {
         ALL => None,
         offset => Some(Offset(u64::try_from(offset).map_err(|_| ResponseError::OffsetOutOfRange.code())?)),
     };
+    let (mut watch, end) = (replica.watch(), to.unwrap_or(replica.progress().high_watermark));
+    let ended = watch.wait_for(|progress| progress.open_from.is_none_or(|first| first >= end));
+    // After the deadline, the trim stops at the open transaction, or is refused.
+    drop(tokio::time::timeout_at(deadline, ended).await);
     trim::begin(broker.context(), &broker.caller, &replica, to).map_err(|error| broker.number(&error))
 }
