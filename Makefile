@@ -21,7 +21,7 @@ WITH_FULL_ROCKSDB = full=$$(scripts/rocksdb.sh --full) && ROCKSDB_LIB_DIR=$$full
 .DEFAULT_GOAL := help
 .PHONY: demo test build check lint lint-sources dist package bench docs interop kafka console compose helm crates
 .PHONY: state-store install-test fresh-machine slow full chaos soak lifecycle sim sim-many mutants fuzz fuzz-corpus
-.PHONY: bench-storage bench-compaction console-load setup map help
+.PHONY: bench-storage bench-compaction bench-transactions console-load setup map help
 
 ##@ Main commands
 
@@ -143,7 +143,10 @@ bench-storage: setup ## compare the storage engine with the raw disk (see BENCH=
 	$(WITH_FULL_ROCKSDB) $(CARGO) run --locked --profile dist -p dlog-bench -- storage $(BENCH)
 
 bench-compaction: dist ## measure a pass of compaction over 2 GB, beside Kafka's cleaner
-	DLOG_BIN=$${CARGO_TARGET_DIR:-target}/dist/dlog scripts/interop.sh --measure-compaction $(BENCH)
+	DLOG_BIN=$${CARGO_TARGET_DIR:-target}/dist/dlog scripts/interop.sh --measure compaction $(BENCH)
+
+bench-transactions: dist ## measure transactions of Java and librdkafka, beside three Kafka brokers
+	DLOG_BIN=$${CARGO_TARGET_DIR:-target}/dist/dlog scripts/interop.sh --measure transactions $(BENCH)
 
 console-load: dist ## measure the HTTP API with 10,000 partitions and 1,000 browser tabs
 	DLOG_TEST_FULL=1 DLOG_BIN=$$(realpath "$${CARGO_TARGET_DIR:-target}/dist/dlog") \

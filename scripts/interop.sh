@@ -4,7 +4,7 @@
 #
 #   scripts/interop.sh [PATTERN [-k WORD]]  all test files, or those of this name; DLOG_BIN names another binary than target/debug/dlog
 #   scripts/interop.sh --console [ARG…] the console in a browser and openapi.json instead; -k WORD chooses tests
-#   scripts/interop.sh --measure-compaction [ARG…]   measures instead of testing
+#   scripts/interop.sh --measure WHAT [ARG…]   measures compaction or transactions instead of testing
 #   scripts/interop.sh --make-golden    writes tests/interop/golden anew
 #
 # Where the package index can't be reached, it says so in a line that begins with *** SKIPPED, and passes.
@@ -61,9 +61,9 @@ DLOG_BIN=$(realpath -m "${DLOG_BIN:-$build_dir/debug/dlog}")
     exit 1
 }
 
-if [ "${1:-}" = --measure-compaction ]; then
+if [ "${1:-}" = --measure ]; then
     export DLOG_BIN
-    exec "$venv/bin/python" tests/interop/measure_compaction.py "${@:2}"
+    exec "$venv/bin/python" "tests/interop/measure_$2.py" "${@:3}"
 fi
 
 if [ "${1:-}" = --console ]; then

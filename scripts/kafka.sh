@@ -7,7 +7,7 @@
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
-parts=(clients examples librdkafka go-suites differential tools mirror streams)
+parts=(clients examples librdkafka go-suites differential tools mirror streams flink)
 folder=$PWD/target/kafka
 logging=org.slf4j:slf4j-simple:1.7.36
 export DLOG_KAFKA_LONG=1
@@ -62,6 +62,12 @@ part_mirror() {
 part_streams() {
     scripts/jars.sh "$folder/streams" org.apache.kafka:kafka-streams:4.3.0 $logging
     DLOG_KAFKA_STREAMS="$folder/streams/*" scripts/interop.sh long_streams.py
+}
+
+part_flink() {
+    scripts/jars.sh "$folder/flink" org.apache.flink:flink-{clients,streaming-java,connector-base}:2.0.0 \
+        org.apache.flink:flink-connector-kafka:4.0.1-2.0 $logging
+    DLOG_KAFKA_FLINK="$folder/flink/*" scripts/interop.sh long_flink.py
 }
 
 if [ "${1:-}" = clients ] && [[ ${2:-} == *.py ]]; then

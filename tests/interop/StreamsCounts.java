@@ -5,12 +5,16 @@ import org.apache.kafka.streams.StreamsBuilder;
 import org.apache.kafka.streams.kstream.Materialized;
 import org.apache.kafka.streams.state.Stores;
 
-/** `SERVERS STATE_DIRECTORY` counts the keys of `clicks` and writes each new count to `counts`, until standard input ends. */
+/**
+ * `SERVERS STATE_DIRECTORY GUARANTEE` counts the keys of `clicks` and writes each new count to `counts`, until standard
+ * input ends.
+ */
 public final class StreamsCounts {
     public static void main(String[] arguments) throws Exception {
         Properties properties = new Properties();
         properties.put("bootstrap.servers", arguments[0]);
         properties.put("state.dir", arguments[1]);
+        properties.put("processing.guarantee", arguments[2]);
         properties.put("application.id", "counter");
         properties.put("default.key.serde", Serdes.StringSerde.class);
         properties.put("default.value.serde", Serdes.StringSerde.class);
@@ -27,6 +31,11 @@ public final class StreamsCounts {
                 .mapValues(count -> count.toString())
                 .to("counts");
         try (KafkaStreams streams = new KafkaStreams(builder.build(), properties)) {
+            streams.setUncaughtExceptionHandler(error -> {
+                error.printStackTrace();
+                Runtime.getRuntime().halt(1);
+                return null;
+            });
             streams.start();
             System.in.readAllBytes();
         }
