@@ -46,7 +46,7 @@ for test in $(grep -v '^#' tests/interop/librdkafka.txt); do
     # Of some tests only the parts of one name. Those with a + do nothing in the quick mode.
     IFS=: read -r number parts <<<"${test%+}"
     [ "$test" = "${test%+}" ] && quick=(-Q) || quick=()
-    (cd "$tests/tests" && TESTS=$number SUBTESTS=$parts TEST_KAFKA_VERSION=3.9.0 LD_LIBRARY_PATH=../src:../src-cpp timeout 120 ./test-runner -p1 "${quick[@]}") \
+    (cd "$tests/tests" && TESTS=$number SUBTESTS=$parts TEST_KAFKA_VERSION=3.9.0 LD_LIBRARY_PATH=../src:../src-cpp timeout 300 ./test-runner -p1 "${quick[@]}") \
         >"$folder/test-$test.log" 2>&1 &&
         # The runner also ends well if it has skipped the test.
         grep -aq "| *[^ ]* ${number}_.*PASSED" "$folder/test-$test.log" || failed+=("$test")

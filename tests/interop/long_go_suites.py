@@ -7,6 +7,7 @@ import unittest
 import urllib.request
 from pathlib import Path
 
+import kafka_transactions
 import nodes
 
 HERE = Path(__file__).parent
@@ -38,6 +39,9 @@ class Suites(unittest.TestCase):
     def test_franz_go(self):
         cluster = nodes.Nodes(3)
         self.addCleanup(cluster.stop)
+        # Its tests give up if the first coordinators take long to start.
+        kafka_transactions.coordinator(cluster, "any")
+        nodes.dlog(cluster.servers, "cluster", "health", "--wait", "--timeout", "100s")
         bounds = {"KGO_TEST_RECORDS": "20000", "KGO_TEST_MAX_TOPIC_PARTS": "7"}
         self.run_suite("franz-go", {"KGO_SEEDS": cluster.servers, **bounds})
 

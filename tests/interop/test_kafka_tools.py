@@ -11,6 +11,7 @@ import time
 import unittest
 from pathlib import Path
 
+import kafka_transactions
 from kafka_clients import TIMEOUT
 from nodes import Nodes, dlog
 from test_kafka_security import SecuredNodes
@@ -163,6 +164,29 @@ class Open(Tools):
         self.tool("consumer-perf-test @ --topic load --num-records 550 --timeout 60000", ", 550, ")
         self.tool("e2e-latency @ --topic load --num-records 20 --producer-acks all --record-size 10", "Percentiles")
 
+    def test_transactions(self):
+        self.dlog("topic create atomic --partitions 1")
+        load = "--num-records 500 --record-size 100 --throughput -1 --transactional-id load"
+        self.tool(f"producer-perf-test @ --topic atomic {load}", "500 records sent")
+        producer = kafka_transactions.Confluent(self.nodes.servers, "stuck")
+        self.addCleanup(producer.close)
+        producer.begin()
+        producer.write("atomic", [(0, b"open")])
+        end = int(self.tool("get-offsets @ --topic atomic").split(":")[-1])
+        self.tool("transactions @ list", r"(?=.*load\s[^\n]*CompleteCommit).*stuck\s[^\n]*Ongoing")
+        self.tool("transactions @ describe --transactional-id stuck", "Ongoing.*atomic-0")
+        place = "--topic atomic --partition 0"
+        self.tool(f"transactions @ describe-producers {place}", rf"\s0\s+\d{{13}}\s+{end - 1}\s")
+        hanging = self.tool(f"transactions @ find-hanging {place} --max-transaction-timeout 0")
+        self.assertNotIn("atomic", hanging)
+        self.tool(f"transactions @ abort {place} --start-offset {end - 1}", "does not support", code=1)
+        self.tool("transactions @ forceTerminateTransaction --transactionalId stuck")
+        self.dlog("produce atomic", stdin=b"last\n")
+        read = self.tool(
+            "console-consumer @ --topic atomic --from-beginning --isolation-level read_committed --max-messages 501"
+        )
+        self.assertEqual(read.split()[-1], "last")
+
     def test_replica_verification(self):
         self.topic("copies")
         options = f"--broker-list {self.nodes.servers} --topics-include copies --time -2 --report-interval-ms 500"
@@ -193,14 +217,11 @@ class Open(Tools):
         self.assertEqual(len(self.dlog("consume moved").split()), 10)
 
     def test_what_dlog_lacks_fails_at_once(self):
-        self.topic("shared")
         for line in [
             "client-metrics @ --list",
             "configs @ --describe --entity-type users",
             "features @ upgrade --feature dlog.level=9",
             "metadata-quorum @ remove-controller --controller-id 3 --controller-directory-id AAAAAAAAAAAAAAAAAAAAAg",
-            "transactions @ list",
-            "transactions @ describe-producers --topic shared --partition 0",
             "streams-groups @ --describe --group s",
         ]:
             self.tool(line, "UnsupportedVersionException|does not support", code=1)
