@@ -28,15 +28,17 @@ use kafka_protocol::messages::offset_for_leader_epoch_request::{OffsetForLeaderP
 use kafka_protocol::messages::produce_request::{PartitionProduceData, TopicProduceData};
 use kafka_protocol::messages::sync_group_request::SyncGroupRequestAssignment;
 use kafka_protocol::messages::{
-    AlterClientQuotasRequest, AlterConfigsRequest, AlterPartitionReassignmentsRequest, ApiKey, ApiVersionsRequest,
-    CreateAclsRequest, CreatePartitionsRequest, CreateTopicsRequest, DeleteAclsRequest, DeleteGroupsRequest,
-    DeleteRecordsRequest, DeleteTopicsRequest, DescribeAclsRequest, DescribeClientQuotasRequest,
-    DescribeClusterRequest, DescribeConfigsRequest, DescribeGroupsRequest, DescribeLogDirsRequest,
-    DescribeQuorumRequest, DescribeTopicPartitionsRequest, ElectLeadersRequest, FetchRequest, FindCoordinatorRequest,
-    HeartbeatRequest, IncrementalAlterConfigsRequest, InitProducerIdRequest, JoinGroupRequest, LeaveGroupRequest,
-    ListGroupsRequest, ListOffsetsRequest, ListPartitionReassignmentsRequest, MetadataRequest, OffsetCommitRequest,
-    OffsetDeleteRequest, OffsetFetchRequest, OffsetForLeaderEpochRequest, ProduceRequest, RequestHeader,
-    SaslAuthenticateRequest, SaslHandshakeRequest, SyncGroupRequest, TopicName,
+    AddOffsetsToTxnRequest, AddPartitionsToTxnRequest, AlterClientQuotasRequest, AlterConfigsRequest,
+    AlterPartitionReassignmentsRequest, ApiKey, ApiVersionsRequest, CreateAclsRequest, CreatePartitionsRequest,
+    CreateTopicsRequest, DeleteAclsRequest, DeleteGroupsRequest, DeleteRecordsRequest, DeleteTopicsRequest,
+    DescribeAclsRequest, DescribeClientQuotasRequest, DescribeClusterRequest, DescribeConfigsRequest,
+    DescribeGroupsRequest, DescribeLogDirsRequest, DescribeProducersRequest, DescribeQuorumRequest,
+    DescribeTopicPartitionsRequest, DescribeTransactionsRequest, ElectLeadersRequest, EndTxnRequest, FetchRequest,
+    FindCoordinatorRequest, HeartbeatRequest, IncrementalAlterConfigsRequest, InitProducerIdRequest, JoinGroupRequest,
+    LeaveGroupRequest, ListGroupsRequest, ListOffsetsRequest, ListPartitionReassignmentsRequest,
+    ListTransactionsRequest, MetadataRequest, OffsetCommitRequest, OffsetDeleteRequest, OffsetFetchRequest,
+    OffsetForLeaderEpochRequest, ProduceRequest, RequestHeader, SaslAuthenticateRequest, SaslHandshakeRequest,
+    SyncGroupRequest, TopicName, TxnOffsetCommitRequest,
 };
 use kafka_protocol::protocol::{Encodable, StrBytes};
 
@@ -118,6 +120,7 @@ fn seeds() -> Vec<Vec<u8>> {
     .chain(security_seeds())
     .chain(cluster_seeds())
     .chain(dropped_seeds(&create))
+    .chain(transaction_seeds())
     .collect()
 }
 
@@ -251,6 +254,27 @@ fn group_seeds() -> Vec<Vec<u8>> {
     ]
 }
 
+fn transaction_seeds() -> Vec<Vec<u8>> {
+    let mut add = AddPartitionsToTxnRequest::default().with_v3_and_below_topics(vec![Default::default()]);
+    add.v3_and_below_topics[0].partitions.push(1);
+    let mut commit = TxnOffsetCommitRequest::default().with_topics(vec![Default::default()]);
+    commit.topics[0].partitions.push(Default::default());
+    let producers = DescribeProducersRequest::default().with_topics(vec![Default::default()]);
+    let describe = DescribeTransactionsRequest::default().with_transactional_ids(vec![Default::default()]);
+    let list = ListTransactionsRequest::default().with_state_filters(vec![StrBytes::from_static_str("Ongoing")]);
+    vec![
+        request(ApiKey::AddPartitionsToTxn, 2, &add),
+        request(ApiKey::AddPartitionsToTxn, 3, &add),
+        request(ApiKey::AddOffsetsToTxn, 4, &AddOffsetsToTxnRequest::default()),
+        request(ApiKey::EndTxn, 5, &EndTxnRequest::default()),
+        request(ApiKey::TxnOffsetCommit, 2, &commit),
+        request(ApiKey::TxnOffsetCommit, 5, &commit),
+        request(ApiKey::DescribeProducers, 0, &producers),
+        request(ApiKey::DescribeTransactions, 0, &describe),
+        request(ApiKey::ListTransactions, 1, &list),
+    ]
+}
+
 fn check(input: &[u8]) -> bool {
     let Ok(Parsed::Known(mut request)) = Request::parse(Bytes::copy_from_slice(input)) else { return false };
     match request.key() {
@@ -293,6 +317,13 @@ fn check(input: &[u8]) -> bool {
         ApiKey::DescribeQuorum => request.decode::<DescribeQuorumRequest>().is_ok(),
         ApiKey::DescribeClientQuotas => request.decode::<DescribeClientQuotasRequest>().is_ok(),
         ApiKey::AlterClientQuotas => request.decode::<AlterClientQuotasRequest>().is_ok(),
+        ApiKey::AddPartitionsToTxn => request.decode::<AddPartitionsToTxnRequest>().is_ok(),
+        ApiKey::AddOffsetsToTxn => request.decode::<AddOffsetsToTxnRequest>().is_ok(),
+        ApiKey::EndTxn => request.decode::<EndTxnRequest>().is_ok(),
+        ApiKey::TxnOffsetCommit => request.decode::<TxnOffsetCommitRequest>().is_ok(),
+        ApiKey::DescribeProducers => request.decode::<DescribeProducersRequest>().is_ok(),
+        ApiKey::DescribeTransactions => request.decode::<DescribeTransactionsRequest>().is_ok(),
+        ApiKey::ListTransactions => request.decode::<ListTransactionsRequest>().is_ok(),
         other => panic!("{other:?} is answered and has no place here"),
     }
 }
