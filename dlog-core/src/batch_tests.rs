@@ -247,7 +247,7 @@ fn what_clients_may_not_write() {
     assert_eq!(with_bits(0), Ok(()));
     let append_time = with_bits(0x08).expect_err("the leader's to say");
     assert!(append_time.to_string().contains("append time, which only the leader gives"), "{append_time}");
-    assert_eq!(with_bits(0x10), Err(BatchError::NotProducible("part of a transaction")));
+    assert_eq!(with_bits(0x10), Ok(()), "a node checks that with the request's transactional id");
     assert_eq!(with_bits(0x20), Err(BatchError::NotProducible("control markers")));
     assert_eq!(with_bits(0x40), Err(BatchError::NotProducible("marked by compaction")));
     assert_eq!(with_bits(0x40).unwrap_err().code(), ErrorCode::Unsupported);

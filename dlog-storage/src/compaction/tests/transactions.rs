@@ -109,6 +109,8 @@ proptest! {
         bytes_max in 1usize..600,
     ) {
         let mut bench = Bench::new(SETTINGS);
+        // A cleaner waits for an entry of its term, and the steps may append none.
+        bench.new_leader();
         let (mut sent, mut committed) = (BTreeMap::<i64, Vec<OffsetRecord>>::new(), Vec::new());
         let ends = (0..3).map(|producer| (producer, 6, 0));
         for (number, (producer, action, key)) in steps.into_iter().chain(ends).enumerate() {
