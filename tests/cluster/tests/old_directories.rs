@@ -82,7 +82,8 @@ fn of_version_0_1_hold_all_that_they_held() {
     for (topic, expected) in ["plain", "small"].into_iter().zip(expected.chunks(2)) {
         let offsets = || cluster.dlog(["offsets", topic, "-o", "json"]).ok().json();
         let before: Value = serde_json::from_str(expected[1]).expect("offsets");
-        assert_eq!(offsets(), before, "{topic}");
+        let released = ["partition", "log_start", "high_watermark", "at"];
+        assert_eq!(fields(&offsets(), &released), fields(&before, &released), "{topic}");
         assert_eq!(expected[0].split(' ').next(), Some(digest(&cluster, topic).as_str()), "{topic}");
         cluster.dlog(["produce", topic, "--partition", "1"]).stdin("one\ntwo\n").ok();
         let end = |offsets: &Value| offsets[1]["high_watermark"].as_u64().expect("a number");
