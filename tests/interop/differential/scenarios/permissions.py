@@ -170,4 +170,5 @@ def transactions(s):
         s.check(f"{case}, described", describe_transactions(x.transactional_id))
         steps = find_coordinator(x.transactional_id), x.add(t, s.missing()), x.add(t), x.produce(t), x.add_group(g)
         for asked in *steps, x.stage(g, t, {0: 1}), x.end(), Producer(s, f"{case} too").init():
-            s.check(f"{case}, {len(s.answers)} {asked.api}", asked, errors)
+            # Kafka answers for several topics in the order of a hash map.
+            s.check(f"{case}, {len(s.answers)} {asked.api}", asked, lambda got: " ".join(sorted(errors(got).split())))
