@@ -4,20 +4,12 @@
 //! Decoding never panics. An invalid payload is refused before it is appended.
 
 use bytes::Bytes;
+use dlog_core::frame::EntryError;
 use dlog_core::{LogIndex, Offset, ProducerId};
 use prost::Message as _;
 
 /// The most producers in one expiry entry, at about 20 bytes each. The next entry names the rest.
 pub(crate) const EXPIRED_PRODUCERS_MAX: usize = 1024;
-
-/// Why bytes are not a valid payload.
-#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub(crate) enum PayloadError {
-    #[error("{0}")]
-    Encoding(String),
-    #[error("{0}")]
-    Invalid(&'static str),
-}
 
 #[derive(Clone, PartialEq, prost::Message)]
 struct LogStartProto {
@@ -53,10 +45,10 @@ pub(crate) fn encode_log_start(offset: Offset) -> Bytes {
 }
 
 /// Decodes the offset of a log start entry.
-pub(crate) fn decode_log_start(bytes: &[u8]) -> Result<Offset, PayloadError> {
-    let proto = LogStartProto::decode(bytes).map_err(|error| PayloadError::Encoding(error.to_string()))?;
+pub(crate) fn decode_log_start(bytes: &[u8]) -> Result<Offset, EntryError> {
+    let proto = LogStartProto::decode(bytes).map_err(|error| EntryError::Encoding(error.to_string()))?;
     if proto.offset == 0 || proto.offset > Offset::MAX.0 {
-        return Err(PayloadError::Invalid("the log start is out of range"));
+        return Err(EntryError::Invalid("the log start is out of range"));
     }
     Ok(Offset(proto.offset))
 }
@@ -68,13 +60,13 @@ pub(crate) fn encode_expiry(producers: &[Expired]) -> Bytes {
 }
 
 /// Decodes the producers of an expiry entry.
-pub(crate) fn decode_expiry(bytes: &[u8]) -> Result<Vec<Expired>, PayloadError> {
-    let proto = ExpiryProto::decode(bytes).map_err(|error| PayloadError::Encoding(error.to_string()))?;
+pub(crate) fn decode_expiry(bytes: &[u8]) -> Result<Vec<Expired>, EntryError> {
+    let proto = ExpiryProto::decode(bytes).map_err(|error| EntryError::Encoding(error.to_string()))?;
     if proto.producers.is_empty() || proto.producers.len() > EXPIRED_PRODUCERS_MAX {
-        return Err(PayloadError::Invalid("an expiry names no producer, or too many"));
+        return Err(EntryError::Invalid("an expiry names no producer, or too many"));
     }
     if proto.producers.windows(2).any(|pair| pair[0].id >= pair[1].id) || proto.producers[0].id < 0 {
-        return Err(PayloadError::Invalid("an expiry's producers are not in order"));
+        return Err(EntryError::Invalid("an expiry's producers are not in order"));
     }
     let expired =
         |producer: ExpiredProto| Expired { id: ProducerId(producer.id), last_index: LogIndex(producer.last_index) };

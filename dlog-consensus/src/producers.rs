@@ -23,10 +23,10 @@ use crate::status::ProducerStatus;
 use crate::transactions::Transactions;
 use dlog_core::batch::{BatchHeader, ProducerSequence};
 use dlog_core::compaction::CompactionState;
-use dlog_core::compaction::entry::EntryError;
+use dlog_core::frame::EntryError;
 use dlog_core::limits::PRODUCER_WINDOW_BATCHES;
 use dlog_core::mutants::{self, Mutant};
-use dlog_core::transaction::{self, ProducerEpoch};
+use dlog_core::transaction::ProducerEpoch;
 use dlog_core::{Frame, LogIndex, Offset, ProducerId};
 use std::collections::{BTreeMap, VecDeque};
 
@@ -287,7 +287,7 @@ impl Producers {
     }
 
     /// Applies the committed begin of a transaction, or a list of aborts.
-    pub(crate) fn transact(&mut self, frame: &Frame) -> Result<(), transaction::EntryError> {
+    pub(crate) fn transact(&mut self, frame: &Frame) -> Result<(), EntryError> {
         self.table.transactions.apply(frame)
     }
 

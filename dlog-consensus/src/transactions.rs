@@ -1,7 +1,8 @@
 //! The transactions of a partition as of one entry: the open ones, and the aborted ones. They are
 //! part of the producer table, and follow from the committed entries alone.
 
-use dlog_core::transaction::{Abort, AbortIndex, AbortIndexProto, Entry, EntryError, Marker, ProducerEpoch};
+use dlog_core::frame::EntryError;
+use dlog_core::transaction::{Abort, AbortIndex, AbortIndexProto, Entry, Marker, ProducerEpoch};
 use dlog_core::{BatchHeader, Frame, FrameKind, LogIndex, Offset, ProducerId};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

@@ -6,8 +6,9 @@
 
 pub mod entry;
 
+use crate::frame::EntryError;
 use crate::{Frame, LogIndex, Offset};
-use entry::{Entry, EntryError, OutcomeProto, PassProto};
+use entry::{Entry, OutcomeProto, PassProto};
 
 /// What a pass covers. Every leader gets the same survivors from it, so another one can continue.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

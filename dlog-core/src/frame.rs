@@ -153,6 +153,16 @@ pub enum FrameError {
     },
 }
 
+/// Why bytes are not a valid payload of a frame without records, or of the state that such frames
+/// lead to.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum EntryError {
+    #[error("{0}")]
+    Encoding(String),
+    #[error("{0}")]
+    Invalid(&'static str),
+}
+
 /// Bytes that the CRC covers before the payload: the log id and the header up to the CRC.
 const COVERED_BEFORE_PAYLOAD: usize = 8 + 40;
 const COVERED_BYTES: usize = COVERED_BEFORE_PAYLOAD + FRAME_COVERED_BATCH_BYTES;

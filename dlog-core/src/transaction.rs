@@ -9,7 +9,7 @@ mod aborts;
 mod entry;
 
 pub use aborts::{Abort, AbortIndex, AbortIndexProto, AbortList};
-pub use entry::{Entry, EntryError};
+pub use entry::Entry;
 
 use crate::batch::{Attributes, BATCH_HEADER_BYTES};
 use crate::{BatchBuilder, Codec, ProducerId, Record, TimestampMs};

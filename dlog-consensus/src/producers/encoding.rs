@@ -3,10 +3,10 @@
 use super::{KnownBatch, Producer, ProducerTable, last_sequence};
 use crate::transactions::{Transactions, TransactionsProto};
 use bytes::Bytes;
-use dlog_core::compaction::entry::EntryError;
 use dlog_core::compaction::{CompactionState, CopiesProto};
+use dlog_core::frame::EntryError;
 use dlog_core::limits::PRODUCER_WINDOW_BATCHES;
-use dlog_core::{LogIndex, Offset, ProducerId, transaction};
+use dlog_core::{LogIndex, Offset, ProducerId};
 use prost::Message as _;
 use std::collections::VecDeque;
 
@@ -27,7 +27,7 @@ pub(crate) enum TableError {
     #[error("the state of compaction is not valid: {0}")]
     Compaction(#[from] EntryError),
     #[error("the state of transactions is not valid: {0}")]
-    Transactions(#[from] transaction::EntryError),
+    Transactions(#[source] EntryError),
 }
 
 #[derive(Clone, PartialEq, prost::Message)]
@@ -109,7 +109,7 @@ impl ProducerTable {
         table.log_start = Offset(proto.log_start);
         table.pushed_out = LogIndex(proto.pushed_out);
         table.compaction = CompactionState::from_protos(proto.finished_pass, proto.open_pass)?;
-        table.transactions = Transactions::from_proto(proto.transactions)?;
+        table.transactions = Transactions::from_proto(proto.transactions).map_err(TableError::Transactions)?;
         for encoded in proto.producers {
             let id = encoded.id;
             let producer = decode_producer(encoded).ok_or(TableError::Producer(id))?;

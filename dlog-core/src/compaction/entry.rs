@@ -3,6 +3,7 @@
 
 use super::{Outcome, Pass};
 use crate::batch::BatchHeader;
+use crate::frame::EntryError;
 use crate::limits::{BATCH_BYTES_MAX, COMPACTION_CHUNKS_MAX, COMPACTION_SPANS_MAX};
 use crate::{Codec, Frame, FrameKind, LogIndex, Offset, TimestampMs, batch};
 use bytes::{Buf, BufMut, Bytes};
@@ -77,15 +78,6 @@ pub struct Span {
     pub compacted: TimestampMs,
     /// Whether it may have tombstones that a later pass can remove.
     pub has_tombstones: bool,
-}
-
-/// Why bytes are not an entry of compaction.
-#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum EntryError {
-    #[error("{0}")]
-    Encoding(String),
-    #[error("{0}")]
-    Invalid(&'static str),
 }
 
 fn require(holds: bool, broken: &'static str) -> Result<(), EntryError> {

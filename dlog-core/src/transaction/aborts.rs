@@ -5,7 +5,7 @@
 //! ([`Entry::Aborts`](super::Entry::Aborts)), and the index keeps where that entry is. Such a list
 //! is behind all of its markers, so retention and compaction never remove it before them.
 
-use super::EntryError;
+use crate::frame::EntryError;
 use crate::{BatchHeader, LogIndex, Offset, ProducerId};
 use std::ops::Range;
 use std::sync::Arc;

@@ -3,6 +3,7 @@
 
 use super::aborts::AbortProto;
 use super::{Abort, ProducerEpoch};
+use crate::frame::EntryError;
 use bytes::Bytes;
 use prost::Message as _;
 
@@ -14,15 +15,6 @@ pub enum Entry {
     /// Earlier aborts, which the producer table no longer holds itself. They are in the order of
     /// their markers, and there is at least one.
     Aborts(Vec<Abort>),
-}
-
-/// Why bytes are not a valid entry or index.
-#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum EntryError {
-    #[error("{0}")]
-    Encoding(String),
-    #[error("{0}")]
-    Invalid(&'static str),
 }
 
 #[derive(Clone, PartialEq, prost::Message)]
