@@ -106,6 +106,22 @@ impl Replica {
         Ok(())
     }
 
+    /// Appends an entry, and answers `request` with [`Reply::Command`] once it is committed, or at
+    /// once with the refusal.
+    pub(super) fn propose_for(
+        &mut self,
+        now: MonotonicTime,
+        request: RequestId,
+        (kind, payload): (FrameKind, Bytes),
+        out: &mut Vec<Output>,
+    ) {
+        let (term, index) = (self.term(), self.driver.storage().view.last().index.next());
+        let pending = Pending { request, acks: Acks::Quorum, index, term, reply: Reply::Command { index } };
+        if let Err(error) = self.propose_entry(now, kind, payload, Some(pending), out) {
+            out.push(Output::Reply { request, result: Err(error) });
+        }
+    }
+
     /// Proposes the admitted entries. The checks ensure that the crate doesn't drop them.
     fn take_step(&mut self, now: MonotonicTime, step: Step, out: &mut Vec<Output>) {
         if !step.entries.is_empty() {
@@ -236,6 +252,15 @@ impl Replica {
             return Err(error.with_retry_after_ms(RETRY_SOON_MS));
         }
         Ok(())
+    }
+
+    /// Checks that a new leader's producer table includes the entries of all earlier leaders.
+    pub(super) fn check_applied_earlier_terms(&self) -> Result<(), ErrorDetail> {
+        if self.driver.raft().apply_to_current_term() {
+            return Ok(());
+        }
+        let text = "the new leader has not yet applied the entries of earlier terms";
+        Err(ErrorDetail::rejected(ErrorCode::NotYetAvailable, Stage::Admission, text))
     }
 
     /// Checks that the earlier proposals of a chain are in this leader's log.

@@ -2,13 +2,12 @@
 //! committed ones mean ([`dlog_core::compaction`]).
 
 use super::Replica;
-use crate::output::{Output, Reply};
-use crate::proposal::Pending;
+use crate::output::Output;
 use bytes::Bytes;
 use dlog_core::compaction::CompactionState;
 use dlog_core::compaction::entry::Entry;
 use dlog_core::error::{ErrorCode, ErrorDetail, Stage};
-use dlog_core::{Acks, FrameKind, MonotonicTime, RequestId, Term};
+use dlog_core::{FrameKind, MonotonicTime, RequestId, Term};
 
 impl Replica {
     pub(super) fn propose_compaction(
@@ -18,13 +17,9 @@ impl Replica {
         (entry, term): (Bytes, Term),
         out: &mut Vec<Output>,
     ) {
-        let index = self.driver.storage().view.last().index.next();
-        let pending = Pending { request, acks: Acks::Quorum, index, term, reply: Reply::Command { index } };
-        let proposed = self
-            .check_compaction(&entry, term)
-            .and_then(|()| self.propose_entry(now, FrameKind::Compaction, entry, Some(pending), out));
-        if let Err(error) = proposed {
-            out.push(Output::Reply { request, result: Err(error) });
+        match self.check_compaction(&entry, term) {
+            Ok(()) => self.propose_for(now, request, (FrameKind::Compaction, entry), out),
+            Err(error) => out.push(Output::Reply { request, result: Err(error) }),
         }
     }
 
@@ -34,10 +29,7 @@ impl Replica {
         if term != self.term() {
             return Err(self.not_leader(false));
         }
-        if !self.driver.raft().apply_to_current_term() {
-            let text = "the new leader has not yet applied the entries of earlier terms";
-            return Err(refused(ErrorCode::NotYetAvailable, text));
-        }
+        self.check_applied_earlier_terms()?;
         let last = self.driver.storage().view.last();
         let entry = Entry::decode(entry)
             .and_then(|entry| entry.check_place(last.index.next(), last.next_offset).map(|()| entry))

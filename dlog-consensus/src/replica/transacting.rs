@@ -2,14 +2,13 @@
 //! and the last stable offset. `held.rs` begins a transaction.
 
 use super::Replica;
-use crate::output::{Output, Reply};
-use crate::proposal::Pending;
+use crate::output::Output;
 use crate::status::ProducerStatus;
 use crate::transactions::{Boundary, OpenTransaction};
 use dlog_core::error::{ErrorCode, ErrorDetail, Stage};
 use dlog_core::mutants::{self, Mutant};
 use dlog_core::transaction::{AbortIndex, Entry, Marker, ProducerEpoch};
-use dlog_core::{Acks, BatchHeader, FrameKind, MonotonicTime, Offset, ProducerId, RequestId, TimestampMs, batch};
+use dlog_core::{BatchHeader, FrameKind, MonotonicTime, Offset, ProducerId, RequestId, TimestampMs, batch};
 use std::sync::Arc;
 
 impl Replica {
@@ -52,16 +51,12 @@ impl Replica {
             return out.push(Output::Reply { request, result: Err(error) });
         }
         self.held.note_marker(&marker);
-        let (term, last) = (self.term(), self.driver.storage().view.last());
         let open = self.open_transaction(marker.producer.id);
         if open.is_some_and(|open| open.number == marker.number || mutants::is(Mutant::MarkerOfAnyNumber)) {
             // It may use the disk's reserve: an open transaction stops retention.
-            let batch = batch::stamp(&marker.batch(at), last.next_offset, term, None);
-            let index = last.index.next();
-            let waiting = Some(Pending { request, acks: Acks::Quorum, index, term, reply: Reply::Command { index } });
-            if let Err(error) = self.propose_entry(now, FrameKind::Records, batch, waiting, out) {
-                out.push(Output::Reply { request, result: Err(error) });
-            }
+            let offset = self.driver.storage().view.last().next_offset;
+            let batch = batch::stamp(&marker.batch(at), offset, self.term(), None);
+            self.propose_for(now, request, (FrameKind::Records, batch), out);
         } else if self.last_boundary(marker.producer.id).is_some() {
             // This marker may be in the log already, and not committed.
             let text = "an entry of the producer's transaction is still in flight";
@@ -75,11 +70,11 @@ impl Replica {
 
     fn check_knows_producers(&self) -> Result<(), ErrorDetail> {
         self.check_leading()?;
-        if self.driver.raft().apply_to_current_term() && !self.log.has_state() {
-            return Ok(());
+        if self.log.has_state() {
+            let text = "a log with a state machine has no producers";
+            return Err(ErrorDetail::rejected(ErrorCode::NotYetAvailable, Stage::Admission, text));
         }
-        let text = "the new leader has not yet applied the entries of earlier terms";
-        Err(ErrorDetail::rejected(ErrorCode::NotYetAvailable, Stage::Admission, text))
+        self.check_applied_earlier_terms()
     }
 
     /// Moves the oldest aborts from the producer table into the log, if there are enough of them.
