@@ -3,8 +3,7 @@
 
 use super::unread::{self, Place};
 use crate::state::context::NodeContext;
-use crate::state::groups::{TopicLag, log_of};
-use dlog_core::limits::COORDINATORS;
+use crate::state::groups::TopicLag;
 use dlog_core::{Offset, PartitionIndex, TopicId};
 use dlog_groups::committed_offsets;
 use dlog_groups::request::{CommittedOffset, Partition};
@@ -40,9 +39,8 @@ type Committed = BTreeMap<(String, TopicId), BTreeMap<PartitionIndex, Offset>>;
 /// Measures the lag of all groups that this node coordinates, by group and topic.
 /// [`Groups::lags`](crate::state::groups::Groups::lags) returns the result until the next measurement.
 pub async fn measure(context: &Arc<NodeContext>) -> Arc<Vec<TopicLag>> {
-    let led = (0..COORDINATORS).filter_map(|number| context.leading_replica(log_of(number)).ok());
-    let states: Vec<_> = led.map(|(handle, _)| context.groups.states.of(handle.replica)).collect();
-    let read = move || committed(states.iter().flat_map(|state| committed_offsets::of_all_groups(&**state)));
+    let states = context.groups.led_states(context);
+    let read = move || committed(states.iter().flat_map(|(_, state)| committed_offsets::of_all_groups(&**state)));
     let known = tokio::task::spawn_blocking(read).await.unwrap_or_default();
     let catalogue = context.catalogue();
     let found = unread::find(context, places(&catalogue, &known)).await;
