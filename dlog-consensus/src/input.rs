@@ -41,6 +41,13 @@ pub enum Input {
         /// The term in which it was made. It is refused in any other.
         term: Term,
     },
+    /// Move the tiered end or the floor. The answer is [`crate::Reply::Command`].
+    ProposeTier {
+        /// Names the reply.
+        request: RequestId,
+        /// It speaks only of committed frames, so any term will do.
+        entry: dlog_core::tier::Entry,
+    },
     /// End a transaction, if it is open here. Any answer but an error acknowledges the marker.
     ProposeMarker {
         /// Names the reply.
@@ -171,6 +178,7 @@ impl Input {
             Input::ProposeAll(proposals) => proposals.iter().map(|proposal| proposal.request).collect(),
             Input::ProposeCommand { request, .. }
             | Input::ProposeCompaction { request, .. }
+            | Input::ProposeTier { request, .. }
             | Input::ProposeMarker { request, .. }
             | Input::ReadIndex { request }
             | Input::MoveLogStart { request, .. } => vec![*request],

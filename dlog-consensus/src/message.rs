@@ -443,6 +443,7 @@ pub(crate) fn kind_context(kind: FrameKind) -> Bytes {
         FrameKind::LogStart => &[FrameKind::LogStart as u8],
         FrameKind::ProducerExpiry => &[FrameKind::ProducerExpiry as u8],
         FrameKind::Compaction => &[FrameKind::Compaction as u8],
+        FrameKind::Tier => &[FrameKind::Tier as u8],
         FrameKind::Transaction => &[FrameKind::Transaction as u8],
     })
 }

@@ -11,6 +11,7 @@ use crate::state_image::StateImage;
 use bytes::Bytes;
 use dlog_core::compaction::CompactionState;
 use dlog_core::error::ErrorDetail;
+use dlog_core::tier::TierState;
 use dlog_core::transaction::{AbortIndex, Check, CheckId};
 use dlog_core::write::ReplicaWrite;
 use dlog_core::{Fault, Frame, LogIndex, NodeId, Offset, RepairPlace, ReplicaId, RequestId, Term};
@@ -64,6 +65,8 @@ pub enum Output {
     },
     /// Give the log's segments this state of compaction, after all writes that are durable.
     Compacted(Box<CompactionState>),
+    /// The same for the state of tiering.
+    Tiered(Box<TierState>),
     /// The aborted transactions have changed. Readers need them before the next progress.
     Aborts(Arc<AbortIndex>),
     /// Ask the transaction's coordinator, then send [`crate::Input::TransactionChecked`]. The

@@ -12,9 +12,9 @@
 //!
 //! A producer with an open transaction is never removed.
 //!
-//! The log start and the states of compaction and transactions as of the same entry are stored with
-//! the table. A start replays only the entries after the table's, so the effects of all older ones
-//! must be stored.
+//! The log start and the states of compaction, transactions and tiering as of the same entry are
+//! stored with the table. A start replays only the entries after the table's, so the effects of all
+//! older ones must be stored.
 
 mod encoding;
 
@@ -26,7 +26,9 @@ use dlog_core::compaction::CompactionState;
 use dlog_core::frame::EntryError;
 use dlog_core::limits::PRODUCER_WINDOW_BATCHES;
 use dlog_core::mutants::{self, Mutant};
+use dlog_core::tier::TierState;
 use dlog_core::transaction::ProducerEpoch;
+use dlog_core::write::LogPoint;
 use dlog_core::{Frame, LogIndex, Offset, ProducerId};
 use std::collections::{BTreeMap, VecDeque};
 
@@ -144,6 +146,7 @@ pub(crate) struct ProducerTable {
     log_start: Offset,
     pub(crate) compaction: CompactionState,
     pub(crate) transactions: Transactions,
+    pub(crate) tier: TierState,
     /// The highest last index of all producers that were removed because the table was full; 0 if
     /// there is none.
     pushed_out: LogIndex,
@@ -158,6 +161,7 @@ impl ProducerTable {
             log_start: Offset::ZERO,
             compaction: CompactionState::default(),
             transactions: Transactions::default(),
+            tier: TierState::default(),
             pushed_out: LogIndex::ZERO,
             producers: BTreeMap::new(),
             by_age: BTreeMap::new(),
@@ -180,6 +184,17 @@ impl ProducerTable {
         self.compaction.apply(frame)?;
         self.transactions.forget_below(self.compaction.to());
         Ok(())
+    }
+
+    /// Applies a committed entry of tiering.
+    pub(crate) fn move_tier(&mut self, frame: &Frame) -> Result<(), EntryError> {
+        self.tier.apply(frame, self.log_start)
+    }
+
+    /// Whether the records up to a point can be read without their frames: from the clean part, or
+    /// from the object store.
+    pub(crate) fn replaces(&self, point: LogPoint) -> bool {
+        self.compaction.replaces(point.index) || self.tier.replaces(point)
     }
 
     /// The highest last index of all producers that were removed because the table was full; 0 if
@@ -284,6 +299,11 @@ impl Producers {
     /// Applies a committed entry of compaction.
     pub(crate) fn compact(&mut self, frame: &Frame) -> Result<(), EntryError> {
         self.table.compact(frame)
+    }
+
+    /// Applies a committed entry of tiering.
+    pub(crate) fn move_tier(&mut self, frame: &Frame) -> Result<(), EntryError> {
+        self.table.move_tier(frame)
     }
 
     /// Applies the committed begin of a transaction, or a list of aborts.

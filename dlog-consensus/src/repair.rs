@@ -113,10 +113,12 @@ impl Repair {
         }
     }
 
-    /// Removes faults that are completely below the log start. Readers don't need those frames, and
-    /// other replicas may have dropped them.
-    pub(crate) fn forget_below(&mut self, log_start: Offset) {
-        let is_below = |fault: &Fault| fault.before.next_offset < log_start && fault.next_offset <= log_start;
+    /// Removes faults that are completely below the log start or the floor. Readers don't need
+    /// those frames, and other replicas may have dropped them.
+    pub(crate) fn forget_below(&mut self, log_start: Offset, floor: LogIndex) {
+        let is_below = |fault: &Fault| {
+            (fault.before.next_offset < log_start && fault.next_offset <= log_start) || fault.last <= floor
+        };
         self.faults.retain(|_, one| !is_below(&one.fault) || matches!(one.state, State::Writes(_)));
     }
 

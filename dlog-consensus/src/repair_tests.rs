@@ -175,14 +175,20 @@ fn below_the_log_start_nothing_is_missed() {
     records.next_offset = Offset(10);
     // Entries without records at the log's very beginning are below no log start.
     repair.add(&[fault(&frames, 1, 1)]);
-    repair.forget_below(Offset(0));
+    repair.forget_below(Offset(0), LogIndex::ZERO);
     assert!(!repair.is_empty());
-    repair.forget_below(Offset(1));
+    repair.forget_below(Offset(1), LogIndex::ZERO);
     assert!(repair.is_empty());
     repair.add(&[records]);
-    repair.forget_below(Offset(9));
+    repair.forget_below(Offset(9), LogIndex::ZERO);
     assert!(!repair.is_empty());
-    repair.forget_below(Offset(10));
+    repair.forget_below(Offset(10), LogIndex::ZERO);
+    assert!(repair.is_empty());
+    // The same holds for the floor, by index.
+    repair.add(&[records]);
+    repair.forget_below(Offset(0), LogIndex(2));
+    assert!(!repair.is_empty());
+    repair.forget_below(Offset(0), LogIndex(3));
     assert!(repair.is_empty());
 }
 

@@ -26,6 +26,7 @@ pub(crate) mod reporting;
 pub(crate) mod snapshots;
 pub(crate) mod state_receiving;
 pub(crate) mod state_sending;
+mod tiering;
 mod transacting;
 
 use crate::error::LoadError;
@@ -104,6 +105,8 @@ pub struct Replica {
     moving: Option<LogStartMove>,
     /// Storage doesn't know the present state of compaction.
     compaction_unsaid: bool,
+    /// The same for the state of tiering.
+    tier_unsaid: bool,
     /// The start of the log in storage, while the view still begins earlier.
     dropped: Option<LogPoint>,
     driver: Driver,
@@ -198,6 +201,7 @@ impl Replica {
             log_start_unsaid: table.log_start() > restored.log_start,
             moving: None,
             compaction_unsaid: true,
+            tier_unsaid: true,
             dropped: None,
             progress: ReplicaProgress { term: Term(driver.raft().term), ..ReplicaProgress::default() },
             driver,
@@ -256,6 +260,7 @@ impl Replica {
             Input::ProposeCompaction { request, entry, term } => {
                 self.propose_compaction(now, request, (entry, term), out)
             }
+            Input::ProposeTier { request, entry } => self.propose_tier(now, request, &entry, out),
             Input::ProposeMarker { request, marker, at } => self.propose_marker(now, request, (marker, at), out),
             Input::TransactionChecked { check, result } => self.on_checked(now, (check, result), out),
             Input::Peer(message) => self.on_peer(message, out),

@@ -194,7 +194,7 @@ impl ReplicaLoader {
         }
         match frame.kind {
             FrameKind::Records | FrameKind::NoOp | FrameKind::LogStart | FrameKind::ProducerExpiry => {}
-            FrameKind::Compaction | FrameKind::Transaction => {}
+            FrameKind::Compaction | FrameKind::Tier | FrameKind::Transaction => {}
             FrameKind::Configuration if found > self.changed_up_to() && found <= self.commit => {
                 self.apply_change(&frame).map_err(|reason| wrong(&reason))?;
             }
@@ -236,6 +236,7 @@ impl ReplicaLoader {
                 self.table.expire(&expired);
             }
             FrameKind::Compaction => self.table.compact(frame).map_err(|error| error.to_string())?,
+            FrameKind::Tier => self.table.move_tier(frame).map_err(|error| error.to_string())?,
             FrameKind::Transaction => self.table.transactions.apply(frame).map_err(|error| error.to_string())?,
             FrameKind::NoOp | FrameKind::Command | FrameKind::Configuration => {}
         }

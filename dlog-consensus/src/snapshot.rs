@@ -34,8 +34,8 @@ const DATA_VERSION: u32 = 1;
 /// A decoded and checked snapshot.
 ///
 /// Invariants: `point.index >= 1` and `point.term >= 1`; `as_of >= point.index`; `log_start >=
-/// point.next_offset`, unless compaction has replaced the frames up to the point; the membership is
-/// valid.
+/// point.next_offset`, unless compaction or tiering has replaced the frames up to the point; the
+/// membership is valid.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Snapshot {
     /// The point before the first entry that follows.
@@ -136,12 +136,12 @@ impl Snapshot {
             Membership::decode(&wire.membership).map_err(|error| SnapshotError::Encoding(error.to_string()))?;
         let table = ProducerTable::decode(&data.producers, producers_max)
             .map_err(|error| SnapshotError::Encoding(error.to_string()))?;
-        if data.log_start < data.next_offset && !table.compaction.replaces(wire.index) {
-            return Err(SnapshotError::Invalid("the log start lies below the place"));
-        }
         let (index, term) = (wire.index, wire.term);
         let point = LogPoint { index, term, next_offset: Offset(data.next_offset), crc: data.crc };
         let (as_of, log_start) = (LogIndex(data.as_of), Offset(data.log_start));
+        if log_start < point.next_offset && !table.replaces(point) {
+            return Err(SnapshotError::Invalid("the log start lies below the place"));
+        }
         let state = data.state.map(StatePart::from_proto).transpose().map_err(SnapshotError::Invalid)?;
         Ok(Snapshot { point, as_of, log_start, membership, table, state })
     }

@@ -53,6 +53,8 @@ pub enum FrameKind {
     ProducerExpiry = 6,
     /// A step of key compaction ([`crate::compaction::entry`]).
     Compaction = 7,
+    /// A move of the tiered end or the floor ([`crate::tier::Entry`]).
+    Tier = 8,
     /// The begin of a transaction, or a list of aborted ones ([`crate::transaction::Entry`]).
     Transaction = 9,
 }
@@ -68,6 +70,7 @@ impl FrameKind {
             5 => FrameKind::LogStart,
             6 => FrameKind::ProducerExpiry,
             7 => FrameKind::Compaction,
+            8 => FrameKind::Tier,
             9 => FrameKind::Transaction,
             _ => return None,
         })

@@ -33,6 +33,7 @@ pub mod offset;
 pub mod record;
 mod snappy;
 pub mod text;
+pub mod tier;
 pub mod time;
 pub mod topic_name;
 pub mod transaction;

@@ -110,6 +110,14 @@ mutants! {
     CheckUnconfirmed "check-unconfirmed" "A coordinator answers a check without asking whether it still leads."
     LateRequestTaken "late-request-taken" "A request of the old protocol counts though a newer connection has used its id."
 
+    // Tiered storage.
+    TierEntryUnverified "tier-entry-unverified" "The tiered end moves though its object wasn't read back."
+    FloorAboveTieredEnd "floor-above-tiered-end" "Local retention moves the floor over frames that aren't uploaded."
+    FloorByOffset "floor-by-offset" "Frames without records behind the floor are dropped with those before it."
+    ResetRaisesLogStart "reset-raises-log-start" "A snapshot moves its receiver's log start to the local start."
+    EmptySegmentExpiresTier "empty-segment-expires-tier" "A first local segment without records expires, and the tier with it."
+    UploadAboveStable "upload-above-stable" "Records of open transactions are uploaded."
+
     // Storage.
     GroupUnsynced "group-unsynced" "A group is written, but not synced, whatever is in it."
     PlacedUnsynced "placed-unsynced" "The journal says that frames stand in a segment before that is synced."

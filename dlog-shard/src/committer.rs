@@ -328,6 +328,7 @@ impl<D: Disk> Committer<D> {
                     SegmentCommand::CatalogueSynced(index) => self.journal.forget_tombstones(*index),
                     SegmentCommand::Arrivals(_)
                     | SegmentCommand::Compacted(..)
+                    | SegmentCommand::Tiered(..)
                     | SegmentCommand::StatesSynced(_)
                     | SegmentCommand::Repair { .. } => {}
                 }

@@ -194,6 +194,7 @@ impl<D: Disk> Flusher<D> {
             }
             SegmentCommand::EndSegment(replica) => self.segments.end_segment(replica)?,
             SegmentCommand::Compacted(replica, state) => self.segments.note_compaction(replica, state),
+            SegmentCommand::Tiered(replica, state) => self.segments.note_tier(replica, state),
             SegmentCommand::Arrivals(arrivals) => {
                 arrivals.into_iter().for_each(|(replica, arrival)| self.segments.note_arrival(replica, arrival));
             }

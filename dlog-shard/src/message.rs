@@ -3,6 +3,7 @@
 use bytes::Bytes;
 use dlog_consensus::WriteId;
 use dlog_core::compaction::CompactionState;
+use dlog_core::tier::TierState;
 use dlog_core::write::ReplicaWrite;
 use dlog_core::{Fault, Frame, LogIndex, MonotonicTime, RepairPlace, ReplicaId};
 use dlog_storage::{Arrival, ClosedSegments, DurableGroup, JournalNeed, StorageError};
@@ -43,6 +44,8 @@ pub enum SegmentCommand {
     EndSegment(ReplicaId),
     /// The state of a replica's compaction: where its clean part is, and which segments can go.
     Compacted(ReplicaId, Box<CompactionState>),
+    /// The state of a replica's tiering, which says which segments can go.
+    Tiered(ReplicaId, Box<TierState>),
     /// The times at which other replicas got the entries that replicas here copy.
     Arrivals(Vec<(ReplicaId, Arrival)>),
     /// The index up to which group 0's state is on stable storage.

@@ -370,6 +370,9 @@ impl<C> Replicator<C> {
                     let compacted = SegmentCommand::Compacted(replica, state);
                     send(ReplicatorOutput::Disk(CommitterMessage::Segments(compacted)));
                 }
+                Output::Tiered(state) => {
+                    send(ReplicatorOutput::Disk(CommitterMessage::Segments(SegmentCommand::Tiered(replica, state))));
+                }
                 Output::Intact => {
                     let Some(whole) = self.host.take_intact(replica) else { continue };
                     self.loading.insert(replica, Loading { intent: whole.intent, deleted: None });

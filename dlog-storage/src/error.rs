@@ -66,10 +66,9 @@ pub enum StorageError {
         /// The offset after the last record of this replica.
         end: Offset,
     },
-    /// The offset is in the log's compacted part, which this replica is still copying.
-    #[error(
-        "this replica doesn't have the partition's compacted records yet; try again, or ask the partition's leader"
-    )]
+    /// The offset is before the segments' own records: it is tiered, or in a compacted part that
+    /// this replica is still copying.
+    #[error("this replica doesn't have the partition's older records yet; try again, or ask the partition's leader")]
     Incomplete,
     /// The Raft index isn't in this replica's log.
     #[error("the index is out of range: the log has {first} to {last}; older entries come from a snapshot")]

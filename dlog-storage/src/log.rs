@@ -23,6 +23,7 @@ use dlog_core::compaction::CompactionState;
 use dlog_core::compaction::entry::is_roll;
 use dlog_core::frame::{FRAME_HEADER_BYTES, FrameHeader};
 use dlog_core::mutants::{self, Mutant};
+use dlog_core::tier::TierState;
 use dlog_core::write::{DirectFrame, LogPoint, TermStart};
 use dlog_core::{Frame, LogIndex, Offset, TimestampMs};
 use std::sync::Arc;
@@ -40,6 +41,7 @@ pub struct Log<D: Disk> {
     log_start: Offset,
     last: LogPoint,
     compaction: CompactionState,
+    tier: TierState,
     term_starts: Arc<Vec<TermStart>>,
     next_generation: u64,
     /// The ended segments, as readers see them. The list is rebuilt only when a segment ends or is
@@ -435,6 +437,7 @@ impl<D: Disk> Log<D> {
             log_start: self.log_start,
             last: self.last,
             compaction: self.compaction,
+            tier: self.tier,
             term_starts: Arc::clone(&self.term_starts),
             ended: Arc::clone(&self.ended),
             active: self.segments.last().filter(|live| !live.at.ended).map(|live| live.at.clone()),

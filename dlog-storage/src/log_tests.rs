@@ -164,7 +164,11 @@ impl Model {
             let latest = readable.max_by_key(|record| (record.record.timestamp, std::cmp::Reverse(record.offset)));
             let latest =
                 latest.filter(|record| record.record.timestamp > TimestampMs::NONE).map(|record| record.offset);
-            assert_eq!(reader.offset_of_greatest_time(bound).expect("readable"), latest, "the latest below {bound}");
+            assert_eq!(
+                reader.offset_of_greatest_time(Offset::ZERO..bound).expect("readable"),
+                latest,
+                "the latest below {bound}"
+            );
         }
     }
 

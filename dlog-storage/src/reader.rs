@@ -9,6 +9,9 @@ mod by_time;
 mod compacted;
 mod sizes;
 
+pub use by_time::{first_at, greatest_in};
+pub use sizes::LocalSegment;
+
 use crate::disk::Disk;
 use crate::error::StorageError;
 use crate::log_state::LogIdentity;
@@ -16,6 +19,7 @@ use crate::segment::OpenSegment;
 use crate::view::{Shared, View};
 use crate::walk::Walk;
 use bytes::Bytes;
+use dlog_core::tier::TierState;
 use dlog_core::transaction::Abort;
 use dlog_core::write::LogPoint;
 use dlog_core::{Frame, LogIndex, Offset, Term};
@@ -85,6 +89,11 @@ impl<D: Disk> LogReader<D> {
     /// The point before the first frame of this log.
     pub fn local_start(&self) -> LogPoint {
         self.shared.view().local_start
+    }
+
+    /// The state of tiering, as far as this replica has applied it.
+    pub fn tier(&self) -> TierState {
+        self.shared.view().tier
     }
 
     /// The point of the last frame.

@@ -20,6 +20,7 @@
 //!   age is suspended for [`SETTLE_MS`], so that an operator or a program can correct the clock. A
 //!   slew of at most [`SLEW_PPM`] isn't a jump. The first pass of a process only reads the clock.
 
+use dlog_core::mutants::{self, Mutant};
 use dlog_core::{Offset, TimestampMs};
 
 /// The most bytes of one log that one pass removes by age.
@@ -91,6 +92,10 @@ pub fn plan(log: &LogFacts<'_>, limits: RetentionLimits, now: Option<TimestampMs
     // Segments below the log start are already removed, except for their files.
     let below = log.segments.partition_point(|segment| segment.end <= log.log_start && segment.ended);
     let segments = &log.segments[below..];
+    // Earlier records are tiered, and a segment without records says nothing about their age.
+    let says_nothing = |segment: &&SegmentFacts| segment.start > log.log_start && segment.start == segment.end;
+    let skipped = segments.iter().take_while(says_nothing).count();
+    let segments = if mutants::is(Mutant::EmptySegmentExpiresTier) { segments } else { &segments[skipped..] };
     let ended = segments.iter().take_while(|segment| segment.ended && segment.end <= log.high_watermark).count();
     let total: u64 = segments.iter().map(|segment| segment.bytes).sum();
     let by_size = limits.bytes.map_or(0, |keep| {

@@ -37,6 +37,15 @@ fn target(log: &LogFacts<'_>, limits: RetentionLimits, now: Option<TimestampMs>)
 }
 
 #[test]
+fn a_first_segment_without_records_does_not_expire_the_tiered_ones_before_it() {
+    let mut segments = days(4);
+    segments[1].start = segments[1].end;
+    let log = facts(&segments[1..]);
+    assert_eq!(target(&log, ms(2 * DAY), Some(NOW)), None);
+    assert_eq!(target(&log, ms(DAY / 2), Some(NOW)), Some(30), "older records have expired too");
+}
+
+#[test]
 fn by_size_at_least_the_wanted_bytes_stay() {
     let segments = days(10);
     let log = facts(&segments);

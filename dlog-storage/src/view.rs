@@ -8,6 +8,7 @@ use crate::log_state::LogIdentity;
 use crate::segment::{OpenSegment, Segment, lock};
 use crate::tail_cache::TailCache;
 use dlog_core::compaction::CompactionState;
+use dlog_core::tier::TierState;
 use dlog_core::write::{LogPoint, TermStart};
 use dlog_core::{LogIndex, Offset, TimestampMs};
 use std::collections::VecDeque;
@@ -42,6 +43,7 @@ pub(crate) struct View<D: Disk> {
     pub(crate) log_start: Offset,
     pub(crate) last: LogPoint,
     pub(crate) compaction: CompactionState,
+    pub(crate) tier: TierState,
     pub(crate) term_starts: Arc<Vec<TermStart>>,
     pub(crate) ended: Arc<Vec<SegmentView<D>>>,
     pub(crate) active: Option<SegmentView<D>>,

@@ -6,6 +6,7 @@ use bytes::Bytes;
 use dlog_core::compaction::{CompactionState, CopiesProto};
 use dlog_core::frame::EntryError;
 use dlog_core::limits::PRODUCER_WINDOW_BATCHES;
+use dlog_core::tier::{TierState, TierStateProto};
 use dlog_core::{LogIndex, Offset, ProducerId};
 use prost::Message as _;
 use std::collections::VecDeque;
@@ -28,6 +29,8 @@ pub(crate) enum TableError {
     Compaction(#[from] EntryError),
     #[error("the state of transactions is not valid: {0}")]
     Transactions(#[source] EntryError),
+    #[error("the state of tiering is not valid: {0}")]
+    Tier(#[source] EntryError),
 }
 
 #[derive(Clone, PartialEq, prost::Message)]
@@ -46,6 +49,8 @@ struct TableProto {
     open_pass: Option<CopiesProto>,
     #[prost(message, optional, tag = "7")]
     transactions: Option<TransactionsProto>,
+    #[prost(message, optional, tag = "8")]
+    tier: Option<TierStateProto>,
 }
 
 #[derive(Clone, PartialEq, prost::Message)]
@@ -92,6 +97,7 @@ impl ProducerTable {
             finished_pass,
             open_pass,
             transactions: self.transactions.to_proto(),
+            tier: self.tier.to_proto(),
         };
         Bytes::from(table.encode_to_vec())
     }
@@ -110,6 +116,7 @@ impl ProducerTable {
         table.pushed_out = LogIndex(proto.pushed_out);
         table.compaction = CompactionState::from_protos(proto.finished_pass, proto.open_pass)?;
         table.transactions = Transactions::from_proto(proto.transactions).map_err(TableError::Transactions)?;
+        table.tier = TierState::from_proto(proto.tier).map_err(TableError::Tier)?;
         for encoded in proto.producers {
             let id = encoded.id;
             let producer = decode_producer(encoded).ok_or(TableError::Producer(id))?;

@@ -32,6 +32,7 @@ impl Replica {
         }
         self.report_aborts(out);
         self.report_compaction(out);
+        self.report_tier(out);
         if let Some((index, membership)) = drained.membership {
             self.take_membership(now, index, membership, out);
         }
@@ -79,8 +80,13 @@ impl Replica {
                 self.producers.compact(frame).map_err(|error| error.to_string())?;
                 self.compaction_unsaid = true;
             }
+            FrameKind::Tier if is_news => {
+                self.producers.move_tier(frame).map_err(|error| error.to_string())?;
+                self.tier_unsaid = true;
+            }
             FrameKind::Transaction if is_news => self.producers.transact(frame).map_err(|error| error.to_string())?,
-            FrameKind::Records | FrameKind::ProducerExpiry | FrameKind::Compaction | FrameKind::Transaction => {}
+            FrameKind::Records | FrameKind::ProducerExpiry => {}
+            FrameKind::Compaction | FrameKind::Tier | FrameKind::Transaction => {}
             kind => return Err(format!("this version does not support {kind:?} here")),
         }
         Ok(())

@@ -10,6 +10,7 @@ use crate::options::PENDING_READS_MAX;
 use crate::payload;
 use dlog_core::batch::{self, BatchLimits};
 use dlog_core::compaction::entry::Entry;
+use dlog_core::tier;
 use dlog_core::transaction;
 use dlog_core::{FrameKind, LogId, LogIndex, Offset, Term};
 
@@ -151,6 +152,10 @@ pub(crate) fn check_entry(log: LogId, entry: &WireEntry, next_offset: Offset) ->
         }
         FrameKind::Compaction if !log.has_state() => {
             let checked = Entry::decode(&entry.payload).and_then(|entry| entry.check_place(index, next_offset));
+            checked.map(|()| next_offset).map_err(|error| wrong(error.to_string()))
+        }
+        FrameKind::Tier if !log.has_state() => {
+            let checked = tier::Entry::decode(&entry.payload).and_then(|entry| entry.check_place(index, next_offset));
             checked.map(|()| next_offset).map_err(|error| wrong(error.to_string()))
         }
         FrameKind::Transaction if !log.has_state() => {

@@ -58,7 +58,7 @@ impl Replica {
             return;
         }
         if !self.log.has_state() {
-            self.repair.forget_below(self.log_start);
+            self.repair.forget_below(self.log_start, self.tier().floor.index);
         }
         let next = self.repair.next(self.replica, || self.membership.members());
         self.driver.put_off_elections(if self.repair.is_repairing() { PATIENCE } else { 1 });

@@ -190,6 +190,6 @@ impl Replica {
         self.changes.wake();
         self.log_start = self.log_start.max(snapshot.log_start);
         self.producers.install(snapshot.table);
-        self.compaction_unsaid = true;
+        (self.compaction_unsaid, self.tier_unsaid) = (true, true);
     }
 }

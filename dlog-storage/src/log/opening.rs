@@ -10,6 +10,7 @@ use crate::segment::{OpenSegment, Segment};
 use crate::tail_cache::TailCache;
 use crate::view::{SegmentView, Shared, View};
 use dlog_core::compaction::CompactionState;
+use dlog_core::tier::TierState;
 use dlog_core::write::LogPoint;
 use std::sync::Arc;
 
@@ -71,6 +72,7 @@ impl<D: Disk> Log<D> {
             log_start: state.log_start,
             last: state.last,
             compaction: CompactionState::default(),
+            tier: TierState::default(),
             term_starts: Arc::clone(&term_starts),
             ended: Arc::default(),
             active: None,
@@ -83,6 +85,7 @@ impl<D: Disk> Log<D> {
             log_start: state.log_start,
             last: state.last,
             compaction: CompactionState::default(),
+            tier: TierState::default(),
             term_starts,
             next_generation: state.next_generation,
             ended: Arc::default(),

@@ -1,4 +1,4 @@
-//! Removes frames from a [`Log`]: truncation, reset, retention, compaction, deletion.
+//! Removes frames from a [`Log`]: truncation, reset, retention, compaction, tiering, deletion.
 
 use super::{Live, Log, Retired};
 use crate::disk::Disk;
@@ -7,6 +7,7 @@ use crate::quarantine;
 use crate::view::SegmentView;
 use dlog_core::compaction::CompactionState;
 use dlog_core::mutants::{self, Mutant};
+use dlog_core::tier::TierState;
 use dlog_core::write::LogPoint;
 use dlog_core::{LogIndex, Offset};
 use std::sync::Arc;
@@ -49,7 +50,7 @@ impl<D: Disk> Log<D> {
     }
 
     /// Empties the log, which then continues after `at`. The reset must already be durable in the
-    /// journal. The log start stays: in a compacted log, earlier records follow in chunks.
+    /// journal. The log start stays: earlier records may follow in chunks, or be tiered.
     ///
     /// # Errors
     /// [`StorageError::Io`].
@@ -57,7 +58,10 @@ impl<D: Disk> Log<D> {
         self.usable()?;
         let gone = std::mem::take(&mut self.segments);
         (self.local_start, self.last) = (at, at);
-        self.compaction = CompactionState::default();
+        (self.compaction, self.tier) = Default::default();
+        if mutants::is(Mutant::ResetRaisesLogStart) {
+            self.log_start = self.log_start.max(at.next_offset);
+        }
         self.term_starts = Arc::default();
         self.shared.cache.forget(self.shared.identity.replica);
         self.renew_ended();
@@ -124,13 +128,25 @@ impl<D: Disk> Log<D> {
         self.publish();
     }
 
-    /// The number of the first segments that the clean part replaces, given the last index that the
-    /// producer table includes. A start from the next checkpoint finds the clean part only there.
+    /// Sets the state of tiering, as of an entry that is committed.
+    pub fn set_tier(&mut self, state: TierState) {
+        self.tier = state;
+        self.publish();
+    }
+
+    /// The number of the first segments that the clean part or the object store replaces, given the
+    /// last index that the producer table includes. A start from the next checkpoint learns of the
+    /// replacement only there.
     pub fn replaced_segments(&self, through: LogIndex) -> usize {
+        let through = through.min(self.last.index);
         let open = self.compaction.open.filter(|_| mutants::is(Mutant::DroppedBeforeFinish));
         let copies = open.or(self.compaction.finished.map(|finished| finished.copies));
-        let Some(copies) = copies.filter(|copies| copies.last <= through.min(self.last.index)) else { return 0 };
-        self.segments.iter().take_while(|live| live.at.last.index < copies.pass.keep_from).count()
+        let copies = copies.filter(|copies| copies.last <= through);
+        let is_replaced = |at: &SegmentView<D>| {
+            copies.is_some_and(|copies| at.last.index < copies.pass.keep_from)
+                || (at.ended && self.tier.as_of <= through && self.tier.replaces(at.last))
+        };
+        self.segments.iter().take_while(|live| is_replaced(&live.at)).count()
     }
 
     /// Retires the segments of [`Log::replaced_segments`]. Returns whether there were any.

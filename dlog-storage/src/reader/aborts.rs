@@ -41,11 +41,10 @@ impl<D: Disk> LogReader<D> {
     }
 
     /// The aborts that overlap a range. `None` if `index` or the segments lack some.
-    pub(crate) fn aborts_of(
-        &self,
-        index: &AbortIndex,
-        range: &Range<Offset>,
-    ) -> Result<Option<Vec<Abort>>, StorageError> {
+    ///
+    /// # Errors
+    /// If a list of aborts can't be read.
+    pub fn aborts_of(&self, index: &AbortIndex, range: &Range<Offset>) -> Result<Option<Vec<Abort>>, StorageError> {
         self.shared.with_view(|view| self.aborts_in(view, index, range))
     }
 

@@ -105,27 +105,32 @@ impl<D: Disk> LogReader<D> {
         Ok(None)
     }
 
-    /// The first record with the greatest timestamp of all readable records below `bound`; `None`
+    /// The first record with the greatest timestamp of all readable records in a range; `None`
     /// if there are no records. Reads at least one whole segment.
     ///
     /// # Errors
     /// [`StorageError::Corrupt`] if the search meets damage; [`StorageError::Io`].
-    pub fn offset_of_greatest_time(&self, bound: Offset) -> Result<Option<Offset>, StorageError> {
+    pub fn offset_of_greatest_time(&self, range: Range<Offset>) -> Result<Option<Offset>, StorageError> {
         // An earlier version may have stored a header whose greatest timestamp no record has.
         for trust_headers in [true, false] {
-            let greatest = self.shared.with_view(|view| self.greatest_time(view, bound, trust_headers))?;
+            let greatest = self.shared.with_view(|view| self.greatest_time(view, range.clone(), trust_headers))?;
             if greatest == TimestampMs::NONE {
                 break;
             }
-            if let Some(offset) = self.offset_for_time(greatest, bound)? {
+            if let Some(offset) = self.offset_for_time_in(greatest, range.clone())? {
                 return Ok(Some(offset));
             }
         }
         Ok(None)
     }
 
-    fn greatest_time(&self, view: &View<D>, bound: Offset, trust_headers: bool) -> Result<TimestampMs, StorageError> {
-        let (mut range, mut greatest) = (view.log_start..bound, TimestampMs::NONE);
+    fn greatest_time(
+        &self,
+        view: &View<D>,
+        Range { start: from, end: bound }: Range<Offset>,
+        trust_headers: bool,
+    ) -> Result<TimestampMs, StorageError> {
+        let (mut range, mut greatest) = (view.log_start.max(from)..bound, TimestampMs::NONE);
         if let Some(clean) = self.clean_part_at(view, range.start)? {
             let mut chunks = clean.chunks_from(range.start).to_vec();
             chunks.sort_by_key(|chunk| Reverse(chunk.greatest_time));
@@ -199,7 +204,12 @@ fn header_of(frame: &Frame) -> Option<BatchHeader> {
 }
 
 /// The greatest timestamp of a batch's records in `range`.
-fn greatest_in(header: &BatchHeader, batch: &[u8], range: &Range<Offset>, trust_header: bool) -> Option<TimestampMs> {
+pub fn greatest_in(
+    header: &BatchHeader,
+    batch: &[u8],
+    range: &Range<Offset>,
+    trust_header: bool,
+) -> Option<TimestampMs> {
     if header.next_offset() <= range.start || header.is_control() {
         return None;
     }
@@ -211,7 +221,7 @@ fn greatest_in(header: &BatchHeader, batch: &[u8], range: &Range<Offset>, trust_
 }
 
 /// The first record of a batch at or above `floor` whose timestamp is `at` or later, or may be.
-fn first_at(header: &BatchHeader, batch: &[u8], at: TimestampMs, floor: Offset) -> Option<Offset> {
+pub fn first_at(header: &BatchHeader, batch: &[u8], at: TimestampMs, floor: Offset) -> Option<Offset> {
     if header.next_offset() <= floor || header.is_control() || batch::greatest_timestamp(header, batch) < at {
         return None;
     }

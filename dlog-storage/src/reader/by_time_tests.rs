@@ -40,7 +40,7 @@ fn assert_all_found(log: &Log<SimDisk>) {
         let found = reader.offset_for_time(TimestampMs(offset as i64 * 10 - 5), end).expect("readable");
         assert_eq!(found, (offset < 90).then(|| Offset(offset).max(log.log_start())), "{offset}");
     }
-    assert_eq!(reader.offset_of_greatest_time(end).expect("readable"), Some(Offset(89)));
+    assert_eq!(reader.offset_of_greatest_time(Offset::ZERO..end).expect("readable"), Some(Offset(89)));
 }
 
 #[test]
@@ -115,6 +115,6 @@ fn markers_are_never_found_and_leave_the_index_useful() {
     let found = |at, from| reader.offset_for_time_in(TimestampMs(at), Offset(from)..end).expect("readable");
     let wanted = [Some(0), Some(42), Some(52), None, None].map(|offset| offset.map(Offset));
     assert_eq!([found(0, 0), found(141, 0), found(0, 51), found(159, 0), found(0, 59)], wanted);
-    assert_eq!(reader.offset_of_greatest_time(end).expect("readable"), Some(Offset(58)));
+    assert_eq!(reader.offset_of_greatest_time(Offset::ZERO..end).expect("readable"), Some(Offset(58)));
     assert!(log.state().segments.iter().all(|segment| segment.greatest_time < late));
 }

@@ -26,7 +26,7 @@ impl<D: Disk> LogReader<D> {
     pub fn count_records(&self, range: Range<Offset>) -> Result<u64, StorageError> {
         self.shared.with_view(|view| {
             let start = range.start.max(view.log_start);
-            match self.clean_part_at(view, start)?.filter(|_| start < range.end) {
+            match self.gaps_at(view, start)?.filter(|_| start < range.end) {
                 Some(clean) => Ok(self.number_at(view, &clean, range.end)? - self.number_at(view, &clean, start)?),
                 None => Ok(range.end.0.saturating_sub(start.0)),
             }
@@ -41,7 +41,7 @@ impl<D: Disk> LogReader<D> {
     pub fn last_records(&self, count: u64, end: Offset) -> Result<Offset, StorageError> {
         self.shared.with_view(|view| {
             let if_dense = Offset(end.0.saturating_sub(count)).max(view.log_start);
-            let Some(clean) = self.clean_part_at(view, if_dense)?.filter(|_| if_dense < end) else {
+            let Some(clean) = self.gaps_at(view, if_dense)?.filter(|_| if_dense < end) else {
                 return Ok(if_dense);
             };
             let wanted = self.number_at(view, &clean, end)?.checked_sub(count).filter(|number| *number > 0);
@@ -53,6 +53,11 @@ impl<D: Disk> LogReader<D> {
             let mut offsets = batches.iter().flat_map(|(header, _)| header.base_offset.0..header.next_offset().0);
             Ok(offsets.nth((number - first) as usize).map_or(chunk.end, Offset).max(view.log_start))
         })
+    }
+
+    /// The clean part, if counting from `offset` needs it. Tiered records have no gaps.
+    fn gaps_at(&self, view: &View<D>, offset: Offset) -> Result<Option<Arc<CleanPart>>, StorageError> {
+        if offset < view.tier.end.next_offset { Ok(None) } else { self.clean_part_at(view, offset) }
     }
 
     /// The number of the first record at or after `offset`.

@@ -1,5 +1,5 @@
-//! The sizes and ages of a log's parts, for the plans of retention and compaction. Nothing here
-//! waits for the disk.
+//! The sizes and ages of a log's parts, for the plans of retention, compaction and tiering. Nothing
+//! here waits for the disk.
 
 use super::LogReader;
 use crate::clean_part::CleanPart;
@@ -10,7 +10,21 @@ use dlog_core::compaction::Copies;
 use dlog_core::write::LogPoint;
 use dlog_core::{LogIndex, Offset};
 
+/// A segment, and the points between which its frames are.
+#[derive(Clone, Copy, Debug)]
+pub struct LocalSegment {
+    pub before: LogPoint,
+    pub last: LogPoint,
+    pub facts: SegmentFacts,
+}
+
 impl<D: Disk> LogReader<D> {
+    /// The segments as they are on the disk, from old to new.
+    pub fn local_segments(&self) -> Vec<LocalSegment> {
+        let local = |at: &SegmentView<D>| LocalSegment { before: at.segment.start, last: at.last, facts: facts(at) };
+        self.shared.view().segments_from(|_| false).map(local).collect()
+    }
+
     /// The log's parts as retention sees them, from old to new: the spans of the clean part, then
     /// the later segments. Each record counts once. `None` while the clean part isn't loaded.
     pub fn segments(&self) -> Option<Vec<SegmentFacts>> {
@@ -46,6 +60,11 @@ impl<D: Disk> LogReader<D> {
     }
 }
 
+fn facts<D: Disk>(at: &SegmentView<D>) -> SegmentFacts {
+    let (start, end, generation) = (at.segment.start.next_offset, at.last.next_offset, at.segment.generation);
+    SegmentFacts { start, end, bytes: at.end, written: at.written, ended: at.ended, generation }
+}
+
 fn spans(clean: &CleanPart) -> Vec<SegmentFacts> {
     let mut next = Offset::ZERO;
     let spans = clean.finish.spans.iter().map(|span| {
@@ -60,7 +79,7 @@ fn spans(clean: &CleanPart) -> Vec<SegmentFacts> {
 fn dirty_segments<D: Disk>(view: &View<D>) -> Vec<(LogIndex, SegmentFacts)> {
     let state = view.compaction;
     let mut passes = [state.finished.map(|finished| finished.copies), state.open];
-    let facts = |at: &SegmentView<D>| {
+    let dirty = |at: &SegmentView<D>| {
         let (first, mut bytes) = (at.segment.start.index.next(), at.end);
         let is_here = |copies: &&mut Copies| copies.first <= at.last.index && first <= copies.last;
         for copies in passes.iter_mut().flatten().filter(is_here) {
@@ -68,8 +87,7 @@ fn dirty_segments<D: Disk>(view: &View<D>) -> Vec<(LogIndex, SegmentFacts)> {
             (bytes, copies.bytes) = (bytes - taken, copies.bytes - taken);
         }
         let (start, end) = (at.segment.start.next_offset.max(state.to()), at.last.next_offset.max(state.to()));
-        let (written, ended, generation) = (at.written, at.ended, at.segment.generation);
-        (first, SegmentFacts { start, end, bytes, written, ended, generation })
+        (first, SegmentFacts { start, end, bytes, ..facts(at) })
     };
-    view.segments_from(|at| at.ended && state.replaces(at.last.index)).map(facts).collect()
+    view.segments_from(|at| at.ended && state.replaces(at.last.index)).map(dirty).collect()
 }

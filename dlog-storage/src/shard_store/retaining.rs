@@ -1,5 +1,6 @@
 //! Retention in the store: one checkpoint drops the segments below the log start, and those that
-//! compaction has replaced. The next one removes their files, when no checkpoint names them.
+//! compaction or tiering has replaced. The next one removes their files, when no checkpoint names
+//! them.
 //!
 //! A log with a state machine has no offsets. Its segments are dropped when the state store has
 //! synced their entries. The state store never loses synced entries, so a start needs only later
@@ -152,7 +153,7 @@ impl<D: Disk> SegmentSide<D> {
             if log.has_retired() {
                 log.remove_retired(sequence)?;
             }
-            // A pass of compaction may have ended after this checkpoint took its tables.
+            // More may have been replaced after this checkpoint took its tables.
             owed |= log.has_retired() || log.replaced_segments(LogIndex::MAX) > 0;
         }
         self.removal_owed = owed;

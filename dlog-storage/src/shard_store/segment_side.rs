@@ -18,6 +18,7 @@ use crate::recovery::{LogMaker, ShardPaths, Slots};
 use crate::replica_meta::ReplicaMeta;
 use bytes::Bytes;
 use dlog_core::compaction::CompactionState;
+use dlog_core::tier::TierState;
 use dlog_core::write::{ReplicaWrite, WriteOp};
 use dlog_core::{Fault, Frame, GroupNumber, LogIndex, RepairPlace, Repaired, ReplicaId};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -62,6 +63,7 @@ enum Task {
     /// Adopts frames that are already in a segment.
     Adopt(Placement, Vec<Frame>),
     Compacted(Box<CompactionState>),
+    Tiered(Box<TierState>),
 }
 
 /// The logs of a shard and its checkpoints.
@@ -189,9 +191,15 @@ impl<D: Disk> SegmentSide<D> {
         self.pending.entry(replica).or_default().push_back(Task::Compacted(state));
     }
 
-    fn set_compaction(&mut self, replica: ReplicaId, state: CompactionState) {
+    /// The same for the state of tiering.
+    pub fn note_tier(&mut self, replica: ReplicaId, state: Box<TierState>) {
+        self.pending.entry(replica).or_default().push_back(Task::Tiered(state));
+    }
+
+    /// Sets a state that may replace segments of a log.
+    fn set_state(&mut self, replica: ReplicaId, set: impl FnOnce(&mut Log<D>)) {
         if let Some(log) = self.replicas.get_mut(&replica).and_then(|known| known.log.as_mut()) {
-            log.set_compaction(state);
+            set(log);
             self.removal_owed |= log.replaced_segments(LogIndex::MAX) > 0;
         }
     }
@@ -261,7 +269,11 @@ impl<D: Disk> SegmentSide<D> {
                     Task::Write(op) => self.apply(replica, op),
                     Task::Adopt(placement, frames) => self.adopt(replica, placement, frames),
                     Task::Compacted(state) => {
-                        self.set_compaction(replica, **state);
+                        self.set_state(replica, |log| log.set_compaction(**state));
+                        continue;
+                    }
+                    Task::Tiered(state) => {
+                        self.set_state(replica, |log| log.set_tier(**state));
                         continue;
                     }
                 };

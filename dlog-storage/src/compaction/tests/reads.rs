@@ -40,7 +40,7 @@ proptest! {
             let at = below.iter().find(|record| record.record.timestamp >= time).map(|record| record.offset);
             prop_assert_eq!(reader.offset_for_time(time, bound).expect("readable"), at);
             let latest = below.iter().max_by_key(|record| (record.record.timestamp, std::cmp::Reverse(record.offset)));
-            prop_assert_eq!(reader.offset_of_greatest_time(bound).expect("readable"), latest.map(|record| record.offset));
+            prop_assert_eq!(reader.offset_of_greatest_time(Offset::ZERO..bound).expect("readable"), latest.map(|record| record.offset));
         }
     }
 }
