@@ -1,0 +1,83 @@
+//! Applies both kinds of retention: the local limits move the floor, and the topic's own limits
+//! move the log start. [`dlog_storage::retention`] decides for both.
+
+use super::{Failure, Work};
+use crate::object::Object;
+use crate::store::Store;
+use dlog_core::mutants::{self, Mutant};
+use dlog_core::tier::Point;
+use dlog_storage::Disk;
+use dlog_storage::retention::{LogFacts, SegmentFacts, plan};
+
+impl<S: Store, D: Disk> Work<'_, S, D> {
+    /// Raises the floor, if the store still lists all that replicas would drop.
+    pub(super) fn raise_floor(&mut self) -> Result<(), Failure> {
+        let wanted = self.wanted_floor();
+        if let (Some(_), Some(first)) = (wanted, self.segments.first()) {
+            self.list(first.facts.start)?;
+        }
+        // Without a listing of this term, every object would seem to be missing.
+        let is_listed = wanted.is_some() || self.keeper.listed.is_some_and(|(_, term)| term == self.leader.term);
+        if is_listed
+            && self.fill_local_gaps()?
+            && let Some(floor) = wanted
+        {
+            self.entry().floor = floor;
+        }
+        Ok(())
+    }
+
+    fn wanted_floor(&mut self) -> Option<Point> {
+        let end = if mutants::is(Mutant::FloorAboveTieredEnd) { self.committed_end()? } else { self.state.end };
+        let segments: Vec<SegmentFacts> = self.segments.iter().map(|segment| segment.facts).collect();
+        let local = LogFacts {
+            log_start: self.state.floor.next_offset.max(self.leader.log_start),
+            high_watermark: end.next_offset,
+            segments: &segments,
+            active_ms: self.active_ms(),
+        };
+        let plan = plan(&local, self.settings.local, self.leader.wall);
+        self.round.end_segment = plan.end_segment;
+        let offset = plan.log_start?;
+        let last = self.segments.iter().find(|segment| segment.facts.end == offset)?.last;
+        Some(end.min(last.into())).filter(|floor| *floor > self.state.floor)
+    }
+
+    /// The end of the last committed segment. Only a mutant needs it.
+    fn committed_end(&self) -> Option<Point> {
+        self.segments.iter().map(|segment| segment.last.into()).rfind(|last: &Point| last.index <= self.leader.commit)
+    }
+
+    fn active_ms(&mut self) -> u64 {
+        let (now, active) = (self.leader.now, &mut self.keeper.active);
+        let generation = self.segments.last().filter(|last| !last.facts.ended).map(|last| last.facts.generation);
+        *active = generation.map(|generation| active.filter(|(of, _)| *of == generation).unwrap_or((generation, now)));
+        active.map_or(0, |(_, since)| now.since(since).as_millis() as u64)
+    }
+
+    /// Plans the log start from the chain and the later segments. The shard plans on the segments
+    /// alone, and also ends the active one, so expired records leave the disks without the store.
+    pub(super) fn retain(&mut self) {
+        let (limits, tiered) = (self.settings.whole, self.state.end.next_offset);
+        if limits.bytes.is_none() && limits.ms.is_none() {
+            return;
+        }
+        let mut segments: Vec<SegmentFacts> = self.chain().objects.iter().map(facts_of).collect();
+        for facts in self.segments.iter().map(|segment| segment.facts).filter(|facts| facts.end > tiered) {
+            // The bytes of a partly tiered segment would count twice.
+            segments.push(if facts.start < tiered { SegmentFacts { start: tiered, bytes: 0, ..facts } } else { facts });
+        }
+        let whole = LogFacts {
+            log_start: self.leader.log_start,
+            high_watermark: self.leader.bound,
+            segments: &segments,
+            active_ms: 0,
+        };
+        self.round.log_start = plan(&whole, limits, self.leader.wall).log_start;
+    }
+}
+
+fn facts_of(object: &Object) -> SegmentFacts {
+    let (start, end) = (object.offsets().start, object.offsets().end);
+    SegmentFacts { start, end, bytes: object.bytes, written: object.arrived(), ended: true, generation: 0 }
+}

@@ -1,0 +1,207 @@
+//! A keeper over a real log, whose entries are committed at once. The simulator has the crashes.
+
+use super::*;
+use crate::testing::{Frames, TERM, origin};
+use crate::{Listed, read_whole};
+use bytes::Bytes;
+use dlog_core::{Frame, FrameKind, ReplicaId};
+use dlog_storage::{Log, LogIdentity, LogOptions, SimDisk, TailCache};
+use std::cell::{Cell, RefCell};
+use std::collections::BTreeMap;
+
+const DELAY: Duration = Duration::from_secs(100);
+const SEGMENT_BYTES: u64 = 2000;
+
+#[derive(Default)]
+struct Memory {
+    objects: RefCell<BTreeMap<String, Bytes>>,
+    changes_bytes: Cell<bool>,
+    is_unmounted: Cell<bool>,
+}
+
+impl Store for Memory {
+    fn put(&self, key: &str, bytes: Bytes) -> Result<(), StoreError> {
+        let bytes = bytes.slice(usize::from(self.changes_bytes.get())..);
+        self.objects.borrow_mut().insert(key.to_owned(), bytes);
+        Ok(())
+    }
+
+    fn get(&self, key: &str) -> Result<Bytes, StoreError> {
+        self.objects.borrow().get(key).cloned().ok_or(StoreError::NotFound(key.to_owned()))
+    }
+
+    fn list(&self, folder: &str, after: &str) -> Result<Vec<Listed>, StoreError> {
+        let listed = |(key, bytes): (&String, &Bytes)| {
+            let name = key.strip_prefix(&format!("{folder}/")).filter(|name| *name > after)?.to_owned();
+            Some(Listed { name, bytes: bytes.len() as u64, modified: TimestampMs(1) })
+        };
+        Ok(self.objects.borrow().iter().filter_map(listed).filter(|_| !self.is_unmounted.get()).collect())
+    }
+
+    fn delete(&self, key: &str) -> Result<(), StoreError> {
+        self.objects.borrow_mut().remove(key);
+        Ok(())
+    }
+
+    fn verify(&self) -> Result<(), StoreError> {
+        if self.is_unmounted.get() { Err(StoreError::Failed("no mount".to_owned())) } else { Ok(()) }
+    }
+}
+
+struct Bench {
+    keeper: Keeper,
+    store: Memory,
+    log: Log<SimDisk>,
+    frames: Frames,
+    settings: Settings,
+    now: MonotonicTime,
+    open_from: Option<Offset>,
+    may_delete: bool,
+}
+
+impl Bench {
+    /// A log with this many records, of which about five fill a segment.
+    fn new(records: i64) -> Bench {
+        let identity = LogIdentity { cluster: origin().cluster, log: origin().log, replica: ReplicaId(1) };
+        let options = LogOptions { segment_bytes: SEGMENT_BYTES, index_interval_bytes: 200 };
+        let disk = SimDisk::with_seed(1);
+        disk.create_dir("log").expect("created");
+        let log = Log::create(disk, "log", identity, Default::default(), options, TailCache::new(0)).expect("created");
+        let settings = Settings {
+            origin: origin(),
+            uploads: true,
+            whole: RetentionLimits::default(),
+            local: RetentionLimits { bytes: Some(2 * SEGMENT_BYTES), ..RetentionLimits::default() },
+            delete_delay: DELAY,
+            object_bytes_max: 1000,
+        };
+        let (store, frames, now, open_from) = Default::default();
+        let mut bench =
+            Bench { keeper: Keeper::new(1), store, log, frames, settings, now, open_from, may_delete: true };
+        let frames: Vec<Frame> = (0..records).map(|time| bench.frames.record(time, 300)).collect();
+        frames.chunks(1).for_each(|frame| bench.log.append(frame).expect("appended"));
+        bench
+    }
+
+    /// Runs rounds until one has nothing to do. Returns its failure.
+    fn settle(&mut self) -> Option<Failure> {
+        loop {
+            let (reader, aborts) = (self.log.reader(), AbortIndex::default());
+            let leader = Leader {
+                now: self.now,
+                wall: None,
+                term: TERM,
+                commit: reader.last().index,
+                log_start: reader.log_start(),
+                bound: self.open_from.unwrap_or(reader.log_end()),
+                aborts: &aborts,
+                may_delete: self.may_delete,
+            };
+            let round = self.keeper.round(&self.store, &reader, &self.settings, &leader);
+            if let Some(entry) = round.entry {
+                let (frame, mut state) = (self.frames.next(FrameKind::Tier, 0, entry.encode()), reader.tier());
+                state.apply(&frame, reader.log_start()).expect("an entry");
+                self.log.append(&[frame]).expect("appended");
+                self.log.set_tier(state);
+                self.log.retire_replaced(LogIndex::MAX).expect("retired");
+            }
+            round.log_start.inspect(|to| self.log.set_log_start(*to));
+            if round.entry.is_none() && round.log_start.is_none() && !round.has_more {
+                return round.failure;
+            }
+        }
+    }
+
+    fn after(&mut self, time: Duration) -> Option<Failure> {
+        self.now = self.now.plus(time);
+        self.settle()
+    }
+
+    fn tiered_end(&self) -> u64 {
+        self.log.reader().tier().end.next_offset.0
+    }
+
+    fn local_start(&self) -> u64 {
+        self.log.reader().local_start().next_offset.0
+    }
+
+    /// The offsets of all records in the store, in order.
+    fn stored(&self) -> Vec<u64> {
+        let listed = self.store.list(&keys::log(origin().log), "").expect("listed");
+        let frames = listed.iter().filter_map(Object::of).flat_map(|object| {
+            let bytes = self.store.get(&keys::object(origin().log, &object.name)).expect("there");
+            read_whole(&bytes, &object).expect("intact").1
+        });
+        frames.filter(|frame| frame.record_count > 0).map(|frame| frame.base_offset.0).collect()
+    }
+}
+
+#[test]
+fn segments_are_uploaded_and_then_dropped() {
+    let mut bench = Bench::new(100);
+    assert!(bench.settle().is_none());
+    assert_eq!(bench.stored(), Vec::from_iter(0..bench.tiered_end()));
+    assert!(bench.tiered_end() >= 95 && (80..=bench.tiered_end()).contains(&bench.local_start()));
+    assert!((2 * SEGMENT_BYTES..4 * SEGMENT_BYTES).contains(&bench.log.reader().bytes()));
+}
+
+#[test]
+fn deleted_records_and_open_transactions_are_not_uploaded() {
+    let mut bench = Bench::new(100);
+    bench.log.set_log_start(Offset(22));
+    bench.open_from = Some(Offset(52));
+    bench.settle();
+    assert!((46..=52).contains(&bench.tiered_end()));
+    assert_eq!(bench.stored(), Vec::from_iter(22..bench.tiered_end()));
+}
+
+#[test]
+fn nothing_is_tiered_while_the_store_changes_bytes_or_is_another_one() {
+    let mut bench = Bench::new(100);
+    bench.store.changes_bytes.set(true);
+    assert!(bench.settle().is_some() && bench.stored().is_empty());
+    bench.store.changes_bytes.set(false);
+    bench.store.is_unmounted.set(true);
+    assert!(bench.settle().is_some());
+    assert_eq!((bench.tiered_end(), bench.local_start()), (0, 0));
+}
+
+#[test]
+fn a_missing_object_is_uploaded_again_if_it_can_be_and_else_reported() {
+    let mut bench = Bench::new(100);
+    let local = std::mem::take(&mut bench.settings.local);
+    bench.settle();
+    bench.store.objects.borrow_mut().retain(|key, _| key.as_str() > "logs/5/00000000000000000030");
+    bench.settings.local = local;
+    bench.settle();
+    assert!(bench.local_start() >= 80 && bench.keeper.gaps().is_empty());
+    assert_eq!(bench.stored(), Vec::from_iter(0..bench.tiered_end()));
+
+    bench.store.is_unmounted.set(true);
+    assert!(bench.after(DELAY).is_some() && bench.keeper.gaps().is_empty(), "that is no damage");
+    bench.store.is_unmounted.set(false);
+    let (key, bytes) = bench.store.objects.borrow_mut().pop_first().expect("an object");
+    bench.after(DELAY);
+    assert_eq!(bench.keeper.gaps().iter().map(|gap| gap.offsets.start).collect::<Vec<_>>(), [Offset(0)]);
+    bench.store.put(&key, bytes).expect("put back");
+    bench.after(LIST_EVERY_IF_DAMAGED);
+    assert!(bench.keeper.gaps().is_empty());
+}
+
+#[test]
+fn retention_counts_the_whole_log_and_objects_go_a_delay_later() {
+    let mut bench = Bench::new(100);
+    bench.settle();
+    bench.settings.whole.bytes = Some(10 * SEGMENT_BYTES);
+    bench.after(DELAY);
+    let log_start = bench.log.reader().log_start().0;
+    assert!((45..65).contains(&log_start), "{log_start}");
+    bench.after(DELAY / 2);
+    assert_eq!(bench.stored()[0], 0);
+    bench.may_delete = false;
+    bench.after(2 * DELAY);
+    assert_eq!(bench.stored()[0], 0);
+    bench.may_delete = true;
+    bench.settle();
+    assert_eq!(bench.stored(), Vec::from_iter(log_start..bench.tiered_end()));
+}
