@@ -1,0 +1,126 @@
+//! S3, Google Cloud Storage and Azure, through the crate `object_store`.
+
+mod failure;
+#[cfg(test)]
+mod tests;
+pub(crate) mod variables;
+
+use crate::deadline::within;
+use crate::location::{Bucket, Credentials};
+use crate::store::Listing;
+use bytes::Bytes;
+use dlog_core::TimestampMs;
+use dlog_tier::{Listed, StoreError};
+use object_store::aws::AmazonS3Builder;
+use object_store::azure::MicrosoftAzureBuilder;
+use object_store::gcp::GoogleCloudStorageBuilder;
+use object_store::list::{PaginatedListOptions, PaginatedListStore};
+use object_store::path::Path;
+use object_store::{ClientOptions, GetOptions, ObjectStoreExt, RetryConfig};
+use std::ops::Range;
+use std::time::Duration;
+use variables::Provider;
+
+trait Client: object_store::ObjectStore + PaginatedListStore {}
+
+impl<T: object_store::ObjectStore + PaginatedListStore> Client for T {}
+
+pub(crate) struct Cloud {
+    client: Box<dyn Client>,
+    bucket: Bucket,
+}
+
+impl Cloud {
+    /// Makes no request.
+    pub fn open(bucket: &Bucket) -> Result<Cloud, String> {
+        let client = client(bucket).map_err(|error| {
+            let cause = failure::cause(&error, &bucket.variables);
+            let names: Vec<&str> = bucket.variables.all().map(|(name, _)| name).collect();
+            let suspects = [&names[..], &["the system's CA certificates"]].concat().join(", ");
+            format!("can't set up the store's client: {cause}; check {suspects}")
+        })?;
+        Ok(Cloud { client, bucket: bucket.clone() })
+    }
+
+    pub async fn put(&self, key: &str, bytes: Bytes) -> Result<(), StoreError> {
+        self.request(bytes.len() as u64, self.client.put(&self.path(key), bytes.into())).await.map(drop)
+    }
+
+    pub async fn get(&self, key: &str, range: Option<Range<u64>>) -> Result<Bytes, StoreError> {
+        let options = GetOptions { range: range.map(Into::into), ..GetOptions::default() };
+        match within(0, self.client.get_opts(&self.path(key), options)).await? {
+            Ok(answer) => self.request(answer.range.end - answer.range.start, answer.bytes()).await,
+            Err(error) if failure::is_behind_the_end(&error) => Ok(Bytes::new()),
+            Err(error) => Err(failure::explain(&error, &self.bucket.variables)),
+        }
+    }
+
+    pub async fn list(&self, folder: &str, after: &str) -> Result<Listing, StoreError> {
+        let prefix = format!("{}{folder}{}", self.bucket.prefix, if folder.is_empty() { "" } else { "/" });
+        let offset = (!after.is_empty()).then(|| format!("{prefix}{after}"));
+        let mut options = PaginatedListOptions { offset, delimiter: Some("/".into()), ..Default::default() };
+        // Some servers ignore the offset, and some tools create an object with the folder's own name.
+        let name = |path: &Path| path.as_ref().strip_prefix(&prefix).filter(|name| *name > after).map(str::to_owned);
+        let mut listing = Listing::default();
+        loop {
+            let page = self.request(0, self.client.list_paginated(Some(&prefix), options.clone())).await?;
+            listing.folders.extend(page.result.common_prefixes.iter().filter_map(name));
+            listing.objects.extend(page.result.objects.iter().filter_map(|object| {
+                let modified = TimestampMs(object.last_modified.timestamp_millis());
+                Some(Listed { name: name(&object.location)?, bytes: object.size, modified })
+            }));
+            options.page_token = page.page_token.filter(|token| !token.is_empty());
+            if options.page_token.is_none() {
+                return Ok(listing);
+            }
+        }
+    }
+
+    pub async fn delete(&self, key: &str) -> Result<(), StoreError> {
+        match within(0, self.client.delete(&self.path(key))).await? {
+            // Azure reports a missing object inside of a successful answer, which has no status to explain.
+            Err(object_store::Error::NotFound { .. }) if self.bucket.provider == Provider::Azure => Ok(()),
+            result => result.map_err(|error| failure::explain(&error, &self.bucket.variables)),
+        }
+    }
+
+    fn path(&self, key: &str) -> Path {
+        Path::from(format!("{}{key}", self.bucket.prefix))
+    }
+
+    async fn request<T>(
+        &self,
+        bytes: u64,
+        request: impl Future<Output = object_store::Result<T>>,
+    ) -> Result<T, StoreError> {
+        within(bytes, request).await?.map_err(|error| failure::explain(&error, &self.bucket.variables))
+    }
+}
+
+fn client(bucket: &Bucket) -> object_store::Result<Box<dyn Client>> {
+    let is_plain = bucket.endpoint.as_ref().is_some_and(|endpoint| endpoint.starts_with("http://"));
+    let options = ClientOptions::new()
+        .with_timeout_disabled()
+        .with_allow_http(is_plain)
+        .with_no_system_certificates(is_plain && bucket.credentials == Credentials::Env);
+    // One quick retry hides a connection that the server has just closed. Callers back off from the rest.
+    let retry = RetryConfig { max_retries: 1, retry_timeout: Duration::from_secs(2), ..RetryConfig::default() };
+
+    // The three builders have the same methods, but no common trait.
+    macro_rules! build {
+        ($builder:expr, $bucket_key:literal, $endpoint_key:literal) => {{
+            let mut builder = $builder.with_client_options(options).with_retry(retry);
+            let endpoint = bucket.endpoint.as_deref().map(|endpoint| ($endpoint_key, endpoint));
+            for (key, value) in bucket.variables.all().chain([($bucket_key, bucket.name.as_str())]).chain(endpoint) {
+                builder = builder.with_config(key.to_ascii_lowercase().parse()?, value);
+            }
+            Box::new(builder.build()?)
+        }};
+    }
+    Ok(match bucket.provider {
+        // Not every S3-compatible server has the request that deletes many objects.
+        Provider::Amazon => build!(AmazonS3Builder::new().with_disable_bulk_delete(true), "bucket", "endpoint"),
+        Provider::Google => build!(GoogleCloudStorageBuilder::new(), "bucket", "base_url"),
+        Provider::Azure => build!(MicrosoftAzureBuilder::new(), "container_name", "endpoint"),
+    })
+}

@@ -1,0 +1,60 @@
+//! Turns an error of `object_store` into a short text without secrets.
+//!
+//! A server's answer may echo access key ids, signatures and tokens. So only its status and its
+//! error code are kept.
+
+use crate::cloud::variables::Variables;
+use dlog_tier::StoreError;
+use std::error::Error;
+
+/// How `object_store` begins the text for an HTTP status. The type of that error isn't public.
+const STATUS: &str = "Server returned non-2xx status code: ";
+const TEXT_CHARS_MAX: usize = 200;
+
+pub(crate) fn explain(error: &object_store::Error, variables: &Variables) -> StoreError {
+    let Some(answer) = Answer::of(error) else {
+        return StoreError::Failed(format!("{}; check the endpoint and the network", cause(error, variables)));
+    };
+    let text = variables.hide(format!("the store answered {} {}", answer.status, answer.code).trim_end());
+    let advice = match (answer.status, answer.code.as_str()) {
+        (_, "NoSuchBucket" | "ContainerNotFound") => "create the bucket, or correct the URL",
+        (404, _) if matches!(error, object_store::Error::NotFound { .. }) => return StoreError::NotFound(text),
+        (_, "RequestTimeTooSkewed") => "correct this machine's clock",
+        (401 | 403, _) => "check the credentials, and that they may read, write, list and delete there",
+        (429 | 500.., _) => "it is overloaded or down",
+        _ => "check the URL, the endpoint and the region",
+    };
+    StoreError::Failed(format!("{text}; {advice}"))
+}
+
+/// Whether a range was refused because it begins behind the object's end.
+pub(crate) fn is_behind_the_end(error: &object_store::Error) -> bool {
+    Answer::of(error).is_some_and(|answer| answer.status == 416)
+}
+
+/// The innermost cause, up to where it begins to quote a document or a query.
+pub(crate) fn cause(error: &object_store::Error, variables: &Variables) -> String {
+    let text = variables.hide(&innermost(error));
+    let plain = text.chars().take_while(|c| !c.is_control() && !"\"<{?".contains(*c));
+    plain.take(TEXT_CHARS_MAX).collect::<String>().trim_end().to_owned()
+}
+
+fn innermost(error: &(dyn Error + 'static)) -> String {
+    error.source().map_or_else(|| error.to_string(), innermost)
+}
+
+struct Answer {
+    status: u16,
+    /// As `NoSuchKey`; empty if the body has none.
+    code: String,
+}
+
+impl Answer {
+    fn of(error: &object_store::Error) -> Option<Answer> {
+        let text = innermost(error);
+        let status = text.strip_prefix(STATUS)?.get(..3)?.parse().ok()?;
+        let code = text.split_once("<Code>").and_then(|(_, rest)| rest.split_once("</Code>")).map(|(code, _)| code);
+        let code = code.filter(|code| code.len() <= TEXT_CHARS_MAX && code.chars().all(|c| c.is_ascii_alphanumeric()));
+        Some(Answer { status, code: code.unwrap_or_default().to_owned() })
+    }
+}

@@ -1,0 +1,158 @@
+//! A store in a folder, usually a mount that all nodes share.
+//!
+//! The root is never created: a missing one means a wrong path or a missing mount. All file
+//! operations run on tokio's blocking threads, where a mount that hangs stops nothing else.
+
+#[cfg(test)]
+mod tests;
+
+use crate::deadline::within;
+use crate::store::Listing;
+use bytes::Bytes;
+use dlog_core::TimestampMs;
+use dlog_tier::{Listed, StoreError};
+use std::fs::{self, File};
+use std::hash::{BuildHasher, RandomState};
+use std::io::{self, ErrorKind, Write};
+use std::ops::Range;
+use std::os::unix::fs::FileExt;
+use std::path::{Path, PathBuf};
+use std::time::{Duration, UNIX_EPOCH};
+
+/// The folder for files that are being written. Each top-level folder has one.
+const UNFINISHED: &str = ".unfinished";
+/// An unfinished file of this age was left by a crash.
+const ABANDONED_AFTER: Duration = Duration::from_secs(3600);
+
+pub(crate) struct Folder {
+    pub root: PathBuf,
+}
+
+impl Folder {
+    pub async fn put(&self, key: &str, bytes: Bytes) -> Result<(), StoreError> {
+        self.run(key, bytes.len() as u64, move |root, key| write(root, key, &bytes)).await
+    }
+
+    pub async fn get(&self, key: &str, range: Option<Range<u64>>) -> Result<Bytes, StoreError> {
+        let open = |root: &Path, key: &Path| {
+            let file = File::open(root.join(key))?;
+            Ok((file.metadata()?.len(), file))
+        };
+        let (size, file) = self.run(key, 0, open).await?;
+        let range = range.unwrap_or(0..size);
+        let length = range.end.min(size).saturating_sub(range.start);
+        let read = move |_: &Path, _: &Path| {
+            let mut bytes = vec![0; length as usize];
+            file.read_exact_at(&mut bytes, range.start)?;
+            Ok(bytes.into())
+        };
+        self.run(key, length, read).await
+    }
+
+    pub async fn list(&self, folder: &str, after: &str) -> Result<Listing, StoreError> {
+        let after = after.to_owned();
+        match self.run(folder, 0, move |root, folder| list(&root.join(folder), &after)).await {
+            Err(StoreError::NotFound(_)) => Ok(Listing::default()),
+            result => result,
+        }
+    }
+
+    pub async fn delete(&self, key: &str) -> Result<(), StoreError> {
+        self.run(key, 0, remove).await
+    }
+
+    /// Runs `work` with the root and the key on a blocking thread.
+    async fn run<T: Send + 'static>(
+        &self,
+        key: &str,
+        bytes: u64,
+        work: impl FnOnce(&Path, &Path) -> io::Result<T> + Send + 'static,
+    ) -> Result<T, StoreError> {
+        let (root, key) = (self.root.clone(), PathBuf::from(key));
+        let thread = tokio::task::spawn_blocking(move || work(&root, &key).map_err(|error| explain(&root, &error)));
+        within(bytes, thread).await?.map_err(|error| StoreError::Failed(error.to_string()))?
+    }
+}
+
+fn explain(root: &Path, error: &io::Error) -> StoreError {
+    match error.kind() {
+        ErrorKind::NotFound if root.is_dir() => StoreError::NotFound("it doesn't exist".to_owned()),
+        ErrorKind::NotFound => {
+            StoreError::Failed(format!("the folder {} doesn't exist; create it, or mount it", root.display()))
+        }
+        _ => StoreError::Failed(format!("{error}; check the folder's mount, permissions and free space")),
+    }
+}
+
+/// Writes a file durably and atomically.
+fn write(root: &Path, key: &Path, bytes: &[u8]) -> io::Result<()> {
+    let folder = key.parent().unwrap_or(Path::new(""));
+    let unfinished = folder.iter().take(1).collect::<PathBuf>().join(UNFINISHED);
+    create_folders(root, &unfinished)?;
+    remove_abandoned(&root.join(&unfinished));
+
+    // Other machines write here too, so a process id wouldn't be unique.
+    let temporary = root.join(unfinished).join(format!("{:016x}", RandomState::new().hash_one(key)));
+    let mut file = File::create_new(&temporary)?;
+    let place = || create_folders(root, folder).and_then(|()| fs::rename(&temporary, root.join(key)));
+    // A second try, because a deletion may remove the empty folder just before the file arrives.
+    let placed = file.write_all(bytes).and_then(|()| file.sync_data()).and_then(|()| place().or_else(|_| place()));
+    if placed.is_err() {
+        let _ = fs::remove_file(&temporary);
+    }
+    placed?;
+    // Whoever created one of the folders may not have synced it yet.
+    folder.ancestors().try_for_each(|folder| File::open(root.join(folder))?.sync_all())
+}
+
+/// Unlike `fs::create_dir_all`, this doesn't create the root.
+fn create_folders(root: &Path, folder: &Path) -> io::Result<()> {
+    let mut path = root.to_owned();
+    for part in folder {
+        path.push(part);
+        match fs::create_dir(&path) {
+            Err(error) if error.kind() != ErrorKind::AlreadyExists => return Err(error),
+            _ => {}
+        }
+    }
+    Ok(())
+}
+
+/// Errors are ignored: the next write tries again.
+fn remove_abandoned(unfinished: &Path) {
+    for entry in fs::read_dir(unfinished).into_iter().flatten().flatten() {
+        let modified = entry.metadata().and_then(|metadata| metadata.modified());
+        if modified.is_ok_and(|time| time.elapsed().is_ok_and(|age| age >= ABANDONED_AFTER)) {
+            let _ = fs::remove_file(entry.path());
+        }
+    }
+}
+
+fn list(folder: &Path, after: &str) -> io::Result<Listing> {
+    let mut listing = Listing::default();
+    for entry in fs::read_dir(folder)? {
+        let entry = entry?;
+        let is_wanted = |name: &String| name.as_str() > after && !name.starts_with('.');
+        let Some(name) = entry.file_name().into_string().ok().filter(is_wanted) else { continue };
+        let metadata = match fs::metadata(entry.path()) {
+            Err(error) if error.kind() == ErrorKind::NotFound => continue,
+            metadata => metadata?,
+        };
+        if metadata.is_dir() {
+            listing.folders.push(name);
+        } else {
+            let modified = metadata.modified()?.duration_since(UNIX_EPOCH).unwrap_or_default().as_millis();
+            listing.objects.push(Listed { name, bytes: metadata.len(), modified: TimestampMs(modified as i64) });
+        }
+    }
+    Ok(listing)
+}
+
+/// Removes a file, and the folders that are then empty, as a cloud does.
+fn remove(root: &Path, key: &Path) -> io::Result<()> {
+    fs::remove_file(root.join(key))?;
+    let mut folders = key.ancestors().skip(1).filter(|folder| !folder.as_os_str().is_empty());
+    // This ends at the first folder that isn't empty.
+    let _ = folders.try_for_each(|folder| fs::remove_dir(root.join(folder)));
+    Ok(())
+}
