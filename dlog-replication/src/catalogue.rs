@@ -19,6 +19,7 @@ pub mod placement;
 mod requests;
 pub(crate) mod state;
 mod storing;
+pub(crate) mod tiering;
 mod topics;
 mod voters;
 
@@ -34,7 +35,7 @@ pub use voters::MetadataVoters;
 use crate::access::{Access, ChangeAccess};
 use crate::bootstrap;
 use crate::changes::Changes;
-use crate::command::{AdmitNode, Command, CommandBody, CommandId, FoundCluster, SetReplicas};
+use crate::command::{AdmitNode, AlterTopic, Command, CommandBody, CommandId, FoundCluster, SetReplicas};
 use crate::node_state::NodeState;
 use crate::outcome::{CommandOutcome, Rejection, RejectionCode};
 use audit::Audit;
@@ -74,6 +75,7 @@ pub struct Catalogue {
     applied: LogIndex,
     cluster: Option<[u8; 16]>,
     level: u32,
+    tier_store: Option<u128>,
     metadata: MetadataVoters,
     nodes: Nodes,
     topics: Topics,
@@ -162,6 +164,7 @@ impl Catalogue {
                 };
                 self.ids.check_topic(plan.partitions)?;
                 let sets = self.nodes_of_new((plan.partitions, plan.replicas), &create.assignment, &create.avoid)?;
+                self.check_store(&plan.settings)?;
                 let (topic, first_log) = self.ids.take_topic(plan.partitions, changes);
                 let replicas = self.nodes.take_replicas(&sets, changes);
                 self.topics.create(index, topic, (first_log, self.ids.first_term()), plan, replicas, changes);
@@ -175,7 +178,7 @@ impl Catalogue {
                 Ok(CommandOutcome::TopicDeleted { topic })
             }
             CommandBody::AddPartitions(add) => self.add_partitions(index, add, changes),
-            CommandBody::AlterTopic(alter) => self.topics.alter(alter, changes),
+            CommandBody::AlterTopic(alter) => self.alter_topic(alter, changes),
             CommandBody::AllocateProducerIds(allocate) => self.ids.allocate_producers(allocate, changes),
             CommandBody::PreferLeader(prefer) => self.topics.prefer(prefer, changes),
             CommandBody::SetReplicas(set) => self.arrange(index, set, Arranger::Operator, changes),
@@ -193,6 +196,7 @@ impl Catalogue {
             CommandBody::AdmitNode(admit) => self.admit(index, admit, changes),
             CommandBody::CreateCoordinators(_) => self.create_coordinators(index, changes),
             CommandBody::ChangeAccess(change) => self.change_access(change, changes),
+            CommandBody::SetTierStore(set) => self.set_tier_store(set, changes),
             CommandBody::RaiseLevel(raise) => {
                 self.raise_level(raise.level, changes);
                 Ok(CommandOutcome::LevelRaised { level: self.level })
@@ -203,6 +207,15 @@ impl Catalogue {
     fn change_access(&mut self, change: &ChangeAccess, changes: &mut Changes) -> Result<CommandOutcome, Rejection> {
         self.access = Arc::new(self.access.changed(change, changes)?);
         Ok(CommandOutcome::AccessChanged { version: self.access.version() })
+    }
+
+    fn alter_topic(&mut self, alter: &AlterTopic, changes: &mut Changes) -> Result<CommandOutcome, Rejection> {
+        let (info, settings) = self.topics.check_alter(alter)?;
+        let altered = info.with_settings(settings, self.level)?;
+        self.check_store(&altered.settings)?;
+        let topic = altered.topic;
+        self.topics.replace(altered, changes);
+        Ok(CommandOutcome::TopicAltered { topic })
     }
 
     fn raise_level(&mut self, level: u32, changes: &mut Changes) {
@@ -432,6 +445,7 @@ impl Catalogue {
         self.metadata.check(&self.nodes, self.applied)?;
         self.topics.check(&self.nodes, &self.ids, self.applied)?;
         self.deleted.check(&self.topics, &self.ids, self.applied)?;
+        self.check_tiering()?;
         self.requests.check(self.applied)
     }
 }

@@ -22,11 +22,13 @@
 //! | 26 | [`CreateCoordinators`] |
 //! | 27 | [`AddPartitions`] |
 //! | 28 | [`ChangeAccess`] |
+//! | 29 | [`SetTierStore`] |
 //!
 //! The logs of group 0 contain these tags, so they are never reused. A new kind of command gets the
 //! next tag and a level (`level.rs`). It is proposed only once every node of the cluster knows it,
 //! because other nodes would reject it.
 
+pub use crate::catalogue::tiering::SetTierStore;
 pub use crate::node_state::SetNodeState;
 
 use crate::access::ChangeAccess;
@@ -115,6 +117,9 @@ pub enum CommandBody {
     /// Changes users, tokens and grants, or closes the cluster.
     #[prost(message, tag = "28")]
     ChangeAccess(ChangeAccess),
+    /// Chooses the object store of tiered topics.
+    #[prost(message, tag = "29")]
+    SetTierStore(SetTierStore),
 }
 
 /// Adds the bootstrap set to the catalogue. So the catalogue has every node of the cluster before
@@ -420,7 +425,7 @@ struct Envelope {
     id_low: u64,
     #[prost(message, optional, tag = "3")]
     audit: Option<AuditEntry>,
-    #[prost(oneof = "CommandBody", tags = "10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22, 23, 26, 27, 28")]
+    #[prost(oneof = "CommandBody", tags = "10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22, 23, 26, 27, 28, 29")]
     body: Option<CommandBody>,
 }
 

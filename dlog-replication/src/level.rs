@@ -26,6 +26,7 @@
 //!
 //! Level 4 allows:
 //! - compaction and transactions
+//! - tiering: [`SetTierStore`](crate::command::SetTierStore), and whether a topic was tiered or compacted
 //! - all other topic settings, and values beyond dlog's limits
 //! - partitions on nodes that the client chose: [`CreateTopic::assignment`](crate::command::CreateTopic)
 
@@ -44,6 +45,8 @@ pub const LEVEL_OF_ACCESS: u32 = 3;
 pub const LEVEL_OF_COMPACTION: u32 = 4;
 /// The level from which producers may use transactions.
 pub const LEVEL_OF_TRANSACTIONS: u32 = 4;
+/// The level from which topics may be tiered.
+pub const LEVEL_OF_TIERING: u32 = 4;
 
 impl CommandBody {
     /// The level that the catalogue must have before such a command may be proposed.
@@ -59,6 +62,7 @@ impl CommandBody {
             CommandBody::RegisterNode(register) if !register.further_client_addresses.is_empty() => 3,
             CommandBody::CreateCoordinators(_) | CommandBody::AddPartitions(_) | CommandBody::ChangeAccess(_) => 3,
             CommandBody::DeleteTopic(delete) if delete.greatest_term != 0 => 3,
+            CommandBody::SetTierStore(_) => LEVEL_OF_TIERING,
             // `RaiseLevel` is proposed only once every node has reported that it supports it.
             _ => 0,
         }

@@ -86,6 +86,8 @@ pub enum CommandOutcome {
         /// Their [version](crate::access::Access::version) after the command.
         version: u64,
     },
+    /// The store has the requested id.
+    TierStoreSet,
     /// Nothing was changed.
     Rejected(Rejection),
 }
@@ -210,7 +212,7 @@ pub(crate) fn shown(name: &str) -> String {
 pub(crate) struct OutcomeValue {
     /// 1 founded, 2 registered, 3 created, 4 deleted, 5 altered, 6 producer ids, 7 rejected, 8
     /// leader preferred, 9 replicas intended, 10 replicas confirmed, 21 node's state set, 22 level
-    /// raised, 23 partitions added, 24 access changed.
+    /// raised, 23 partitions added, 24 access changed, 25 store set.
     #[prost(uint32, tag = "1")]
     kind: u32,
     /// The node, topic, first producer id, replica or intent.
@@ -264,6 +266,7 @@ impl CommandOutcome {
                 | (CommandOutcome::NodeStateSet { .. }, CommandBody::SetNodeState(_))
                 | (CommandOutcome::LevelRaised { .. }, CommandBody::RaiseLevel(_))
                 | (CommandOutcome::AccessChanged { .. }, CommandBody::ChangeAccess(_))
+                | (CommandOutcome::TierStoreSet, CommandBody::SetTierStore(_))
         )
     }
 }
@@ -293,6 +296,7 @@ impl From<&CommandOutcome> for OutcomeValue {
             }
             CommandOutcome::LevelRaised { level } => OutcomeValue { kind: 22, id: u64::from(*level), ..empty },
             CommandOutcome::AccessChanged { version } => OutcomeValue { kind: 24, id: *version, ..empty },
+            CommandOutcome::TierStoreSet => OutcomeValue { kind: 25, ..empty },
             CommandOutcome::Rejected(rejection) => {
                 OutcomeValue { kind: 7, code: rejection.code as u32, message: rejection.message.clone(), ..empty }
             }
@@ -322,6 +326,7 @@ impl OutcomeValue {
             22 => CommandOutcome::LevelRaised { level: u32::try_from(self.id).ok()? },
             23 => CommandOutcome::PartitionsAdded { topic: TopicId(self.id), before: self.count },
             24 => CommandOutcome::AccessChanged { version: self.id },
+            25 => CommandOutcome::TierStoreSet,
             _ => return None,
         })
     }
@@ -346,6 +351,7 @@ mod tests {
             CommandOutcome::NodeStateSet { node: NodeId(3), state: NodeState::Draining },
             CommandOutcome::LevelRaised { level: 2 },
             CommandOutcome::PartitionsAdded { topic: TopicId(9), before: 4 },
+            CommandOutcome::TierStoreSet,
             CommandOutcome::Rejected(Rejection::new(RejectionCode::TopicExists, "topic \"a\" exists")),
         ];
         for outcome in outcomes {

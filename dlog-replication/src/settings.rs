@@ -21,6 +21,8 @@ use values::UNLIMITED;
 
 /// The setting whose default depends on the number of replicas.
 pub const MIN_IN_SYNC: &str = "min.insync.replicas";
+/// The setting that turns tiering on.
+pub const REMOTE_STORAGE: &str = "remote.storage.enable";
 
 /// A change of settings: some get values, others get their defaults again. All others stay as they
 /// are.
@@ -168,6 +170,11 @@ impl TopicSettings {
         self.all_own().filter_map(note).collect()
     }
 
+    /// The value of a setting of the table.
+    fn value_of(&self, name: &str) -> String {
+        self.value(Setting::named(name).expect("it is in the table"))
+    }
+
     /// The value in effect of a setting of the table; `None` if it is unlimited.
     fn limit(&self, name: &str) -> Option<u64> {
         let setting = Setting::named(name).expect("it is in the table");
@@ -193,7 +200,7 @@ impl TopicSettings {
 
     /// How old records are removed.
     pub fn cleanup_policy(&self) -> CleanupPolicy {
-        CleanupPolicy::of(&self.value(Setting::named("cleanup.policy").expect("it is in the table")))
+        CleanupPolicy::of(&self.value_of("cleanup.policy"))
     }
 
     /// Bytes of segments that are kept for each partition; the oldest are deleted first. `None`:
@@ -226,8 +233,24 @@ impl TopicSettings {
 
     /// Compaction is due when this share of a log's bytes is uncompacted, from 0 to 1.
     pub fn min_cleanable_dirty_ratio(&self) -> f64 {
-        let ratio = self.value(Setting::named("min.cleanable.dirty.ratio").expect("it is in the table"));
-        ratio.parse().expect("settings are validated")
+        self.value_of("min.cleanable.dirty.ratio").parse().expect("settings are validated")
+    }
+
+    /// Whether ended segments are uploaded to the object store.
+    pub fn remote_storage(&self) -> bool {
+        self.value_of(REMOTE_STORAGE) == "true"
+    }
+
+    /// Bytes of a tiered partition that stay on the nodes' disks; `None`: size is no reason to drop
+    /// a local segment.
+    pub fn local_retention_bytes(&self) -> Option<u64> {
+        self.limit("local.retention.bytes")
+    }
+
+    /// How long records of a tiered partition stay on the nodes' disks, in milliseconds; `None`: age
+    /// is no reason to drop a local segment.
+    pub fn local_retention_ms(&self) -> Option<u64> {
+        self.limit("local.retention.ms")
     }
 }
 
@@ -236,7 +259,6 @@ impl TopicSettings {
 fn check_guarantee(setting: &'static Setting, value: &str, replicas: u32) -> Result<(), SettingError> {
     let majority = replicas / 2 + 1;
     let why = match (setting.name, value) {
-        ("remote.storage.enable", "true") => "dlog has no tiered storage; all records are on the nodes' disks".into(),
         (MIN_IN_SYNC, "1") if replicas == 2 => "with 2 replicas, a partition stops when one of its nodes does, since \
                                                 writes need a majority; use 3 replicas, or leave this setting out"
             .into(),

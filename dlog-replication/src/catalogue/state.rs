@@ -7,6 +7,7 @@
 //! | `level` | [`LevelValue`]: the level that every node supports; missing at level 0 |
 //! | `metadata` | [`MetadataValue`]: the intended voters of group 0 |
 //! | `ids` | [`IdsValue`]: the next id of each kind |
+//! | `tier` | [`SetTierStore`](crate::command::SetTierStore): the object store's id; missing until one is chosen |
 //! | `node/` + node id, u32 BE | [`NodeValue`] |
 //! | `topic/` + topic id, u64 BE | [`TopicValue`] |
 //! | `partition/` + topic id, u64 BE + partition, u32 BE | [`PartitionValue`] |
@@ -36,6 +37,7 @@ pub(crate) enum Key {
     Level,
     Metadata,
     Ids,
+    Tier,
     Node(NodeId),
     Topic(TopicId),
     Partition(TopicId, PartitionIndex),
@@ -59,6 +61,7 @@ impl StateKey for Key {
             Key::Level => b"level".to_vec(),
             Key::Metadata => b"metadata".to_vec(),
             Key::Ids => b"ids".to_vec(),
+            Key::Tier => b"tier".to_vec(),
             Key::Node(node) => [NODE, &node.0.to_be_bytes()].concat(),
             Key::Topic(topic) => [TOPIC, &topic.0.to_be_bytes()].concat(),
             Key::Partition(topic, index) => [PARTITION, &topic.0.to_be_bytes(), &index.0.to_be_bytes()].concat(),
@@ -86,6 +89,9 @@ impl Key {
         }
         if bytes == b"ids" {
             return Some(Key::Ids);
+        }
+        if bytes == b"tier" {
+            return Some(Key::Tier);
         }
         if let Some(rest) = bytes.strip_prefix(NODE) {
             return Some(Key::Node(NodeId(u32_of(rest)?)));
@@ -197,6 +203,11 @@ pub(crate) struct TopicValue {
     /// The log of partition 0.
     #[prost(uint64, tag = "8")]
     pub(crate) first_log: u64,
+    /// This field and the next need level 4.
+    #[prost(bool, tag = "9")]
+    pub(crate) was_tiered: bool,
+    #[prost(bool, tag = "10")]
+    pub(crate) left_compaction: bool,
 }
 
 #[derive(Clone, PartialEq, Message)]
@@ -261,6 +272,7 @@ mod tests {
         assert_eq!(Key::Metadata.encode(), b"metadata");
         assert_eq!(Key::Level.encode(), b"level");
         assert_eq!(Key::Ids.encode(), b"ids");
+        assert_eq!(Key::Tier.encode(), b"tier");
         assert_eq!(Key::Node(NodeId(0x0102)).encode(), b"node/\0\0\x01\x02");
         assert_eq!(Key::Topic(TopicId(3)).encode(), b"topic/\0\0\0\0\0\0\0\x03");
         let partition = Key::Partition(TopicId(3), PartitionIndex(4));
@@ -283,7 +295,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn keys_round_trip(kind in 0..9, id in any::<u64>(), index in any::<u32>()) {
+        fn keys_round_trip(kind in 0..10, id in any::<u64>(), index in any::<u32>()) {
             let key = match kind {
                 0 => Key::Cluster,
                 1 => Key::Ids,
@@ -293,6 +305,7 @@ mod tests {
                 5 => Key::Deleted(LogId(id)),
                 6 => Key::Metadata,
                 7 => Key::Level,
+                8 => Key::Tier,
                 _ => Key::Request(LogIndex(id)),
             };
             prop_assert_eq!(Key::decode(&key.encode()), Some(key));

@@ -3,6 +3,7 @@
 use super::Catalogue;
 use super::state::{ClusterValue, Key, LevelValue};
 use crate::changes::{Changes, decode};
+use crate::command::SetTierStore;
 use dlog_core::LogIndex;
 use std::sync::Arc;
 
@@ -71,6 +72,7 @@ impl Catalogue {
                 self.metadata.load(decode(value)?);
                 Ok(())
             }
+            Key::Tier => decode(value).map(|set: SetTierStore| self.tier_store = Some(set.id())),
             Key::Ids => self.ids.load(decode(value)?),
             Key::Node(node) => self.nodes.load(node, decode(value)?),
             Key::Topic(topic) => self.topics.load_topic(topic, decode(value)?),
@@ -91,6 +93,9 @@ impl Catalogue {
         }
         if self.level > 0 {
             changes.put(Key::Level, &LevelValue { level: self.level });
+        }
+        if let Some(id) = self.tier_store {
+            changes.put(Key::Tier, &SetTierStore::new(id));
         }
         self.metadata.save(&mut changes);
         self.ids.save(&mut changes);

@@ -2,13 +2,14 @@
 
 mod histories;
 mod nodes;
+mod tiering;
 mod topics;
 
 use super::*;
 use crate::bootstrap::BootstrapSet;
 use crate::command::{
     AllocateProducerIds, AlterTopic, CommandId, ConfirmReplicas, CreateTopic, DeleteTopic, PreferLeader, RaiseLevel,
-    Rearrange, RegisterNode, SetMetadataVoters, SetNodeState, SetReplicas,
+    Rearrange, RegisterNode, SetMetadataVoters, SetNodeState, SetReplicas, SetTierStore,
 };
 use crate::settings::TopicSettings;
 use crate::support_tests::{admit, apply, cluster, create, create_topic, delete, register};

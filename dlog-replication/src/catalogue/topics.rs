@@ -1,11 +1,13 @@
 //! Topics and their partitions, with the nodes that should hold them.
 
 pub(crate) mod intents;
+mod stored;
 
 use super::added::check_partitions;
 use super::ids::Ids;
 use super::nodes::Nodes;
-use super::state::{Key, PartitionValue, TopicValue};
+use super::state::Key;
+use super::tiering;
 use crate::changes::Changes;
 use crate::command::{AlterTopic, CreateTopic, DeleteTopic, PreferLeader};
 use crate::outcome::{CommandOutcome, Rejection, RejectionCode, shown};
@@ -15,6 +17,7 @@ use dlog_core::topic_name::{RESERVED_PREFIX, TopicName};
 use dlog_core::{LogId, LogIndex, LogKind, NodeId, PartitionIndex, ReplicaId, Term, TimestampMs, TopicId};
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
+use stored::{put_partition, put_topic};
 
 /// The only namespace.
 pub const NAMESPACE_DEFAULT: &str = "default";
@@ -42,6 +45,10 @@ pub struct TopicInfo {
     pub created_at: LogIndex,
     /// The log of partition 0. The other partitions have greater log ids, in order.
     pub first_log: LogId,
+    /// Whether it is tiered or ever was, so that records may be in the object store.
+    pub was_tiered: bool,
+    /// Whether it has left a policy under which its logs may have been compacted.
+    pub left_compaction: bool,
 }
 
 /// A partition in the catalogue. The first replica of a set is the one that was chosen to lead.
@@ -102,7 +109,7 @@ pub(crate) struct CreatePlan {
     name: TopicName,
     pub(crate) partitions: u32,
     pub(crate) replicas: u32,
-    settings: TopicSettings,
+    pub(crate) settings: TopicSettings,
     requested_at: TimestampMs,
     /// Whether the client chose the nodes.
     chosen: bool,
@@ -179,6 +186,7 @@ pub(crate) fn check_create(
     };
     let settings = create.settings.clone().unwrap_or_default();
     check_settings(&settings)?;
+    tiering::check_policy(&settings)?;
     let requested_at = TimestampMs(create.requested_at_ms);
     Ok(Some(CreatePlan { name, partitions, replicas, settings, requested_at, chosen: !create.assignment.is_empty() }))
 }
@@ -244,6 +252,8 @@ impl Topics {
             name: plan.name,
             partitions: plan.partitions,
             replicas: plan.replicas,
+            was_tiered: plan.settings.remote_storage(),
+            left_compaction: false,
             settings: plan.settings,
             requested_at: plan.requested_at,
             created_at: index,
@@ -321,9 +331,9 @@ impl Topics {
         logs
     }
 
-    pub(crate) fn alter(&mut self, alter: &AlterTopic, changes: &mut Changes) -> Result<CommandOutcome, Rejection> {
+    /// Checks an `AlterTopic` command. Returns the topic, and its settings after the change.
+    pub(crate) fn check_alter(&self, alter: &AlterTopic) -> Result<(&TopicInfo, TopicSettings), Rejection> {
         let info = self.find(&alter.namespace, &alter.name, alter.topic)?;
-        let topic = info.topic;
         let settings = alter.settings.clone().unwrap_or_default();
         check_settings(&settings)?;
         let wanted = SettingChanges { settings, defaults: alter.defaults.clone() };
@@ -331,12 +341,13 @@ impl Topics {
             let message = "no setting to change was given; write --config key=value";
             return Err(Rejection::new(RejectionCode::InvalidArgument, message));
         }
-        let altered = info.settings.altered(&wanted).map_err(refuse_setting)?;
-        if let Some(info) = self.topics.get_mut(&topic) {
-            info.settings = altered;
-            put_topic(info, changes);
-        }
-        Ok(CommandOutcome::TopicAltered { topic })
+        Ok((info, info.settings.altered(&wanted).map_err(refuse_setting)?))
+    }
+
+    /// Replaces an existing topic, whose name and partitions stay the same.
+    pub(crate) fn replace(&mut self, info: TopicInfo, changes: &mut Changes) {
+        put_topic(&info, changes);
+        self.topics.insert(info.topic, info);
     }
 
     /// Sets the preferred leader of a partition. It may be the preferred one already.
@@ -378,56 +389,6 @@ impl Topics {
         put_topic(info, changes);
     }
 
-    pub(crate) fn load_topic(&mut self, topic: TopicId, value: TopicValue) -> Result<(), String> {
-        let settings = value.settings.unwrap_or_default();
-        settings.validate().map_err(|error| error.to_string())?;
-        let info = TopicInfo {
-            topic,
-            namespace: value.namespace,
-            name: TopicName::new(&value.name).map_err(|error| error.to_string())?,
-            partitions: value.partitions,
-            replicas: value.replicas,
-            settings,
-            requested_at: TimestampMs(value.requested_at_ms),
-            created_at: LogIndex(value.created_at),
-            first_log: LogId(value.first_log),
-        };
-        self.topics.insert(topic, info);
-        Ok(())
-    }
-
-    pub(crate) fn load_partition(
-        &mut self,
-        topic: TopicId,
-        index: PartitionIndex,
-        value: PartitionValue,
-    ) -> Result<(), String> {
-        let replicas = |ids: Vec<u64>| -> Vec<ReplicaId> { ids.into_iter().map(ReplicaId).collect() };
-        let mut holders = replicas(value.holders);
-        if holders.is_empty() {
-            holders = replicas(value.intended.clone());
-            holders.sort_unstable();
-        }
-        let info = PartitionInfo {
-            topic,
-            index,
-            log: LogId(value.log),
-            creation: replicas(value.creation),
-            intended: replicas(value.intended),
-            intent: LogIndex(value.intent),
-            confirmed: replicas(value.confirmed),
-            confirmed_intent: LogIndex(value.confirmed_intent),
-            confirmed_membership: LogIndex(value.confirmed_membership),
-            holders,
-            preferred: ReplicaId(value.preferred),
-            chosen: value.chosen,
-            first_term: Term(value.first_term),
-            added_at: LogIndex(value.added_at),
-        };
-        self.partitions.insert((topic, index), info);
-        Ok(())
-    }
-
     /// Rebuilds the indexes after all topics and partitions are loaded.
     pub(crate) fn index(&mut self) {
         self.by_name = self.topics.values().map(|info| (info.name.clone(), info.topic)).collect();
@@ -453,11 +414,6 @@ impl Topics {
                 self.by_node.remove(&replica.node());
             }
         }
-    }
-
-    pub(crate) fn save_all(&self, changes: &mut Changes) {
-        self.topics.values().for_each(|info| put_topic(info, changes));
-        self.partitions.values().for_each(|info| put_partition(info, changes));
     }
 
     pub(crate) fn check(&self, nodes: &Nodes, ids: &Ids, applied: LogIndex) -> Result<(), String> {
@@ -559,38 +515,4 @@ fn check_settings(settings: &TopicSettings) -> Result<(), Rejection> {
 
 fn refuse_setting(error: SettingError) -> Rejection {
     Rejection::new(RejectionCode::InvalidSetting, error.to_string())
-}
-
-fn put_topic(info: &TopicInfo, changes: &mut Changes) {
-    let value = TopicValue {
-        namespace: info.namespace.clone(),
-        name: info.name.as_str().to_owned(),
-        partitions: info.partitions,
-        replicas: info.replicas,
-        settings: Some(info.settings.clone()).filter(|settings| *settings != TopicSettings::default()),
-        requested_at_ms: info.requested_at.0,
-        created_at: info.created_at.0,
-        first_log: info.first_log.0,
-    };
-    changes.put(Key::Topic(info.topic), &value);
-}
-
-fn put_partition(info: &PartitionInfo, changes: &mut Changes) {
-    let numbers = |replicas: &[ReplicaId]| replicas.iter().map(|replica| replica.0).collect();
-    let value = PartitionValue {
-        log: info.log.0,
-        creation: numbers(&info.creation),
-        intended: numbers(&info.intended),
-        intent: info.intent.0,
-        confirmed: numbers(&info.confirmed),
-        confirmed_intent: info.confirmed_intent.0,
-        confirmed_membership: info.confirmed_membership.0,
-        // After a confirmation the holders are the intended replicas.
-        holders: if info.is_confirmed() { Vec::new() } else { numbers(&info.holders) },
-        preferred: info.preferred.0,
-        chosen: info.chosen,
-        first_term: info.first_term.0,
-        added_at: info.added_at.0,
-    };
-    changes.put(Key::Partition(info.topic, info.index), &value);
 }

@@ -2,7 +2,7 @@
 //! smaller. Defaults are Kafka's too, unless dlog behaves differently.
 
 use super::values::{Number, Unit, Values};
-use super::{MIN_IN_SYNC, SettingError};
+use super::{MIN_IN_SYNC, REMOTE_STORAGE, SettingError};
 use dlog_core::limits::{
     BATCH_BYTES_DEFAULT, BATCH_BYTES_MAX, BATCH_BYTES_MIN, SEGMENT_BYTES_DEFAULT, SEGMENT_BYTES_MAX, SEGMENT_BYTES_MIN,
 };
@@ -35,7 +35,7 @@ const OWN_FILES: &str = "dlog manages its segment and index files itself";
 const ONE_FORMAT: &str = "dlog has one record format";
 const ANY_TIME: &str = "every timestamp is accepted";
 const OWN_RATE: &str = "dlog itself limits how fast replicas catch up";
-const NO_TIERS: &str = "dlog has no tiered storage";
+const ONE_SWITCH: &str = "`remote.storage.enable=false` stops uploads, and keeps what is in the store";
 
 const CODECS: [(&str, &str); 6] = [
     ("producer", "producer"),
@@ -78,6 +78,15 @@ pub static SETTINGS: [Setting; 37] = [
         .broker("log.cleaner.max.compaction.lag.ms"),
     new("min.cleanable.dirty.ratio", Values::Ratio("0.5")).broker("log.cleaner.min.cleanable.ratio"),
     time("min.compaction.lag.ms", 0, LONG, 0).limits(0, CENTURY).field(8).broker("log.cleaner.min.compaction.lag.ms"),
+    // Tiered storage.
+    switch(REMOTE_STORAGE, false),
+    size("local.retention.bytes", -2, LONG, -1)
+        .unlimited(-1)
+        .limits(1 << 10, 1 << 50)
+        .broker("log.local.retention.bytes"),
+    time("local.retention.ms", -2, LONG, DAY).unlimited(-1).limits(1, CENTURY).broker("log.local.retention.ms"),
+    switch("remote.log.copy.disable", false).ignored(ONE_SWITCH),
+    switch("remote.log.delete.on.disable", false).ignored(ONE_SWITCH),
     // Replication and durability.
     count(MIN_IN_SYNC, 1, INT, 1).broker(MIN_IN_SYNC).ignored("a majority of the replicas acknowledges each record"),
     switch("unclean.leader.election.enable", false)
@@ -105,12 +114,6 @@ pub static SETTINGS: [Setting; 37] = [
     switch("preallocate", false).broker("log.preallocate").ignored(OWN_FILES),
     size("segment.index.bytes", 4, INT, 10 << 20).broker("log.index.size.max.bytes").ignored(OWN_FILES),
     time("segment.jitter.ms", 0, LONG, 0).broker("log.roll.jitter.ms").ignored(OWN_FILES),
-    // Tiered storage.
-    switch("remote.storage.enable", false).ignored(NO_TIERS),
-    size("local.retention.bytes", -2, LONG, -1).unlimited(-1).broker("log.local.retention.bytes").ignored(NO_TIERS),
-    time("local.retention.ms", -2, LONG, DAY).unlimited(-1).broker("log.local.retention.ms").ignored(NO_TIERS),
-    switch("remote.log.copy.disable", false).ignored(NO_TIERS),
-    switch("remote.log.delete.on.disable", false).ignored(NO_TIERS),
     // Only Kafka 3 has these.
     switch("message.downconversion.enable", true).ignored(ONE_FORMAT).hidden(),
     new("message.format.version", Values::Text("3.0-IV1")).ignored(ONE_FORMAT).hidden(),

@@ -27,7 +27,8 @@ fn defaults_hold_where_nothing_is_set() {
     assert_eq!((settings.retention_bytes(), settings.retention_ms()), (None, None));
     assert_eq!((settings.segment_ms(), settings.max_compaction_lag_ms()), (None, None));
     assert_eq!((settings.delete_retention_ms(), settings.min_compaction_lag_ms()), (86_400_000, 0));
-    assert_eq!(settings.min_cleanable_dirty_ratio(), 0.5);
+    assert_eq!((settings.min_cleanable_dirty_ratio(), settings.remote_storage()), (0.5, false));
+    assert_eq!((settings.local_retention_bytes(), settings.local_retention_ms()), (None, Some(86_400_000)));
     let mut listed = config(&[
         "cleanup.policy=delete",
         "delete.retention.ms=86400000",
@@ -40,8 +41,11 @@ fn defaults_hold_where_nothing_is_set() {
     ]);
     assert_eq!(settings.listed(3), listed, "a backup must name only what the older version knows");
     listed.extend(config(&[
+        "local.retention.bytes=unlimited",
+        "local.retention.ms=86400000",
         "max.compaction.lag.ms=unlimited",
         "min.cleanable.dirty.ratio=0.5",
+        "remote.storage.enable=false",
         "segment.ms=unlimited",
     ]));
     assert_eq!(settings.listed(4), listed);
@@ -127,8 +131,30 @@ fn guarantees_that_dlog_does_not_give_are_refused() {
     };
     assert_eq!([1, 2, 3, 5].map(accepted), [vec![1, 2, 3, 4, 5], vec![2, 3, 4, 5], vec![1, 2], vec![1, 2, 3]]);
     assert!(asks("min.insync.replicas=1", 2).expect_err("refused").to_string().contains("use 3 replicas"));
-    assert!(asks("remote.storage.enable=True", 3).expect_err("refused").to_string().contains("no tiered storage"));
-    assert!(asks("remote.storage.enable=false", 3).is_ok());
+}
+
+#[test]
+fn local_retention_takes_the_values_of_retention_and_minus_two() {
+    let local = |bytes: &str, ms: &str| {
+        let settings = parsed(&[&format!("local.retention.bytes={bytes}"), &format!("local.retention.ms={ms}")]);
+        (settings.local_retention_bytes(), settings.local_retention_ms())
+    };
+    assert_eq!(local("1GiB", "1h"), (Some(1 << 30), Some(3_600_000)));
+    assert_eq!(local("0", "0"), (Some(1024), Some(1)));
+    for unlimited in ["unlimited", "-1", "-2"] {
+        assert_eq!(local(unlimited, unlimited), (None, None));
+    }
+    assert!(parsed(&["remote.storage.enable=True"]).remote_storage());
+}
+
+#[test]
+fn older_nodes_get_no_setting_of_tiering() {
+    let at_level_3 = |pairs: &[&str]| TopicSettings::requested(&config(pairs), 3, 3);
+    let defaults = ["remote.storage.enable=false", "local.retention.bytes=-2", "local.retention.ms=1d"];
+    assert_eq!(at_level_3(&defaults), Ok(TopicSettings::default()));
+    for pair in ["remote.storage.enable=true", "local.retention.bytes=1GiB", "local.retention.ms=1h"] {
+        assert!(matches!(at_level_3(&[pair]), Err(SettingError::Level { .. })), "{pair}");
+    }
 }
 
 #[test]

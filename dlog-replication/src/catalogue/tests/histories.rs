@@ -22,7 +22,9 @@ fn any_body() -> impl Strategy<Value = CommandBody> {
         prop::option::of((0u64..1 << 21, 0u64..1 << 21, 1u64..99)).prop_map(|values| {
             let (segment, batch, ms) = values?;
             let pairs = [format!("segment.bytes={segment}"), format!("max.batch.bytes={batch}")];
-            TopicSettings::parse(pairs.into_iter().chain([format!("retention.ms={ms}")])).ok()
+            let policy = if ms % 3 == 0 { "compact" } else { "delete" };
+            let kind = [format!("cleanup.policy={policy}"), format!("remote.storage.enable={}", ms % 4 == 0)];
+            TopicSettings::parse(pairs.into_iter().chain(kind).chain([format!("retention.ms={ms}")])).ok()
         })
     };
     let found = (1u8..6).prop_map(|nodes| {
@@ -68,6 +70,8 @@ fn any_body() -> impl Strategy<Value = CommandBody> {
         }),
         2 => (1u32..9).prop_map(|node| CommandBody::AdmitNode(admit(node))),
         1 => found,
+        1 => (2u32..5).prop_map(|level| CommandBody::RaiseLevel(RaiseLevel { level })),
+        1 => any::<u128>().prop_map(|id| CommandBody::SetTierStore(SetTierStore::new(id))),
     ]
 }
 

@@ -1,0 +1,125 @@
+//! Which topics may be tiered, and the id of the object store that has their records.
+//!
+//! Objects are never rewritten, and compaction rewrites a log. So no topic is ever both tiered and
+//! compacted, not even one after the other.
+
+use super::state::Key;
+use super::{Catalogue, TopicInfo};
+use crate::changes::Changes;
+use crate::level::{LEVEL_OF_COMPACTION, LEVEL_OF_TIERING};
+use crate::outcome::{CommandOutcome, Rejection, RejectionCode};
+use crate::settings::{REMOTE_STORAGE, TopicSettings};
+use dlog_core::LogKind;
+
+/// Chooses the object store by the id that marks it. It is refused once a topic is or was tiered,
+/// because records may then be in the store. Level 4.
+#[derive(Clone, Copy, PartialEq, prost::Message)]
+pub struct SetTierStore {
+    #[prost(fixed64, tag = "1")]
+    id_high: u64,
+    #[prost(fixed64, tag = "2")]
+    id_low: u64,
+}
+
+impl SetTierStore {
+    pub fn new(id: u128) -> SetTierStore {
+        SetTierStore { id_high: (id >> 64) as u64, id_low: id as u64 }
+    }
+
+    pub fn id(&self) -> u128 {
+        (u128::from(self.id_high) << 64) | u128::from(self.id_low)
+    }
+}
+
+impl Catalogue {
+    /// The id that marks the cluster's object store; `None` until one is chosen.
+    pub fn tier_store(&self) -> Option<u128> {
+        self.tier_store
+    }
+
+    /// Whether an existing topic is or was tiered.
+    pub fn has_tiered_topics(&self) -> bool {
+        self.topics().any(|info| info.was_tiered)
+    }
+
+    pub(super) fn set_tier_store(
+        &mut self,
+        set: &SetTierStore,
+        changes: &mut Changes,
+    ) -> Result<CommandOutcome, Rejection> {
+        if self.level < LEVEL_OF_TIERING {
+            let message = "older versions have no tiering: first finish the upgrade, `dlog cluster finish-upgrade`";
+            return Err(Rejection::new(RejectionCode::UnknownCommand, message));
+        }
+        if self.has_tiered_topics() {
+            let message = "the object store can't be replaced while it may have records of a topic";
+            return Err(Rejection::new(RejectionCode::Unsafe, message));
+        }
+        self.tier_store = Some(set.id());
+        changes.put(Key::Tier, set);
+        Ok(CommandOutcome::TierStoreSet)
+    }
+
+    /// Refuses tiering without a store. It is the last check of a command: nodes choose a store only
+    /// for commands that pass all others.
+    pub(super) fn check_store(&self, settings: &TopicSettings) -> Result<(), Rejection> {
+        if settings.remote_storage() && self.tier_store.is_none() {
+            let message = format!("{REMOTE_STORAGE} can't be true: no object store was chosen; see `dlog tier check`");
+            return Err(Rejection::new(RejectionCode::Unsafe, message));
+        }
+        Ok(())
+    }
+
+    pub(super) fn check_tiering(&self) -> Result<(), String> {
+        let is_possible = |info: &&TopicInfo| match info.was_tiered {
+            true => self.tier_store.is_some() && !info.left_compaction && !info.settings.cleanup_policy().compacts(),
+            false => !info.settings.remote_storage(),
+        };
+        match self.topics().find(|info| !is_possible(info)) {
+            Some(info) => Err(format!("the tiering of topic {} is not possible", info.topic)),
+            None => Ok(()),
+        }
+    }
+}
+
+impl TopicInfo {
+    /// The topic with new settings, in a catalogue of this level.
+    pub(super) fn with_settings(&self, settings: TopicSettings, level: u32) -> Result<TopicInfo, Rejection> {
+        let (name, compacts) = (&self.name, settings.cleanup_policy().compacts());
+        // Below that level the policy has no effect, and older versions don't store the flag.
+        let has_compacted = self.settings.cleanup_policy().compacts() && level >= LEVEL_OF_COMPACTION;
+        let left_compaction = self.left_compaction || (has_compacted && !compacts);
+        if self.was_tiered && compacts {
+            return refuse(format!(
+                "cleanup.policy can't be compact: topic {name} is or was tiered; copy its records to a new topic"
+            ));
+        }
+        check_policy(&settings)?;
+        if settings.remote_storage() && left_compaction {
+            return refuse(format!(
+                "{REMOTE_STORAGE} can't be true: topic {name} once had cleanup.policy=compact; copy its records to a \
+                 new topic"
+            ));
+        }
+        if settings.remote_storage() && self.first_log.kind() == LogKind::Coordinator {
+            return refuse(format!("{REMOTE_STORAGE} can't be true: topic {name} keeps consumer groups"));
+        }
+        let was_tiered = self.was_tiered || settings.remote_storage();
+        Ok(TopicInfo { settings, was_tiered, left_compaction, ..self.clone() })
+    }
+}
+
+/// Refuses settings that ask for both tiering and compaction.
+pub(super) fn check_policy(settings: &TopicSettings) -> Result<(), Rejection> {
+    let policy = settings.cleanup_policy();
+    if settings.remote_storage() && policy.compacts() {
+        return refuse(format!(
+            "{REMOTE_STORAGE} can't be true with cleanup.policy={policy}: a compacted topic can't be tiered"
+        ));
+    }
+    Ok(())
+}
+
+fn refuse<T>(message: String) -> Result<T, Rejection> {
+    Err(Rejection::new(RejectionCode::InvalidSetting, message))
+}
