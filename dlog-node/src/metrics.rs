@@ -12,6 +12,7 @@ pub mod kafka;
 pub mod process;
 pub mod recent;
 pub mod render;
+pub mod tier;
 
 use crate::metrics::connections::ConnectionStats;
 use dlog_core::error::ErrorCode;
@@ -24,6 +25,7 @@ use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
+use tier::TierStats;
 use tokio::sync::Semaphore;
 
 /// A number that only grows.
@@ -121,6 +123,8 @@ pub struct Metrics {
     pub connections: ConnectionCounts,
     /// Kafka's clients.
     pub kafka: KafkaStats,
+    /// Requests to the store of tiered storage.
+    pub tier: TierStats,
     /// The last hour.
     pub recent: Recent,
     /// The permits for consume streams. Set once clients are served.
@@ -161,6 +165,7 @@ impl Metrics {
             compared_ranges: Count::default(),
             connections: ConnectionCounts::default(),
             kafka,
+            tier: TierStats::default(),
             recent: Recent::default(),
             consumers: OnceLock::new(),
             // One series is always there, so that a query finds the metric.

@@ -9,6 +9,7 @@ use crate::cluster::readiness::{Readiness, Running};
 use crate::metrics::connections::{ConnectionStats, RejectReason};
 use crate::metrics::families::{self, Family, GROUP_LAGS_MAX, PARTITIONS_MAX};
 use crate::metrics::render::{Format, Labels, Sample, Value, render};
+use crate::metrics::tier::Request;
 use crate::metrics::{ACKS, Metrics, process};
 use crate::shard::outbox::{Outboxes, Priority};
 use crate::shard::replicas::ReplicaHandle;
@@ -69,6 +70,7 @@ impl Page {
             disks(&mut samples, context);
             replicas(&mut samples, context);
             groups(&mut samples, context);
+            tier(&mut samples, context);
         }
         render(samples.0, format)
     }
@@ -141,6 +143,16 @@ fn groups(samples: &mut Samples, context: &NodeContext) {
     let oldest = context.groups.busy_transactions().iter().filter_map(|id| id.began_ms).min();
     let seconds = oldest.map_or(0.0, |since| (now_ms - since).max(0) as f64 / 1000.0);
     samples.add(families::TRANSACTION_OLDEST, Vec::new(), Value::Real(seconds));
+}
+
+fn tier(samples: &mut Samples, context: &NodeContext) {
+    for (kind, name) in Request::ALL {
+        let counts = context.metrics.tier.of(kind);
+        samples.labelled(families::TIER_REQUESTS, "kind", name, counts.sent.get());
+        samples.labelled(families::TIER_ERRORS, "kind", name, counts.failed.get());
+    }
+    let replicas = context.replicas.all();
+    samples.whole(families::TIER_BEHIND, replicas.iter().map(|handle| handle.tier_status().behind_bytes).sum());
 }
 
 fn disks(samples: &mut Samples, context: &NodeContext) {

@@ -6,9 +6,11 @@ use crate::base::listen_on::ListenOn;
 use anyhow::{bail, ensure};
 use dlog_core::limits;
 use dlog_core::text::check_name;
+use dlog_core::units::show_bytes;
 use dlog_groups::transactions::IDLE_KEPT;
 use dlog_protocol::tls::TlsClient;
 use dlog_storage::StallBounds;
+use dlog_store::Location;
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::time::Duration;
@@ -55,6 +57,44 @@ pub struct NodeConfig {
     pub transaction_timeout_max: Duration,
     /// The node's limit on file descriptors: that of the process, or its share of it.
     pub file_handles: u64,
+    /// The store of tiered storage, if the node has one.
+    pub tier: Option<TierConfig>,
+}
+
+/// The settings of tiered storage.
+#[derive(Debug, Clone)]
+pub struct TierConfig {
+    pub location: Location,
+    /// Memory for reads from the store.
+    pub cache_bytes: u64,
+    /// Bytes a second, for uploads and for reads each.
+    pub rate: u64,
+    /// How long an object stays at least after its records were deleted.
+    pub delete_delay: Duration,
+}
+
+impl TierConfig {
+    /// With the defaults.
+    pub fn new(location: Location) -> TierConfig {
+        TierConfig { location, cache_bytes: 256 << 20, rate: 100 << 20, delete_delay: Duration::from_secs(3600) }
+    }
+
+    /// # Errors
+    /// The setting, its value and the allowed range.
+    pub fn validate(&self) -> anyhow::Result<()> {
+        ensure!(
+            (32 << 20..=64 << 30).contains(&self.cache_bytes),
+            "--tier-cache is {}; it must be between 32MiB and 64GiB",
+            show_bytes(self.cache_bytes)
+        );
+        ensure!(self.rate >= 1 << 20, "--tier-rate is {}; it must be at least 1MiB", show_bytes(self.rate));
+        ensure!(
+            (Duration::from_secs(1)..=Duration::from_hours(30 * 24)).contains(&self.delete_delay),
+            "--tier-delete-delay is {:?}; it must be between 1s and 30d",
+            self.delete_delay
+        );
+        Ok(())
+    }
 }
 
 /// One listener for clients.
@@ -75,6 +115,8 @@ pub const DISK_STALL: StallBounds =
 pub const TRANSACTION_TIMEOUT_MAX: Duration = Duration::from_secs(3600);
 /// The shortest disk timeout: several ticks of the thread that checks it.
 const DISK_STALL_MIN: Duration = Duration::from_millis(500);
+/// File descriptors for the requests to the store that run at once.
+const STORE_HANDLES: u64 = 64;
 
 impl NodeConfig {
     /// Divides the node's file descriptors among their uses.
@@ -82,7 +124,8 @@ impl NodeConfig {
     /// # Errors
     /// If they are too few to run a node.
     pub fn handles(&self) -> anyhow::Result<Handles> {
-        Handles::of(self.file_handles, self.shards)
+        let of_the_store = if self.tier.is_some() { STORE_HANDLES } else { 0 };
+        Handles::of(self.file_handles.saturating_sub(of_the_store), self.shards)
     }
 
     /// Validates the settings.

@@ -123,6 +123,10 @@ families! {
     COMPACTION_COPIED = Counter "dlog_compaction_copied_bytes", "Bytes of surviving records that compaction has written again as a leader.";
     COMPACTION_STALLED = Gauge "dlog_compaction_stalled_partitions", "Partitions led here whose compaction is due but has made no progress for 10 minutes.";
 
+    TIER_REQUESTS = Counter "dlog_tier_requests", "Requests to the store of tiered storage, by kind.";
+    TIER_ERRORS = Counter "dlog_tier_errors", "Requests to the store of tiered storage that failed, by kind.";
+    TIER_BEHIND = Gauge "dlog_tier_behind_bytes", "Bytes of ended segments that wait for their upload, in the partitions led here.";
+
     ELECTIONS_STARTED = Counter "dlog_elections_started", "Elections that replicas of this node began.";
     ELECTIONS_WON = Counter "dlog_elections_won", "Elections that replicas of this node won.";
     LEADER_CHANGES = Counter "dlog_leader_changes", "Leader changes seen by replicas on this node.";

@@ -1,5 +1,6 @@
 //! `dlog dev`: a whole cluster in one process on loopback, for trying things out.
 
+use crate::startup::serve_args::tier::TierArgs;
 use crate::startup::server::{Server, Settings};
 use anyhow::Context;
 use dlog_core::limits::PARTITIONS_PER_TOPIC_MAX;
@@ -35,6 +36,8 @@ pub struct DevArgs {
     /// Enable TLS and authentication
     #[arg(long)]
     secure: bool,
+    #[command(flatten)]
+    tier: TierArgs,
 }
 
 impl DevArgs {
@@ -42,7 +45,8 @@ impl DevArgs {
         SocketAddr::from(([127, 0, 0, 1], self.port_base + 10 * (node - 1) + port))
     }
 
-    fn configs(&self, data_dir: &Path) -> Vec<NodeConfig> {
+    fn configs(&self, data_dir: &Path) -> anyhow::Result<Vec<NodeConfig>> {
+        let tier = self.tier.clone().into_config().map_err(|error| ExitError::usage(format!("{error:#}")))?;
         let initial_cluster: BTreeMap<String, String> =
             (1..=self.nodes).map(|i| (format!("n{i}"), self.address(i, 2).to_string())).collect();
         let node = |i: u16| NodeConfig {
@@ -68,8 +72,9 @@ impl DevArgs {
             disk_stall: dlog_node::base::config::DISK_STALL,
             transaction_timeout_max: dlog_node::base::config::TRANSACTION_TIMEOUT_MAX,
             file_handles: process::max_fds().unwrap_or(u64::MAX) / u64::from(self.nodes),
+            tier: tier.clone(),
         };
-        (1..=self.nodes).map(node).collect()
+        Ok((1..=self.nodes).map(node).collect())
     }
 }
 
@@ -91,12 +96,13 @@ pub fn run(args: DevArgs) -> anyhow::Result<Exit> {
         Some(dir) => (dir.clone(), false),
         None => (std::env::temp_dir().join(format!("dlog-dev-{}", std::process::id())), true),
     };
+    let configs = args.configs(&data_dir)?;
     let runtime = tokio::runtime::Builder::new_multi_thread()
         .enable_all()
         .thread_name("dlog-io")
         .build()
         .context("can't start the runtime")?;
-    let result = runtime.block_on(run_cluster(&args, &data_dir));
+    let result = runtime.block_on(run_cluster(&args, &data_dir, configs));
     runtime.shutdown_timeout(std::time::Duration::from_secs(2));
     if scratch && let Err(error) = std::fs::remove_dir_all(&data_dir) {
         note(format!("can't remove {}: {error}", data_dir.display()));
@@ -104,9 +110,8 @@ pub fn run(args: DevArgs) -> anyhow::Result<Exit> {
     result
 }
 
-async fn run_cluster(args: &DevArgs, data_dir: &Path) -> anyhow::Result<Exit> {
+async fn run_cluster(args: &DevArgs, data_dir: &Path, mut configs: Vec<NodeConfig>) -> anyhow::Result<Exit> {
     let mut signals = StopSignals::listen()?;
-    let mut configs = args.configs(data_dir);
     let login = args.secure.then(|| secure(&data_dir.join("certs"), &mut configs)).transpose()?;
     let work = async {
         let mut starting = tokio::task::JoinSet::new();

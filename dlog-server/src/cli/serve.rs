@@ -14,7 +14,8 @@ use dlog_tools::format::exit::{Exit, ExitError};
 /// # Errors
 /// If it can't start.
 pub fn run(args: ServeArgs) -> anyhow::Result<Exit> {
-    init_tracing("info");
+    // `object_store` logs each retry; the node reports a failing store itself.
+    init_tracing("info,object_store=warn");
     let (args, places) = args.with_file().map_err(|error| ExitError::usage(format!("{error:#}")))?;
     serve(args).map_err(|error| places.name(with_exit_code(error)))
 }

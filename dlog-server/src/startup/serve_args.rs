@@ -7,6 +7,7 @@
 
 mod client_listeners;
 pub mod file;
+pub mod tier;
 
 use crate::startup::server::Settings;
 use anyhow::{Context, bail, ensure};
@@ -21,6 +22,7 @@ use dlog_tools::http::settings::{HttpConfig, HttpMode, Origins};
 use file::Sources;
 use std::collections::BTreeMap;
 use std::path::PathBuf;
+use tier::TierArgs;
 
 #[derive(clap::Args, Debug, Default, Clone)]
 pub struct ServeArgs {
@@ -106,6 +108,8 @@ pub struct ServeArgs {
     /// on every node [default: 1h]
     #[arg(long, env = "DLOG_TRANSACTION_TIMEOUT_MAX", value_name = "DURATION")]
     pub transaction_timeout_max: Option<String>,
+    #[command(flatten)]
+    pub tier: TierArgs,
     #[arg(skip)]
     pub places: Sources,
 }
@@ -160,6 +164,7 @@ impl ServeArgs {
                     .unwrap_or(DISK_STALL.hopeless_after),
             },
             file_handles: process::max_fds().unwrap_or(u64::MAX),
+            tier: self.tier.into_config()?,
         };
         config.validate()?;
         let http = HttpConfig { mode: self.http.unwrap_or_default(), origins: self.http_origins.unwrap_or_default() };

@@ -19,8 +19,14 @@ impl Sources {
     /// Replaces the flags in an error message with their sources, and keeps the exit code.
     pub fn name(&self, error: anyhow::Error) -> anyhow::Error {
         let text = format!("{error:#}");
-        let flag = |key: &str| format!("--{}", key.replace('_', "-"));
-        let message = self.0.iter().fold(text.clone(), |text, (key, place)| text.replace(&flag(key), place));
+        // Whole words, because one flag may begin with another.
+        let ends_word = |c: char| !c.is_ascii_alphanumeric() && c != '-';
+        let rename = |piece: &str| {
+            let word = piece.trim_end_matches(ends_word);
+            let place = word.strip_prefix("--").and_then(|flag| self.0.get(&flag.replace('-', "_")));
+            place.map_or_else(|| piece.to_owned(), |place| piece.replacen(word, place, 1))
+        };
+        let message: String = text.split_inclusive(ends_word).map(rename).collect();
         match message == text {
             true => error,
             false => ExitError { exit: Exit::of_error(&error), message }.into(),
@@ -68,6 +74,7 @@ impl ServeArgs {
             disk_stuck_after: self.disk_stuck_after.or(file.disk_stuck_after),
             disk_exit_after: self.disk_exit_after.or(file.disk_exit_after),
             transaction_timeout_max: self.transaction_timeout_max.or(file.transaction_timeout_max),
+            tier: self.tier.or(file.tier),
             places: Sources::default(),
         };
         Ok((merged, places))
@@ -168,6 +175,19 @@ mod tests {
         let error = anyhow!("--rack and --name").context("bad");
         let text = places.name(error).to_string();
         assert!(text.starts_with("bad: --rack and name in /") && text.ends_with("dlog.toml"), "{text}");
+    }
+
+    #[test]
+    fn the_store_has_its_keys() {
+        let (args, _) = read("tier = 'file:///store'\ntier_credentials = 'env'\ntier_rate = '2MiB'").expect("good");
+        let config = args.tier.into_config().expect("valid").expect("a store");
+        assert_eq!((config.location.to_string().as_str(), config.rate), ("file:///store", 2 << 20));
+    }
+
+    #[test]
+    fn a_flag_is_not_renamed_inside_of_a_longer_one() {
+        let places = Sources([("tier".to_owned(), "DLOG_TIER".to_owned())].into());
+        assert_eq!(places.name(anyhow!("--tier: see --tier-rate")).to_string(), "DLOG_TIER: see --tier-rate");
     }
 
     #[test]
