@@ -16,7 +16,8 @@ pub mod successor;
 pub mod transactions;
 
 pub use crate::cluster::readiness::Readiness;
-pub use crate::shard::replicas::reads::{EndAsked, TimeQuery};
+pub use crate::shard::replicas::by_time::TimeQuery;
+pub use crate::shard::replicas::reads::EndAsked;
 pub use crate::shard::replicas::{CompactionStatus, ReplicaHandle, ReplicaProgress};
 pub use crate::state::context::NodeContext;
 pub use dlog_consensus::ProducerStatus;

@@ -22,6 +22,8 @@ pub mod registration;
 pub mod report;
 pub mod sampling;
 pub mod snapshots;
+pub mod tier_watch;
+pub mod tiering;
 pub mod transactions;
 pub mod unread;
 pub mod upgrade;

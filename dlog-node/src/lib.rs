@@ -10,6 +10,8 @@ pub mod metrics;
 
 pub mod auth;
 
+mod tier;
+
 mod shard;
 
 mod peer;

@@ -16,8 +16,8 @@ use crate::cluster::cleaner::CleanerThread;
 use crate::cluster::readiness::{Readiness, Running};
 use crate::cluster::reconciler::Reconciler;
 use crate::cluster::{
-    auth_rules, clocks, compare, confirmations, lag, leaders, leadership, planner, registration, sampling,
-    transactions, upgrade, voters,
+    auth_rules, clocks, compare, confirmations, lag, leaders, leadership, planner, registration, sampling, tier_watch,
+    tiering, transactions, upgrade, voters,
 };
 use crate::metrics::Metrics;
 use crate::peer::address_book::AddressBook;
@@ -210,6 +210,7 @@ impl Node {
             task.abort();
         }
         close_listeners.await;
+        self.context.replicas.tier.remote().inspect(|remote| remote.stop());
         self.outboxes.close();
         let (threads, cleaner, hello) = (self.threads, self.cleaner, self.hello);
         tokio::task::spawn_blocking(move || {
@@ -245,7 +246,7 @@ impl Node {
 }
 
 /// Starts the background tasks for leaders, voters, replicas, the clock and the log.
-fn background_tasks(context: &Arc<NodeContext>) -> [JoinHandle<()>; 13] {
+fn background_tasks(context: &Arc<NodeContext>) -> [JoinHandle<()>; 15] {
     [
         tokio::spawn(auth_rules::follow_catalogue(Arc::clone(context))),
         tokio::spawn(auth_rules::follow_folder(Arc::clone(context))),
@@ -260,6 +261,8 @@ fn background_tasks(context: &Arc<NodeContext>) -> [JoinHandle<()>; 13] {
         tokio::spawn(sampling::keep(Arc::clone(context))),
         tokio::spawn(courier::run(Arc::clone(context))),
         tokio::spawn(transactions::keep_watching(Arc::clone(context))),
+        tokio::spawn(tier_watch::run(Arc::clone(context))),
+        tokio::spawn(tiering::run(Arc::clone(context))),
     ]
 }
 

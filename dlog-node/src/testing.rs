@@ -140,6 +140,7 @@ pub fn config(data_dir: &Path) -> NodeConfig {
         disk_reserve: None,
         disk_stall: DISK_STALL,
         transaction_timeout_max: crate::base::config::TRANSACTION_TIMEOUT_MAX,
+        tier: None,
         file_handles: u64::MAX,
     }
 }

@@ -60,6 +60,7 @@ pub use connection::{Connection, begins_request};
 
 use age::Age;
 use budget::Budget;
+use dlog_core::ErrorCode;
 use dlog_core::error::ErrorDetail;
 use dlog_core::{PartitionIndex, Term};
 use dlog_node::api::cluster::metadata::Metadata;
@@ -144,6 +145,12 @@ impl Broker {
     fn number(&self, error: &ErrorDetail) -> i16 {
         self.context().metrics().error(error.code);
         errors::number(error)
+    }
+
+    /// As [`Broker::number`], for a failed read. Consumers try again after a storage error.
+    fn number_of_read(&self, error: &ErrorDetail) -> i16 {
+        let number = self.number(error);
+        if error.code == ErrorCode::Unavailable { ResponseError::KafkaStorageError.code() } else { number }
     }
 
     /// Returns the error code and text for the result of a request, and counts the error.

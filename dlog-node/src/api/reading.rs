@@ -9,7 +9,9 @@ use dlog_memory::{Memory, Reservation};
 use dlog_protocol::Isolation;
 use dlog_storage::BatchRead;
 use std::ops::Range;
+use std::sync::Arc;
 
+pub use crate::shard::replicas::tiered::Fetching;
 pub use crate::shard::replicas::visible::{bound, drop_hidden, end};
 
 /// The batches that are being collected for one answer.
@@ -31,6 +33,8 @@ pub enum Read {
     Batches(BatchRead),
     /// The next batch has this size, and there is no memory for it now.
     Lacks(usize),
+    /// The batches are being fetched from the object store. Wait for that, and read again.
+    Fetching(Fetching),
     /// The log begins at this later offset.
     BeforeStart(Offset),
 }
@@ -59,16 +63,16 @@ impl<'a> Reading<'a> {
     /// If the log can't be read.
     pub async fn read(
         &mut self,
-        replica: &ReplicaHandle,
+        replica: &Arc<ReplicaHandle>,
         range: Range<Offset>,
         bytes_max: usize,
     ) -> Result<Read, ErrorDetail> {
         let _permit = if self.is_cached { None } else { Some(self.memory.reads.acquire().await) };
         self.reservation.grow_if_spare(self.bytes + bytes_max);
         let bytes_max = bytes_max.min(self.reservation.bytes() - self.bytes);
-        let read = replica.read_batches(range, bytes_max, self.is_cached, self.isolation).await;
+        let read = replica.read_or_fetch(range, bytes_max, self.is_cached, self.isolation).await;
         let bytes = match &read {
-            Ok(LogRead::Batches(read)) => read.batches.iter().map(Bytes::len).sum(),
+            Ok(Ok(LogRead::Batches(read))) => read.batches.iter().map(Bytes::len).sum(),
             _ => 0,
         };
         if self.reservation.try_resize(self.bytes + bytes).is_err() {
@@ -77,11 +81,12 @@ impl<'a> Reading<'a> {
         }
         self.bytes += bytes;
         Ok(match read? {
-            LogRead::Batches(read) => {
+            Ok(LogRead::Batches(read)) => {
                 self.is_cached = read.from_cache;
                 Read::Batches(read)
             }
-            LogRead::BeforeStart(log_start) => Read::BeforeStart(log_start),
+            Ok(LogRead::BeforeStart(log_start)) => Read::BeforeStart(log_start),
+            Err(fetching) => Read::Fetching(fetching),
         })
     }
 

@@ -21,6 +21,7 @@ use crate::shard::synced::SyncedGroups;
 use crate::shard::{ShardHandle, shard_of};
 use crate::state::groups::states::{States, StatesMachine};
 use crate::state::machine::{AppliedWatch, CatalogueMachine};
+use crate::tier::Tier;
 use dlog_consensus::{Membership, StateFound};
 use dlog_core::{LogId, LogIndex, ReplicaId, ShardId, Term, limits};
 use dlog_replication::bootstrap::group_zero_replica;
@@ -135,7 +136,8 @@ pub fn start(
     let group_zero_inbox = inboxes[shard_of(group_zero, inboxes.len())].clone();
     let (machine, catalogue, applied) = CatalogueMachine::new(store, group_zero_inbox, disk_senders.clone())?;
     check_catalogue(config, &catalogue.borrow())?;
-    let replicas = Arc::new(Replicas::new(Names::new(catalogue.clone())));
+    let replicas =
+        Arc::new(Replicas::new(Names::new(catalogue.clone()), Tier::start(config, identity.cluster, metrics)?));
     let (catalogue_sender, catalogue_queue) = mpsc::channel();
     let (coordinators_sender, coordinators_queue) = mpsc::channel();
     let apply = ApplySenders { catalogue: catalogue_sender, coordinators: coordinators_sender };

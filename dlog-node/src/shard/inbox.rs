@@ -32,6 +32,8 @@ pub enum ShardMessage {
     Command { replica: ReplicaId, command: Bytes, term: Option<Term>, reply: oneshot::Sender<ReplyResult> },
     /// An entry of compaction, which is refused in any other term.
     Compaction { replica: ReplicaId, entry: Bytes, term: Term, reply: oneshot::Sender<ReplyResult> },
+    /// Moves the tiered end or the floor.
+    Tier { replica: ReplicaId, entry: Box<dlog_core::tier::Entry>, reply: oneshot::Sender<ReplyResult> },
     /// Ends a transaction in a partition that is led here.
     Marker { replica: ReplicaId, marker: Marker, at: TimestampMs, reply: oneshot::Sender<ReplyResult> },
     /// A coordinator's answer about the transaction of held batches.

@@ -1,8 +1,10 @@
 //! The replicas of this node. Services use a replica's handle to send it messages, to read its log
 //! and to watch its progress.
 
+pub mod by_time;
 pub mod compaction;
 pub mod reads;
+pub mod tiered;
 mod transactions;
 pub mod visible;
 
@@ -11,6 +13,7 @@ use crate::metrics::Traffic;
 use crate::shard::errands::Errands;
 use crate::shard::inbox::{Inbox, ShardMessage};
 use crate::shard::repair::RepairMessage;
+use crate::tier::Tier;
 use compaction::Cleaning;
 pub use compaction::CompactionStatus;
 pub use dlog_consensus::ReplicaProgress;
@@ -21,6 +24,7 @@ use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, OnceLock, RwLock};
 use std::thread::Thread;
+use tiered::Tiering;
 use tokio::sync::watch;
 
 /// A range of entries in which two replicas differ.
@@ -46,6 +50,7 @@ pub struct ReplicaHandle {
     difference: Mutex<Option<Difference>>,
     cleaning: Mutex<Cleaning>,
     aborts: Mutex<Arc<AbortIndex>>,
+    pub(crate) tiering: Tiering,
     progress: watch::Receiver<ReplicaProgress>,
 }
 
@@ -65,7 +70,13 @@ impl ReplicaHandle {
             let _ = cell.set(reader);
         }
         let (reads, difference, cleaning, aborts) = Default::default();
-        ReplicaHandle { log, replica, inbox, reads, reader: cell, difference, cleaning, aborts, progress }
+        let tiering = Tiering::new(Arc::default(), log);
+        ReplicaHandle { log, replica, inbox, reads, reader: cell, difference, cleaning, aborts, tiering, progress }
+    }
+
+    /// The same handle, which reads tiered records from this store.
+    pub(crate) fn with_tier(self, tier: &Arc<Tier>) -> ReplicaHandle {
+        ReplicaHandle { tiering: Tiering::new(Arc::clone(tier), self.log), ..self }
     }
 
     /// The result of the last comparison with the other replicas. Only a leader compares.
@@ -127,11 +138,12 @@ pub struct Replicas {
     pub(crate) cleaner: OnceLock<Thread>,
     pub(crate) compaction_requests: Mutex<BTreeSet<LogId>>,
     pub(crate) errands: Errands,
+    pub(crate) tier: Arc<Tier>,
 }
 
 impl Replicas {
-    pub fn new(names: Names) -> Replicas {
-        Replicas { names, ..Replicas::default() }
+    pub fn new(names: Names, tier: Tier) -> Replicas {
+        Replicas { names, tier: Arc::new(tier), ..Replicas::default() }
     }
 
     /// The replica of a log, if this node has one.

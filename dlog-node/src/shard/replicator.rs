@@ -123,7 +123,8 @@ impl ReplicatorShell {
         let (sender, receiver) = watch::channel(progress);
         self.port.progress.insert(replica, sender);
         self.port.logs.insert(replica, log);
-        let handle = ReplicaHandle::new(log, replica, self.port.inbox.clone(), receiver, reader);
+        let handle = ReplicaHandle::new(log, replica, self.port.inbox.clone(), receiver, reader)
+            .with_tier(&self.port.replicas.tier);
         handle.set_aborts(self.replicator.host().get(replica).map(|found| found.aborts()).unwrap_or_default());
         self.port.replicas.insert(Arc::new(handle));
     }
@@ -189,6 +190,9 @@ impl ReplicatorShell {
             ShardMessage::Compaction { replica, entry, term, reply } => {
                 self.ask(replica, reply, |request| Input::ProposeCompaction { request, entry, term });
             }
+            ShardMessage::Tier { replica, entry, reply } => {
+                self.ask(replica, reply, |request| Input::ProposeTier { request, entry: *entry });
+            }
             ShardMessage::Marker { replica, marker, at, reply } => {
                 self.ask(replica, reply, |request| Input::ProposeMarker { request, marker, at });
             }
@@ -207,9 +211,7 @@ impl ReplicatorShell {
             }
             ShardMessage::Written { as_of, written } => self.replicator.written(now, as_of, written),
             ShardMessage::LocalStarts(starts) => {
-                for (replica, start) in starts {
-                    self.step(replica, Input::LocalStart { start });
-                }
+                starts.into_iter().for_each(|(replica, start)| self.step(replica, Input::LocalStart { start }));
             }
             ShardMessage::EntriesRead { replica, fetch, frames } => {
                 let result = frames.map_err(|reason| FetchError { reason });

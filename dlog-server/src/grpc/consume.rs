@@ -43,8 +43,8 @@ const BETWEEN: Duration = Duration::from_millis(2);
 /// yet. If the replica lacks records for another reason, the stream ends at its last readable one.
 const JUST_COMMITTED: Duration = Duration::from_millis(20);
 
-/// The longest silence of a stream that waits for its quota.
-const THROTTLED_SILENCE: Duration = Duration::from_millis(500);
+/// The longest silence of a stream that waits for its quota or for the object store.
+const SILENCE_MAX: Duration = Duration::from_millis(500);
 
 /// The request of one stream, and the replica that it reads.
 struct Consumer {
@@ -187,7 +187,7 @@ impl Consumer {
             match next_step(next, until, bound) {
                 Step::End => return Ok(()),
                 Step::Read => {
-                    let chunk = self.read(next, bound, until, inline).await?;
+                    let chunk = self.read(next..bound, until, inline, answers).await?;
                     let (read, mut memory) = self.throttle(chunk, next..bound, answers).await?;
                     if read.next <= next {
                         tokio::time::sleep(BETWEEN).await;
@@ -228,14 +228,14 @@ impl Consumer {
     async fn throttle(&self, chunk: Chunk, range: Range<Offset>, answers: &Sender) -> Result<Chunk, Ended> {
         let ((_, bytes), end) = (stored(&chunk.0.batches), chunk.0.next);
         let mut allowed = std::pin::pin!(self.caller.throttle(Direction::Consume, bytes));
-        if tokio::time::timeout(THROTTLED_SILENCE, &mut allowed).await.is_ok() {
+        if tokio::time::timeout(SILENCE_MAX, &mut allowed).await.is_ok() {
             return Ok(chunk);
         }
         drop(chunk);
         loop {
             self.send_marks(range.start, &self.handle.progress(), answers).await?;
-            if tokio::time::timeout(THROTTLED_SILENCE, &mut allowed).await.is_ok() {
-                return Ok(self.read(range.start, range.end, Some(end), false).await?);
+            if tokio::time::timeout(SILENCE_MAX, &mut allowed).await.is_ok() {
+                return self.read(range, Some(end), false, answers).await;
             }
         }
     }
@@ -266,11 +266,11 @@ impl Consumer {
     /// aren't readable yet. `inline` says that the last chunk came from memory.
     async fn read(
         &self,
-        from: Offset,
-        bound: Offset,
+        Range { start: from, end: bound }: Range<Offset>,
         until: Option<Offset>,
         inline: bool,
-    ) -> Result<Chunk, ErrorDetail> {
+        answers: &Sender,
+    ) -> Result<Chunk, Ended> {
         let mut reading = Reading::new(self.context.memory(), inline).with_isolation(self.input.isolation);
         loop {
             match reading.read(&self.handle, from..bound, self.input.max_bytes).await? {
@@ -286,8 +286,13 @@ impl Consumer {
                     return Ok((read, memory));
                 }
                 Read::Lacks(bytes) if reading.wait_for(bytes).await => {}
-                Read::Lacks(_) => return Err(no_memory()),
-                Read::BeforeStart(log_start) => return Err(self.out_of_range(from, log_start, bound)),
+                Read::Lacks(_) => return Err(no_memory().into()),
+                Read::Fetching(fetching) => {
+                    while tokio::time::timeout(SILENCE_MAX, fetching.clone().wait()).await.is_err() {
+                        self.send_marks(from, &self.handle.progress(), answers).await?;
+                    }
+                }
+                Read::BeforeStart(log_start) => return Err(self.out_of_range(from, log_start, bound).into()),
             }
         }
     }

@@ -12,7 +12,7 @@ use dlog_consensus::Role;
 use dlog_core::error::ErrorCode;
 use dlog_core::{LogId, NodeId, Offset, PartitionIndex, Term, limits};
 use dlog_memory::Reservation;
-use dlog_node::api::reading::{self, Read, Reading};
+use dlog_node::api::reading::{self, Fetching, Read, Reading};
 use dlog_node::api::{ReplicaHandle, ReplicaProgress, lookup};
 use dlog_node::auth::{Direction, Operation};
 use dlog_protocol::{Isolation, TopicRef, gaps};
@@ -62,6 +62,8 @@ struct Part {
     read_bound: Offset,
     /// The leader and its term, for a client that has to go there.
     leader: Option<(NodeId, Term)>,
+    /// Set if the last read has found its batches only in the object store.
+    fetching: Option<Fetching>,
     answer: PartitionAnswer,
 }
 
@@ -149,10 +151,13 @@ async fn collect(
             let is_cut = read(broker, &mut reading, parts, bytes_max).await;
             session.reads_memory = reading.is_cached;
             is_refused |= parts.iter().any(|part| part.answer.error != 0);
-            if is_cut || is_refused || is_late || reading.bytes() >= bytes_min.max(1) {
+            let is_fetching = parts.iter().any(|part| part.fetching.is_some());
+            // What is ready doesn't wait for the object store.
+            let enough = if is_fetching { 1 } else { bytes_min.max(1) };
+            if is_cut || is_refused || is_late || reading.bytes() >= enough {
                 break Some(reading.finish());
             }
-            if reading.bytes() == 0 {
+            if reading.bytes() == 0 && !is_fetching {
                 // The records are committed, but not written to their segment yet.
                 tokio::time::sleep(BETWEEN).await;
                 continue;
@@ -162,7 +167,7 @@ async fn collect(
                 (part.answer.batches, part.answer.aborts) = (Vec::new(), Vec::new());
             }
         }
-        if is_refused || is_late || bytes_min == 0 || parts.is_empty() {
+        if is_refused || is_late || (bytes_min == 0 && !has_more) || parts.is_empty() {
             break None;
         }
         tokio::select! {
@@ -245,6 +250,7 @@ impl Part {
             end_checked: false,
             read_bound: Offset::ZERO,
             leader: None,
+            fetching: None,
             answer,
         };
         match log.map(|log| (log, broker.context().find_replica(log))) {
@@ -384,6 +390,7 @@ async fn read(broker: &Broker, reading: &mut Reading<'_>, parts: &mut [Part], by
         {
             read = reading.read(replica, from..end, wanted).await;
         }
+        part.fetching = None;
         match read {
             // Only the first batch of the answer may exceed the limit, so that the client can go on.
             Ok(Read::Batches(_)) if before > 0 && reading.bytes() > bytes_max => return true,
@@ -392,19 +399,23 @@ async fn read(broker: &Broker, reading: &mut Reading<'_>, parts: &mut [Part], by
                 (part.answer.batches, part.answer.aborts) = (read.batches, read.aborts);
             }
             Ok(Read::Lacks(_)) => return true,
+            Ok(Read::Fetching(fetching)) => part.fetching = Some(fetching),
             Ok(Read::BeforeStart(_)) => part.refuse(ResponseError::OffsetOutOfRange),
-            Err(error) => part.answer.error = broker.number(&error),
+            Err(error) => part.answer.error = broker.number_of_read(&error),
         }
     }
     is_cut
 }
 
-/// Waits until one of the partitions has changed.
+/// Waits until one of the partitions has changed, or its batches are fetched.
 async fn any_change(parts: &mut [Part]) {
-    let watches = parts.iter_mut().filter_map(|part| part.replica.as_mut());
     let mut changes: Vec<Pin<Box<dyn Future<Output = ()> + Send + '_>>> = Vec::new();
-    for (_, watch) in watches {
-        changes.push(Box::pin(async { drop(watch.changed().await) }));
+    for part in parts {
+        match (part.fetching.take(), &mut part.replica) {
+            (Some(fetching), _) => changes.push(Box::pin(fetching.wait())),
+            (None, Some((_, watch))) => changes.push(Box::pin(async { drop(watch.changed().await) })),
+            (None, None) => {}
+        }
     }
     std::future::poll_fn(|context| match changes.iter_mut().any(|change| change.as_mut().poll(context).is_ready()) {
         true => Poll::Ready(()),

@@ -21,9 +21,9 @@ const LATEST: i64 = -1;
 const EARLIEST: i64 = -2;
 /// Asks for the record with the greatest time stamp.
 const GREATEST_TIME: i64 = -3;
-/// Asks for the start of what this node stores itself, which is the start of the log.
+/// Asks for the start of what this node stores itself.
 const EARLIEST_LOCAL: i64 = -4;
-/// Asks for the end of the records in tiered storage. dlog has none.
+/// Asks for the last record in tiered storage.
 const TIERED: i64 = -5;
 /// From this version on, the answer has a leader epoch.
 const EPOCHS_SINCE: i16 = 4;
@@ -52,9 +52,10 @@ pub async fn answer(broker: &Broker, request: ListOffsetsRequest, version: i16) 
         let mut partitions = Vec::with_capacity(topic.partitions.len());
         for (partition, asked) in topic.partitions.iter().zip(&mut asked) {
             let found = match asked {
-                Ok(asked) => {
-                    asked.find(partition.timestamp, isolation, deadline).await.map_err(|error| broker.number(&error))
-                }
+                Ok(asked) => asked
+                    .find(partition.timestamp, isolation, deadline)
+                    .await
+                    .map_err(|error| broker.number_of_read(&error)),
                 Err(error) => Err(error),
             };
             let response = ListOffsetsPartitionResponse::default().with_partition_index(partition.partition_index);
@@ -108,13 +109,13 @@ impl Asked {
             end = replica.stable_end(end, deadline).await?;
         }
         let place = |offset, term| Ok(Some(Found { offset, time: TimestampMs::NONE, term }));
+        let at = |offset| place(offset, replica.term_of(offset));
         let query = match what {
             LATEST => return place(end, Some(term)),
-            TIERED => return Ok(None),
-            EARLIEST | EARLIEST_LOCAL => {
-                let start = replica.log_start();
-                return place(start, replica.term_of(start));
-            }
+            TIERED if replica.tiered_offsets().is_empty() => return Ok(None),
+            TIERED => return at(Offset(replica.tiered_offsets().end.0 - 1)),
+            EARLIEST => return at(replica.log_start()),
+            EARLIEST_LOCAL => return at(replica.local_start()),
             GREATEST_TIME => TimeQuery::Greatest,
             time => TimeQuery::AtOrAfter(TimestampMs(time)),
         };

@@ -2,6 +2,7 @@
 //! which run what may need the disk on another thread, and report the damage that they meet.
 
 use super::ReplicaHandle;
+use super::tiered::Fetching;
 use crate::base::errors::{from_storage, shutting_down};
 use crate::shard::inbox::{ReplyResult, ShardMessage};
 use bytes::Bytes;
@@ -12,6 +13,7 @@ use dlog_core::{BatchHeader, Offset, Term, TimestampMs, batch};
 use dlog_protocol::Isolation;
 use dlog_storage::{BatchRead, LogReader, OsDisk, StorageError};
 use std::ops::Range;
+use std::sync::Arc;
 use tokio::sync::oneshot;
 use tokio::time::Instant;
 
@@ -21,15 +23,6 @@ pub(crate) enum LogRead {
     Batches(BatchRead),
     /// The log begins at this later offset.
     BeforeStart(Offset),
-}
-
-/// Which record to find by its timestamp.
-#[derive(Clone, Copy, Debug)]
-pub enum TimeQuery {
-    /// The first one with this timestamp or a later one.
-    AtOrAfter(TimestampMs),
-    /// The one with the greatest timestamp.
-    Greatest,
 }
 
 /// A pending request for the end of a log.
@@ -113,10 +106,56 @@ impl ReplicaHandle {
         Err(ErrorDetail::rejected(ErrorCode::NotYetAvailable, Stage::Storage, text))
     }
 
-    /// Reads at least one batch of a range, and at most about `bytes_max` bytes. With `is_cached`
-    /// the batches are expected in memory, and are read on the caller's thread. Only a committed
+    /// Reads at least one batch of a range, and at most about `bytes_max` bytes. Only a committed
     /// reader gets their aborts.
-    pub(crate) async fn read_batches(
+    pub(super) async fn read_batches(
+        &self,
+        range: Range<Offset>,
+        bytes_max: usize,
+        isolation: Isolation,
+    ) -> Result<LogRead, ErrorDetail> {
+        match self.read_local(range.clone(), bytes_max, false, isolation).await? {
+            Some(read) => Ok(read),
+            None => self.read_tiered(range, bytes_max, isolation).await,
+        }
+    }
+
+    /// As [`ReplicaHandle::read_batches`], but it doesn't wait for the object store. With
+    /// `is_cached` the batches are expected in memory, and are read on the caller's thread.
+    pub(crate) async fn read_or_fetch(
+        self: &Arc<Self>,
+        range: Range<Offset>,
+        bytes_max: usize,
+        is_cached: bool,
+        isolation: Isolation,
+    ) -> Result<Result<LogRead, Fetching>, ErrorDetail> {
+        match self.read_local(range.clone(), bytes_max, is_cached, isolation).await? {
+            Some(read) => Ok(Ok(read)),
+            None => self.read_tiered_if_ready(range, bytes_max, isolation),
+        }
+    }
+
+    /// `None` if the segments can't give the first batch, but the object store has it.
+    async fn read_local(
+        &self,
+        range: Range<Offset>,
+        bytes_max: usize,
+        is_cached: bool,
+        isolation: Isolation,
+    ) -> Result<Option<LogRead>, ErrorDetail> {
+        let start = range.start;
+        let is_dropped = self.reader().is_some_and(|reader| start < reader.local_start().next_offset);
+        if is_dropped && self.tiered_offsets().contains(&start) {
+            return Ok(None);
+        }
+        match self.read_segments(range, bytes_max, is_cached, isolation).await {
+            // The segment is damaged, or was dropped just now.
+            Err(_) if self.tiered_offsets().contains(&start) => Ok(None),
+            read => read.map(Some),
+        }
+    }
+
+    async fn read_segments(
         &self,
         Range { start, end }: Range<Offset>,
         bytes_max: usize,
@@ -134,32 +173,13 @@ impl ReplicaHandle {
         Ok(self.read(is_cached, read).await?.unwrap_or_else(none))
     }
 
-    /// Finds a record below `end` by its timestamp, once all of them are readable here. It may be
-    /// an aborted one, but no marker.
-    ///
-    /// # Errors
-    /// Those of [`ReplicaHandle::readable`], and if the log can't be read.
-    pub async fn find_time(
-        &self,
-        query: TimeQuery,
-        end: Offset,
-        deadline: Instant,
-    ) -> Result<Option<Offset>, ErrorDetail> {
-        self.readable(end, deadline).await?;
-        let find = move |reader: &LogReader<OsDisk>| match query {
-            TimeQuery::AtOrAfter(time) => reader.offset_for_time(time, end),
-            TimeQuery::Greatest => reader.offset_of_greatest_time(end),
-        };
-        Ok(self.read(false, find).await?.flatten())
-    }
-
     /// The timestamp of a readable record below `end`, and the term in which it was appended.
     /// `None` if the record is gone.
     ///
     /// # Errors
     /// If the log can't be read.
     pub async fn stamps_of(&self, offset: Offset, end: Offset) -> Result<Option<(TimestampMs, Term)>, ErrorDetail> {
-        let read = self.read_batches(offset..end, 1, false, Isolation::Uncommitted).await?;
+        let read = self.read_batches(offset..end, 1, Isolation::Uncommitted).await?;
         let LogRead::Batches(read) = read else { return Ok(None) };
         Ok(read.batches.first().and_then(|first: &Bytes| {
             let header = BatchHeader::decode(first).ok()?;

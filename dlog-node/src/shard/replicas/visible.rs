@@ -90,7 +90,7 @@ impl ReplicaHandle {
         self.readable(end, deadline).await?;
         let mut from = Offset::ZERO;
         while from < end {
-            let found = self.read(false, move |reader| reader.offset_for_time_in(at, from..end)).await?.flatten();
+            let found = self.offset_for_time(at, from..end, deadline).await?;
             // The search itself skips markers.
             let Some(offset) = found.filter(|_| self.aborts_for(isolation).is_some()) else { return Ok(found) };
             let (visible, next) = self.read_visible(offset..end, isolation, deadline).await?;
@@ -153,7 +153,7 @@ impl ReplicaHandle {
         loop {
             // The range may end inside a batch or a gap, so it can't be the bound.
             let readable = range.start..bound(&self.progress(), isolation);
-            match self.read_batches(readable, STEP_BYTES, false, isolation).await? {
+            match self.read_batches(readable, STEP_BYTES, isolation).await? {
                 LogRead::BeforeStart(log_start) => return Ok((Vec::new(), log_start)),
                 LogRead::Batches(read) if read.next > range.start => {
                     let next = read.next;
@@ -173,6 +173,9 @@ impl ReplicaHandle {
     /// offset, and the greatest timestamp of the batch there. It blocks, so that the lag in
     /// thousands of partitions can be measured with one change of thread.
     pub(crate) fn blocking_first_visible(&self, range: Range<Offset>) -> (Offset, Option<TimestampMs>) {
+        if (self.log_start()..self.local_start()).contains(&range.start) {
+            return (range.start, self.tiering.objects.time_near(self.tiered(), range.start));
+        }
         let (aborts, mut next) = (self.aborts_for(Isolation::Committed), range.start);
         let (mut bytes_max, mut passed) = (1, 0);
         while next < range.end

@@ -130,6 +130,7 @@ impl Port {
             | Output::Reply { .. }
             | Output::Repair { .. }
             | Output::Compacted(_)
+            | Output::Tiered(_)
             | Output::Intact => {
                 unreachable!("the replicator sees to it")
             }

@@ -1,0 +1,197 @@
+//! Runs a [`Keeper`] for each replica of a topic that is or was tiered, and proposes what its rounds
+//! return. All of it runs on the store's runtime, so nothing else waits for the store.
+
+use crate::base::random::{random, random_seed};
+use crate::shard::inbox::{ReplyResult, ShardMessage};
+use crate::shard::replicas::ReplicaHandle;
+use crate::shard::shard_of;
+use crate::state::context::NodeContext;
+use crate::tier::remote::Remote;
+use dlog_consensus::{Reply, Role};
+use dlog_core::tier::Entry;
+use dlog_core::{LogId, ReplicaId, TimestampMs};
+use dlog_replication::Catalogue;
+use dlog_replication::catalogue::{PartitionInfo, TopicInfo};
+use dlog_shard::{CommitterMessage, SegmentCommand};
+use dlog_storage::retention::{ClockGuard, ClockVerdict, RetentionLimits};
+use dlog_tier::{Failure, Keeper, Leader, OBJECT_BYTES_MAX, Origin, Round, Settings};
+use std::collections::BTreeSet;
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+use tokio::sync::{Semaphore, oneshot};
+
+/// The rounds that run at once. Each takes up to 64 MiB.
+const ROUNDS_AT_ONCE: usize = 4;
+/// The longest pause between two rounds of a log, and between two searches for new logs.
+const PAUSE_MAX: Duration = Duration::from_secs(1);
+/// The longest wait for an entry. After it the next round may upload the same frames again.
+const ENTRY_TIMEOUT: Duration = Duration::from_secs(10);
+/// How often the log's reader is asked whether it shows a committed entry.
+const ENTRY_CHECK_EVERY: Duration = Duration::from_millis(2);
+
+/// What the keepers of a node share.
+struct Keepers {
+    context: Arc<NodeContext>,
+    remote: Arc<Remote>,
+    delete_delay: Duration,
+    turns: Semaphore,
+    guard: Mutex<ClockGuard>,
+}
+
+pub async fn run(context: Arc<NodeContext>) {
+    let (Some(remote), Some(config)) = (context.replicas.tier.remote().cloned(), &context.config.tier) else { return };
+    let (delete_delay, turns) = (config.delete_delay, Semaphore::new(ROUNDS_AT_ONCE));
+    let keepers = Arc::new(Keepers { context, remote, delete_delay, turns, guard: Mutex::default() });
+    let mut kept: BTreeSet<ReplicaId> = BTreeSet::new();
+    loop {
+        // The guard must see the clock before a jump.
+        keepers.wall();
+        let (catalogue, mut handles) = (keepers.context.catalogue(), keepers.context.replicas.all());
+        handles.retain(|handle| tiered_partition(&catalogue, handle.log).is_some());
+        let before = std::mem::replace(&mut kept, handles.iter().map(|handle| handle.replica).collect());
+        for handle in handles.into_iter().filter(|handle| !before.contains(&handle.replica)) {
+            keepers.remote.spawn(Arc::clone(&keepers).keep(handle));
+        }
+        tokio::time::sleep(keepers.pause()).await;
+    }
+}
+
+fn tiered_partition(catalogue: &Catalogue, log: LogId) -> Option<(&TopicInfo, &PartitionInfo)> {
+    let partition = catalogue.partition_of_log(log)?;
+    Some((catalogue.topic(partition.topic).filter(|topic| topic.was_tiered)?, partition))
+}
+
+impl Keepers {
+    /// Short enough that objects go within three delays. Logs don't work in step.
+    fn pause(&self) -> Duration {
+        PAUSE_MAX.min(self.delete_delay / 4).mul_f64(1.0 - random().f64() / 5.0)
+    }
+
+    /// The wall clock, if it agrees with the other nodes' and hasn't jumped lately.
+    fn wall(&self) -> Option<TimestampMs> {
+        let mut guard = self.guard.lock().expect("no holder panics");
+        let monotonic_ms = self.context.clock.now().0 / 1_000_000;
+        self.context.clock_agreement.wall_clock().filter(|wall| guard.look(*wall, monotonic_ms) == ClockVerdict::Steady)
+    }
+
+    /// Runs until the replica is deleted.
+    async fn keep(self: Arc<Self>, handle: Arc<ReplicaHandle>) {
+        let (mut keeper, progress) = (Keeper::new(random_seed()), handle.watch());
+        while let Some(settings) = self.settings(handle.log).filter(|_| progress.has_changed().is_ok()) {
+            handle.tiering.keeping().uploads = settings.uploads;
+            // This also notes since when segments wait.
+            if handle.tier_status().damage.is_some() {
+                handle.tiering.objects.check_damage(handle.tiered()).await;
+            }
+            if handle.progress().role == Role::Leader {
+                let (keepers, led, turn) = (Arc::clone(&self), Arc::clone(&handle), self.turns.acquire().await);
+                let work = move || (keepers.round(&mut keeper, &led, &settings), keeper);
+                let Ok((round, same)) = tokio::task::spawn_blocking(work).await else { return };
+                drop(turn);
+                keeper = same;
+                handle.tiering.keeping().gap = keeper.gaps().first().map(|gap| gap.offsets.clone());
+                if self.carry_out(&handle, round).await {
+                    continue;
+                }
+            }
+            tokio::time::sleep(self.pause()).await;
+        }
+    }
+
+    fn settings(&self, log: LogId) -> Option<Settings> {
+        let catalogue = self.context.catalogue();
+        let (topic, partition) = tiered_partition(&catalogue, log)?;
+        let (settings, segment_ms) = (&topic.settings, topic.settings.segment_ms());
+        let origin = Origin {
+            cluster: self.context.cluster_id(),
+            log,
+            topic: topic.topic,
+            topic_name: topic.name.to_string(),
+            partition: partition.index.0,
+            partitions: topic.partitions,
+        };
+        Some(Settings {
+            origin,
+            uploads: settings.remote_storage(),
+            whole: RetentionLimits { bytes: settings.retention_bytes(), ms: settings.retention_ms(), segment_ms },
+            local: RetentionLimits {
+                bytes: settings.local_retention_bytes(),
+                ms: settings.local_retention_ms(),
+                segment_ms,
+            },
+            delete_delay: self.delete_delay,
+            object_bytes_max: OBJECT_BYTES_MAX,
+        })
+    }
+
+    fn round(&self, keeper: &mut Keeper, handle: &ReplicaHandle, settings: &Settings) -> Round {
+        let progress = handle.progress();
+        let Some(reader) = handle.reader().filter(|_| progress.role == Role::Leader) else { return Round::default() };
+        let leader = Leader {
+            now: self.context.clock.now(),
+            wall: self.wall(),
+            term: progress.term,
+            commit: progress.commit,
+            log_start: progress.log_start,
+            bound: progress.read_bound.min(progress.last_stable()),
+            aborts: &handle.aborts(),
+            may_delete: self.remote.may_delete(),
+        };
+        keeper.round(&self.remote.blocking(), reader, settings, &leader)
+    }
+
+    /// Returns whether the next round should begin at once.
+    async fn carry_out(&self, handle: &ReplicaHandle, round: Round) -> bool {
+        let replica = handle.replica;
+        if let Some(failure) = &round.failure {
+            self.report(handle, failure);
+        }
+        if round.end_segment {
+            let shard = &self.context.shards[shard_of(replica, self.context.shards.len())];
+            let _ = shard.disk.send(CommitterMessage::Segments(SegmentCommand::EndSegment(replica)));
+        }
+        let proposals = async {
+            if let Some(entry) = round.entry {
+                propose(handle, entry).await?;
+            }
+            if let Some(to) = round.log_start {
+                ask(handle, |reply| ShardMessage::MoveLogStart { replica, to, reply }).await?;
+            }
+            Some(())
+        };
+        let is_done = tokio::time::timeout(ENTRY_TIMEOUT, proposals).await == Ok(Some(()));
+        is_done && round.has_more && round.failure.is_none()
+    }
+
+    fn report(&self, handle: &ReplicaHandle, failure: &Failure) {
+        let what = match failure {
+            Failure::Store(_) => "tiering can't use the store",
+            Failure::Log(error) => {
+                handle.report(error);
+                "tiering can't read the log"
+            }
+        };
+        if let Some(times) = self.context.warns(what) {
+            tracing::warn!(partition = self.context.name_of_log(handle.log), error = %failure, times, "{what}");
+        }
+    }
+}
+
+/// Returns once the log's reader shows the entry. `None` if this replica no longer leads.
+async fn propose(handle: &ReplicaHandle, entry: Entry) -> Option<()> {
+    let message = |reply| ShardMessage::Tier { replica: handle.replica, entry: Box::new(entry), reply };
+    let Reply::Command { index } = ask(handle, message).await? else { return None };
+    while handle.reader()?.tier().as_of < index {
+        tokio::time::sleep(ENTRY_CHECK_EVERY).await;
+    }
+    Some(())
+}
+
+async fn ask(
+    handle: &ReplicaHandle,
+    message: impl FnOnce(oneshot::Sender<ReplyResult>) -> ShardMessage,
+) -> Option<Reply> {
+    let (reply, answer) = oneshot::channel();
+    handle.inbox.send(message(reply));
+    answer.await.ok()?.ok()
+}

@@ -1,0 +1,47 @@
+//! The node's side of tiered storage: its store, and the reading of old records from it.
+//! `cluster/tiering.rs` runs the uploads.
+
+mod cache;
+mod flight;
+pub mod objects;
+mod parts;
+pub mod remote;
+
+use crate::base::config::NodeConfig;
+use crate::metrics::Metrics;
+use cache::Cache;
+use dlog_core::ClusterId;
+use dlog_core::error::{ErrorCode, ErrorDetail, Stage};
+pub use flight::Flight;
+use parts::Parts;
+pub use parts::{Batches, Place};
+use remote::Remote;
+use std::fmt::Display;
+use std::sync::Arc;
+
+/// The store of a node, if it has one.
+#[derive(Default)]
+pub struct Tier(Option<Arc<Parts>>);
+
+impl Tier {
+    /// Sends no request.
+    pub fn start(config: &NodeConfig, cluster: ClusterId, metrics: &Arc<Metrics>) -> anyhow::Result<Tier> {
+        let Some(config) = &config.tier else { return Ok(Tier(None)) };
+        let remote = Remote::start(config, cluster, Arc::clone(metrics))?;
+        Ok(Tier(Some(Arc::new(Parts { remote, cluster, cache: Cache::new(config.cache_bytes) }))))
+    }
+
+    pub fn remote(&self) -> Option<&Arc<Remote>> {
+        self.0.as_ref().map(|parts| &parts.remote)
+    }
+
+    fn parts(&self) -> Result<&Arc<Parts>, ErrorDetail> {
+        self.0.as_ref().ok_or_else(|| unavailable("this node was started without --tier"))
+    }
+}
+
+/// The error for a reader whose records are in a store that can't be used.
+pub fn unavailable(reason: impl Display) -> ErrorDetail {
+    let text = format!("the records are in tiered storage, which can't be read at the moment: {reason}");
+    ErrorDetail::rejected(ErrorCode::Unavailable, Stage::Storage, text)
+}
