@@ -135,8 +135,9 @@ impl LogObjects {
     /// `unavailable`.
     pub async fn fresh_chain(&self, tiered: Tiered) -> Result<Arc<Chain>, ErrorDetail> {
         let asked = Instant::now();
-        // A listing that is under way may be a partial one.
-        while self.known().listed_at.is_none_or(|at| at < asked) {
+        // A listing that is under way may be a partial one, or for an earlier end.
+        let is_fresh = |known: &Known| known.listed_at >= Some(asked) && known.listed_end >= tiered.end;
+        while !is_fresh(&self.known()) {
             self.list(self.tier.parts()?, tiered, Offset::ZERO).await?;
         }
         Ok(self.chain(tiered))
