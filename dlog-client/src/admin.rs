@@ -63,6 +63,7 @@ mod groups;
 mod leader;
 mod partitions;
 mod placing;
+mod tiering;
 mod transactions;
 mod trimming;
 
@@ -82,9 +83,11 @@ impl Admin {
     /// Creates a topic. The cluster applies the request once, however often the client repeats it.
     ///
     /// # Errors
-    /// `topic_exists`, `invalid_topic_name`, `invalid_argument`; `timeout`, with outcome unknown if
-    /// no node said whether the topic was created.
+    /// `topic_exists`, `invalid_topic_name`, `invalid_argument`; `unsafe_refused` for the first
+    /// tiered topic if [`Admin::check_tier`] fails; `timeout`, with outcome unknown if no node said
+    /// whether the topic was created.
     pub async fn create_topic(&self, topic: NewTopic) -> Result<v1::CreateTopicResponse, Error> {
+        let retry = tiering::retry_for(&topic.config);
         let request = v1::CreateTopicRequest {
             name: topic.name,
             partitions: topic.partitions,
@@ -94,7 +97,7 @@ impl Admin {
             dry_run: topic.dry_run,
             request_id: Some(changes::request_id()),
         };
-        ask!(self, "making the topic", Retry::Always, admin_client.create_topic(request))
+        ask!(self, "making the topic", retry, admin_client.create_topic(request))
     }
 
     /// A summary of every topic, sorted by name.
@@ -120,24 +123,30 @@ impl Admin {
     /// `unknown_topic`, `timeout`.
     pub async fn describe_topic(&self, name: &str) -> Result<v1::TopicDescription, Error> {
         let name = topic_name(name)?;
-        let deadline = self.client.deadline();
-        let mut backoff = Backoff::new(random_seed());
         let request = v1::DescribeTopicRequest { topic: Some((&TopicRef::Name(name.clone())).into()) };
+        let read = || async {
+            ask!(self, "describing the topic", Retry::Always, admin_client.describe_topic(request.clone()))
+        };
+        let missing = || Error::rejected(ErrorCode::Internal, "the node answered without the topic");
+        self.read_topic(Some(&name), self.client.deadline(), read).await?.topic.ok_or_else(missing)
+    }
+
+    /// Runs a request that may name a topic, and repeats it while a node doesn't know that topic yet.
+    async fn read_topic<T, F: Future<Output = Result<T, Error>>>(
+        &self,
+        name: Option<&TopicName>,
+        deadline: Deadline,
+        read: impl Fn() -> F,
+    ) -> Result<T, Error> {
+        let mut backoff = Backoff::new(random_seed());
         loop {
-            let answer =
-                ask!(self, "describing the topic", Retry::Always, admin_client.describe_topic(request.clone()));
-            match answer {
-                Ok(answer) => {
-                    let missing = || Error::rejected(ErrorCode::Internal, "the node answered without the topic");
-                    return answer.topic.ok_or_else(missing);
-                }
-                Err(error) if error.code() == ErrorCode::UnknownTopic && !deadline.has_passed() => {
-                    // This node may not know a new topic yet. Only the metadata group can say for
-                    // certain that there is none.
-                    self.client.refresh(&name, false, Instant::now(), deadline).await?;
+            match (read().await, name) {
+                (Err(error), Some(name)) if error.code() == ErrorCode::UnknownTopic && !deadline.has_passed() => {
+                    // Only the metadata group can say for certain that there is no such topic.
+                    self.client.refresh(name, false, Instant::now(), deadline).await?;
                     deadline.sleep(backoff.step(None)).await;
                 }
-                Err(error) => return Err(error.of_read()),
+                (answer, _) => return answer.map_err(Error::of_read),
             }
         }
     }

@@ -311,7 +311,7 @@ impl Client {
             tries.set_elsewhere(addresses.len() > 1);
             let mut last = None;
             for address in &addresses {
-                // A call that must not be repeated gets all of the remaining time.
+                // A call that is slow, or must not be repeated, gets all of the remaining time.
                 let bound = if retry == Retry::Always { ATTEMPT } else { LONGEST_CALL };
                 let within = deadline.remaining(bound);
                 match self.call(address, within, |connection| call(connection, within)).await {

@@ -15,6 +15,8 @@ use std::time::Duration;
 pub enum Retry {
     /// The request is idempotent.
     Always,
+    /// As `Always`, but a node may need longer than usual, so an attempt gets all remaining time.
+    Patiently,
     /// The request may be repeated only if it was definitely not applied.
     IfRejected,
 }
@@ -82,7 +84,7 @@ impl Tries {
         if unknown {
             self.outcome = Outcome::Unknown;
         }
-        let again = self.allows(&error) && (self.retry == Retry::Always || !unknown);
+        let again = self.allows(&error) && (self.retry != Retry::IfRejected || !unknown);
         if again { Ok(error) } else { Err(self.told(error)) }
     }
 

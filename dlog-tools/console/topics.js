@@ -1,7 +1,7 @@
 // The list of topics, and a topic's partitions and settings.
 
 import { ask, hasRole, known, list, may, post, segment } from "./api.js";
-import { h } from "./dom.js";
+import { h, redraw } from "./dom.js";
 import { age, bytes, count, rate, some, word } from "./format.js";
 import { button, chart, command, dialog, empty, field, finder, heading, pager, plot, state, table, topicLink } from "./parts.js";
 import { send } from "./record.js";
@@ -73,7 +73,27 @@ function compaction(rows) {
   ];
 }
 
+function tiering(rows) {
+  const span = (from, end) => (from < end ? `${count(from)} – ${count(end - 1)}` : "none");
+  const row = (one) => [
+    one.partition, span(one.local_start, one.high_watermark), span(one.log_start, one.tiered_end), count(one.objects),
+    one.bytes == null ? state("warn", "unknown") : bytes(one.bytes), one.enabled ? bytes(one.behind_bytes) : "uploads are off",
+  ];
+  return rows.length > 0 && [
+    h("h2", {}, "Tiered storage"),
+    table("Tiered storage", ["Partition:short", "Local offsets", "Offsets in the store", "Objects:number.extra", "In the store:number", "Waiting:number"], rows.map(row)),
+  ];
+}
+
 export function partitions(query, name) {
+  // Each request lists the object store, which may be slow and costs money. So the page asks less
+  // often than for the rest, and doesn't wait for the answer.
+  let tiers = [], tiersAt = -Infinity;
+  const askForTiers = () => {
+    if (performance.now() - tiersAt < 15000) return;
+    tiersAt = performance.now();
+    ask(`topics/${segment(name)}/tier`).then((all) => { tiers = all; redraw(); }, () => {});
+  };
   // The end offsets of the last 30 seconds. Figures may be two seconds old, so a shorter time would
   // give rates that jump.
   let seen = [];
@@ -88,6 +108,7 @@ export function partitions(query, name) {
     async load() {
       const all = await Promise.all([list(`topics/${segment(name)}/partitions`, { skip: query.skip }), hasRole("viewer") && ask("recent", { topic: name })]);
       seen = [...seen.slice(-6), { at: performance.now(), ends: new Map(all[0].rows.map((one) => [one.partition, one.high_watermark])) }];
+      askForTiers();
       return all;
     },
     draw: ([found, recent]) => [
@@ -96,6 +117,7 @@ export function partitions(query, name) {
       table("Partitions", ["Partition:short", "Leader:short", "Replicas", "First offset:number.extra", "Next offset:number.extra", "Records in:number.extra", "Size:number"],
         found.rows.map((one) => [link(one), leader(one), replicas(one), count(one.log_start), count(one.high_watermark), speed(one), bytes(one.bytes)])),
       compaction(found.rows),
+      tiering(found.rows.flatMap((one) => tiers[one.partition] ?? [])),
       pager(query, found, {}),
     ],
   };

@@ -4,7 +4,7 @@
 pub mod access;
 pub mod args;
 pub mod audit;
-mod backup;
+pub mod backup;
 pub mod bench;
 pub mod cert;
 pub mod cluster;
@@ -24,6 +24,7 @@ pub mod progress;
 pub mod runtime;
 pub mod signals;
 mod similar;
+pub mod tier;
 pub mod token;
 pub mod topic;
 pub mod transaction;

@@ -61,6 +61,7 @@ class Closed(InBrowser):
         for path, body, allowed in [
             *((path, None, viewers) for path in ("health", "status", "nodes", "nodes/n1", "moves", "recent")),
             *((path, None, viewers) for path in ("topics?recent", "topics/salaries", "topics/salaries/partitions")),
+            ("topics/salaries/tier", None, viewers),
             ("topics/orders/records", record, "shop"),
             ("topics/orders/records", None, "shop"),
             ("topics/orders-old/records", record, ""),

@@ -67,6 +67,18 @@ class Tour(InBrowser):
         asked = browser.run("return performance.getEntriesByType('resource').map(entry => entry.name)")
         self.assertEqual({address[: len(page)] for address in asked}, {page}, "no request leaves the host")
 
+    def test_a_tiered_topic_shows_where_its_records_are(self):
+        flags = "--port-base", str(free_port_base()), "--data-dir", "data", "--tier", (self.folder / "store").as_uri()
+        (self.folder / "store").mkdir()
+        page = next(word for word in self.start("dev", *flags, until="Ctrl-C").split() if word.startswith("http://"))
+        config = {"remote.storage.enable": True, "segment.bytes": "64KiB", "local.retention.bytes": "128KiB"}
+        self.post(f"{page}v1/topics", {"name": "old", "partitions": 2, "config": config})
+        for _ in range(10):
+            self.post(f"{page}v1/topics/old/records?partition=0", [{"value": "x" * 1000}] * 100)
+        self.browser.wait(lambda: call(f"{page}v1/topics/old/tier")[1][0]["local_start"], "a local segment is dropped")
+        self.see(f"{page}#/topics/old/partitions", "tiered", "Tiered storage", "0 – ", " – 999", "none")
+        self.assertEqual(self.browser.log(), [])
+
     def shop(self):
         """Three nodes with orders that keep coming, and a group that has stopped reading them."""
         nodes = Nodes(3)

@@ -139,7 +139,7 @@ class Topics(unittest.TestCase):
             name = f"refused-by-{admin.name}"
             admin.create(name, 1, 1, {})
             refusals = [
-                (lambda: admin.change(name, [("SET", "remote.storage.enable", "true")]), "no tiered storage"),
+                (lambda: admin.change(name, [("SET", "remote.storage.enable", "true")]), "has no store"),
                 (lambda: admin.change(name, [("APPEND", "retention.ms", "5")]), "is not a list"),
                 (lambda: admin.change(name, [("SET", "max.message.bytes", "-1")]), "max.message.bytes"),
                 (lambda: admin.create("two", 1, 2, {"min.insync.replicas": "1"}), "use 3 replicas"),

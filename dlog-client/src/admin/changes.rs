@@ -2,7 +2,7 @@
 //! leadership. Each request has a unique id, so the cluster applies it once, however often the
 //! client sends it.
 
-use super::{Admin, topic_name};
+use super::{Admin, tiering, topic_name};
 use crate::backoff::random_seed;
 use crate::client::Retry;
 use crate::connection::Connection;
@@ -34,7 +34,7 @@ impl Admin {
     ///
     /// # Errors
     /// `unknown_topic`, `invalid_argument` for a setting that is unknown or out of its range;
-    /// `timeout`.
+    /// `unsafe_refused` for the first tiered topic if [`Admin::check_tier`] fails; `timeout`.
     pub async fn alter_topic(
         &self,
         name: &str,
@@ -43,9 +43,9 @@ impl Admin {
     ) -> Result<BTreeMap<String, String>, Error> {
         let topic = selector(self.topic_now(name).await?);
         let request_id = Some(request_id());
-        let config = config.into_iter().collect();
+        let retry = tiering::retry_for(&config);
         let request = v1::AlterTopicRequest { topic: Some(topic), config, dry_run, request_id };
-        let answer = ask!(self, "altering the topic", Retry::Always, admin_client.alter_topic(request))?;
+        let answer = ask!(self, "altering the topic", retry, admin_client.alter_topic(request))?;
         Ok(answer.config.into_iter().collect())
     }
 

@@ -1,14 +1,11 @@
 //! The list of partitions with their state.
 
 use super::{Admin, topic_name};
-use crate::backoff::{Backoff, random_seed};
 use crate::client::Retry;
 use crate::connection::Connection;
 use crate::error::Error;
-use dlog_core::ErrorCode;
 use dlog_protocol::{TopicRef, services, v1};
 use std::time::Duration;
-use tokio::time::Instant;
 
 impl Admin {
     /// The state of all partitions of `topic`, or of all topics except dlog's internal ones.
@@ -33,7 +30,6 @@ impl Admin {
         let topic = topic.map(topic_name).transpose()?;
         let client = &self.client;
         let deadline = client.deadline();
-        let mut backoff = Backoff::new(random_seed());
         let selector = topic.as_ref().map(|name| (&TopicRef::Name(name.clone())).into());
         let max_age_ms = request.max_age_ms.max(self.max_age_ms);
         let request = v1::ListPartitionsRequest { topic: selector, max_age_ms, ..request };
@@ -41,18 +37,7 @@ impl Admin {
             let request = client.timed_request(request.clone(), within);
             async move { services::admin_client(connection.channel).list_partitions(request).await }
         };
-        loop {
-            match client.any_node(0, "listing the partitions", deadline, Retry::Always, call).await {
-                Ok(answer) => return Ok(answer),
-                Err(error) if error.code() == ErrorCode::UnknownTopic && !deadline.has_passed() => {
-                    let Some(name) = &topic else { return Err(error.of_read()) };
-                    // This node may not know a new topic yet. Only the metadata group can say for
-                    // certain that there is none.
-                    client.refresh(name, false, Instant::now(), deadline).await?;
-                    deadline.sleep(backoff.step(None)).await;
-                }
-                Err(error) => return Err(error.of_read()),
-            }
-        }
+        let read = || client.any_node(0, "listing the partitions", deadline, Retry::Always, call);
+        self.read_topic(topic.as_ref(), deadline, read).await
     }
 }

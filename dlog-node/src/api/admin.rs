@@ -13,6 +13,7 @@ mod finish_upgrade;
 mod node_risks;
 pub mod reassign;
 mod relocate;
+pub mod tier;
 mod transfer;
 pub mod trim;
 

@@ -4,6 +4,7 @@ pub mod incoming;
 
 pub use incoming::PeerConnection;
 
+use super::admin::tier;
 use super::transactions::targets;
 use crate::api::groups::GroupApi;
 use crate::auth::{Auth, Transport};
@@ -165,6 +166,14 @@ impl PeerApi {
 
     pub async fn write_marker(&self, request: v1::WriteMarkerRequest) -> Result<v1::WriteMarkerResponse, ErrorDetail> {
         targets::answer_marker(self.context(&request.cluster_id)?, request).await
+    }
+
+    pub async fn probe_tier(&self, request: &v1::ProbeTierRequest) -> Result<v1::ProbeTierResponse, ErrorDetail> {
+        Ok(tier::probe(self.context(&request.cluster_id)?, request).await)
+    }
+
+    pub async fn tier_report(&self, request: v1::TierReportRequest) -> Result<v1::TierReportResponse, ErrorDetail> {
+        Ok(v1::TierReportResponse { logs: tier::report(self.context(&request.cluster_id)?, request.logs).await })
     }
 
     pub fn access_report(&self, request: &v1::AccessReportRequest) -> Result<v1::AccessReportResponse, ErrorDetail> {

@@ -92,6 +92,7 @@ pub fn describe(catalogue: &Catalogue, body: &CommandBody) -> String {
         CommandBody::CreateCoordinators(_) => "create the coordinators of consumer groups".to_owned(),
         CommandBody::RaiseLevel(raise) => format!("finish the upgrade to level {}", raise.level),
         CommandBody::ChangeAccess(change) => access(change),
+        CommandBody::SetTierStore(set) => format!("choose the object store {:032x}", set.id()),
         other => format!("{other:?}"),
     }
 }

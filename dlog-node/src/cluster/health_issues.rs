@@ -1,6 +1,8 @@
 //! This node's own problems and warnings, with the same fields as the reasons in the cluster's
 //! health.
 
+mod tier;
+
 use crate::base::clock::agreement::Verdict;
 use crate::base::clock::show_time;
 use crate::base::names::name_of_log;
@@ -34,7 +36,7 @@ pub fn health_issues(context: &NodeContext) -> Vec<NodeTrouble> {
     let all = insecure(context).into_iter().chain(clock(context)).chain(of_disk).chain(slow_disk(context));
     let all = all.chain(certificate_ends(context)).chain(bad_certificate(context)).chain(tokens_end(context));
     let all = all.chain(damaged(context)).chain(different(context)).chain(lost(context));
-    all.chain(compaction(context)).chain(super::transactions::stuck(context)).collect()
+    all.chain(compaction(context)).chain(super::transactions::stuck(context)).chain(tier::issues(context)).collect()
 }
 
 /// The compacted partitions that are led here, with their states.

@@ -13,8 +13,8 @@ use dlog_protocol::v1::peer_client::PeerClient;
 use dlog_protocol::v1::transactions_client::TransactionsClient;
 use dlog_protocol::v1::{
     AccessReportRequest, AccessReportResponse, CheckTransactionRequest, CheckTransactionResponse, DigestsRequest,
-    DigestsResponse, ForwardRequest, LogPlace, NodeReportRequest, NodeReportResponse, UnreadRequest, UnreadResponse,
-    WriteMarkerRequest,
+    DigestsResponse, ForwardRequest, LogPlace, NodeReportRequest, NodeReportResponse, ProbeTierRequest,
+    ProbeTierResponse, TierReportRequest, TierReportResponse, UnreadRequest, UnreadResponse, WriteMarkerRequest,
 };
 use dlog_replication::CommandOutcome;
 use dlog_storage::ClusterId;
@@ -204,6 +204,34 @@ impl PeerPool {
         request.cluster_id = self.cluster.0.to_vec().into();
         let mut client = self.channel_of(node, Lane::Markers).map(services::peer_client)?;
         answered(node, timeout, client.write_marker(request)).await.map(drop)
+    }
+
+    /// Lets `node` run a step of a check of the object store.
+    ///
+    /// # Errors
+    /// As [`PeerPool::digests`].
+    pub async fn probe_tier(
+        &self,
+        node: NodeId,
+        mut request: ProbeTierRequest,
+        timeout: Duration,
+    ) -> Result<ProbeTierResponse, ErrorDetail> {
+        request.cluster_id = self.cluster.0.to_vec().into();
+        answered(node, timeout, self.client(node)?.probe_tier(request)).await
+    }
+
+    /// Asks `node` where the records of some tiered logs are.
+    ///
+    /// # Errors
+    /// As [`PeerPool::digests`].
+    pub async fn tier_report(
+        &self,
+        node: NodeId,
+        logs: Vec<u64>,
+        timeout: Duration,
+    ) -> Result<TierReportResponse, ErrorDetail> {
+        let request = TierReportRequest { cluster_id: self.cluster.0.to_vec().into(), logs };
+        answered(node, timeout, self.client(node)?.tier_report(request)).await
     }
 
     /// Asks `node` for a report about logins.

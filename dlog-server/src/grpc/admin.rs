@@ -116,6 +116,20 @@ impl Admin for AdminService {
         respond(&self.context, admin::finish_upgrade(&self.context, &caller(&request), request.into_inner()).await)
     }
 
+    async fn check_tier(&self, _: Request<v1::CheckTierRequest>) -> Result<Response<v1::CheckTierResponse>, Status> {
+        Ok(Response::new(admin::tier::check(&self.context).await))
+    }
+
+    async fn describe_tier(
+        &self,
+        request: Request<v1::DescribeTierRequest>,
+    ) -> Result<Response<v1::DescribeTierResponse>, Status> {
+        respond(
+            &self.context,
+            admin::tier::describe(&self.context, &caller(&request), request.into_inner().topic).await,
+        )
+    }
+
     async fn allocate_producer_id(
         &self,
         request: Request<v1::AllocateProducerIdRequest>,

@@ -136,7 +136,7 @@ impl Services {
     fn described_partitions(&self, method: &str, message: &[u8]) -> usize {
         let may_describe_all = match method {
             "Metadata" => metadata::may_describe_all(fields(message).filter(|field| field.number == 1).count()),
-            method => ["ListPartitions", "ListTopics", "Placement"].contains(&method),
+            method => ["DescribeTier", "ListPartitions", "ListTopics", "Placement"].contains(&method),
         };
         if may_describe_all { self.context().catalogue().partitions().len() } else { 0 }
     }

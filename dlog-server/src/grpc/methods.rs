@@ -24,9 +24,9 @@ pub(crate) fn entry(path: &str) -> Option<Entry> {
         ("dlog.v1.Admin", "AddPartitions" | "TrimPartition" | "CompactPartition" | "AllocateProducerId") => {
             Entry::Login
         }
-        ("dlog.v1.Admin", "ListTopics" | "DescribeTopic" | "ListPartitions") => Entry::Login,
+        ("dlog.v1.Admin", "ListTopics" | "DescribeTopic" | "ListPartitions" | "DescribeTier") => Entry::Login,
         ("dlog.v1.Admin", "TransferLeadership" | "MovePartition") => Entry::Role(Permission::OPERATOR),
-        ("dlog.v1.Admin", "ChangeNode" | "FinishUpgrade") => Entry::Role(Permission::OPERATOR),
+        ("dlog.v1.Admin", "ChangeNode" | "FinishUpgrade" | "CheckTier") => Entry::Role(Permission::OPERATOR),
         ("dlog.v1.Cluster", "Metadata") => Entry::Login,
         ("dlog.v1.Cluster", "Health" | "Status" | "ListNodes") => Entry::Role(Permission::VIEWER),
         ("dlog.v1.Cluster", "Placement" | "NodeStats") => Entry::Role(Permission::VIEWER),

@@ -66,6 +66,20 @@ impl Peer for PeerService {
         respond(self.0.write_marker(request.into_inner()).await)
     }
 
+    async fn probe_tier(
+        &self,
+        request: Request<v1::ProbeTierRequest>,
+    ) -> Result<Response<v1::ProbeTierResponse>, Status> {
+        respond(self.0.probe_tier(request.get_ref()).await)
+    }
+
+    async fn tier_report(
+        &self,
+        request: Request<v1::TierReportRequest>,
+    ) -> Result<Response<v1::TierReportResponse>, Status> {
+        respond(self.0.tier_report(request.into_inner()).await)
+    }
+
     async fn node_report(
         &self,
         request: Request<v1::NodeReportRequest>,

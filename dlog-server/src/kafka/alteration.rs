@@ -90,7 +90,9 @@ impl Alteration {
         let to_kafka = |error: ErrorDetail| {
             let number = broker.number(&error);
             match error.code {
-                ErrorCode::InvalidArgument | ErrorCode::Unsupported => invalid(error.message),
+                ErrorCode::InvalidArgument | ErrorCode::Unsupported | ErrorCode::UnsafeRefused => {
+                    invalid(error.message)
+                }
                 _ => (number, error.message),
             }
         };

@@ -126,7 +126,9 @@ fn to_kafka(broker: &Broker, topic: &CreatableTopic, error: ErrorDetail) -> Kafk
     let number = broker.number(&error);
     let names_a_setting = topic.configs.iter().any(|setting| error.message.starts_with(setting.name.as_str()));
     let number = match error.code {
-        ErrorCode::InvalidArgument | ErrorCode::Unsupported if names_a_setting => ResponseError::InvalidConfig.code(),
+        ErrorCode::InvalidArgument | ErrorCode::Unsupported | ErrorCode::UnsafeRefused if names_a_setting => {
+            ResponseError::InvalidConfig.code()
+        }
         // Clients would take UNSUPPORTED_VERSION to be about the request's version.
         ErrorCode::Unsupported => ResponseError::InvalidReplicaAssignment.code(),
         _ => number,

@@ -12,6 +12,7 @@ pub mod node;
 pub mod problem;
 pub mod series;
 pub mod table;
+pub mod tier;
 pub mod topic;
 pub mod transaction;
 

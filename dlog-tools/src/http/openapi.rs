@@ -186,7 +186,7 @@ mod tests {
     fn the_names_of_schemas_are_the_contract() {
         let expected = "Binary Bytes Compaction Group GroupSummary Header Health Moves NewRecord NewSettings NewTopic \
                         Node NodeChange Offsets Outcome Page Partition PartitionCounts Problem Recent Record Report \
-                        Result Series Session Settings Status Topic TopicChange TopicSummary Written";
+                        Result Series Session Settings Status Tier Topic TopicChange TopicSummary Written";
         let document = document();
         let names = Vec::from_iter(document["components"]["schemas"].as_object().expect("schemas").keys());
         assert_eq!(names, Vec::from_iter(expected.split(' ')));

@@ -89,6 +89,7 @@ routes! {
     DELETE "topics/{topic}"                                    Change topics::delete,     delete_topic;
     GET    "topics/{topic}/partitions"                         List   topics::partitions, list_partitions;
     GET    "topics/{topic}/offsets"                            Read   topics::offsets,    list_offsets;
+    GET    "topics/{topic}/tier"                               Read   topics::tier,       describe_tier;
     GET    "topics/{topic}/records"                            Read   read::records,      read_records;
     POST   "topics/{topic}/records"                            Write  write::records,     write_records;
     GET    "topics/{topic}/records/{partition}/{offset}"       Read   read::record,       read_record;

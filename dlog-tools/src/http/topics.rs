@@ -5,6 +5,7 @@ use super::query::Query;
 use super::recent::{History, LIST_SAMPLES};
 use super::response::{HttpResponse, HttpResult};
 use super::routes::Call;
+use crate::format::show::tier::TierJson;
 use crate::format::show::topic::{OffsetsJson, PartitionJson, SettingsJson, TopicJson, TopicSummaryJson};
 use crate::format::units;
 use dlog_client::v1::{ListPartitionsRequest, ListTopicsRequest, NodeStatsRequest};
@@ -74,7 +75,8 @@ pub struct NewSettingsJson(BTreeMap<String, Value>);
 
 impl PartialSchema for NewSettingsJson {
     fn schema() -> RefOr<Schema> {
-        let value = ObjectBuilder::new().schema_type(SchemaType::from_iter([Type::String, Type::Number, Type::Null]));
+        let types = SchemaType::from_iter([Type::String, Type::Number, Type::Boolean, Type::Null]);
+        let value = ObjectBuilder::new().schema_type(types);
         ObjectBuilder::new().description(Some("null restores the default")).additional_properties(Some(value)).into()
     }
 }
@@ -110,8 +112,10 @@ fn settings(NewSettingsJson(config): NewSettingsJson) -> Result<BTreeMap<String,
         let text = match setting {
             Value::String(text) => text,
             Value::Null => String::new(),
-            Value::Number(number) => number.to_string(),
-            other => return Err(Problem::invalid(format!("{key} is {other}; a setting is text or a number"))),
+            Value::Number(_) | Value::Bool(_) => setting.to_string(),
+            other => {
+                return Err(Problem::invalid(format!("{key} is {other}; a setting is text, a number or a boolean")));
+            }
         };
         let text = units::setting(&key, &text);
         Ok((key, text))
@@ -217,4 +221,10 @@ pub async fn offsets(mut call: Call) -> HttpResult {
     let wanted = OffsetsQuery { at: at.map(TimestampMs), ..OffsetsQuery::default() };
     let found = call.admin().offsets(call.name(), &[], wanted).await?;
     Ok(HttpResponse::json(&Vec::from_iter(found.iter().map(OffsetsJson::new))))
+}
+
+pub async fn tier(call: Call) -> HttpResult {
+    call.query.end()?;
+    let found = call.admin().describe_tier(Some(call.name())).await?;
+    Ok(HttpResponse::json(&Vec::from_iter(found.iter().map(TierJson::new))))
 }

@@ -181,6 +181,7 @@ fn every_reason_of_health_is_explained() {
         "dlog-node/src/state/view.rs",
         "dlog-node/src/cluster/reach.rs",
         "dlog-node/src/cluster/health_issues.rs",
+        "dlog-node/src/cluster/health_issues/tier.rs",
         "dlog-node/src/shard/disk_health.rs",
     ];
     for text in parts.chain(others.map(str::to_string)).map(|path| read(&path)) {

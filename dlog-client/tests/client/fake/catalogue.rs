@@ -189,6 +189,20 @@ impl Admin for Node {
         Err(Status::unimplemented("as a version says that doesn't know it"))
     }
 
+    async fn check_tier(
+        &self,
+        _request: Request<v1::CheckTierRequest>,
+    ) -> Result<Response<v1::CheckTierResponse>, Status> {
+        Err(Status::unimplemented("not needed"))
+    }
+
+    async fn describe_tier(
+        &self,
+        _request: Request<v1::DescribeTierRequest>,
+    ) -> Result<Response<v1::DescribeTierResponse>, Status> {
+        Err(Status::unimplemented("not needed"))
+    }
+
     async fn allocate_producer_id(
         &self,
         _request: Request<v1::AllocateProducerIdRequest>,

@@ -1,6 +1,6 @@
 //! Changes the settings of topics.
 
-use super::{COMMAND_TIMEOUT, barrier, dry_run, execute, refuse_setting, rejection, request_id, unexpected};
+use super::{COMMAND_TIMEOUT, barrier, batch, refuse_setting, request_id, unexpected};
 use crate::api::lookup;
 use crate::auth::{Caller, Operation};
 use crate::state::context::NodeContext;
@@ -35,12 +35,8 @@ pub async fn alter(
     // A name also means a newer topic of that name, which this node may not know yet.
     let body =
         CommandBody::AlterTopic(AlterTopic { topic: if let TopicRef::Id(id) = wanted { id.0 } else { 0 }, ..alter });
-    if request.dry_run {
-        let (outcome, plan) = dry_run(&catalogue, body);
-        return response(&plan, altered(outcome)?);
-    }
-    let topic = altered(execute(context, caller, id, body).await?)?;
-    response(&context.catalogue(), topic)
+    let (outcomes, after) = batch::run(context, caller, vec![Ok((id, body))], request.dry_run).await;
+    response(&after, altered(batch::only(outcomes)?)?)
 }
 
 /// Returns `None` if the request names only settings that this level has no need to store.
@@ -56,7 +52,6 @@ fn to_command(info: &TopicInfo, level: u32, request: &AlterTopicRequest) -> Resu
 fn altered(outcome: CommandOutcome) -> Result<TopicId, ErrorDetail> {
     match outcome {
         CommandOutcome::TopicAltered { topic } => Ok(topic),
-        CommandOutcome::Rejected(why) => Err(rejection(&why)),
         other => Err(unexpected(&other)),
     }
 }
@@ -81,11 +76,11 @@ mod tests {
         let config = config.iter().map(|(key, value)| ((*key).to_owned(), (*value).to_owned())).collect();
         let topic = Some(TopicSelector { by: Some(by) });
         let request = AlterTopicRequest { topic, config, ..AlterTopicRequest::default() };
-        let catalogue = catalogue();
+        let mut catalogue = catalogue();
         let info = lookup::topic(&catalogue, &TopicRef::try_from(request.topic.clone())?)?;
         let command = to_command(info, catalogue.level(), &request)?.expect("a change");
-        let (outcome, plan) = dry_run(&catalogue, CommandBody::AlterTopic(command));
-        response(&plan, altered(outcome)?)
+        let outcome = batch::try_out(&mut catalogue, CommandBody::AlterTopic(command))?;
+        response(&catalogue, altered(outcome)?)
     }
 
     fn a() -> By {
@@ -96,7 +91,7 @@ mod tests {
     fn the_answer_has_every_setting() {
         let config = plan(a(), &[("retention.ms", "7d"), ("segment.bytes", "")]).expect("possible").config;
         assert_eq!(config["retention.ms"], "604800000");
-        assert_eq!((config["segment.bytes"].as_str(), config.len()), ("67108864", 11));
+        assert_eq!((config["segment.bytes"].as_str(), config.len()), ("67108864", 14));
         assert_eq!(
             plan(By::Id(2), &[("retention.bytes", "-1")]).expect("possible").config["retention.bytes"],
             "unlimited"

@@ -1,5 +1,6 @@
 //! Executes the commands of one request at the same time, so that they share group 0's syncs.
 
+use super::tier::first_store;
 use super::{execute, rejection};
 use crate::auth::Caller;
 use crate::cluster::registration::command;
@@ -23,11 +24,12 @@ pub(super) type Done = Result<CommandOutcome, ErrorDetail>;
 pub(super) async fn run(
     context: &Arc<NodeContext>,
     caller: &Caller,
-    commands: Vec<Prepared>,
+    mut commands: Vec<Prepared>,
     is_dry_run: bool,
 ) -> (Vec<Done>, Arc<Catalogue>) {
+    first_store::prepare(context, caller, &mut commands, is_dry_run).await;
     if is_dry_run {
-        let mut copy = Catalogue::clone(&context.catalogue());
+        let mut copy = first_store::copy_for(&context.catalogue(), &commands);
         let mut outcomes = Vec::new();
         for prepared in commands {
             outcomes.push(prepared.and_then(|(_, body)| try_out(&mut copy, body)));

@@ -8,6 +8,7 @@ use crate::format::records::report::Report;
 use crate::format::show::cluster::{HealthJson, StatusJson};
 use crate::format::show::group::{GroupJson, GroupSummaryJson};
 use crate::format::show::node::NodeJson;
+use crate::format::show::tier::TierJson;
 use crate::format::show::topic::{OffsetsJson, PartitionJson, TopicJson, TopicSummaryJson};
 use crate::http::cluster::{GROUP_ORDERS, MovesJson, NodeChangeJson};
 use crate::http::input::{NewRecordJson, RECORDS_MAX};
@@ -138,6 +139,11 @@ pub fn list_offsets(call: Operation) -> Operation {
     call.summary("Where each partition begins and ends")
         .parameters([text("at", "Also find the first record at or after this time, like @-1h")])
         .returns_list::<OffsetsJson>()
+}
+
+pub fn describe_tier(call: Operation) -> Operation {
+    call.summary("What is local and what is in the object store; empty if the topic was never tiered")
+        .returns_list::<TierJson>()
 }
 
 pub fn read_records(mut call: Operation) -> Operation {

@@ -1,0 +1,55 @@
+//! The object store, and the partitions that are tiered to it.
+
+use super::{Admin, topic_name};
+use crate::client::Retry;
+use crate::connection::Connection;
+use crate::error::Error;
+use dlog_core::ErrorCode;
+use dlog_protocol::{TopicRef, services, v1};
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+impl Admin {
+    /// Lets every node write, read, list and delete a probe in the object store, and read that of
+    /// another node. Returns the result of each node, sorted by name. It needs the role operator.
+    ///
+    /// # Errors
+    /// `permission_denied`, `timeout`; `unsupported` from a node of version 0.2.
+    pub async fn check_tier(&self) -> Result<Vec<v1::TierCheck>, Error> {
+        let request = v1::CheckTierRequest {};
+        let answer = ask!(self, "checking the object store", Retry::Patiently, admin_client.check_tier(request));
+        Ok(answer.map_err(|error| explain(error.of_read()))?.nodes)
+    }
+
+    /// The partitions that are or were tiered, of one topic or of all that the caller may see, as
+    /// their leaders report them. Each call lists the partitions' objects in the store.
+    ///
+    /// # Errors
+    /// `unknown_topic`, `timeout`; `unsupported` from a node of version 0.2.
+    pub async fn describe_tier(&self, topic: Option<&str>) -> Result<Vec<v1::PartitionTier>, Error> {
+        let name = topic.map(topic_name).transpose()?;
+        let request = v1::DescribeTierRequest { topic: name.clone().map(|name| (&TopicRef::Name(name)).into()) };
+        let read = || async {
+            ask!(self, "describing tiered partitions", Retry::Patiently, admin_client.describe_tier(request.clone()))
+        };
+        Ok(self.read_topic(name.as_ref(), self.client.deadline(), read).await.map_err(explain)?.partitions)
+    }
+}
+
+/// How to repeat a request with these topic settings. One that turns tiering on may wait for a check
+/// of the store.
+pub(super) fn retry_for(config: &BTreeMap<String, String>) -> Retry {
+    match config.get("remote.storage.enable") {
+        Some(value) if value.trim().eq_ignore_ascii_case("true") => Retry::Patiently,
+        _ => Retry::Always,
+    }
+}
+
+fn explain(error: Error) -> Error {
+    if error.code() != ErrorCode::Unsupported {
+        return error;
+    }
+    let text = "a node runs a version without tiering: restart every node with the new one, then run \
+        `dlog cluster finish-upgrade`";
+    Error::rejected(ErrorCode::Unsupported, text)
+}
