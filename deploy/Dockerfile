@@ -2,6 +2,7 @@
 #
 #   make build && docker build -f deploy/Dockerfile --target runtime -t dlog .
 #       copies a binary that is already built, and downloads only the base image. `make test` does this.
+#       For tiered storage over HTTPS, add --build-arg PACKAGES=ca-certificates.
 #   docker build -f deploy/Dockerfile -t dlog .
 #       compiles the release binary (`make dist`) inside the image. Needs network access; not tested.
 #
@@ -12,6 +13,9 @@ FROM debian:bookworm-slim AS runtime
 # Relative to the build context. The binary links glibc dynamically, so it must be built on this
 # Debian release or an older one.
 ARG BINARY=target/debug/dlog
+ARG PACKAGES=
+RUN [ -z "${PACKAGES}" ] \
+    || { apt-get update && apt-get install -y --no-install-recommends ${PACKAGES} && rm -rf /var/lib/apt/lists/*; }
 # A fixed id, so that volumes keep their owner. A new volume inherits the owner of the directory.
 RUN groupadd --system --gid 7411 dlog \
     && useradd --system --uid 7411 --gid dlog --home-dir /var/lib/dlog --no-create-home --shell /usr/sbin/nologin dlog \
@@ -41,6 +45,7 @@ FROM debian:bookworm-slim
 RUN groupadd --system --gid 7411 dlog \
     && useradd --system --uid 7411 --gid dlog --home-dir /var/lib/dlog --no-create-home --shell /usr/sbin/nologin dlog \
     && install -d -m 0700 -o dlog -g dlog /var/lib/dlog /etc/dlog
+COPY --from=build /etc/ssl/certs/ca-certificates.crt /etc/ssl/certs/
 COPY --from=build /src/target/dist/dlog /usr/local/bin/dlog
 USER 7411:7411
 ENV DLOG_DATA_DIR=/var/lib/dlog

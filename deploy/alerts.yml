@@ -168,6 +168,23 @@ groups:
           summary: "{{ $value }} records of {{ $labels.topic }} were deleted before consumer group {{ $labels.group }} read them"
           runbook: docs/operating/runbook.md#a-consumer-group-is-stuck
 
+      - alert: DlogStoreFails
+        expr: sum by (instance) (rate(dlog_tier_errors_total[2m])) > 0
+        for: 10m
+        labels:
+          severity: page
+        annotations:
+          summary: "Requests of {{ $labels.instance }} to the store fail, so its disk may fill and old records be unreadable"
+          runbook: docs/operating/runbook.md#tiered-storage
+
+      - alert: DlogUploadsBehind
+        expr: min_over_time(dlog_tier_behind_bytes[15m]) > 1073741824
+        labels:
+          severity: ticket
+        annotations:
+          summary: "At least {{ $value | humanize1024 }}B on {{ $labels.instance }} have waited for their upload for 15 minutes"
+          runbook: docs/operating/runbook.md#tiered-storage
+
       - alert: DlogCertificateExpires
         expr: dlog_certificate_expires_timestamp_seconds - time() < 30 * 86400
         labels:

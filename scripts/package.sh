@@ -84,6 +84,7 @@ Architecture: $architecture
 Maintainer: $maintainer
 Installed-Size: $(du -sk --apparent-size "$deb" | cut -f1)
 Depends: adduser, $depends
+Recommends: ca-certificates
 Section: database
 Priority: optional
 Description: replicated log that acknowledges only what a majority has on disk

@@ -81,9 +81,10 @@ class Pods:
         claims = [claim["metadata"]["name"] for claim in workload.get("volumeClaimTemplates", [])]
         targets = {}
         for mount in container.get("volumeMounts", []):
-            target = targets[mount["mountPath"]] = self.folder / name / mount["name"]
+            is_shared = "persistentVolumeClaim" in volumes.get(mount["name"], {})
+            target = targets[mount["mountPath"]] = self.folder / ("shared" if is_shared else name) / mount["name"]
             target.mkdir(parents=True, exist_ok=True)
-            if mount["name"] not in claims:
+            if mount["name"] not in claims and not is_shared:
                 self.mount(volumes[mount["name"]], target)
 
         def relocate(path: re.Match[str]) -> str:
@@ -95,7 +96,7 @@ class Pods:
 
         def expand(text: str) -> str:
             text = re.sub(r"\$\((\w+)\)", lambda variable: environment[variable[1]], text)
-            return re.sub(r"/.*", relocate, self.resolve(text))
+            return re.sub(r"/\w.*", relocate, self.resolve(text))
 
         fields = {"metadata.name": name}
         for variable in container["env"]:

@@ -22,6 +22,10 @@ CUSTOM: Object = {
     "tolerations": [{"key": "dlog", "operator": "Exists"}],
     "podLabels": {"team": "data"},
     "persistence.storageClass": "fast",
+    "serviceAccountName": "dlog",
+    "tier.url": "s3://history/dlog",
+    "tier.endpoint": "http://127.0.0.1:1",
+    "tier.existingSecret": "store-keys",
 }
 
 
@@ -75,17 +79,27 @@ class Rendering(unittest.TestCase):
         objects = render(CUSTOM)
         nodes = objects["StatefulSet/dlog"]["spec"]
         pod = nodes["template"]["spec"]
-        for key in ["imagePullSecrets", "nodeSelector", "tolerations"]:
+        for key in ["imagePullSecrets", "nodeSelector", "tolerations", "serviceAccountName"]:
             self.assertEqual(pod[key], CUSTOM[key])
         self.assertIn("--listen=[::]:7411", pod["containers"][0]["args"])
         self.assertEqual(nodes["volumeClaimTemplates"][0]["spec"]["storageClassName"], "fast")
         self.assertNotIn("Deployment/dlog-admin", objects)
+
+    def test_a_bucket_gets_its_keys_from_a_secret(self) -> None:
+        [container] = template(CUSTOM)["spec"]["containers"]
+        self.assertLessEqual({"--tier=s3://history/dlog", "--tier-endpoint=http://127.0.0.1:1"}, {*container["args"]})
+        self.assertEqual(container["envFrom"], [{"secretRef": {"name": "store-keys"}}])
+        self.assertNotIn("--tier", json.dumps(template({})))
 
     def test_values_that_cannot_work_are_refused(self) -> None:
         for values, named in [
             ({"image.repository": ""}, "image.repository"),
             ({"replicas": 1}, "initialNodes is greater"),
             ({"replicas": 1, "initialNodes": 0}, "set initialNodes to 1"),
+            ({"tier.url": "history"}, "tier.url"),
+            ({"tier.url": "file:///mnt/history"}, "tier.existingClaim"),
+            ({"tier.credentials": "keys"}, "tier.credentials"),
+            ({"tier.bucket": "history"}, "bucket"),
         ]:
             with self.assertRaisesRegex(HelmError, named):
                 render(values)
@@ -156,6 +170,14 @@ class Running(unittest.TestCase):
         pods.wait_until_ready()
         self.admin("cluster", "health", "--wait")
         self.assertEqual(self.admin("consume", "orders", "--node", "dlog-1"), "hello\n")
+
+    def test_nodes_share_a_folder_as_their_store(self) -> None:
+        self.install({"insecure": True, "tier.url": "file:///mnt/history", "tier.existingClaim": "history"})
+        for ordinal in range(3):
+            self.pods.start(ordinal)
+        self.pods.wait_until_ready()
+        self.admin("cluster", "health", "--wait")
+        self.admin("tier", "check")
 
     def test_a_single_node_accepts_writes(self) -> None:
         self.install({"insecure": True, "replicas": 1, "initialNodes": 1})

@@ -37,6 +37,27 @@ podSettings: {}
 # More environment variables, for example [{name: RUST_LOG, value: warn}].
 extraEnv: []
 
+# Tiered storage; see docs/operating/tiering.md.
+tier:
+  # s3://BUCKET/PREFIX, gs://BUCKET/PREFIX, az://CONTAINER/PREFIX or file:///DIR. Empty turns it off.
+  url: ""
+  # For an S3-compatible server.
+  endpoint: ""
+  # env: the keys of existingSecret. machine: the pod's identity; see serviceAccountName.
+  credentials: env
+  # A Secret whose keys become variables, for example AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY and
+  # AWS_REGION. Restart the pods after you change it.
+  existingSecret: ""
+  # For file:///DIR: a PersistentVolumeClaim with ReadWriteMany, which every pod mounts at DIR.
+  existingClaim: ""
+  # Memory for reads. It counts against resources.limits.memory.
+  cache: 256MiB
+  # Bytes per second and node, for uploads and for reads each.
+  rate: 100MiB
+  deleteDelay: 1h
+# An existing ServiceAccount for the nodes, for example one that has a role in your cloud.
+serviceAccountName: ""
+
 # Use "[::]" in a cluster with IPv6.
 listenAddress: 0.0.0.0
 

@@ -1,5 +1,7 @@
 {{- $name := include "dlog.name" . }}
 {{- $domain := include "dlog.domain" . }}
+{{- $tier := .Values.tier }}
+{{- $hasFolder := hasPrefix "file://" $tier.url }}
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
@@ -62,7 +64,7 @@ spec:
             matchLabels:
               {{- include "dlog.selector" . | nindent 14 }}
       {{- end }}
-      {{- range $key := list "imagePullSecrets" "nodeSelector" "tolerations" "priorityClassName" }}
+      {{- range $key := list "imagePullSecrets" "nodeSelector" "tolerations" "priorityClassName" "serviceAccountName" }}
       {{- with get $.Values $key }}
       {{ $key }}: {{ toJson . }}
       {{- end }}
@@ -88,6 +90,20 @@ spec:
             {{- else }}
             - --certs=/etc/dlog/tls/$(POD_NAME)
             {{- end }}
+            {{- if $tier.url }}
+            - {{ print "--tier=" $tier.url | quote }}
+            {{- with $tier.endpoint }}
+            - {{ print "--tier-endpoint=" . | quote }}
+            {{- end }}
+            - --tier-credentials={{ $tier.credentials }}
+            - --tier-cache={{ $tier.cache }}
+            - --tier-rate={{ $tier.rate }}
+            - --tier-delete-delay={{ $tier.deleteDelay }}
+            {{- end }}
+          {{- with $tier.existingSecret }}
+          envFrom:
+            - secretRef: {name: {{ quote . }}}
+          {{- end }}
           env:
             - name: POD_NAME
               valueFrom:
@@ -122,10 +138,18 @@ spec:
             # Not with subPath: Kubernetes wouldn't update renewed certificates.
             - {name: tls, mountPath: /etc/dlog/tls, readOnly: true}
             {{- end }}
+            {{- if $hasFolder }}
+            - {name: tier, mountPath: {{ trimPrefix "file://" $tier.url | quote }}}
+            {{- end }}
       volumes:
         - name: config
           configMap:
             name: {{ $name }}
+        {{- if $hasFolder }}
+        - name: tier
+          persistentVolumeClaim:
+            claimName: {{ required "a folder must be shared: set tier.existingClaim" $tier.existingClaim | quote }}
+        {{- end }}
         {{- if not .Values.insecure }}
         - name: tls
           projected:
