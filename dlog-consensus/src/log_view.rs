@@ -26,6 +26,8 @@ pub(crate) struct LogView {
     boundaries: VecDeque<Boundary>,
     applied: LogIndex,
     written: LogPoint,
+    /// Whether the segments may still have the frames from before a reset.
+    pub(crate) awaits_reset: bool,
 }
 
 impl LogView {
@@ -41,6 +43,7 @@ impl LogView {
             boundaries: VecDeque::new(),
             applied,
             written: restored.last,
+            awaits_reset: false,
         }
     }
 
@@ -148,7 +151,7 @@ impl LogView {
     pub(crate) fn reset(&mut self, at: LogPoint) {
         assert!(at.index > self.applied, "reset to {}, applied {}", at.index, self.applied);
         (self.local_start, self.last, self.written) = (at, at, at);
-        self.applied = at.index;
+        (self.applied, self.awaits_reset) = (at.index, true);
         self.term_starts.clear();
         self.boundaries.clear();
         self.pinned.clear();

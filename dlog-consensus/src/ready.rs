@@ -370,7 +370,10 @@ impl Driver {
             _ => self.outstanding.iter().filter_map(|write| write.cut).min(),
         };
         let index = cut.map_or(index, |from| index.min(from.previous()));
-        self.storage_mut().view.set_written(index);
+        let is_installing = cut.is_some() && self.outstanding.iter().any(|write| write.snapshot.is_some());
+        let view = &mut self.storage_mut().view;
+        view.awaits_reset &= is_installing;
+        view.set_written(index);
     }
 
     /// Takes everything that the crate has ready and turns it into outputs.

@@ -36,9 +36,9 @@ impl Replica {
         let view = &self.driver.storage().view;
         let commit = self.driver.commit();
         let high_watermark = view.offset_after(commit).expect("every frame above the applied one is pinned");
-        // While the log is being reset, its segments may still contain old frames. So the read
-        // bound stays where it was.
-        let read_bound = match self.driver.is_installing() {
+        // Segments are reset only after the snapshot is durable. Until then they may contain frames
+        // that were never committed, so the read bound stays where it was.
+        let read_bound = match self.driver.is_installing() || view.awaits_reset {
             true => self.progress.read_bound,
             false if mutants::is(Mutant::ReadPastWritten) => high_watermark,
             false if mutants::is(Mutant::ReadUncommitted) => view.written().next_offset,
