@@ -19,7 +19,7 @@ pub mod placement;
 mod requests;
 pub(crate) mod state;
 mod storing;
-pub(crate) mod tiering;
+mod tiering;
 mod topics;
 mod voters;
 

@@ -28,8 +28,10 @@
 //! next tag and a level (`level.rs`). It is proposed only once every node of the cluster knows it,
 //! because other nodes would reject it.
 
-pub use crate::catalogue::tiering::SetTierStore;
+mod tiering;
+
 pub use crate::node_state::SetNodeState;
+pub use tiering::SetTierStore;
 
 use crate::access::ChangeAccess;
 use crate::outcome::{Rejection, RejectionCode};
