@@ -6,8 +6,9 @@ use crate::log_state::LogOptions;
 use crate::shard_store::{ShardIdentity, ShardStore, StoreOptions};
 use crate::testing::{FrameMaker, IDENTITY, OPTIONS};
 use crate::{LoseUnsynced, SimDisk, SimDiskOptions};
+use dlog_core::tier::{Entry, Point};
 use dlog_core::write::{Create, ReplicaWrite, WriteOp};
-use dlog_core::{ReplicaId, ShardId, Term};
+use dlog_core::{FrameKind, ReplicaId, ShardId, Term};
 use proptest::prelude::*;
 use sha2::{Digest, Sha256};
 
@@ -129,6 +130,29 @@ fn replicas_that_hold_the_same_have_the_same_digest() {
     store.close(Vec::new()).expect("closed");
     assert_eq!(inspect(&other).digest, report.digest);
     assert_eq!(inspect(&other).digest_hex().len(), 64);
+}
+
+#[test]
+fn replicas_of_a_tiered_log_have_the_same_digest_wherever_they_begin() {
+    let mut frames = frames();
+    let mut maker = FrameMaker::new(frames[39].point());
+    let [first, floor, end] = [9, 19, 29].map(|at| Point::from(frames[at].point()));
+    let entry = Entry { from: first, to: end, floor, greatest_time: TimestampMs(30) };
+    frames.push(maker.frame(FrameKind::Tier, 0, entry.encode()));
+    let uncommitted = maker.frame(FrameKind::Tier, 0, Entry { floor: end, ..entry }.encode());
+    for dropped in [0, 5, 20] {
+        let disk = disk(1);
+        let mut store = open(&disk, 700);
+        create(&mut store);
+        if let Some(last) = frames[..dropped].last() {
+            put(&mut store, last.index, WriteOp::Reset(last.point()));
+        }
+        put(&mut store, LogIndex(41), WriteOp::Append(frames[dropped..].to_vec()));
+        put(&mut store, LogIndex(41), WriteOp::Append(vec![uncommitted.clone()]));
+        let report = inspect(&disk);
+        assert_eq!((report.tier.end, report.tier.floor, report.log_start), (end, floor, Offset::ZERO));
+        assert_eq!((report.digest, report.damage), (digest_of(&frames[20..]), Vec::new()), "without {dropped}");
+    }
 }
 
 #[test]

@@ -4,6 +4,7 @@
 mod place;
 
 use anyhow::{Context, bail};
+use dlog_core::Offset;
 use dlog_core::frame::FrameHeader;
 use dlog_core::write::{ReplicaWrite, WriteOp};
 use dlog_storage::inspect::{self, Damage, FrameAt, LogPlace, LogReport};
@@ -227,12 +228,13 @@ fn log(args: &InspectArgs) -> anyhow::Result<Exit> {
     let mut printer = Printer::new(json);
     let place = LogPlace { root: String::new(), ..log_place };
     let report = inspect::log(&disk, &place, identity.cluster, &mut |at| printer.frame(&at)).map_err(place::plain)?;
+    let tier = tiered(&report).map(|(end, floor)| format!("tiered end at offset {end}, floor at offset {floor}\n"));
     let summary = match json {
         true => log_json(&report).to_string(),
         false => format!(
             "indexes {} to {}, offsets {} to {} (exclusive), high watermark at index {}, {} frames, {} \
              damaged\n\
-             digest {}",
+             {}digest {}",
             report.first_index,
             report.last_index,
             report.log_start,
@@ -240,6 +242,7 @@ fn log(args: &InspectArgs) -> anyhow::Result<Exit> {
             report.high_watermark,
             report.frames,
             report.damage.len(),
+            tier.unwrap_or_default(),
             report.digest_hex()
         ),
     };
@@ -247,8 +250,14 @@ fn log(args: &InspectArgs) -> anyhow::Result<Exit> {
     Ok(report_damage(&report.damage))
 }
 
+/// The tiered end and the floor, if the store has records of this log.
+fn tiered(report: &LogReport) -> Option<(Offset, Offset)> {
+    let (end, floor) = (report.tier.end.next_offset, report.tier.floor.next_offset);
+    (end > report.log_start).then(|| (end, floor.max(report.log_start)))
+}
+
 fn log_json(report: &LogReport) -> Value {
-    json!({
+    let mut json = json!({
         "first_index": report.first_index.0,
         "last_index": report.last_index.0,
         "log_start": report.log_start.0,
@@ -256,7 +265,11 @@ fn log_json(report: &LogReport) -> Value {
         "frames": report.frames,
         "damaged": report.damage.len(),
         "digest": report.digest_hex(),
-    })
+    });
+    if let Some((end, floor)) = tiered(report) {
+        (json["tiered_end"], json["floor"]) = (end.0.into(), floor.0.into());
+    }
+    json
 }
 
 /// Checks that a path is a readable directory. Never creates one.
@@ -270,16 +283,18 @@ pub fn require_folder(path: &Path) -> anyhow::Result<()> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use dlog_core::{LogIndex, Offset};
+    use dlog_core::LogIndex;
+    use dlog_core::tier::TierState;
 
     #[test]
     fn the_keys_of_a_log_are_the_contract() {
-        let report = LogReport {
+        let mut report = LogReport {
             first_index: LogIndex(1),
             last_index: LogIndex(9),
             log_start: Offset(0),
             log_end: Offset(70),
             high_watermark: LogIndex(8),
+            tier: TierState::default(),
             frames: 9,
             damage: Vec::new(),
             digest: [0xab; 32],
@@ -292,6 +307,9 @@ mod tests {
                 "ab".repeat(32)
             )
         );
+        (report.log_start, report.tier.end.next_offset) = (Offset(10), Offset(50));
+        let json = log_json(&report);
+        assert_eq!((&json["tiered_end"], &json["floor"]), (&json!(50), &json!(10)));
     }
 
     #[test]

@@ -11,6 +11,7 @@ use crate::walk::check_batch;
 use bytes::Bytes;
 use dlog_core::compaction::entry::Entry;
 use dlog_core::frame::FrameHeader;
+use dlog_core::tier::TierState;
 use dlog_core::write::{DirectFrame, LogPoint, ReplicaWrite, WriteOp};
 use dlog_core::{ClusterId, Frame, FrameKind, LogId, LogIndex, Offset, ReplicaId, ShardId};
 use sha2::{Digest, Sha256};
@@ -58,15 +59,16 @@ pub struct LogReport {
     pub log_end: Offset,
     /// The highest commit index on this disk, at most the last index.
     pub high_watermark: LogIndex,
+    /// The tiered end and the floor, as the committed entries on this disk say.
+    pub tier: TierState,
     /// The number of intact frames.
     pub frames: u64,
     /// The damaged ranges.
     pub damage: Vec<Damage>,
     /// SHA-256 over index (u64 LE), term (u64 LE), kind (u8) and payload of each intact frame up to
     /// the high watermark. Frames that end at or below a log start above 0 are left out, and so are
-    /// frames that compaction has replaced. So
-    /// replicas with the same log start and the same high watermark have the same digest, even if
-    /// some keep more old segments.
+    /// frames that compaction has replaced and frames up to the floor. So replicas with the same log
+    /// start and the same high watermark have the same digest, even if some keep more old segments.
     pub digest: [u8; 32],
 }
 
@@ -213,16 +215,23 @@ pub fn log<D: Disk>(
             return Err(StorageError::Invalid { detail: format!("{shard_dir} has no replica {replica} of log {log}") });
         };
         let identity = LogIdentity { cluster, log: place.log, replica: place.replica };
-        let mut digest_from = LogIndex::ZERO;
+        let (mut digest_from, mut tier) = (LogIndex::ZERO, TierState::default());
         let report = inspect_replica(disk, &shard_dir, &identity, picture, LogIndex::MAX, &mut |at| {
             digest_from = digest_from.max(kept_after(at.frame, picture.commit).unwrap_or_default());
+            if at.frame.kind == FrameKind::Tier && at.frame.index <= picture.commit {
+                // The entry before may be gone from this disk, so any beginning is accepted. An
+                // entry that can't be decoded changes nothing.
+                _ = tier.apply(at.frame, Offset::MAX);
+            }
         })?;
         let changed =
             || sequence(disk, &shard_dir, (cluster, place.shard)) != shard.checkpoint.as_ref().map(|c| c.sequence);
         if !report.damage.is_empty() && tries < TRIES && changed() {
             continue; // a running node moved on between the two looks
         }
+        let digest_from = digest_from.max(tier.floor.index.next());
         let mut report = inspect_replica(disk, &shard_dir, &identity, picture, digest_from, visit)?;
+        report.tier = tier;
         for damage in &shard.damage {
             report.damage.push(Damage::from_error(damage.clone())?);
         }
@@ -259,6 +268,7 @@ pub(crate) fn inspect_replica<D: Disk>(
         log_start: state.log_start,
         log_end: picture.journal.last().map_or(picture.base_end, |frame| frame.point().next_offset),
         high_watermark: picture.commit.min(last_index),
+        tier: TierState::default(),
         frames: 0,
         damage: Vec::new(),
         digest: [0; 32],
