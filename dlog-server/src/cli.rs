@@ -7,6 +7,7 @@ mod hints;
 mod inspect;
 mod leading_flags;
 mod serve;
+mod tier;
 mod variables;
 mod verify;
 
@@ -81,6 +82,9 @@ enum Command {
     /// List partitions, move their replicas, or transfer leadership
     #[command(subcommand)]
     Partition(partition::PartitionCommand),
+    /// Check the object store, show what is in it, or recover a lost cluster's records from it
+    #[command(subcommand)]
+    Tier(tier::TierCommand),
     /// Show how replicas are distributed, and the resulting risk of data loss
     Placement(args::ShowArgs),
     /// Benchmark the cluster or the local disk
@@ -136,6 +140,7 @@ pub fn run(cli: Cli) -> ExitCode {
         Command::Cluster(command) => cluster::run(command),
         Command::Node(command) => node::run(command),
         Command::Partition(command) => partition::run(command),
+        Command::Tier(command) => tier::run(command),
         Command::Placement(args) => placement::run(args),
         Command::Bench(command) => bench::run(command),
         Command::Inspect(command) => inspect::run(command),

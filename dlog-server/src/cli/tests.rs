@@ -84,6 +84,11 @@ const CONTRACT: &[&str] = &[
     "dlog transaction ls --all -o json",
     "dlog transaction describe load -o json",
     "dlog transaction abort load --dry-run --yes",
+    "dlog tier check -o json",
+    "dlog tier status t -o json",
+    "dlog tier recover file:///store dir",
+    "dlog tier recover s3://b/p dir --cluster id --topic a --topic b -o json",
+    "dlog tier recover s3://b dir --tier-endpoint http://127.0.0.1:1 --tier-credentials env",
     "dlog user grant shop --transactional-id load*",
 ];
 
@@ -140,6 +145,8 @@ fn nonsense_and_what_is_not_built_is_refused() {
         "dlog produce t --transaction-timeout 0",
         "dlog transaction abort",
         "dlog bench transaction --records 0",
+        "dlog tier recover file:///store",
+        "dlog tier recover file:///store dir --tier-credentials none",
         "dlog node drain",
         "dlog offsets t --at noon",
         "dlog topic delete --yes",

@@ -1,11 +1,15 @@
-//! `dlog cluster backup` ([`create`]) and `dlog cluster restore` ([`restore`]), and the files of a
-//! backup ([`archive`]).
+//! `dlog cluster backup` (`create`) and `dlog cluster restore` (`restore`), and the files of a
+//! backup (`archive`). What is public lets a command make a [`NewBackup`] without a cluster.
 
 mod archive;
-mod concurrent;
-pub mod create;
+pub mod concurrent;
+pub(super) mod create;
 mod meter;
 mod replicas;
-pub mod restore;
-mod selection;
+pub(super) mod restore;
+pub mod selection;
 mod topics;
+
+pub use archive::batches::{BatchWriter, Extent};
+pub use archive::new_backup::NewBackup;
+pub use meter::Meter;

@@ -14,6 +14,7 @@
 pub mod batches;
 mod contents;
 pub mod groups;
+pub mod new_backup;
 pub mod users;
 
 use crate::format::out;
@@ -70,9 +71,9 @@ pub struct TopicFile {
     pub id: u64,
     /// The replication factor.
     pub replicas: u32,
-    /// Every setting, defaults too.
+    /// The settings that were set, and the defaults that version 0.2 needs for a restore.
     pub config: BTreeMap<String, String>,
-    /// The names in `config` that weren't set; empty if version 0.2 made the backup.
+    /// The names of the settings that weren't set; empty if version 0.2 made the backup.
     #[serde(default)]
     pub config_defaults: Vec<String>,
     /// When its newest backup ended; `None` before the first has.
@@ -99,6 +100,13 @@ impl TopicFile {
 
     pub fn bytes(&self) -> u64 {
         self.partitions.iter().map(|partition| partition.bytes).sum()
+    }
+
+    /// The settings that were set.
+    pub fn own_settings(&self) -> BTreeMap<String, String> {
+        let mut own = self.config.clone();
+        own.retain(|key, _| !self.config_defaults.contains(key));
+        own
     }
 
     fn is_in_order(&self) -> bool {
@@ -141,9 +149,7 @@ impl Archive {
                 known.contents
             }
             None => {
-                let names = names(dir)?;
-                let foreign = names.iter().find(|name| !IGNORED.contains(&name.as_str()) && !name.starts_with("._"));
-                if let Some(foreign) = foreign {
+                if let Some(foreign) = first_file(dir)? {
                     bail!(
                         "{} has no backup and isn't empty: it contains {foreign}; use another directory",
                         dir.display()
@@ -245,6 +251,11 @@ fn names(dir: &Path) -> anyhow::Result<Vec<String>> {
     }
     names.sort();
     Ok(names)
+}
+
+/// A name in a directory, unless the directory counts as empty.
+fn first_file(dir: &Path) -> anyhow::Result<Option<String>> {
+    Ok(names(dir)?.into_iter().find(|name| !IGNORED.contains(&name.as_str()) && !name.starts_with("._")))
 }
 
 /// Locks the directory until the returned file is dropped. Continues without a lock if the file

@@ -23,6 +23,19 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::sync::Arc;
 
+/// The restore of version 0.2 sets every setting in a backup, so it needs the defaults of these,
+/// and its nodes refuse all others.
+const SETTINGS_OF_0_2: [&str; 8] = [
+    "cleanup.policy",
+    "delete.retention.ms",
+    "max.batch.bytes",
+    "min.compaction.lag.ms",
+    "retention.bytes",
+    "retention.ms",
+    "segment.bytes",
+    "timestamp.type",
+];
+
 #[derive(clap::Args, Debug)]
 pub struct BackupArgs {
     /// Backup directory; created if it doesn't exist. If it already holds a backup of this cluster,
@@ -182,6 +195,7 @@ impl Backup {
             read_to: known.as_ref().map(|known| known.read_to.clone()).unwrap_or_default(),
             ..TopicFile::default()
         };
+        topic.config.retain(|key, _| !topic.config_defaults.contains(key) || SETTINGS_OF_0_2.contains(&key.as_str()));
         let added = topic.partitions.len() as u32..shape.partitions.max(described.partitions.len() as u32);
         topic.partitions.extend(added.map(Extent::empty));
         let has_changed = self.note_tombstones(&mut topic).await?;

@@ -190,9 +190,13 @@ impl BatchStream {
     /// `offset_out_of_range` if retention has deleted them, or any error that outlasts the timeout.
     pub async fn next(&mut self) -> Result<Option<Answer>, Error> {
         while self.next < self.until {
+            let from = self.next;
             match self.answer().await {
                 Ok(answer) => {
-                    self.retry.failing_since = None;
+                    // A node sends empty answers while it waits for an object store, which may hang.
+                    if self.next > from {
+                        self.retry.failing_since = None;
+                    }
                     return Ok(Some(answer));
                 }
                 Err(error) => {

@@ -7,6 +7,7 @@ mod packing;
 mod plan;
 mod report;
 mod survey;
+mod tiering;
 
 use super::archive::batches::{Damage, Extent};
 use super::archive::{Archive, TopicFile, users};
@@ -68,6 +69,9 @@ impl Restore {
         let plans = self.plans(std::mem::take(&mut survey.topics)).await?;
         report::warn(&plans);
         if self.args.dry_run {
+            for plan in &plans {
+                tiering::enable(&self.client, plan, true).await?;
+            }
             let topics = Vec::from_iter(plans.iter().map(|plan| &plan.topic));
             survey.damaged = tokio::task::block_in_place(|| survey::check_records(&self.archive, &topics))?;
         } else {
@@ -172,6 +176,7 @@ impl Restore {
 
     async fn fill(&self, plan: &TopicPlan, id: TopicId, meter: &Arc<Meter>) -> anyhow::Result<Vec<Damage>> {
         let (admin, topic) = (self.client.admin(), &plan.topic);
+        let tiering = tiering::enable(&self.client, plan, false).await?;
         let config = plan.restore_settings();
         let lacking = topic.partitions.iter().zip(&plan.missing).filter(|(_, missing)| **missing > 0);
         let jobs = lacking.map(|(has, _)| {
@@ -185,7 +190,7 @@ impl Restore {
         if damaged.is_empty() {
             // The real settings come last: the restored records are old, and retention could delete
             // them during the restore.
-            admin.alter_topic(&topic.name, plan.final_settings(), false).await?;
+            admin.alter_topic(&topic.name, plan.final_settings().into_iter().chain(tiering).collect(), false).await?;
         }
         Ok(damaged)
     }

@@ -1,6 +1,6 @@
 //! Plans what a restore does to each topic, before anything is written.
 
-use super::filling;
+use super::{filling, tiering};
 use crate::cli::backup::archive::batches::{BatchReader, Damage, Extent};
 use crate::cli::backup::archive::{Archive, TopicFile};
 use crate::cli::backup::replicas::Replicas;
@@ -259,11 +259,11 @@ async fn first_and_last(replicas: &Replicas, offsets: Range<u64>) -> anyhow::Res
 }
 
 impl TopicPlan {
-    /// The settings that were set for the topic, if they suit its replicas in this cluster.
+    /// The settings that were set for the topic, if they suit its replicas in this cluster, and
+    /// without those of [`tiering`].
     fn own_settings(&self) -> BTreeMap<String, String> {
-        let TopicFile { config, config_defaults, replicas, .. } = &self.topic;
-        let mut own = config.clone();
-        own.retain(|key, _| !config_defaults.contains(key) && (key != MIN_IN_SYNC || self.replicas == *replicas));
+        let (mut own, has_all_replicas) = (self.topic.own_settings(), self.replicas == self.topic.replicas);
+        own.retain(|key, _| !tiering::SETTINGS.contains(&key.as_str()) && (key != MIN_IN_SYNC || has_all_replicas));
         own
     }
 

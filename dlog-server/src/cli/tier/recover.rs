@@ -1,0 +1,161 @@
+//! `dlog tier recover`: writes a backup from the objects of a cluster that is lost.
+
+mod copying;
+mod logs;
+mod topics;
+
+use anyhow::{bail, ensure};
+use dlog_core::text::quote;
+use dlog_core::{Offset, TopicName};
+use dlog_replication::catalogue::REPLICAS_DEFAULT;
+use dlog_store::{Credentials, Location, ObjectStore};
+use dlog_tools::cli::backup::{Extent, Meter, NewBackup, concurrent, selection};
+use dlog_tools::cli::{Output, runtime};
+use dlog_tools::format::exit::{Exit, ExitError};
+use dlog_tools::format::show::table;
+use dlog_tools::format::{out, units};
+use serde_json::{Value, json};
+use std::ops::Range;
+use std::path::PathBuf;
+use std::sync::Arc;
+use topics::{StoredTopic, Survey};
+
+#[derive(clap::Args, Debug)]
+pub struct RecoverArgs {
+    /// The store, as the nodes had it in --tier
+    url: String,
+    /// Directory for the backup; it must be empty or not exist
+    dir: PathBuf,
+    /// The cluster's id; required if several clusters have used the store
+    #[arg(long, value_name = "ID")]
+    cluster: Option<String>,
+    /// Recover only this topic; can be repeated [default: all topics]
+    #[arg(long, value_name = "NAME")]
+    topic: Vec<TopicName>,
+    /// Address of an S3-compatible server or an emulator
+    #[arg(long, env = "DLOG_TIER_ENDPOINT", value_name = "URL", hide_env_values = true)]
+    tier_endpoint: Option<String>,
+    /// Take keys from the cloud's environment variables, or use the identity of this machine
+    #[arg(long, env = "DLOG_TIER_CREDENTIALS", value_name = "env|machine", default_value = "env")]
+    tier_credentials: Credentials,
+    #[command(flatten)]
+    output: Output,
+}
+
+/// A topic in the backup.
+struct Recovered {
+    name: TopicName,
+    partitions: Vec<Extent>,
+}
+
+/// Offsets that no intact object has.
+struct Missing {
+    /// `None` if no object of the log says whose it is.
+    partition: Option<(TopicName, u32)>,
+    offsets: Range<Offset>,
+}
+
+pub async fn run(args: RecoverArgs) -> anyhow::Result<Exit> {
+    tokio::select! {
+        result = recover(&args) => result,
+        () = runtime::interrupted() => {
+            out::note(format!("interrupted; remove {}, and run the same command again", args.dir.display()));
+            Ok(Exit::Interrupted)
+        }
+    }
+}
+
+async fn recover(args: &RecoverArgs) -> anyhow::Result<Exit> {
+    let location = Location::new(&args.url, args.tier_endpoint.as_deref(), args.tier_credentials);
+    let store = ObjectStore::open(&location.map_err(ExitError::usage)?)?;
+    let cluster = logs::choose_cluster(&store, args.cluster.as_deref()).await?;
+    let Survey { mut topics, unknown } = Survey::of(logs::of_cluster(&store, &cluster).await?).await?;
+    ensure!(!topics.is_empty() || !unknown.is_empty(), "the store has no records of cluster {cluster}");
+    let (chosen, left_out) = selection::choose(topics.keys().cloned().collect(), &args.topic, "the store")?;
+    selection::print_left_out(&left_out, "because they were not selected with --topic");
+    topics.retain(|name, _| chosen.contains(name));
+
+    let mut backup = NewBackup::create(&args.dir, &cluster, &chosen)?;
+    let meter = Arc::new(Meter::new(topics.values().map(StoredTopic::bytes).sum()));
+    let mut missing = Vec::from_iter(unknown.into_iter().map(|offsets| Missing { partition: None, offsets }));
+    let mut recovered = Vec::new();
+    for topic in topics.into_values() {
+        recovered.push(write_topic(&mut backup, topic, &meter, &mut missing).await?);
+    }
+    meter.finish();
+    report(args, &recovered, &missing)
+}
+
+async fn write_topic(
+    backup: &mut NewBackup,
+    topic: StoredTopic,
+    meter: &Arc<Meter>,
+    missing: &mut Vec<Missing>,
+) -> anyhow::Result<Recovered> {
+    let StoredTopic { name, id, partitions, logs } = topic;
+    let jobs = logs.into_iter().map(|(partition, log)| {
+        let (file, meter) = (backup.partition(&name, partition), Arc::clone(meter));
+        async move { copying::copy(&log, file?, &meter).await }
+    });
+    let mut copied = concurrent::run(jobs).await?;
+    copied.sort_by_key(|one| one.has.partition);
+    let mut partitions = Vec::from_iter((0..partitions).map(Extent::empty));
+    for one in copied {
+        let partition = one.has.partition;
+        partitions[partition as usize] = one.has;
+        let named = |offsets| Missing { partition: Some((name.clone(), partition)), offsets };
+        missing.extend(one.missing.into_iter().map(named));
+    }
+    backup.finish_topic(&name, id, REPLICAS_DEFAULT, &partitions)?;
+    Ok(Recovered { name, partitions })
+}
+
+fn report(args: &RecoverArgs, topics: &[Recovered], missing: &[Missing]) -> anyhow::Result<Exit> {
+    if args.output.is_json() {
+        let topics = Value::from_iter(topics.iter().map(Recovered::json));
+        out::json(&json!({ "topics": topics, "missing": Value::from_iter(missing.iter().map(Missing::json)) }))?;
+    } else {
+        let rows = Vec::from_iter(topics.iter().map(Recovered::row));
+        table::print(&["TOPIC", "PARTITIONS", "RECORDS", "BYTES"], &rows)?;
+    }
+    let next = format!("next: dlog cluster restore {}", quote(&args.dir.to_string_lossy()));
+    if !missing.is_empty() {
+        let lines = String::from_iter(missing.iter().map(|missing| format!("  {}\n", missing.text())));
+        bail!("objects are missing or damaged; the backup has all records but these:\n{lines}{next}");
+    }
+    out::note(next);
+    Ok(Exit::Done)
+}
+
+impl Recovered {
+    fn records(&self) -> u64 {
+        self.partitions.iter().map(|has| has.records).sum()
+    }
+
+    fn bytes(&self) -> u64 {
+        self.partitions.iter().map(|has| has.bytes).sum()
+    }
+
+    fn json(&self) -> Value {
+        let (name, partitions) = (self.name.as_str(), self.partitions.len());
+        json!({ "name": name, "partitions": partitions, "records": self.records(), "bytes": self.bytes() })
+    }
+
+    fn row(&self) -> Vec<String> {
+        let (partitions, records) = (self.partitions.len().to_string(), self.records().to_string());
+        vec![self.name.to_string(), partitions, records, units::show_bytes(self.bytes())]
+    }
+}
+
+impl Missing {
+    fn json(&self) -> Value {
+        let (topic, partition) = self.partition.as_ref().map(|(topic, number)| (topic.as_str(), number)).unzip();
+        json!({ "topic": topic, "partition": partition, "from": self.offsets.start.0, "to": self.offsets.end.0 })
+    }
+
+    fn text(&self) -> String {
+        let whose = self.partition.as_ref().map(|(topic, number)| format!("{topic}/{number}"));
+        let Range { start, end } = self.offsets;
+        format!("{}: offsets {start} to {end}, exclusive", whose.as_deref().unwrap_or("an unknown partition"))
+    }
+}

@@ -1,0 +1,103 @@
+//! Copies the records of one log into its file in the backup, from whichever object has them intact.
+
+use super::logs::{StoredLog, Unusable};
+use bytes::Bytes;
+use dlog_core::{BatchHeader, FrameKind, Offset};
+use dlog_node::api::reading::drop_hidden;
+use dlog_storage::BatchRead;
+use dlog_tier::{Block, Object, Summary};
+use dlog_tools::cli::backup::{BatchWriter, Extent, Meter};
+use std::ops::Range;
+use tokio::task::block_in_place;
+
+/// Blocks that one request reads. They are all that a partition keeps in memory.
+const BLOCKS_AT_ONCE: usize = 16;
+
+pub struct Copied {
+    pub has: Extent,
+    /// The offsets between its objects, and those of damaged blocks.
+    pub missing: Vec<Range<Offset>>,
+}
+
+struct Copier<'a> {
+    log: &'a StoredLog,
+    file: BatchWriter,
+    meter: &'a Meter,
+    /// The first offset that is neither copied nor missing. It is never inside a batch, because all
+    /// objects of a log have the same frames.
+    next: Offset,
+}
+
+pub async fn copy(log: &StoredLog, file: BatchWriter, meter: &Meter) -> anyhow::Result<Copied> {
+    let Range { start, end } = log.offsets();
+    let (mut copier, mut missing) = (Copier { log, file, meter, next: start }, Vec::<Range<Offset>>::new());
+    while copier.next < end {
+        let Some(gap) = copier.step(end).await? else { continue };
+        match missing.last_mut() {
+            Some(last) if last.end == gap.start => last.end = gap.end,
+            _ => missing.push(gap),
+        }
+    }
+    block_in_place(|| copier.file.sync())?;
+    Ok(Copied { has: copier.file.has, missing })
+}
+
+impl Copier<'_> {
+    /// Copies from the first object that has the next offset intact. If none has, it skips to where
+    /// one might, and returns the offsets between.
+    async fn step(&mut self, end: Offset) -> anyhow::Result<Option<Range<Offset>>> {
+        let (log, from) = (self.log, self.next);
+        let later = log.objects().map(|object| object.offsets().start).filter(|start| *start > from);
+        let mut resume = later.min().unwrap_or(end);
+        for object in Vec::from_iter(log.objects().filter(|object| object.offsets().contains(&from))) {
+            let mut damage_end = object.offsets().end;
+            let mut copied = self.copy_object(object, &mut damage_end).await;
+            if self.next == from && copied.as_ref().is_err_and(|error| error.is::<Unusable>()) {
+                // The bytes may have changed on their way.
+                copied = self.copy_object(object, &mut damage_end).await;
+            }
+            match copied {
+                Err(error) if self.next == from || !error.is::<Unusable>() => log.pass_over(object, error)?,
+                _ if self.next > from => return Ok(None),
+                _ => {}
+            }
+            resume = resume.min(damage_end);
+        }
+        self.next = resume;
+        Ok(Some(from..resume))
+    }
+
+    /// Copies an object's blocks from the next offset on. If one is damaged, it sets `damage_end`
+    /// to the end of that block.
+    async fn copy_object(&mut self, object: &Object, damage_end: &mut Offset) -> anyhow::Result<()> {
+        let summary = self.log.summary(object).await?;
+        for blocks in summary.blocks[summary.block_at(self.next)..].chunks(BLOCKS_AT_ONCE) {
+            let range = blocks[0].bytes.start..blocks[blocks.len() - 1].bytes.end;
+            let mut rest = self.log.get(object, range).await?;
+            for block in blocks {
+                let size = block.bytes.end - block.bytes.start;
+                // An object that was cut short has fewer bytes.
+                let bytes = rest.split_to(rest.len().min(size as usize));
+                if block.last.next_offset > self.next {
+                    self.copy_block(&summary, block, &bytes).inspect_err(|_| *damage_end = block.last.next_offset)?;
+                }
+                self.meter.add(size);
+            }
+        }
+        Ok(())
+    }
+
+    fn copy_block(&mut self, summary: &Summary, block: &Block, bytes: &Bytes) -> anyhow::Result<()> {
+        let frames = block.frames(self.log.id, bytes).map_err(Unusable::from)?.into_iter();
+        let wanted = frames.filter(|frame| frame.kind == FrameKind::Records && frame.base_offset >= self.next);
+        let batches = wanted.map(|frame| frame.payload).collect();
+        let mut read = BatchRead { batches, aborts: summary.aborts.clone(), ..BatchRead::none(self.next) };
+        drop_hidden(&mut read);
+        let with_header = |batch: Bytes| BatchHeader::decode(&batch).map(|header| (header, batch));
+        let batches = read.batches.into_iter().map(with_header).collect::<Result<Vec<_>, _>>();
+        let batches = batches.map_err(|error| Unusable(error.to_string()))?;
+        block_in_place(|| self.file.append(&batches))?;
+        self.next = block.last.next_offset;
+        Ok(())
+    }
+}

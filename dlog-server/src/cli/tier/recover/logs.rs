@@ -1,0 +1,133 @@
+//! Finds the clusters and logs in a store, and reads their objects.
+
+use anyhow::{Context, bail};
+use bytes::Bytes;
+use dlog_core::{LogId, Offset};
+use dlog_store::ObjectStore;
+use dlog_tier::{Chain, Object, ObjectError, StoreError, Summary, keys};
+use dlog_tools::cli::backup::concurrent;
+use dlog_tools::format::exit::ExitError;
+use dlog_tools::format::out;
+use std::ops::Range;
+use std::time::Duration;
+
+/// The pauses before a failed request is sent again. A recovery can't be resumed, so it waits out a
+/// short outage.
+const PAUSES: [Duration; 3] = [Duration::from_secs(1), Duration::from_secs(4), Duration::from_secs(15)];
+
+/// Why a part of an object is of no use. Any other error ends the recovery.
+#[derive(Debug, thiserror::Error)]
+#[error("{0}")]
+pub struct Unusable(pub String);
+
+impl From<ObjectError> for Unusable {
+    fn from(error: ObjectError) -> Unusable {
+        Unusable(error.to_string())
+    }
+}
+
+/// The folder of a log that has at least one object.
+pub struct StoredLog {
+    store: ObjectStore,
+    cluster: String,
+    pub id: LogId,
+    /// The chain back from the object that ends highest, old to new.
+    pub chain: Vec<Object>,
+    /// The other objects. Most are uploads of leaders that were deposed.
+    pub spares: Vec<Object>,
+}
+
+/// The id of the wanted cluster, or of the only one.
+pub async fn choose_cluster(store: &ObjectStore, wanted: Option<&str>) -> anyhow::Result<String> {
+    let mut clusters = store.folders("").await.context("can't list the store")?;
+    clusters.retain(|name| name.len() == 32 && name.bytes().all(|byte| byte.is_ascii_hexdigit()));
+    clusters.sort();
+    match (wanted, clusters.as_slice()) {
+        (_, []) => bail!("no cluster has used this store; give the URL that the nodes had in --tier"),
+        (None, [only]) => return Ok(only.clone()),
+        (Some(wanted), all) if all.iter().any(|cluster| cluster == wanted) => return Ok(wanted.to_owned()),
+        _ => {}
+    }
+    let mut message = match wanted {
+        Some(wanted) => format!("the store has no cluster {wanted}; choose one of these with --cluster:"),
+        None => "several clusters have used this store; choose one with --cluster:".to_owned(),
+    };
+    for cluster in clusters {
+        message += &format!("\n  {cluster}  tiered partitions: {}", log_ids(store, &cluster).await?.len());
+    }
+    Err(ExitError::usage(message))
+}
+
+async fn log_ids(store: &ObjectStore, cluster: &str) -> anyhow::Result<Vec<LogId>> {
+    let folders = store.folders(&format!("{cluster}/{}", keys::LOGS)).await.context("can't list the store")?;
+    Ok(folders.iter().filter_map(|name| name.parse().ok().map(LogId)).collect())
+}
+
+/// The logs of a cluster, in the order of their ids.
+pub async fn of_cluster(store: &ObjectStore, cluster: &str) -> anyhow::Result<Vec<StoredLog>> {
+    let ids = log_ids(store, cluster).await?;
+    let listed = concurrent::run(ids.into_iter().map(|id| StoredLog::list(store.clone(), cluster.to_owned(), id)));
+    let mut logs = Vec::from_iter(listed.await?.into_iter().flatten());
+    logs.sort_by_key(|log| log.id);
+    Ok(logs)
+}
+
+impl StoredLog {
+    async fn list(store: ObjectStore, cluster: String, id: LogId) -> anyhow::Result<Option<StoredLog>> {
+        let listed = store.list(&format!("{cluster}/{}", keys::log(id)), "").await.context("can't list the store")?;
+        let mut spares = Vec::from_iter(listed.iter().filter_map(Object::of));
+        let Some(end) = spares.iter().map(|object| object.name.last).max() else { return Ok(None) };
+        let chain = Chain::back_from(end, Offset::ZERO, spares.iter().copied()).objects;
+        spares.retain(|spare| chain.binary_search_by_key(&spare.name, |object| object.name).is_err());
+        Ok(Some(StoredLog { store, cluster, id, chain, spares }))
+    }
+
+    /// All objects, those of the chain first.
+    pub fn objects(&self) -> impl Iterator<Item = &Object> {
+        self.chain.iter().chain(&self.spares)
+    }
+
+    /// From the first offset that an object has to the end of the last.
+    pub fn offsets(&self) -> Range<Offset> {
+        let all = self.objects().map(Object::offsets);
+        all.reduce(|a, b| a.start.min(b.start)..a.end.max(b.end)).unwrap_or_default()
+    }
+
+    /// # Errors
+    /// As [`StoredLog::get`], and [`Unusable`] if it is damaged or another log's.
+    pub async fn summary(&self, object: &Object) -> anyhow::Result<Summary> {
+        let end = Summary::end(&self.get(object, 0..Summary::PREFIX_BYTES).await?).map_err(Unusable::from)?;
+        let summary = Summary::decode(&self.get(object, 0..end).await?, object).map_err(Unusable::from)?;
+        if summary.origin.log != self.id || summary.origin.cluster.to_string() != self.cluster {
+            bail!(Unusable("it belongs to another log".to_owned()));
+        }
+        Ok(summary)
+    }
+
+    /// # Errors
+    /// [`Unusable`] if the store works but doesn't give this object, or the store's failure.
+    pub async fn get(&self, object: &Object, range: Range<u64>) -> anyhow::Result<Bytes> {
+        let (key, mut pauses) = (self.key(object), PAUSES.into_iter());
+        let error = loop {
+            match (self.store.get(&key, Some(range.clone())).await, pauses.next()) {
+                (Ok(bytes), _) => return Ok(bytes),
+                (Err(StoreError::Failed(_)), Some(pause)) => tokio::time::sleep(pause).await,
+                (Err(error), _) => break error,
+            }
+        };
+        if !self.store.folders("").await.is_ok_and(|clusters| clusters.contains(&self.cluster)) {
+            bail!("the store has failed: {error}\nnext: when it works again, recover into an empty directory");
+        }
+        bail!(Unusable(error.to_string()))
+    }
+
+    /// Warns of an object that is [`Unusable`], and returns any other error.
+    pub fn pass_over(&self, object: &Object, error: anyhow::Error) -> anyhow::Result<()> {
+        out::note(format!("warning: can't use {}: {}", self.key(object), error.downcast::<Unusable>()?));
+        Ok(())
+    }
+
+    fn key(&self, object: &Object) -> String {
+        format!("{}/{}", self.cluster, keys::object(self.id, &object.name))
+    }
+}
