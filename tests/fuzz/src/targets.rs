@@ -14,6 +14,7 @@ mod kafka;
 mod log_files;
 mod protocol;
 mod small_files;
+mod tier;
 mod transaction;
 mod varint;
 
@@ -37,6 +38,9 @@ pub const TARGETS: &[Target] = &[
     journal::TABLE,
     journal::FILE,
     directory::DIRECTORY,
+    tier::ENTRY,
+    tier::NAMES,
+    tier::OBJECT,
     catalogue::COMMAND,
     catalogue::STATE,
     catalogue::OUTCOME,

@@ -62,6 +62,9 @@ short_runs! {
     journal_table
     journal_file
     directory
+    tier_entry
+    object_names
+    object
     command
     state
     outcome

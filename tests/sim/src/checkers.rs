@@ -14,6 +14,7 @@ pub mod promises;
 pub mod stamps;
 pub mod states;
 pub mod tables;
+pub mod tiering;
 pub mod transactions;
 
 use acks::Acks;
@@ -29,6 +30,7 @@ use stamps::Stamps;
 use states::LogStates;
 use std::collections::BTreeMap;
 use tables::Tables;
+use tiering::Tiering;
 use transactions::Transactions;
 
 /// What is known of one log.
@@ -40,6 +42,8 @@ pub struct LogChecks {
     pub acks: Acks,
     /// Its records and passes, if it is compacted.
     pub compaction: Compaction,
+    /// Its tiered end, floor and uploads, if it is tiered.
+    pub tier: Tiering,
     /// Its append times.
     pub stamps: Stamps,
     /// Its producers as replicas keep them.

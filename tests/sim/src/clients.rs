@@ -66,6 +66,13 @@ pub enum Asker {
         /// Counts the proposals of all cleaners.
         number: u64,
     },
+    /// A leader's round of tiering, on the replica's own node too.
+    Keeper {
+        /// The replica.
+        replica: ReplicaId,
+        /// The life of its process.
+        life: u64,
+    },
     /// A client of a consumer group.
     Group {
         /// Which one.
@@ -111,7 +118,7 @@ pub enum Answer {
     Start(Offset),
     /// What became of a command.
     Outcome(CommandOutcome),
-    /// Where a marker, or a coordinator's or a cleaner's entry stands.
+    /// Where a marker, or the entry of a coordinator, a cleaner or a keeper stands.
     Committed(LogIndex),
     /// What a coordinator says.
     OfGroup(Result<dlog_groups::Answer, GroupError>),

@@ -11,6 +11,7 @@
 //!   threads: `turns` for the replicator, `disks` for the committer, `starts` for a start; `faults`
 //!   breaks things.
 //! - [`network`]: who hears whom, how late, how often.
+//! - [`object_store`]: where tiered records go, and how that fails.
 //! - [`clients`]: producers that retry, readers that poll any replica, and those who ask where a
 //!   log ends.
 //! - [`checkers`]: what must hold, one file for each rule, asked after the events that could break
@@ -30,6 +31,7 @@ pub mod harness;
 pub mod many;
 pub mod network;
 pub mod node;
+pub mod object_store;
 pub mod options;
 pub mod report;
 pub mod run;

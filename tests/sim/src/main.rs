@@ -15,8 +15,8 @@ Plays a simulated cluster: production replicas and storage over simulated disks 
   --shape NAME   everything (mixed), all nodes losing power again and again (power-loss), leaders cut off (splits),
                  the same while segments are far behind (behind), disks that fail (bad-disks), disks wiped, put back or
                  decayed (lost-disks), ends asked for all the time (asked), replicas moved (moves), coordinators of consumer
-                 groups that change (groups), logs compacted by key (compaction), transactional producers (transactions);
-                 default: by the seed
+                 groups that change (groups), logs compacted by key (compaction), transactional producers (transactions),
+                 logs tiered to an object store (tiering); default: by the seed
   --broken NAME  do it wrong on purpose: no-sync, sync-later, votes-forgotten, uncommitted-read, retry-without-sequence,
                  and in a build with `--features mutants` every mutant that the gate names
   mutants        the mutation gate: each way to do it wrong must be found; --short: those that few seeds find;

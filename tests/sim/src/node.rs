@@ -9,7 +9,10 @@ use bytes::Bytes;
 use dlog_consensus::{FetchError, FetchId, PeerMessage, Proposal, ReplicaProgress, StateImage};
 use dlog_core::error::ErrorDetail;
 use dlog_core::transaction::{AbortIndex, CheckId, Marker};
-use dlog_core::{DiskState, Fault, Frame, LogId, LogIndex, LogKind, MonotonicTime, NodeId, Repaired, ReplicaId, Term};
+use dlog_core::{
+    DiskState, Fault, Frame, LogId, LogIndex, LogKind, MonotonicTime, NodeId, Offset, Repaired, ReplicaId,
+};
+use dlog_core::{Term, tier};
 use dlog_replication::leadership::Balancer;
 use dlog_replication::{Catalogue, Intent, LocalReplicas};
 use dlog_shard::{CommitterOutput, Loaded, Next};
@@ -40,13 +43,22 @@ pub enum Inbound {
         asker: Asker,
     },
     /// Move the log start, to this many thousandths of what is committed.
-    MoveLogStart {
+    Trim {
         /// Of which log.
         log: LogId,
         /// Who waits.
         asker: Asker,
         /// How far.
         per_mille: u64,
+    },
+    /// Move the log start to an offset.
+    MoveLogStart {
+        /// Of which log.
+        log: LogId,
+        /// Who waits.
+        asker: Asker,
+        /// The new log start.
+        to: Offset,
     },
     /// A message of another node.
     Peer(Box<PeerMessage>),
@@ -103,6 +115,15 @@ pub enum Inbound {
         entry: Bytes,
         /// The term in which it was made.
         term: Term,
+    },
+    /// An entry of tiering.
+    Tier {
+        /// Of which log.
+        log: LogId,
+        /// Who waits.
+        asker: Asker,
+        /// What a round wants.
+        entry: tier::Entry,
     },
     /// The end of a transaction.
     Marker {

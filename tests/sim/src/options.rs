@@ -5,14 +5,19 @@
 //! happens all the time tests little but the first seconds after a start.
 
 mod draws;
+mod faults;
+
+pub use faults::{Fault, StoreFaults};
 
 use crate::broken::Broken;
 use crate::trace::Focus;
 use dlog_consensus::ReplicaOptions;
 use dlog_storage::StoreOptions;
 use dlog_storage::compaction::{CleanerOptions, CompactionSettings};
-use draws::{draw_compaction, draw_faults, draw_network, draw_replica, draw_store, draw_topics};
+use dlog_storage::retention::RetentionLimits;
+use draws::{draw_compaction, draw_faults, draw_network, draw_replica, draw_store, draw_tiering, draw_topics};
 use std::fmt;
+use std::time::Duration;
 
 /// What kind of run it is.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -41,11 +46,13 @@ pub enum Shape {
     Compaction,
     /// Transactional producers move amounts between two topics, under most faults.
     Transactions,
+    /// Leaders move old records to an object store that fails, under most faults.
+    Tiering,
 }
 
 impl Shape {
     /// All of them.
-    pub const ALL: [Shape; 11] = [
+    pub const ALL: [Shape; 12] = [
         Shape::Mixed,
         Shape::PowerLoss,
         Shape::Splits,
@@ -57,6 +64,7 @@ impl Shape {
         Shape::Groups,
         Shape::Compaction,
         Shape::Transactions,
+        Shape::Tiering,
     ];
 
     /// The name on the command line.
@@ -73,6 +81,7 @@ impl Shape {
             Shape::Groups => "groups",
             Shape::Compaction => "compaction",
             Shape::Transactions => "transactions",
+            Shape::Tiering => "tiering",
         }
     }
 
@@ -95,73 +104,6 @@ pub struct NetworkOptions {
     pub twice_per_mille: u32,
     /// Up to fifty times as late, of a thousand.
     pub late_per_mille: u32,
-}
-
-/// One kind of fault.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Fault {
-    /// Some processes die; what their disks were told stays readable, synced or not.
-    Kill,
-    /// Some nodes lose power: each unsynced sector and name is old or new.
-    Power,
-    /// All nodes lose power at once, and every unsynced write.
-    PowerAll,
-    /// A node loses power in the middle of a call to come.
-    PowerSoon,
-    /// Links are cut: a node from the rest, two from each other, one way only, in two parts with or
-    /// without a bridge.
-    Partition,
-    /// The same, but the links come and go.
-    Flapping,
-    /// A process stands still, then goes on.
-    Pause,
-    /// A disk is slow for a while.
-    SlowDisk,
-    /// A sync, a write or a read fails, or the disk is full for a moment.
-    DiskError,
-    /// A disk has no room, for seconds and over restarts.
-    FullDisk,
-    /// A node's wall clock jumps, back or forth, by up to hours.
-    ClockJump,
-    /// The sync of a segment fails, as checkpoints make them. Not drawn: mixed runs have
-    /// [`Fault::DiskError`].
-    CheckpointError,
-    /// A leader is asked to hand over.
-    Transfer,
-    /// A node is stopped in order, and started again.
-    Graceful,
-    /// A copy of a node's directory is taken, while it runs or not. This one and the next three are
-    /// drawn together.
-    CopyDisk,
-    /// An old copy takes the place of a directory.
-    RestoreDisk,
-    /// A directory is emptied.
-    WipeDisk,
-    /// Synced bytes of a disk change.
-    DecayDisk,
-}
-
-impl Fault {
-    /// Those that may cost a node for good, with their weights.
-    pub const LOSSES: [(Fault, u32); 4] =
-        [(Fault::CopyDisk, 4), (Fault::RestoreDisk, 6), (Fault::WipeDisk, 1), (Fault::DecayDisk, 4)];
-
-    /// All that mixed runs draw.
-    pub const ALL: [Fault; 13] = [
-        Fault::Kill,
-        Fault::Power,
-        Fault::PowerAll,
-        Fault::PowerSoon,
-        Fault::Partition,
-        Fault::Flapping,
-        Fault::Pause,
-        Fault::SlowDisk,
-        Fault::DiskError,
-        Fault::FullDisk,
-        Fault::ClockJump,
-        Fault::Transfer,
-        Fault::Graceful,
-    ];
 }
 
 /// A topic as an operator asks for it.
@@ -193,6 +135,23 @@ pub struct TransactionOptions {
     pub old_percent: u32,
     /// The timeout of a transaction, in milliseconds.
     pub timeout_ms: u64,
+}
+
+/// How all logs of a run are tiered.
+#[derive(Clone, Copy, Debug)]
+pub struct TieringOptions {
+    /// The retention of the whole log.
+    pub whole: RetentionLimits,
+    /// The retention on the replicas' disks.
+    pub local: RetentionLimits,
+    /// How long objects outlive their records.
+    pub delete_delay: Duration,
+    /// The most bytes of frames in an object.
+    pub object_bytes_max: usize,
+    /// Uploads are turned off or on after so many of a thousand rounds.
+    pub switched_per_mille: u32,
+    /// What the store does wrong.
+    pub faults: StoreFaults,
 }
 
 /// All that a seed draws.
@@ -242,6 +201,8 @@ pub struct Options {
     pub compaction: Option<CompactionOptions>,
     /// `None`: there are no transactions.
     pub transactions: Option<TransactionOptions>,
+    /// `None`: no log is tiered.
+    pub tiering: Option<TieringOptions>,
     /// The mean time between two changes of the catalogue, in milliseconds; 0: there are only the
     /// first topics.
     pub operate_ms: u64,
@@ -293,6 +254,7 @@ impl Options {
             retention_ms: 0,
             compaction: None,
             transactions: None,
+            tiering: None,
             operate_ms: if random.bool() { random.u64(150..=2_000) } else { 0 },
             moving: random.bool(),
             state_sync_ms: [200, 1_000, 10_000][random.usize(0..3)],
@@ -372,18 +334,8 @@ impl Options {
             Shape::Groups => self.change_coordinators(random),
             Shape::Compaction => self.compact(random),
             Shape::Transactions => self.transact(random),
-            Shape::Moves => {
-                self.be_small(random.u32(1..=2), random.u32(1..=2));
-                self.nodes = random.usize(3..=5);
-                self.topics[0].replicas = [1, 3, 3][random.usize(0..3)];
-                let soon = (Fault::PowerSoon, 2);
-                self.faults = vec![(Fault::Kill, 3), (Fault::Power, 3), soon, (Fault::Pause, 2), (Fault::Partition, 3)];
-                self.fault_ms = random.u64(200..=900);
-                (self.operate_ms, self.moving) = (random.u64(100..=500), true);
-                // What a node knows of the catalogue goes far back when its power goes.
-                self.state_sync_ms = [200, 10_000][random.usize(0..2)];
-                self.think_us = random.u64(5_000..=30_000);
-            }
+            Shape::Tiering => self.tier(random),
+            Shape::Moves => self.move_replicas(random),
         }
     }
 
@@ -391,6 +343,19 @@ impl Options {
     /// everybody busy.
     fn takes_groups(&self) -> bool {
         matches!(self.shape, Shape::Mixed | Shape::PowerLoss | Shape::Moves | Shape::LostDisks)
+    }
+
+    fn move_replicas(&mut self, random: &mut fastrand::Rng) {
+        self.be_small(random.u32(1..=2), random.u32(1..=2));
+        self.nodes = random.usize(3..=5);
+        self.topics[0].replicas = [1, 3, 3][random.usize(0..3)];
+        let soon = (Fault::PowerSoon, 2);
+        self.faults = vec![(Fault::Kill, 3), (Fault::Power, 3), soon, (Fault::Pause, 2), (Fault::Partition, 3)];
+        self.fault_ms = random.u64(200..=900);
+        (self.operate_ms, self.moving) = (random.u64(100..=500), true);
+        // What a node knows of the catalogue goes far back when its power goes.
+        self.state_sync_ms = [200, 10_000][random.usize(0..2)];
+        self.think_us = random.u64(5_000..=30_000);
     }
 
     /// Coordinators lose the lead all the time, and few keep everybody busy.
@@ -428,10 +393,38 @@ impl Options {
         self.network.latency_us_max = self.network.latency_us_max.min(2_000);
         self.sync_us_max = self.sync_us_max.min(2_000);
         (self.safety_ms, self.fault_ms) = (random.u64(3_000..=5_000), random.u64(400..=1_200));
+        self.add_transactions(random);
+    }
+
+    fn add_transactions(&mut self, random: &mut fastrand::Rng) {
         self.replica.aborts_per_list = random.usize(1..=4);
         let old_percent = [0, 50, 50, 100][random.usize(0..4)];
         let timeout_ms = random.u64(500..=1_500);
         self.transactions = Some(TransactionOptions { ids: random.usize(2..=3), old_percent, timeout_ms });
+    }
+
+    /// A short run with few logs, so that thousands can be played. Clocks don't jump, as with
+    /// compaction.
+    fn tier(&mut self, random: &mut fastrand::Rng) {
+        self.be_small(1, random.u32(1..=2));
+        self.faults.retain(|(fault, _)| *fault != Fault::ClockJump);
+        self.faults.extend([(Fault::Kill, 3), (Fault::Transfer, 8)]);
+        (self.safety_ms, self.fault_ms) = (random.u64(3_000..=6_000), random.u64(400..=1_200));
+        (self.value_bytes_max, self.store.log.segment_bytes) = (200, 2 << 10);
+        (self.readers, self.think_us) = (1, random.u64(15_000..=80_000));
+        self.network.latency_us_max = self.network.latency_us_max.min(2_000);
+        self.sync_us_max = self.sync_us_max.min(2_000);
+        self.retention_ms = if random.u8(0..3) == 0 { random.u64(1_000..=4_000) } else { 0 };
+        self.tiering = Some(draw_tiering(random, self.store.log.segment_bytes));
+        match random.u8(0..6) {
+            0 => {
+                self.topics.push(self.topics[0]);
+                (self.producers, self.think_us) = (1, 100_000);
+                self.add_transactions(random);
+            }
+            1..=3 => (self.nodes, self.operate_ms, self.moving) = (4, random.u64(400..=1_200), true),
+            _ => {}
+        }
     }
 
     /// Whether the run needs the coordinators' logs.
@@ -464,6 +457,9 @@ impl fmt::Display for Options {
         }
         if let Some(transactions) = self.transactions {
             writeln!(f, "  {transactions:?}")?;
+        }
+        if let Some(tiering) = self.tiering {
+            writeln!(f, "  {tiering:?}")?;
         }
         write!(f, "  faults every {} ms:", self.fault_ms)?;
         for (fault, weight) in &self.faults {

@@ -142,6 +142,18 @@ pub struct Counts {
     pub tombstones_removed: u64,
     /// Reads from the clean part of a log.
     pub clean_reads: u64,
+    /// Objects that were put into the store.
+    pub uploads: u64,
+    /// Requests to it that failed, or changed a bit.
+    pub store_faults: u64,
+    /// Objects that it lost.
+    pub objects_lost: u64,
+    /// Objects that leaders deleted.
+    pub objects_deleted: u64,
+    /// Reads that went to the store, because the replica had dropped the records.
+    pub tiered_reads: u64,
+    /// Log starts that the limits of a tiered log asked for.
+    pub expiries: u64,
     /// Logs that were reset to a snapshot.
     pub installs: u64,
     /// Readers that had to skip what is no longer kept.
@@ -234,6 +246,8 @@ impl fmt::Display for Report {
         write!(f, " ends_read={}", c.ends_read)?;
         write!(f, " log_start_moves={} drops={} installs={}", c.log_start_moves, c.drops, c.installs)?;
         write!(f, " passes={} resumed={} clean_reads={}", c.passes, c.resumed_passes, c.clean_reads)?;
+        write!(f, " uploads={} store_faults={} objects_lost={}", c.uploads, c.store_faults, c.objects_lost)?;
+        write!(f, " objects_deleted={} tiered_reads={} expiries={}", c.objects_deleted, c.tiered_reads, c.expiries)?;
         write!(f, " skips={} rejected={}", c.skips, c.rejected)?;
         write!(f, " commands={} catalogues={}", c.commands, c.published)?;
         write!(f, " deletions={} changes={} confirmed={}", c.deletions, c.changes, c.confirmed)?;

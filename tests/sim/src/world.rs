@@ -12,6 +12,7 @@ mod ends;
 mod faults;
 mod full_disks;
 mod groups;
+mod keepers;
 mod lost;
 mod metadata;
 mod observing;
@@ -27,6 +28,7 @@ mod states;
 mod transactions;
 mod transfers;
 mod turns;
+mod uploads;
 
 use crate::checkers::Checkers;
 use crate::clients::groups::GroupClient;
@@ -99,6 +101,8 @@ pub enum Event {
     Retain,
     /// The leaders' cleaners go on.
     Clean,
+    /// The leaders' keepers go on.
+    Tier,
     /// An apply thread takes what has queued.
     Apply { node: usize, life: u64 },
     /// The same of the coordinators' logs.
@@ -175,6 +179,7 @@ pub struct World {
     pub(crate) served: BTreeSet<TopicId>,
     pub(crate) readers: Vec<Reader>,
     pub(crate) cleaners: cleaners::Cleaners,
+    pub(crate) tier: keepers::Tier,
     pub(crate) checkers: Checkers,
     pub(crate) counts: Counts,
     pub(crate) trace: Trace,
@@ -241,6 +246,7 @@ impl World {
             served: BTreeSet::new(),
             readers: (0..options.readers).map(|_| Reader::default()).collect(),
             cleaners: cleaners::Cleaners::default(),
+            tier: keepers::Tier::new(seeds.fork()),
             checkers: Checkers::default(),
             counts: Counts::default(),
             trace: Trace::new(options.trace, options.focus),
@@ -278,6 +284,9 @@ impl World {
         if self.options.compaction.is_some() {
             self.schedule.after(MILLISECOND, Event::Clean);
         }
+        if self.options.tiering.is_some() {
+            self.schedule.after(MILLISECOND, Event::Tier);
+        }
         if self.options.transactions.is_some() {
             self.schedule.after(MILLISECOND, Event::ReadCommitted);
         }
@@ -285,6 +294,7 @@ impl World {
         self.schedule.after(MILLISECOND, Event::Watch);
         while self.phase != Phase::Over {
             let Some(event) = self.schedule.take() else { return Err(Failure::liveness("nothing happens any more")) };
+            self.set_disk_clocks();
             self.happen(event)?;
             if self.schedule.taken() > EVENTS_MAX {
                 return Err(Failure::liveness(format!("more than {EVENTS_MAX} events")));
@@ -330,6 +340,7 @@ impl World {
             Event::ReadEnd { node, life, log, known } => self.on_read_end(node, life, log, known)?,
             Event::Retain => self.on_retain(),
             Event::Clean => self.on_clean()?,
+            Event::Tier => self.on_tier()?,
             Event::Apply { node, life } => self.on_apply(node, life)?,
             Event::ApplyStates { node, life } => self.on_apply_states(node, life)?,
             Event::Coordinate { node, life } => self.on_coordinate(node, life)?,

@@ -43,7 +43,10 @@ fn assert_happened(shape: &str, reports: &[Report], happened: &[(&str, u64)]) {
 #[test]
 fn seeds_that_showed_a_bug() {
     let (bad_disks, moves) = (Some(Shape::BadDisks), Some(Shape::Moves));
-    for (first, shape) in [(32_000_297, bad_disks), (31_011_162, None), (56_012_021, None), (56_015_296, moves)] {
+    let various = [(32_000_297, bad_disks), (31_011_162, None), (56_012_021, None), (56_015_296, moves)];
+    // A reader comes between a snapshot and the reset of the segments.
+    let before_reset = [700_576, 706_914].map(|seed| (seed, Some(Shape::Transactions)));
+    for (first, shape) in various.into_iter().chain(before_reset) {
         let seeds = Seeds { first, count: 1, shape, broken: Broken::No, threads: 1 };
         seeds.run(|report| {
             assert!(report.failure.is_none(), "seed {first}: {report}");
@@ -152,6 +155,22 @@ fn transactions_are_whole_and_only_committed_ones_are_read() {
         ("passes", sum(&reports, |c| c.passes)),
     ];
     assert_happened("transactions", &reports, &happened);
+}
+
+#[test]
+fn tiered_records_stay_readable_until_they_expire() {
+    let reports = run_all(Shape::Tiering, 20, 10_000);
+    let happened = [
+        ("uploads", sum(&reports, |c| c.uploads)),
+        ("faults of the store", sum(&reports, |c| c.store_faults)),
+        ("logs shortened", sum(&reports, |c| c.drops)),
+        ("reads from the store", sum(&reports, |c| c.tiered_reads)),
+        ("expiries", sum(&reports, |c| c.expiries)),
+        ("objects deleted", sum(&reports, |c| c.objects_deleted)),
+        ("snapshots installed", sum(&reports, |c| c.installs)),
+        ("aborted batches left out", sum(&reports, |c| c.aborted_reads)),
+    ];
+    assert_happened("tiering", &reports, &happened);
 }
 
 #[test]

@@ -5,6 +5,7 @@ use crate::targets::archive::{list, parts};
 use dlog_core::limits::MIB;
 use dlog_core::{LogIndex, NodeId, Offset, ProducerId, ReplicaId, TopicId};
 use dlog_replication::access::{ChangeAccess, Grant, Operation, Resource, TokenInfo};
+use dlog_replication::command::SetTierStore;
 use dlog_replication::{
     AllocateProducerIds, AlterTopic, Catalogue, Command, CommandBody, CommandId, CommandOutcome, ConfirmReplicas,
     CreateTopic, DeleteTopic, FoundCluster, FoundingMember, PreferLeader, RaiseLevel, Rearrange, RegisterNode,
@@ -124,6 +125,7 @@ fn command_seeds() -> Vec<Vec<u8>> {
         closed: Some(true),
         ..ChangeAccess::default()
     }));
+    all.push(CommandBody::SetTierStore(SetTierStore::new(77)));
     // Ids that were not used yet: a used one only tells its outcome again.
     (100u128..).zip(all).map(|(number, body)| command(number, body)).collect()
 }
@@ -204,6 +206,7 @@ fn settings_seeds() -> Vec<Vec<u8>> {
         "segment.bytes=64KiB\nmax.batch.bytes=1 MiB\ntimestamp.type=append",
         "retention.bytes=10GB\nretention.ms=168h",
         "retention.bytes=unlimited\nretention.ms=-1",
+        "remote.storage.enable=true\nlocal.retention.bytes=-2\nlocal.retention.ms=1h",
     ];
     texts.iter().map(|text| text.as_bytes().to_vec()).collect()
 }

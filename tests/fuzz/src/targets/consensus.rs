@@ -96,6 +96,11 @@ fn table() -> Vec<u8> {
     [number(1, 1), one, other, number(3, 50)].concat()
 }
 
+fn tiered_table() -> Vec<u8> {
+    let point = |tag, index, offset| bytes(tag, &[number(1, index), number(2, offset), fixed(3, 77)].concat());
+    [table(), bytes(8, &[point(1, 22, 106), point(2, 20, 105), number(3, 9), number(4, 25)].concat())].concat()
+}
+
 fn image() -> Vec<u8> {
     let entry = |key: &[u8], value: &[u8]| bytes(2, &[bytes(1, key), bytes(2, value)].concat());
     [number(1, 1), entry(b"cluster", &[10, 1, 9]), entry(b"ids", &[8, 2])].concat()
@@ -138,6 +143,7 @@ fn payload_seeds() -> Vec<Vec<u8>> {
         (STATE, part_of(&image())),
         (MEMBERSHIP, members().encode().to_vec()),
         (IMAGE, image()),
+        (TABLE, tiered_table()),
     ];
     all.into_iter().map(|(door, payload)| [vec![door], payload].concat()).collect()
 }

@@ -24,6 +24,7 @@ pub fn bound(broken: Broken) -> Option<(Place, u64)> {
 fn bound_of_mutant(mutant: Mutant) -> (Place, u64) {
     let [mixed, splits, bad_disks, asked, moves, groups] =
         [Shape::Mixed, Shape::Splits, Shape::BadDisks, Shape::Asked, Shape::Moves, Shape::Groups].map(Place::Cluster);
+    let tiering = Place::Cluster(Shape::Tiering);
     match mutant {
         Mutant::AnswerBeforeSync | Mutant::VoteBeforeSync | Mutant::MustSyncIgnored => (mixed, 60),
         Mutant::OwnCopyBeforeSync => (bad_disks, 60),
@@ -55,6 +56,8 @@ fn bound_of_mutant(mutant: Mutant) -> (Place, u64) {
         Mutant::MarkerBeforeDecision | Mutant::MarkerOfAnyNumber => (Place::Cluster(Shape::Transactions), 30),
         Mutant::LateRequestTaken => (Place::Cluster(Shape::Transactions), 100),
         Mutant::MarkerIgnoredInCheck | Mutant::CheckUnconfirmed => (Place::Cluster(Shape::Transactions), 300),
+        Mutant::TierEntryUnverified | Mutant::FloorAboveTieredEnd | Mutant::FloorByOffset => (tiering, 80),
+        Mutant::ResetRaisesLogStart | Mutant::EmptySegmentExpiresTier | Mutant::UploadAboveStable => (tiering, 80),
         Mutant::QueuedIsDurable => (mixed, 80),
         Mutant::NoCheckpointUnreported => (mixed, 300),
         Mutant::TruncationForgotten => (Place::Cluster(Shape::Behind), 60),

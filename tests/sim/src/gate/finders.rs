@@ -6,6 +6,11 @@ use crate::report::{Failure, Kind};
 const FINDERS: &[(&str, &str)] = &[
     ("scenario ", "its checks"),
     ("compaction ", "compaction"),
+    ("the object ", "tiering: uploads"),
+    ("no intact object", "tiering: the chain"),
+    ("the floor", "tiering: the floor"),
+    ("trims and limits", "tiering: the log start"),
+    ("retention expires", "tiering: the log start"),
     ("is torn", "transactions: torn"),
     ("transaction", "transactions"),
     ("which are still needed", "replica: dropped too soon"),

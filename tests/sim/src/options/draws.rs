@@ -1,9 +1,11 @@
 //! Draws the parts of a run's options.
 
-use super::{CompactionOptions, Fault, NetworkOptions, TopicOptions};
+use super::{CompactionOptions, Fault, NetworkOptions, StoreFaults, TieringOptions, TopicOptions};
 use dlog_consensus::ReplicaOptions;
 use dlog_storage::compaction::{CleanerOptions, CompactionSettings};
+use dlog_storage::retention::RetentionLimits;
 use dlog_storage::{DirectWriteOptions, JournalOptions, LogOptions, StateLogOptions, StateLogs, StoreOptions};
+use std::time::Duration;
 
 /// Mostly few partitions with three replicas.
 pub(super) fn draw_topics(random: &mut fastrand::Rng, nodes: u32) -> Vec<TopicOptions> {
@@ -113,5 +115,26 @@ pub(super) fn draw_compaction(random: &mut fastrand::Rng) -> CompactionOptions {
             step_bytes: 16 << 10,
             large_log_bytes: [10 << 10, u64::MAX][random.usize(0..2)],
         },
+    }
+}
+
+/// Limits of a few segments and moments, so that a short run reaches them.
+pub(super) fn draw_tiering(random: &mut fastrand::Rng, segment_bytes: u64) -> TieringOptions {
+    let (changed_per_mille, lost_per_mille) = [(0, 0), (100, 0), (100, 0), (0, 30)][random.usize(0..4)];
+    TieringOptions {
+        whole: RetentionLimits {
+            bytes: random.bool().then(|| segment_bytes * random.u64(3..=20)),
+            ms: random.bool().then(|| random.u64(500..=3_000)),
+            segment_ms: None,
+        },
+        local: RetentionLimits {
+            bytes: Some(segment_bytes * random.u64(0..=3)),
+            ms: random.bool().then(|| random.u64(30..=400)),
+            segment_ms: None,
+        },
+        delete_delay: Duration::from_millis(random.u64(100..=600)),
+        object_bytes_max: [segment_bytes as usize * 2 / 3, 1 << 20][random.usize(0..2)],
+        switched_per_mille: [0, 0, 30][random.usize(0..3)],
+        faults: StoreFaults { failed_per_mille: [0, 20, 100][random.usize(0..3)], changed_per_mille, lost_per_mille },
     }
 }

@@ -109,7 +109,7 @@ impl World {
         Ok(is_busy)
     }
 
-    fn leader_at(&self, node: usize, log: LogId) -> Option<(Status, LogReader<SimDisk>)> {
+    pub(super) fn leader_at(&self, node: usize, log: LogId) -> Option<(Status, LogReader<SimDisk>)> {
         let process = self.nodes[node].process.as_ref().filter(|_| !self.is_lost(node))?;
         let replica = process.by_log.get(&log)?;
         let machine = process.shard.replicator.host().get(*replica).filter(|it| it.progress().role == Role::Leader)?;

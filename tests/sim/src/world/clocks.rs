@@ -26,6 +26,13 @@ impl World {
         TimestampMs(WALL_AT_START + since + self.nodes[node].wall_ahead_ms)
     }
 
+    /// Files get their times from their disk. Only tiered runs check what expires by age.
+    pub(super) fn set_disk_clocks(&self) {
+        if self.options.tiering.is_some() {
+            (0..self.nodes.len()).for_each(|node| self.nodes[node].disk.set_now(self.wall_clock(node)));
+        }
+    }
+
     /// Somebody sets the wall clock, or what keeps it right goes wrong: back or forth, by seconds
     /// or by hours.
     pub(crate) fn jump_clock(&mut self, node: usize) {

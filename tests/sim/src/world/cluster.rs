@@ -283,8 +283,8 @@ impl World {
         let is_own = topic.is_some_and(|topic| topic.name.is_reserved());
         let kind = match self.options.moving && self.client_random.u8(0..3) > 0 {
             true => 6,
-            // Transfers need their two topics.
-            false if self.options.transactions.is_some() => 4,
+            // Transfers need their two topics, and runs with tiering stay small.
+            false if self.options.transactions.is_some() || self.options.tiering.is_some() => 4,
             false => self.client_random.u8(0..14),
         };
         match (kind, topic) {

@@ -6,7 +6,6 @@ use crate::node::Lost;
 use crate::report::Failure;
 use crate::schedule::MILLISECOND;
 use dlog_core::{LogId, Offset};
-use dlog_storage::StorageError;
 
 /// The bytes that a reader asks for at most.
 const READ_BYTES_MAX: usize = 4_000;
@@ -41,17 +40,18 @@ impl World {
         let process = self.nodes[node].process.as_ref().expect("it has a range");
         let replica = process.by_log[&log];
         let (Some(segments), Some(machine)) =
-            (process.shard.store.readers.get(&replica), process.shard.replicator.host().get(replica))
+            (process.shard.store.readers.get(&replica).cloned(), process.shard.replicator.host().get(replica))
         else {
             return Ok(from);
         };
         let text = |what: String| Failure::correctness(format!("a reader of replica {replica}: {what}")).about(log);
         let (aborts, status) = (process.aborts.get(&replica).cloned().unwrap_or_default(), machine.status());
         let (bytes, clean_to) = (self.client_random.usize(1..READ_BYTES_MAX), segments.compaction().to());
-        let read = match segments.read_with_aborts(from, bound, bytes, &aborts) {
+        let read = match self.or_tiered(segments.read_with_aborts(from, bound, bytes, &aborts), &segments, from..bound)
+        {
             Ok(read) if read.batches.is_empty() => return Ok(from),
             Ok(read) => read,
-            Err(StorageError::Incomplete) if self.options.compaction.is_some() => return Ok(from),
+            Err(error) if self.is_not_yet_available(&error) => return Ok(from),
             Err(_) if self.is_disk_bad(node) || from < segments.log_start() => return Ok(from),
             Err(error) if self.is_damage(node, &error) => {
                 if !self.repair(node, replica, &error) {

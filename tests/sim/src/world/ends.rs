@@ -6,7 +6,6 @@ use crate::node::Lost;
 use crate::report::Failure;
 use crate::schedule::MILLISECOND;
 use dlog_core::{LogId, Offset};
-use dlog_storage::StorageError;
 
 /// Of so many who were told an end one reads up to it.
 const READ_ONE_OF: u8 = 4;
@@ -32,7 +31,7 @@ impl World {
         let Some(process) = &self.nodes[node].process else { return Ok(()) };
         let Some(&replica) = process.by_log.get(&log) else { return Ok(()) };
         let (Some(segments), Some(progress)) =
-            (process.shard.store.readers.get(&replica), process.progress.get(&replica))
+            (process.shard.store.readers.get(&replica).cloned(), process.progress.get(&replica))
         else {
             return Ok(());
         };
@@ -50,9 +49,10 @@ impl World {
         let text = |what: String| Failure::correctness(format!("a reader of replica {replica}: {what}")).about(log);
         let (mut reads, clean_to) = (Vec::new(), segments.compaction().to());
         while at < known {
-            match segments.read_batches(at, bound, self.client_random.usize(1..READ_BYTES_MAX)) {
+            let local = segments.read_batches(at, bound, self.client_random.usize(1..READ_BYTES_MAX));
+            match self.or_tiered(local, &segments, at..bound) {
                 Ok(read) if read.next <= at && bound < clean_to => return Ok(()),
-                Err(StorageError::Incomplete) if self.options.compaction.is_some() => return Ok(()),
+                Err(error) if self.is_not_yet_available(&error) => return Ok(()),
                 Ok(read) if read.next <= at => {
                     return Err(text(format!("nothing at {at}, and {known} was acked before the end was told")));
                 }

@@ -17,6 +17,7 @@ impl World {
         if self.is_lost(node) {
             return Ok(());
         }
+        self.observe_tier(node, replica)?;
         let Some(process) = &mut self.nodes[node].process else { return Ok(()) };
         let reader = process.shard.store.readers.get(&replica).cloned();
         let status = process.shard.replicator.host().get(replica).map(dlog_consensus::Replica::status);
@@ -76,7 +77,7 @@ impl World {
         Ok(())
     }
 
-    fn observe_frame(&mut self, log: LogId, frame: &Frame) -> Result<(), String> {
+    pub(super) fn observe_frame(&mut self, log: LogId, frame: &Frame) -> Result<(), String> {
         let checks = self.checkers.of(log);
         if checks.log.observe(frame)? == Seen::Known {
             return Ok(());

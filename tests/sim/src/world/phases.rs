@@ -172,6 +172,7 @@ impl World {
             && settled
             && (0..self.nodes.len()).all(|node| !self.owes_checkpoint(node))
             && self.is_catalogue_equal()
+            && logs.iter().all(|log| self.tier_backlog(*log).is_none())
             && logs.into_iter().all(|log| self.is_log_equal(log) && self.is_state_equal(log))
     }
 
@@ -244,6 +245,7 @@ impl World {
         for log in [LogId::GROUP_ZERO].into_iter().chain(used) {
             let committed = self.checkers.logs.get(&log).map(|checks| checks.log.last()).unwrap_or_default();
             text += &format!("\n  log {log}: fresh {} committed {committed}", self.fresh.contains(&log));
+            text.extend(self.tier_backlog(log).map(|backlog| format!("\n    tiering: {backlog}")));
             for replica in self.directory.replicas_of(log) {
                 let node = node_of(*replica);
                 let machine =
@@ -299,6 +301,7 @@ impl World {
         let finished = self.checkers.catalogues.finish(self.directory.catalogue());
         finished.map_err(Failure::correctness)?;
         self.counts.elections = self.checkers.leaders.elections();
+        self.finish_uploads()?;
         self.read_to_the_end()?;
         if self.options.transactions.is_some() {
             self.checkers.transactions.finish().map_err(Failure::correctness)?;
@@ -401,8 +404,9 @@ impl World {
             let reader = store.reader(replica.state.replica).ok_or_else(|| fail("no reader".to_owned()))?;
             let last = self.checkers.of(log).log.last();
             let mut at = replica.local_start.index;
-            let lacks_records =
-                replica.local_start.next_offset > log_start && !self.checkers.of(log).compaction.replaces(at);
+            let checks = self.checkers.of(log);
+            let is_elsewhere = checks.compaction.replaces(at) || at <= checks.tier.floor.index;
+            let lacks_records = replica.local_start.next_offset > log_start && !is_elsewhere;
             if *log_starts.entry(log).or_insert(log_start) != log_start || lacks_records {
                 return Err(fail(format!("log {log} starts at {log_start}, locally at {:?}", replica.local_start)));
             }

@@ -13,7 +13,6 @@ use crate::schedule::{MICROSECOND, MILLISECOND};
 use dlog_consensus::{Acks, Appended, Proposal};
 use dlog_core::error::Outcome;
 use dlog_core::{LogId, Offset, RequestId};
-use dlog_storage::StorageError;
 
 /// How long a producer waits for an attempt, at most.
 const PATIENCE_MS: u64 = 1_500;
@@ -99,7 +98,7 @@ impl World {
 
     /// An answer leaves a node; sometimes the connection breaks first.
     pub(crate) fn answer(&mut self, asker: Asker, answer: Answer) {
-        if matches!(asker, Asker::Coordinator { .. } | Asker::Cleaner { .. }) {
+        if matches!(asker, Asker::Coordinator { .. } | Asker::Cleaner { .. } | Asker::Keeper { .. }) {
             // It is on the same node.
             return self.schedule.after(MICROSECOND, Event::Answer { asker, answer });
         }
@@ -120,7 +119,7 @@ impl World {
             Asker::Producer { producer, .. } => Some(self.producers[producer].log),
             Asker::PartitionQueue { queue, .. } => Some(self.queues[queue].log),
             Asker::End { log, .. } | Asker::Retention { log } | Asker::Cleaner { log, .. } => Some(log),
-            Asker::Coordinator { replica, .. } => self.directory.log_of(replica),
+            Asker::Coordinator { replica, .. } | Asker::Keeper { replica, .. } => self.directory.log_of(replica),
             Asker::Group { client, .. } => Some(self.groups[client].log),
             Asker::Command { .. } => Some(LogId::GROUP_ZERO),
             Asker::Instance { .. } | Asker::Node { .. } => None,
@@ -166,6 +165,10 @@ impl World {
             }
             (Asker::Cleaner { node, log, number }, answer) => {
                 self.on_cleaner_answer((node, log), number, answer);
+                Ok(())
+            }
+            (Asker::Keeper { replica, life }, _) => {
+                self.on_keeper_answer(replica, life);
                 Ok(())
             }
             (Asker::End { .. } | Asker::Retention { .. }, _) => Ok(()),
@@ -243,7 +246,7 @@ impl World {
             return Ok(());
         };
         let Some(&replica) = process.by_log.get(&log) else { return Ok(()) };
-        let Some(segments) = process.shard.store.readers.get(&replica) else { return Ok(()) };
+        let Some(segments) = process.shard.store.readers.get(&replica).cloned() else { return Ok(()) };
         let mut bound = process.progress.get(&replica).map_or(Offset::ZERO, |progress| progress.read_bound);
         if self.options.broken == Broken::UncommittedRead {
             bound = segments.log_end();
@@ -264,11 +267,11 @@ impl World {
         }
         let bytes = self.client_random.usize(1..READ_BYTES_MAX);
         let clean_to = segments.compaction().to();
-        let read = match segments.read_batches(from, bound, bytes) {
+        let read = match self.or_tiered(segments.read_batches(from, bound, bytes), &segments, from..bound) {
             // After a snapshot, the next record may be above what is known to be committed.
             Ok(read) if read.batches.is_empty() && bound < clean_to => return Ok(()),
             Ok(read) => read,
-            Err(StorageError::Incomplete) if self.options.compaction.is_some() => return Ok(()),
+            Err(error) if self.is_not_yet_available(&error) => return Ok(()),
             Err(_) if self.is_disk_bad(node) => return Ok(()),
             Err(error) if self.is_damage(node, &error) => {
                 if !self.repair(node, replica, &error) {
@@ -337,7 +340,7 @@ impl World {
         let Some((log, node)) = self.draw_leader(4) else { return };
         let least = [0, 900][self.client_random.usize(0..2)];
         let per_mille = self.client_random.u64(least..=1000);
-        self.ask(node, Inbound::MoveLogStart { log, asker: Asker::Retention { log }, per_mille });
+        self.ask(node, Inbound::Trim { log, asker: Asker::Retention { log }, per_mille });
     }
 
     /// A log and the node that leads it; once in `other` draws any node that has it.
@@ -391,7 +394,7 @@ fn asker_of(inbound: &Inbound) -> Option<Asker> {
         | Inbound::Command { asker, .. }
         | Inbound::Group { asker, .. }
         | Inbound::Marker { asker, .. }
-        | Inbound::MoveLogStart { asker, .. } => Some(*asker),
+        | Inbound::Trim { asker, .. } => Some(*asker),
         _ => None,
     }
 }

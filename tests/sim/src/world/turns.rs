@@ -116,10 +116,17 @@ impl World {
             | Inbound::MoveLogStart { log, asker, .. }
             | Inbound::Command { log, asker, .. }
             | Inbound::Compaction { log, asker, .. }
+            | Inbound::Tier { log, asker, .. }
             | Inbound::Marker { log, asker, .. } => {
                 if let Some(replica) = self.replica_here(process, log, asker) {
                     take_request(process, (now, self.wall_clock(node)), replica, inbound);
                 }
+            }
+            Inbound::Trim { log, asker, per_mille } => {
+                let machine = process.by_log.get(&log).and_then(|replica| replicator.host().get(*replica));
+                let to = Offset(machine.map_or(0, |machine| machine.progress().high_watermark.0) * per_mille / 1000);
+                self.checkers.of(log).tier.trimmed(to);
+                return self.take(node, now, process, Inbound::MoveLogStart { log, asker, to });
             }
             Inbound::Checked(at, check, result) => {
                 replicator.step(now, at, Input::TransactionChecked { check, result })
@@ -278,6 +285,7 @@ impl World {
             | Output::Reply { .. }
             | Output::Repair { .. }
             | Output::Compacted(_)
+            | Output::Tiered(_)
             | Output::Intact => {
                 unreachable!("the replicator sees to it")
             }
@@ -439,9 +447,7 @@ fn take_request(process: &mut Process, (now, at): (MonotonicTime, TimestampMs), 
     match inbound {
         Inbound::Propose { asker, proposal, .. } => replicator.propose(now, replica, proposal, asker),
         Inbound::ReadIndex { asker, .. } => replicator.ask(now, replica, asker, |request| Input::ReadIndex { request }),
-        Inbound::MoveLogStart { asker, per_mille, .. } => {
-            let end = replicator.host().get(replica).map_or(0, |machine| machine.progress().high_watermark.0);
-            let to = Offset(end * per_mille / 1000);
+        Inbound::MoveLogStart { asker, to, .. } => {
             replicator.ask(now, replica, asker, |request| Input::MoveLogStart { request, to });
         }
         Inbound::Command { asker, command, term, .. } => {
@@ -449,6 +455,9 @@ fn take_request(process: &mut Process, (now, at): (MonotonicTime, TimestampMs), 
         }
         Inbound::Compaction { asker, entry, term, .. } => {
             replicator.ask(now, replica, asker, |request| Input::ProposeCompaction { request, entry, term });
+        }
+        Inbound::Tier { asker, entry, .. } => {
+            replicator.ask(now, replica, asker, |request| Input::ProposeTier { request, entry });
         }
         Inbound::Marker { asker, marker, .. } => {
             replicator.ask(now, replica, asker, |request| Input::ProposeMarker { request, marker, at });

@@ -118,6 +118,7 @@ impl Cluster {
             | Output::Reply { .. }
             | Output::Repair { .. }
             | Output::Compacted(_)
+            | Output::Tiered(_)
             | Output::Intact => {
                 unreachable!("the replicator sees to it")
             }

@@ -36,6 +36,7 @@ pub fn content(kind: FrameKind, payload: &Bytes) -> String {
         FrameKind::Compaction => "compaction".to_owned(),
         FrameKind::ProducerExpiry => "producer expiry".to_owned(),
         FrameKind::Transaction => "transaction".to_owned(),
+        FrameKind::Tier => "tier".to_owned(),
     }
 }
 

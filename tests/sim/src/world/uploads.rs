@@ -1,0 +1,152 @@
+//! What is in the object store: the checkers look at every upload, and readers go there for what a
+//! replica has dropped.
+
+use super::World;
+use crate::object_store::{SimStore, Stored};
+use crate::report::Failure;
+use dlog_consensus::Status;
+use dlog_core::transaction::Abort;
+use dlog_core::{Frame, FrameKind, LogId, LogIndex, Offset, ReplicaId};
+use dlog_storage::{BatchRead, LogReader, SimDisk, StorageError};
+use dlog_tier::{Chain, Object, Round, read_whole};
+use std::ops::Range;
+
+/// An object that is checked as soon as the checkers have seen its frames in the log.
+pub struct Upload {
+    log: LogId,
+    stored: Stored,
+    /// The last entry that its leader knew.
+    as_of: LogIndex,
+}
+
+impl World {
+    /// Notes what a leader's round has done.
+    pub(super) fn note_round(&mut self, log: LogId, leader: &Status, round: &Round) {
+        let activity = self.tier.store.take_activity();
+        self.counts.uploads += activity.puts.len() as u64;
+        self.counts.objects_deleted += activity.deletions;
+        self.counts.store_faults += activity.faults;
+        for stored in activity.puts {
+            self.note_of(leader.replica, format_args!("{} puts {:?}", leader.replica, stored.object.offsets()));
+            self.checkers.of(log).tier.uploaded(stored.object);
+            self.tier.uploads.push(Upload { log, stored, as_of: leader.applied.max(leader.as_of) });
+        }
+        if let Some(entry) = round.entry {
+            self.note_of(leader.replica, format_args!("{} wants {entry:?}", leader.replica));
+            let wanted = self.tier.wanted_floors.entry(log).or_default();
+            *wanted = entry.floor.index.max(*wanted);
+        }
+    }
+
+    /// Shows the checker of tiering what a replica has applied, and where its segments begin.
+    pub(super) fn observe_tier(&mut self, node: usize, replica: ReplicaId) -> Result<(), Failure> {
+        let is_tiered = |log: &LogId| self.options.tiering.is_some() && !log.has_state();
+        let Some(log) = self.directory.log_of(replica).filter(is_tiered) else { return Ok(()) };
+        let Some(process) = &self.nodes[node].process else { return Ok(()) };
+        let Some(machine) = process.shard.replicator.host().get(replica) else { return Ok(()) };
+        let text = |what| Failure::correctness(format!("replica {replica}: {what}")).about(log);
+        let (now, checks) = (self.wall_clock(node), &mut self.checkers.of(log).tier);
+        checks.applied(&machine.tier(), &machine.progress(), now).map_err(text)?;
+        let Some(reader) = process.shard.store.readers.get(&replica) else { return Ok(()) };
+        checks.begins(reader.local_start(), reader.log_start()).map_err(text)
+    }
+
+    pub(super) fn check_store(&mut self, log: LogId) -> Result<(), Failure> {
+        let stored = self.checkers.of(log).tier.stored(intact(&self.tier.store.objects(log)));
+        stored.map_err(|what| Failure::correctness(what).about(log))
+    }
+
+    /// The store loses an object of which the replicas still have all frames.
+    pub(super) fn lose_object(&mut self, log: LogId) {
+        let floor = self.tier.wanted_floors.get(&log).copied().unwrap_or_default();
+        let above: Vec<_> = intact(&self.tier.store.objects(log)).filter(|it| it.name.before.index >= floor).collect();
+        if let Some(object) = self.fault_random.choice(above) {
+            self.note(format_args!("the store loses {:?} of log {log}", object.offsets()));
+            self.counts.objects_lost += 1;
+            self.tier.store.lose(log, &object);
+        }
+    }
+
+    pub(super) fn check_uploads(&mut self) -> Result<(), Failure> {
+        for upload in std::mem::take(&mut self.tier.uploads) {
+            let (log, name) = (upload.log, upload.stored.object.name);
+            if name.last.index > self.checkers.of(log).log.last() {
+                self.tier.uploads.push(upload);
+            } else if let Err(what) = self.check_upload(upload) {
+                return Err(Failure::correctness(format!("the object {name}: {what}")).about(log));
+            }
+        }
+        Ok(())
+    }
+
+    /// An object has committed frames, and all that a reader must know of their transactions.
+    fn check_upload(&mut self, Upload { log, stored, as_of }: Upload) -> Result<(), String> {
+        let (summary, frames) = match (read_whole(&stored.bytes, &stored.object), stored.is_intact) {
+            (Ok(whole), true) => whole,
+            (Err(_), false) => return Ok(()),
+            (Ok(_), false) => return Err("a changed bit isn't noticed".to_owned()),
+            (Err(error), true) => return Err(error.to_string()),
+        };
+        frames.iter().try_for_each(|frame| self.observe_frame(log, frame))?;
+        let read = batches_of(&frames, summary.aborts, stored.object.offsets());
+        self.checkers.transactions.read(log, &read, as_of).map(drop)
+    }
+
+    /// At the end, the checkers have seen every committed frame.
+    pub(super) fn finish_uploads(&mut self) -> Result<(), Failure> {
+        self.check_uploads()?;
+        let Some(Upload { log, stored, .. }) = self.tier.uploads.first() else { return Ok(()) };
+        Err(Failure::correctness(format!("the object {} was never committed", stored.object.name)).about(*log))
+    }
+
+    /// Reads the store, if a replica's read has failed at a record that the store should have.
+    /// The error stays if it hasn't.
+    pub(super) fn or_tiered(
+        &mut self,
+        local: Result<BatchRead, StorageError>,
+        segments: &LogReader<SimDisk>,
+        range: Range<Offset>,
+    ) -> Result<BatchRead, StorageError> {
+        let is_tiered = match &local {
+            Err(StorageError::Incomplete) => self.options.tiering.is_some(),
+            Err(StorageError::Corrupt { .. }) => range.start < segments.tier().floor.next_offset,
+            _ => false,
+        };
+        let tiered = is_tiered.then(|| read_chain(&self.tier.store, segments, range)).flatten();
+        self.counts.tiered_reads += u64::from(tiered.is_some());
+        tiered.map_or(local, Ok)
+    }
+
+    /// Whether a replica can't answer a read yet, because it is behind the log.
+    pub(super) fn is_not_yet_available(&self, error: &StorageError) -> bool {
+        matches!(error, StorageError::Incomplete)
+            && (self.options.compaction.is_some() || self.options.tiering.is_some())
+    }
+}
+
+fn intact(objects: &[Stored]) -> impl Iterator<Item = Object> {
+    objects.iter().filter(|stored| stored.is_intact).map(|stored| stored.object)
+}
+
+/// Reads from the object that has the first offset of `range`, in the chain that a replica knows.
+fn read_chain(store: &SimStore, segments: &LogReader<SimDisk>, range: Range<Offset>) -> Option<BatchRead> {
+    let objects = store.objects(segments.identity().log);
+    let chain = Chain::back_from(segments.tier().end, segments.log_start(), intact(&objects));
+    let object = chain.find(range.start)?;
+    let stored = objects.iter().find(|stored| stored.object.name == object.name)?;
+    let (summary, frames) = read_whole(&stored.bytes, object).expect("an intact object can be read");
+    Some(batches_of(&frames, summary.aborts, range))
+}
+
+/// The batches that end within `range`, with their aborts.
+fn batches_of(frames: &[Frame], mut aborts: Vec<Abort>, range: Range<Offset>) -> BatchRead {
+    let mut read = BatchRead::none(range.start);
+    for frame in frames.iter().filter(|frame| frame.kind == FrameKind::Records) {
+        if range.start < frame.next_offset() && frame.next_offset() <= range.end {
+            read.batches.push(frame.payload.clone());
+            read.next = frame.next_offset();
+        }
+    }
+    aborts.retain(|abort| abort.overlaps(&(range.start..read.next)));
+    BatchRead { aborts, ..read }
+}
