@@ -11,6 +11,8 @@ DLOG_FUZZ_SEED ?= 1
 DLOG_FUZZ_SECONDS ?= 600
 GATE ?=
 MINUTES ?= 30
+TIERING ?=
+PERCENT ?= 100
 
 # In their long form (10,000 logins, 2,000 partitions) these tests are too much for unoptimised nodes on two cores.
 OPTIMISED_TESTS = security::storm slow::idle
@@ -20,7 +22,7 @@ WITH_FULL_ROCKSDB = full=$$(scripts/rocksdb.sh --full) && ROCKSDB_LIB_DIR=$$full
 
 .DEFAULT_GOAL := help
 .PHONY: demo test build check lint lint-sources dist package bench docs interop kafka console compose helm crates
-.PHONY: state-store install-test fresh-machine slow full chaos soak lifecycle sim sim-many mutants fuzz fuzz-corpus
+.PHONY: state-store install-test fresh-machine slow full chaos soak lifecycle tiering sim sim-many mutants fuzz fuzz-corpus
 .PHONY: bench-storage bench-compaction bench-transactions console-load setup map help
 
 ##@ Main commands
@@ -103,7 +105,7 @@ slow: build ## run the slow cluster tests: load, faults and upgrades
 
 full: build ## run all Rust tests in their long form
 	@scripts/released.sh >/dev/null
-	DLOG_TEST_FULL=1 $(CARGO) test --workspace --locked -- $(addprefix --skip ,$(OPTIMISED_TESTS))
+	DLOG_TEST_FULL=1 $(CARGO) test --workspace --locked -- $(addprefix --skip ,$(OPTIMISED_TESTS) tier_long::)
 	$(CARGO) build --locked --release -p dlog-server --bin dlog
 	DLOG_TEST_FULL=1 DLOG_BIN=$$(realpath "$${CARGO_TARGET_DIR:-target}/release/dlog") \
 		$(CARGO) test --workspace --locked --test cluster -- $(OPTIMISED_TESTS)
@@ -117,6 +119,10 @@ soak: build ## restart random nodes under load (DLOG_SOAK_SECONDS=3600)
 
 lifecycle: build ## check random operations against a model (MINUTES=30)
 	DLOG_LIFECYCLE_SECONDS=$$(($(MINUTES) * 60)) $(CARGO) test --workspace --locked --test cluster lifecycle::fresh_seeds -- --nocapture
+
+tiering: setup dist ## test and measure tiered storage on SeaweedFS and Azurite (PERCENT=100)
+	DLOG_TEST_FULL=1 DLOG_TIERING_PERCENT=$(PERCENT) DLOG_BIN=$$(realpath "$${CARGO_TARGET_DIR:-target}/dist/dlog") \
+		$(CARGO) test --workspace --locked --test cluster tier_long::$(TIERING) -- --nocapture --test-threads 1
 
 ##@ Simulation and fuzzing
 

@@ -42,23 +42,26 @@ impl Cluster {
     /// A node for each list of more flags, with directories below `dir`.
     #[track_caller]
     pub fn start_each(dir: &Path, flags: &[&[&str]]) -> Cluster {
-        let named = (1..).zip(flags).map(|(number, flags)| NodeOptions {
-            flags: flags.iter().map(|flag| (*flag).to_string()).collect(),
-            ..NodeOptions::new(dir, &format!("n{number}"))
-        });
-        Cluster::form(named.collect())
+        Cluster::form(options(dir, flags))
     }
 
     /// A cluster with TLS and logins, whose commands run as the admin. Its CA is in `dir/certs`.
     #[track_caller]
     pub fn start_closed(dir: &Path, count: usize, flags: &[&str]) -> Cluster {
+        Cluster::form_closed(dir, options(dir, &vec![flags; count]))
+    }
+
+    /// As [`Cluster::form`], with TLS and logins as in [`Cluster::start_closed`].
+    #[track_caller]
+    pub fn form_closed(dir: &Path, mut options: Vec<NodeOptions>) -> Cluster {
         let certs = dir.join("certs");
         // The nodes get their real addresses by flags.
-        let list = Vec::from_iter((1..=count).map(|number| format!("n{number}=127.0.0.1:{}", 10 * number))).join(",");
-        Verb::new("", ["cert", "new", "--initial-cluster", &list]).args([&certs]).ok();
-        let own = Vec::from_iter((1..=count).map(|number| certs.join(format!("n{number}")).display().to_string()));
-        let flags = Vec::from_iter(own.iter().map(|own| [flags, &["--certs", own]].concat()));
-        let mut cluster = Cluster::start_each(dir, &Vec::from_iter(flags.iter().map(Vec::as_slice)));
+        let list = Vec::from_iter((1..).zip(&options).map(|(at, node)| format!("{}=127.0.0.1:{at}0", node.name)));
+        Verb::new("", ["cert", "new", "--initial-cluster", &list.join(",")]).args([&certs]).ok();
+        for node in &mut options {
+            node.flags.extend(["--certs".to_string(), certs.join(&node.name).display().to_string()]);
+        }
+        let mut cluster = Cluster::form(options);
         cluster.login = Some(certs.join("admin.login"));
         cluster
     }
@@ -193,6 +196,20 @@ impl Cluster {
         });
     }
 
+    /// What `cluster health` says with this code, warning or not.
+    #[track_caller]
+    pub fn reasons(&self, code: &str) -> Vec<Value> {
+        let health = self.dlog(["cluster", "health", "-o", "json"]).run().json();
+        let reasons = health["reasons"].as_array().into_iter().flatten();
+        reasons.filter(|reason| reason["code"] == code).cloned().collect()
+    }
+
+    /// Waits until `cluster health` has a reason with this code, and gives the first.
+    #[track_caller]
+    pub fn wait_reason(&self, code: &str) -> Value {
+        wait::until(&format!("health reports {code}"), wait::LONG, || self.reasons(code).into_iter().next())
+    }
+
     /// Everything in a topic, as rows, read from one node (by name) or from the leaders.
     #[track_caller]
     pub fn consume(&self, topic: &str, node: Option<&str>) -> Vec<crate::Row> {
@@ -257,8 +274,17 @@ impl Cluster {
     }
 }
 
+/// A node for each list of flags: n1, n2, …
+fn options(dir: &Path, flags: &[&[&str]]) -> Vec<NodeOptions> {
+    let named = (1..).zip(flags).map(|(number, flags)| NodeOptions {
+        flags: flags.iter().map(|flag| (*flag).to_string()).collect(),
+        ..NodeOptions::new(dir, &format!("n{number}"))
+    });
+    named.collect()
+}
+
 /// The entries of a folder, sorted; none if it isn't there.
-fn entries(dir: &Path) -> Vec<PathBuf> {
+pub fn entries(dir: &Path) -> Vec<PathBuf> {
     let mut found: Vec<PathBuf> =
         std::fs::read_dir(dir).into_iter().flatten().flatten().map(|entry| entry.path()).collect();
     found.sort();

@@ -88,6 +88,12 @@ impl Input {
         self
     }
 
+    /// A copy of these events.
+    #[must_use]
+    pub fn part(&self, events: std::ops::Range<usize>) -> Input {
+        Input { events: self.events[events].to_vec() }
+    }
+
     /// How many events there are.
     pub fn len(&self) -> usize {
         self.events.len()

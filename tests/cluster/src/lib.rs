@@ -15,11 +15,13 @@
 //! - [`history`], [`realtime`]: what must hold of everything that producers were told and readers
 //!   saw.
 //! - [`Scrape`]: what a node tells of itself at `/metrics`.
+//! - [`cloud`], [`proxy`]: object stores on loopback, and faults on the way to them.
 //! - [`trace`]: the system calls of a node, by strace.
 //! - [`Hosts`]: a network of its own, in which who hears whom can be cut.
 
 pub mod acks;
 pub mod binary;
+pub mod cloud;
 pub mod cluster;
 pub mod flights;
 pub mod history;
@@ -30,6 +32,7 @@ pub mod node;
 pub mod ports;
 pub mod process;
 pub mod producing;
+pub mod proxy;
 pub mod random;
 pub mod realtime;
 pub mod scrape;

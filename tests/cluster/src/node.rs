@@ -104,6 +104,11 @@ impl Node {
         self.options.binary = binary.to_path_buf();
     }
 
+    /// Has its next start use these flags in place of [`NodeOptions::flags`].
+    pub fn set_flags(&mut self, flags: &[&str]) {
+        self.options.flags = flags.iter().map(|flag| (*flag).to_string()).collect();
+    }
+
     /// Its name.
     pub fn name(&self) -> &str {
         &self.options.name

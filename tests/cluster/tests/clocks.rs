@@ -36,9 +36,7 @@ fn picture(cluster: &Cluster) -> Vec<(Value, Value, Value)> {
 
 /// What health says of clocks.
 fn complaints(cluster: &Cluster) -> usize {
-    let health = cluster.dlog(["cluster", "health", "-o", "json"]).run().json();
-    let reasons = health["reasons"].as_array().cloned().unwrap_or_default();
-    reasons.iter().filter(|reason| reason["code"] == "clocks_differ").count()
+    cluster.reasons("clocks_differ").len()
 }
 
 #[test]

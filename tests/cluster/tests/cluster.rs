@@ -51,6 +51,8 @@ mod starting;
 mod stopped_minority;
 mod stored_batches;
 mod sync_before_ack;
+mod tier;
+mod tier_long;
 mod tour;
 mod transactions;
 mod two_down;

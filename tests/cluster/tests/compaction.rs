@@ -128,9 +128,7 @@ impl Written {
 
 /// The warning of `cluster health` with this code.
 pub fn warning(cluster: &Cluster, code: &str) -> Option<Value> {
-    let health = cluster.dlog(["cluster", "health", "-o", "json"]).run().json();
-    let found = health["reasons"].as_array().expect("a list").iter().find(|reason| reason["code"] == code);
-    found.inspect(|reason| assert_eq!(reason["warning"], true, "{reason}")).cloned()
+    cluster.reasons(code).into_iter().next().inspect(|reason| assert_eq!(reason["warning"], true, "{reason}"))
 }
 
 /// The size of a topic's first partition once its leader has all records in segments.

@@ -6,7 +6,6 @@
 
 use dlog_cluster_tests::{Cluster, Turn, scrape, skip, wait};
 use rustix::fs::{FallocateFlags, fallocate, statvfs};
-use serde_json::Value;
 use std::fs::File;
 use std::path::{Path, PathBuf};
 
@@ -58,13 +57,6 @@ impl Filling {
     }
 }
 
-/// The reason with this code that `cluster health` gives.
-fn reason(cluster: &Cluster, code: &str) -> Result<Value, String> {
-    let ran = cluster.dlog(["cluster", "health", "-o", "json"]).run();
-    let reasons = ran.json()["reasons"].as_array().cloned().unwrap_or_default();
-    reasons.into_iter().find(|reason| reason["code"] == code).ok_or_else(|| ran.to_string())
-}
-
 fn full_metric(cluster: &Cluster, node: usize) -> String {
     let page = scrape::get(cluster.nodes[node].options().ops, "/metrics", "*/*").expect("it answers");
     let line = page.body.lines().find(|line| line.starts_with("dlog_disk_full{"));
@@ -81,7 +73,7 @@ fn refuses_records_until_there_is_room() {
     if !filling.fill() {
         return cluster.finish();
     }
-    let told = wait::until_ok("health names the full disk", wait::LONG, || reason(&cluster, "disk_full"));
+    let told = cluster.wait_reason("disk_full");
     let text = told.to_string();
     assert!(told["subject"] == "n1" && text.contains("are free") && text.contains("kept in reserve"), "{text}");
 
@@ -118,7 +110,7 @@ fn on_one_node_stops_nobody() {
     if !filling.fill() {
         return cluster.finish();
     }
-    wait::until_ok("health names the full disk", wait::LONG, || reason(&cluster, "disk_full"));
+    cluster.wait_reason("disk_full");
     wait::until_ok("others lead", wait::LONG, || {
         let leaders = cluster.leaders(TOPIC);
         if leaders.contains_key("n1") { Err(format!("{leaders:?}")) } else { Ok(()) }

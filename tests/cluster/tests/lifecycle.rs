@@ -7,7 +7,7 @@
 //! | variable | means |
 //! |---|---|
 //! | `DLOG_LIFECYCLE_SECONDS` | `fresh_seeds` begins new lives for so long (`make lifecycle`) |
-//! | `DLOG_TEST_SEED` | its first seed. Even seeds run a closed cluster, odd ones an open one |
+//! | `DLOG_TEST_SEED` | its first seed. Even seeds run a closed cluster; multiples of 3 begin with the last release |
 //! | `DLOG_LIFECYCLE_ROUNDS` | the length of its lives, in rounds of all operations |
 //! | `DLOG_LIFECYCLE_WITHOUT` | names of operations and readers to leave out, with commas between |
 
@@ -22,10 +22,11 @@ mod nodes;
 mod producers;
 mod readers;
 mod settings;
+mod tiering;
 mod topics;
 mod transactions;
 
-use dlog_cluster_tests::{Random, Turn};
+use dlog_cluster_tests::{Random, Turn, binary};
 use life::Life;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::time::{Duration, Instant};
@@ -42,6 +43,10 @@ const OPERATIONS: &[(&str, usize, Action)] = &[
     ("expire", 1, topics::expire),
     ("compact", 1, compaction::compact),
     ("purge", 1, compaction::purge),
+    ("tier-on", 2, tiering::turn_on),
+    ("tier-off", 1, tiering::turn_off),
+    ("tier-drop", 1, tiering::wait_for_a_drop),
+    ("tier-away", 1, tiering::unmount_for_a_moment),
     ("delete", 1, topics::delete),
     ("recreate", 1, topics::recreate),
     ("produce-grpc", 4, producers::by_grpc),
@@ -65,6 +70,7 @@ const OPERATIONS: &[(&str, usize, Action)] = &[
 const READERS: &[(&str, Action)] = &[
     ("describe", readers::description),
     ("settings", settings::read_back),
+    ("tier", tiering::status),
     ("replicas", readers::each_replica),
     ("last", readers::last_records),
     ("time", readers::seeks_by_time),
@@ -75,6 +81,17 @@ const READERS: &[(&str, Action)] = &[
     ("newest", http::newest),
     ("export", http::export),
     ("restore", backup::restore),
+];
+
+/// What a life that begins with the last release does until its upgrade.
+const BEFORE_UPGRADE: &[(&str, Action)] = &[
+    ("produce-grpc", producers::by_grpc),
+    ("create", topics::create),
+    ("produce-http", producers::by_http),
+    ("commit-grpc", groups::read_by_grpc),
+    ("backup", backup::back_up),
+    ("produce-grpc", producers::by_grpc),
+    ("produce-grpc", producers::by_grpc),
 ];
 
 /// Operations between two comparisons.
@@ -99,7 +116,8 @@ fn round(random: &mut Random) -> Vec<(&'static str, Action)> {
 fn live(seed: u64, rounds: usize) {
     let mut turn = Turn::take("lifecycle");
     turn.keep_if_failed();
-    let mut life = Life::begin(turn.dir(), seed);
+    let released = seed.is_multiple_of(3).then(binary::released).and_then(Result::ok);
+    let mut life = Life::begin(turn.dir(), seed, released.as_deref());
     let mut random = Random::of_seed(seed);
     // Each action draws from a generator of its own, so that leaving one out doesn't change the rest.
     let mut act = |life: &mut Life, name: &'static str, action: Action| {
@@ -108,13 +126,25 @@ fn live(seed: u64, rounds: usize) {
             action(life);
         }
     };
+    if released.is_some() {
+        BEFORE_UPGRADE.iter().for_each(|&(name, action)| act(&mut life, name, action));
+        act(&mut life, "upgrade", nodes::upgrade);
+    }
     let mut order = Random::of_seed(!seed);
-    let steps = Vec::from_iter((0..rounds).flat_map(|_| round(&mut order)));
+    let mut steps = Vec::from_iter((0..rounds).flat_map(|_| round(&mut order)));
+    // Whatever the order was, the last comparison reads from the store.
+    steps.push(("tier-drop", tiering::wait_for_a_drop));
     for few in steps.chunks(COMPARE_EVERY) {
         few.iter().for_each(|&(name, action)| act(&mut life, name, action));
         READERS.iter().for_each(|&(name, action)| act(&mut life, name, action));
         life.note("(all readers agree)");
     }
+    eprintln!(
+        "lifecycle: {} of {} comparisons read from the store",
+        life.store_reads,
+        steps.chunks(COMPARE_EVERY).len()
+    );
+    assert!(life.store_reads > 0 || ["tier", "tier-drop"].into_iter().any(is_left_out));
     life.end();
 }
 

@@ -124,10 +124,10 @@ fn of_flags_and_keys() {
 }
 
 /// A file system of its own size, unmounted when it is dropped.
-struct Tmpfs<'a>(&'a Path);
+pub struct Tmpfs<'a>(pub &'a Path);
 
 impl Tmpfs<'_> {
-    fn mount(dir: &Path, options: &str) -> Result<(), String> {
+    pub fn mount(dir: &Path, options: &str) -> Result<(), String> {
         let out = Command::new("mount").args(["-t", "tmpfs", "-o", options, "tmpfs"]).arg(dir).output();
         let out = out.map_err(|e| format!("mount can't be run: {e}"))?;
         if out.status.success() { Ok(()) } else { Err(String::from_utf8_lossy(&out.stderr).trim().to_string()) }

@@ -11,7 +11,7 @@ const PARTITIONS: u32 = 3;
 const NEEDS_OPERATOR: i32 = 12;
 
 /// `cp -r`, of a node that runs: a file may go in the middle of it.
-fn copy(from: &Path, to: &Path) -> std::io::Result<()> {
+pub fn copy(from: &Path, to: &Path) -> std::io::Result<()> {
     std::fs::create_dir_all(to)?;
     for entry in std::fs::read_dir(from)? {
         let entry = entry?;

@@ -41,7 +41,7 @@ fn number(log: &Value, field: &str) -> u64 {
     log[field].as_u64().unwrap_or_else(|| panic!("{field} is missing in {log}"))
 }
 
-fn segment_bytes(dir: &Path) -> u64 {
+pub fn segment_bytes(dir: &Path) -> u64 {
     let files = std::fs::read_dir(dir).expect("a replica's folder").flatten();
     let segments = files.filter(|file| file.path().extension().is_some_and(|end| end == "segment"));
     // A file that goes between the two calls takes no space.
@@ -61,7 +61,7 @@ fn wait_alike(cluster: &Cluster, dirs: &[PathBuf], what: impl Fn(&Value) -> bool
 
 /// The rows are the input's lines from `from` or later on (retention may still be at work), each at
 /// its own offset: one producer wrote one partition in order. Returns where they begin.
-fn assert_rest(what: &str, rows: &[Row], input: &Input, from: u64) -> u64 {
+pub fn assert_rest(what: &str, rows: &[Row], input: &Input, from: u64) -> u64 {
     let offsets: Vec<u64> = rows.iter().map(|row| row.offset).collect();
     let start = offsets.first().copied().expect("retention leaves what is wanted");
     assert!(start >= from, "{what}: {start} is below the log start, {from}");

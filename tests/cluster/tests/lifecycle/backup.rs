@@ -51,6 +51,7 @@ pub fn back_up(life: &mut Life) {
         let saved =
             life.backup.topics.entry(topic.name).or_insert_with(|| Topic { partitions: Vec::new(), ..topic.clone() });
         saved.settings.clone_from(&topic.settings);
+        saved.tiering = topic.tiering;
         saved.partitions.resize_with(topic.partitions.len(), Partition::default);
         saved.partitions.iter_mut().zip(&topic.partitions).for_each(|(saved, partition)| save(saved, partition));
     }
@@ -70,17 +71,21 @@ pub fn restore(life: &mut Life) {
     if backup.is_restored || backup.topics.is_empty() {
         return;
     }
-    let second = backup.second.get_or_insert_with(|| start_cluster(&dir.join("second"), 1, login.is_some()));
+    let second = backup.second.get_or_insert_with(|| start_cluster(&dir.join("second"), 1, login.is_some(), None).0);
     for saved in backup.topics.values() {
         if backup.restored.insert(saved.name, saved.id).is_some_and(|id| id != saved.id) {
             second.dlog(["topic", "delete", saved.name, "--yes"]).ok();
         }
     }
     let before = GROUPS.map(|group| committed(second, group));
-    second.dlog(["cluster", "restore", "--timeout", "60s"]).args([dir.join("saved")]).ok();
+    let report = second.dlog(["cluster", "restore", "--timeout", "60s", "-o", "json"]).args([dir.join("saved")]).ok();
+    let restored = report.json()["topics"].as_array().cloned().expect("a list");
     let after = GROUPS.map(|group| committed(second, group));
     for saved in backup.topics.values() {
-        assert_described(second, saved);
+        // A topic that has the whole backup already keeps its settings.
+        if !restored.iter().any(|topic| topic["name"] == saved.name && topic["action"] == "none") {
+            assert_described(second, saved);
+        }
         let renumbered = saved.partitions.iter().flat_map(|partition| (0..).zip(&partition.rows));
         let wanted = renumbered.map(|(offset, row)| Row { offset, ..row.clone() }).collect();
         assert_rows(&format!("the restored {}", saved.name), rows_of(second.dlog(["consume", saved.name])), wanted);

@@ -1,10 +1,11 @@
-//! Compaction of any topic. Between these operations a minimum lag holds passes back, so the model
-//! knows exactly which records exist.
+//! Compaction of any topic that was never tiered. Between these operations a minimum lag holds
+//! passes back, so the model knows exactly which records exist.
 
 use super::life::Life;
 use super::model::{Partition, Row, Topic};
 use super::nodes::{self, replicas_of};
 use super::readers::rows_of;
+use super::topics;
 use dlog_cluster_tests::wait;
 use std::collections::BTreeMap;
 
@@ -22,8 +23,8 @@ pub fn purge(life: &mut Life) {
 }
 
 fn compact_some(life: &mut Life, purges: bool) {
-    life.start_all();
-    let before = life.some_topic();
+    let before = topics::some_where(life, |topic| topic.tiering.is_none());
+    life.topic(before.name).was_compacted = true;
     let (name, keep) = (before.name, if purges { "0" } else { "1d" });
     let policy = "--config cleanup.policy=compact,delete";
     life.step(format!("topic alter {name} {policy} --config {LAG}=0 --config delete.retention.ms={keep}"));

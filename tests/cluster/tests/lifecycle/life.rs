@@ -4,8 +4,9 @@ use super::backup::Backup;
 use super::http::Cursors;
 use super::model::{Partition, Row, Topic};
 use super::topics;
+use crate::tier::{self, Folder};
 use dlog_client::Login;
-use dlog_cluster_tests::{Cluster, Node, Random, Verb};
+use dlog_cluster_tests::{Cluster, Node, NodeOptions, Random, Verb, binary};
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
@@ -25,6 +26,9 @@ pub struct Life {
     pub backup: Backup,
     pub cursors: Cursors,
     pub kafka_producer: Option<i64>,
+    pub store: Folder,
+    /// In how many comparisons some records were only in the store.
+    pub store_reads: usize,
     /// For the present action.
     pub random: Random,
     /// The name of the present action.
@@ -36,9 +40,10 @@ pub struct Life {
 }
 
 impl Life {
-    pub fn begin(dir: &Path, seed: u64) -> Life {
+    /// The nodes run `released` if there is one.
+    pub fn begin(dir: &Path, seed: u64, released: Option<&Path>) -> Life {
         let is_closed = seed.is_multiple_of(2);
-        let cluster = start_cluster(&dir.join("first"), NODES, is_closed);
+        let (cluster, store) = start_cluster(&dir.join("first"), NODES, is_closed, released);
         let login = is_closed.then(|| dir.join("app.login"));
         if let Some(login) = &login {
             let rights = ["--admin", "*", "--group", "*", "--save"];
@@ -52,6 +57,8 @@ impl Life {
             backup: Backup::default(),
             cursors: Cursors::default(),
             kafka_producer: None,
+            store,
+            store_reads: 0,
             random: Random::of_seed(seed),
             doing: "begin",
             seed,
@@ -198,7 +205,13 @@ impl Drop for Life {
     }
 }
 
-pub fn start_cluster(dir: &Path, nodes: usize, is_closed: bool) -> Cluster {
-    std::fs::create_dir_all(dir).expect("our own folder");
-    if is_closed { Cluster::start_closed(dir, nodes, &[]) } else { Cluster::start_in(dir, nodes, &[]) }
+/// A cluster with a store of its own.
+pub fn start_cluster(dir: &Path, nodes: usize, is_closed: bool, released: Option<&Path>) -> (Cluster, Folder) {
+    let store = Folder::new(dir);
+    let options = Vec::from_iter((1..=nodes).map(|number| NodeOptions {
+        binary: released.map_or_else(binary::dlog, Path::to_owned),
+        env: tier::variables(&store.url()),
+        ..NodeOptions::new(dir, &format!("n{number}"))
+    }));
+    (if is_closed { Cluster::form_closed(dir, options) } else { Cluster::form(options) }, store)
 }

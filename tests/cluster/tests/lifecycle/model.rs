@@ -40,6 +40,9 @@ pub struct Topic {
     pub replicas: usize,
     /// The settings that were given.
     pub settings: BTreeMap<&'static str, u64>,
+    /// `remote.storage.enable`; `None` if it was never on.
+    pub tiering: Option<bool>,
+    pub was_compacted: bool,
     pub partitions: Vec<Partition>,
 }
 

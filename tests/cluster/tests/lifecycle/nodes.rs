@@ -2,7 +2,7 @@
 
 use super::life::{Life, NODES, USER};
 use dlog_cluster_tests::http::Http;
-use dlog_cluster_tests::{Node, wait};
+use dlog_cluster_tests::{Node, binary, wait};
 
 /// The names of the nodes that hold a partition.
 pub fn replicas_of(life: &Life, topic: &str, partition: u32) -> Vec<String> {
@@ -66,6 +66,18 @@ pub fn kill_all(life: &mut Life) {
     life.note("kill -9 all nodes");
     life.nodes().iter_mut().filter(|node| node.is_started()).for_each(Node::kill);
     life.start_all();
+}
+
+/// From the last release to this build, node by node.
+pub fn upgrade(life: &mut Life) {
+    for node in 0..NODES {
+        life.note(format!("upgrade n{}", node + 1));
+        assert_eq!(life.nodes()[node].terminate(), 0);
+        life.nodes()[node].set_binary(&binary::dlog());
+        life.start_all();
+    }
+    life.cluster().wait_healthy();
+    life.step("cluster finish-upgrade".to_owned());
 }
 
 /// From then on the user has only the new token, and every node refuses the old one.

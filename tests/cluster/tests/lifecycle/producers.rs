@@ -10,18 +10,23 @@ use dlog_core::limits::PRODUCER_WINDOW_BATCHES;
 use dlog_core::{BatchBuilder, Codec, ProducerId, Record, TimestampMs};
 use serde_json::{Value, json};
 
-/// New records for all partitions of some topic.
-fn new_rows(life: &mut Life, how: &str) -> (&'static str, Vec<Vec<Row>>) {
-    let topic = life.some_topic();
+/// New records for all partitions of a topic.
+fn new_rows(life: &mut Life, name: &str, how: &str) -> Vec<Vec<Row>> {
+    let topic = life.topics[name].clone();
     let rows = Vec::from_iter(topic.numbered().map(|(number, _)| life.append(topic.name, number)));
     let offsets = Vec::from_iter(rows.iter().map(|rows| rows[0].offset..rows[0].offset + rows.len() as u64));
     life.note(format!("produce to {} by {how}, offsets {offsets:?}", topic.name));
-    (topic.name, rows)
+    rows
 }
 
 pub fn by_grpc(life: &mut Life) {
+    let name = life.some_topic().name;
+    by_grpc_to(life, name);
+}
+
+pub fn by_grpc_to(life: &mut Life, name: &str) {
     let codec = life.pick(&Codec::ALL);
-    let (name, rows) = new_rows(life, &format!("gRPC with {codec}"));
+    let rows = new_rows(life, name, &format!("gRPC with {codec}"));
     let lines = String::from_iter(rows.iter().flatten().map(|row| format!("{}\n", row.to_json())));
     life.user(&format!("produce {name} --format json --keep-partitions --compression {codec} --timeout 60s"))
         .stdin(lines)
@@ -29,7 +34,8 @@ pub fn by_grpc(life: &mut Life) {
 }
 
 pub fn by_http(life: &mut Life) {
-    let (name, rows) = new_rows(life, "HTTP");
+    let name = life.some_topic().name;
+    let rows = new_rows(life, name, "HTTP");
     let body = Value::from_iter(rows.iter().flatten().map(Row::to_json)).to_string();
     let results = http::ask(life, &format!("POST /v1/topics/{name}/records"), http::JSON, &body).json(200);
     let places = rows.iter().flatten().map(|row| json!({"partition": row.partition, "offset": row.offset}));
@@ -50,7 +56,8 @@ fn by_kafka_in_requests(life: &mut Life, requests: usize) {
     let (codec, without_greatest_time) = (life.pick(&Codec::ALL), life.pick(&[false, true]));
     let how =
         format!("Kafka with {codec}, {requests} in flight, without the greatest timestamp: {without_greatest_time}");
-    let (name, rows) = new_rows(life, &how);
+    let name = life.some_topic().name;
+    let rows = new_rows(life, name, &how);
     let producer = life.kafka_producer.unwrap_or_else(|| Client::new(life).producer_id());
     life.kafka_producer = Some(producer);
     for rows in rows {

@@ -3,6 +3,7 @@
 use super::kafka::Client;
 use super::life::{Life, NODES};
 use super::model::{Partition, Topic};
+use super::producers;
 use dlog_cluster_tests::wait;
 use std::collections::BTreeMap;
 
@@ -33,7 +34,21 @@ fn create_named(life: &mut Life, name: &'static str) {
     life.cluster().wait_in_sync(name);
     let id = life.cluster().describe(name)["id"].as_u64().expect("an id");
     let (settings, partitions) = (BTreeMap::from([(setting, value)]), vec![Partition::default(); partitions]);
-    life.topics.insert(name, Topic { name, id, replicas, settings, partitions });
+    life.topics.insert(name, Topic { name, id, replicas, settings, tiering: None, was_compacted: false, partitions });
+}
+
+/// A copy of a topic that fits. If there is none, it is a new one with some records. All nodes run
+/// afterwards.
+pub fn some_where(life: &mut Life, fits: fn(&Topic) -> bool) -> Topic {
+    life.start_all();
+    let fitting = Vec::from_iter(life.available().into_iter().filter(fits));
+    if !fitting.is_empty() {
+        return life.pick(&fitting);
+    }
+    let name = NAMES.into_iter().find(|name| !life.topics.contains_key(name)).unwrap_or_else(|| delete_one(life));
+    create_named(life, name);
+    producers::by_grpc_to(life, name);
+    life.topics[name].clone()
 }
 
 pub fn grow(life: &mut Life) {

@@ -2,21 +2,26 @@
 //! write fails and nothing is lost, until an operator finishes the upgrade; then the old version is
 //! refused.
 
-use dlog_cluster_tests::{Cluster, Input, NodeOptions, Producing, Turn, Verb, acks, binary, skip, wait};
+use crate::tier::{self, Folder};
+use dlog_cluster_tests::{Cluster, Input, NodeOptions, Producing, Ran, Turn, Verb, acks, binary, skip, wait};
 use rustix::process::Signal;
 use serde_json::json;
 use std::path::Path;
 use std::time::Duration;
 
 const TOPIC: &str = "flights";
+/// Only the old version writes to it.
+const OLD: &str = "old";
 /// Exit codes: refused as unsafe, and a node that an operator must see to.
 const UNSAFE: i32 = 11;
 const NEEDS_OPERATOR: i32 = 12;
 
-/// A cluster whose nodes run these binaries.
+/// A cluster whose nodes run these binaries. Those that know tiered storage have a store.
 fn form(dir: &Path, binaries: [&Path; 3]) -> Cluster {
+    let folder = Folder::new(dir);
     let options = |(number, binary): (usize, &Path)| NodeOptions {
         binary: binary.to_path_buf(),
+        env: tier::variables(&folder.url()),
         ..NodeOptions::new(dir, &format!("n{number}"))
     };
     Cluster::form((1..).zip(binaries).map(options).collect())
@@ -93,6 +98,19 @@ fn administer(cluster: &Cluster, name: &str) {
     cluster.dlog(["node", "undrain", "n2", "--wait"]).ok();
 }
 
+fn enable_tiering(cluster: &Cluster, topic: &str) -> Ran {
+    cluster.dlog(["topic", "alter", topic]).args(tier::settings()).run()
+}
+
+/// Records that the old version wrote go to the store, and its command line reads them from there.
+fn tier_old_records(cluster: &Cluster, topic: &str, old: &Path) {
+    let read = || Verb::of(old, &cluster.servers(), ["consume", topic, "-p", "0"]).ok().stdout;
+    let before = read();
+    enable_tiering(cluster, topic).expect_code(0);
+    tier::wait_tiered(cluster, topic);
+    assert!(read() == before, "the old version reads other records from the store than from the disk");
+}
+
 #[test]
 fn the_old_version_can_come_back_until_the_upgrade_is_finished() {
     let new = binary::dlog();
@@ -104,6 +122,8 @@ fn the_old_version_can_come_back_until_the_upgrade_is_finished() {
     let input = Input::sample();
     let mut cluster = form(turn.dir(), [&old; 3]);
     cluster.create_topic(TOPIC, 6, &["--replicas", "3"]);
+    cluster.create_topic(OLD, 1, &["--config", "segment.bytes=65536"]);
+    tier::produce(&cluster, OLD, &input.part(0..2_000));
     let before = level(&cluster);
     let mut producing = Producing::flights(&cluster, TOPIC, &input, input.len() / 40, &["--timeout", "2m"]);
 
@@ -116,6 +136,7 @@ fn the_old_version_can_come_back_until_the_upgrade_is_finished() {
     });
     assert_eq!(warnings(&cluster), ["upgrade_unfinished"]);
     administer(&cluster, "upgraded");
+    enable_tiering(&cluster, OLD).expect_code(1).expect_says(&["unsupported", "finish-upgrade"]);
     let plan = cluster.dlog(["cluster", "finish-upgrade", "--dry-run", "-o", "json"]).ok().json();
     let version = env!("CARGO_PKG_VERSION");
     let wanted = json!({
@@ -139,6 +160,7 @@ fn the_old_version_can_come_back_until_the_upgrade_is_finished() {
     assert_eq!(level(&cluster), before + 1);
     assert_eq!(warnings(&cluster), [""; 0]);
     cluster.dlog(["cluster", "finish-upgrade"]).ok().expect_says(&["no upgrade to finish"]);
+    tier_old_records(&cluster, OLD, &old);
     assert_eq!(cluster.nodes[2].terminate(), 0);
     cluster.nodes[2].set_binary(&old);
     cluster.nodes[2].start();

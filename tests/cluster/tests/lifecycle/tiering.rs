@@ -1,0 +1,93 @@
+//! Tiered storage for any topic that was never compacted. It must change nothing that a reader sees.
+
+use super::life::Life;
+use super::model::Topic;
+use super::{Action, nodes, producers, topics};
+use crate::tier::{self, Status};
+use dlog_cluster_tests::wait;
+use serde_json::json;
+
+/// What may happen while the store is away.
+const EVENTS: [Action; 4] = [nodes::kill, nodes::restart, nodes::move_leader, nodes::move_replicas];
+/// The exit code of a command that is refused as unsafe.
+const UNSAFE: i32 = 11;
+
+pub fn turn_on(life: &mut Life) {
+    tiered_topic(life);
+}
+
+/// Turns tiering on for some topic, whose records then leave the disks as soon as they can.
+fn tiered_topic(life: &mut Life) -> &'static str {
+    let name = topics::some_where(life, |topic| !topic.was_compacted).name;
+    let line = format!("topic alter {name} --config remote.storage.enable=true --config local.retention.ms=1");
+    life.note(format!("dlog {line}"));
+    let ran = wait::until_ok("all nodes pass the check of the store", wait::LONG, || {
+        let ran = life.user(&line).run();
+        if ran.code == Some(UNSAFE) { Err(ran.to_string()) } else { Ok(ran) }
+    });
+    ran.expect_code(0);
+    life.topic(name).tiering = Some(true);
+    life.topic(name).settings.insert("local.retention.ms", 1);
+    name
+}
+
+pub fn turn_off(life: &mut Life) {
+    if let Some(topic) = life.available().iter().find(|topic| topic.tiering == Some(true)) {
+        life.step(format!("topic alter {} --config remote.storage.enable=false", topic.name));
+        life.topic(topic.name).tiering = Some(false);
+    }
+}
+
+/// Waits until some records are only in the store.
+pub fn wait_for_a_drop(life: &mut Life) {
+    let name = tiered_topic(life);
+    if life.topics[name].rows().is_empty() {
+        producers::by_grpc_to(life, name);
+    }
+    life.note(format!("wait until records of {name} are only in the store"));
+    wait::until("records leave the disks", wait::LONG, || {
+        needs_the_store(&life.topics[name], &tier::status(life.cluster(), name)).then_some(())
+    });
+}
+
+pub fn unmount_for_a_moment(life: &mut Life) {
+    let name = tiered_topic(life);
+    life.note("unmount the store");
+    life.store.unmount();
+    producers::by_grpc_to(life, name);
+    life.pick(&EVENTS)(life);
+    life.note("mount the store");
+    life.store.mount();
+}
+
+/// Whether a reader of the whole topic gets a record that its leader's disk doesn't have.
+fn needs_the_store(topic: &Topic, status: &[Status]) -> bool {
+    let mut partitions = topic.partitions.iter().zip(status);
+    partitions.any(|(partition, status)| partition.from(0).first().is_some_and(|row| row.offset < status.local_start))
+}
+
+/// `dlog tier status`, and no report of damage. Notes whether the next readers need the store.
+pub fn status(life: &mut Life) {
+    let mut is_needed = false;
+    for topic in life.available() {
+        let Some(enabled) = topic.tiering else {
+            assert_eq!(life.user(&format!("tier status {} -o json", topic.name)).ok().json(), json!([]));
+            continue;
+        };
+        let wanted = Vec::from_iter(topic.partitions.iter().map(|one| (enabled, one.log_start, one.end())));
+        // A new leader may not know the last commit yet.
+        let status = wait::until_ok(&format!("the status of {} is {wanted:?}", topic.name), wait::LONG, || {
+            let status = tier::status(life.cluster(), topic.name);
+            let got = Vec::from_iter(status.iter().map(|one| (one.enabled, one.log_start, one.high_watermark)));
+            if got == wanted { Ok(status) } else { Err(format!("{status:?}")) }
+        });
+        for one in &status {
+            assert!([one.log_start, one.local_start, one.tiered_end, one.high_watermark].is_sorted(), "{one:?}");
+        }
+        is_needed |= needs_the_store(&topic, &status);
+    }
+    life.store_reads += usize::from(is_needed);
+    for code in ["tier_damaged", "tier_shared"] {
+        assert_eq!(life.cluster().reasons(code).first(), None);
+    }
+}
