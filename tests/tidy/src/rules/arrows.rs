@@ -18,6 +18,8 @@ const REPLICATION: &str = "dlog-replication";
 const CONSENSUS: &str = "dlog-consensus";
 const SHARD: &str = "dlog-shard";
 const GROUPS: &str = "dlog-groups";
+const TIER: &str = "dlog-tier";
+const STORE: &str = "dlog-store";
 const PROTOCOL: &str = "dlog-protocol";
 const CLIENT: &str = "dlog-client";
 const MEMORY: &str = "dlog-memory";
@@ -33,26 +35,32 @@ const PLACES: &[Place] = &[
     Place { name: CONSENSUS, uses: &[CORE, REPLICATION], runtime: false },
     Place { name: SHARD, uses: &[CORE, STORAGE, CONSENSUS], runtime: false },
     Place { name: GROUPS, uses: &[CORE], runtime: false },
+    Place { name: TIER, uses: &[CORE, STORAGE], runtime: false },
+    Place { name: STORE, uses: &[CORE, TIER], runtime: true },
     Place { name: PROTOCOL, uses: &[CORE], runtime: true },
     Place { name: CLIENT, uses: &[CORE, PROTOCOL], runtime: true },
     Place { name: MEMORY, uses: &[CORE], runtime: true },
     Place {
         name: NODE,
-        uses: &[CORE, STORAGE, REPLICATION, CONSENSUS, SHARD, GROUPS, PROTOCOL, MEMORY],
+        uses: &[CORE, STORAGE, REPLICATION, CONSENSUS, SHARD, GROUPS, TIER, STORE, PROTOCOL, MEMORY],
         runtime: true,
     },
     Place { name: TOOLS, uses: &[CORE, PROTOCOL, CLIENT, MEMORY], runtime: true },
     Place {
         name: SERVER,
-        uses: &[CORE, STORAGE, REPLICATION, CONSENSUS, GROUPS, PROTOCOL, CLIENT, MEMORY, NODE, TOOLS],
+        uses: &[CORE, STORAGE, REPLICATION, CONSENSUS, GROUPS, TIER, STORE, PROTOCOL, CLIENT, MEMORY, NODE, TOOLS],
         runtime: true,
     },
-    Place { name: "dlog-sim", uses: &[CORE, STORAGE, REPLICATION, CONSENSUS, SHARD, GROUPS, CLIENT], runtime: false },
+    Place {
+        name: "dlog-sim",
+        uses: &[CORE, STORAGE, REPLICATION, CONSENSUS, SHARD, GROUPS, TIER, CLIENT],
+        runtime: false,
+    },
     Place { name: "dlog-bench", uses: &[CORE, STORAGE, CONSENSUS, SHARD, "dlog-cluster-tests"], runtime: false },
     Place { name: "dlog-cluster-tests", uses: &[CORE, REPLICATION, PROTOCOL, CLIENT], runtime: true },
     Place {
         name: "dlog-fuzz",
-        uses: &[CORE, STORAGE, REPLICATION, CONSENSUS, PROTOCOL, CLIENT, SERVER],
+        uses: &[CORE, STORAGE, REPLICATION, CONSENSUS, TIER, PROTOCOL, CLIENT, SERVER],
         runtime: false,
     },
     Place { name: "dlog-interop", uses: &[CORE], runtime: false },
@@ -68,6 +76,7 @@ const KEPT_APART: &[(&str, &[&str], &str)] = &[
     ("raft", &[CONSENSUS], "raft's types do not leave dlog-consensus"),
     ("raft-proto", &[CONSENSUS], "raft's types do not leave dlog-consensus"),
     ("rocksdb", &[STORAGE], "RocksDB stands behind dlog-storage's StateStore"),
+    ("object_store", &[STORE], "the clouds stand behind dlog-store's ObjectStore"),
     ("bincode", &[STORAGE], "bincode writes only files that a node can rebuild"),
     ("clap", &[TOOLS, SERVER, "dlog-bench"], "a node has no command line"),
     ("anyhow", &[NODE, TOOLS, SERVER, "dlog-cluster-tests"], "a library names its errors (thiserror)"),

@@ -19,7 +19,7 @@ struct Ban {
 
 const BANS: &[Ban] = &[
     Ban {
-        crates: &["dlog-core", "dlog-replication", "dlog-consensus", "dlog-groups"],
+        crates: &["dlog-core", "dlog-replication", "dlog-consensus", "dlog-groups", "dlog-tier"],
         words: &[
             "tokio::",
             "tonic::",
