@@ -32,8 +32,9 @@ pub fn round_trip(turn: &Turn, cloud: &Cloud) {
         wait::until(&format!("{fault:?} hits an upload"), wait::LONG, || {
             (cloud.proxy.traffic().hits > 0).then_some(())
         });
-        tier::wait_tiered(&cluster, TOPIC);
+        tier::wait_status(&cluster, TOPIC, "the uploads catch up", |status| status.behind_bytes == 0);
     }
+    tier::wait_tiered(&cluster, TOPIC);
     for (node, fault) in cluster.nodes.iter().zip([Fault::Refuse, Fault::LoseAnswer, Fault::ChangeDownload]) {
         cloud.proxy.inject(fault, OBJECTS, 1);
         input.assert_exact(node.name(), &cluster.consume(TOPIC, Some(node.name())));
@@ -85,8 +86,8 @@ fn a_wrong_secret_or_bucket_is_reported_later_and_loses_nothing() {
     let turn = Turn::take("s3-later");
     let Some(cloud) = Cloud::s3(&turn) else { return };
     let mut cluster = Cluster::form(nodes(&turn, &cloud));
-    let input = Input::sample().first(4_000);
-    let [old, new] = [0..2_000, 2_000..4_000].map(|range| Input { events: input.events[range].to_vec() });
+    let input = Input::sample().first(9_000);
+    let [old, new] = [0..7_000, 7_000..9_000].map(|range| input.part(range));
     tier::create_topic(&cluster, TOPIC, 3, &[]);
     tier::produce(&cluster, TOPIC, &old);
     tier::wait_tiered(&cluster, TOPIC);
