@@ -162,7 +162,7 @@ fn nothing_is_tiered_while_the_store_changes_bytes_or_is_another_one() {
     assert!(bench.settle().is_some() && bench.stored().is_empty());
     bench.store.changes_bytes.set(false);
     bench.store.is_unmounted.set(true);
-    assert!(bench.settle().is_some());
+    assert!(bench.settle().is_some() && bench.store.objects.borrow().is_empty());
     assert_eq!((bench.tiered_end(), bench.local_start()), (0, 0));
 }
 

@@ -27,11 +27,15 @@ pub fn waiting_segments(
 
 impl<S: Store, D: Disk> Work<'_, S, D> {
     pub(super) fn upload_ended_segments(&mut self) -> Result<(), Failure> {
+        if self.next_end(self.state.end).is_none() {
+            return Ok(());
+        }
+        // Without its mount, a folder is on the node's own disk. So it is verified before and after.
+        self.store.verify()?;
         let mut uploaded = Vec::new();
         // What was uploaded before a failure counts, or an unreliable store would never get far.
         self.attempt(|work| work.upload_some(&mut uploaded));
         let (Some(first), Some(last)) = (uploaded.first(), uploaded.last()) else { return Ok(()) };
-        // A mount may have gone meanwhile, and the objects be on the node's own disk.
         self.store.verify()?;
         let entry = self.entry();
         (entry.from, entry.to) = (first.name.before, last.name.last);
