@@ -7,7 +7,7 @@
 //! | `level` | [`LevelValue`]: the level that every node supports; missing at level 0 |
 //! | `metadata` | [`MetadataValue`]: the intended voters of group 0 |
 //! | `ids` | [`IdsValue`]: the next id of each kind |
-//! | `tier` | [`SetTierStore`](crate::command::SetTierStore): the object store's id; missing until one is chosen |
+//! | `object-store` | [`SetTierStore`](crate::command::SetTierStore): the object store's id; missing until one is chosen |
 //! | `node/` + node id, u32 BE | [`NodeValue`] |
 //! | `topic/` + topic id, u64 BE | [`TopicValue`] |
 //! | `partition/` + topic id, u64 BE + partition, u32 BE | [`PartitionValue`] |
@@ -37,6 +37,8 @@ pub(crate) enum Key {
     Level,
     Metadata,
     Ids,
+    /// It sorts before the requests. So version 0.2 stops at this unknown key, and asks for the newer
+    /// version; at an unknown outcome it would tell the operator to rebuild the node.
     Tier,
     Node(NodeId),
     Topic(TopicId),
@@ -61,7 +63,7 @@ impl StateKey for Key {
             Key::Level => b"level".to_vec(),
             Key::Metadata => b"metadata".to_vec(),
             Key::Ids => b"ids".to_vec(),
-            Key::Tier => b"tier".to_vec(),
+            Key::Tier => b"object-store".to_vec(),
             Key::Node(node) => [NODE, &node.0.to_be_bytes()].concat(),
             Key::Topic(topic) => [TOPIC, &topic.0.to_be_bytes()].concat(),
             Key::Partition(topic, index) => [PARTITION, &topic.0.to_be_bytes(), &index.0.to_be_bytes()].concat(),
@@ -90,7 +92,7 @@ impl Key {
         if bytes == b"ids" {
             return Some(Key::Ids);
         }
-        if bytes == b"tier" {
+        if bytes == b"object-store" {
             return Some(Key::Tier);
         }
         if let Some(rest) = bytes.strip_prefix(NODE) {
@@ -272,7 +274,7 @@ mod tests {
         assert_eq!(Key::Metadata.encode(), b"metadata");
         assert_eq!(Key::Level.encode(), b"level");
         assert_eq!(Key::Ids.encode(), b"ids");
-        assert_eq!(Key::Tier.encode(), b"tier");
+        assert_eq!(Key::Tier.encode(), b"object-store");
         assert_eq!(Key::Node(NodeId(0x0102)).encode(), b"node/\0\0\x01\x02");
         assert_eq!(Key::Topic(TopicId(3)).encode(), b"topic/\0\0\0\0\0\0\0\x03");
         let partition = Key::Partition(TopicId(3), PartitionIndex(4));

@@ -76,10 +76,10 @@ fn golden_values() {
     let topics = [make("t", &[ON]), make("c", &[COMPACT]), alter("c", &[DELETE])];
     let catalogue = after([raise(LEVEL), store((1 << 64) + 2)].into_iter().chain(topics));
     let entries = Store::from_iter(catalogue.entries());
-    assert_eq!(entries[&b"tier"[..]], [9, 1, 0, 0, 0, 0, 0, 0, 0, 0x11, 2, 0, 0, 0, 0, 0, 0, 0]);
+    assert_eq!(entries[&b"object-store"[..]], [9, 1, 0, 0, 0, 0, 0, 0, 0, 0x11, 2, 0, 0, 0, 0, 0, 0, 0]);
     assert!(entries[&b"topic/\0\0\0\0\0\0\0\x01"[..]].ends_with(&[0x48, 1]));
     assert!(entries[&b"topic/\0\0\0\0\0\0\0\x02"[..]].ends_with(&[0x50, 1]));
-    let without_store = entries.iter().filter(|(key, _)| *key != b"tier");
+    let without_store = entries.iter().filter(|(key, _)| *key != b"object-store");
     assert!(matches!(Catalogue::load(catalogue.applied(), without_store), Err(LoadError::Inconsistent { .. })));
 }
 

@@ -111,6 +111,18 @@ fn tier_old_records(cluster: &Cluster, topic: &str, old: &Path) {
     assert!(read() == before, "the old version reads other records from the store than from the disk");
 }
 
+/// The third node can't start with the old version, and then starts with the new one again.
+fn assert_refused(cluster: &mut Cluster, old: &Path, code: i32, says: &str) {
+    let node = &mut cluster.nodes[2];
+    assert_eq!(node.terminate(), 0);
+    node.set_binary(old);
+    node.start();
+    assert_eq!(node.wait_end(), code, "{}", node.stderr());
+    assert!(node.stderr().contains(says), "{}", node.stderr());
+    node.set_binary(&binary::dlog());
+    cluster.restart(2);
+}
+
 #[test]
 fn the_old_version_can_come_back_until_the_upgrade_is_finished() {
     let new = binary::dlog();
@@ -160,15 +172,9 @@ fn the_old_version_can_come_back_until_the_upgrade_is_finished() {
     assert_eq!(level(&cluster), before + 1);
     assert_eq!(warnings(&cluster), [""; 0]);
     cluster.dlog(["cluster", "finish-upgrade"]).ok().expect_says(&["no upgrade to finish"]);
+    assert_refused(&mut cluster, &old, NEEDS_OPERATOR, "Start this node with the version that the others run");
     tier_old_records(&cluster, OLD, &old);
-    assert_eq!(cluster.nodes[2].terminate(), 0);
-    cluster.nodes[2].set_binary(&old);
-    cluster.nodes[2].start();
-    assert_eq!(cluster.nodes[2].wait_end(), NEEDS_OPERATOR, "{}", cluster.nodes[2].stderr());
-    let said = cluster.nodes[2].stderr();
-    assert!(said.contains("Start this node with the version that the others run"), "{said}");
-    cluster.nodes[2].set_binary(&new);
-    cluster.restart(2);
+    assert_refused(&mut cluster, &old, 1, "start the version that wrote it");
 
     let produced = producing.finish(Duration::from_secs(300));
     produced.assert_all_acked(input.len());
