@@ -35,7 +35,7 @@ const OWN_FILES: &str = "dlog manages its segment and index files itself";
 const ONE_FORMAT: &str = "dlog has one record format";
 const ANY_TIME: &str = "every timestamp is accepted";
 const OWN_RATE: &str = "dlog itself limits how fast replicas catch up";
-const ONE_SWITCH: &str = "`remote.storage.enable=false` stops uploads, and keeps what is in the store";
+const ONE_SWITCH: &str = "`remote.storage.enable=false` stops uploads, and keeps objects";
 
 const CODECS: [(&str, &str); 6] = [
     ("producer", "producer"),

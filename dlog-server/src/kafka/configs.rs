@@ -185,10 +185,10 @@ mod tests {
             ("retention.ms", "9223372036854775807"),
             ("segment.ms", "9223372036854775807"),
             ("message.timestamp.type", "LogAppendTime"),
+            ("local.retention.ms", "-2"),
             ("min.insync.replicas", "1"),
             ("leader.replication.throttled.replicas", ""),
             ("compression.type", "producer"),
-            ("local.retention.ms", "-2"),
             ("message.downconversion.enable", "false"),
         ];
         let told = told(&given);

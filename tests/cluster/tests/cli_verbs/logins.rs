@@ -1,5 +1,6 @@
 //! Every command works on a closed cluster that has records, by certificate and by token.
 
+use crate::tier::{self, Folder};
 use dlog_cluster_tests::{Cluster, Turn, Verb};
 use std::io::{BufRead, BufReader, Read, Write};
 use std::net::TcpStream;
@@ -7,7 +8,7 @@ use std::path::Path;
 use std::process::Stdio;
 
 /// Commands that send no request to a cluster.
-const LOCAL: [&str; 13] = [
+const LOCAL: [&str; 14] = [
     "dev",
     "serve",
     "cert new",
@@ -19,6 +20,7 @@ const LOCAL: [&str; 13] = [
     "inspect journal",
     "inspect log",
     "verify",
+    "tier recover",
     "completions",
     "version",
 ];
@@ -46,6 +48,9 @@ const REMOTE: &[&str] = &[
     "produce ME-2 --transactional-id ME",
     "transaction list",
     "transaction describe ME",
+    "tier check",
+    "topic alter ME-2 --config remote.storage.enable=true",
+    "tier status ME-2",
     "partition list",
     "partition transfer ME/0 --to n1",
     "partition move ME/0 --replicas n1 --dry-run",
@@ -74,7 +79,7 @@ const REMOTE: &[&str] = &[
     "bench produce --duration 100ms --warm-up 0s",
     "bench latency --duration 100ms --warm-up 0s",
     "bench transaction --duration 100ms --warm-up 0s --topic ME-2",
-    "bench consume --duration 100ms --topic ME",
+    "bench consume --duration 2s --topic ME",
 ];
 
 /// Commands that the cluster judges and refuses as unsafe: it has only one node, and the transaction
@@ -109,7 +114,8 @@ fn every_command_is_listed_here() {
 #[test]
 fn every_command_works_by_certificate_and_by_token() {
     let turn = Turn::take("cli-logins");
-    let mut cluster = Cluster::start_closed(turn.dir(), 1, &[]);
+    let store = Folder::new(turn.dir()).url();
+    let mut cluster = Cluster::start_closed(turn.dir(), 1, &tier::flags(&store));
     let token = turn.dir().join("root.login");
     cluster.dlog(["user", "create", "root", "--role", "admin", "--save"]).args([&token]).ok();
     run_all(&cluster, "certificate", turn.dir());
