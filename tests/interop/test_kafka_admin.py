@@ -57,7 +57,7 @@ def in_kafkas_words(settings):
     values = {"create": "CreateTime", "append": "LogAppendTime"}
 
     def value_of(name, value):
-        unlimited = "-1" if name.startswith("retention.") else str(2**63 - 1)
+        unlimited = "-1" if name.startswith(("retention.", "local.retention.")) else str(2**63 - 1)
         return unlimited if value == "unlimited" else values.get(value, value)
 
     return {names.get(name, name): value_of(name, value) for name, value in settings.items()}
