@@ -69,6 +69,8 @@ def refused_joins(s):
 def invitations(s):
     a = Member(s, "a")
     a.learn(s.check("id required", a.join()))
+    # Kafka answers the join before its new group is committed, and describes only committed ones.
+    until(lambda: described(s, a.group)["GroupState"] != "Dead", "the group")
     s.check("invited", describe_groups(a.group))
     s.check("heartbeat", a.heartbeat())
     s.check("leaves", a.leave())
