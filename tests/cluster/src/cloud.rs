@@ -48,6 +48,12 @@ impl Cloud {
         let mut server = Process::start(&mut command, &dir.join("stderr"));
         wait_for_page(&mut server, master, "/dir/assign", 200);
         wait_for_page(&mut server, s3, "/", 403);
+        // For some twenty seconds after its start it holds the first write to a bucket back.
+        let mut write = Command::new("curl");
+        write.args(["--silent", "--show-error", "--fail", "--noproxy", "*", "--max-time", "60", "--retry", "3"]);
+        write.args(["--aws-sigv4", "aws:amz:us-east-1:s3", "--user", &format!("{ACCOUNT}:{SECRET}")]);
+        write.args(["--header", "x-amz-content-sha256: UNSIGNED-PAYLOAD", "--request", "PUT", "--data", "ready"]);
+        output(write.arg(format!("http://127.0.0.1:{s3}/history/ready")));
         let mut cloud = Cloud::new(server, s3, "s3://history/dlog", "", &keys);
         cloud.leftovers = sockets;
         Some(cloud)
