@@ -5,6 +5,7 @@ use crate::proxy::Proxy;
 use crate::{Turn, ports, scrape, wait};
 use std::path::{Path, PathBuf};
 use std::process::Command;
+use tempfile::TempDir;
 
 /// The secret key of the store. Azure wants it in Base64.
 pub const SECRET: &str = "dGhlIHNlY3JldCBvZiB0aGUgdGVzdHMh";
@@ -23,18 +24,33 @@ pub struct Cloud {
     pub env: Vec<(String, String)>,
     pub proxy: Proxy,
     _server: Process,
+    /// The server's folder, if it isn't below the test's.
+    _dir: Option<TempDir>,
     /// What the server leaves outside of its folder.
     leftovers: Vec<String>,
 }
 
 impl Cloud {
-    /// SeaweedFS, which creates a bucket at the first PUT. `None` if the test is skipped.
+    /// SeaweedFS, which creates any bucket at its first PUT. `None` if the test is skipped.
     pub fn s3(turn: &Turn) -> Option<Cloud> {
-        let (weed, dir) = (install("seaweedfs.sh")?, folder(turn));
+        Some(Cloud::seaweedfs(Command::new(install("seaweedfs.sh")?), &folder(turn)))
+    }
+
+    /// The same for measurements. A real store has its own machines, so this one keeps its files in
+    /// memory, where they delay no node's sync, and has a low priority.
+    pub fn s3_apart() -> Option<Cloud> {
+        let mut command = Command::new("nice");
+        command.arg(install("seaweedfs.sh")?);
+        let dir = TempDir::with_prefix_in("dlog-store-", "/dev/shm").expect("a folder in memory");
+        let mut cloud = Cloud::seaweedfs(command, dir.path());
+        cloud._dir = Some(dir);
+        Some(cloud)
+    }
+
+    fn seaweedfs(mut command: Command, dir: &Path) -> Cloud {
         let keys = [("AWS_ACCESS_KEY_ID", ACCOUNT), ("AWS_SECRET_ACCESS_KEY", SECRET), ("AWS_REGION", "us-east-1")];
-        let mut command = Command::new(weed);
         // Relative paths, because that of a socket must be short.
-        command.current_dir(&dir).envs(keys);
+        command.current_dir(dir).envs(keys);
         command.args(["server", "-dir=.", "-filer", "-filer.localSocket=filer.sock", "-s3", "-s3.localSocket=s3.sock"]);
         command.args(["-ip=127.0.0.1", "-ip.bind=127.0.0.1", "-master.telemetry=false", "-s3.port.iceberg=0"]);
         command.args(["-volume.max=100", "-master.volumeSizeLimitMB=1024"]);
@@ -56,7 +72,7 @@ impl Cloud {
         output(write.arg(format!("http://127.0.0.1:{s3}/history/ready")));
         let mut cloud = Cloud::new(server, s3, "s3://history/dlog", "", &keys);
         cloud.leftovers = sockets;
-        Some(cloud)
+        cloud
     }
 
     /// Azurite, with an empty container. `None` if the test is skipped.
@@ -83,7 +99,7 @@ impl Cloud {
         let endpoint = format!("http://127.0.0.1:{}{path}", proxy.port());
         let env = keys.iter().chain(&[("NO_PROXY", "127.0.0.1")]);
         let env = env.map(|(name, value)| (name.to_string(), value.to_string())).collect();
-        Cloud { url, endpoint, env, proxy, _server: server, leftovers: Vec::new() }
+        Cloud { url, endpoint, env, proxy, _server: server, _dir: None, leftovers: Vec::new() }
     }
 }
 

@@ -36,7 +36,7 @@ fn create_tiered(cluster: &Cluster) -> Load {
 #[test]
 fn a_failing_store_delays_no_ack_and_loses_nothing() {
     let turn = Turn::alone("tier-faults");
-    let Some(cloud) = Cloud::s3(&turn) else { return };
+    let Some(cloud) = Cloud::s3_apart() else { return };
     let cluster = start(&turn, &cloud, 3, &[]);
     let mut load = create_tiered(&cluster);
     load.fill(12 * MIB);
@@ -80,29 +80,40 @@ fn a_failing_store_delays_no_ack_and_loses_nothing() {
 fn uploads_and_old_reads_delay_no_ack() {
     const READ_RATE: u64 = 10 * MB;
     let turn = Turn::alone("tier-acks");
-    let Some(cloud) = Cloud::s3(&turn) else { return };
+    let Some(cloud) = Cloud::s3_apart() else { return };
     // Smaller than the history, so that each round fetches it again.
-    let cluster = start(&turn, &cloud, 3, &["--tier-cache", "32MiB"]);
+    let mut cluster = start(&turn, &cloud, 3, &["--tier-cache", "32MiB"]);
     let histories = ["local-history", "tiered-history"].map(|topic| {
         let mut history = Load::create(&cluster, topic, 1, 32 << 10);
-        history.fill(scaled(50 * MB));
+        // A follower drops only segments that have ended.
+        cluster.dlog(["topic", "alter", topic, "--config", "segment.bytes=4MiB"]).ok();
+        history.fill(scaled(100 * MB));
         history
     });
     offload(&cluster, histories[1].topic);
+    // Or it would answer from its cache of recent records.
+    assert_eq!(cluster.nodes[0].terminate(), 0);
+    cluster.restart(0);
     let mut loads = [Load::create(&cluster, "local", 3, RECORD_BYTES), create_tiered(&cluster)];
-    cluster.dlog(["topic", "alter", "local", "--config", "segment.bytes=1MiB"]).ok();
+    // Both sides delete segments at the same rate.
+    cluster
+        .dlog(["topic", "alter", "local", "--config", "segment.bytes=1MiB", "--config", "retention.bytes=2MiB"])
+        .ok();
+    cluster.wait_healthy();
 
     let (mut acks, before) = ([Vec::new(), Vec::new()], cloud.proxy.traffic());
-    for side in [0, 1].repeat(4) {
+    for side in [0, 1].repeat(3) {
         acks[side].extend(loads[side].write_during(RATE, || histories[side].check_at(READ_RATE, "n1")));
     }
     let [local, tiered] = acks.map(p99);
     let (ratio, after) = (tiered.div_duration_f64(local), cloud.proxy.traffic());
+    let downloaded = after.downloaded_bytes - before.downloaded_bytes;
     eprintln!(
         "acks: p99 {local:.1?} without tiering, {tiered:.1?} beside {} uploads and {} MB of downloads ({ratio:.2} times)",
         after.uploads - before.uploads,
-        (after.downloaded_bytes - before.downloaded_bytes) / MB
+        downloaded / MB
     );
     cluster.finish();
+    assert!(!full() || downloaded >= 2 * histories[1].bytes(), "the old records didn't come from the store");
     assert!(!full() || ratio <= RATIO_MAX);
 }

@@ -55,12 +55,13 @@ fn largest(data_dirs: &[PathBuf]) -> u64 {
 #[test]
 fn disks_stay_small_and_nothing_is_lost() {
     let turn = Turn::alone("tier-kills");
-    let Some(cloud) = Cloud::s3(&turn) else { return };
+    let Some(cloud) = Cloud::s3_apart() else { return };
     // Also makes each step last until the blow falls.
     cloud.proxy.delay(Duration::from_millis(30));
     let mut cluster = start(&turn, &cloud, 3, &[]);
     let data_dirs = Vec::from_iter((0..3).map(|node| cluster.data_dir(node).to_owned()));
-    let (local, segment, rate) = (scaled(64 * MIB), scaled(16 * MIB), short_or_full(MB, 25 * MB));
+    // A rate that the store takes on two shared cores. A faster producer would fill the disks.
+    let (local, segment, rate) = (scaled(64 * MIB), scaled(16 * MIB), short_or_full(MB, 10 * MB));
     let mut load = Load::create(&cluster, TOPIC, 1, 32 << 10);
     enable(&cluster, TOPIC, &[&format!("local.retention.bytes={local}"), &format!("segment.bytes={segment}")]);
 

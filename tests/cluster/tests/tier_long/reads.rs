@@ -14,7 +14,7 @@ const RECORD_BYTES: u64 = 32 << 10;
 #[test]
 fn one_reader_is_fast() {
     let turn = Turn::alone("tier-one-reader");
-    let Some(cloud) = Cloud::s3(&turn) else { return };
+    let Some(cloud) = Cloud::s3_apart() else { return };
     let cluster = start(&turn, &cloud, 1, &["--tier-rate", "1GiB"]);
     let mut load = Load::create(&cluster, TOPIC, 1, RECORD_BYTES);
     load.fill(scaled(500 * MB));
@@ -48,7 +48,7 @@ fn many_readers_share_the_cache() {
     const READERS: u32 = 200;
     const CACHE: u64 = 128 * MIB;
     let turn = Turn::alone("tier-many-readers");
-    let Some(cloud) = Cloud::s3(&turn) else { return };
+    let Some(cloud) = Cloud::s3_apart() else { return };
     let mut cluster = start(&turn, &cloud, 1, &["--tier-rate", "1GiB", "--tier-cache", &format!("{CACHE}B")]);
     let mut load = Load::create(&cluster, TOPIC, READERS, RECORD_BYTES);
     load.fill(scaled(800 * MB));
