@@ -5,6 +5,8 @@
 //! continues at the next offset, if necessary on another replica.
 
 mod added;
+mod advancing;
+mod decrypting;
 pub(crate) mod position;
 mod range;
 mod reader;
@@ -13,11 +15,12 @@ pub(crate) mod turns;
 use crate::admin::topic_name;
 use crate::client::Client;
 use crate::deadline::Deadline;
+use crate::encryption::Opener;
 use crate::error::Error;
 use crate::metadata::{NodeInfo, Topic};
 use added::Added;
 use dlog_core::limits::{CONSUME_ANSWER_BYTES_MAX, PARTITIONS_PER_TOPIC_MAX};
-use dlog_core::{ErrorCode, NodeId, Offset, PartitionIndex, Record, TimestampMs, TopicId};
+use dlog_core::{ErrorCode, NodeId, Offset, PartitionIndex, Record, TimestampMs, TopicId, TopicName};
 use reader::{Chunk, Reader};
 use std::collections::{BTreeMap, VecDeque};
 use std::pin::Pin;
@@ -176,6 +179,7 @@ pub struct ConsumedRecord {
 #[derive(Debug)]
 pub struct Consumer {
     topic: TopicId,
+    name: TopicName,
     chunks: mpsc::Receiver<Result<Chunk, Error>>,
     current: VecDeque<ConsumedRecord>,
     warnings: Vec<String>,
@@ -186,6 +190,9 @@ pub struct Consumer {
     chunk_end: Option<(u32, Offset)>,
     /// The positions that gaps have moved since a group last took them.
     pub(crate) passed: BTreeMap<u32, Offset>,
+    /// Whether the client's selection leaves out records or values.
+    is_selective: bool,
+    opener: Option<Box<Opener>>,
     _readers: JoinSet<()>,
 }
 
@@ -263,16 +270,18 @@ impl Consumer {
                 readers.spawn(reader.run(ahead.clone(), sender.clone()));
             }
         }
-        let (topic, current, chunk_end, passed) = (topic.id, VecDeque::new(), None, BTreeMap::new());
         Ok(Consumer {
-            topic,
+            topic: topic.id,
+            name: topic.name.clone(),
             chunks,
-            current,
+            current: VecDeque::new(),
             warnings,
             failed: false,
             positions,
-            chunk_end,
-            passed,
+            chunk_end: None,
+            passed: BTreeMap::new(),
+            is_selective: !client.selection().is_everything(),
+            opener: None,
             _readers: readers,
         })
     }
@@ -315,8 +324,8 @@ impl Stream for Consumer {
 
     fn poll_next(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Option<Self::Item>> {
         loop {
-            if let Some(record) = self.current.pop_front() {
-                return Poll::Ready(Some(Ok(record)));
+            if let Some(next) = self.next_of_chunk() {
+                return Poll::Ready(Some(next));
             }
             if self.failed {
                 return Poll::Ready(None);
@@ -324,6 +333,7 @@ impl Stream for Consumer {
             match ready!(self.chunks.poll_recv(context)) {
                 Some(Ok(chunk)) => {
                     self.warnings.extend(chunk.warning);
+                    self.note_move(chunk.moved);
                     let end = chunk.records.back().map(|last| (last.partition, last.offset.plus(1)));
                     let end = end.or(chunk.passed);
                     self.passed.extend(chunk.passed);

@@ -1,6 +1,7 @@
 //! [`Error`]: the error type of this crate.
 
-use dlog_core::{ErrorCode, ErrorDetail, NodeId, Outcome, Stage};
+use crate::encryption::Unverified;
+use dlog_core::{ErrorCode, ErrorDetail, ErrorReason, NodeId, Outcome, Stage};
 use std::fmt;
 use std::sync::Arc;
 
@@ -18,12 +19,13 @@ use std::sync::Arc;
 pub struct Error {
     detail: Arc<ErrorDetail>,
     cause: Option<Arc<Error>>,
+    unverified: Option<Arc<Unverified>>,
 }
 
 impl Error {
     /// Wraps the details of an error, such as one that a node returned to a direct gRPC call.
     pub fn new(detail: ErrorDetail) -> Error {
-        Error { detail: Arc::new(detail), cause: None }
+        Error { detail: Arc::new(detail), cause: None, unverified: None }
     }
 
     /// An error that the client itself found. The request was not applied.
@@ -40,7 +42,7 @@ impl Error {
         let stage = last.as_ref().map_or(Stage::Client, Error::stage);
         let mut detail = ErrorDetail::new(ErrorCode::Timeout, stage, outcome, message);
         detail.node = last.as_ref().and_then(|last| last.detail.node.clone());
-        Error { detail: Arc::new(detail), cause: last.map(Arc::new) }
+        Error { detail: Arc::new(detail), cause: last.map(Arc::new), unverified: None }
     }
 
     /// This timeout of `what`, given that an attempt before it may have been applied.
@@ -51,6 +53,17 @@ impl Error {
     /// The kind of error. Match on this rather than on the message, which may change.
     pub fn code(&self) -> ErrorCode {
         self.detail.code
+    }
+
+    /// The exact kind of error, if the [`code`](Error::code) is only the nearest one.
+    pub fn reason(&self) -> Option<ErrorReason> {
+        self.detail.reason
+    }
+
+    /// The record that a reader couldn't verify, and why, if the reason is
+    /// [`ErrorReason::Unverified`].
+    pub fn unverified(&self) -> Option<&Unverified> {
+        self.unverified.as_deref()
     }
 
     /// The stage of the request at which the error occurred.
@@ -88,6 +101,9 @@ impl Error {
     /// A suggestion for the user, if there is one for the error's code or that of its cause. It is
     /// a clause without a full stop.
     pub fn hint(&self) -> Option<&'static str> {
+        if let Some(unverified) = self.unverified() {
+            return Some(unverified.cause.hint());
+        }
         Some(match self.cause.as_deref().map_or(self.code(), Error::code) {
             ErrorCode::UnknownTopic => "see `dlog topic list`, or make it with `dlog topic create`",
             ErrorCode::UnknownPartition => "see `dlog topic describe`",
@@ -127,6 +143,13 @@ pub(crate) fn is_retryable(detail: &ErrorDetail) -> bool {
 impl From<ErrorDetail> for Error {
     fn from(detail: ErrorDetail) -> Error {
         Error::new(detail)
+    }
+}
+
+impl From<Unverified> for Error {
+    fn from(unverified: Unverified) -> Error {
+        let detail = ErrorDetail::rejected(ErrorCode::CorruptData, Stage::Client, unverified.to_string());
+        Error { unverified: Some(Arc::new(unverified)), ..Error::new(detail.with_reason(ErrorReason::Unverified)) }
     }
 }
 

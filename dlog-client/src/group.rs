@@ -6,6 +6,7 @@ mod reader;
 use crate::client::Client;
 use crate::consumer::{ConsumedRecord, Consumer, ConsumerOptions, Start};
 use crate::deadline::Deadline;
+use crate::encryption::Decryption;
 use crate::error::Error;
 use dlog_core::Offset;
 use reader::{Command, Offsets, Reader};
@@ -71,6 +72,15 @@ impl GroupConsumer {
     pub fn by_hand(mut self) -> GroupConsumer {
         self.is_by_hand = true;
         self
+    }
+
+    /// Verifies and decrypts all records, as [`Consumer::decrypting`] does. The group never commits
+    /// past a record that can't be verified, unless it is [skipped](Decryption::skip_unverified).
+    ///
+    /// # Errors
+    /// As [`Consumer::decrypting`].
+    pub fn decrypting(self, decryption: Decryption) -> Result<GroupConsumer, Error> {
+        Ok(GroupConsumer { consumer: self.consumer.decrypting(decryption)?, ..self })
     }
 
     /// Marks all records that were returned so far as done. Their offsets are committed within a

@@ -34,7 +34,8 @@
 //! To continue where a previous run stopped, read with [`Client::group_consumer`]. For a cluster with
 //! TLS and authentication, connect with [`Client::connect_with`] and a [`Login`]. To write several
 //! records atomically, use [`Client::transactional_producer`]. The crate's `examples` folder has a
-//! program for each, and its file `GUIDE.md` is the full guide.
+//! program for each, and its file `GUIDE.md` is the full guide. To hide values from the cluster, see
+//! [`encryption`].
 
 #![deny(missing_docs)]
 // Users read these pages without private items.
@@ -49,9 +50,11 @@ mod connection;
 mod consumer;
 mod deadline;
 mod direct;
+pub mod encryption;
 mod error;
 mod group;
 pub mod histogram;
+mod ids;
 mod isolation;
 mod login;
 mod metadata;
@@ -61,6 +64,7 @@ pub mod partitioner;
 mod producer;
 mod retry;
 mod security;
+mod selection;
 mod stream_permits;
 
 /// The state machines of this crate, without sockets, tasks and clocks, so that the simulator runs
@@ -76,10 +80,14 @@ pub mod machines {
     pub use crate::retry::{Next, Retry, Tries};
 }
 
+#[doc(hidden)]
+pub use admin::batches::StoredBatches;
 pub use admin::{Admin, NewTopic};
 pub use client::Client;
 pub use consumer::{ConsumedRecord, Consumer, ConsumerOptions, End, OnGap, ReadLevel, Start};
-pub use dlog_core::{Codec, ErrorCode, Header, Offset, Outcome, Record, Stage, TimestampMs};
+pub use dlog_core::filter::{Condition, Filter, FilterError, Selection, Test};
+pub use dlog_core::unique_id::IdParts;
+pub use dlog_core::{Codec, ErrorCode, ErrorReason, Header, Offset, Outcome, Record, Stage, TimestampMs};
 pub use dlog_protocol::token::{NotAToken, Token};
 pub use dlog_protocol::{Acks, ClusterId, Isolation, v1};
 pub use error::Error;

@@ -6,6 +6,7 @@
 //! busy. The bytes of unacknowledged records are limited: at the limit, `send` waits.
 
 mod driver;
+mod encrypting;
 mod in_flight;
 mod link;
 pub(crate) mod queue;
@@ -18,6 +19,7 @@ use crate::backoff::random_seed;
 use crate::client::Client;
 use crate::clock::Clock;
 use crate::deadline::Deadline;
+use crate::encryption::Encryption;
 use crate::error::Error;
 use crate::metadata::Topic;
 use crate::partitioner::{Sticky, partition_for_key};
@@ -152,6 +154,7 @@ pub(crate) struct Shared {
     stops: bool,
     /// The error of the record at which the producer stopped.
     stopped: watch::Sender<Option<Error>>,
+    encryption: Option<Encryption>,
 }
 
 /// Where an acknowledged record was written.
@@ -197,6 +200,10 @@ fn runtime_ended() -> Error {
 
 impl Producer {
     pub(crate) fn new(client: Client, options: ProducerOptions, stops: bool) -> Result<Producer, Error> {
+        Producer::with(client, options, stops, None)
+    }
+
+    fn with(client: Client, options: ProducerOptions, stops: bool, keys: Option<Encryption>) -> Result<Self, Error> {
         options.check()?;
         if stops && !options.idempotent {
             let message =
@@ -211,6 +218,7 @@ impl Producer {
             room: Arc::new(Semaphore::new(options.in_flight_bytes)),
             stops,
             stopped: watch::Sender::new(None),
+            encryption: keys,
             options,
         };
         let inner = Inner {
@@ -250,8 +258,7 @@ impl Producer {
         mut record: Record,
     ) -> Result<(Arc<Topic>, PartitionIndex, Pending, Delivery), Error> {
         let name = topic_name(topic)?;
-        ready_to_go(&mut record)?;
-        let cost = cost(&record);
+        let cost = self.inner.shared.ready(&name, &mut record)?;
         let (topic, room, deadline) = self.admit(&name, partition, cost).await?;
         let partition = self.choose(&topic, partition, &record, cost)?;
         let (reply, answer) = oneshot::channel();
@@ -274,17 +281,13 @@ impl Producer {
     /// Those of [`Producer::send`]. If one record is refused, none is sent.
     pub async fn send_all(&self, topic: &str, mut records: Vec<(Option<u32>, Record)>) -> Result<Deliveries, Error> {
         let name = topic_name(topic)?;
-        let mut all = 0;
-        for (_, record) in &mut records {
-            ready_to_go(record)?;
-            all += cost(record);
-        }
+        let costs = records.iter_mut().map(|(_, record)| self.inner.shared.ready(&name, record));
+        let costs = costs.collect::<Result<Vec<usize>, Error>>()?;
         let highest = records.iter().filter_map(|(partition, _)| *partition).max();
-        let (topic, mut room, deadline) = self.admit(&name, highest, all).await?;
+        let (topic, mut room, deadline) = self.admit(&name, highest, costs.iter().sum()).await?;
         let (call, deliveries) = Call::new(records.len());
         let mut queues: BTreeMap<PartitionIndex, Vec<Pending>> = BTreeMap::new();
-        for (number, (partition, record)) in records.into_iter().enumerate() {
-            let cost = cost(&record);
+        for (number, ((partition, record), cost)) in records.into_iter().zip(costs).enumerate() {
             let partition = self.choose(&topic, partition, &record, cost)?;
             // If the records cost more than the producer's limit, the first ones hold all of the
             // capacity.
@@ -420,6 +423,15 @@ impl Producer {
 }
 
 impl Shared {
+    /// Checks a record, and gives it a time if it has none. Returns its cost as it will be sent.
+    fn ready(&self, topic: &TopicName, record: &mut Record) -> Result<usize, Error> {
+        record.check().map_err(|error| Error::rejected(ErrorCode::BatchTooLarge, error.to_string()))?;
+        if record.timestamp == TimestampMs::NONE {
+            record.timestamp = now();
+        }
+        Ok(cost(record) + self.encryption.as_ref().map_or(Ok(0), |encryption| encryption.check(topic, record))?)
+    }
+
     /// The producer id that queues begin with, taken when the first batch needs it.
     async fn shared_id(&self, deadline: Deadline) -> Result<ProducerId, Error> {
         self.id.get_or_try_init(|| self.new_id(deadline)).await.copied()
@@ -457,15 +469,6 @@ fn note_first(errors: &watch::Sender<Option<Error>>, error: &Error) -> bool {
         stored.get_or_insert_with(|| error.clone());
         is_first
     })
-}
-
-/// Checks a record, and gives it a time if it has none.
-fn ready_to_go(record: &mut Record) -> Result<(), Error> {
-    record.check().map_err(|error| Error::rejected(ErrorCode::BatchTooLarge, error.to_string()))?;
-    if record.timestamp == TimestampMs::NONE {
-        record.timestamp = now();
-    }
-    Ok(())
 }
 
 /// A record's share of the bytes in flight.

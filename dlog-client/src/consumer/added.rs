@@ -42,6 +42,8 @@ impl Added {
             match found {
                 Ok(found) => {
                     for (partition, range) in found {
+                        let begins = Chunk { moved: Some((partition.0, range.position.next)), ..Chunk::default() };
+                        chunks.send(Ok(begins)).await.unwrap_or(());
                         let (client, topic, options) = (self.client.clone(), self.topic.clone(), self.options.clone());
                         let reader = Reader::new(client, topic, partition, range, self.node.clone(), options);
                         readers.spawn(reader.run(self.ahead.clone(), chunks.clone()));

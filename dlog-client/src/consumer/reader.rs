@@ -41,8 +41,10 @@ pub(crate) struct Chunk {
     pub(crate) records: VecDeque<ConsumedRecord>,
     /// A warning for the caller's user about an event before these records.
     pub(crate) warning: Option<String>,
-    /// Only without records: a partition, and the offset to which a gap has moved its position.
+    /// Only without records: a partition, and the offset to which a gap or a filter has moved its position.
     pub(crate) passed: Option<(u32, Offset)>,
+    /// A partition, and the offset at which it is read from now on: after a jump, or once it is added.
+    pub(crate) moved: Option<(u32, Offset)>,
 }
 
 /// One partition's reading.
@@ -155,8 +157,9 @@ impl Reader {
         if next != self.position.next {
             let warning = jumped(self.topic.name.as_str(), self.partition, self.position.next, next);
             self.position.next = next;
+            let chunk = Chunk { warning: Some(warning), moved: Some((self.partition.0, next)), ..Chunk::default() };
             // If the consumer is gone, sending the next chunk fails and ends the reader.
-            chunks.send(Ok(Chunk { warning: Some(warning), ..Chunk::default() })).await.unwrap_or(());
+            chunks.send(Ok(chunk)).await.unwrap_or(());
         }
         Ok(error)
     }
@@ -239,7 +242,7 @@ impl Reader {
         let advances = answer.next_offset > handed_on.0;
         loop {
             let mut chunk = Chunk::default();
-            let taken = self.take(&mut batches, &mut chunk.records);
+            let taken = self.take(&mut batches, answer.filtered, &mut chunk.records);
             let end = chunk.records.back().map(|last| last.offset.plus(1));
             // Intact records are passed on even if damaged ones follow. The next attempt begins
             // after them.
@@ -313,9 +316,10 @@ impl Reader {
 
     /// Whether there was more to read than the answer holds.
     fn has_more(&self, answer: &v1::ConsumeResponse) -> bool {
-        let bytes: usize = answer.batches.iter().map(Bytes::len).sum();
+        let bytes = answer.batches.iter().map(Bytes::len).sum::<usize>().max(answer.scanned_bytes as usize);
         // The next batch, which didn't fit into the answer, may be as large as this one.
-        answer.next_offset < answer.high_watermark && 2 * bytes >= self.options.max_bytes.min(CONSUME_ANSWER_BYTES_MAX)
+        answer.next_offset < answer.high_watermark
+            && bytes >= self.options.max_bytes.min(CONSUME_ANSWER_BYTES_MAX).div_ceil(2)
     }
 
     /// A response was passed on, so the wait for the next one begins. With `follow`, that wait is
@@ -333,16 +337,28 @@ impl Reader {
     }
 
     /// Takes the new records of the first batches, about [`CHUNK_BYTES`] at most, and removes those
-    /// batches. On an error the records before the bad one were taken.
-    fn take(&mut self, batches: &mut &[Bytes], records: &mut VecDeque<ConsumedRecord>) -> Result<(), Error> {
+    /// batches. On an error the records before the bad one were taken. Applies the client's selection
+    /// unless the node has.
+    fn take(
+        &mut self,
+        batches: &mut &[Bytes],
+        is_filtered: bool,
+        records: &mut VecDeque<ConsumedRecord>,
+    ) -> Result<(), Error> {
         let (partition, mut found, mut bytes) = (self.partition.0, Vec::new(), 0);
+        let selection = Some(self.client.selection()).filter(|selection| !is_filtered && !selection.is_everything());
         while bytes < CHUNK_BYTES
             && let Some(batch) = batches.split_off(..1)
         {
             let taken = self.position.take(batch, &mut found);
             for OffsetRecord { offset, record } in found.drain(..) {
+                // Records that are left out count too: they share a buffer with the others.
                 bytes += decoded_bytes(&record);
-                records.push_back(ConsumedRecord { partition, offset, record });
+                let record = match selection {
+                    Some(selection) => selection.apply(record),
+                    None => Some(record),
+                };
+                records.extend(record.map(|record| ConsumedRecord { partition, offset, record }));
             }
             taken.map_err(|error| self.unreadable(error))?;
         }

@@ -10,6 +10,7 @@ use super::{Delivered, Shared, note_first};
 use crate::backoff::random_seed;
 use crate::clock::TICK;
 use crate::deadline::Deadline;
+use crate::encryption::Sealer;
 use crate::error::Error;
 use crate::metadata::Topic;
 use dlog_core::transaction::ProducerEpoch;
@@ -20,6 +21,7 @@ use std::collections::BTreeMap;
 use std::future::Future;
 use std::pin::Pin;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use tokio::sync::{OwnedSemaphorePermit, mpsc, oneshot, watch};
 use tokio::time::Instant;
 
@@ -43,6 +45,8 @@ pub(crate) struct OpenTransaction {
     pub(crate) producer: ProducerEpoch,
     /// The first error of a record. It stops the transaction's queues, and not the producer.
     pub(crate) failure: watch::Sender<Option<Error>>,
+    /// Set once the commit is certain, before the next transaction begins.
+    pub(crate) is_committed: Arc<AtomicBool>,
 }
 
 /// A record on its way to the queue.
@@ -105,6 +109,7 @@ pub(crate) struct Driver {
     /// The error that stopped the producer or the transaction. It may come from any of their queues.
     stopped: watch::Receiver<Option<Error>>,
     transaction: Option<OpenTransaction>,
+    sealer: Option<Box<Sealer>>,
 }
 
 impl Driver {
@@ -132,6 +137,7 @@ impl Driver {
             stops: shared.stops.then_some(options.timeout),
         });
         let stopped = shared.stopped.subscribe();
+        let sealer = shared.encryption.clone().map(|keys| Box::new(Sealer::of(keys, topic.name.clone(), partition.0)));
         let driver = Driver {
             shared,
             topic: topic.name.clone(),
@@ -149,6 +155,7 @@ impl Driver {
             finding: None,
             stopped,
             transaction: None,
+            sealer,
         };
         tokio::spawn(driver.run());
         sender
@@ -169,6 +176,8 @@ impl Driver {
                 return;
             }
             let wake = self.queue.wake_at(now).map(|at| self.shared.clock.instant(at.min(now.plus(TICK))));
+            // An idle queue, too, forgets its data key in time.
+            let wake = wake.or_else(|| self.sealer.as_ref()?.expires().map(Instant::from_std));
             let goes_on = self.queue.stopped().is_none();
             tokio::select! {
                 biased;
@@ -196,6 +205,7 @@ impl Driver {
 
     /// Runs one turn of the queue, and another one whenever a link turned out to be closed.
     fn turn(&mut self) -> MonotonicTime {
+        self.expire_data_key();
         loop {
             if self.link.as_ref().is_some_and(|link| link.is_closed()) {
                 self.queue.link_closed();
@@ -214,7 +224,14 @@ impl Driver {
         }
     }
 
+    fn expire_data_key(&mut self) {
+        if let Some(sealer) = &mut self.sealer {
+            sealer.expire(std::time::Instant::now());
+        }
+    }
+
     fn take(&mut self, command: Command) {
+        self.expire_data_key();
         match command {
             Command::Record(pending) => self.give(self.shared.clock.now(), pending),
             Command::Records(records) => {
@@ -225,16 +242,29 @@ impl Driver {
             Command::Begin(transaction) => {
                 self.queue.begin_transaction(transaction.producer);
                 self.stopped = transaction.failure.subscribe();
-                self.transaction = Some(transaction);
+                let previous = self.transaction.replace(transaction);
+                // Readers never get the numbers of an aborted transaction.
+                if let Some(sealer) = &mut self.sealer
+                    && previous.is_some_and(|previous| !previous.is_committed.load(Ordering::Acquire))
+                {
+                    sealer.rotate();
+                }
             }
         }
     }
 
-    fn give(&mut self, now: MonotonicTime, Pending { record, deadline, reply, room }: Pending) {
+    fn give(&mut self, now: MonotonicTime, Pending { mut record, deadline, reply, room }: Pending) {
         let cost = room.num_permits();
         match &mut self.room {
             Some(held) => held.merge(room),
             None => self.room = Some(room),
+        }
+        // A queue that has stopped refuses the record, so none is sent plain.
+        if let Some(sealer) = &mut self.sealer
+            && self.queue.stopped().is_none()
+            && let Err(error) = sealer.seal_checked(&mut record)
+        {
+            self.queue.stop(&error);
         }
         self.queue.push(now, QueuedRecord { record, cost, deadline, waiter: reply });
     }

@@ -9,12 +9,15 @@ mod session;
 use super::driver::{Command, OpenTransaction};
 use super::{Delivered, Delivery, Producer, ProducerOptions, runtime_ended};
 use crate::client::Client;
+use crate::encryption::Encryption;
 use crate::error::Error;
 use dlog_core::{ErrorCode, Outcome, PartitionIndex, Record, TopicId};
 use dlog_protocol::Acks;
 use session::Session;
 use std::collections::BTreeMap;
 use std::pin::Pin;
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::task::{Context, Poll};
 use std::time::Duration;
 use tokio::sync::{mpsc, oneshot, watch};
@@ -31,12 +34,14 @@ pub struct TransactionOptions {
     /// idempotent, and can't use [`Acks::Leader`]. Default: that of [`ProducerOptions`] with a
     /// linger of 5 ms, which a commit doesn't wait for.
     pub producer: ProducerOptions,
+    /// Encrypts every value, as [`Client::encrypting_producer`] does. Default: none.
+    pub encryption: Option<Encryption>,
 }
 
 impl Default for TransactionOptions {
     fn default() -> TransactionOptions {
         let producer = ProducerOptions { linger: Duration::from_millis(5), ..ProducerOptions::default() };
-        TransactionOptions { timeout: Duration::from_secs(60), producer }
+        TransactionOptions { timeout: Duration::from_secs(60), producer, encryption: None }
     }
 }
 
@@ -51,6 +56,12 @@ impl TransactionOptions {
     #[must_use]
     pub fn with_producer(self, producer: ProducerOptions) -> TransactionOptions {
         TransactionOptions { producer, ..self }
+    }
+
+    /// Sets [`TransactionOptions::encryption`].
+    #[must_use]
+    pub fn with_encryption(self, encryption: Encryption) -> TransactionOptions {
+        TransactionOptions { encryption: Some(encryption), ..self }
     }
 }
 
@@ -100,7 +111,10 @@ impl TransactionalProducer {
             let message = "a transactional producer must be idempotent, and needs acks from a quorum or from all";
             return Err(Error::rejected(ErrorCode::InvalidArgument, message));
         }
-        let producer = Producer::new(client.clone(), options.producer, true)?;
+        let producer = match options.encryption {
+            Some(encryption) => client.encrypting_producer(options.producer, encryption)?,
+            None => client.fail_stop_producer(options.producer)?,
+        };
         Ok(TransactionalProducer { producer, session: Session::open(client.clone(), id, options.timeout).await? })
     }
 
@@ -173,7 +187,8 @@ impl Transaction<'_> {
             Some(open) => open,
             empty => {
                 let producer = session.begin().await?;
-                empty.insert(OpenTransaction { id: session.id().into(), producer, failure: self.failure.clone() })
+                let (id, failure) = (session.id().into(), self.failure.clone());
+                empty.insert(OpenTransaction { id, producer, failure, is_committed: Arc::default() })
             }
         };
         let (topic, partition, pending, delivery) = producer.prepare(topic, partition, record).await?;
@@ -220,7 +235,11 @@ impl Transaction<'_> {
             drop(self.abort().await);
             return Err(error);
         }
-        if self.queues.is_empty() { Ok(()) } else { self.owner.session.commit().await }
+        if let Some(open) = self.open.as_ref().filter(|_| !self.queues.is_empty()) {
+            self.owner.session.commit().await?;
+            open.is_committed.store(true, Ordering::Release);
+        }
+        Ok(())
     }
 
     /// Aborts the transaction. Records that aren't sent yet are dropped.
