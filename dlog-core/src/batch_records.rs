@@ -39,13 +39,18 @@ pub struct Records {
 /// # Errors
 /// [`BatchError`] if the header is wrong or the records can't be decompressed.
 pub fn decode_records(bytes: &Bytes) -> Result<Records, BatchError> {
+    decode_records_within(bytes, STORED_DECOMPRESSED_BYTES_MAX)
+}
+
+/// As [`decode_records`], but decompresses to at most `max` bytes.
+pub(crate) fn decode_records_within(bytes: &Bytes, max: usize) -> Result<Records, BatchError> {
     let header = BatchHeader::decode(bytes)?;
     if header.total_bytes() != bytes.len() {
         return Err(BatchError::Length { said: header.total_bytes(), have: bytes.len() });
     }
     let records = match header.codec() {
         Codec::None => bytes.slice(BATCH_HEADER_BYTES..),
-        codec => decompress_stored(codec, &bytes[BATCH_HEADER_BYTES..])?.into(),
+        codec => decompress_stored(codec, &bytes[BATCH_HEADER_BYTES..], max)?.into(),
     };
     Ok(Records { header, bytes: records, at: 0, number: 0, failed: false })
 }
@@ -102,9 +107,10 @@ pub fn check_compressed(header: &BatchHeader, batch: &[u8]) -> Result<usize, Bat
 
 /// Tries the limit of admission first, because zstd allocates up to the limit if a frame declares
 /// no size.
-fn decompress_stored(codec: Codec, compressed: &[u8]) -> Result<Vec<u8>, CodecError> {
-    match codec.decompress(compressed, decompressed_bytes_max(compressed.len())) {
-        Err(CodecError::TooLarge { .. }) => codec.decompress(compressed, STORED_DECOMPRESSED_BYTES_MAX),
+fn decompress_stored(codec: Codec, compressed: &[u8], max: usize) -> Result<Vec<u8>, CodecError> {
+    let admitted = decompressed_bytes_max(compressed.len());
+    match codec.decompress(compressed, admitted.min(max)) {
+        Err(CodecError::TooLarge { .. }) if admitted < max => codec.decompress(compressed, max),
         done => done,
     }
 }
@@ -172,21 +178,14 @@ impl Records {
         self.header.base_offset.plus(u64::from(self.number))
     }
 
-    fn read(&mut self) -> Result<OffsetRecord, BatchError> {
-        let (span, timestamp) = next_span(&self.header, &self.bytes, &mut self.at, self.number, Rules::Stored)?;
-        // Check this with the last record and not after it, so that no error follows a complete
-        // batch.
-        if self.number + 1 == self.header.record_count {
-            expect_end(&self.bytes, self.at)?;
-        }
-        Ok(OffsetRecord { offset: self.offset(), record: span.record(&self.bytes, timestamp) })
+    /// All records, decompressed.
+    pub(crate) fn bytes(&self) -> &Bytes {
+        &self.bytes
     }
-}
 
-impl Iterator for Records {
-    type Item = Result<OffsetRecord, BatchError>;
-
-    fn next(&mut self) -> Option<Result<OffsetRecord, BatchError>> {
+    /// As the iterator, but returns the record's position and time stamp instead of decoding it.
+    #[inline]
+    pub(crate) fn next_span(&mut self) -> Option<Result<(RecordSpan, TimestampMs), BatchError>> {
         if self.failed || self.number >= self.header.record_count {
             return None;
         }
@@ -194,6 +193,27 @@ impl Iterator for Records {
         self.failed = item.is_err();
         self.number += 1;
         Some(item)
+    }
+
+    #[inline]
+    fn read(&mut self) -> Result<(RecordSpan, TimestampMs), BatchError> {
+        let located = next_span(&self.header, &self.bytes, &mut self.at, self.number, Rules::Stored)?;
+        // Check this with the last record and not after it, so that no error follows a complete
+        // batch.
+        if self.number + 1 == self.header.record_count {
+            expect_end(&self.bytes, self.at)?;
+        }
+        Ok(located)
+    }
+}
+
+impl Iterator for Records {
+    type Item = Result<OffsetRecord, BatchError>;
+
+    fn next(&mut self) -> Option<Result<OffsetRecord, BatchError>> {
+        let offset = self.offset();
+        let located = self.next_span()?;
+        Some(located.map(|(span, timestamp)| OffsetRecord { offset, record: span.record(&self.bytes, timestamp) }))
     }
 
     /// The lower bound is 0, because collections allocate memory by it and the header's count may

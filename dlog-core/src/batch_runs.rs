@@ -10,7 +10,7 @@ use crate::{Codec, Offset, ProducerSequence, TimestampMs, varint};
 use bytes::Bytes;
 
 /// The most bytes of a run before compression, unless it is a single record.
-const RUN_BYTES_MAX: usize = MIB;
+pub(crate) const RUN_BYTES_MAX: usize = MIB;
 /// A shorter run isn't compressed: that would save little, and cost every reader a decoder.
 const COMPRESSED_FROM_BYTES: usize = KIB;
 
@@ -62,17 +62,44 @@ impl SplitBatch {
                 bytes <= RUN_BYTES_MAX && is_near && stays(self.offset_of(span))
             };
             let (run, after) = rest.split_at(rest.iter().take_while(continues).count().max(1));
-            runs.push(self.build(run));
+            runs.push(self.source().build(run));
             rest = after;
         }
         runs
     }
 
     fn offset_of(&self, span: &RecordSpan) -> Offset {
+        self.source().offset_of(span)
+    }
+
+    fn source(&self) -> Source<'_> {
+        Source { header: self.header, bytes: &self.bytes, omits_values: false }
+    }
+}
+
+/// The stored batch from which runs are built.
+pub(crate) struct Source<'a> {
+    pub(crate) header: BatchHeader,
+    /// The records, decompressed.
+    pub(crate) bytes: &'a [u8],
+    /// Whether each value is replaced by its length in decimal digits.
+    pub(crate) omits_values: bool,
+}
+
+impl Source<'_> {
+    pub(crate) fn offset_of(&self, span: &RecordSpan) -> Offset {
         self.header.base_offset.plus(span.offset_delta as u64)
     }
 
-    fn build(&self, run: &[RecordSpan]) -> (BatchHeader, Bytes) {
+    /// At least the bytes of a record's key, value and headers in a run.
+    pub(crate) fn content_bytes(&self, span: &RecordSpan) -> usize {
+        // A length has at most 10 digits.
+        let omitted = span.value().filter(|_| self.omits_values);
+        omitted.map_or(span.content().len(), |value| span.content().len() - value.len() + 10)
+    }
+
+    /// The batch of these consecutive records.
+    pub(crate) fn build(&self, run: &[RecordSpan]) -> (BatchHeader, Bytes) {
         let (old, first) = (self.header, &run[0]);
         let (codec, mut bytes) = self.encode(run);
         let time = |span: &RecordSpan| TimestampMs(old.base_timestamp.0.wrapping_add(span.timestamp_delta));
@@ -96,14 +123,20 @@ impl SplitBatch {
         header.crc = crc32c::crc32c(&bytes[batch::BATCH_CRC_START..]);
         bytes[..BATCH_HEADER_BYTES].copy_from_slice(&header.encode());
         debug_assert_eq!(batch::validate(&bytes, BatchLimits::HARD), Ok(header));
+        bytes.shrink_to_fit();
         (header, Bytes::from(bytes))
     }
 
     /// The run's records behind room for a header, and their codec.
     fn encode(&self, run: &[RecordSpan]) -> (Codec, Vec<u8>) {
-        let mut plain = vec![0; BATCH_HEADER_BYTES];
+        let (mut plain, mut replaced) = (vec![0; BATCH_HEADER_BYTES], Vec::new());
         for (number, span) in (0..).zip(run) {
-            let (delta, content) = (span.timestamp_delta - run[0].timestamp_delta, &self.bytes[span.content()]);
+            let (delta, mut content) = (span.timestamp_delta - run[0].timestamp_delta, &self.bytes[span.content()]);
+            if let Some(value) = span.value().filter(|_| self.omits_values) {
+                replaced.clear();
+                span.write_with_value(self.bytes, value.len().to_string().as_bytes(), &mut replaced);
+                content = &replaced;
+            }
             let length = 1 + varint::encoded_bytes(delta) + varint::encoded_bytes(number) + content.len();
             varint::write(&mut plain, length as i64);
             plain.push(0);

@@ -210,6 +210,12 @@ pub const GRPC_STREAM_WINDOW_BYTES: u32 = 4 * MIB as u32;
 pub const GRPC_CONNECTION_WINDOW_BYTES: u32 = 16 * MIB as u32;
 /// Bytes of batches in one answer of a consume stream, beyond its first batch.
 pub const CONSUME_ANSWER_BYTES_MAX: usize = MIB;
+/// Conditions of one filter. A node tests each on every record that it scans.
+pub const FILTER_CONDITIONS_MAX: usize = 16;
+/// Bytes of one condition.
+pub const FILTER_CONDITION_BYTES_MAX: usize = KIB;
+/// Levels of a condition's JSON pointer. Each may cost one more pass over the value.
+pub const FILTER_POINTER_DEPTH_MAX: usize = 32;
 /// Bytes of produce requests that one connection may have waiting for their acks. At this limit the
 /// node stops reading from the connection.
 pub const CONNECTION_IN_FLIGHT_BYTES_MAX: usize = 32 * MIB;

@@ -253,6 +253,27 @@ impl RecordSpan {
         self.key.clone()
     }
 
+    pub(crate) fn value(&self) -> Option<Range<usize>> {
+        self.value.clone()
+    }
+
+    /// The name and the value of each header. `bytes` must be the bytes that were parsed.
+    pub(crate) fn headers<'a>(&self, bytes: &'a [u8]) -> impl Iterator<Item = (&'a [u8], Option<&'a [u8]>)> + Clone {
+        let (body, mut at) = (&bytes[..self.headers.end], self.headers.start);
+        (0..self.header_count).map(move |_| {
+            let (key, value) = read_header(body, &mut at, Rules::Stored).expect("parse has read the same bytes");
+            (key, value.map(|value| &body[value]))
+        })
+    }
+
+    /// Appends the content, but with another value. A null value stays null.
+    pub(crate) fn write_with_value(&self, bytes: &[u8], value: &[u8], out: &mut Vec<u8>) {
+        let Some(old) = &self.value else { return out.extend_from_slice(&bytes[self.content()]) };
+        write_field(out, self.key().map(|key| &bytes[key]));
+        write_field(out, Some(value));
+        out.extend_from_slice(&bytes[old.end..self.headers.end]);
+    }
+
     pub(crate) fn has_value(&self) -> bool {
         self.value.is_some()
     }
