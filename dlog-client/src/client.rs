@@ -27,7 +27,7 @@ use tokio::time::Instant;
 use tonic::{Request, Response, Status};
 
 /// The longest wait for one node's answer to a request that any node can answer.
-const ATTEMPT: Duration = Duration::from_secs(2);
+pub(crate) const ATTEMPT: Duration = Duration::from_secs(2);
 /// Age at which a used topic's metadata is fetched again, since partitions may have been added.
 pub(crate) const TOPIC_AGE: Duration = Duration::from_secs(10);
 /// The longest wait for any answer; gRPC's header for it has eight digits.
@@ -39,6 +39,7 @@ pub(crate) const LONGEST_CALL: Duration = Duration::from_secs(3600);
 pub struct Client {
     inner: Arc<Inner>,
     pub(crate) isolation: Isolation,
+    pub(crate) selection: Arc<crate::Selection>,
 }
 
 #[derive(Debug)]
@@ -107,7 +108,7 @@ impl Client {
             return Err(Error::rejected(ErrorCode::InvalidArgument, "a token is never sent without TLS"));
         }
         let client = Client::over(Arc::clone(&self.inner.connections), self.inner.options.clone(), Some(token));
-        Ok(client.with_isolation(self.isolation))
+        Ok(Client { isolation: self.isolation, selection: self.selection.clone(), ..client })
     }
 
     fn over(connections: Arc<Connections>, options: ClientOptions, token: Option<Token>) -> Client {
@@ -120,7 +121,7 @@ impl Client {
             turn: AtomicUsize::new(0),
             renewing: AtomicBool::new(false),
         };
-        Client { inner: Arc::new(inner), isolation: Isolation::Committed }
+        Client { inner: Arc::new(inner), isolation: Isolation::Committed, selection: Arc::default() }
     }
 
     async fn found(self) -> Result<Client, Error> {
@@ -482,7 +483,7 @@ impl Client {
     /// other nodes; the list is then rotated to begin at index `first`. Addresses that failed
     /// recently come last, the latest failure at the very end. So with `first` 0, a program that
     /// names one server gets that node's view of the cluster, as long as the node answers.
-    fn addresses(&self, first: usize) -> Vec<String> {
+    pub(crate) fn addresses(&self, first: usize) -> Vec<String> {
         let mut seen = BTreeSet::new();
         let mut addresses: Vec<String> = {
             let view = self.view();

@@ -3,6 +3,7 @@
 
 use crate::v1;
 use bytes::Bytes;
+use dlog_core::filter::Selection;
 use dlog_core::limits::{CONSUME_ANSWER_BYTES_MAX, PARTITIONS_PER_TOPIC_MAX, RECORDS_PER_BATCH_MAX};
 use dlog_core::{
     Acks, Codec, ErrorCode, ErrorDetail, Header, Offset, PartitionIndex, Record, Stage, TimestampMs, TopicId,
@@ -114,6 +115,10 @@ pub struct ConsumeInput {
     /// Whether the client has said that it allows gaps between batches.
     pub accepts_gaps: bool,
     pub isolation: Isolation,
+    /// Which records to send, and whether with their values.
+    pub selection: Selection,
+    /// Records from this time on are sent even if they don't match.
+    pub stop_at: Option<TimestampMs>,
 }
 
 /// A checked [`v1::ListOffsetsRequest`].
@@ -267,6 +272,7 @@ impl TryFrom<v1::ConsumeRequest> for ConsumeInput {
             0 => CONSUME_ANSWER_BYTES_MAX,
             bytes => bytes.min(CONSUME_ANSWER_BYTES_MAX),
         };
+        let selection = crate::filter::selection(&request).map_err(refused)?;
         Ok(ConsumeInput {
             topic: request.topic.try_into()?,
             partition: partition(request.partition)?,
@@ -277,6 +283,8 @@ impl TryFrom<v1::ConsumeRequest> for ConsumeInput {
             max_wait: Duration::from_millis(u64::from(wait_ms)),
             linearizable: request.linearizable,
             accepts_gaps: request.accepts_gaps,
+            selection,
+            stop_at: request.stop_timestamp_ms.map(TimestampMs),
             isolation: Isolation::from_message(request.isolation)?,
         })
     }

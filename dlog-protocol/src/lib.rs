@@ -11,6 +11,7 @@
 pub mod cluster_id;
 pub mod codec;
 pub mod convert;
+mod filter;
 pub mod gaps;
 mod grant;
 pub mod peer_stream;

@@ -1,5 +1,6 @@
 //! The consume streams. They return complete batches that are committed and readable on this node's
 //! replica, without the markers of transactions, and by default without aborted and open ones.
+//! With conditions, they return the runs of matching records instead.
 //!
 //! Each stream is a task that reads a chunk, sends it, and reads the next. At the end of the log it
 //! waits for the replica's progress. It does so only if it has read everything up to the last bound
@@ -8,6 +9,7 @@
 
 mod encoding;
 mod filling;
+mod outgoing;
 mod start;
 
 use super::log::LogService;
@@ -17,7 +19,7 @@ use bytes::Bytes;
 use dlog_core::batch::BATCH_HEADER_BYTES;
 use dlog_core::error::{ErrorCode, ErrorDetail, Stage};
 use dlog_core::{BatchHeader, Offset, TopicName, limits};
-use dlog_memory::Reservation;
+use dlog_node::api::filtering::{Chunk, Filtering};
 use dlog_node::api::reading::{self, Read, Reading};
 use dlog_node::api::{NodeContext, ReplicaHandle, ReplicaProgress, lookup};
 use dlog_node::auth::{Caller, Direction, Operation, Permission};
@@ -26,11 +28,11 @@ use dlog_protocol::cluster_id::CLUSTER_ID_HEADER;
 use dlog_protocol::v1::{ConsumeRequest, ConsumeResponse};
 use dlog_protocol::{ConsumeInput, gaps};
 use dlog_storage::BatchRead;
+use outgoing::Outgoing;
 use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::watch;
-use tokio::time::Instant;
 use tonic::Status;
 use tonic::body::Body;
 use tonic::codegen::http::{HeaderMap, Response};
@@ -43,7 +45,7 @@ const BETWEEN: Duration = Duration::from_millis(2);
 /// yet. If the replica lacks records for another reason, the stream ends at its last readable one.
 const JUST_COMMITTED: Duration = Duration::from_millis(20);
 
-/// The longest silence of a stream that waits for its quota or for the object store.
+/// The longest silence of a stream that waits for its quota, for the object store or for a scan.
 const SILENCE_MAX: Duration = Duration::from_millis(500);
 
 /// The request of one stream, and the replica that it reads.
@@ -55,10 +57,8 @@ struct Consumer {
     topic: TopicName,
     /// Whether the client takes a gap for damage.
     needs_fillers: bool,
+    filtering: Option<Filtering>,
 }
-
-/// Batches that were read, and their reservation.
-type Chunk = (BatchRead, Reservation);
 
 /// Why a stream ends early.
 enum Ended {
@@ -134,8 +134,10 @@ fn open(
     let handle = context.replica(partition.log)?;
     // Every released `dlog-client` sends this header. Other clients follow `next_offset`, and their
     // Kafka libraries would fail on a filler.
-    let needs_fillers = !input.accepts_gaps && headers.contains_key(CLUSTER_ID_HEADER);
-    Ok(Consumer { context: Arc::clone(context), handle, input, caller, topic: topic.name.clone(), needs_fillers })
+    let filtering = Filtering::of(&input);
+    let needs_fillers = !input.accepts_gaps && filtering.is_none() && headers.contains_key(CLUSTER_ID_HEADER);
+    let (context, topic) = (Arc::clone(context), topic.name.clone());
+    Ok(Consumer { context, handle, input, caller, topic, needs_fillers, filtering })
 }
 
 fn next_step(next: Offset, until: Option<Offset>, read_bound: Offset) -> Step {
@@ -176,7 +178,7 @@ impl Consumer {
             until = Some(reading::bound(&watch.borrow(), self.input.isolation));
         }
         let mut next = self.input.from;
-        let mut silent_until = Instant::now() + self.input.max_wait;
+        let mut outgoing = Outgoing::new(self.input.max_wait);
         let mut inline = false;
         loop {
             let progress = *watch.borrow_and_update();
@@ -188,27 +190,37 @@ impl Consumer {
                 Step::End => return Ok(()),
                 Step::Read => {
                     let chunk = self.read(next..bound, until, inline, answers).await?;
-                    let (read, mut memory) = self.throttle(chunk, next..bound, answers).await?;
+                    let Chunk { read, mut memory, is_filtered, scanned_bytes, scanned_timestamp } =
+                        self.throttle(chunk, next..bound, answers).await?;
                     if read.next <= next {
                         tokio::time::sleep(BETWEEN).await;
                         continue;
                     }
                     self.count(&read.batches, next);
                     (next, inline) = (read.next, read.from_cache);
-                    let answer = self.answer(read.batches, next, &progress);
+                    outgoing.note_scan(scanned_bytes, scanned_timestamp);
+                    let answer =
+                        ConsumeResponse { filtered: is_filtered, ..self.answer(read.batches, next, &progress) };
                     if reads_to_the_end {
                         // A record that was missing may have been replaced by one after the end.
                         until = until.max(Some(Offset(answer.compacted_to)));
                     }
-                    answers.send(encoding::pieces(answer), &mut memory).await.map_err(Ended::Unsent)?;
-                    silent_until = Instant::now() + self.input.max_wait;
+                    let goes_on = until.is_none_or(|until| next < until);
+                    if scanned_bytes > 0 && answer.batches.is_empty() && goes_on && outgoing.hold() {
+                        continue;
+                    }
+                    answers
+                        .send(encoding::pieces(outgoing.complete(answer)), &mut memory)
+                        .await
+                        .map_err(Ended::Unsent)?;
+                    outgoing.sent();
                 }
-                Step::Wait => match tokio::time::timeout_at(silent_until, watch.changed()).await {
+                Step::Wait => match tokio::time::timeout_at(outgoing.due(), watch.changed()).await {
                     Ok(Ok(())) => {}
                     Ok(Err(_)) => return Err(self.gone().into()),
-                    Err(_) if self.input.follow => {
-                        self.send_marks(next, &progress, answers).await?;
-                        silent_until = Instant::now() + self.input.max_wait;
+                    Err(_) if self.input.follow || outgoing.is_holding() => {
+                        self.send_marks(outgoing.complete(self.answer(Vec::new(), next, &progress)), answers).await?;
+                        outgoing.sent();
                     }
                     Err(_) if bound < progress.read_bound => return Err(held_back(bound).into()),
                     Err(_) => return Err(self.not_yet(next, progress.read_bound).into()),
@@ -218,26 +230,34 @@ impl Consumer {
     }
 
     /// Sends an answer without batches, which tells the client that the stream is alive.
-    async fn send_marks(&self, next: Offset, progress: &ReplicaProgress, answers: &Sender) -> Result<(), Ended> {
-        let pieces = encoding::pieces(self.answer(Vec::new(), next, progress));
+    async fn send_marks(&self, answer: ConsumeResponse, answers: &Sender) -> Result<(), Ended> {
+        let pieces = encoding::pieces(answer);
         answers.send(pieces, &mut self.context.memory().answers.reservation()).await.map_err(Ended::Unsent)
+    }
+
+    /// Waits for `work`, and keeps the stream alive meanwhile. All before `next` was sent.
+    async fn alive<T>(&self, work: impl Future<Output = T>, next: Offset, answers: &Sender) -> Result<T, Ended> {
+        let mut work = std::pin::pin!(work);
+        loop {
+            match tokio::time::timeout(SILENCE_MAX, &mut work).await {
+                Ok(done) => return Ok(done),
+                Err(_) => self.send_marks(self.answer(Vec::new(), next, &self.handle.progress()), answers).await?,
+            }
+        }
     }
 
     /// Waits until the caller's quota allows a chunk that was read from `range`. If that takes long,
     /// the chunk is dropped and read again, so that it takes no memory meanwhile.
     async fn throttle(&self, chunk: Chunk, range: Range<Offset>, answers: &Sender) -> Result<Chunk, Ended> {
-        let ((_, bytes), end) = (stored(&chunk.0.batches), chunk.0.next);
-        let mut allowed = std::pin::pin!(self.caller.throttle(Direction::Consume, bytes));
+        let ((_, bytes), end) = (stored(&chunk.read.batches), chunk.read.next);
+        let mut allowed = std::pin::pin!(self.caller.throttle(Direction::Consume, bytes.max(chunk.scanned_bytes)));
         if tokio::time::timeout(SILENCE_MAX, &mut allowed).await.is_ok() {
             return Ok(chunk);
         }
         drop(chunk);
-        loop {
-            self.send_marks(range.start, &self.handle.progress(), answers).await?;
-            if tokio::time::timeout(SILENCE_MAX, &mut allowed).await.is_ok() {
-                return self.read(range, Some(end), false, answers).await;
-            }
-        }
+        self.send_marks(self.answer(Vec::new(), range.start, &self.handle.progress()), answers).await?;
+        self.alive(allowed, range.start, answers).await?;
+        self.read(range, Some(end), false, answers).await
     }
 
     /// Counts batches before they are sent, and their records from `from` on.
@@ -259,6 +279,8 @@ impl Consumer {
             compacted_to: compacted.to.0,
             tombstones_below: compacted.tombstones_below.0,
             uncommitted_end: progress.high_watermark.0,
+            filtered: self.filtering.is_some(),
+            ..ConsumeResponse::default()
         }
     }
 
@@ -271,6 +293,9 @@ impl Consumer {
         inline: bool,
         answers: &Sender,
     ) -> Result<Chunk, Ended> {
+        if self.input.selection.is_offsets_only {
+            return Ok(Chunk::passing(until.map_or(bound, |until| until.min(bound)), self.context.memory()));
+        }
         let mut reading = Reading::new(self.context.memory(), inline).with_isolation(self.input.isolation);
         loop {
             match reading.read(&self.handle, from..bound, self.input.max_bytes).await? {
@@ -283,15 +308,13 @@ impl Consumer {
                     if self.needs_fillers && (has_transactions || from < self.handle.compacted().to) {
                         read = filling::fill(read, from, self.input.max_bytes, &mut memory);
                     }
-                    return Ok((read, memory));
+                    let chunk = Chunk::stored(read, memory);
+                    let Some(filtering) = &self.filtering else { return Ok(chunk) };
+                    return Ok(self.alive(filtering.apply(chunk, from), from, answers).await??);
                 }
                 Read::Lacks(bytes) if reading.wait_for(bytes).await => {}
                 Read::Lacks(_) => return Err(no_memory().into()),
-                Read::Fetching(fetching) => {
-                    while tokio::time::timeout(SILENCE_MAX, fetching.clone().wait()).await.is_err() {
-                        self.send_marks(from, &self.handle.progress(), answers).await?;
-                    }
-                }
+                Read::Fetching(fetching) => self.alive(fetching.wait(), from, answers).await?,
                 Read::BeforeStart(log_start) => return Err(self.out_of_range(from, log_start, bound).into()),
             }
         }

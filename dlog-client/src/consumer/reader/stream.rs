@@ -43,7 +43,7 @@ impl Reader {
         let asked_at = Instant::now();
         let permit = self.client.connections().permit(&node.address).await;
         self.deadline = self.deadline.later_by(asked_at.elapsed());
-        let request = self.client.request(v1::ConsumeRequest {
+        let mut request = v1::ConsumeRequest {
             topic: Some((&TopicRef::Id(self.topic.id)).into()),
             partition: self.partition.0,
             from: self.position.next.0,
@@ -56,7 +56,11 @@ impl Reader {
             linearizable: self.options.follow && self.options.read == ReadLevel::Linearizable,
             accepts_gaps: true,
             isolation: self.client.isolation().to_message(),
-        });
+            stop_timestamp_ms: self.position.until_time.map(|at| at.0),
+            ..v1::ConsumeRequest::default()
+        };
+        request.select(self.client.selection());
+        let request = self.client.request(request);
         let within = self.deadline.remaining(OPENING);
         let connections = self.client.connections();
         let connection = connections.get_for(&node.address, &permit, Deadline::after(within)).await?;
