@@ -56,7 +56,7 @@ macro_rules! ask {
     }};
 }
 
-mod batches;
+pub(crate) mod batches;
 pub(crate) mod changes;
 mod compacting;
 mod groups;

@@ -10,8 +10,10 @@ mod cluster;
 mod connection;
 mod console;
 mod cursor;
+mod ends;
 mod follow;
 mod guard;
+mod ids;
 mod input;
 mod lines;
 mod openapi;
@@ -97,6 +99,8 @@ pub struct Gateway {
     closing: CancellationToken,
     memory: Arc<Memory>,
     followers: Arc<Semaphore>,
+    /// A permit for each partition that a consumer watches for event streams.
+    watched: Semaphore,
     readers: Arc<Semaphore>,
     light_readers: Arc<Semaphore>,
     searches: Arc<Semaphore>,
@@ -136,6 +140,7 @@ impl Gateway {
             closing: CancellationToken::new(),
             memory: Arc::new(Memory::new(1)),
             followers: limit(FOLLOWERS_MAX),
+            watched: Semaphore::new(ends::PARTITIONS_MAX),
             readers: limit(READERS_MAX),
             light_readers: limit(LIGHT_READERS_MAX),
             searches: limit(SEARCHES_MAX),
@@ -168,7 +173,11 @@ impl Gateway {
             // A proxy may have a login of its own in that header.
             token = self.cookie.read(head).or(token);
         }
-        let found = authenticator.authenticate(token).map_err(Error::new).and_then(|who| self.callers.find(who));
+        let identity = match route.path {
+            "ids" => authenticator.authenticate_for_ids(token),
+            _ => authenticator.authenticate(token),
+        };
+        let found = identity.map_err(Error::new).and_then(|who| self.callers.find(who));
         if found.is_err() {
             tokio::time::sleep(LOGIN_REFUSAL_DELAY).await;
         }

@@ -5,11 +5,42 @@ use crate::connection::Connection;
 use crate::error::Error;
 use bytes::Bytes;
 use dlog_core::batch::{BatchHeader, BatchLimits, validate};
-use dlog_core::{ErrorCode, Offset, PartitionIndex, batch_cut};
+use dlog_core::filter::Selection;
+use dlog_core::{ErrorCode, Offset, PartitionIndex, TimestampMs, batch_cut};
 use dlog_protocol::{TopicRef, services, v1};
 use std::ops::Range;
 use std::time::Duration;
+use tokio::time::Instant;
 use tonic::Response;
+
+/// The result of [`Admin::read_stored_batches`]. It isn't part of the stable interface.
+#[doc(hidden)]
+#[derive(Debug, Default)]
+pub struct StoredBatches {
+    /// Each batch, and whether the node has applied the selection to it.
+    pub batches: Vec<(Bytes, bool)>,
+    /// The offset up to which the node has read.
+    pub next: Offset,
+    /// The timestamp of the last record that the node has tested against the selection.
+    pub scanned_until: Option<TimestampMs>,
+    log_start: Offset,
+}
+
+impl StoredBatches {
+    /// The time after which a read with conditions returns what it has.
+    pub const SCAN_TIME: Duration = Duration::from_millis(500);
+
+    /// The size of the batches.
+    pub fn bytes(&self) -> usize {
+        self.batches.iter().map(|(batch, _)| batch.len()).sum()
+    }
+
+    fn add(&mut self, answer: v1::ConsumeResponse) {
+        self.batches.extend(answer.batches.into_iter().map(|batch| (batch, answer.filtered)));
+        (self.next, self.log_start) = (Offset(answer.next_offset), Offset(answer.log_start));
+        self.scanned_until = answer.scanned_timestamp_ms.map(TimestampMs).or(self.scanned_until);
+    }
+}
 
 impl Admin {
     /// Appends one RecordBatch v2 that has a producer id and a sequence number, and returns once a
@@ -60,9 +91,10 @@ impl Admin {
         enough_bytes: usize,
     ) -> Result<Vec<Bytes>, Error> {
         let from = Offset(offsets.start);
-        let (mut batches, log_start) = self.read_stored_batches(name, partition, offsets, enough_bytes).await?;
+        let read = self.read_stored_batches(name, partition, offsets, enough_bytes, &Selection::default()).await?;
+        let mut batches = Vec::from_iter(read.batches.into_iter().map(|(batch, _)| batch));
         // The log start may have passed `from` during the read.
-        let start = log_start.min(from);
+        let start = read.log_start.min(from);
         if let Some(first) = batches.first()
             && BatchHeader::decode(first).is_ok_and(|header| header.base_offset < start)
         {
@@ -77,9 +109,9 @@ impl Admin {
         Ok(batches)
     }
 
-    /// As [`Admin::read_batches`], but the first batch is not cut at the log start, which is
-    /// returned too. This is for dlog's own gateway, which skips records itself and limits how many
-    /// batches are decompressed at once.
+    /// As [`Admin::read_batches`], but the first batch is not cut at the log start, and the leader
+    /// is asked to apply `selection`. If it does, gaps have no control batches. This is for dlog's own
+    /// gateway, which skips records itself and limits how many batches are decompressed at once.
     #[doc(hidden)]
     pub async fn read_stored_batches(
         &self,
@@ -87,10 +119,11 @@ impl Admin {
         partition: u32,
         offsets: Range<u64>,
         enough_bytes: usize,
-    ) -> Result<(Vec<Bytes>, Offset), Error> {
+        selection: &Selection,
+    ) -> Result<StoredBatches, Error> {
         let (client, deadline) = (&self.client, self.client.deadline());
         let topic = client.topic(&topic_name(name)?, false, deadline).await?;
-        let request = v1::ConsumeRequest {
+        let mut request = v1::ConsumeRequest {
             topic: Some((&TopicRef::Id(topic.id)).into()),
             partition,
             from: offsets.start,
@@ -98,19 +131,21 @@ impl Admin {
             isolation: client.isolation().to_message(),
             ..v1::ConsumeRequest::default()
         };
+        request.select(selection);
+        let (from, is_search) = (Offset(offsets.start), !selection.filter.is_empty());
         let call = |connection: Connection, within: Duration| {
             let request = client.timed_request(request.clone(), within);
             async move {
                 let mut answers = services::log_client(connection.channel).consume(request).await?.into_inner();
-                let (mut batches, mut log_start) = (Vec::new(), Offset::ZERO);
+                let (mut read, begun) = (StoredBatches::default(), Instant::now());
                 while let Some(answer) = answers.message().await? {
-                    batches.extend(answer.batches);
-                    log_start = Offset(answer.log_start);
-                    if batches.iter().map(Bytes::len).sum::<usize>() >= enough_bytes {
+                    read.add(answer);
+                    let is_late = is_search && read.next > from && begun.elapsed() >= StoredBatches::SCAN_TIME;
+                    if is_late || read.bytes() >= enough_bytes {
                         break;
                     }
                 }
-                Ok(Response::new((batches, log_start)))
+                Ok(Response::new(read))
             }
         };
         client.ask_leader(&topic, PartitionIndex(partition), "reading", deadline, call).await.map_err(Error::of_read)

@@ -2,9 +2,9 @@
 
 use super::TIMEOUT;
 use super::authenticator::Identity;
+use super::ends::Watches;
 use super::shared::Shared;
 use bytes::Bytes;
-use dlog_client::v1::PartitionOffsets;
 use dlog_client::{Client, ClientOptions, Error, Login, Producer, ProducerOptions};
 use dlog_core::error::{ErrorCode, ErrorDetail, Stage};
 use std::collections::HashMap;
@@ -21,15 +21,14 @@ pub struct HttpCaller {
     pub producer: Producer,
     /// Responses about the cluster, by path and query.
     pub answers: Shared<(HeaderMap, Bytes)>,
-    /// Where the partitions that it follows begin and end.
-    pub ends: Shared<Arc<[PartitionOffsets]>>,
+    pub watches: Watches,
 }
 
 impl HttpCaller {
     pub fn new(client: Client) -> Arc<HttpCaller> {
         let options = ProducerOptions { timeout: TIMEOUT, create_missing: true, ..ProducerOptions::default() };
         let producer = client.producer(options).expect("the options are valid");
-        Arc::new(HttpCaller { client, producer, answers: Shared::default(), ends: Shared::default() })
+        Arc::new(HttpCaller { client, producer, answers: Shared::default(), watches: Watches::default() })
     }
 }
 

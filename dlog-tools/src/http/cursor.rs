@@ -1,18 +1,18 @@
 //! [`Cursor`]: goes through a range of one partition, in either direction, and keeps the records
 //! that a request wants. A consumer would decompress far ahead; a cursor holds one batch at a time.
-//! Gaps in the offsets reach it as fillers, so it needs no other way to pass them.
+//! The partition's leader applies the selection; the cursor does so for batches that come whole.
 
 use super::problem::Problem;
-use super::search::Filter;
 use crate::format::records::format::{RecordJson, RecordView};
 use bytes::Bytes;
-use dlog_client::Admin;
+use dlog_client::{Admin, Record, Selection, StoredBatches};
 use dlog_core::Offset;
 use dlog_core::batch::{BatchError, BatchHeader, BatchLimits, OffsetRecord, Undecodable, decode_records, validate};
 use dlog_core::error::ErrorCode;
 use dlog_core::limits::MIB;
 use std::collections::VecDeque;
 use std::ops::Range;
+use tokio::time::Instant;
 use tonic::codegen::http::StatusCode;
 
 /// Bytes of batches after which one fetch ends.
@@ -35,9 +35,29 @@ pub enum Shape {
 #[derive(Debug, Default)]
 pub struct ReadOptions {
     pub topic: String,
-    pub filter: Option<Filter>,
+    pub selection: Selection,
+    /// Whether the leaders send all records. Only then can the count of scanned records leave out
+    /// the gaps of compaction and transactions.
+    pub selects_here: bool,
     pub shape: Shape,
     pub newest_first: bool,
+}
+
+impl ReadOptions {
+    pub fn is_search(&self) -> bool {
+        !self.selection.filter.is_empty()
+    }
+}
+
+/// What one fetch has read.
+#[derive(Debug)]
+pub struct Fetched {
+    /// In the order in which they are to be scanned, each with whether it is selected already.
+    pub batches: Vec<(Bytes, bool)>,
+    /// These offsets have no other wanted records.
+    offsets: Range<u64>,
+    /// The timestamp of their last record, if the leader has tested it.
+    scanned_until: Option<i64>,
 }
 
 /// A record in the wanted shape.
@@ -96,27 +116,29 @@ impl Cursor {
         self.found.front().map_or(self.scanned, |next| next.number)
     }
 
-    /// The next batches, in the order in which they are to be scanned.
-    pub async fn fetch(&mut self, admin: &Admin, options: &ReadOptions) -> Result<Vec<Bytes>, Problem> {
+    /// Reads the next batches.
+    pub async fn fetch(&mut self, admin: &Admin, options: &ReadOptions) -> Result<Fetched, Problem> {
+        let selection = if options.selects_here { &Selection::default() } else { &options.selection };
         loop {
             let Range { start, end } = self.unread;
             let count = self.window.clamp(1, end - start);
             let offsets = if options.newest_first { end - count..end } else { start..start + count };
-            let (mut batches, _) =
-                admin.read_stored_batches(&options.topic, self.partition, offsets.clone(), FETCH_BYTES).await?;
-            let last =
-                BatchHeader::decode(batches.last().map_or(&[], |batch| batch)).map_err(corrupt).map_err(damaged)?;
-            let got = last.next_offset().0.saturating_sub(offsets.start);
-            let is_small = batches.iter().map(Bytes::len).sum::<usize>() < FETCH_BYTES / 4;
+            let (begun, topic) = (Instant::now(), &options.topic);
+            let mut read =
+                admin.read_stored_batches(topic, self.partition, offsets.clone(), FETCH_BYTES, selection).await?;
+            let got = read.next.0.saturating_sub(offsets.start);
+            let is_slow = !selection.filter.is_empty() && begun.elapsed() >= StoredBatches::SCAN_TIME / 2;
+            let is_small = read.bytes() < FETCH_BYTES / 4 && !is_slow;
             self.window = if got < count { got / 2 } else { count << u32::from(is_small) };
-            if !options.newest_first {
-                return Ok(batches);
+            if options.newest_first {
+                // Logs are read forwards only. If the newest records didn't fit, a shorter run does.
+                if got < count {
+                    continue;
+                }
+                read.batches.reverse();
             }
-            // Logs are read forwards only. If the newest records didn't fit, a shorter run does.
-            if got >= count {
-                batches.reverse();
-                return Ok(batches);
-            }
+            let (offsets, scanned_until) = (offsets.start..read.next.0, read.scanned_until.map(|at| at.0));
+            return Ok(Fetched { batches: read.batches, offsets, scanned_until });
         }
     }
 
@@ -127,27 +149,28 @@ impl Cursor {
     /// If a batch is damaged, or if the cursor is blocked.
     pub fn scan(
         &mut self,
-        batches: &[Bytes],
+        fetched: &Fetched,
         options: &ReadOptions,
         count: usize,
         mut room: usize,
     ) -> Result<usize, Unreadable> {
         let mut looked_at = 0;
-        for batch in batches {
+        for (batch, is_selected) in &fetched.batches {
             let header = validate(batch, BatchLimits::HARD).map_err(corrupt)?;
-            let mut records = Vec::new();
-            let decoded = if header.is_control() { Ok(()) } else { self.decode(batch, options, count, &mut records) };
+            self.skip_to(options, if options.newest_first { header.next_offset() } else { header.base_offset }.0);
+            let (mut records, most) = (Vec::new(), (*is_selected || !options.is_search()).then_some(count));
+            let decoded = if header.is_control() { Ok(()) } else { self.decode(batch, options, most, &mut records) };
             if options.newest_first {
                 records.reverse();
                 // The records before a bad one come after it.
                 records.retain(|_| decoded.is_ok());
             }
-            for one in &records {
-                let (offset, timestamp) = (one.offset.0, one.record.timestamp.0);
+            for OffsetRecord { offset: Offset(offset), record } in records {
+                let timestamp = record.timestamp.0;
                 self.reached = Some(timestamp);
-                looked_at += one.record.value.as_ref().map_or(0, Bytes::len) + 100;
-                if options.filter.as_ref().is_none_or(|filter| filter.takes(&one.record)) {
-                    let text = shaped(options, self.partition, one);
+                looked_at += record.value.as_ref().map_or(0, Bytes::len) + 100;
+                if let Some(record) = if *is_selected { Some(record) } else { options.selection.apply(record) } {
+                    let text = shaped(options, self.partition, offset, &record);
                     self.is_stuck = !self.is_stuck && (text.len() > room || self.found.len() >= count);
                     if self.is_stuck {
                         return Ok(looked_at);
@@ -162,32 +185,36 @@ impl Cursor {
                 if std::mem::replace(&mut self.is_blocked, true) {
                     return Err(self.undecodable(options, &header, error));
                 }
-                break;
+                return Ok(looked_at);
             }
             self.pass(options, header.base_offset.0..header.next_offset().0);
             if looked_at >= SCAN_BYTES {
-                break;
+                return Ok(looked_at);
             }
+        }
+        self.skip_to(options, if options.newest_first { fetched.offsets.start } else { fetched.offsets.end });
+        if !options.newest_first || looked_at == 0 {
+            self.reached = fetched.scanned_until.or(self.reached);
         }
         Ok(looked_at)
     }
 
     /// Adds the unread records of a batch that a scan may need to `records`, up to the first error.
+    /// `most` is how many the scan takes, if it wants every record.
     fn decode(
         &self,
         batch: &Bytes,
         options: &ReadOptions,
-        count: usize,
+        most: Option<usize>,
         records: &mut Vec<OffsetRecord>,
     ) -> Result<(), BatchError> {
         let mut decoded = decode_records(batch)?;
-        let is_all_wanted = options.filter.is_none();
         let skipped =
-            if options.newest_first && is_all_wanted { self.unread.end.saturating_sub(count as u64 + 1) } else { 0 };
+            most.filter(|_| options.newest_first).map_or(0, |most| self.unread.end.saturating_sub(most as u64 + 1));
         let first = self.unread.start.max(skipped).max(decoded.header().base_offset.0);
         decoded.skip_to(Offset(first))?;
         let unread = usize::try_from(self.unread.end.saturating_sub(first)).unwrap_or(usize::MAX);
-        for one in decoded.take(if is_all_wanted { unread.min(count + 1) } else { unread }) {
+        for one in decoded.take(most.map_or(unread, |most| unread.min(most + 1))) {
             records.push(one?);
         }
         Ok(())
@@ -202,6 +229,13 @@ impl Cursor {
         let record = Undecodable { offset: Offset(offset), next, error };
         let text = format!("{topic}/{partition}: {record}. Go on with `partition={partition}&{way}`");
         Unreadable(ErrorCode::InvalidBatch, text)
+    }
+
+    /// Moves to this offset, past records that the leader has left out.
+    fn skip_to(&mut self, options: &ReadOptions, offset: u64) {
+        let before = self.unread.end - self.unread.start;
+        self.pass(options, offset..offset);
+        self.scanned += before - (self.unread.end - self.unread.start);
     }
 
     fn pass(&mut self, options: &ReadOptions, done: Range<u64>) {
@@ -224,7 +258,7 @@ pub fn damaged(Unreadable(code, text): Unreadable) -> Problem {
     Problem::new(StatusCode::INTERNAL_SERVER_ERROR, code, text)
 }
 
-fn shaped(options: &ReadOptions, partition: u32, OffsetRecord { offset, record }: &OffsetRecord) -> Vec<u8> {
+fn shaped(options: &ReadOptions, partition: u32, offset: u64, record: &Record) -> Vec<u8> {
     let value = match options.shape {
         Shape::Value => return record.value.as_deref().unwrap_or_default().to_vec(),
         Shape::Json => record.value.clone(),
@@ -233,14 +267,18 @@ fn shaped(options: &ReadOptions, partition: u32, OffsetRecord { offset, record }
     let view = RecordView {
         topic: &options.topic,
         partition,
-        offset: offset.0,
+        offset,
         timestamp_ms: record.timestamp.0,
         key: record.key.as_ref(),
         value: value.as_ref(),
         headers: &record.headers,
     };
-    let value_bytes = record.value.as_ref().filter(|_| matches!(options.shape, Shape::Truncated(_))).map(Bytes::len);
-    let mut text = serde_json::to_vec(&RecordJson::new(&view, value_bytes)).expect("all keys are strings");
+    let value_bytes = options.selection.value_bytes(record);
+    let json = match options.selection.omits_values {
+        true => RecordJson::without_value(&view, value_bytes),
+        false => RecordJson::new(&view, value_bytes.filter(|_| matches!(options.shape, Shape::Truncated(_)))),
+    };
+    let mut text = serde_json::to_vec(&json).expect("all keys are strings");
     text.shrink_to_fit();
     text
 }
@@ -253,7 +291,9 @@ fn cut(value: &Bytes, most: usize) -> Bytes {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use dlog_core::{BatchBuilder, Codec, Record, Term, TimestampMs, batch};
+    use dlog_client::Filter;
+    use dlog_core::filter::scan::Scan;
+    use dlog_core::{BatchBuilder, Codec, Term, TimestampMs, batch};
     use dlog_protocol::gaps;
     use proptest::prelude::*;
 
@@ -270,26 +310,31 @@ mod tests {
         fn every_wanted_record_comes_once_whatever_the_room(
             (start, length) in (0..20u64, 0..20u64),
             (count, room) in (1..12usize, 0..30usize),
-            (newest_first, is_search, has_gaps) in any::<(bool, bool, bool)>(),
+            (newest_first, is_search, has_gaps, is_selected) in any::<(bool, bool, bool, bool)>(),
         ) {
-            let mut query = crate::http::query::Query::parse(is_search.then_some("contains=1")).expect("text");
-            let filter = Filter::take(&mut query).expect("a filter");
-            let options = ReadOptions { filter, shape: Shape::Value, newest_first, ..ReadOptions::default() };
-            let mut batches = [0..7, 7..8, 8..9, 9..14, 14..17, 17..30, 30..40].map(batch_of);
+            let selection = Selection::new(Filter::parse(is_search.then_some("value*=1")).expect("a filter"));
+            let options = ReadOptions { selection, shape: Shape::Value, newest_first, ..ReadOptions::default() };
+            let mut batches = [0..7, 7..8, 8..9, 9..14, 14..17, 17..30, 30..40].map(batch_of).to_vec();
             let mut wanted: Vec<u64> = (start..start + length).collect();
             for (at, gap) in [(2, 8..9), (4, 14..17)].into_iter().filter(|_| has_gaps) {
                 batches[at] = gaps::fillers(Offset(gap.start)..Offset(gap.end)).next().expect("one").0;
                 wanted.retain(|offset| !gap.contains(offset));
             }
-            let existing = wanted.len() as u64;
+            let existing = if is_selected { length } else { wanted.len() as u64 };
+            if is_selected {
+                let scan = Scan { selection: &options.selection, stop_at: None, bytes_max: MIB, decompressed_max: MIB };
+                batches = scan.run(&batches, Offset(0)).expect("intact").batches;
+            }
             wanted.retain(|offset| !is_search || offset.to_string().contains('1'));
             if newest_first {
                 batches.reverse();
                 wanted.reverse();
             }
+            let batches = batches.into_iter().map(|batch| (batch, is_selected)).collect();
+            let fetched = Fetched { batches, offsets: 0..40, scanned_until: None };
             let (mut cursor, mut seen) = (Cursor::new(0, start..start + length, 1), Vec::new());
             while !cursor.is_done() {
-                cursor.scan(&batches, &options, count, room).expect("intact");
+                cursor.scan(&fetched, &options, count, room).expect("intact");
                 prop_assert!(cursor.found.len() <= count);
                 seen.extend(cursor.found.drain(..).map(|found| found.offset));
             }

@@ -2,6 +2,7 @@
 //! stream is one page after the other, and keeps only its positions in between.
 
 use super::cursor::ReadOptions;
+use super::ends::Ends;
 use super::header;
 use super::page::{Page, Ranges, left};
 use super::problem::Problem;
@@ -13,17 +14,18 @@ use dlog_client::OffsetsQuery;
 use serde::Serialize;
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::time::Instant;
+use tokio::time::{Instant, timeout_at};
 use tonic::codegen::http::StatusCode;
 
 /// The most records in one event.
 const EVENT_RECORDS: usize = 100;
 /// The most records that are read at once for NDJSON.
 const LINES_AT_ONCE: usize = 10_000;
-/// How often the followers of a topic ask together for its ends, while nothing comes.
-const POLL_INTERVAL: Duration = Duration::from_millis(50);
-/// How often they ask for partitions that were added.
-const PARTITIONS_AGE: Duration = Duration::from_secs(1);
+/// The shortest time between two reads of an event stream that has caught up. Without it, every
+/// append would cost a read for each stream.
+const READ_INTERVAL: Duration = Duration::from_millis(50);
+/// How often the id is sent while it moves past records that don't match.
+const PROGRESS_INTERVAL: Duration = Duration::from_secs(1);
 /// The longest pause between two messages. Without messages, neither side would notice a broken
 /// connection.
 const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(15);
@@ -92,7 +94,7 @@ async fn start(mut call: Call, options: ReadOptions, span: Span, form: Form) -> 
         HttpResponse::stream(if form == Form::Events { EVENTS } else { LINES }, &call.gateway.memory);
     // HTTP/1.0, which proxies often speak, can't tell the end of an answer from a broken
     // connection. The number of records is known unless they are filtered or have gaps.
-    let is_known = form != Form::Events && options.filter.is_none() && !source.may_have_gaps(&ranges);
+    let is_known = form != Form::Events && !options.is_search() && !source.may_have_gaps(&ranges);
     let announced = is_known.then(|| left(&ranges).min(count as u64));
     if let Some(records) = announced {
         answer = answer.with(RECORDS, records);
@@ -189,32 +191,26 @@ impl Stream {
         Ok(())
     }
 
-    /// Waits a moment, and extends the ranges to the present ends of the partitions.
-    async fn poll_ends(&mut self) -> Result<(), Problem> {
-        tokio::time::sleep(POLL_INTERVAL).await;
-        let (call, span) = (&self.call, &self.span);
-        let ask = async {
-            let partitions = span.partitions_as_of(call, PARTITIONS_AGE).await?;
-            Ok(call.admin().offsets(call.name(), &partitions, OffsetsQuery::default()).await?.into())
-        };
-        let ends =
-            call.caller.ends.get(&format!("{} {:?}", self.source.topic.0, span.partitions), POLL_INTERVAL, ask).await;
-        for one in self.source.confirm(call, ends).await?.iter() {
-            let range = self.ranges.entry(one.partition).or_insert(one.log_start..one.log_start);
-            range.end = range.end.max(one.high_watermark);
+    /// Waits for new records, at most `until` then, and extends the ranges to them.
+    async fn extend(&mut self, ends: &mut Ends, until: Instant) -> Result<(), Problem> {
+        let Ok(news) = timeout_at(until, ends.changed()).await else { return Ok(()) };
+        for (partition, log) in self.source.confirm(&self.call, news).await? {
+            let range = self.ranges.entry(partition).or_insert(log.start..log.start);
+            range.end = range.end.max(log.end);
         }
         Ok(())
     }
 
     async fn send_events(&mut self, sink: &Sink) {
-        // The first heartbeat is due at once: a browser needs an id before it loses its connection.
-        let mut heartbeat_at = Instant::now();
+        let mut ends = Ends::of(&self.call, self.source.topic, &self.span.partitions);
+        // A browser needs an id before it loses its connection, so the first is due at once.
+        let (mut sent, mut extended_at) = (None, None);
         let mut next = self.next_event().await;
         loop {
             let mut text = match next {
                 Ok(text) => text,
                 Err(problem) if problem.status == StatusCode::SERVICE_UNAVAILABLE => {
-                    tokio::time::sleep(POLL_INTERVAL).await;
+                    tokio::time::sleep(READ_INTERVAL).await;
                     Text::default()
                 }
                 Err(problem) => {
@@ -222,11 +218,12 @@ impl Stream {
                     break;
                 }
             };
-            if text.bytes.is_empty() && Instant::now() >= heartbeat_at {
-                text = (self.id(&self.ranges) + "\n").into();
+            let id = self.id(&self.ranges);
+            if text.bytes.is_empty() && id_due(sent.as_ref(), &id) <= Instant::now() {
+                text = format!("{id}\n").into();
             }
             if !text.bytes.is_empty() {
-                heartbeat_at = Instant::now() + HEARTBEAT_INTERVAL;
+                sent = Some((id.clone(), Instant::now()));
             }
             if !sink.send(text).await {
                 return;
@@ -234,12 +231,27 @@ impl Stream {
             if self.count == 0 {
                 break;
             }
-            let more = if left(&self.ranges) == 0 { self.poll_ends().await } else { Ok(()) };
-            next = match more {
+            let mut extended = Ok(());
+            if left(&self.ranges) == 0 {
+                if let Some(at) = extended_at {
+                    tokio::time::sleep_until(at + READ_INTERVAL).await;
+                }
+                extended = self.extend(&mut ends, id_due(sent.as_ref(), &id)).await;
+                extended_at = Some(Instant::now());
+            }
+            next = match extended {
                 Ok(()) => self.next_event().await,
                 Err(problem) => Err(problem),
             };
         }
         sink.finish();
+    }
+}
+
+/// When `id` is to be sent without records. `sent` is the id and the time of the last message.
+fn id_due(sent: Option<&(String, Instant)>, id: &str) -> Instant {
+    match sent {
+        None => Instant::now(),
+        Some((last, at)) => *at + if last == id { HEARTBEAT_INTERVAL } else { PROGRESS_INTERVAL },
     }
 }

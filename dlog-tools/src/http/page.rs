@@ -30,8 +30,11 @@ const LIGHT_BYTES_MAX: usize = 16 * KIB;
 pub const PARTITIONS_MAX: usize = 100;
 /// The time after which a search returns what it has found.
 const SEARCH_TIME: Duration = Duration::from_secs(2);
-/// The bytes of records after which it returns as well.
+/// The bytes of records that it may get from the leaders before it returns as well.
 const SEARCH_BYTES: usize = 64 * MIB;
+/// The offsets in the first fetches of all partitions together. A search can't end before these, and
+/// a leader scans them however large their records are.
+const SEARCH_FIRST_OFFSETS: usize = 512;
 
 /// The offsets of each partition that are still to be read.
 pub type Ranges = BTreeMap<u32, Range<u64>>;
@@ -61,11 +64,11 @@ async fn wait_for(all: &Arc<Semaphore>, what: &str) -> Result<OwnedSemaphorePerm
 }
 
 /// Whether batches are so small that scanning them needs neither a thread nor a permit.
-fn is_light(batches: &[Bytes]) -> bool {
-    let is_plain = |batch: &Bytes| {
+fn is_light(batches: &[(Bytes, bool)]) -> bool {
+    let is_plain = |(batch, _): &(Bytes, bool)| {
         BatchHeader::decode(batch).is_ok_and(|header| header.codec() == Codec::None || header.is_control())
     };
-    batches.iter().map(Bytes::len).sum::<usize>() <= LIGHT_BYTES_MAX && batches.iter().all(is_plain)
+    batches.iter().map(|(batch, _)| batch.len()).sum::<usize>() <= LIGHT_BYTES_MAX && batches.iter().all(is_plain)
 }
 
 /// Runs a scan that may take long and much memory, once a permit is free.
@@ -105,7 +108,8 @@ impl Page {
         ranges: &mut Ranges,
         count: usize,
     ) -> Result<Page, Problem> {
-        let may_be_light = options.filter.is_none() && left(ranges).min(count as u64) <= LIGHT_RECORDS_MAX;
+        let most = if options.is_search() { left(ranges) } else { left(ranges).min(count as u64) };
+        let may_be_light = most <= LIGHT_RECORDS_MAX;
         if may_be_light && let Some(page) = Page::try_read(call, options, ranges, count, true).await? {
             return Ok(page);
         }
@@ -128,9 +132,9 @@ impl Page {
         // Of too many partitions, those with the most records go first, so each gets its turn.
         open.sort_by_key(|(_, range)| Reverse(range.end - range.start));
         open.truncate(PARTITIONS_MAX);
-        let bytes_max = page.begin(gateway, options.filter.is_some(), may_be_light).await?;
+        let bytes_max = page.begin(gateway, options.is_search() && !may_be_light, may_be_light).await?;
         let (share, room) = (count.min(2 * count / open.len() + 1), bytes_max / open.len());
-        let window = if options.filter.is_some() { 256 } else { share };
+        let window = if options.is_search() { SEARCH_FIRST_OFFSETS.div_ceil(open.len()) } else { share };
         let mut cursors: Vec<_> = open.into_iter().map(|(at, range)| Cursor::new(*at, range.clone(), window)).collect();
         let (begun, mut bytes, mut looked_at) = (Instant::now(), 0, 0);
         let turn = |cursor: &&mut Cursor| {
@@ -147,9 +151,9 @@ impl Page {
                 page.records.extend(cursor.found.pop_front());
                 continue;
             }
-            let is_spent = match options.filter {
-                Some(_) => looked_at >= SEARCH_BYTES || begun.elapsed() >= SEARCH_TIME,
-                None => begun.elapsed() >= TIMEOUT || bytes >= bytes_max - bytes_max / 8,
+            let is_spent = match options.is_search() {
+                true => looked_at >= SEARCH_BYTES || begun.elapsed() >= SEARCH_TIME,
+                false => begun.elapsed() >= TIMEOUT || bytes >= bytes_max - bytes_max / 8,
             };
             // A page that ended before it got anywhere would be asked for again and again.
             if is_spent && cursor.time().is_some() && !(cursor.is_stuck && page.records.is_empty()) {
@@ -160,13 +164,13 @@ impl Page {
                 break;
             }
             let most = if cursor.time().is_some() { count - page.records.len() } else { share };
-            let batches = cursor.fetch(&admin, options).await?;
-            let is_light = is_light(&batches);
+            let fetched = cursor.fetch(&admin, options).await?;
+            let is_light = is_light(&fetched.batches);
             if page.must_be_light && !is_light {
                 return Ok(None);
             }
             let (mut moved, options) = (std::mem::take(cursor), Arc::clone(options));
-            let scan = move || moved.scan(&batches, &options, most, room).map(|bytes| (moved, bytes));
+            let scan = move || moved.scan(&fetched, &options, most, room).map(|bytes| (moved, bytes));
             let scanned = if is_light { scan() } else { unpack(gateway, scan).await? }.map_err(damaged)?;
             (*cursor, looked_at) = (scanned.0, looked_at + scanned.1);
             page.reached = cursor.time();

@@ -3,14 +3,13 @@
 use super::cursor::{ReadOptions, Shape};
 use super::page::{self, Page, left};
 use super::problem::Problem;
-use super::query::Query;
 use super::response::{BYTES, EVENTS, HttpResponse, HttpResult, JSON, LINES, json_line};
 use super::routes::Call;
-use super::search::Filter;
 use super::span::{BOOKMARK_PARTITIONS_MAX, Span};
-use super::{follow, names};
+use super::{follow, names, search};
 use crate::format::records::format::RecordJson;
 use crate::format::records::range::{From, To};
+use dlog_client::{Filter, Selection};
 use dlog_core::error::ErrorCode;
 use jiff::Timestamp;
 use jiff::fmt::rfc2822::DateTimePrinter;
@@ -55,14 +54,21 @@ struct SearchedJson {
     complete: bool,
 }
 
-fn shape(query: &mut Query) -> Result<Shape, Problem> {
-    Ok(query.number("value_max", 0..=usize::MAX)?.map_or(Shape::Json, Shape::Truncated))
+/// The options of a read as JSON. Takes the parameters that say how much of each value is wanted.
+fn json_options(call: &mut Call, filter: Filter) -> Result<ReadOptions, Problem> {
+    let (value_max, no_values) = (call.query.number("value_max", 0..=usize::MAX)?, call.query.switch("no_values")?);
+    if no_values && value_max.is_some() {
+        return Err(Problem::invalid("no_values and value_max contradict each other; give one"));
+    }
+    let selection = if no_values { Selection::new(filter).without_values() } else { Selection::new(filter) };
+    let shape = value_max.map_or(Shape::Json, Shape::Truncated);
+    Ok(ReadOptions { topic: call.name().to_owned(), selection, shape, ..ReadOptions::default() })
 }
 
 /// Returns a page of records, or a stream if the request accepts one.
 pub async fn records(mut call: Call) -> HttpResult {
-    let (filter, shape) = (Filter::take(&mut call.query)?, shape(&mut call.query)?);
-    let options = ReadOptions { topic: call.name().to_owned(), filter, shape, newest_first: false };
+    let filter = search::filter(&mut call.query)?;
+    let options = json_options(&mut call, filter)?;
     if names(&call.headers, "accept", EVENTS) {
         return follow::events(call, options).await;
     }
@@ -73,9 +79,10 @@ pub async fn records(mut call: Call) -> HttpResult {
     let count = call.query.number("count", 1..=COUNT_MAX)?.into_iter().chain(newest).min().unwrap_or(COUNT_DEFAULT);
     let span = Span::take(&mut call.query, From::Earliest)?;
     call.query.end()?;
-    let options = Arc::new(ReadOptions { newest_first: newest.is_some(), ..options });
-    let partitions_max = if options.newest_first { page::PARTITIONS_MAX } else { BOOKMARK_PARTITIONS_MAX };
+    let partitions_max = if newest.is_some() { page::PARTITIONS_MAX } else { BOOKMARK_PARTITIONS_MAX };
     let (source, all) = span.find(&call, partitions_max).await?;
+    let selects_here = options.is_search() && source.may_have_gaps(&all);
+    let options = Arc::new(ReadOptions { newest_first: newest.is_some(), selects_here, ..options });
     let mut rest = all.clone();
     let page = source.confirm(&call, Page::read(&call, &options, &mut rest, count).await).await?;
     let end_of = |ranges| source.bookmark(&call, ranges, |range| range.end);
@@ -86,7 +93,7 @@ pub async fn records(mut call: Call) -> HttpResult {
         end: options.newest_first.then(|| end_of(&all)),
         left: (remaining > 0).then_some(remaining),
         compacted: source.may_have_gaps(&rest).then_some(true),
-        searched: options.filter.is_some().then_some(SearchedJson {
+        searched: options.is_search().then_some(SearchedJson {
             records: page.scanned,
             until: page.reached,
             complete: remaining == 0,
@@ -98,7 +105,7 @@ pub async fn records(mut call: Call) -> HttpResult {
 }
 
 /// Returns the record that the path names, with its time in the headers.
-async fn one(call: Call, shape: Shape, kind: &'static str, after: &str) -> HttpResult {
+async fn one(call: Call, options: ReadOptions, kind: &'static str, after: &str) -> HttpResult {
     call.query.end()?;
     let (Ok(partition), Ok(offset)) = (call.names[1].parse(), call.names[2].parse::<u64>()) else {
         return Err(Problem::invalid("a record's path ends with its partition and its offset, like records/0/17"));
@@ -106,7 +113,7 @@ async fn one(call: Call, shape: Shape, kind: &'static str, after: &str) -> HttpR
     let (from, to) = (From::Offset(offset), Some(To::Offset(offset.saturating_add(1))));
     let (starts, ends) = Default::default();
     let span = Span { partitions: vec![partition], from, to, starts, ends, is_linearizable: false };
-    let options = Arc::new(ReadOptions { topic: call.name().to_owned(), shape, ..ReadOptions::default() });
+    let options = Arc::new(options);
     let (source, mut ranges) = span.find(&call, 1).await?;
     let page = source.confirm(&call, Page::read(&call, &options, &mut ranges, 1).await).await?;
     let Some(ms) = page.records.first().map(|found| found.timestamp) else {
@@ -124,11 +131,12 @@ async fn one(call: Call, shape: Shape, kind: &'static str, after: &str) -> HttpR
 }
 
 pub async fn record(mut call: Call) -> HttpResult {
-    let shape = shape(&mut call.query)?;
-    one(call, shape, JSON, "\n").await
+    let options = json_options(&mut call, Filter::default())?;
+    one(call, options, JSON, "\n").await
 }
 
 /// Returns the value of one record without changes. A browser saves it, and never shows it.
 pub async fn value(call: Call) -> HttpResult {
-    Ok(one(call, Shape::Value, BYTES, "").await?.with("content-disposition", "attachment"))
+    let options = ReadOptions { topic: call.name().to_owned(), shape: Shape::Value, ..ReadOptions::default() };
+    Ok(one(call, options, BYTES, "").await?.with("content-disposition", "attachment"))
 }

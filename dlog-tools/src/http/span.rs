@@ -155,7 +155,7 @@ impl Span {
     }
 
     /// The span's partitions, by metadata that is at most `age` old.
-    pub async fn partitions_as_of(&self, call: &Call, age: Duration) -> Result<Vec<u32>, Problem> {
+    async fn partitions_as_of(&self, call: &Call, age: Duration) -> Result<Vec<u32>, Problem> {
         let count = call.admin().refresh_topic(call.name(), age).await?;
         Ok(if self.partitions.is_empty() { (0..count).collect() } else { self.partitions.clone() })
     }

@@ -1,6 +1,7 @@
 //! HTTP on the port for clients: hand-written requests to real nodes.
 
 mod ask;
+mod filtering;
 mod load;
 mod reading;
 mod writing;

@@ -1,12 +1,15 @@
 //! The summary, parameters and responses of each call. The route table names these functions, and
 //! their names are the operation ids, which generated clients depend on.
 
-use super::parameters::{choice, dry_run, listing, number, partition_listing, query, string, switch, text, value_max};
+use super::parameters::{
+    choice, dry_run, listing, no_values, number, partition_listing, query, string, switch, text, value_max,
+};
 use super::{Operation, success};
 use crate::format::records::format::RecordJson;
 use crate::format::records::report::Report;
 use crate::format::show::cluster::{HealthJson, StatusJson};
 use crate::format::show::group::{GroupJson, GroupSummaryJson};
+use crate::format::show::id::IdsJson;
 use crate::format::show::node::NodeJson;
 use crate::format::show::tier::TierJson;
 use crate::format::show::topic::{OffsetsJson, PartitionJson, TopicJson, TopicSummaryJson};
@@ -19,6 +22,8 @@ use crate::http::session::SessionJson;
 use crate::http::span::READ_LEVELS;
 use crate::http::topics::{AlteredTopicJson, NewSettingsJson, NewTopicJson, TOPIC_ORDERS, TopicChangeJson};
 use crate::http::write::{ProducerJson, WrittenJson};
+use dlog_core::filter::FORMS;
+use dlog_core::limits::FILTER_CONDITIONS_MAX;
 use utoipa::openapi::{
     Array, ArrayBuilder, Content, KnownFormat, Object, OneOfBuilder, Required, ResponseBuilder, SchemaFormat,
 };
@@ -98,6 +103,13 @@ pub fn create_producer(mut call: Operation) -> Operation {
         .response("201", success(JSON, producer))
 }
 
+pub fn create_ids(mut call: Operation) -> Operation {
+    let ids = call.inline::<IdsJson>();
+    call.summary("Unique ids; any running node gives them, also without a majority")
+        .parameters([number("count", 1, Some(dlog_core::unique_id::COUNT_MAX), "The number of ids; 1 by default")])
+        .response("200", success(JSON, ids))
+}
+
 pub fn list_topics(call: Operation) -> Operation {
     call.summary("Topics")
         .common(listing())
@@ -148,6 +160,7 @@ pub fn describe_tier(call: Operation) -> Operation {
 
 pub fn read_records(mut call: Operation) -> Operation {
     let page = success(JSON, call.reference::<PageJson>());
+    let conditions = ArrayBuilder::new().items(string()).max_items(Some(FILTER_CONDITIONS_MAX));
     let parameters = [
         text("partition", "3, or 0,2, or 0-99; by default all"),
         text("from", "earliest, latest, an offset, -N, @TIME, or `next` of the previous page"),
@@ -160,6 +173,8 @@ pub fn read_records(mut call: Operation) -> Operation {
         text("key_prefix", "Only records whose key has this prefix"),
         text("header", "NAME:PREFIX: only records with a header of this name whose value has this prefix"),
         text("contains", "Only records whose value contains this text"),
+        query("where", &format!("Only records that meet all these conditions: {FORMS}"), conditions),
+        no_values(),
     ];
     call.summary("A page of records; as NDJSON all existing records, as events all new ones")
         .common([value_max()])
@@ -190,7 +205,7 @@ pub fn write_records(mut call: Operation) -> Operation {
 }
 
 pub fn read_record(call: Operation) -> Operation {
-    call.summary("One record").common([value_max()]).returns::<RecordJson>()
+    call.summary("One record").common([value_max()]).parameters([no_values()]).returns::<RecordJson>()
 }
 
 pub fn read_value(call: Operation) -> Operation {

@@ -63,6 +63,10 @@ pub fn value_max() -> Parameter {
     number("value_max", 0, None, "Truncate values to this many bytes, and add value_bytes")
 }
 
+pub fn no_values() -> Parameter {
+    switch("no_values", "Return value_bytes in place of value")
+}
+
 fn limit() -> Parameter {
     number("limit", 1, Some(u32::MAX), "The maximum number of rows; by default all")
 }

@@ -182,5 +182,23 @@ fn the_first_look_at_many_partitions_is_one_page() {
     );
     assert!(json_of(node, "GET /v1/topics/t/records?newest=1", "", 400).to_string().contains("partition=0-99"));
     json_of(node, "GET /v1/topics/t/records?newest=1&partition=100-199", "", 200);
+    follow_more_than_are_watched(node);
     cluster.assert_no_panic();
+}
+
+/// A node has consumers for 2,000 partitions. The streams beyond that get their records too.
+fn follow_more_than_are_watched(node: &Node) {
+    let open = |last: u32| {
+        let mut events = Http::to(node);
+        events.send(&format!("GET /v1/topics/t/records?partition=0-{last}"), EVENTS, "");
+        assert_eq!(events.head().status, 200);
+        events
+    };
+    let mut streams = Vec::from_iter((200..210).map(open));
+    for number in [1, 2] {
+        json_of(node, "POST /v1/topics/t/records?raw&partition=0", &number.to_string(), 200);
+        for events in &mut streams {
+            assert_eq!(std::iter::repeat_with(|| numbers(&events.event().1)).flatten().next(), Some(number));
+        }
+    }
 }

@@ -26,7 +26,7 @@ fn pages(cluster: &Cluster, query: &str) -> (Vec<usize>, u64) {
 #[test]
 fn records_come_back_by_their_time_in_both_directions() {
     let turn = Turn::take("http-pages");
-    let cluster = Cluster::start(&turn, 3);
+    let mut cluster = Cluster::start(&turn, 3);
     let nodes = &cluster.nodes;
     json_of(&nodes[0], "POST /v1/topics", r#"{"name":"t","partitions":4,"replicas":3}"#, 201);
     json_of(&nodes[1], "POST /v1/topics", r#"{"name":"t"}"#, 409);
@@ -54,7 +54,23 @@ fn records_come_back_by_their_time_in_both_directions() {
         [Some("900001"), Some("4000000000003")]
     );
     assert!(http.ask(&format!("GET {path}"), "", "").body == value(3).as_bytes());
+    follow_across_a_death(&mut cluster);
     cluster.finish();
+}
+
+/// An event stream goes on when the leader of a partition dies.
+fn follow_across_a_death(cluster: &mut Cluster) {
+    let leader = json_of(&cluster.nodes[0], "GET /v1/topics/t/partitions?fresh", "", 200)[0]["leader"].clone();
+    let dying = ["n1", "n2", "n3"].iter().position(|name| leader == *name).expect("a leader");
+    let other = (dying + 1) % 3;
+    let mut events = follow(&cluster.nodes[other], "");
+    for number in [500, 501] {
+        json_of(&cluster.nodes[other], "POST /v1/topics/t/records?raw&partition=0", &number.to_string(), 200);
+        assert_eq!(std::iter::repeat_with(|| numbers(&events.event().1)).flatten().next(), Some(number));
+        if number == 500 {
+            cluster.nodes[dying].kill();
+        }
+    }
 }
 
 #[test]
