@@ -10,10 +10,17 @@ export class Problem extends Error {
 
 export const segment = encodeURIComponent;
 
-// A path with those parameters that have a value.
+// A path with those parameters that have a value. A list repeats its parameter.
 export function address(path, parameters = {}) {
-  const query = String(new URLSearchParams(Object.entries(parameters).filter(([, value]) => value)));
+  const pairs = Object.entries(parameters).flatMap(([name, values]) => [values].flat().map((value) => [name, value]));
+  const query = String(new URLSearchParams(pairs.filter(([, value]) => value)));
   return query ? `${path}?${query}` : path;
+}
+
+// The parameters in the address of this page. Only `where` may be repeated.
+export function pageQuery() {
+  const all = new URLSearchParams(location.hash.split("?")[1]);
+  return { ...Object.fromEntries(all), where: all.getAll("where") };
 }
 
 export async function request(path, { method = "GET", body, headers = {} } = {}) {

@@ -3,7 +3,7 @@
 // A page is a function of its address. It returns `load`, which asks for data; `draw`, which makes
 // elements of it; and `every`, which says after how many milliseconds to ask again, if at all.
 
-import { ask, hasRole, known, may } from "./api.js";
+import { ask, hasRole, known, may, pageQuery } from "./api.js";
 import { h, patch } from "./dom.js";
 import { age, visible } from "./format.js";
 import { group, groups } from "./groups.js";
@@ -38,7 +38,7 @@ let wanted, shown;
 let timer, trouble, message, messageTimer;
 
 function find() {
-  const query = Object.fromEntries(new URLSearchParams(location.hash.split("?")[1]));
+  const query = pageQuery();
   if (!path() && !hasRole("viewer")) history.replaceState(null, "", "#/topics");
   for (const [pattern, make] of PAGES) {
     const found = pattern.exec(path());

@@ -1,6 +1,6 @@
 // The parts that pages are made of: tables, plots, fields and dialogs.
 
-import { ROWS, address, segment } from "./api.js";
+import { ROWS, address, pageQuery, segment } from "./api.js";
 import { h, patch, tell } from "./dom.js";
 import { age, count, visible } from "./format.js";
 
@@ -18,10 +18,7 @@ export const problem = (error) => [
 ];
 
 // The address of this page with some parameters changed.
-export function here(changes) {
-  const [path, query] = location.hash.split("?");
-  return address(path, { ...Object.fromEntries(new URLSearchParams(query)), ...changes });
-}
+export const here = (changes) => address(location.hash.split("?")[0], { ...pageQuery(), ...changes });
 
 // A column is "Heading:classes". Its width is given by a class, so that it stays while figures
 // change. Those of class "extra" are left out on phones.

@@ -3,19 +3,23 @@
 import { address, ask, may, post, segment } from "./api.js";
 import { h, redraw, refresh, tell } from "./dom.js";
 import { bytes, count, indented, moment, some, visible } from "./format.js";
-import { button, copy, dialog, field } from "./parts.js";
+import { button, copy, dialog, field, prose } from "./parts.js";
 
 // Bytes of a value in a row, and in an opened one.
 export const ROW_BYTES = 400;
 const OPEN_BYTES = 65536;
+// The header of records with end-to-end encryption.
+const ENVELOPE = "dlog-envelope";
 
 const text = (value) => (typeof value === "string" ? value : value.base64);
 const pathOf = (record) => `topics/${segment(record.topic)}/records/${record.partition}/${record.offset}`;
+const isEncrypted = (record) => record.headers.some((header) => header.key === ENVELOPE);
+const tag = (word) => h("span.tag", {}, word);
 
 // The beginning of a key or value. Bytes that aren't text are in base64.
 function shown(value, most) {
-  if (!value) return h("span.tag", {}, value == null ? "null" : "empty");
-  return [value.base64 != null && h("span.tag", {}, "base64"), visible(text(value).slice(0, most)), text(value).length > most && "…"];
+  if (!value) return tag(value == null ? "null" : "empty");
+  return [value.base64 != null && tag("base64"), visible(text(value).slice(0, most)), text(value).length > most && "…"];
 }
 
 // Opens the form, filled with `model` to send that again.
@@ -43,7 +47,7 @@ export function send(topic, model = { key: null, value: "", headers: [] }) {
 }
 
 export async function toggle(record) {
-  if (record.value_bytes > ROW_BYTES && !record.longer) record.longer = (await ask(pathOf(record), { value_max: OPEN_BYTES })).value;
+  if (record.value_bytes > ROW_BYTES && !record.longer && !isEncrypted(record)) record.longer = (await ask(pathOf(record), { value_max: OPEN_BYTES })).value;
   record.isOpen = !record.isOpen;
 }
 
@@ -54,18 +58,23 @@ function details(record) {
   const [value, isCut] = [record.longer ?? record.value, record.value_bytes > OPEN_BYTES];
   record.neat ??= typeof value === "string" && !isCut ? indented(value) : value;
   const pair = (name, content) => [h("dt", {}, name), h("dd", {}, content)];
+  const isPlain = !isEncrypted(record);
+  const headerValue = ({ key, value }) => (key === ENVELOPE ? tag("envelope") : shown(value, 2000));
   return h("div.details", {},
-    h("pre", { tabindex: 0 }, shown(record.isRaw ? value : record.neat, Infinity)),
-    isCut && h("p.quiet", {}, `These are the first ${bytes(OPEN_BYTES)} of ${bytes(record.value_bytes)}. The download has all.`),
+    isPlain
+      ? h("pre", { tabindex: 0 }, shown(record.isRaw ? value : record.neat, Infinity))
+      : h("p", {}, prose(`The producer has encrypted this record. Read it with \`dlog consume ${topic} --decrypt-with FILE\`.`)),
+    isPlain && isCut && h("p.quiet", {}, `These are the first ${bytes(OPEN_BYTES)} of ${bytes(record.value_bytes)}. The download has all.`),
     h("dl.pairs", {},
       pair("Time", new Date(record.timestamp).toJSON() ?? record.timestamp),
       pair("Key", shown(record.key, 2000)),
-      record.headers.map((header) => pair("Header", [shown(header.key, 200), " = ", shown(header.value, 2000)]))),
+      record.headers.map((header) => pair("Header", [shown(header.key, 200), " = ", headerValue(header)]))),
     h("div.actions", {},
-      record.neat !== value && button(record.isRaw ? "Show indented" : "Show as it is", () => { record.isRaw = !record.isRaw; redraw(); }, "plain"),
-      value && !isCut && button("Copy", () => copy(text(value)), "plain"),
+      isPlain && record.neat !== value && button(record.isRaw ? "Show indented" : "Show as it is", () => { record.isRaw = !record.isRaw; redraw(); }, "plain"),
+      isPlain && value && !isCut && button("Copy", () => copy(text(value)), "plain"),
       value && h("a", { href: `v1/${pathOf(record)}/value`, download: `${topic}-${partition}-${offset}` }, "Download"),
-      may("write", topic) && button("Send again", safely(async () => send(topic, await ask(pathOf(record)))), "plain"),
+      // Readers would refuse a copy of an encrypted record as a replay.
+      isPlain && may("write", topic) && button("Send again", safely(async () => send(topic, await ask(pathOf(record)))), "plain"),
       h("a", { href: address(`#/topics/${segment(topic)}/records`, { partition: String(partition), from: String(offset), open: 1 }) }, "Link")));
 }
 
@@ -75,7 +84,7 @@ export function row(record) {
       h("span.quiet", {}, moment(record.timestamp)),
       h("span.quiet", {}, `${record.partition} / ${count(record.offset)}`),
       h("code.key", {}, record.key == null ? "–" : shown(record.key, 100)),
-      h("code.text", {}, shown(record.value, ROW_BYTES)),
+      h("code.text", {}, isEncrypted(record) && record.value != null ? tag("encrypted") : shown(record.value, ROW_BYTES)),
       h("span.quiet.size", {}, bytes(record.value_bytes))),
     record.isOpen && details(record));
 }

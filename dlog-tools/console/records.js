@@ -3,9 +3,10 @@
 
 import { ROWS, address, ask, list, request, segment } from "./api.js";
 import { h, redraw, refresh, tell } from "./dom.js";
-import { count, moment, some } from "./format.js";
-import { button, choice, empty, field, here } from "./parts.js";
+import { count, moment, some, visible } from "./format.js";
+import { button, choice, empty, here } from "./parts.js";
 import { ROW_BYTES, row, toggle } from "./record.js";
+import { conditions, searchFields, searchHelp, searchOf } from "./search.js";
 import { topicHead } from "./topics.js";
 
 const PAGE = 50;
@@ -45,12 +46,12 @@ async function download(path, filter, shown, cursor) {
 }
 
 export function records(query, topic) {
-  const { from = "", key, contains, header } = query;
+  const { from = "", contains } = query;
   const path = `topics/${segment(topic)}/records`;
-  const filter = { key, contains, header: header && (header.includes(":") ? header : `${header}:`) };
-  const [isSearch, isHead] = [Boolean(key || contains || header), !from && !query.page];
+  const filter = { contains, where: conditions(query) };
+  const [isSearch, isHead] = [Boolean(contains || filter.where.length), !from && !query.page];
   let isLive = isHead && Boolean(query.live), isStopped = false;
-  let shown = [], partitions, countedAt, partition, last, end, searched = 0, skipped = 0;
+  let shown = [], partitions, countedAt, partition, last, end, refusal, searched = 0, skipped = 0;
 
   const read = (span) => ask(path, { partition, value_max: ROW_BYTES, ...filter, ...span });
   const isFilling = () => !last || (last.left > 0 && shown.length < PAGE && !isStopped && isSearch && !isLive);
@@ -92,7 +93,13 @@ export function records(query, topic) {
     }
     partition = query.partition ?? partitionChoices(partitions)[0][0];
     const isFirst = !last;
-    if (isFilling()) await readOn(); else if (isHead) await readNew();
+    try {
+      if (isFilling()) await readOn(); else if (isHead) await readNew();
+    } catch (error) {
+      // The form stays, so that a condition can be corrected.
+      if (!isFirst || !isSearch || error.status !== 400) throw error;
+      refusal = error.message;
+    }
     if (isFirst && query.open && shown.length) await toggle(shown[0]);
   }
 
@@ -106,14 +113,12 @@ export function records(query, topic) {
 
   function bar() {
     const go = (changes) => location.assign(here({ ...changes, page: "", open: "" }));
-    const onsubmit = (event) => { event.preventDefault(); go(Object.fromEntries(new FormData(event.target))); };
+    const onsubmit = (event) => { event.preventDefault(); go(searchOf(event.target)); };
     const starts = STARTS.some(([value]) => value === from) ? STARTS : [...STARTS, [from, `from ${from}`]];
     return h("form.bar", { onsubmit },
       choice("Order", from, starts, (value) => go({ from: value, live: "" })),
       choice("Partition", partition, partitionChoices(partitions, partition), (value) => go({ partition: value, from: starts === STARTS && from })),
-      field("Value has", "contains", { type: "search", value: contains }),
-      field("Key is", "key", { value: key }),
-      field("Header", "header", { value: header, placeholder: "name:value" }),
+      searchFields(contains, filter.where),
       h("button", {}, "Find"),
       h("button.live", { type: "button", "aria-pressed": String(isLive), onclick: switchLive }, "Live"));
   }
@@ -131,7 +136,13 @@ export function records(query, topic) {
     return isHead ? empty("No record yet", h("p.quiet", {}, "Waiting… The first one shows here by itself.")) : empty("No record from there on");
   }
 
+  function drawRefusal() {
+    const lines = refusal.split("\n").map((line, at) => h(at ? "pre" : "p.bad", {}, visible(line)));
+    return [topicHead(topic, "Records"), bar(), h("p.foot", {}, h("span"), searchHelp()), h("div.card.reason", { role: "alert" }, lines)];
+  }
+
   function draw() {
+    if (refusal) return drawRefusal();
     const further = !isFilling() && !isLive && last.left > 0;
     const next = () => further && h("a", { href: here({ page: last.next, open: "" }) }, isSearch ? "Look further" : "Next page");
     const names = [h("span", {}, "Time"), h("span", {}, "Partition / offset"), h("span", {}, "Key"), h("span", {}, "Value"), h("span.size", {}, "Size")];
@@ -140,6 +151,7 @@ export function records(query, topic) {
       bar(),
       h("p.foot", {}, h("span", {}, progress()),
         isFilling() && button("Stop", () => { isStopped = true; redraw(); }, "plain"),
+        searchHelp(),
         shown.length > 0 && button("Download as NDJSON", () => download(path, filter, shown, last.next).catch((error) => tell(error.message)), "plain"),
         next()),
       shown.length ? h("div.card", {}, h("div.record.names", { "aria-hidden": "true" }, names), h("ol.records", {}, shown.map(row))) : none(),
@@ -147,6 +159,6 @@ export function records(query, topic) {
     ];
   }
 
-  const every = () => (isFilling() ? 1 : (isLive || (isHead && !isSearch && !shown.length)) && 1000);
+  const every = () => !refusal && (isFilling() ? 1 : (isLive || (isHead && !isSearch && !shown.length)) && 1000);
   return { title: topic, load, draw, every };
 }

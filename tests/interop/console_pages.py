@@ -251,6 +251,41 @@ class OneNode(InBrowser):
         browser.expect(HOSTILE[1] + "\\ud800", f"Next: {HOSTILE[0]}")
         self.assert_nothing_ran()
 
+    def test_a_search_has_conditions_and_explains_a_bad_one(self):
+        browser, page = self.browser, f"{self.page}#/topics/trips/records"
+        self.post(f"{self.page}v1/topics", {"name": "trips"})
+        trips = [{"key": f"car-{number % 2}", "json": {"delay": number * 10}} for number in range(10)]
+        sealed = {"key": "car-9", "value": "ciphertext", "headers": [{"key": "dlog-envelope", "value": "wrapped"}]}
+        self.post(f"{self.page}v1/topics/trips/records", [*trips, sealed])
+        browser.open(page)
+        browser.click("button.record")
+        browser.expect("11 records", "--decrypt-with")
+        self.assertEqual(browser.run("return document.querySelector('code.text').innerText"), "encrypted")
+        self.assertNotRegex(browser.text(), "ciphertext|Send again")
+        browser.look("encrypted")
+
+        browser.type("[name=where]", "/delay>60" + ENTER)
+        browser.expect("Found 3 in all 11 records")
+        browser.keys(TAB + "key" + ENTER)
+        browser.expect('"key"', "header.NAME", "/POINTER")
+        browser.look("bad-condition")
+        browser.keys("=car-1" + ENTER)
+        browser.expect("Found 2 in all 11 records", '{"delay":90}')
+        browser.look("search")
+        browser.press("Search help")
+        browser.expect("A record must meet all")
+        browser.look("search-help")
+        browser.keys(ESCAPE)
+
+        browser.run("document.querySelector('[name=where]').value = ''")
+        browser.type("[name=where]", ENTER)
+        browser.expect("Found 5 in all 11 records")
+        typed = browser.run("return [...document.querySelectorAll('[name=where]')].map(field => field.value)")
+        self.assertEqual(typed, ["key=car-1", ""])
+        browser.open(f"{page}?key=car-9&header=dlog-envelope:wr")
+        browser.expect("Found 1 in all 11 records")
+        self.assertEqual([line for line in browser.log() if "400 (Bad Request)" not in line], [])
+
     def test_of_a_million_rows_the_page_holds_200(self):
         rows = [{"partition": number, "leader": "n1", "replicas": ["n1"], "in_sync": ["n1"]} for number in range(5000)]
         self.browser.open(self.proxy({"v1/topics/t/partitions": (200, rows)}) + "dlog/#/topics/t/partitions")

@@ -15,7 +15,7 @@ macro_rules! files {
 
 files! {
     "index.html" "app.css" "icon.svg" "api.js" "app.js" "dom.js" "format.js" "groups.js" "login.js" "nodes.js"
-    "overview.js" "parts.js" "record.js" "records.js" "topics.js"
+    "overview.js" "parts.js" "record.js" "records.js" "search.js" "topics.js"
 }
 
 /// The content security policy. It lets the browser run only these files, so text from users can't
