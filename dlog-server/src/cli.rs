@@ -18,8 +18,8 @@ use crate::startup::serve_args::ServeArgs;
 use crate::startup::serve_args::file::Sources;
 use clap::{CommandFactory, FromArgMatches, Parser, Subcommand};
 use dlog_tools::cli::{
-    args, audit, bench, cert, cluster, console, consume, group, login, node, offsets, partition, placement, produce,
-    token, topic, transaction, user,
+    args, audit, bench, cert, cluster, console, consume, group, id, key, login, node, offsets, partition, placement,
+    produce, token, topic, transaction, user,
 };
 use dlog_tools::format::show::problem;
 use dlog_tools::format::{exit, out};
@@ -59,6 +59,8 @@ enum Command {
     /// List, describe and abort transactions
     #[command(subcommand)]
     Transaction(transaction::TransactionCommand),
+    /// Get unique, time-sorted 64-bit ids from any node, even without a majority
+    Id(id::IdArgs),
     /// Create, show and revoke TLS certificates for nodes and admins
     #[command(subcommand)]
     Cert(cert::CertCommand),
@@ -71,6 +73,9 @@ enum Command {
     /// Show a login file, or convert it to settings for other clients
     #[command(subcommand)]
     Login(login::LoginCommand),
+    /// Create and show keys for end-to-end encryption
+    #[command(subcommand)]
+    Key(key::KeyCommand),
     /// Show the audit log of administrative changes
     Audit(audit::AuditArgs),
     /// Check status and health, require authentication, upgrade, back up and restore
@@ -132,10 +137,12 @@ pub fn run(cli: Cli) -> ExitCode {
         Command::Offsets(args) => offsets::run(args),
         Command::Group(command) => group::run(command),
         Command::Transaction(command) => transaction::run(command),
+        Command::Id(args) => id::run(args),
         Command::Cert(command) => cert::run(command),
         Command::User(command) => user::run(command),
         Command::Token(command) => token::run(command),
         Command::Login(command) => login::run(command),
+        Command::Key(command) => key::run(command),
         Command::Audit(args) => audit::run(args),
         Command::Cluster(command) => cluster::run(command),
         Command::Node(command) => node::run(command),

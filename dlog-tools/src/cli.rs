@@ -13,6 +13,8 @@ pub mod console;
 pub mod consume;
 pub mod each;
 pub mod group;
+pub mod id;
+pub mod key;
 pub mod login;
 pub mod new_file;
 pub mod node;

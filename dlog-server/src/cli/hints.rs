@@ -34,6 +34,7 @@ const HINTS: &[(&[&str], &str)] = &[
     (&["consume --tail", "consume --last"], "--from -N for the last N records of each partition"),
     (&["consume --output", "consume --offset", "consume --from-beginning"], "--from earliest|latest|N|-N|@TIME"),
     (&["consume -c", "consume --limit", "consume --num", "consume --max-messages"], "--count N"),
+    (&["consume --filter", "consume --grep"], "--where CONDITION, like --where 'value*=TEXT'"),
     (&["consume --since"], "--from @-1h"),
     (&["produce -m", "produce --message", "produce --value"], "`echo TEXT | dlog produce TOPIC`"),
 ];

@@ -1,5 +1,6 @@
 //! `dlog consume`: prints records, up to the end that the topic had at the start, or continuously.
 
+mod decrypt;
 pub mod sink;
 mod source;
 
@@ -9,9 +10,10 @@ use crate::format::records::format::{Format, RecordView};
 use crate::format::records::range::{From, To};
 use crate::format::{out, units};
 use anyhow::Context as _;
-use dlog_client::{
-    ConsumedRecord, ConsumerOptions, End, Error, Isolation, Offset, OnGap, ReadLevel, Start, TimestampMs,
-};
+use decrypt::DecryptArgs;
+use dlog_client::encryption::{Decryption, is_sealed};
+use dlog_client::{ConsumedRecord, ConsumerOptions, End, Error, Filter, Isolation, Offset, OnGap, ReadLevel};
+use dlog_client::{Selection, Start, TimestampMs};
 use dlog_core::TopicName;
 use sink::Sink;
 use source::Source;
@@ -42,9 +44,19 @@ pub struct ConsumeArgs {
     /// each partition when the command starts]
     #[arg(long, value_name = "N|@TIME", value_parser = to)]
     to: Option<To>,
-    /// Stop after this many records in total
+    /// Stop after printing this many records in total
     #[arg(short = 'n', long, value_name = "N")]
     count: Option<u64>,
+    /// Print only records that meet this condition: key=TEXT, key^=PREFIX, header.NAME,
+    /// header.NAME=TEXT, header.NAME^=PREFIX, value*=PART, or /POINTER to a JSON field with
+    /// = != < <= > >= and a literal, like '/delay>60'. Can be repeated; all must hold. The nodes
+    /// filter, or with --decrypt-with this command does
+    #[arg(long = "where", value_name = "CONDITION")]
+    conditions: Vec<String>,
+    /// Fetch the size of each value instead of the value. JSON then has value_bytes, and raw lists
+    /// the partition, offset, size and key
+    #[arg(long, conflicts_with = "decrypt_with")]
+    no_values: bool,
     /// Keep running, and print new records as they arrive
     #[arg(short = 'F', long)]
     follow: bool,
@@ -69,9 +81,12 @@ pub struct ConsumeArgs {
     #[arg(long, value_enum, default_value_t, value_name = "fail|earliest|latest", hide_possible_values = true)]
     on_gap: Gap,
     /// Record format: raw (the value and a newline), json, or a template with %t (topic), %p
-    /// (partition), %o (offset), %T (timestamp), %k (key), %v (value), %h (headers), %%, \n and \t
+    /// (partition), %o (offset), %T (timestamp), %k (key), %v (value), %S (value size), %h
+    /// (headers), %%, \n and \t
     #[arg(short, long, value_name = "raw|json|STRING", default_value = "raw")]
     format: Format,
+    #[command(flatten)]
+    decrypt: DecryptArgs,
     #[command(flatten)]
     client: ClientArgs,
     #[command(flatten)]
@@ -149,6 +164,17 @@ impl ConsumeArgs {
         }
     }
 
+    /// What the nodes are asked for, and how it is opened. A reader that decrypts needs all records
+    /// to notice a gap, and its conditions would tell the nodes of the values.
+    fn reading(&self) -> anyhow::Result<(Selection, Option<Decryption>)> {
+        let filter = Filter::parse(&self.conditions).map_err(|error| ExitError::usage(format!("--where: {error}")))?;
+        Ok(match self.decrypt.read()? {
+            Some(decryption) => (Selection::default(), Some(decryption.filter(filter))),
+            None if self.no_values => (Selection::new(filter).without_values(), None),
+            None => (Selection::new(filter), None),
+        })
+    }
+
     fn format(&self) -> anyhow::Result<Format> {
         match (&self.format, self.output.is_json()) {
             (Format::Raw | Format::Json, true) => Ok(Format::Json),
@@ -162,6 +188,7 @@ impl ConsumeArgs {
 /// error are printed.
 pub fn run(args: ConsumeArgs) -> anyhow::Result<Exit> {
     let format = args.format()?;
+    let (selection, decryption) = args.reading()?;
     runtime::run(async move {
         let stop = CancellationToken::new();
         let interrupted = stop.clone();
@@ -179,7 +206,8 @@ pub fn run(args: ConsumeArgs) -> anyhow::Result<Exit> {
                 Transactions::Committed => Isolation::Committed,
                 Transactions::Uncommitted => Isolation::Uncommitted,
             });
-            let consumer = Source::open(&client, args.group.as_deref(), args.options()).await;
+            let client = client.with_selection(selection.clone());
+            let consumer = Source::open(&client, args.group.as_deref(), args.options(), decryption).await;
             similar::explain(&client.admin(), topic, consumer)
                 .await
                 .with_context(|| format!("can't consume topic {topic}"))
@@ -189,8 +217,8 @@ pub fn run(args: ConsumeArgs) -> anyhow::Result<Exit> {
             () = stop.cancelled() => return Ok(Exit::Interrupted),
         };
         warn(&mut consumer);
-        let mut printer =
-            Printer { topic, format, sink: Sink::new(std::io::stdout()), left: args.count.unwrap_or(u64::MAX) };
+        let (sink, left) = (Sink::new(std::io::stdout()), args.count.unwrap_or(u64::MAX));
+        let mut printer = Printer { topic, format, selection, sink, left, has_met_sealed: false };
         let result = printer.print_all(&mut consumer, &stop).await;
         // Records are printed before any message.
         out::check(printer.sink.flush())?;
@@ -205,9 +233,11 @@ pub fn run(args: ConsumeArgs) -> anyhow::Result<Exit> {
 struct Printer<'a, W: Write> {
     topic: &'a str,
     format: Format,
+    selection: Selection,
     sink: Sink<W>,
     /// Records still to print.
     left: u64,
+    has_met_sealed: bool,
 }
 
 /// Prints the warnings.
@@ -257,17 +287,29 @@ impl<W: Write> Printer<'_, W> {
 
     fn print(&mut self, record: Result<ConsumedRecord, Error>) -> anyhow::Result<()> {
         let ConsumedRecord { partition, offset, record } = record?;
+        if !self.has_met_sealed && is_sealed(&record) {
+            self.has_met_sealed = true;
+            let topic = self.topic;
+            out::note(format!(
+                "warning: records of {topic} are encrypted, and stay sealed without --decrypt-with FILE"
+            ));
+        }
+        let omits_value = self.selection.omits_values;
         let view = RecordView {
             topic: self.topic,
             partition,
             offset: offset.0,
             timestamp_ms: record.timestamp.0,
             key: record.key.as_ref(),
-            value: record.value.as_ref(),
+            value: record.value.as_ref().filter(|_| !omits_value),
             headers: &record.headers,
         };
         self.left -= 1;
-        out::check(self.format.write(self.sink.buffer(), &view).and_then(|()| self.sink.settle()))
+        let written = match omits_value {
+            true => self.format.write_without_value(self.sink.buffer(), &view, self.selection.value_bytes(&record)),
+            false => self.format.write(self.sink.buffer(), &view),
+        };
+        out::check(written.and_then(|()| self.sink.settle()))
     }
 }
 
@@ -309,6 +351,16 @@ mod tests {
     }
 
     #[test]
+    fn the_nodes_get_no_condition_of_a_reader_that_decrypts() {
+        let dir = tempfile::tempdir().expect("a folder");
+        let file = dir.path().join("key").display().to_string();
+        dlog_client::encryption::PrivateKey::generate().and_then(|key| key.write_new(&file)).expect("a key");
+        let selection = |line: &[&str]| args(line).reading().expect("good").0;
+        assert!(!selection(&["--where", "key=a"]).is_everything());
+        assert!(selection(&["--where", "key=a", "--decrypt-with", &file]).is_everything());
+    }
+
+    #[test]
     fn one_format_only() {
         assert_eq!(args(&["-o", "json"]).format().expect("good"), Format::Json);
         assert_eq!(args(&[]).format().expect("good"), Format::Raw);
@@ -319,7 +371,8 @@ mod tests {
     #[test]
     fn records_are_printed_and_counted() {
         let mut written = Vec::new();
-        let mut printer = Printer { topic: "t", format: Format::Raw, sink: Sink::new(&mut written), left: 2 };
+        let (selection, sink) = (Selection::default(), Sink::new(&mut written));
+        let mut printer = Printer { topic: "t", format: Format::Raw, selection, sink, left: 2, has_met_sealed: false };
         let record = dlog_client::Record { value: Some("v".into()), ..Default::default() };
         printer.print(Ok(ConsumedRecord { partition: 0, offset: Offset(1), record })).expect("memory");
         assert_eq!(printer.left, 1);

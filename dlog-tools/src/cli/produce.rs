@@ -1,6 +1,7 @@
 //! `dlog produce`: sends one record per line, with many in flight, and always prints a report.
 
 pub mod advice;
+mod encrypt;
 pub mod files;
 pub mod input;
 pub mod limit;
@@ -20,10 +21,12 @@ use crate::format::{out, units};
 use advice::Invocation;
 use anyhow::Context;
 use bytes::Bytes;
+use dlog_client::encryption::Encryption;
 use dlog_client::{Acks, Client, Codec, Header, ProducerOptions, TransactionalProducer};
 use dlog_core::TopicName;
 use dlog_core::codec::UnknownCodec;
 use dlog_core::limits::{BATCH_BYTES_MAX, BATCH_BYTES_MIN};
+use encrypt::EncryptArgs;
 use files::{FileStarts, Files, is_stdin};
 use input::InputError;
 use limit::Limit;
@@ -49,7 +52,8 @@ pub struct ProduceArgs {
     /// value, headers and timestamp, as printed by `dlog consume -f json` or `kcat -J`
     #[arg(long, value_enum, default_value_t, value_name = "lines|json", hide_possible_values = true)]
     format: InputFormat,
-    /// With --format json, send each record to its original partition
+    /// With --format json, send each record to its original partition. Records that are already
+    /// encrypted go there by default, since readers accept them nowhere else
     #[arg(long, conflicts_with = "partition")]
     keep_partitions: bool,
     /// Keep a carriage return at the end of a line as part of the value
@@ -97,9 +101,9 @@ pub struct ProduceArgs {
     /// the leader only, so it may be lost if the leader fails. all: synced on all in-sync replicas
     #[arg(long, value_name = "quorum|leader|all", default_value_t = Acks::Quorum)]
     acks: Acks,
-    /// Compression codec: none, gzip, snappy, lz4 or zstd
-    #[arg(long, value_name = "CODEC", default_value = "none", value_parser = codec)]
-    compression: Codec,
+    /// Compression codec: none, gzip, snappy, lz4 or zstd [default: none; lz4 with --encrypt-to]
+    #[arg(long, value_name = "CODEC", value_parser = codec)]
+    compression: Option<Codec>,
     /// How long a batch waits for more records. With 0ms, it is sent as soon as no other batch is
     /// in flight for the partition
     #[arg(long, value_name = "DURATION", default_value = "0ms", value_parser = units::duration)]
@@ -110,6 +114,8 @@ pub struct ProduceArgs {
     /// Print `partition offset line-number` for each acknowledged record
     #[arg(short, long)]
     verbose: bool,
+    #[command(flatten)]
+    encrypt: EncryptArgs,
     #[command(flatten)]
     transaction: TransactionArgs,
     #[command(flatten)]
@@ -177,6 +183,9 @@ impl ProduceArgs {
         if self.transaction.is_wanted() && self.acks == Acks::Leader {
             return refuse("a transaction is always synced on a majority: remove --acks leader");
         }
+        if self.encrypt.is_wanted() && self.acks == Acks::Leader {
+            return refuse("readers of encrypted records take a lost record for tampering: remove --acks leader");
+        }
         let has_key = self.key.is_some() || self.key_separator.is_some() || self.key_json.is_some();
         match self.format {
             InputFormat::Json if has_key || self.timestamp_json.is_some() => refuse(
@@ -206,7 +215,7 @@ impl ProduceArgs {
     fn options(&self) -> ProducerOptions {
         ProducerOptions {
             acks: self.acks,
-            codec: self.compression,
+            codec: self.compression.unwrap_or(Codec::None),
             linger: self.linger,
             batch_bytes: self.batch_bytes,
             timeout: self.client.timeout(),
@@ -216,14 +225,18 @@ impl ProduceArgs {
     }
 
     /// Connects, and takes over the transactional id if there is to be a transaction.
-    async fn connect(&self) -> anyhow::Result<(Client, Target, Option<TransactionalProducer>)> {
+    async fn connect(
+        &self,
+        encryption: Option<Encryption>,
+    ) -> anyhow::Result<(Client, Target, Option<TransactionalProducer>)> {
         let (client, topic) = (self.client.connect().await?, self.topic.as_str().to_string());
-        let limit = Limit::find(&client, &topic, self.compression).await;
+        let is_encoded = self.options().codec != Codec::None || encryption.is_some();
+        let limit = Limit::find(&client, &topic, is_encoded).await;
         let by_crc32 = match self.partitioner {
             Partitioner::Murmur2 => None,
             Partitioner::Crc32 => Some(client.admin().partition_count(&topic).await?),
         };
-        let transactional = self.transaction.open(&client, self.options()).await?;
+        let transactional = self.transaction.open(&client, self.options(), encryption).await?;
         Ok((client, Target { topic, partition: self.partition, by_crc32, limit }, transactional))
     }
 
@@ -286,13 +299,14 @@ impl ProduceArgs {
 /// Only usage errors. All other errors are printed here, with the report.
 pub fn run(args: ProduceArgs) -> anyhow::Result<Exit> {
     args.check()?;
+    let encryption = args.encrypt.read(args.compression)?;
     let (input, size) = match Files::open(&args.files, &args.piped()) {
         Ok(opened) => opened,
         Err(error) => return args.nothing_sent(Some(error)),
     };
     runtime::run(async move {
         let connected = tokio::select! {
-            connected = args.connect() => connected,
+            connected = args.connect(encryption.clone()) => connected,
             () = runtime::interrupted() => return args.nothing_sent(None),
         };
         let (client, to, transactional) = match connected {
@@ -309,7 +323,11 @@ pub fn run(args: ProduceArgs) -> anyhow::Result<Exit> {
         };
         let (mut ended, transaction) = match transactional {
             None => {
-                let mut producer = client.fail_stop_producer(args.options()).context("can't produce")?;
+                let producer = match encryption {
+                    Some(encryption) => client.encrypting_producer(args.options(), encryption),
+                    None => client.fail_stop_producer(args.options()),
+                };
+                let mut producer = producer.context("can't produce")?;
                 let (counting, task) = start();
                 tokio::spawn(async move { task.run(&mut producer).await });
                 (counting.await, None)

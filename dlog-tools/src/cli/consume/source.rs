@@ -1,5 +1,6 @@
 //! The source of `dlog consume`: a plain consumer, or a member of a consumer group.
 
+use dlog_client::encryption::Decryption;
 use dlog_client::{Client, ConsumedRecord, Consumer, ConsumerOptions, Error, GroupConsumer};
 use std::pin::Pin;
 use std::task::{Context, Poll};
@@ -7,19 +8,30 @@ use tokio_stream::Stream;
 
 pub enum Source {
     /// No consumer group, so no offsets are committed.
-    Plain(Consumer),
+    Plain(Box<Consumer>),
     /// Commits the offsets of printed records.
     Group(Box<GroupConsumer>),
 }
 
 impl Source {
-    pub async fn open(client: &Client, group: Option<&str>, options: ConsumerOptions) -> Result<Source, Error> {
-        match group {
-            None => client.consumer(options).await.map(Source::Plain),
-            Some(group) => {
-                client.group_consumer(group, options).await.map(|found| Source::Group(found.by_hand().into()))
-            }
-        }
+    pub async fn open(
+        client: &Client,
+        group: Option<&str>,
+        options: ConsumerOptions,
+        decryption: Option<Decryption>,
+    ) -> Result<Source, Error> {
+        let Some(group) = group else {
+            let consumer = client.consumer(options).await?;
+            return Ok(Source::Plain(Box::new(match decryption {
+                Some(decryption) => consumer.decrypting(decryption)?,
+                None => consumer,
+            })));
+        };
+        let consumer = client.group_consumer(group, options).await?.by_hand();
+        Ok(Source::Group(Box::new(match decryption {
+            Some(decryption) => consumer.decrypting(decryption)?,
+            None => consumer,
+        })))
     }
 
     /// The next record; `None` after the last.
@@ -63,7 +75,7 @@ impl Stream for Source {
 
     fn poll_next(self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Option<Self::Item>> {
         match self.get_mut() {
-            Source::Plain(consumer) => Pin::new(consumer).poll_next(context),
+            Source::Plain(consumer) => Pin::new(&mut **consumer).poll_next(context),
             Source::Group(consumer) => Pin::new(&mut **consumer).poll_next(context),
         }
     }

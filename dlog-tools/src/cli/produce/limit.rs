@@ -11,22 +11,21 @@ use dlog_core::error::ErrorDetail;
 pub struct Limit {
     admin: Admin,
     topic: String,
-    /// Only without compression is the size known before the batch is made.
-    compressed: bool,
+    /// With compression or encryption, the size isn't known before the batch is made.
+    is_encoded: bool,
     bytes: Option<usize>,
 }
 
 impl Limit {
     /// Asks the cluster for the limit. If that fails, only the node enforces it.
-    pub async fn find(client: &Client, topic: &str, codec: Codec) -> Limit {
-        let mut limit =
-            Limit { admin: client.admin(), topic: topic.to_owned(), compressed: codec != Codec::None, bytes: None };
+    pub async fn find(client: &Client, topic: &str, is_encoded: bool) -> Limit {
+        let mut limit = Limit { admin: client.admin(), topic: topic.to_owned(), is_encoded, bytes: None };
         limit.ask().await;
         limit
     }
 
     async fn ask(&mut self) {
-        if self.compressed {
+        if self.is_encoded {
             return;
         }
         let answer = self.admin.metadata(&[self.topic.as_str()], false).await.ok();

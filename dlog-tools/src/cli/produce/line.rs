@@ -2,10 +2,13 @@
 
 use super::pick::{Pointer, pick, unquote};
 use super::stamp::Stamp;
+use crate::format::out;
 use crate::format::records::{envelope, malformed};
 use bytes::Bytes;
+use dlog_client::encryption::is_sealed;
 use dlog_client::{Header, Record, TimestampMs};
 use std::borrow::Cow;
+use std::sync::Once;
 
 /// How a line is converted to a record.
 #[derive(Clone, Debug, Default)]
@@ -106,6 +109,10 @@ impl LineFormat {
 
     fn parse_record(&self, line: &[u8]) -> Result<Line, String> {
         let (partition, mut record) = envelope::parse(line, self.keeps_partition)?;
+        if !self.headers.is_empty() && is_sealed(&record) {
+            static WARNED: Once = Once::new();
+            WARNED.call_once(|| out::note("warning: --header changes encrypted records, so readers will refuse them"));
+        }
         record.headers.extend(self.headers.iter().cloned());
         Ok(Line { partition, record })
     }

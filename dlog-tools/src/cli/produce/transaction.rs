@@ -6,6 +6,7 @@ use crate::format::exit::Exit;
 use crate::format::records::ranges::Ranges;
 use crate::format::{out, units};
 use anyhow::Context;
+use dlog_client::encryption::Encryption;
 use dlog_client::{Client, Delivery, Error, Outcome, ProducerOptions, Record};
 use dlog_client::{Transaction, TransactionOptions, TransactionalProducer};
 use dlog_core::text::{self, escape};
@@ -45,9 +46,11 @@ impl TransactionArgs {
         &self,
         client: &Client,
         options: ProducerOptions,
+        encryption: Option<Encryption>,
     ) -> anyhow::Result<Option<TransactionalProducer>> {
         let mut options = TransactionOptions::default().with_producer(options);
         options.timeout = self.transaction_timeout.unwrap_or(options.timeout);
+        options.encryption = encryption;
         let producer = match &self.transactional_id {
             _ if !self.is_wanted() => return Ok(None),
             Some(id) => client.transactional_producer(id, options).await,

@@ -3,6 +3,7 @@
 use super::{kcat, malformed};
 use crate::format::base64;
 use bytes::Bytes;
+use dlog_client::encryption::is_sealed;
 use dlog_client::{Header, Record, TimestampMs};
 use serde::de::{Error, IgnoredAny, MapAccess, Visitor};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
@@ -139,7 +140,8 @@ impl<'de> Visitor<'de> for FieldVisitor {
     }
 }
 
-/// The record of a line, and the partition that it came from, if that is `wanted`.
+/// The record of a line, and the partition that it came from, if that is wanted. It is always
+/// wanted for an encrypted record, which readers accept in no other partition.
 ///
 /// # Errors
 /// What is wrong with the line.
@@ -149,7 +151,8 @@ pub fn parse(line: &[u8], partition_wanted: bool) -> Result<(Option<u32>, Record
     }
     let parsed = serde_json::from_slice(line);
     if parsed.is_err() && kcat::has_printed(line) {
-        return kcat::parse(line).map(|(partition, record)| (partition_wanted.then_some(partition), record));
+        let (partition, record) = kcat::parse(line)?;
+        return Ok(((partition_wanted || is_sealed(&record)).then_some(partition), record));
     }
     let envelope: Envelope<'_> = parsed.map_err(|error| {
         // In a line that isn't JSON, an unknown field before the break would mislead.
@@ -158,17 +161,17 @@ pub fn parse(line: &[u8], partition_wanted: bool) -> Result<(Option<u32>, Record
             if error.is_data() { "; without --format json each line is stored as a value, unchanged" } else { "" };
         format!("{}{hint}", malformed::explain(&error, line))
     })?;
-    let partition = match envelope.partition {
-        _ if !partition_wanted => None,
-        None => return Err("the record has no partition, which --keep-partitions requires".into()),
-        Some(json) => Some(number("partition", json)?),
-    };
     let timestamp = envelope.timestamp.map(|json| number("timestamp", json)).transpose()?;
     let record = Record {
         timestamp: timestamp.map_or(TimestampMs::NONE, TimestampMs),
         key: envelope.key.0,
         value: envelope.value.0,
         headers: envelope.headers.into_iter().map(Header::from).collect(),
+    };
+    let partition = match envelope.partition {
+        Some(json) if partition_wanted || is_sealed(&record) => Some(number("partition", json)?),
+        None if partition_wanted => return Err("the record has no partition, which --keep-partitions requires".into()),
+        _ => None,
     };
     Ok((partition, record))
 }
@@ -225,6 +228,7 @@ mod tests {
             (r#"{"id":7}"#, "unknown field `id`"),
             (r#"{"id":7}"#, "without --format json"),
             (r#"{"key":"a"}"#, "missing field `value`"),
+            (r#"{"key":"a","value_bytes":3}"#, "unknown field `value_bytes`"),
             (r#"{"value":7}"#, "text, null or {\"base64\":…}"),
             (r#"{"value":{"base64":"?"}}"#, "not valid base64"),
             (r#"{"value":{"a":"b"}}"#, "text, null or {\"base64\":…}"),

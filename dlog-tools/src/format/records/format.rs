@@ -47,6 +47,8 @@ pub enum Piece {
     Key,
     /// `%v`
     Value,
+    /// `%S`: the size of the value, -1 for null.
+    ValueBytes,
     /// `%h`: `key=value`, with commas between.
     Headers,
 }
@@ -72,6 +74,7 @@ impl std::str::FromStr for Format {
                     Some('T') => Piece::Timestamp,
                     Some('k') => Piece::Key,
                     Some('v') => Piece::Value,
+                    Some('S') => Piece::ValueBytes,
                     Some('h') => Piece::Headers,
                     Some('%') => {
                         literal.push('%');
@@ -79,7 +82,7 @@ impl std::str::FromStr for Format {
                     }
                     other => {
                         let found = other.map(String::from).unwrap_or_default();
-                        return Err(format!("%{found} is not a field: use %t %p %o %T %k %v %h and %%"));
+                        return Err(format!("%{found} is not a field: use %t %p %o %T %k %v %S %h and %%"));
                     }
                 },
                 '\\' => {
@@ -129,12 +132,47 @@ impl Format {
                 serde_json::to_writer(&mut *out, &RecordJson::new(record, None))?;
                 out.write_all(b"\n")
             }
-            Format::Text(pieces) => pieces.iter().try_for_each(|piece| write_piece(out, piece, record)),
+            Format::Text(pieces) => {
+                pieces.iter().try_for_each(|piece| write_piece(out, piece, record, record.value.map(Bytes::len)))
+            }
+        }
+    }
+
+    /// Prints a record whose value of `value_bytes` was left out; `None` is a null value. Raw would
+    /// be an empty line, so it lists the partition, the offset, that size and the key.
+    ///
+    /// # Errors
+    /// If `out` can't be written.
+    pub fn write_without_value(
+        &self,
+        out: &mut impl Write,
+        record: &RecordView<'_>,
+        value_bytes: Option<usize>,
+    ) -> io::Result<()> {
+        match self {
+            Format::Raw => {
+                for piece in [Piece::Partition, Piece::Offset, Piece::ValueBytes] {
+                    write_piece(out, &piece, record, value_bytes)?;
+                    out.write_all(b"\t")?;
+                }
+                write_piece(out, &Piece::Key, record, value_bytes)?;
+                out.write_all(b"\n")
+            }
+            Format::Json => {
+                serde_json::to_writer(&mut *out, &RecordJson::without_value(record, value_bytes))?;
+                out.write_all(b"\n")
+            }
+            Format::Text(pieces) => pieces.iter().try_for_each(|piece| write_piece(out, piece, record, value_bytes)),
         }
     }
 }
 
-fn write_piece(out: &mut impl Write, piece: &Piece, record: &RecordView<'_>) -> io::Result<()> {
+fn write_piece(
+    out: &mut impl Write,
+    piece: &Piece,
+    record: &RecordView<'_>,
+    value_bytes: Option<usize>,
+) -> io::Result<()> {
     match piece {
         Piece::Literal(text) => out.write_all(text.as_bytes()),
         Piece::Topic => out.write_all(record.topic.as_bytes()),
@@ -143,6 +181,10 @@ fn write_piece(out: &mut impl Write, piece: &Piece, record: &RecordView<'_>) -> 
         Piece::Timestamp => write!(out, "{}", record.timestamp_ms),
         Piece::Key => out.write_all(record.key.map_or(&[][..], |k| k)),
         Piece::Value => out.write_all(record.value.map_or(&[][..], |v| v)),
+        Piece::ValueBytes => match value_bytes {
+            Some(bytes) => write!(out, "{bytes}"),
+            None => out.write_all(b"-1"),
+        },
         Piece::Headers => {
             for (i, Header { key, value }) in record.headers.iter().enumerate() {
                 if i > 0 {
@@ -165,12 +207,15 @@ pub struct RecordJson<'a> {
     /// Milliseconds since 1970
     timestamp: i64,
     key: Field,
-    value: Field,
-    headers: Vec<HeaderJson>,
-    /// With value_max: the size of the whole value
+    /// Absent if values were left out
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
-    value_bytes: Option<usize>,
+    value: Option<Field>,
+    headers: Vec<HeaderJson>,
+    /// The size of the whole value, if values were truncated or left out. In place of a null value it is null
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(value_type = Option<usize>)]
+    value_bytes: Option<Option<usize>>,
 }
 
 impl<'a> RecordJson<'a> {
@@ -181,10 +226,15 @@ impl<'a> RecordJson<'a> {
             offset: record.offset,
             timestamp: record.timestamp_ms,
             key: Field(record.key.cloned()),
-            value: Field(record.value.cloned()),
+            value: Some(Field(record.value.cloned())),
             headers: record.headers.iter().cloned().map(HeaderJson::from).collect(),
-            value_bytes,
+            value_bytes: value_bytes.map(Some),
         }
+    }
+
+    /// With `value_bytes` in place of `value`. `None` stands for a null value.
+    pub fn without_value(record: &RecordView<'a>, value_bytes: Option<usize>) -> Self {
+        RecordJson { value: None, value_bytes: Some(value_bytes), ..RecordJson::new(record, None) }
     }
 }
 
@@ -221,6 +271,30 @@ mod tests {
              \"headers\":[{\"key\":\"h\",\"value\":\"1\"},{\"key\":\"g\",\"value\":null}]}\n"
         );
         assert!(print("json", b"\xff\x00").contains("{\"base64\":\"/wA=\"}"));
+    }
+
+    #[test]
+    fn a_size_stands_for_a_value_that_was_left_out() {
+        let key = Bytes::from_static(b"k");
+        let record = RecordView {
+            topic: "t",
+            partition: 2,
+            offset: 3,
+            timestamp_ms: 4,
+            key: Some(&key),
+            value: None,
+            headers: &[],
+        };
+        let listed = |format: &str, value_bytes| {
+            let mut out = Vec::new();
+            let format = format.parse::<Format>().expect("a format");
+            format.write_without_value(&mut out, &record, value_bytes).expect("memory");
+            String::from_utf8(out).expect("text")
+        };
+        assert_eq!([listed("raw", Some(9)), listed("raw", None)], ["2\t3\t9\tk\n", "2\t3\t-1\tk\n"]);
+        assert_eq!([listed("%k=%v %S", Some(0)), print("%k=%v %S", b"abc")], ["k= 0", "k=abc 3"]);
+        assert!(listed("json", Some(9)).ends_with("\"key\":\"k\",\"headers\":[],\"value_bytes\":9}\n"));
+        assert!(listed("json", None).ends_with("\"key\":\"k\",\"headers\":[],\"value_bytes\":null}\n"));
     }
 
     #[test]

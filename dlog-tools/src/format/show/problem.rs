@@ -2,7 +2,7 @@
 
 use crate::format::exit::{Exit, ExitError};
 use crate::format::out;
-use dlog_core::error::{ErrorCode, ErrorDetail};
+use dlog_core::error::{ErrorCode, ErrorDetail, ErrorReason};
 use dlog_core::text::escape;
 
 /// Prints an error on standard error and returns the exit code. A closed standard output isn't an
@@ -18,14 +18,13 @@ pub fn tell(error: &anyhow::Error) -> Exit {
 /// The error and the next command, without a newline at the end.
 pub fn text(error: &anyhow::Error) -> String {
     // A node's message is one line, and may hold names that another user chose.
-    let shown = |cause: &(dyn std::error::Error + 'static)| match code(cause) {
+    let shown = |cause: &(dyn std::error::Error + 'static)| match detail(cause) {
         Some(_) => escape(&cause.to_string()).into_owned(),
         None => cause.to_string(),
     };
     let mut text = format!("error: {}", Vec::from_iter(error.chain().map(shown)).join(": "));
     // The deepest cause shows best what helps, since a timeout comes before its reason.
-    let codes = error.chain().filter_map(code);
-    if let Some(next) = codes.filter_map(next_command).last() {
+    if let Some(next) = error.chain().filter_map(next_for).last() {
         text.push_str(&format!("\nnext: {next}"));
     } else if error.chain().any(|cause| cause.downcast_ref::<ExitError>().is_some_and(|e| e.exit == Exit::Usage)) {
         text.push_str("\nnext: dlog --help, or --help after the command");
@@ -33,9 +32,28 @@ pub fn text(error: &anyhow::Error) -> String {
     text
 }
 
-fn code(cause: &(dyn std::error::Error + 'static)) -> Option<ErrorCode> {
-    let detail = cause.downcast_ref::<ErrorDetail>().map(|detail| detail.code);
-    detail.or_else(|| cause.downcast_ref::<dlog_client::Error>().map(dlog_client::Error::code))
+fn detail<'a>(cause: &'a (dyn std::error::Error + 'static)) -> Option<&'a ErrorDetail> {
+    cause.downcast_ref().or_else(|| cause.downcast_ref().map(dlog_client::Error::detail))
+}
+
+fn next_for(cause: &(dyn std::error::Error + 'static)) -> Option<&'static str> {
+    match cause.downcast_ref::<dlog_client::Error>() {
+        // Its code says that a disk is damaged, which `dlog verify` would not find.
+        Some(error) if error.unverified().is_some() => error.hint(),
+        _ => next_step(detail(cause)?),
+    }
+}
+
+/// As [`next_command`], but by the error's reason if it has one.
+pub fn next_step(detail: &ErrorDetail) -> Option<&'static str> {
+    match detail.reason {
+        Some(ErrorReason::TopicFull) => Some(
+            "make room with `dlog topic trim NAME --to OFFSET`, raise retention.bytes with `dlog topic alter`, or wait \
+             for retention.ms to delete old records",
+        ),
+        Some(ErrorReason::ClockWrong) => Some("check the time on the machine of the node that is named"),
+        _ => next_command(detail.code),
+    }
 }
 
 /// The command to suggest after an error of a server or the client.

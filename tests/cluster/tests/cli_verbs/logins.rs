@@ -8,17 +8,21 @@ use std::path::Path;
 use std::process::Stdio;
 
 /// Commands that send no request to a cluster.
-const LOCAL: [&str; 14] = [
+const LOCAL: [&str; 18] = [
     "dev",
     "serve",
     "cert new",
     "cert node",
     "cert admin",
     "login show",
+    "key new",
+    "key show",
     "bench disk",
     "inspect segment",
     "inspect journal",
     "inspect log",
+    "inspect ids",
+    "id show",
     "verify",
     "tier recover",
     "completions",
@@ -48,6 +52,7 @@ const REMOTE: &[&str] = &[
     "produce ME-2 --transactional-id ME",
     "transaction list",
     "transaction describe ME",
+    "id",
     "tier check",
     "topic alter ME-2 --config remote.storage.enable=true",
     "tier status ME-2",
