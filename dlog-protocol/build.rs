@@ -3,13 +3,14 @@
 use prost::Message;
 use std::path::PathBuf;
 
-const FILES: [&str; 8] = [
+const FILES: [&str; 9] = [
     "dlog/v1/common.proto",
     "dlog/v1/log.proto",
     "dlog/v1/admin.proto",
     "dlog/v1/cluster.proto",
     "dlog/v1/groups.proto",
     "dlog/v1/transactions.proto",
+    "dlog/v1/ids.proto",
     "dlog/v1/security.proto",
     "dlog/v1/peer.proto",
 ];

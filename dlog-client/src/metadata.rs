@@ -48,6 +48,8 @@ pub(crate) struct View {
     pub(crate) cluster_id: Option<ClusterId>,
     pub(crate) nodes: BTreeMap<NodeId, NodeInfo>,
     pub(crate) topics: BTreeMap<TopicName, Arc<Topic>>,
+    /// The address of the node that gave the last unique ids.
+    pub(crate) id_source: Option<String>,
 }
 
 impl Topic {

@@ -30,6 +30,7 @@ use crate::shard::outbox::{Outboxes, Priority};
 use crate::state::context::NodeContext;
 use crate::state::group_zero::GroupZero;
 use crate::state::groups::Groups;
+use crate::state::ids::Ids;
 use anyhow::Context;
 use dlog_core::NodeId;
 use dlog_memory::Memory;
@@ -143,6 +144,7 @@ impl Starting {
             presence: Arc::default(),
             auth,
             producer_ids: Arc::default(),
+            ids: Arc::new(Ids::new(identity.node, disk.clone(), clock)),
             groups: Arc::new(Groups::new(coordinators)),
             metrics,
             shared_snapshot: Arc::default(),

@@ -4,6 +4,7 @@
 pub mod context;
 pub mod group_zero;
 pub mod groups;
+pub mod ids;
 pub mod machine;
 pub mod producer_ids;
 pub mod snapshot;

@@ -13,6 +13,7 @@ use crate::shard::inbox::{Inbox, ShardMessage};
 use crate::shard::replicas::{ReplicaHandle, ReplicaProgress, Replicas};
 use crate::state::context::NodeContext;
 use crate::state::group_zero::GroupZero;
+use crate::state::ids::Ids;
 use crate::state::groups::Groups;
 use crate::state::groups::states::States;
 use bytes::Bytes;
@@ -219,6 +220,7 @@ impl PlayedNode {
             auth: Auth::new(None),
             groups: groups_in(dir),
             producer_ids: Arc::default(),
+            ids: Arc::new(Ids::new(NodeId(1), OsDisk::new(dir).expect("a folder"), Clock::start())),
             memory: Arc::new(Memory::new(1)),
             metrics: Arc::default(),
             shared_snapshot: Arc::default(),

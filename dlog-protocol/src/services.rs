@@ -34,6 +34,7 @@ bounded! {
     cluster_client, cluster_server: cluster_client::ClusterClient, cluster_server::ClusterServer, Cluster;
     groups_client, groups_server: groups_client::GroupsClient, groups_server::GroupsServer, Groups;
     transactions_client, transactions_server: transactions_client::TransactionsClient, transactions_server::TransactionsServer, Transactions;
+    ids_client, ids_server: ids_client::IdsClient, ids_server::IdsServer, Ids;
     security_client, security_server: security_client::SecurityClient, security_server::SecurityServer, Security;
     peer_client, peer_server: peer_client::PeerClient, peer_server::PeerServer, Peer;
 }

@@ -9,6 +9,7 @@ pub mod consume;
 pub mod fields;
 pub mod groups;
 pub mod health;
+pub mod ids;
 pub mod log;
 pub mod messages;
 pub mod methods;

@@ -2,6 +2,7 @@
 //! bend. It keeps what the client relies on (sequences, one order, marks) and nothing else.
 
 mod catalogue;
+mod ids;
 mod log;
 mod records;
 mod routes;
@@ -71,6 +72,8 @@ pub struct State {
     pub produce_rule: ProduceRule,
     pub consume_rule: ConsumeRule,
     pub next_producer_id: i64,
+    /// The nodes that give no unique ids, with their answers.
+    pub id_refusals: BTreeMap<u32, Status>,
 }
 
 #[derive(Clone)]
@@ -113,6 +116,7 @@ impl Fake {
             produce_rule: Box::new(|_, _| Action::Serve),
             consume_rule: Box::new(|_, batch| Ok(batch)),
             next_producer_id: 100,
+            id_refusals: BTreeMap::new(),
         };
         let fake = Fake { state: Arc::new(Mutex::new(state)), changed: watch::channel(()).0 };
         for id in 1..=nodes {

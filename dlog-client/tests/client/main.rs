@@ -3,7 +3,9 @@
 mod admin;
 mod cancelling;
 mod consumer;
+mod encryption;
 mod fake;
+mod ids;
 mod places;
 mod producer;
 mod released;

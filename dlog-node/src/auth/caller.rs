@@ -51,12 +51,37 @@ impl Auth {
         address: Option<IpAddr>,
         token: Option<Result<Token, NotAToken>>,
     ) -> Result<Caller, ErrorDetail> {
+        self.log_in_with(transport, address, token, false)
+    }
+
+    /// As [`Auth::log_in`], but a node that has not reached a majority since its start accepts the
+    /// tokens that it knows. It may have missed a revocation, so the caller must get nothing but
+    /// unique ids, which disclose no data.
+    ///
+    /// # Errors
+    /// As [`Auth::log_in`].
+    pub fn log_in_for_ids(
+        self: &Arc<Auth>,
+        transport: &Transport,
+        address: Option<IpAddr>,
+        token: Option<Result<Token, NotAToken>>,
+    ) -> Result<Caller, ErrorDetail> {
+        self.log_in_with(transport, address, token, true)
+    }
+
+    fn log_in_with(
+        self: &Arc<Auth>,
+        transport: &Transport,
+        address: Option<IpAddr>,
+        token: Option<Result<Token, NotAToken>>,
+        may_be_stale: bool,
+    ) -> Result<Caller, ErrorDetail> {
         let mut caller = Caller { is_plain: transport.is_plain(), address, ..Caller::anonymous(self) };
         caller.login = match (token, transport) {
             // A proxy before an open cluster may add a header `authorization` of its own.
             (Some(Err(NotAToken::Other)), _) if self.certificates().is_none() => Login::None,
             (Some(Err(why)), _) => return Err(caller.refuse_login(why.to_string())),
-            (Some(Ok(token)), _) => Login::User(caller.find(&token)?),
+            (Some(Ok(token)), _) => Login::User(caller.find(&token, may_be_stale)?),
             (None, Transport::Certified(shown)) if shown.admin.is_some() => Login::Admin(Arc::clone(shown)),
             (None, _) => Login::None,
         };
@@ -216,15 +241,16 @@ impl Caller {
         ErrorDetail { message: invalid_token(id), ..self.refuse_login(format!("token {id} {why}")) }
     }
 
-    fn find(&self, token: &Token) -> Result<Arc<TokenInfo>, ErrorDetail> {
+    fn find(&self, token: &Token, may_be_stale: bool) -> Result<Arc<TokenInfo>, ErrorDetail> {
         let (id, rules) = (token.id(), self.auth.rules.borrow());
         if self.is_plain {
             return Err(self.refuse_login(format!(
                 "token {id} was sent without TLS, so others may have read it: dlog token revoke {id}"
             )));
         }
+        let needs_current = rules.mode != Mode::Open && !may_be_stale;
         match rules.access.token(id) {
-            known if !rules.is_current && (known.is_none() || rules.mode != Mode::Open) => Err(not_yet()),
+            known if !rules.is_current && (known.is_none() || needs_current) => Err(not_yet()),
             None => Err(self.refuse_token(id, "is unknown or revoked")),
             Some(known) if !token.has_hash(&known.hash) => Err(self.refuse_token(id, "has a wrong secret")),
             Some(known) => {

@@ -13,6 +13,7 @@ use crate::shard::ShardHandle;
 use crate::shard::replicas::{ReplicaHandle, ReplicaProgress, Replicas};
 use crate::state::group_zero::GroupZero;
 use crate::state::groups::Groups;
+use crate::state::ids::Ids;
 use crate::state::producer_ids::ProducerIds;
 use crate::state::snapshot::SharedSnapshot;
 use dlog_consensus::Role;
@@ -52,6 +53,8 @@ pub struct NodeContext {
     pub(crate) groups: Arc<Groups>,
     /// The producer ids that the node has allocated and not yet assigned.
     pub(crate) producer_ids: Arc<ProducerIds>,
+    /// The unique ids that the node gives to clients.
+    pub(crate) ids: Arc<Ids>,
     /// Unary calls to other nodes.
     pub(crate) peers: Arc<PeerPool>,
     /// The peers that have a stream open to this node.

@@ -7,12 +7,13 @@ use anyhow::{Context, bail};
 use dlog_core::Offset;
 use dlog_core::frame::FrameHeader;
 use dlog_core::write::{ReplicaWrite, WriteOp};
+use dlog_node::api::ids::{CEILING_FILE, ceiling_time};
 use dlog_storage::inspect::{self, Damage, FrameAt, LogPlace, LogReport};
 use dlog_storage::{OsDisk, identity};
 use dlog_tools::cli::consume::sink::Sink;
 use dlog_tools::cli::{Output, runtime};
 use dlog_tools::format::exit::Exit;
-use dlog_tools::format::out;
+use dlog_tools::format::{out, units};
 use serde_json::{Value, json};
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
@@ -26,6 +27,13 @@ pub enum InspectCommand {
     Journal(InspectArgs),
     /// Print and check the log of one replica, with a digest for comparing it to other replicas
     Log(InspectArgs),
+    /// Print the time that all unique ids of a node are below
+    Ids {
+        /// Path of the file (DATA/id-ceiling)
+        path: PathBuf,
+        #[command(flatten)]
+        output: Output,
+    },
 }
 
 #[derive(clap::Args, Debug)]
@@ -50,6 +58,7 @@ fn print_and_check(command: &InspectCommand) -> anyhow::Result<Exit> {
         InspectCommand::Segment(args) => (segment(args), &args.path),
         InspectCommand::Journal(args) => (journal(args), &args.path),
         InspectCommand::Log(args) => (log(args), &args.path),
+        InspectCommand::Ids { path, output } => (ids(path, *output), path),
     };
     result.with_context(|| format!("can't inspect {}", path.display()))
 }
@@ -184,6 +193,20 @@ fn journal(args: &InspectArgs) -> anyhow::Result<Exit> {
     };
     printer.finish(&summary)?;
     Ok(report_damage(&report.damage))
+}
+
+fn ids(path: &Path, output: Output) -> anyhow::Result<Exit> {
+    // Any file has a length, so only the name tells that this is a ceiling.
+    if place::file(path)?.1 != CEILING_FILE {
+        bail!("it is not a node's ceiling of ids; expected DATA/{CEILING_FILE}");
+    }
+    let seconds = std::fs::metadata(path)?.len();
+    let time = ceiling_time(seconds).0;
+    match output.is_json() {
+        true => out::json(&json!({"seconds": seconds, "time": time}))?,
+        false => out::line(&format!("all ids are before {} (second {seconds})", units::show_time(time)))?,
+    }
+    Ok(Exit::Done)
 }
 
 fn print_frame(printer: &mut Printer, frame: &FrameHeader, place: &str) {

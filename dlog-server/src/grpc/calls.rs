@@ -7,6 +7,7 @@ use super::responses::{self, Unary};
 use crate::grpc::admin::AdminService;
 use crate::grpc::cluster::ClusterService;
 use crate::grpc::groups::GroupsService;
+use crate::grpc::ids::IdsService;
 use crate::grpc::log::LogService;
 use crate::grpc::security::SecurityService;
 use crate::grpc::status::to_status;
@@ -27,6 +28,7 @@ use dlog_protocol::services;
 use dlog_protocol::v1::admin_server::AdminServer;
 use dlog_protocol::v1::cluster_server::ClusterServer;
 use dlog_protocol::v1::groups_server::GroupsServer;
+use dlog_protocol::v1::ids_server::IdsServer;
 use dlog_protocol::v1::security_server::SecurityServer;
 use dlog_protocol::v1::transactions_server::TransactionsServer;
 use http_body_util::StreamBody;
@@ -52,6 +54,7 @@ pub(crate) struct Services {
     cluster: ClusterServer<ClusterService>,
     groups: GroupsServer<GroupsService>,
     transactions: TransactionsServer<TransactionsService>,
+    ids: IdsServer<IdsService>,
     security: SecurityServer<SecurityService>,
 }
 
@@ -76,6 +79,7 @@ impl Services {
             cluster: services::cluster_server(ClusterService::new(context(), metadata)),
             groups: services::groups_server(GroupsService(groups.clone())),
             transactions: services::transactions_server(TransactionsService(TransactionApi::new(groups))),
+            ids: services::ids_server(IdsService(context())),
             security: services::security_server(SecurityService::new(context())),
             log,
         }
@@ -178,6 +182,7 @@ impl Services {
             (<TransactionsServer<TransactionsService> as NamedService>::NAME, _) => {
                 self.transactions.clone().call(request(message))
             }
+            (<IdsServer<IdsService> as NamedService>::NAME, _) => self.ids.clone().call(request(message)),
             (<SecurityServer<SecurityService> as NamedService>::NAME, _) => {
                 self.security.clone().call(request(message))
             }

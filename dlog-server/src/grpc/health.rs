@@ -1,8 +1,9 @@
 //! gRPC's standard health service (`grpc.health.v1`). It returns `SERVING` for the node and for
-//! each service exactly when `/readyz` returns 200.
+//! each service exactly when `/readyz` returns 200, except that `Ids` needs only a running node.
 
 use super::methods::SERVICES;
 use dlog_node::api::Readiness;
+use dlog_protocol::v1::ids_server;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::mpsc;
@@ -35,8 +36,12 @@ fn is_known(service: &str) -> bool {
     service.is_empty() || SERVICES.contains(&service)
 }
 
-fn status(readiness: &Readiness) -> ServingStatus {
-    if readiness.check().is_ok() { ServingStatus::Serving } else { ServingStatus::NotServing }
+fn status(readiness: &Readiness, service: &str) -> ServingStatus {
+    let is_serving = match service {
+        ids_server::SERVICE_NAME => readiness.context().is_some_and(|context| !context.is_stopping()),
+        _ => readiness.check().is_ok(),
+    };
+    if is_serving { ServingStatus::Serving } else { ServingStatus::NotServing }
 }
 
 #[tonic::async_trait]
@@ -45,13 +50,14 @@ impl Health for HealthService {
         if !is_known(&request.get_ref().service) {
             return Err(Status::not_found("no such service here"));
         }
-        Ok(Response::new(HealthCheckResponse { status: status(&self.readiness).into() }))
+        Ok(Response::new(HealthCheckResponse { status: status(&self.readiness, &request.get_ref().service).into() }))
     }
 
     type WatchStream = ReceiverStream<Result<HealthCheckResponse, Status>>;
 
     async fn watch(&self, request: Request<HealthCheckRequest>) -> Result<Response<Self::WatchStream>, Status> {
-        let known = is_known(&request.get_ref().service);
+        let service = request.into_inner().service;
+        let known = is_known(&service);
         let (readiness, closing) = (Arc::clone(&self.readiness), self.closing.clone());
         let (sender, receiver) = mpsc::channel(1);
         tokio::spawn(async move {
@@ -59,7 +65,7 @@ impl Health for HealthService {
             loop {
                 let status = match known {
                     true if closing.is_cancelled() => ServingStatus::NotServing,
-                    true => status(&readiness),
+                    true => status(&readiness, &service),
                     false => ServingStatus::ServiceUnknown,
                 };
                 let changed = last_sent.replace(status) != Some(status);

@@ -9,6 +9,8 @@ use dlog_protocol::v1;
 pub(crate) enum Entry {
     /// A login. The service checks the permissions on the topics, groups and ids that the request names.
     Login,
+    /// A login that this node knows, even if it has not reached a majority since its start.
+    KnownLogin,
     /// A login with this role.
     Role(Permission<'static>),
     /// An admin's login, which the call may revoke. So it isn't dropped when the login ends.
@@ -33,6 +35,7 @@ pub(crate) fn entry(path: &str) -> Option<Entry> {
         ("dlog.v1.Groups", "JoinGroup" | "CommitPositions") => Entry::Login,
         ("dlog.v1.Groups", "ListGroups" | "DescribeGroup" | "DeleteGroup") => Entry::Login,
         ("dlog.v1.Transactions", "Init" | "AddPositions" | "End" | "List" | "Describe" | "Abort") => Entry::Login,
+        ("dlog.v1.Ids", "Next") => Entry::KnownLogin,
         ("dlog.v1.Security", "WhoAmI") => Entry::Login,
         ("dlog.v1.Security", "DescribeAccess" | "Audit") => Entry::Role(Permission::ADMIN),
         ("dlog.v1.Security", "ChangeAccess") => Entry::ChangesLogins,
@@ -46,7 +49,7 @@ impl Entry {
     /// The permission that is required in addition to a login.
     pub(crate) fn permission(self) -> Option<Permission<'static>> {
         match self {
-            Entry::Login => None,
+            Entry::Login | Entry::KnownLogin => None,
             Entry::Role(permission) => Some(permission),
             Entry::ChangesLogins => Some(Permission::ADMIN),
         }
@@ -59,12 +62,13 @@ pub fn service_of(path: &str) -> &str {
 }
 
 /// The names under which the services report their health.
-pub const SERVICES: [&str; 6] = [
+pub const SERVICES: [&str; 7] = [
     v1::log_server::SERVICE_NAME,
     v1::admin_server::SERVICE_NAME,
     v1::cluster_server::SERVICE_NAME,
     v1::groups_server::SERVICE_NAME,
     v1::transactions_server::SERVICE_NAME,
+    v1::ids_server::SERVICE_NAME,
     v1::security_server::SERVICE_NAME,
 ];
 
@@ -75,7 +79,7 @@ mod tests {
     #[test]
     fn paths_name_a_service() {
         assert_eq!(service_of("/dlog.v1.Log/Produce"), "dlog.v1.Log");
-        let names = ["Log", "Admin", "Cluster", "Groups", "Transactions", "Security"];
+        let names = ["Log", "Admin", "Cluster", "Groups", "Transactions", "Ids", "Security"];
         assert_eq!(SERVICES.map(String::from), names.map(|name| format!("dlog.v1.{name}")));
         for odd in ["", "/", "dlog.v1.Log/Produce", "/dlog.v1.Log", "//"] {
             assert!(!SERVICES.contains(&service_of(odd)), "{odd:?}");

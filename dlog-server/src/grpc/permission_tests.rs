@@ -88,6 +88,7 @@ fn table() -> Vec<(&'static str, Vec<Right>, Vec<u8>)> {
         row!("Transactions/List", [], ListTransactionsRequest { all: true }),
         row!("Transactions/Describe", [id(Describe)], DescribeTransactionRequest { transactional_id: t() }),
         row!("Transactions/Abort", [id(Write)], AbortTransactionRequest { transactional_id: t() }),
+        row!("Ids/Next", [], NextIdsRequest { count: 1u32 }),
         row!("Security/WhoAmI", []),
         row!("Security/DescribeAccess", [ADMIN]),
         row!("Security/ChangeAccess", [ADMIN]),

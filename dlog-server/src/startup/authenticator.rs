@@ -3,7 +3,7 @@
 use crate::net::incoming::ConnectionInfo;
 use dlog_core::error::{ErrorCode, ErrorDetail, Stage};
 use dlog_node::api::NodeContext;
-use dlog_node::auth::Auth;
+use dlog_node::auth::{Auth, Caller};
 use dlog_protocol::ClusterId;
 use dlog_protocol::token::{NotAToken, Token};
 use dlog_tools::http::authenticator::{Authenticator, Identity};
@@ -50,9 +50,12 @@ fn unauthenticated(text: &str) -> ErrorDetail {
     ErrorDetail::rejected(ErrorCode::Unauthenticated, Stage::Service, text)
 }
 
-impl Authenticator for NodeAuthenticator {
-    fn authenticate(&self, token: Option<Result<Token, NotAToken>>) -> Result<Identity, ErrorDetail> {
-        let admitted = self.auth.log_in(&self.connection.transport, self.connection.address(), token.clone());
+impl NodeAuthenticator {
+    fn identity(
+        &self,
+        admitted: Result<Caller, ErrorDetail>,
+        token: Option<Result<Token, NotAToken>>,
+    ) -> Result<Identity, ErrorDetail> {
         match (admitted, token) {
             (Ok(_), Some(Ok(token))) => match self.auth.certificates() {
                 Some(certificates) => Ok(Identity::User { token, ca: certificates.ca.clone() }),
@@ -73,6 +76,17 @@ impl Authenticator for NodeAuthenticator {
             }
             (Err(error), _) => Err(error),
         }
+    }
+}
+
+impl Authenticator for NodeAuthenticator {
+    fn authenticate(&self, token: Option<Result<Token, NotAToken>>) -> Result<Identity, ErrorDetail> {
+        self.identity(self.auth.log_in(&self.connection.transport, self.connection.address(), token.clone()), token)
+    }
+
+    fn authenticate_for_ids(&self, token: Option<Result<Token, NotAToken>>) -> Result<Identity, ErrorDetail> {
+        let admitted = self.auth.log_in_for_ids(&self.connection.transport, self.connection.address(), token.clone());
+        self.identity(admitted, token)
     }
 
     fn is_open(&self) -> bool {

@@ -134,9 +134,10 @@ fn admit(
     request: &Request<Body>,
 ) -> Result<(Caller, Option<Entry>), ErrorDetail> {
     let token = request.headers().get(header::AUTHORIZATION).map(|value| Token::from_header(value.as_bytes()));
-    let caller = auth.log_in(&connection.transport, connection.address(), token)?;
-    connection.settle();
     let entry = methods::entry(request.uri().path());
+    let log_in = if entry == Some(Entry::KnownLogin) { Auth::log_in_for_ids } else { Auth::log_in };
+    let caller = log_in(auth, &connection.transport, connection.address(), token)?;
+    connection.settle();
     entry.and_then(Entry::permission).map_or(Ok(()), |permission| caller.may(permission))?;
     Ok((caller, entry))
 }
@@ -192,7 +193,7 @@ where
         let (caller, entry) = match admit(&self.client_services.auth, &connection, &request) {
             Ok((caller, Some(entry))) => (caller, entry),
             Ok((_, None)) => {
-                let text = "no such service or method here; clients use dlog.v1.Log, Admin, Cluster, Groups, Transactions and Security";
+                let text = "no such service or method here; clients use dlog.v1.Log, Admin, Cluster, Groups, Transactions, Ids and Security";
                 return Box::pin(std::future::ready(Ok(Status::unimplemented(text).into_http())));
             }
             Err(error) => return refuse(&error),

@@ -64,17 +64,29 @@ impl ClientArgs {
 
     /// Like [`ClientArgs::connect`], with a different timeout for this and all later requests.
     pub async fn connect_within(&self, timeout: Duration) -> anyhow::Result<Client> {
+        let connect = |options, login| async move {
+            match login {
+                Some(login) => Client::connect_with(options, login).await,
+                None => Client::connect(options).await,
+            }
+        };
+        self.first_request(timeout, "no cluster at", connect).await
+    }
+
+    /// Makes a command's first request, says so if it takes long, and explains a wrong port. The
+    /// error begins with `failure` and the addresses.
+    pub(super) async fn first_request<T, F: Future<Output = Result<T, dlog_client::Error>>>(
+        &self,
+        timeout: Duration,
+        failure: &str,
+        request: impl FnOnce(ClientOptions, Option<Login>) -> F,
+    ) -> anyhow::Result<T> {
         let login = self.login()?;
         let of_login = login.as_ref().filter(|login| self.server.is_none() && !login.servers().is_empty());
         let asked = of_login.map_or_else(|| self.servers(), |login| login.servers().to_vec());
         let options = ClientOptions::new(asked.iter().cloned()).with_timeout(timeout);
         let servers = asked.join(", ");
-        let mut connecting = std::pin::pin!(async {
-            match login {
-                Some(login) => Client::connect_with(options, login).await,
-                None => Client::connect(options).await,
-            }
-        });
+        let mut connecting = std::pin::pin!(request(options, login));
         let connected = match tokio::time::timeout(REPORT_AFTER, &mut connecting).await {
             Ok(connected) => connected,
             Err(_) => {
@@ -91,7 +103,7 @@ impl ClientArgs {
         }
         match wrong_port::explain(&asked, &error).await {
             Some(message) => Err(ErrorDetail::rejected(ErrorCode::Unavailable, Stage::Connection, message).into()),
-            None => Err(error).with_context(|| format!("no cluster at {servers}")),
+            None => Err(error).with_context(|| format!("{failure} {servers}")),
         }
     }
 }

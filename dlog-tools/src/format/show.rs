@@ -7,6 +7,7 @@
 pub mod cluster;
 pub mod compaction;
 pub mod group;
+pub mod id;
 pub mod log;
 pub mod node;
 pub mod problem;

@@ -13,6 +13,15 @@ pub trait Authenticator: Send + Sync {
     /// Why the request is refused.
     fn authenticate(&self, token: Option<Result<Token, NotAToken>>) -> Result<Identity, ErrorDetail>;
 
+    /// As [`Authenticator::authenticate`], for a request that gets nothing but unique ids. A node
+    /// accepts it even before it has reached a majority.
+    ///
+    /// # Errors
+    /// Why the request is refused.
+    fn authenticate_for_ids(&self, token: Option<Result<Token, NotAToken>>) -> Result<Identity, ErrorDetail> {
+        self.authenticate(token)
+    }
+
     /// Whether requests need no token.
     fn is_open(&self) -> bool {
         false

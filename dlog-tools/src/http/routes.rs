@@ -6,7 +6,7 @@ use super::openapi::{self, Operation, operations};
 use super::problem::{Extension, Problem};
 use super::query::{Query, segment};
 use super::response::{HttpResponse, HttpResult};
-use super::{Gateway, cluster, read, recent, session, topics, write};
+use super::{Gateway, cluster, ids, read, recent, session, topics, write};
 use crate::format::units;
 use dlog_client::{Admin, Error, Outcome};
 use dlog_core::error::ErrorCode;
@@ -82,6 +82,7 @@ routes! {
     GET    "groups/{group}"                                    Read   cluster::group,     describe_group;
     GET    "partitions"                                        List   topics::partitions, list_all_partitions;
     POST   "producers"                                         Change write::producer,    create_producer;
+    POST   "ids"                                               Read   ids::next,          create_ids;
     GET    "topics"                                            List   topics::list,       list_topics;
     POST   "topics"                                            Change topics::create,     create_topic;
     GET    "topics/{topic}"                                    Read   topics::describe,   describe_topic;

@@ -13,6 +13,7 @@ pub struct Routes {
     log: v1::log_server::LogServer<Node>,
     admin: v1::admin_server::AdminServer<Node>,
     cluster: v1::cluster_server::ClusterServer<Node>,
+    ids: v1::ids_server::IdsServer<Node>,
 }
 
 impl Service<http::Request<Body>> for Routes {
@@ -28,6 +29,7 @@ impl Service<http::Request<Body>> for Routes {
         match request.uri().path().split('/').nth(1) {
             Some("dlog.v1.Log") => self.log.call(request),
             Some("dlog.v1.Admin") => self.admin.call(request),
+            Some("dlog.v1.Ids") => self.ids.call(request),
             _ => self.cluster.call(request),
         }
     }
@@ -39,6 +41,7 @@ impl Routes {
             log: services::log_server(node.clone()),
             admin: services::admin_server(node.clone()),
             cluster: services::cluster_server(node.clone()),
+            ids: services::ids_server(node.clone()),
         }
     }
 }
