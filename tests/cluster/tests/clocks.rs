@@ -16,13 +16,21 @@ const RETENTION: &str = "retention.ms=10m";
 const WRONG: usize = 0;
 
 /// The library that gives a process another time, where Debian's package `faketime` puts it.
-fn library() -> Option<PathBuf> {
+pub fn library() -> Option<PathBuf> {
     let found = std::fs::read_dir("/usr/lib").ok()?.flatten();
     found.map(|dir| dir.path().join("faketime/libfaketimeMT.so.1")).find(|path| path.is_file())
 }
 
+/// The environment of a node whose wall clock follows `file`.
+pub fn variables(library: &Path, file: &Path) -> Vec<(String, String)> {
+    let paths = [("LD_PRELOAD", library), ("FAKETIME_TIMESTAMP_FILE", file)];
+    let always = ["FAKETIME_NO_CACHE", "FAKETIME_DONT_FAKE_MONOTONIC", "DONT_FAKE_MONOTONIC"];
+    let paths = paths.map(|(name, path)| (name.to_owned(), path.display().to_string()));
+    paths.into_iter().chain(always.map(|name| (name.to_owned(), "1".to_owned()))).collect()
+}
+
 /// Sets the clock so many seconds off.
-fn set_clock(file: &Path, off: &str) {
+pub fn set_clock(file: &Path, off: &str) {
     // In one step: the node reads it at any moment.
     let new = file.with_extension("new");
     std::fs::write(&new, off).and_then(|()| std::fs::rename(&new, file)).expect("a small file");
@@ -48,11 +56,7 @@ fn that_are_wrong_elect_nobody_and_drop_nothing() {
     let file = turn.dir().join("clock");
     set_clock(&file, "+0");
     let mut options: Vec<NodeOptions> = (1..=3).map(|n| NodeOptions::new(turn.dir(), &format!("n{n}"))).collect();
-    let text = |path: &Path| path.display().to_string();
-    let faked = [("LD_PRELOAD", text(&library)), ("FAKETIME_TIMESTAMP_FILE", text(&file))];
-    let always = ["FAKETIME_NO_CACHE", "FAKETIME_DONT_FAKE_MONOTONIC", "DONT_FAKE_MONOTONIC"];
-    options[WRONG].env.extend(faked.map(|(name, value)| (name.to_owned(), value)));
-    options[WRONG].env.extend(always.map(|name| (name.to_owned(), "1".to_owned())));
+    options[WRONG].env = variables(&library, &file);
     let cluster = Cluster::form(options);
     let flags = ["--replicas", "3", "--config", RETENTION, "--config", "segment.bytes=128KiB"];
     cluster.create_topic(TOPIC, PARTITIONS, &flags);
