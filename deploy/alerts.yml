@@ -97,6 +97,15 @@ groups:
           summary: "A transaction coordinated by {{ $labels.instance }} has held readers back for over 10 minutes"
           runbook: docs/operating/runbook.md#a-transaction-is-stuck
 
+      - alert: DlogTopicFull
+        expr: dlog_full_partitions > 0
+        for: 5m
+        labels:
+          severity: ticket
+        annotations:
+          summary: "{{ $value }} partitions led by {{ $labels.instance }} are full and refuse records"
+          runbook: docs/operating/runbook.md#a-topic-is-full
+
       - alert: DlogCompactionStalled
         expr: dlog_compaction_stalled_partitions > 0
         for: 5m

@@ -199,6 +199,7 @@ impl DamagedReplica {
             change: None,
             as_of: LogIndex::ZERO,
             peers: Vec::new(),
+            held_bytes: None,
             pinned_bytes: 0,
             pending_requests: 0,
             producers: 0,

@@ -1,5 +1,6 @@
 //! The events that a replica handles.
 
+use crate::bound::{Bound, Span};
 use crate::chain::Chain;
 use crate::message::PeerMessage;
 use crate::output::{FetchId, Output, WriteId};
@@ -104,6 +105,15 @@ pub enum Input {
         /// The new log start.
         to: Offset,
     },
+    /// Whether a leader counts the bytes that the log holds, for its status. A proposal with a
+    /// bound turns this on as well.
+    CountBytes(bool),
+    /// The answer to [`crate::Output::Measure`].
+    Measured {
+        span: Span,
+        /// The bytes of its frames, or why they can't be measured.
+        result: Result<u64, String>,
+    },
     /// Storage has dropped all frames up to and including `start`. A peer that needs such frames
     /// gets a snapshot.
     LocalStart {
@@ -204,6 +214,8 @@ pub struct Proposal {
     pub chain: Option<Chain>,
     /// The request's transactional id. A transactional batch needs one.
     pub transaction: Option<InTransaction>,
+    /// The bound of the log, according to the catalogue of this node.
+    pub bound: Bound,
     /// When to reply.
     pub acks: Acks,
 }

@@ -82,6 +82,7 @@
 //!   replica that has just fallen silent delays these acks by up to that time.
 //! * Committed commands go to their state machine's apply thread at once. That queue has no bound.
 
+mod bound;
 mod chain;
 mod configuration;
 pub mod damaged;
@@ -109,6 +110,7 @@ pub mod state_image;
 pub mod status;
 mod transactions;
 
+pub use bound::{Bound, Span};
 pub use chain::Chain;
 pub use damaged::{DamagedReplica, Intact};
 pub use dlog_core::Acks;

@@ -5,9 +5,10 @@
 //! segment. The raft crate must get unapplied entries at once, and a truncation needs the CRC of
 //! the frame before it. Both are above the applied index, so both are always in memory.
 
+use crate::bound::{Bound, Tally};
 use crate::transactions::Boundary;
 use dlog_core::write::{LogPoint, RestoredReplica, TermStart};
-use dlog_core::{Frame, LogIndex, Offset, Term};
+use dlog_core::{Frame, FrameKind, LogIndex, Offset, Term};
 use std::collections::VecDeque;
 
 /// The view of one replica's log.
@@ -24,6 +25,9 @@ pub(crate) struct LogView {
     pinned_bytes: usize,
     /// The frames above the applied index that begin or end a transaction.
     boundaries: VecDeque<Boundary>,
+    /// The bounds above the applied index.
+    bounds: Vec<(LogIndex, Bound)>,
+    pub(crate) tally: Option<Tally>,
     applied: LogIndex,
     written: LogPoint,
     /// Whether the segments may still have the frames from before a reset.
@@ -41,6 +45,8 @@ impl LogView {
             pinned: VecDeque::new(),
             pinned_bytes: 0,
             boundaries: VecDeque::new(),
+            bounds: Vec::new(),
+            tally: None,
             applied,
             written: restored.last,
             awaits_reset: false,
@@ -71,6 +77,18 @@ impl LogView {
     /// The unapplied frames that begin or end a transaction, in order.
     pub(crate) fn boundaries(&self) -> impl DoubleEndedIterator<Item = &Boundary> {
         self.boundaries.iter()
+    }
+
+    /// The last bound that isn't applied.
+    pub(crate) fn bound(&self) -> Option<Bound> {
+        self.bounds.last().map(|(_, bound)| *bound)
+    }
+
+    /// The bytes of the tally, and of the pinned frames that it will count.
+    pub(crate) fn held_bytes(&self) -> Option<u64> {
+        let tally = self.tally.as_ref()?;
+        let before: usize = self.pinned.iter().take_while(|frame| !tally.counts(frame)).map(Frame::encoded_bytes).sum();
+        Some(tally.bytes()? + (self.pinned_bytes - before) as u64)
     }
 
     /// The first pinned index. If no frame is pinned, the index after the last frame.
@@ -108,6 +126,9 @@ impl LogView {
     /// Pins a frame above the applied index. Frames must come in order.
     pub(crate) fn pin(&mut self, frame: Frame) {
         self.boundaries.extend(Boundary::of(&frame));
+        if frame.kind == FrameKind::Bound {
+            self.bounds.extend(Bound::decode(&frame.payload).map(|bound| (frame.index, bound)));
+        }
         self.pinned_bytes += frame.encoded_bytes();
         self.pinned.push_back(frame);
     }
@@ -141,6 +162,7 @@ impl LogView {
         self.last = LogPoint { index, term, next_offset, crc };
         self.term_starts.retain(|start| start.index < from);
         self.boundaries.retain(|boundary| boundary.index < from);
+        self.bounds.retain(|(index, _)| *index < from);
         if self.written.index > index {
             self.written = self.last;
         }
@@ -154,6 +176,8 @@ impl LogView {
         (self.applied, self.awaits_reset) = (at.index, true);
         self.term_starts.clear();
         self.boundaries.clear();
+        self.bounds.clear();
+        self.tally = None;
         self.pinned.clear();
         self.pinned_bytes = 0;
     }
@@ -175,6 +199,7 @@ impl LogView {
         assert!(index >= self.applied && index <= self.last.index, "applied {} then {index}", self.applied);
         self.applied = index;
         self.boundaries.drain(..self.boundaries.partition_point(|boundary| boundary.index <= index));
+        self.bounds.retain(|(at, _)| *at > index);
         self.unpin();
     }
 
@@ -196,6 +221,9 @@ impl LogView {
         while self.pinned.front().is_some_and(|frame| frame.index <= keep_above) {
             if let Some(frame) = self.pinned.pop_front() {
                 self.pinned_bytes -= frame.encoded_bytes();
+                if let Some(tally) = self.tally.as_mut().filter(|tally| tally.counts(&frame)) {
+                    tally.later += frame.encoded_bytes() as u64;
+                }
             }
         }
     }
@@ -235,7 +263,7 @@ mod tests {
     use super::*;
     use bytes::Bytes;
     use dlog_core::write::{Create, ReplicaState};
-    use dlog_core::{FrameKind, LogId, NodeId, ReplicaId};
+    use dlog_core::{LogId, NodeId, ReplicaId};
 
     fn empty() -> LogView {
         let create = Create { intent: LogIndex(0), membership: Bytes::new(), start: LogPoint::default() };

@@ -445,6 +445,7 @@ pub(crate) fn kind_context(kind: FrameKind) -> Bytes {
         FrameKind::Compaction => &[FrameKind::Compaction as u8],
         FrameKind::Tier => &[FrameKind::Tier as u8],
         FrameKind::Transaction => &[FrameKind::Transaction as u8],
+        FrameKind::Bound => &[FrameKind::Bound as u8],
     })
 }
 

@@ -4,6 +4,7 @@
 //! for a sync and replies that must wait for a majority. So the shell may send an [`Output::Send`]
 //! or an [`Output::Reply`] at once.
 
+use crate::bound::Span;
 use crate::error::Refusal;
 use crate::membership::Membership;
 use crate::message::PeerMessage;
@@ -55,6 +56,8 @@ pub enum Output {
         /// A peer that waits for the frames.
         peer: ReplicaId,
     },
+    /// Measure the bytes of these frames, then send [`crate::Input::Measured`].
+    Measure { span: Span },
     /// The log's readable range or its end has changed.
     Progress(ReplicaProgress),
     /// The answer to a request. Each request gets exactly one.

@@ -12,12 +12,13 @@
 //!
 //! A producer with an open transaction is never removed.
 //!
-//! The log start and the states of compaction, transactions and tiering as of the same entry are
-//! stored with the table. A start replays only the entries after the table's, so the effects of all
-//! older ones must be stored.
+//! The log start, the bound and the states of compaction, transactions and tiering as of the same
+//! entry are stored with the table. A start replays only the entries after the table's, so the
+//! effects of all older ones must be stored.
 
 mod encoding;
 
+use crate::bound::Bound;
 use crate::payload::Expired;
 use crate::status::ProducerStatus;
 use crate::transactions::Transactions;
@@ -75,6 +76,18 @@ pub(crate) enum SequenceError {
          and begin with 0"
     )]
     Unknown { found: i32 },
+}
+
+impl SequenceError {
+    /// Whether the refusal of earlier batches explains the error.
+    pub(crate) fn follows_gap(self) -> bool {
+        match self {
+            // Sequences wrap around, so half of them count as later ones.
+            SequenceError::OutOfOrder { expected, found } => (found.wrapping_sub(expected) & i32::MAX) < i32::MAX / 2,
+            SequenceError::Unknown { .. } => true,
+            SequenceError::Epoch { .. } => false,
+        }
+    }
 }
 
 /// Decides whether a batch of `count` records is new, a retry or out of order.
@@ -147,6 +160,7 @@ pub(crate) struct ProducerTable {
     pub(crate) compaction: CompactionState,
     pub(crate) transactions: Transactions,
     pub(crate) tier: TierState,
+    pub(crate) bound: Bound,
     /// The highest last index of all producers that were removed because the table was full; 0 if
     /// there is none.
     pushed_out: LogIndex,
@@ -162,6 +176,7 @@ impl ProducerTable {
             compaction: CompactionState::default(),
             transactions: Transactions::default(),
             tier: TierState::default(),
+            bound: Bound::default(),
             pushed_out: LogIndex::ZERO,
             producers: BTreeMap::new(),
             by_age: BTreeMap::new(),
@@ -189,6 +204,11 @@ impl ProducerTable {
     /// Applies a committed entry of tiering.
     pub(crate) fn move_tier(&mut self, frame: &Frame) -> Result<(), EntryError> {
         self.tier.apply(frame, self.log_start)
+    }
+
+    /// Applies a committed bound.
+    pub(crate) fn move_bound(&mut self, frame: &Frame) -> Result<(), EntryError> {
+        Bound::decode(&frame.payload).map(|bound| self.bound = bound)
     }
 
     /// Whether the records up to a point can be read without their frames: from the clean part, or
@@ -304,6 +324,11 @@ impl Producers {
     /// Applies a committed entry of tiering.
     pub(crate) fn move_tier(&mut self, frame: &Frame) -> Result<(), EntryError> {
         self.table.move_tier(frame)
+    }
+
+    /// Applies a committed bound.
+    pub(crate) fn move_bound(&mut self, frame: &Frame) -> Result<(), EntryError> {
+        self.table.move_bound(frame)
     }
 
     /// Applies the committed begin of a transaction, or a list of aborts.

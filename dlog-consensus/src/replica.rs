@@ -23,6 +23,7 @@ pub(crate) mod quiescence;
 pub(crate) mod reads;
 pub(crate) mod repairing;
 pub(crate) mod reporting;
+mod room;
 pub(crate) mod snapshots;
 pub(crate) mod state_receiving;
 pub(crate) mod state_sending;
@@ -121,6 +122,8 @@ pub struct Replica {
     pending: PendingQueue,
     early: Early,
     held: Held,
+    /// Whether it counts the bytes of the log while it leads.
+    counts_bytes: bool,
     reported_aborts: Option<Arc<AbortIndex>>,
     /// The last list of aborts that this replica has proposed.
     listed: LogIndex,
@@ -214,6 +217,7 @@ impl Replica {
             early: Early::default(),
             reads: Reads::new(restored.state.replica, random.u64(..)),
             held: Held::new(random.u64(..)),
+            counts_bytes: false,
             reported_aborts: None,
             listed: LogIndex::ZERO,
             untold: commands,
@@ -276,6 +280,8 @@ impl Replica {
             Input::Repaired { fault, result } => self.on_repaired(&fault, result),
             Input::ReadIndex { request } => self.on_read_index(request, out),
             Input::MoveLogStart { request, to } => self.move_log_start(now, request, to, out),
+            Input::CountBytes(counts) => self.counts_bytes = counts,
+            Input::Measured { span, result } => self.on_measured(span, result),
             Input::LocalStart { start } => self.on_local_start(start, out),
             Input::TransferLeadership { to } => self.begin_handover(to),
             Input::Intend(intent) => self.on_intend(intent),
@@ -293,6 +299,7 @@ impl Replica {
         }
         self.advance_handover(now, out);
         self.settle(now, out);
+        self.count_bytes(out);
         self.take_early(now, out);
         self.list_aborts(now, out);
         self.advance_changes(now, out);

@@ -194,7 +194,7 @@ impl ReplicaLoader {
         }
         match frame.kind {
             FrameKind::Records | FrameKind::NoOp | FrameKind::LogStart | FrameKind::ProducerExpiry => {}
-            FrameKind::Compaction | FrameKind::Tier | FrameKind::Transaction => {}
+            FrameKind::Compaction | FrameKind::Tier | FrameKind::Transaction | FrameKind::Bound => {}
             FrameKind::Configuration if found > self.changed_up_to() && found <= self.commit => {
                 self.apply_change(&frame).map_err(|reason| wrong(&reason))?;
             }
@@ -238,6 +238,7 @@ impl ReplicaLoader {
             FrameKind::Compaction => self.table.compact(frame).map_err(|error| error.to_string())?,
             FrameKind::Tier => self.table.move_tier(frame).map_err(|error| error.to_string())?,
             FrameKind::Transaction => self.table.transactions.apply(frame).map_err(|error| error.to_string())?,
+            FrameKind::Bound => self.table.move_bound(frame).map_err(|error| error.to_string())?,
             FrameKind::NoOp | FrameKind::Command | FrameKind::Configuration => {}
         }
         Ok(())

@@ -44,6 +44,8 @@ pub struct Status {
     pub as_of: LogIndex,
     /// The leader's view of every member, itself included, in the order of ids; empty on others.
     pub peers: Vec<PeerStatus>,
+    /// The bytes that count against the log's bound. Only a leader that counts them has them.
+    pub held_bytes: Option<u64>,
     /// Bytes of frames held in memory.
     pub pinned_bytes: usize,
     /// The number of requests that wait for an answer.

@@ -121,6 +121,24 @@ numbered! {
 }
 
 numbered! {
+    /// A kind of error that is newer than the list of codes. Such an error has the nearest code, by
+    /// which older clients handle it.
+    #[non_exhaustive]
+    ErrorReason(u8) {
+        /// The partition holds `retention.bytes`, and its topic has `retention.discard=new`. The
+        /// code is `unsafe_refused`.
+        TopicFull = 1, "topic_full";
+        /// A reader that decrypts can't verify a record. The code is `corrupt_data`. No node sends it.
+        Unverified = 2, "unverified";
+        /// The node gives no unique ids, because its clock is far from a plausible time. The code is
+        /// `unavailable`.
+        ClockWrong = 3, "clock_wrong";
+        /// The node's id doesn't fit into a unique id. The code is `unsupported`.
+        NodeIdTooHigh = 4, "node_id_too_high";
+    }
+}
+
+numbered! {
     /// Where the error occurred. The stages are in the order in which a request passes them.
     Stage(u8) {
         /// In the client, before anything was sent.
@@ -201,6 +219,8 @@ impl ErrorCode {
 pub struct ErrorDetail {
     /// The kind of error.
     pub code: ErrorCode,
+    /// The exact kind, if the code is only the nearest one.
+    pub reason: Option<ErrorReason>,
     /// Where the error occurred.
     pub stage: Stage,
     /// Whether the request may have been applied.
@@ -224,6 +244,7 @@ impl ErrorDetail {
         message.truncate(message.floor_char_boundary(ERROR_MESSAGE_BYTES_MAX));
         ErrorDetail {
             code,
+            reason: None,
             stage,
             outcome,
             message,
@@ -242,6 +263,18 @@ impl ErrorDetail {
     /// An error of a request that may have been applied.
     pub fn unknown(code: ErrorCode, stage: Stage, message: impl Into<String>) -> ErrorDetail {
         ErrorDetail::new(code, stage, Outcome::Unknown, message)
+    }
+
+    /// Adds the exact kind of error.
+    #[must_use]
+    pub fn with_reason(mut self, reason: ErrorReason) -> ErrorDetail {
+        self.reason = Some(reason);
+        self
+    }
+
+    /// The name that users see: the reason's if there is one, and else the code's.
+    pub fn name(&self) -> &'static str {
+        self.reason.map_or(self.code.name(), ErrorReason::name)
     }
 
     /// Adds the leader and its address.
@@ -274,7 +307,7 @@ impl ErrorDetail {
 
 impl fmt::Display for ErrorDetail {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{} ({} at {}", self.message, self.code, self.stage)?;
+        write!(f, "{} ({} at {}", self.message, self.name(), self.stage)?;
         if let Some(node) = &self.node {
             write!(f, " of node {node}")?;
         }

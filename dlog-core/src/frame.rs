@@ -57,6 +57,8 @@ pub enum FrameKind {
     Tier = 8,
     /// The begin of a transaction, or a list of aborted ones ([`crate::transaction::Entry`]).
     Transaction = 9,
+    /// The size at which the log refuses records, encoded by `dlog-consensus`.
+    Bound = 10,
 }
 
 impl FrameKind {
@@ -72,6 +74,7 @@ impl FrameKind {
             7 => FrameKind::Compaction,
             8 => FrameKind::Tier,
             9 => FrameKind::Transaction,
+            10 => FrameKind::Bound,
             _ => return None,
         })
     }

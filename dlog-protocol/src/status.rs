@@ -2,7 +2,7 @@
 //! details from a status; other clients get at least a suitable gRPC code.
 
 use crate::v1;
-use dlog_core::{ErrorCode, ErrorDetail, NodeId, Outcome, Stage};
+use dlog_core::{ErrorCode, ErrorDetail, ErrorReason, NodeId, Outcome, Stage};
 use prost::Message;
 use tonic::{Code, Status};
 
@@ -82,6 +82,7 @@ pub fn to_message(error: &ErrorDetail) -> v1::ErrorDetail {
         leader_address: error.leader_address.clone(),
         retry_after_ms: error.retry_after_ms,
         node: error.node.clone(),
+        reason: error.reason.map(|reason| reason.name().to_owned()),
     }
 }
 
@@ -104,6 +105,7 @@ pub fn from_message(message: v1::ErrorDetail) -> ErrorDetail {
     error.leader_address = message.leader_address;
     error.retry_after_ms = message.retry_after_ms;
     error.node = message.node;
+    error.reason = message.reason.as_deref().and_then(ErrorReason::from_name);
     error
 }
 
@@ -181,9 +183,11 @@ mod tests {
             proptest::option::of(".{0,40}"),
             any::<Option<u32>>(),
             proptest::option::of("[a-z]{1,9}"),
+            proptest::option::of(proptest::sample::select(ErrorReason::ALL)),
         );
         (codes, stages, outcomes, ".{0,200}", hints).prop_map(
-            |(code, stage, outcome, message, (leader, leader_address, retry_after_ms, node))| ErrorDetail {
+            |(code, stage, outcome, message, (leader, leader_address, retry_after_ms, node, reason))| ErrorDetail {
+                reason,
                 leader: leader.map(NodeId),
                 leader_address,
                 retry_after_ms,

@@ -27,6 +27,7 @@
 //! Level 4 allows:
 //! - compaction and transactions
 //! - tiering: [`SetTierStore`](crate::command::SetTierStore), and whether a topic was tiered or compacted
+//! - entries of a partition's log that hold the bound of `retention.discard=new`
 //! - all other topic settings, and values beyond dlog's limits
 //! - partitions on nodes that the client chose: [`CreateTopic::assignment`](crate::command::CreateTopic)
 

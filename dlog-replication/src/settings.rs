@@ -21,6 +21,8 @@ use values::UNLIMITED;
 
 /// The setting whose default depends on the number of replicas.
 pub const MIN_IN_SYNC: &str = "min.insync.replicas";
+/// The setting that says whether `retention.bytes` deletes old records or refuses new ones.
+pub const DISCARD: &str = "retention.discard";
 /// The setting that turns tiering on.
 pub const REMOTE_STORAGE: &str = "remote.storage.enable";
 
@@ -204,8 +206,17 @@ impl TopicSettings {
     }
 
     /// Bytes of segments that are kept for each partition; the oldest are deleted first. `None`:
-    /// all are kept. It has no effect if the policy doesn't delete.
+    /// all are kept. It has no effect if the policy doesn't delete, or if new records are discarded.
     pub fn retention_bytes(&self) -> Option<u64> {
+        self.size_limit().filter(|_| !self.discards_new())
+    }
+
+    /// A partition that holds this many bytes refuses records; `None`: it never does.
+    pub fn bound_bytes(&self) -> Option<u64> {
+        self.discards_new().then(|| self.size_limit()).flatten()
+    }
+
+    fn size_limit(&self) -> Option<u64> {
         self.limit("retention.bytes").filter(|_| self.cleanup_policy().deletes())
     }
 

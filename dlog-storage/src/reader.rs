@@ -7,6 +7,7 @@
 mod aborts;
 mod by_time;
 mod compacted;
+mod held;
 mod sizes;
 
 pub use by_time::{first_at, greatest_in};

@@ -1,6 +1,7 @@
 //! The producer table as protobuf, for checkpoints and snapshots.
 
 use super::{KnownBatch, Producer, ProducerTable, last_sequence};
+use crate::bound::{Bound, BoundProto};
 use crate::transactions::{Transactions, TransactionsProto};
 use bytes::Bytes;
 use dlog_core::compaction::{CompactionState, CopiesProto};
@@ -31,6 +32,8 @@ pub(crate) enum TableError {
     Transactions(#[source] EntryError),
     #[error("the state of tiering is not valid: {0}")]
     Tier(#[source] EntryError),
+    #[error("the bound is not valid: {0}")]
+    Bound(#[source] EntryError),
 }
 
 #[derive(Clone, PartialEq, prost::Message)]
@@ -51,6 +54,8 @@ struct TableProto {
     transactions: Option<TransactionsProto>,
     #[prost(message, optional, tag = "8")]
     tier: Option<TierStateProto>,
+    #[prost(message, optional, tag = "9")]
+    bound: Option<BoundProto>,
 }
 
 #[derive(Clone, PartialEq, prost::Message)]
@@ -98,6 +103,7 @@ impl ProducerTable {
             open_pass,
             transactions: self.transactions.to_proto(),
             tier: self.tier.to_proto(),
+            bound: self.bound.to_proto(),
         };
         Bytes::from(table.encode_to_vec())
     }
@@ -117,6 +123,7 @@ impl ProducerTable {
         table.compaction = CompactionState::from_protos(proto.finished_pass, proto.open_pass)?;
         table.transactions = Transactions::from_proto(proto.transactions).map_err(TableError::Transactions)?;
         table.tier = TierState::from_proto(proto.tier).map_err(TableError::Tier)?;
+        table.bound = proto.bound.map(Bound::from_proto).transpose().map_err(TableError::Bound)?.unwrap_or_default();
         for encoded in proto.producers {
             let id = encoded.id;
             let producer = decode_producer(encoded).ok_or(TableError::Producer(id))?;

@@ -3,6 +3,7 @@
 //! without an answer.
 
 use super::Replica;
+use crate::bound::Bound;
 use crate::chain::Chain;
 use crate::input::Proposal;
 use crate::message::raft_entry;
@@ -14,6 +15,7 @@ use bytes::Bytes;
 use dlog_core::Acks;
 use dlog_core::batch::{self, BatchHeader, ProducerSequence};
 use dlog_core::error::{ErrorCode, ErrorDetail, Stage};
+use dlog_core::frame::FRAME_HEADER_BYTES;
 use dlog_core::mutants::{self, Mutant};
 use dlog_core::transaction::ProducerEpoch;
 use dlog_core::{FrameKind, LogIndex, MonotonicTime, Offset, ProducerId, RequestId, Term, limits};
@@ -33,6 +35,24 @@ struct Step {
     bytes: usize,
     next_index: LogIndex,
     next_offset: Offset,
+    /// The last bound in the log or in these entries.
+    bound: Bound,
+}
+
+impl Step {
+    fn frame_bytes(&self) -> u64 {
+        (self.bytes + self.entries.len() * FRAME_HEADER_BYTES) as u64
+    }
+
+    /// Adds the entry of a proposal's bound, if the log needs it.
+    fn note_bound(&mut self, bound: Bound, term: Term) {
+        if bound.replaces(self.bound) {
+            let payload = bound.encode();
+            self.bytes += payload.len();
+            self.entries.push(raft_entry(FrameKind::Bound, term, self.next_index, payload));
+            (self.next_index, self.bound) = (self.next_index.next(), bound);
+        }
+    }
 }
 
 /// When a proposal gets its entry.
@@ -46,14 +66,14 @@ impl Replica {
     fn begin_step(&self) -> Step {
         let last = self.driver.storage().view.last();
         let (next_index, next_offset) = (last.index.next(), last.next_offset);
-        Step { entries: Vec::new(), waiting: Vec::new(), bytes: 0, next_index, next_offset }
+        Step { entries: Vec::new(), waiting: Vec::new(), bytes: 0, next_index, next_offset, bound: self.bound() }
     }
 
     pub(super) fn propose_all(&mut self, now: MonotonicTime, proposals: Vec<Proposal>, out: &mut Vec<Output>) {
-        let proposals = self.keep_early(proposals);
+        let proposals = self.keep_early(proposals, out);
         let mut step = self.begin_step();
         for proposal in proposals {
-            if step.bytes > 0 && step.bytes + proposal.batch.len() > STEP_BYTES_MAX {
+            if step.bytes > 0 && step.bytes + proposal.batch.len() + Bound::BYTES_MAX > STEP_BYTES_MAX {
                 self.take_step(now, step, out);
                 step = self.begin_step();
             }
@@ -156,7 +176,8 @@ impl Replica {
         let Proposal { request, ref batch, append_time, any_first_sequence, ref chain, acks, .. } = *proposal;
         self.check_leading()?;
         chain.as_ref().map_or(Ok(()), |chain| self.check_chain(chain))?;
-        self.check_room(batch.len(), step)?;
+        let bound_bytes = if proposal.bound.replaces(step.bound) { Bound::BYTES_MAX } else { 0 };
+        self.check_room(batch.len() + bound_bytes, step)?;
         if self.log.has_state() {
             let text = "the topic is internal to dlog and accepts no records";
             return Err(ErrorDetail::rejected(ErrorCode::InvalidArgument, Stage::Admission, text));
@@ -167,10 +188,15 @@ impl Replica {
         if self.held.has(producer.id) {
             return Ok(Admitted::AfterCheck(producer));
         }
+        if self.early.is_for_bound {
+            // There was no room for it behind the batches that wait, and it must not overtake them.
+            return Err(overloaded("batches that wait until its size is known"));
+        }
         // A commit must not rest on a batch that a new leader lacks.
         let acks = if header.is_transactional() && acks == Acks::Leader { Acks::Quorum } else { acks };
         let term = self.term();
-        if let Some(original) = self.find_original(now, &header, any_first_sequence)? {
+        let below_bound = self.check_bound(step.bound.or_newer(proposal.bound), step.frame_bytes());
+        if let Some(original) = self.find_original(now, &header, any_first_sequence, &below_bound)? {
             let (base_offset, last_offset) = (original.base_offset, original.last_offset);
             let reply = Reply::Appended(Appended { base_offset, last_offset, duplicate: true });
             let at_once = mutants::is(Mutant::DuplicateAckedAtOnce);
@@ -178,10 +204,12 @@ impl Replica {
             step.waiting.push(Pending { request, acks, index, term, reply });
             return Ok(Admitted::Now);
         }
+        below_bound?;
         self.check_space()?;
         if self.needs_check(&header)? {
             return Ok(Admitted::AfterCheck(producer));
         }
+        step.note_bound(proposal.bound, term);
         let (index, base_offset) = (step.next_index, step.next_offset);
         if let Some(sequence) = header.producer() {
             self.producers.note(sequence, header.record_count, base_offset, index);
@@ -220,12 +248,14 @@ impl Replica {
     }
 
     /// Checks a batch's sequence number. Returns the original if the batch is a duplicate, and
-    /// `None` if it is new.
+    /// `None` if it is new. A batch that follows a refused one gets the error of `below_bound`,
+    /// since clients take a gap for a fault.
     fn find_original(
         &self,
         now: MonotonicTime,
         header: &BatchHeader,
         any_first_sequence: bool,
+        below_bound: &Result<(), ErrorDetail>,
     ) -> Result<Option<KnownBatch>, ErrorDetail> {
         let Some(sequence) = header.producer() else { return Ok(None) };
         if !self.driver.raft().apply_to_current_term() && !mutants::is(Mutant::EarlyProducers) {
@@ -237,6 +267,7 @@ impl Replica {
             Ok(Decision::Append) => Ok(None),
             Ok(Decision::Duplicate(original)) => Ok(Some(original)),
             Err(SequenceError::Unknown { .. }) if any_first_sequence && self.knows_who_retries(now) => Ok(None),
+            Err(error) if error.follows_gap() => below_bound.clone().and(Err(sequence_error(sequence, error))),
             Err(error) => Err(sequence_error(sequence, error)),
         }
     }
@@ -286,9 +317,7 @@ impl Replica {
         } else {
             return Ok(());
         };
-        let text = format!("the partition has reached its limit of {full}; retry in a moment");
-        let error = ErrorDetail::rejected(ErrorCode::Overloaded, Stage::Admission, text);
-        Err(error.with_retry_after_ms(RETRY_SOON_MS))
+        Err(overloaded(full))
     }
 
     /// The error for a replica that doesn't lead, with the known leader. `unknown` is for requests
@@ -336,6 +365,11 @@ fn check_batch(proposal: &Proposal, header: &BatchHeader, next_offset: Offset) -
         return wrong(ErrorCode::InvalidArgument, "the partition has no offsets left".to_owned());
     }
     Ok(())
+}
+
+pub(super) fn overloaded(what: &str) -> ErrorDetail {
+    let text = format!("the partition has reached its limit of {what}; retry in a moment");
+    ErrorDetail::rejected(ErrorCode::Overloaded, Stage::Admission, text).with_retry_after_ms(RETRY_SOON_MS)
 }
 
 fn sequence_error(batch: ProducerSequence, error: SequenceError) -> ErrorDetail {

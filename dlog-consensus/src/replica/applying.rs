@@ -85,7 +85,8 @@ impl Replica {
                 self.tier_unsaid = true;
             }
             FrameKind::Transaction if is_news => self.producers.transact(frame).map_err(|error| error.to_string())?,
-            FrameKind::Records | FrameKind::ProducerExpiry => {}
+            FrameKind::Bound if is_news => self.producers.move_bound(frame).map_err(|error| error.to_string())?,
+            FrameKind::Records | FrameKind::ProducerExpiry | FrameKind::Bound => {}
             FrameKind::Compaction | FrameKind::Tier | FrameKind::Transaction => {}
             kind => return Err(format!("this version does not support {kind:?} here")),
         }

@@ -6,6 +6,7 @@
 //! come meanwhile, this leader has seen it, because held batches don't outlive its term.
 
 use super::Replica;
+use super::admission::overloaded;
 use crate::input::Proposal;
 use crate::options::PENDING_REQUESTS_MAX;
 use crate::output::Output;
@@ -163,9 +164,4 @@ fn fail(proposals: Vec<Proposal>, error: &ErrorDetail, out: &mut Vec<Output>) {
 pub fn retry(reason: &str) -> ErrorDetail {
     let text = format!("{reason}; send the batch again");
     ErrorDetail::rejected(ErrorCode::NotInSync, Stage::Apply, text).with_retry_after_ms(RETRY_MS)
-}
-
-fn overloaded(what: &str) -> ErrorDetail {
-    let text = format!("the partition has reached its limit of {what}; retry in a moment");
-    ErrorDetail::rejected(ErrorCode::Overloaded, Stage::Admission, text).with_retry_after_ms(RETRY_MS)
 }

@@ -96,6 +96,7 @@ impl Replica {
             standing: self.membership.standing_of(self.replica),
             change: self.change_status(),
             peers: if self.driver.is_leader() { self.peer_statuses() } else { Vec::new() },
+            held_bytes: self.held_bytes(),
             pinned_bytes: view.pinned_bytes(),
             pending_requests: self.pending.len() + self.early.len() + self.held.len() + self.reads.len(),
             producers: self.producers.table().len(),

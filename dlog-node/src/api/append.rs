@@ -11,7 +11,7 @@ use crate::shard::inbox::{ReplyResult, ShardMessage};
 use crate::shard::replicas::ReplicaHandle;
 use crate::state::context::NodeContext;
 use bytes::Bytes;
-use dlog_consensus::{Appended, Proposal, Reply};
+use dlog_consensus::{Appended, Bound, Proposal, Reply};
 use dlog_core::batch::{BatchHeader, TimestampType};
 use dlog_core::error::{ErrorCode, ErrorDetail, Stage};
 use dlog_core::transaction::InTransaction;
@@ -74,6 +74,7 @@ pub struct Checked {
     /// sets it to `false`, because dlog's own clients need the error.
     pub any_first_sequence: bool,
     origin: Origin,
+    bound: Bound,
     append_time: Option<TimestampMs>,
 }
 
@@ -144,7 +145,8 @@ pub fn check(context: &NodeContext, caller: &Caller, submission: &Submission) ->
     check_transaction(context, caller, submission).map_err(refused)?;
     caller.charge(Direction::Produce, submission.batch.len());
     let append_time = (topic.settings.timestamp_type() == TimestampType::Append).then(wall_clock);
-    Ok(Checked { log, any_first_sequence: false, origin, append_time })
+    let bound = Bound { as_of: catalogue.applied(), bytes: topic.settings.bound_bytes() };
+    Ok(Checked { log, any_first_sequence: false, origin, bound, append_time })
 }
 
 /// Checks that a transactional batch names an id that the caller may use.
@@ -169,7 +171,7 @@ fn check_transaction(context: &NodeContext, caller: &Caller, submission: &Submis
 pub fn hand_over(
     context: &NodeContext,
     submission: Submission,
-    Checked { log, any_first_sequence, append_time, .. }: Checked,
+    Checked { log, any_first_sequence, bound, append_time, .. }: Checked,
     in_flight: Option<OwnedSemaphorePermit>,
     chain: Option<Chain>,
 ) -> Result<Submitted, ErrorDetail> {
@@ -182,7 +184,8 @@ pub fn hand_over(
     let sent = submission.batch.len();
     // The replicator numbers the request.
     let Submission { batch, transaction, .. } = submission;
-    let proposal = Proposal { request: RequestId(0), batch, append_time, any_first_sequence, chain, transaction, acks };
+    let proposal =
+        Proposal { request: RequestId(0), batch, append_time, any_first_sequence, chain, transaction, bound, acks };
     if !handle.inbox.send(ShardMessage::Propose { replica: handle.replica, proposal, permit, reply }) {
         return Err(shutting_down());
     }

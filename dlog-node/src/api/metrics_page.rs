@@ -4,7 +4,7 @@ use crate::auth::Auth;
 use crate::base::clock::agreement::Verdict;
 use crate::base::clock::{Clock, wall_clock};
 use crate::base::version;
-use crate::cluster::health_issues::compacted_here;
+use crate::cluster::health_issues::{compacted_here, fullness};
 use crate::cluster::readiness::{Readiness, Running};
 use crate::metrics::connections::{ConnectionStats, RejectReason};
 use crate::metrics::families::{self, Family, GROUP_LAGS_MAX, PARTITIONS_MAX};
@@ -196,6 +196,8 @@ fn replicas(samples: &mut Samples, context: &NodeContext) {
     samples.whole(families::UNDER_REPLICATED, under_replicated);
     let stalled = compacted_here(context).filter(|(_, status)| status.stalled.is_some());
     samples.whole(families::COMPACTION_STALLED, stalled.count() as u64);
+    let full = fullness::bounded_here(context).into_iter().filter(|partition| partition.held >= partition.bound);
+    samples.whole(families::FULL, full.count() as u64);
     samples.whole(families::UNLISTED, all.len().saturating_sub(PARTITIONS_MAX) as u64);
 }
 
@@ -228,6 +230,9 @@ fn partition(samples: &mut Samples, catalogue: &Catalogue, handle: &ReplicaHandl
     let (voters, in_sync) = members(status);
     samples.add(families::MEMBERS, labels.clone(), Value::Whole(voters));
     samples.add(families::IN_SYNC, labels.clone(), Value::Whole(in_sync));
+    if let Some(held) = status.held_bytes {
+        samples.add(families::HELD, labels.clone(), Value::Whole(held));
+    }
     for peer in status.peers.iter().filter(|peer| peer.replica != handle.replica) {
         let node = peer.replica.node();
         let name = catalogue.node_name(node);

@@ -1,6 +1,7 @@
 //! This node's own problems and warnings, with the same fields as the reasons in the cluster's
 //! health.
 
+pub mod fullness;
 mod tier;
 
 use crate::base::clock::agreement::Verdict;
@@ -35,7 +36,8 @@ pub fn health_issues(context: &NodeContext) -> Vec<NodeTrouble> {
     let of_disk = disk(context).or_else(|| nearly_full(context));
     let all = insecure(context).into_iter().chain(clock(context)).chain(of_disk).chain(slow_disk(context));
     let all = all.chain(certificate_ends(context)).chain(bad_certificate(context)).chain(tokens_end(context));
-    let all = all.chain(damaged(context)).chain(different(context)).chain(lost(context));
+    let all =
+        all.chain(damaged(context)).chain(different(context)).chain(lost(context)).chain(fullness::issues(context));
     all.chain(compaction(context)).chain(super::transactions::stuck(context)).chain(tier::issues(context)).collect()
 }
 

@@ -47,6 +47,9 @@ impl Reconciler {
                 self.note(&action, &before, &now);
                 self.carry_out(action);
             }
+            for shard in &self.shards {
+                shard.inbox.send(ShardMessage::SettingsAsOf(now.applied()));
+            }
             before = now;
             if catalogue.changed().await.is_err() {
                 return;
@@ -84,6 +87,7 @@ impl Reconciler {
                     segment_bytes: start.settings.segment_bytes(),
                     batch_bytes_max: start.settings.max_batch_bytes() as usize,
                     retention: retention_of(&start.settings),
+                    has_bound: start.settings.discards_new(),
                 });
                 self.shard(start.replica).inbox.send(message);
             }
@@ -92,6 +96,7 @@ impl Reconciler {
                     replica,
                     segment_bytes: settings.segment_bytes(),
                     retention: retention_of(&settings),
+                    has_bound: settings.discards_new(),
                 });
             }
             LocalAction::Intend { replica, intent } => {

@@ -131,6 +131,7 @@ fn replica_report(status: &Status, progress: &ReplicaProgress, log_start: u64, b
         membership_index: 0,
         changing: !membership.voters_outgoing.is_empty(),
         compaction: None,
+        held_bytes: status.held_bytes,
         waits_for: status.change.iter().flat_map(|change| &change.waits_for).map(|replica| replica.0).collect(),
     }
 }

@@ -132,6 +132,7 @@ families! {
     LEADER_CHANGES = Counter "dlog_leader_changes", "Leader changes seen by replicas on this node.";
     REPLICAS = Gauge "dlog_replicas", "Replicas on this node, the metadata group's included.";
     LED = Gauge "dlog_replicas_led", "Replicas on this node that lead.";
+    FULL = Gauge "dlog_full_partitions", "Partitions led here that refuse records because they hold their retention.bytes.";
     LEADERLESS = Gauge "dlog_replicas_without_leader", "Replicas on this node that know of no leader.";
     UNDER_REPLICATED = Gauge "dlog_partitions_under_replicated", "Partitions led here of which some replica is not in sync.";
     UNLISTED = Gauge "dlog_partitions_unlisted", "Replicas on this node that have no per-partition series, because of the limit on series.";
@@ -147,6 +148,7 @@ families! {
     READ_BYTES = Counter "dlog_partition_read_bytes", "Bytes of batches sent to readers from here.";
     MEMBERS = Gauge "dlog_partition_replicas", "Voting replicas; reported only by the leader.";
     IN_SYNC = Gauge "dlog_partition_in_sync_replicas", "In-sync voting replicas, including the leader; reported only by the leader.";
+    HELD = Gauge "dlog_partition_held_bytes", "Bytes that count against retention.bytes with retention.discard=new; reported only by the leader.";
     FOLLOWER_LAG = Gauge "dlog_partition_follower_lag_entries", "Entries that another node's replica has not confirmed; reported only by the leader.";
 }
 

@@ -8,7 +8,7 @@
 use super::repair::RepairMessage;
 use crate::shard::heartbeats::Heartbeat;
 use bytes::Bytes;
-use dlog_consensus::{FetchId, PeerMessage, ProducerStatus, Proposal, Reply, StateImage, WriteId};
+use dlog_consensus::{FetchId, PeerMessage, ProducerStatus, Proposal, Reply, Span, StateImage, WriteId};
 use dlog_core::error::{ErrorCode, ErrorDetail, Outcome, Stage};
 use dlog_core::transaction::{CheckId, Marker};
 use dlog_core::write::LogPoint;
@@ -59,6 +59,8 @@ pub enum ShardMessage {
     LocalStarts(Vec<(ReplicaId, LogPoint)>),
     /// Old frames that a slow follower needs.
     EntriesRead { replica: ReplicaId, fetch: FetchId, frames: Result<Vec<Frame>, String> },
+    /// The bytes of a part of a log, which its replica has requested.
+    Measured { replica: ReplicaId, span: Span, result: Result<u64, String> },
     /// The state machine of a log has applied all entries up to this index.
     Applied { replica: ReplicaId, index: LogIndex },
     /// The state of a log's state machine, which a replica has requested.
@@ -79,7 +81,11 @@ pub enum ShardMessage {
         /// The size in bytes at which a segment ends.
         segment_bytes: u64,
         retention: RetentionLimits,
+        /// Whether the partition refuses records when it is full.
+        has_bound: bool,
     },
+    /// The shard has got all settings of the catalogue at this index.
+    SettingsAsOf(LogIndex),
     /// The membership that the catalogue wants for a replica's log.
     Intend { replica: ReplicaId, intent: Intent },
     /// Delete a replica permanently. The catalogue at the group 0 index `ended` says that it is out
@@ -131,6 +137,8 @@ pub struct NewReplica {
     /// The size of the topic's largest batch in bytes.
     pub batch_bytes_max: usize,
     pub retention: RetentionLimits,
+    /// Whether the partition refuses records when it is full.
+    pub has_bound: bool,
 }
 
 /// The admitted bytes of one produce request. Dropping it releases them.

@@ -1,5 +1,5 @@
 //! Reads segments for the replicator, which never waits for the disk itself. It reads old frames
-//! for lagging followers, examines damaged segments, and loads repaired replicas.
+//! for lagging followers, measures logs, examines damaged segments, and loads repaired replicas.
 
 use super::inbox::{Inbox, ShardMessage};
 use super::rate_limit::RateLimit;
@@ -7,7 +7,7 @@ use super::repair::RepairMessage;
 use super::restore::restore;
 use crate::metrics::Metrics;
 use crate::shard::replicas::Replicas;
-use dlog_consensus::{DamagedReplica, FetchId};
+use dlog_consensus::{DamagedReplica, FetchId, Span};
 use dlog_core::write::RestoredReplica;
 use dlog_core::{Frame, LogId, LogIndex, ReplicaId};
 use dlog_shard::{Loaded, StatesFound};
@@ -19,6 +19,8 @@ use std::time::Instant;
 pub enum ReadRequest {
     /// Frames for a peer.
     Fetch(FetchRequest),
+    /// Measure the bytes of a part of a log.
+    Measure { replica: ReplicaId, log: LogId, span: Span },
     /// Read all of a segment in which a reader found damage.
     Examine { replica: ReplicaId, log: LogId, segment: SegmentName },
     /// Load a repaired replica, so that it can start.
@@ -62,6 +64,9 @@ pub fn run(
                 let bytes = fetch(&request, inbox, replicas);
                 std::thread::sleep(rate_limit.read(Instant::now(), durable(), bytes));
             }
+            ReadRequest::Measure { replica, log, span } => {
+                inbox.send(ShardMessage::Measured { replica, span, result: measure(log, span, replicas) });
+            }
             ReadRequest::Examine { replica, log, segment } => {
                 let found = replicas.reader(log).map(|reader| reader.faults_in(segment, &mut |_| true));
                 let faults = found.unwrap_or_else(|| Ok(Vec::new())).unwrap_or_else(|error| {
@@ -99,6 +104,15 @@ fn fetch(request: &FetchRequest, inbox: &Inbox, replicas: &Arc<Replicas>) -> usi
     let bytes = frames.iter().flatten().map(Frame::encoded_bytes).sum();
     inbox.send(ShardMessage::EntriesRead { replica, fetch: request.fetch, frames });
     bytes
+}
+
+fn measure(log: LogId, span: Span, replicas: &Replicas) -> Result<u64, String> {
+    let handle = replicas.get(log).ok_or("the replica has left this node")?;
+    let reader = handle.reader().ok_or("the log has no segments here yet")?;
+    reader.held_bytes(span.from, span.through).map_err(|error| {
+        handle.report(&error);
+        error.to_string()
+    })
 }
 
 /// A replica that can't be loaded after its repair stays stopped, and its status says why. The rest

@@ -18,12 +18,13 @@ use crate::shard::confirmation::Confirmation;
 use crate::shard::outbox::Outboxes;
 use crate::shard::replicas::{ReplicaHandle, ReplicaProgress, Replicas};
 use dlog_consensus::ProducerStatus;
-use dlog_consensus::{FetchError, Host, Input, PeerMessage, ReplicaOptions, Role, Status};
+use dlog_consensus::{FetchError, FetchId, Host, Input, PeerMessage, ReplicaOptions, Role, Status};
 use dlog_core::ErrorDetail;
 use dlog_core::transaction::CheckId;
 use dlog_core::write::{Create, LogPoint};
-use dlog_core::{LogId, LogIndex, MonotonicTime, ReplicaId, RequestId};
+use dlog_core::{Frame, LogId, LogIndex, MonotonicTime, ReplicaId, RequestId};
 use dlog_shard::{CommitterMessage, MESSAGES_PER_TURN, Next, Replicator, SegmentCommand};
+use dlog_storage::retention::RetentionLimits;
 use outputs::Port;
 use repairs::Repairs;
 use std::collections::BTreeMap;
@@ -213,10 +214,8 @@ impl ReplicatorShell {
             ShardMessage::LocalStarts(starts) => {
                 starts.into_iter().for_each(|(replica, start)| self.step(replica, Input::LocalStart { start }));
             }
-            ShardMessage::EntriesRead { replica, fetch, frames } => {
-                let result = frames.map_err(|reason| FetchError { reason });
-                self.step(replica, Input::EntriesRead { fetch, result });
-            }
+            ShardMessage::EntriesRead { replica, fetch, frames } => self.entries_read(replica, fetch, frames),
+            ShardMessage::Measured { replica, span, result } => self.step(replica, Input::Measured { span, result }),
             ShardMessage::Applied { replica, index } => self.step(replica, Input::Applied { index }),
             ShardMessage::StateTaken { replica, index, state } => {
                 self.step(replica, Input::StateTaken { index, state })
@@ -229,10 +228,11 @@ impl ReplicatorShell {
             ShardMessage::Start(start) => self.start(start),
             // The size of batches is checked at admission, so the replica doesn't need the new
             // limit.
-            ShardMessage::Settings { replica, segment_bytes, retention } => {
+            ShardMessage::Settings { replica, segment_bytes, retention, has_bound } => {
                 self.port.command(SegmentCommand::SegmentBytes(replica, segment_bytes));
-                self.retention.set(replica, retention);
+                self.set_limits(replica, retention, has_bound);
             }
+            ShardMessage::SettingsAsOf(index) => self.retention.as_of = index,
             ShardMessage::Intend { replica, intent } => self.replicator.intend(now, replica, intent),
             ShardMessage::Repair(message) => self.take_repair(message),
             ShardMessage::Delete { replica, ended } => self.delete(replica, ended),
@@ -246,6 +246,15 @@ impl ReplicatorShell {
             }
             ShardMessage::Stop => self.stopping = true,
         }
+    }
+
+    fn entries_read(&mut self, replica: ReplicaId, fetch: FetchId, frames: Result<Vec<Frame>, String>) {
+        self.step(replica, Input::EntriesRead { fetch, result: frames.map_err(|reason| FetchError { reason }) });
+    }
+
+    fn set_limits(&mut self, replica: ReplicaId, retention: RetentionLimits, has_bound: bool) {
+        self.retention.set(replica, retention);
+        self.step(replica, Input::CountBytes(has_bound));
     }
 
     fn checked(&mut self, replica: ReplicaId, check: CheckId, result: Result<u64, ErrorDetail>) {
@@ -287,7 +296,7 @@ impl ReplicatorShell {
         match self.replicator.start(now, options, (start.replica, start.log), create, start.preferred) {
             Ok(()) => {
                 self.adopt(start.log, start.replica, ReplicaProgress::default(), None);
-                self.retention.set(start.replica, start.retention);
+                self.set_limits(start.replica, start.retention, start.has_bound);
             }
             Err(error) => {
                 let partition = self.port.replicas.names.of_log(start.log);
@@ -310,8 +319,9 @@ impl ReplicatorShell {
             let reader = self.port.logs.get(&replica).and_then(|log| self.port.replicas.reader(*log));
             let reader = reader.filter(|_| progress.role == Role::Leader);
             let Some(segments) = reader.and_then(|reader| reader.segments()) else { continue };
-            let bounds = (progress.log_start, progress.last_stable());
-            let plan = self.retention.plan(replica, now, bounds, &segments);
+            let Some(bound) = self.replicator.host().get(replica).map(|found| found.bound()) else { continue };
+            let offsets = (progress.log_start, progress.last_stable());
+            let plan = self.retention.plan(replica, now, offsets, bound.as_of, &segments);
             if plan.end_segment {
                 self.port.command(SegmentCommand::EndSegment(replica));
             }

@@ -7,7 +7,7 @@
 
 use super::inbox::ReplyResult;
 use crate::base::random::random;
-use dlog_core::{MonotonicTime, Offset, ReplicaId, TimestampMs};
+use dlog_core::{LogIndex, MonotonicTime, Offset, ReplicaId, TimestampMs};
 use dlog_storage::retention::{
     ClockGuard, ClockVerdict, LogFacts, RetentionLimits, RetentionPlan, SETTLE_MS, SegmentFacts, plan,
 };
@@ -34,6 +34,8 @@ struct Watched {
 #[derive(Default)]
 pub struct Retention {
     logs: BTreeMap<ReplicaId, Watched>,
+    /// The index of the catalogue from which the limits are.
+    pub as_of: LogIndex,
     guard: ClockGuard,
     next_pass: MonotonicTime,
     /// Logs still to be checked in this pass.
@@ -85,12 +87,14 @@ impl Retention {
     }
 
     /// The plan for a log that is led here. The plan is empty while an earlier move of the log
-    /// start is pending.
+    /// start is pending. Nothing is deleted by size while the limits are older than `bound_as_of`,
+    /// the catalogue of the log's last bound: the topic may discard new records by now.
     pub fn plan(
         &mut self,
         replica: ReplicaId,
         now: MonotonicTime,
         (log_start, high_watermark): (Offset, Offset),
+        bound_as_of: LogIndex,
         segments: &[SegmentFacts],
     ) -> RetentionPlan {
         let Some(watched) = self.logs.get_mut(&replica) else { return RetentionPlan::default() };
@@ -106,7 +110,9 @@ impl Retention {
             _ => (generation, now),
         });
         let active_ms = watched.active.map_or(0, |(_, since)| milliseconds(now) - milliseconds(since));
-        plan(&LogFacts { log_start, high_watermark, segments, active_ms }, watched.limits, self.wall)
+        let limits =
+            RetentionLimits { bytes: watched.limits.bytes.filter(|_| self.as_of >= bound_as_of), ..watched.limits };
+        plan(&LogFacts { log_start, high_watermark, segments, active_ms }, limits, self.wall)
     }
 
     /// Stores the pending answer to a request to move the log start.

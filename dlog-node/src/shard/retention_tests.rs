@@ -48,6 +48,17 @@ fn pass(retention: &mut Retention, seconds: u64) -> Vec<ReplicaId> {
 }
 
 const ALL: (Offset, Offset) = (Offset(0), Offset(30));
+const NO_BOUND: LogIndex = LogIndex::ZERO;
+
+#[test]
+fn limits_that_are_older_than_the_logs_bound_delete_nothing_by_size() {
+    let mut retention = Retention::default();
+    retention.set(id(1), limits(Some(100), None));
+    for (as_of, log_start) in [(6, None), (7, Some(Offset(20)))] {
+        retention.as_of = LogIndex(as_of);
+        assert_eq!(retention.plan(id(1), at(10), ALL, LogIndex(7), &segments(wall(0))).log_start, log_start);
+    }
+}
 
 #[test]
 fn a_pass_takes_every_log_with_limits_in_turn() {
@@ -68,7 +79,7 @@ fn a_log_waits_for_the_answer_to_its_last_move() {
     let mut retention = Retention::default();
     retention.set(id(1), limits(Some(100), None));
     let segments = segments(wall(0));
-    let look = |retention: &mut Retention| retention.plan(id(1), at(10), ALL, &segments).log_start;
+    let look = |retention: &mut Retention| retention.plan(id(1), at(10), ALL, NO_BOUND, &segments).log_start;
     pass(&mut retention, 10);
     assert_eq!(look(&mut retention), Some(Offset(20)));
     let (answer, receiver) = oneshot::channel();
@@ -76,7 +87,7 @@ fn a_log_waits_for_the_answer_to_its_last_move() {
     assert_eq!(look(&mut retention), None, "it is on its way");
     drop(answer);
     assert_eq!(look(&mut retention), Some(Offset(20)), "it failed: again");
-    assert_eq!(retention.plan(id(2), at(10), ALL, &segments), RetentionPlan::default(), "without limits");
+    assert_eq!(retention.plan(id(2), at(10), ALL, NO_BOUND, &segments), RetentionPlan::default(), "without limits");
 }
 
 #[test]
@@ -85,12 +96,12 @@ fn age_counts_from_the_second_pass_on_and_not_after_a_jump() {
     retention.set(id(1), limits(None, Some(1000)));
     let segments = segments(wall(0));
     pass(&mut retention, 10);
-    assert_eq!(retention.plan(id(1), at(10), ALL, &segments).log_start, None, "the clock was looked at once");
+    assert_eq!(retention.plan(id(1), at(10), ALL, NO_BOUND, &segments).log_start, None, "the clock was looked at once");
     pass(&mut retention, 20);
-    let plan = retention.plan(id(1), at(20), ALL, &segments);
+    let plan = retention.plan(id(1), at(20), ALL, NO_BOUND, &segments);
     assert_eq!((plan.log_start, plan.end_segment), (Some(Offset(10)), true));
     retention.due(at(30), || Some(wall(90_000)));
-    assert_eq!(retention.plan(id(1), at(30), ALL, &segments), RetentionPlan::default());
+    assert_eq!(retention.plan(id(1), at(30), ALL, NO_BOUND, &segments), RetentionPlan::default());
 }
 
 #[test]
@@ -100,7 +111,7 @@ fn a_clock_that_the_others_do_not_have_decides_nothing() {
     let segments = segments(wall(0));
     for seconds in (10..100).step_by(10) {
         retention.due(at(seconds), || None);
-        let plan = retention.plan(id(1), at(seconds), ALL, &segments);
+        let plan = retention.plan(id(1), at(seconds), ALL, NO_BOUND, &segments);
         assert_eq!((plan.log_start, plan.end_segment), (Some(Offset(10)), false), "by size all the same");
     }
 }
@@ -112,10 +123,10 @@ fn a_slow_topic_ends_its_active_segment_after_its_age() {
     for seconds in (10..100).step_by(10) {
         pass(&mut retention, seconds);
         // Records keep coming.
-        let plan = retention.plan(id(1), at(seconds), ALL, &segments(wall(seconds)));
+        let plan = retention.plan(id(1), at(seconds), ALL, NO_BOUND, &segments(wall(seconds)));
         assert_eq!(plan.end_segment, seconds >= 70, "at {seconds}");
     }
     let mut next = segments(wall(100));
     next[2].generation = 9;
-    assert!(!retention.plan(id(1), at(100), ALL, &next).end_segment, "another segment is active");
+    assert!(!retention.plan(id(1), at(100), ALL, NO_BOUND, &next).end_segment, "another segment is active");
 }

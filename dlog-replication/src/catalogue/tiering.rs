@@ -1,7 +1,8 @@
 //! Which topics may be tiered, and the id of the object store that has their records.
 //!
 //! Objects are never rewritten, and compaction rewrites a log. So no topic is ever both tiered and
-//! compacted, not even one after the other.
+//! compacted, not even one after the other. A topic that refuses records when it is full has been
+//! neither, since only plain segments are counted.
 
 use super::state::Key;
 use super::{Catalogue, TopicInfo};
@@ -9,7 +10,7 @@ use crate::changes::Changes;
 use crate::command::SetTierStore;
 use crate::level::{LEVEL_OF_COMPACTION, LEVEL_OF_TIERING};
 use crate::outcome::{CommandOutcome, Rejection, RejectionCode};
-use crate::settings::{REMOTE_STORAGE, TopicSettings};
+use crate::settings::{DISCARD, REMOTE_STORAGE, TopicSettings};
 use dlog_core::LogKind;
 
 impl Catalogue {
@@ -85,12 +86,17 @@ impl TopicInfo {
         if settings.remote_storage() && self.first_log.kind() == LogKind::Coordinator {
             return refuse(format!("{REMOTE_STORAGE} can't be true: topic {name} keeps consumer groups"));
         }
+        if settings.discards_new() && (self.was_tiered || left_compaction) {
+            return refuse(format!(
+                "{DISCARD} can't be new: topic {name} once was tiered or compacted; copy its records to a new topic"
+            ));
+        }
         let was_tiered = self.was_tiered || settings.remote_storage();
         Ok(TopicInfo { settings, was_tiered, left_compaction, ..self.clone() })
     }
 }
 
-/// Refuses settings that ask for both tiering and compaction.
+/// Refuses settings that contradict each other.
 pub(super) fn check_policy(settings: &TopicSettings) -> Result<(), Rejection> {
     let policy = settings.cleanup_policy();
     if settings.remote_storage() && policy.compacts() {
@@ -98,7 +104,18 @@ pub(super) fn check_policy(settings: &TopicSettings) -> Result<(), Rejection> {
             "{REMOTE_STORAGE} can't be true with cleanup.policy={policy}: a compacted topic can't be tiered"
         ));
     }
-    Ok(())
+    let why = if !settings.discards_new() {
+        return Ok(());
+    } else if settings.remote_storage() {
+        format!("{REMOTE_STORAGE}=true: a tiered topic can't refuse records when it is full")
+    } else if policy.compacts() || !policy.deletes() {
+        format!("cleanup.policy={policy}: it needs the policy delete")
+    } else if settings.bound_bytes().is_none() {
+        "unlimited retention.bytes: set that to the size at which a partition is full".to_owned()
+    } else {
+        return Ok(());
+    };
+    refuse(format!("{DISCARD} can't be new with {why}"))
 }
 
 fn refuse<T>(message: String) -> Result<T, Rejection> {

@@ -5,7 +5,7 @@
 
 use super::table::{SETTINGS, SYNCED, Setting};
 use super::values::{Number, UNLIMITED, Values};
-use super::{CleanupPolicy, MIN_IN_SYNC, SettingError};
+use super::{CleanupPolicy, DISCARD, MIN_IN_SYNC, SettingError};
 use dlog_core::batch::TimestampType;
 use prost::Message;
 use std::collections::BTreeMap;
@@ -136,6 +136,11 @@ impl TopicSettings {
             2 => TimestampType::Append,
             _ => TimestampType::Create,
         }
+    }
+
+    /// Whether a full partition refuses new records instead of deleting old ones.
+    pub fn discards_new(&self) -> bool {
+        self.further.get(DISCARD).is_some_and(|value| value == "new")
     }
 
     /// Checks decoded settings, since the bytes of a command may have any values.

@@ -1,8 +1,9 @@
 //! All topic settings. Names, types and ranges are those of Kafka 4.3, except that segments may be
-//! smaller. Defaults are Kafka's too, unless dlog behaves differently.
+//! smaller, and that Kafka has no `retention.discard`. Defaults are Kafka's too, unless dlog behaves
+//! differently.
 
 use super::values::{Number, Unit, Values};
-use super::{MIN_IN_SYNC, REMOTE_STORAGE, SettingError};
+use super::{DISCARD, MIN_IN_SYNC, REMOTE_STORAGE, SettingError};
 use dlog_core::limits::{
     BATCH_BYTES_DEFAULT, BATCH_BYTES_MAX, BATCH_BYTES_MIN, SEGMENT_BYTES_DEFAULT, SEGMENT_BYTES_MAX, SEGMENT_BYTES_MIN,
 };
@@ -48,7 +49,7 @@ const CODECS: [(&str, &str); 6] = [
 
 /// Those with an effect come first. The arguments of a number are its least value, its greatest
 /// value and its default.
-pub static SETTINGS: [Setting; 37] = [
+pub static SETTINGS: [Setting; 38] = [
     new("cleanup.policy", Values::Policy).field(6).broker("log.cleanup.policy"),
     size("max.batch.bytes", 0, INT, BATCH_BYTES_DEFAULT as i64)
         .limits(BATCH_BYTES_MIN as i64, BATCH_BYTES_MAX as i64)
@@ -60,6 +61,7 @@ pub static SETTINGS: [Setting; 37] = [
         .limits(1 << 10, 1 << 50)
         .field(4)
         .broker("log.retention.bytes"),
+    new(DISCARD, Values::Word(&[("old", "old"), ("new", "new")])),
     time("retention.ms", -1, LONG, -1).unlimited(-1).limits(1, CENTURY).field(5).broker("log.retention.ms"),
     size("segment.bytes", SEGMENT_BYTES_MIN as i64, INT, SEGMENT_BYTES_DEFAULT as i64)
         .limits(SEGMENT_BYTES_MIN as i64, SEGMENT_BYTES_MAX as i64)
@@ -158,6 +160,12 @@ impl Setting {
     pub fn named(key: &str) -> Result<&'static Setting, SettingError> {
         let known = SETTINGS.iter().find(|setting| setting.name == key || setting.kafka_name == key);
         known.ok_or_else(|| SettingError::Unknown { key: key.to_owned() })
+    }
+
+    /// Whether Kafka has it. Kafka's protocol neither shows nor changes the others, since tools copy
+    /// what they read to other clusters, and reset what they don't know.
+    pub fn is_of_kafka(&self) -> bool {
+        self.name != DISCARD
     }
 
     const fn kafka(self, kafka_name: &'static str) -> Setting {

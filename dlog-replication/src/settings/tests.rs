@@ -46,9 +46,23 @@ fn defaults_hold_where_nothing_is_set() {
         "max.compaction.lag.ms=unlimited",
         "min.cleanable.dirty.ratio=0.5",
         "remote.storage.enable=false",
+        "retention.discard=old",
         "segment.ms=unlimited",
     ]));
     assert_eq!(settings.listed(4), listed);
+}
+
+#[test]
+fn a_size_either_deletes_or_refuses() {
+    let sizes = |discard| {
+        let settings = parsed(&["retention.bytes=1MiB", discard]);
+        (settings.retention_bytes(), settings.bound_bytes())
+    };
+    assert_eq!(sizes("retention.discard=old"), (Some(1 << 20), None));
+    assert_eq!(sizes("retention.discard=new"), (None, Some(1 << 20)));
+    let at_level_3 = |discard| TopicSettings::requested(&config(&[discard]), 3, 3);
+    assert_eq!(at_level_3("retention.discard=old"), Ok(TopicSettings::default()));
+    assert!(matches!(at_level_3("retention.discard=new"), Err(SettingError::Level { .. })));
 }
 
 #[test]

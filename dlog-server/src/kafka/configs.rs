@@ -67,13 +67,18 @@ pub fn missing_topic(name: &str) -> (ResponseError, &'static str) {
     }
 }
 
+/// The settings that Kafka's protocol shows and changes.
+fn settings() -> impl Iterator<Item = &'static Setting> {
+    SETTINGS.iter().filter(|setting| setting.is_of_kafka())
+}
+
 /// Finds a setting by Kafka's name.
 ///
 /// # Errors
 /// If there is no such setting.
 pub fn named(name: &str) -> Result<&'static Setting, KafkaError> {
-    SETTINGS.iter().find(|setting| setting.kafka_name == name).ok_or_else(|| {
-        let known = Vec::from_iter(SETTINGS.iter().map(|setting| setting.kafka_name)).join(", ");
+    settings().find(|setting| setting.kafka_name == name).ok_or_else(|| {
+        let known = Vec::from_iter(settings().map(|setting| setting.kafka_name)).join(", ");
         invalid(format!("there is no topic setting {name:.80}; the settings are {known}"))
     })
 }
@@ -104,7 +109,7 @@ pub fn of_topic(info: &TopicInfo) -> Vec<Config> {
             documentation: no_effect(setting),
         })
     };
-    SETTINGS.iter().filter_map(config).collect()
+    settings().filter_map(config).collect()
 }
 
 /// The settings of a node that Kafka's tools read.
@@ -126,7 +131,7 @@ pub fn of_node(context: &NodeContext) -> Vec<Config> {
         fixed("log.dirs", context.config().data_dir.display(), Kind::Text),
         fixed("num.partitions", auto_create.unwrap_or(1), Kind::Int),
     ];
-    SETTINGS.iter().filter_map(default).chain(others).collect()
+    settings().filter_map(default).chain(others).collect()
 }
 
 fn fixed(name: &'static str, value: impl ToString, kind: Kind) -> Config {
@@ -219,6 +224,7 @@ mod tests {
             ("cleanup.policy", "none"),
             ("min.insync.replicas", "0"),
             ("max.batch.bytes", "2048"),
+            ("retention.discard", "new"),
             ("nonsense", "1"),
         ] {
             assert!(to_dlog(name, value).expect_err("refused").1.contains(name), "{name}");

@@ -50,8 +50,8 @@ pub struct CreateArgs {
     #[arg(value_parser = clap::value_parser!(u32).range(1..=i64::from(REPLICAS_PER_PARTITION_MAX)))]
     replicas: Option<u32>,
     /// Topic setting; can be repeated. Keys: retention.bytes, retention.ms (counted from when a
-    /// record was appended), segment.bytes, segment.ms, max.batch.bytes, timestamp.type,
-    /// cleanup.policy, and all topic settings of Kafka
+    /// record was appended), retention.discard, segment.bytes, segment.ms, max.batch.bytes,
+    /// timestamp.type, cleanup.policy, and all topic settings of Kafka
     #[arg(long, value_name = "KEY=VALUE", value_parser = setting)]
     config: Vec<(String, String)>,
     /// Succeed without changing anything if the topic already exists

@@ -2,9 +2,9 @@
 
 use super::response::{HttpResponse, PROBLEM, json_line};
 use crate::format::records::report::Report;
-use crate::format::show::problem::next_command;
+use crate::format::show::problem::next_step;
 use dlog_client::{Delivered, Error, Outcome};
-use dlog_core::error::{ErrorCode, ErrorDetail, Stage};
+use dlog_core::error::{ErrorCode, ErrorDetail, ErrorReason, Stage};
 use serde::Serialize;
 use std::error::Error as _;
 use std::sync::Arc;
@@ -101,7 +101,7 @@ impl ResultJson {
         match result {
             Ok(at) => ResultJson { partition: Some(at.partition), offset: Some(at.offset.0), error: None },
             Err(Problem { detail, .. }) => {
-                let (code, outcome) = (detail.code.name(), detail.outcome.into());
+                let (code, outcome) = (detail.name(), detail.outcome.into());
                 let error = RecordErrorJson { code, outcome, detail: detail.message.clone() };
                 ResultJson { partition: None, offset: None, error: Some(error) }
             }
@@ -152,7 +152,11 @@ impl From<Error> for Problem {
         if let Some(cause) = error.source().and_then(|cause| cause.downcast_ref::<Error>()) {
             detail.message = format!("{}: {}", detail.message, cause.detail().message);
         }
-        Problem { status: status(error.code(), error.outcome()), detail, is_partial: false, extension: None }
+        let status = match (error.reason(), error.outcome()) {
+            (Some(ErrorReason::TopicFull), Outcome::Rejected) => StatusCode::INSUFFICIENT_STORAGE,
+            (_, outcome) => status(error.code(), outcome),
+        };
+        Problem { status, detail, is_partial: false, extension: None }
     }
 }
 
@@ -211,6 +215,9 @@ impl Problem {
             if self.status == StatusCode::REQUEST_TIMEOUT {
                 self.status = StatusCode::BAD_REQUEST;
             }
+        } else if has_written && self.detail.reason == Some(ErrorReason::TopicFull) {
+            // The status stays, since a retry fails until somebody makes room.
+            self.detail.outcome = Outcome::Unknown;
         } else if has_written {
             (self.status, self.detail.outcome) = (StatusCode::GATEWAY_TIMEOUT, Outcome::Unknown);
         }
@@ -222,15 +229,15 @@ impl Problem {
     }
 
     pub fn to_json(&self) -> ProblemJson<'_> {
-        let ErrorDetail { code, stage, outcome, message, node, .. } = &*self.detail;
+        let ErrorDetail { stage, outcome, message, node, .. } = &*self.detail;
         let mut json = ProblemJson {
-            title: code.name().replace('_', " "),
+            title: self.detail.name().replace('_', " "),
             status: self.status.as_u16(),
             detail: message,
-            code: code.name(),
+            code: self.detail.name(),
             stage: stage.name(),
             outcome: if self.is_partial { OutcomeJson::Partial } else { (*outcome).into() },
-            next: next_command(*code),
+            next: next_step(&self.detail),
             node: node.as_deref(),
             results: None,
             report: None,
@@ -262,6 +269,7 @@ impl Problem {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::format::show::problem::next_command;
     use crate::format::show::to_value;
     use dlog_client::Offset;
 

@@ -91,7 +91,7 @@ mod tests {
     fn the_answer_has_every_setting() {
         let config = plan(a(), &[("retention.ms", "7d"), ("segment.bytes", "")]).expect("possible").config;
         assert_eq!(config["retention.ms"], "604800000");
-        assert_eq!((config["segment.bytes"].as_str(), config.len()), ("67108864", 14));
+        assert_eq!((config["segment.bytes"].as_str(), config.len()), ("67108864", 15));
         assert_eq!(
             plan(By::Id(2), &[("retention.bytes", "-1")]).expect("possible").config["retention.bytes"],
             "unlimited"

@@ -131,6 +131,7 @@ fn partition(catalogue: &Catalogue, info: &PartitionInfo, view: &ClusterView) ->
         high_watermark: best.map_or(0, |replica| replica.high_watermark),
         term: leader.map_or_else(|| view.term(info.log), |replica| replica.term),
         bytes: best.map_or(0, |replica| replica.bytes),
+        held_bytes: leader.and_then(|replica| replica.held_bytes),
         compaction: report::compacts(catalogue, info.log)
             .then(|| best.and_then(|replica| replica.compaction.clone()).unwrap_or_default()),
         moving: (!info.is_confirmed()).then(|| moving(catalogue, info, view)),

@@ -9,7 +9,7 @@ use crate::shard::inbox::Inbox;
 use crate::shard::outbox::TurnMessages;
 use crate::shard::read_thread::{FetchRequest, ReadRequest};
 use crate::shard::replicas::{ReplicaProgress, Replicas};
-use dlog_consensus::{Output, Refusal, Role};
+use dlog_consensus::{Output, Refusal, Role, Span};
 use dlog_core::transaction::AbortIndex;
 use dlog_core::{LogId, ReplicaId, limits};
 use dlog_shard::{CommitterMessage, ReplicatorOutput, SegmentCommand};
@@ -93,6 +93,7 @@ impl Port {
                     let _ = self.channels.reads.send(ReadRequest::Fetch(request));
                 }
             }
+            Output::Measure { span } => self.measure(replica, span),
             Output::Progress(now) => self.publish(replica, now),
             Output::Role(now) => {
                 tracing::debug!(partition = self.name(replica), term = %now.term, role = ?now.role, leader = ?now.leader, "role");
@@ -147,6 +148,12 @@ impl Port {
                 tracing::warn!(partition, peer, %refusal, "rejected a message from a peer");
             }
             Output::Fatal { reason } => crate::base::fatal::fatal(&format!("{}: {reason}", self.name(replica))),
+        }
+    }
+
+    fn measure(&self, replica: ReplicaId, span: Span) {
+        if let Some(&log) = self.logs.get(&replica) {
+            let _ = self.channels.reads.send(ReadRequest::Measure { replica, log, span });
         }
     }
 

@@ -17,8 +17,9 @@ pub struct AlterArgs {
     #[arg(value_name = "NAME", required = true)]
     names: Vec<TopicName>,
     /// Topic setting to change; can be repeated. An empty value (KEY=) restores the default. Keys:
-    /// retention.bytes, retention.ms (counted from when a record was appended), segment.bytes,
-    /// segment.ms, max.batch.bytes, timestamp.type, cleanup.policy, and all topic settings of Kafka
+    /// retention.bytes, retention.ms (counted from when a record was appended), retention.discard,
+    /// segment.bytes, segment.ms, max.batch.bytes, timestamp.type, cleanup.policy, and all topic
+    /// settings of Kafka
     #[arg(long, value_name = "KEY=VALUE", value_parser = setting, required_unless_present = "partitions")]
     config: Vec<(String, String)>,
     /// New number of partitions, which can only increase. Existing records don't move, so new

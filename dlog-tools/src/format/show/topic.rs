@@ -9,6 +9,9 @@ use serde_json::Value;
 use std::collections::BTreeMap;
 use utoipa::ToSchema;
 
+/// A smaller `retention.bytes` acts as this.
+const BOUND_BYTES_MIN: u64 = 1 << 10;
+
 #[derive(Serialize, ToSchema)]
 #[schema(as = TopicSummary)]
 pub struct TopicSummaryJson<'a> {
@@ -62,6 +65,10 @@ pub struct PartitionJson<'a> {
     high_watermark: u64,
     term: u64,
     bytes: u64,
+    /// With `retention.discard=new`: the bytes that count against `retention.bytes`
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    held_bytes: Option<u64>,
     /// null if the topic's `cleanup.policy` doesn't compact
     #[schema(required)]
     compaction: Option<CompactionJson>,
@@ -137,6 +144,7 @@ impl<'a> PartitionJson<'a> {
             high_watermark: partition.high_watermark,
             term: partition.term,
             bytes: partition.bytes,
+            held_bytes: partition.held_bytes,
             compaction: partition.compaction.as_ref().map(CompactionJson::new),
         }
     }
@@ -216,7 +224,22 @@ pub fn describe_text(topic: &TopicDescription) -> String {
     if !compacted.is_empty() {
         text.push_str(&format!("\n{}", compaction::text(&compacted)));
     }
+    let held = held_rows(topic);
+    if !held.is_empty() {
+        text.push_str(&format!("\n{}", crate::format::show::table::render(&["PARTITION", "HELD", "FULL"], &held)));
+    }
     text
+}
+
+/// How full the partitions of a topic with `retention.discard=new` are.
+fn held_rows(topic: &TopicDescription) -> Vec<Vec<String>> {
+    let bound = topic.config.get("retention.bytes").and_then(|bytes| bytes.parse::<u64>().ok());
+    let row = |partition: &PartitionDescription| {
+        let held = partition.held_bytes?;
+        let percent = held.saturating_mul(100) / bound?.max(BOUND_BYTES_MIN);
+        Some(vec![partition.partition.to_string(), units::show_bytes(held), format!("{percent} %")])
+    };
+    topic.partitions.iter().filter_map(row).collect()
 }
 
 /// Describes where replicas are or would be.

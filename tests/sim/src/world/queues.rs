@@ -130,6 +130,7 @@ impl World {
             any_first_sequence: false,
             chain: None,
             transaction: None,
+            bound: dlog_consensus::Bound::default(),
             acks,
         };
         if safety && self.client_random.u8(0..100) == 0 {

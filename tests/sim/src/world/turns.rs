@@ -277,6 +277,7 @@ impl World {
                 return Err(Failure::crash(format!("replica {replica}: {reason}")).about(log));
             }
             Output::Apply { frames } => self.queue_for_apply(node, replica, ApplyMessage::Commands(frames)),
+            Output::Measure { .. } => unreachable!("no log has a bound"),
             Output::TakeState => self.queue_for_apply(node, replica, ApplyMessage::TakeState),
             Output::InstallState { index, state, origin } => {
                 self.queue_for_apply(node, replica, ApplyMessage::Install { index, state, origin });

@@ -2,6 +2,7 @@
 //! a test that aims at one rule chooses them itself.
 
 mod acks;
+mod bounds;
 mod catch_up;
 mod chains;
 mod chaos;

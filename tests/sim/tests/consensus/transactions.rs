@@ -2,10 +2,10 @@
 
 use crate::cluster::{others, three, three_at_rest};
 use crate::retention::{drop_segments, move_log_start};
-use dlog_consensus::{Acks, Chain, Input, Proposal, ReplicaOptions, Reply, retry_transactional};
-use dlog_core::error::{ErrorCode, Outcome};
+use dlog_consensus::{Acks, Bound, Chain, Input, Proposal, ReplicaOptions, Reply, retry_transactional};
+use dlog_core::error::{ErrorCode, ErrorReason, Outcome};
 use dlog_core::transaction::{CheckId, Entry, InTransaction, Marker, ProducerEpoch};
-use dlog_core::{BatchBuilder, BatchHeader, Codec, DiskState, FrameKind, Offset, ProducerId, Record};
+use dlog_core::{BatchBuilder, BatchHeader, Codec, DiskState, FrameKind, LogIndex, Offset, ProducerId, Record};
 use dlog_core::{ReplicaId, RequestId, Space, SpaceLevel, TimestampMs};
 use dlog_sim::harness::cluster::{Cluster, named, proposal, words};
 
@@ -374,4 +374,17 @@ fn full_disks_take_a_marker() {
     end(&mut cluster, leader, 1, 1, true);
     assert_visible(&mut cluster, &["a"]);
     move_log_start(&mut cluster, leader, 2);
+}
+
+#[test]
+fn a_full_log_takes_markers_and_begins_no_transaction() {
+    let ((mut cluster, leader), bound) = (three_at_rest(1), Bound { as_of: LogIndex(3), bytes: Some(1024) });
+    begin(&mut cluster, leader, &"a".repeat(1024), (1, 0, 0), 1);
+    for sequence in [(1, 0, 1), (2, 0, 0)] {
+        let request = cluster.propose_all(leader, vec![Proposal { bound, ..transactional("b", sequence) }])[0];
+        assert_eq!(cluster.await_answer(request).expect_err("it is full").reason, Some(ErrorReason::TopicFull));
+    }
+    assert!(cluster.transaction_checks.is_empty());
+    end(&mut cluster, leader, 1, 1, true);
+    assert_eq!(visible(&cluster, leader).len(), 1);
 }

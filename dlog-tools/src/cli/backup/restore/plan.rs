@@ -22,6 +22,7 @@ const UNFINISHED_MS: &str = "3153600000000";
 
 /// The setting whose valid values depend on the number of replicas.
 const MIN_IN_SYNC: &str = "min.insync.replicas";
+const DISCARD: &str = "retention.discard";
 
 #[derive(Debug)]
 pub struct TopicPlan {
@@ -267,11 +268,15 @@ impl TopicPlan {
         own
     }
 
-    /// The topic's settings during the restore: no retention, no compaction, original timestamps,
-    /// and the largest batch size.
+    /// The topic's settings during the restore: no retention, no bound, no compaction, original
+    /// timestamps, and the largest batch size.
     pub fn restore_settings(&self) -> BTreeMap<String, String> {
         let max_batch_bytes = BATCH_BYTES_MAX.to_string();
         let mut config = self.own_settings();
+        // It is named only if needed, because nodes of version 0.2 don't know it.
+        if config.contains_key(DISCARD) || self.settings_there.iter().any(|key| key == DISCARD) {
+            config.insert(DISCARD.to_owned(), "old".to_owned());
+        }
         for (key, value) in [
             ("retention.ms", UNFINISHED_MS),
             ("retention.bytes", "unlimited"),

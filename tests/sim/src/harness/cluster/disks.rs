@@ -163,6 +163,21 @@ impl Cluster {
         self.node_mut(id).running().store.commit(now, true, 0).1.expect("a seal can be written");
     }
 
+    /// Answers the oldest request to measure the log. In bad weather some are late, and some fail.
+    pub fn measure(&mut self, id: ReplicaId) {
+        let is_bad = self.weather.slow_disk > 0;
+        if self.node(id).measures.is_empty() || (is_bad && self.random.bool()) {
+            return;
+        }
+        let fails = is_bad && self.random.u32(0..20) == 0;
+        let node = self.node_mut(id);
+        let span = node.measures.pop_front().expect("just seen");
+        let measured = node.running().store.readers[&id].held_bytes(span.from, span.through);
+        let bytes = measured.expect("written frames can be measured");
+        let result = if fails { Err("the disk has failed".to_owned()) } else { Ok(bytes) };
+        self.step(id, Input::Measured { span, result });
+    }
+
     /// Answers the oldest read for a lagging peer. In bad weather some fail.
     pub fn read(&mut self, id: ReplicaId) {
         let Some(fetch) = self.node_mut(id).reads.pop_front() else { return };

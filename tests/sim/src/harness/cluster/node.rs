@@ -6,7 +6,7 @@ use super::state::StateStore;
 use crate::checkers::promises::Promises;
 use crate::harness::{DiskReport, Fetch, Shard};
 use bytes::Bytes;
-use dlog_consensus::{Replica, ReplicaProgress, StateImage, WriteId};
+use dlog_consensus::{Replica, ReplicaProgress, Span, StateImage, WriteId};
 use dlog_core::transaction::AbortIndex;
 use dlog_core::write::{ReplicaWrite, WriteOp};
 use dlog_core::{Boot, Frame, LogIndex, ReplicaId, RequestId};
@@ -65,6 +65,7 @@ pub struct Node {
     /// Reports that the replicator hasn't heard yet.
     pub told: VecDeque<DiskReport>,
     pub reads: VecDeque<Fetch>,
+    pub measures: VecDeque<Span>,
     pub apply: VecDeque<ApplyJob>,
     /// The state machine of a log that has one.
     pub store: StateStore,
@@ -109,6 +110,7 @@ impl Node {
             jobs: VecDeque::new(),
             told: VecDeque::new(),
             reads: VecDeque::new(),
+            measures: VecDeque::new(),
             apply: VecDeque::new(),
             store: StateStore::default(),
             said: Model::default(),

@@ -140,7 +140,7 @@ impl Cluster {
         node.disk.crash();
         node.store.crash();
         let unsynced = node.jobs.drain(..).filter(|job| !job.ops().is_empty()).count();
-        (node.told, node.reads, node.apply, node.refused, node.paused) = Default::default();
+        (node.told, node.reads, node.measures, node.apply, node.refused, node.paused) = Default::default();
         self.asked.retain(|_, asked| asked.node.node() != id.node());
         if was_up {
             let text = if unsynced > 0 { format!(" with {unsynced} unsynced writes") } else { String::new() };

@@ -62,8 +62,9 @@ impl Cluster {
                     moved |= !self.node(id).jobs.is_empty();
                     self.flush(id);
                 }
-                moved |= !self.node(id).reads.is_empty();
+                moved |= !self.node(id).reads.is_empty() || !self.node(id).measures.is_empty();
                 self.read(id);
+                self.measure(id);
             }
             if !moved && self.network.iter().all(|message| self.is_paused(message.to)) {
                 return;
@@ -95,6 +96,7 @@ impl Cluster {
         let heard = some(self, self.node(id).told.len());
         self.tell(id, heard);
         self.read(id);
+        self.measure(id);
     }
 
     /// Delivers what is on the way, in a drawn order; some of it is lost, doubled or late.

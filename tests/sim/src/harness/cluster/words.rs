@@ -37,6 +37,7 @@ pub fn content(kind: FrameKind, payload: &Bytes) -> String {
         FrameKind::ProducerExpiry => "producer expiry".to_owned(),
         FrameKind::Transaction => "transaction".to_owned(),
         FrameKind::Tier => "tier".to_owned(),
+        FrameKind::Bound => "bound".to_owned(),
     }
 }
 
