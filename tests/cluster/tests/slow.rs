@@ -5,6 +5,7 @@ mod bench_memory;
 mod compaction;
 mod cuts;
 mod few_handles;
+mod filters;
 mod flood;
 mod held_back;
 mod idle;

@@ -8,6 +8,8 @@ mod codec;
 mod compaction;
 mod consensus;
 mod directory;
+mod encryption;
+mod filter;
 mod frame;
 mod journal;
 mod kafka;
@@ -28,6 +30,7 @@ pub const TARGETS: &[Target] = &[
     frame::FRAME,
     compaction::COMPACTION,
     transaction::TRANSACTION,
+    filter::FILTER,
     small_files::IDENTITY,
     small_files::BOOTS,
     small_files::MANIFEST,
@@ -50,6 +53,8 @@ pub const TARGETS: &[Target] = &[
     protocol::REQUESTS,
     kafka::KAFKA,
     client::ANSWER,
+    encryption::ENVELOPE,
+    encryption::KEY_FILE,
 ];
 
 /// The target of this name.

@@ -52,6 +52,7 @@ short_runs! {
     frame
     compaction
     transaction
+    filter
     identity
     boots
     manifest
@@ -74,4 +75,6 @@ short_runs! {
     requests
     kafka
     answer
+    envelope
+    key_file
 }
