@@ -14,13 +14,14 @@ pub(crate) mod turns;
 
 use crate::admin::topic_name;
 use crate::client::Client;
+pub use crate::consumed::ConsumedRecord;
 use crate::deadline::Deadline;
 use crate::encryption::Opener;
 use crate::error::Error;
 use crate::metadata::{NodeInfo, Topic};
 use added::Added;
 use dlog_core::limits::{CONSUME_ANSWER_BYTES_MAX, PARTITIONS_PER_TOPIC_MAX};
-use dlog_core::{ErrorCode, NodeId, Offset, PartitionIndex, Record, TimestampMs, TopicId, TopicName};
+use dlog_core::{ErrorCode, NodeId, Offset, PartitionIndex, TimestampMs, TopicId, TopicName};
 use reader::{Chunk, Reader};
 use std::collections::{BTreeMap, VecDeque};
 use std::pin::Pin;
@@ -157,17 +158,6 @@ impl ConsumerOptions {
             timeout: Duration::from_secs(10),
         }
     }
-}
-
-/// A record with its partition and offset.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct ConsumedRecord {
-    /// The partition that the record was read from, numbered from 0.
-    pub partition: u32,
-    /// The record's offset in that partition. To resume after it, start at this offset plus one.
-    pub offset: Offset,
-    /// Key, value, headers and timestamp, already decompressed.
-    pub record: Record,
 }
 
 /// A stream of records. Each partition's records come in order, and each of them once. The stream

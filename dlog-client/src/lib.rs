@@ -47,6 +47,7 @@ mod backoff;
 mod client;
 mod clock;
 mod connection;
+mod consumed;
 mod consumer;
 mod deadline;
 mod direct;

@@ -4,7 +4,7 @@ use super::cipher::{Cipher, EnvelopeHash, SEAL_BYTES};
 use super::envelope::Envelope;
 use super::known::{Known, KnownKeys};
 use super::{Cause, Decryption, ENVELOPE_HEADER, SEAL_HEADER, Unverified, is_own_header, sha256};
-use crate::consumer::ConsumedRecord;
+use crate::consumed::ConsumedRecord;
 use bytes::BytesMut;
 use dlog_core::Record;
 use std::fmt;
