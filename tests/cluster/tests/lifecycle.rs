@@ -13,6 +13,9 @@
 
 mod backup;
 mod compaction;
+mod encryption;
+mod filters;
+mod full;
 mod groups;
 mod http;
 mod kafka;
@@ -36,7 +39,8 @@ type Action = fn(&mut Life);
 /// Each operation with its name, and how often it comes in one round.
 const OPERATIONS: &[(&str, usize, Action)] = &[
     ("create", 1, topics::create),
-    ("grow", 2, topics::grow),
+    ("grow", 1, topics::grow),
+    ("grow-encrypted", 1, encryption::produce_to_an_added_partition),
     ("alter", 1, topics::alter),
     ("alter-kafka", 1, settings::alter),
     ("trim", 3, topics::trim),
@@ -47,24 +51,29 @@ const OPERATIONS: &[(&str, usize, Action)] = &[
     ("tier-off", 1, tiering::turn_off),
     ("tier-drop", 1, tiering::wait_for_a_drop),
     ("tier-away", 1, tiering::unmount_for_a_moment),
+    ("fill", 1, full::fill),
     ("delete", 1, topics::delete),
     ("recreate", 1, topics::recreate),
-    ("produce-grpc", 4, producers::by_grpc),
-    ("produce-kafka", 4, producers::by_kafka),
+    ("produce-grpc", 2, producers::by_grpc),
+    ("produce-encrypted", 2, encryption::produce),
+    ("produce-kafka", 3, producers::by_kafka),
     ("produce-kafka-overlapping", 3, producers::by_kafka_overlapping),
-    ("produce-http", 3, producers::by_http),
-    ("transaction-grpc", 2, transactions::by_grpc),
+    ("produce-http", 2, producers::by_http),
+    ("transaction-grpc", 1, transactions::by_grpc),
+    ("transaction-encrypted", 1, encryption::produce_in_transactions),
     ("transaction-kafka", 3, transactions::by_kafka),
-    ("commit-grpc", 2, groups::read_by_grpc),
-    ("commit-kafka", 4, groups::read_by_kafka),
+    ("commit-grpc", 1, groups::read_by_grpc),
+    ("commit-filtered", 1, filters::read_in_a_group),
+    ("commit-decrypting", 1, encryption::read_in_a_group),
+    ("commit-kafka", 3, groups::read_by_kafka),
     ("seek", 1, groups::seek),
     ("move-replicas", 1, nodes::move_replicas),
-    ("move-leader", 2, nodes::move_leader),
+    ("move-leader", 1, nodes::move_leader),
     ("restart", 1, nodes::restart),
     ("kill", 1, nodes::kill),
     ("kill-all", 1, nodes::kill_all),
     ("rotate-token", 1, nodes::rotate_token),
-    ("backup", 3, backup::back_up),
+    ("backup", 2, backup::back_up),
 ];
 
 const READERS: &[(&str, Action)] = &[
@@ -80,6 +89,9 @@ const READERS: &[(&str, Action)] = &[
     ("events", http::events),
     ("newest", http::newest),
     ("export", http::export),
+    ("filter-grpc", filters::by_grpc),
+    ("filter-http", filters::by_http),
+    ("decrypt", encryption::read),
     ("restore", backup::restore),
 ];
 
@@ -89,9 +101,27 @@ const BEFORE_UPGRADE: &[(&str, Action)] = &[
     ("create", topics::create),
     ("produce-http", producers::by_http),
     ("commit-grpc", groups::read_by_grpc),
+    ("produce-encrypted", encryption::produce),
     ("backup", backup::back_up),
+    ("commit-filtered", filters::read_in_a_group),
+    ("filter-grpc", filters::by_grpc),
     ("produce-grpc", producers::by_grpc),
-    ("produce-grpc", producers::by_grpc),
+];
+
+/// What every life must have seen, unless something was left out.
+const CASES: &[&str] = &[
+    "a read from the store",
+    "a filter by gRPC with values",
+    "a filter by gRPC without values",
+    "a filter in a group with values",
+    "a filter in a group without values",
+    "a filter by HTTP with values",
+    "a filter by HTTP without values",
+    "a full partition",
+    "decryption in a group",
+    "decryption over a gap",
+    "decryption from the store",
+    "decryption after a restore",
 ];
 
 /// Operations between two comparisons.
@@ -139,12 +169,9 @@ fn live(seed: u64, rounds: usize) {
         READERS.iter().for_each(|&(name, action)| act(&mut life, name, action));
         life.note("(all readers agree)");
     }
-    eprintln!(
-        "lifecycle: {} of {} comparisons read from the store",
-        life.store_reads,
-        steps.chunks(COMPARE_EVERY).len()
-    );
-    assert!(life.store_reads > 0 || ["tier", "tier-drop"].into_iter().any(is_left_out));
+    eprintln!("lifecycle: {:#?}", life.seen);
+    let missed = Vec::from_iter(CASES.iter().filter(|case| !life.seen.contains_key(**case)));
+    assert!(missed.is_empty() || std::env::var_os("DLOG_LIFECYCLE_WITHOUT").is_some(), "this life lacked {missed:?}");
     life.end();
 }
 

@@ -35,11 +35,15 @@ impl Writer {
 
     #[track_caller]
     pub fn with_timeout(cluster: &Cluster, id: &str, timeout: Duration) -> Writer {
+        let login = cluster.login.as_ref().map(|path| Login::read(path).expect("a login"));
+        Writer::with_options(cluster, login, id, TransactionOptions::default().with_timeout(timeout))
+    }
+
+    #[track_caller]
+    pub fn with_options(cluster: &Cluster, login: Option<Login>, id: &str, mut options: TransactionOptions) -> Writer {
         let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(1).enable_all().build();
         let runtime = runtime.expect("a runtime");
-        let login = cluster.login.as_ref().map(|path| Login::read(path).expect("a login"));
         let client = Client::lazy(ClientOptions::new(cluster.servers().split(',')).with_timeout(wait::LONG), login);
-        let mut options = TransactionOptions::default().with_timeout(timeout);
         options.producer.timeout = wait::LONG;
         let producer = runtime.block_on(client.expect("servers").transactional_producer(id, options));
         Writer { producer: producer.expect("the id is taken over"), runtime }

@@ -1,12 +1,12 @@
 //! Backups into one folder, and their restore into a second cluster that follows the first.
 
 use super::compaction::missed_tombstones;
-use super::groups::GROUPS;
+use super::encryption;
+use super::groups::{GROUPS, committed};
 use super::life::{Life, start_cluster};
 use super::model::{Partition, Row, Topic, assert_rows};
 use super::readers::{assert_described, rows_of};
 use dlog_cluster_tests::Cluster;
-use serde_json::Value;
 use std::collections::BTreeMap;
 
 #[derive(Default)]
@@ -51,7 +51,7 @@ pub fn back_up(life: &mut Life) {
         let saved =
             life.backup.topics.entry(topic.name).or_insert_with(|| Topic { partitions: Vec::new(), ..topic.clone() });
         saved.settings.clone_from(&topic.settings);
-        saved.tiering = topic.tiering;
+        (saved.tiering, saved.discards_new) = (topic.tiering, topic.discards_new);
         saved.partitions.resize_with(topic.partitions.len(), Partition::default);
         saved.partitions.iter_mut().zip(&topic.partitions).for_each(|(saved, partition)| save(saved, partition));
     }
@@ -62,6 +62,7 @@ pub fn back_up(life: &mut Life) {
 fn save(saved: &mut Partition, partition: &Partition) {
     let next = saved.rows.last().map_or(0, |row| row.offset + 1);
     saved.rows.extend(partition.from(next));
+    saved.sealed.clone_from(&partition.sealed);
     let moved = |offset: u64| saved.rows.partition_point(|row| row.offset < offset) as u64;
     saved.committed = partition.committed.iter().map(|(group, offset)| (*group, moved(*offset))).collect();
 }
@@ -86,8 +87,7 @@ pub fn restore(life: &mut Life) {
         if !restored.iter().any(|topic| topic["name"] == saved.name && topic["action"] == "none") {
             assert_described(second, saved);
         }
-        let renumbered = saved.partitions.iter().flat_map(|partition| (0..).zip(&partition.rows));
-        let wanted = renumbered.map(|(offset, row)| Row { offset, ..row.clone() }).collect();
+        let wanted = as_restored(saved).rows();
         assert_rows(&format!("the restored {}", saved.name), rows_of(second.dlog(["consume", saved.name])), wanted);
         // The committed offsets of a deleted topic are gone with it.
         if topics.get(saved.name).is_none_or(|topic| topic.id != saved.id) {
@@ -103,16 +103,23 @@ pub fn restore(life: &mut Life) {
         }
     }
     backup.is_restored = true;
+    for topic in Vec::from_iter(life.backup.topics.values().map(as_restored)) {
+        let consume = life.backup.second.as_ref().expect("it was started").dlog(["consume", topic.name]);
+        if encryption::compare(life, consume, &topic) > 0 {
+            life.saw("decryption after a restore");
+        }
+    }
 }
 
-/// A group's committed offsets, by topic and partition.
-fn committed(cluster: &Cluster, group: &str) -> BTreeMap<(String, u32), u64> {
-    let ran = cluster.dlog(["group", "describe", group, "-o", "json"]).run();
-    if ran.stderr.contains("there is no") {
-        return BTreeMap::new();
-    }
-    let one = |at: &Value| {
-        Some(((at["topic"].as_str()?.to_owned(), at["partition"].as_u64()? as u32), at["committed"].as_u64()?))
+/// A restore numbers the saved records from 0.
+fn as_restored(saved: &Topic) -> Topic {
+    let renumbered = |saved: &Partition| {
+        let mut restored = Partition::default();
+        for (offset, row) in (0..).zip(&saved.rows) {
+            restored.rows.push(Row { offset, ..row.clone() });
+            restored.sealed.extend(saved.sealed.get(&row.offset).map(|sealed| (offset, sealed.clone())));
+        }
+        restored
     };
-    ran.expect_code(0).json()["positions"].as_array().expect("a list").iter().filter_map(one).collect()
+    Topic { partitions: saved.partitions.iter().map(renumbered).collect(), ..saved.clone() }
 }

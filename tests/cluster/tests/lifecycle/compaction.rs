@@ -5,7 +5,7 @@ use super::life::Life;
 use super::model::{Partition, Row, Topic};
 use super::nodes::{self, replicas_of};
 use super::readers::rows_of;
-use super::topics;
+use super::{encryption, full, topics};
 use dlog_cluster_tests::wait;
 use std::collections::BTreeMap;
 
@@ -23,10 +23,12 @@ pub fn purge(life: &mut Life) {
 }
 
 fn compact_some(life: &mut Life, purges: bool) {
-    let before = topics::some_where(life, |topic| topic.tiering.is_none());
-    life.topic(before.name).was_compacted = true;
-    let (name, keep) = (before.name, if purges { "0" } else { "1d" });
+    let name = topics::some_where(life, |topic| topic.tiering.is_none()).name;
+    encryption::produce_to(life, name);
+    life.topic(name).was_compacted = true;
+    let (before, keep) = (life.topics[name].clone(), if purges { "0" } else { "1d" });
     let policy = "--config cleanup.policy=compact,delete";
+    full::discard_old_for(life, name, policy);
     life.step(format!("topic alter {name} {policy} --config {LAG}=0 --config delete.retention.ms={keep}"));
     life.topic(name).partitions.iter_mut().for_each(|partition| remove_replaced(partition, purges));
     if life.random.below(3) == 0 {
@@ -42,6 +44,7 @@ fn compact_some(life: &mut Life, purges: bool) {
     });
     life.step(format!("topic alter {name} --config {LAG}={NEVER_MS}"));
     life.topic(name).settings.insert(LAG, NEVER_MS);
+    encryption::read_over_gaps(life, name);
 }
 
 /// What passes to the end of a partition do.

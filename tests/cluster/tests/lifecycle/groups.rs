@@ -5,7 +5,9 @@ use super::kafka::{Client, EARLIEST, Position};
 use super::life::Life;
 use super::model::{Partition, Row, Topic, assert_rows};
 use super::readers::rows_of;
-use dlog_cluster_tests::wait;
+use dlog_cluster_tests::{Cluster, wait};
+use serde_json::Value;
+use std::collections::BTreeMap;
 
 pub const GROUPS: [&str; 2] = ["billing", "search"];
 
@@ -26,6 +28,21 @@ pub fn read_by_grpc(life: &mut Life) {
         life.note(format!("dlog {line}"));
         assert_rows(&line, rows_of(life.user(&line)), wanted.to_vec());
         life.partition(topic.name, number).committed.insert(group, last.offset + 1);
+    }
+}
+
+/// Checks and notes the committed offsets after a group has read a topic to its end. They must be
+/// past the records that it left out, too. Behind the last record, there may be markers.
+pub fn note_end(life: &mut Life, group: &'static str, name: &str) {
+    let committed = committed(life.cluster(), group);
+    for (number, partition) in (0..).zip(&mut life.topic(name).partitions) {
+        let (got, before) =
+            (committed.get(&(name.to_owned(), number)).copied(), partition.committed.get(group).copied());
+        let least = partition.from(partition.next_of(group)).last().map(|row| row.offset + 1);
+        let allowed = least.unwrap_or(partition.next_of(group))..=partition.end();
+        let is_right = got.is_some_and(|got| allowed.contains(&got)) || (least.is_none() && got == before);
+        assert!(is_right, "{group} has committed {got:?} in {name}/{number}, not {allowed:?}");
+        partition.committed.extend(got.map(|offset| (group, offset)));
     }
 }
 
@@ -98,6 +115,18 @@ pub fn kafka_resumes(life: &mut Life) {
     }
 }
 
+/// A group's committed offsets, by topic and partition.
+pub fn committed(cluster: &Cluster, group: &str) -> BTreeMap<(String, u32), u64> {
+    let ran = cluster.dlog(["group", "describe", group, "-o", "json"]).run();
+    if ran.stderr.contains("there is no") {
+        return BTreeMap::new();
+    }
+    let one = |at: &Value| {
+        Some(((at["topic"].as_str()?.to_owned(), at["partition"].as_u64()? as u32), at["committed"].as_u64()?))
+    };
+    ran.expect_code(0).json()["positions"].as_array().expect("a list").iter().filter_map(one).collect()
+}
+
 /// A group's lag is what it has yet to read in the topics in which it has a committed offset.
 pub fn lag(life: &mut Life) {
     if life.available().len() < life.topics.len() {
@@ -105,14 +134,17 @@ pub fn lag(life: &mut Life) {
     }
     for group in GROUPS {
         let reads = |topic: &&Topic| topic.partitions.iter().any(|partition| partition.committed.contains_key(group));
-        let partitions = Vec::from_iter(life.topics.values().filter(reads).flat_map(|topic| &topic.partitions));
+        let topics = life.topics.values().filter(reads);
+        let partitions = Vec::from_iter(topics.flat_map(|topic| topic.partitions.iter().map(move |one| (topic, one))));
         if !partitions.is_empty() {
             let (mut least, mut hidden) = (0, 0);
-            for partition in partitions {
+            for (topic, partition) in partitions {
                 let unread = partition.from(partition.next_of(group));
                 least += unread.len() as u64;
-                // Markers and aborted records count if they are behind an unread record.
-                hidden += unread.first().map_or(0, |first| partition.hidden.range(first.offset..).count() as u64);
+                // Markers and aborted records count if they are behind an unread record. In the
+                // store they all do, since it isn't read for this.
+                let first = topic.tiering.map(|_| partition.next_of(group)).or(unread.first().map(|row| row.offset));
+                hidden += first.map_or(0, |first| partition.hidden.range(first..).count() as u64);
             }
             let wanted = least..=least + hidden;
             // The figures come from the nodes' reports, which may be a moment old.

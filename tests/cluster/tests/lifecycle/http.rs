@@ -52,8 +52,10 @@ fn wanted(topic: &Topic, cursor: Option<&Cursor>) -> Result<Vec<Row>, u16> {
     Ok(topic.partitions.iter().zip(next).flat_map(|(partition, next)| partition.from(next)).collect())
 }
 
-/// Reads from a cursor on, at least so many records. Returns them and the next cursor, or a status.
-type Read = fn(&mut Life, &str, Option<&str>, usize) -> Result<(Vec<Row>, String), u16>;
+/// Records and the next cursor, or a status.
+type Outcome = Result<(Vec<Row>, String), u16>;
+/// Reads from a cursor on, at least so many records.
+type Read = fn(&mut Life, &str, Option<&str>, usize) -> Outcome;
 
 /// Goes on from each topic's cursor. After a refusal it begins again without one.
 fn resume(life: &mut Life, reader: &'static str, read: Read) {
@@ -77,43 +79,48 @@ fn resume(life: &mut Life, reader: &'static str, read: Read) {
 }
 
 pub fn pages(life: &mut Life) {
-    resume(life, "pages", |life, topic, cursor, _| {
-        let (mut rows, mut next) = (Vec::new(), cursor.unwrap_or("earliest").to_owned());
-        loop {
-            let reply = ask(life, &format!("GET /v1/topics/{topic}/records?count=60&from={next}"), "", "");
-            let page = if reply.status == 200 { reply.json(200) } else { return Err(reply.status) };
-            rows.extend(rows_in(&page["records"]));
-            next = page["next"].as_str().expect("a cursor").to_owned();
-            if page["left"].is_null() {
-                return Ok((rows, next));
-            }
+    resume(life, "pages", |life, topic, cursor, _| read_pages(life, topic, "", cursor));
+}
+
+/// `query` has more parameters, each after a `&`.
+pub fn read_pages(life: &mut Life, topic: &str, query: &str, cursor: Option<&str>) -> Outcome {
+    let (mut rows, mut next) = (Vec::new(), cursor.unwrap_or("earliest").to_owned());
+    loop {
+        let reply = ask(life, &format!("GET /v1/topics/{topic}/records?count=60&from={next}{query}"), "", "");
+        let page = if reply.status == 200 { reply.json(200) } else { return Err(reply.status) };
+        rows.extend(rows_in(&page["records"]));
+        next = page["next"].as_str().expect("a cursor").to_owned();
+        if page["left"].is_null() && page["searched"]["complete"] != false {
+            return Ok((rows, next));
         }
-    });
+    }
 }
 
 pub fn events(life: &mut Life) {
-    resume(life, "events", |life, topic, cursor, count| {
-        let headers = cursor.map_or(EVENTS.to_owned(), |id| format!("{EVENTS}Last-Event-ID: {id}\r\n"));
-        let (mut stream, head) =
-            call(life, &format!("GET /v1/topics/{topic}/records?from=earliest"), &headers, "", Http::head);
-        if head.status != 200 {
-            return Err(head.status);
+    resume(life, "events", |life, topic, cursor, count| read_events(life, topic, "", cursor, count));
+}
+
+pub fn read_events(life: &mut Life, topic: &str, query: &str, cursor: Option<&str>, count: usize) -> Outcome {
+    let headers = cursor.map_or(EVENTS.to_owned(), |id| format!("{EVENTS}Last-Event-ID: {id}\r\n"));
+    let request = format!("GET /v1/topics/{topic}/records?from=earliest{query}");
+    let (mut stream, head) = call(life, &request, &headers, "", Http::head);
+    if head.status != 200 {
+        return Err(head.status);
+    }
+    let (mut rows, mut empty) = (Vec::new(), 0);
+    loop {
+        let (id, data) = stream.event();
+        if let Some(status) = data["status"].as_u64() {
+            return Err(status as u16);
         }
-        let (mut rows, mut empty) = (Vec::new(), 0);
-        loop {
-            let (id, data) = stream.event();
-            if let Some(status) = data["status"].as_u64() {
-                return Err(status as u16);
-            }
-            let before = rows.len();
-            rows.extend(rows_in(&data));
-            // An idle stream sends its id at once, and then every few seconds.
-            empty += usize::from(rows.len() == before);
-            if rows.len() >= count || empty > 2 {
-                return Ok((rows, id));
-            }
+        let before = rows.len();
+        rows.extend(rows_in(&data));
+        // An idle stream sends its id at once, and then every few seconds.
+        empty += usize::from(rows.len() == before);
+        if rows.len() >= count || empty > 10 {
+            return Ok((rows, id));
         }
-    });
+    }
 }
 
 /// Pages backwards, from the end to the log start.
@@ -135,11 +142,13 @@ pub fn newest(life: &mut Life) {
 
 pub fn export(life: &mut Life) {
     for topic in life.available() {
-        let reply =
-            ask(life, &format!("GET /v1/topics/{}/records", topic.name), "Accept: application/x-ndjson\r\n", "");
-        assert_eq!(reply.status, 200, "{}", String::from_utf8_lossy(&reply.body));
-        let lines = serde_json::Deserializer::from_slice(&reply.body).into_iter();
-        let rows = lines.map(|line| Row::from_json(&line.expect("JSON"))).collect();
-        assert_rows(&format!("the export of {}", topic.name), rows, topic.rows());
+        assert_rows(&format!("the export of {}", topic.name), read_export(life, topic.name, ""), topic.rows());
     }
+}
+
+pub fn read_export(life: &mut Life, topic: &str, query: &str) -> Vec<Row> {
+    let reply = ask(life, &format!("GET /v1/topics/{topic}/records?{query}"), "Accept: application/x-ndjson\r\n", "");
+    assert_eq!(reply.status, 200, "{}", String::from_utf8_lossy(&reply.body));
+    let lines = serde_json::Deserializer::from_slice(&reply.body).into_iter();
+    lines.map(|line| Row::from_json(&line.expect("JSON"))).collect()
 }

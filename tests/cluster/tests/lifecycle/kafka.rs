@@ -6,7 +6,7 @@ mod transactions;
 pub use transactions::Transactional;
 
 use super::life::Life;
-use super::model::Row;
+use super::model::{Row, unknown};
 use bytes::Bytes;
 use dlog_cluster_tests::kafka::{Kafka, text};
 use dlog_cluster_tests::wait;
@@ -122,6 +122,10 @@ impl Client<'_> {
     /// Sends a request for each batch before it reads the first answer, and all again after an
     /// error. Returns the offset of each batch's first record.
     pub fn produce(&mut self, topic: &str, partition: u32, batches: &[Bytes]) -> Vec<u64> {
+        self.produce_unless_full(topic, partition, batches).expect("the partition has room")
+    }
+
+    pub fn produce_unless_full(&mut self, topic: &str, partition: u32, batches: &[Bytes]) -> Option<Vec<u64>> {
         let requests = Vec::from_iter(batches.iter().map(|batch| {
             let data = PartitionProduceData::default().with_index(partition as i32).with_records(Some(batch.clone()));
             let data = TopicProduceData::default().with_name(text(topic).into()).with_partition_data(vec![data]);
@@ -133,7 +137,10 @@ impl Client<'_> {
             requests.iter().for_each(|request| kafka.send(11, request));
             let answers = Vec::from_iter(requests.iter().map(|_| kafka.receive::<ProduceRequest>(11)));
             let answers = answers.iter().map(|answer| &answer.responses[0].partition_responses[0]);
-            answers.map(|answer| check(answer.error_code).map(|()| answer.base_offset as u64)).collect()
+            if answers.clone().all(|answer| answer.error_code == ResponseError::PolicyViolation.code()) {
+                return Ok(None);
+            }
+            answers.map(|answer| check(answer.error_code).map(|()| Some(answer.base_offset as u64))).collect()
         })
     }
 
@@ -223,7 +230,7 @@ impl Client<'_> {
 /// The committed records, and the offset after the last batch. A producer is aborted from a listed
 /// first offset to its next marker.
 fn rows_of(partition: u32, mut batches: Bytes, aborts: &[AbortedTransaction]) -> (Vec<(Row, i32)>, u64) {
-    let text = |bytes: Bytes| String::from_utf8(bytes.into()).expect("text");
+    let text = |bytes: Bytes| String::from_utf8(bytes.to_vec()).unwrap_or_else(|_| unknown(bytes.len()));
     let (mut rows, mut next, mut aborts, mut aborted) = (Vec::new(), 0, aborts.iter().peekable(), BTreeSet::new());
     while !batches.is_empty() {
         let header = BatchHeader::decode(&batches).expect("a batch");
@@ -243,7 +250,7 @@ fn rows_of(partition: u32, mut batches: Bytes, aborts: &[AbortedTransaction]) ->
             let headers = record.headers.into_iter().map(|header| (header.key, text(header.value.unwrap_or_default())));
             let (key, value) = (record.key.map(text), record.value.map(text));
             let row = Row { partition, offset, timestamp: record.timestamp.0, key, value, headers: headers.collect() };
-            rows.push((row, header.leader_epoch));
+            rows.push((row.masked(), header.leader_epoch));
         }
     }
     (rows, next)

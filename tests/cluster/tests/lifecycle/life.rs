@@ -1,18 +1,22 @@
 //! [`Life`]: a cluster, its model, and the steps that led to both.
 
 use super::backup::Backup;
+use super::encryption::Keys;
 use super::http::Cursors;
 use super::model::{Partition, Row, Topic};
 use super::topics;
 use crate::tier::{self, Folder};
 use dlog_client::Login;
 use dlog_cluster_tests::{Cluster, Node, NodeOptions, Random, Verb, binary};
+use serde_json::json;
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 pub const NODES: usize = 3;
 /// The user who produces and consumes on a closed cluster.
 pub const USER: &str = "app";
+/// Some records are large enough to fill the smallest segments.
+pub const PADDINGS: [usize; 3] = [0, 0, 3_000];
 /// The timestamps of records begin here, and grow by about a second with each record.
 const FIRST_TIMESTAMP: i64 = 1_700_000_000_000;
 
@@ -27,8 +31,9 @@ pub struct Life {
     pub cursors: Cursors,
     pub kafka_producer: Option<i64>,
     pub store: Folder,
-    /// In how many comparisons some records were only in the store.
-    pub store_reads: usize,
+    pub keys: Keys,
+    /// How often each case was checked that chance could leave out.
+    pub seen: BTreeMap<String, usize>,
     /// For the present action.
     pub random: Random,
     /// The name of the present action.
@@ -58,7 +63,8 @@ impl Life {
             cursors: Cursors::default(),
             kafka_producer: None,
             store,
-            store_reads: 0,
+            keys: Keys::new(dir),
+            seen: BTreeMap::new(),
             random: Random::of_seed(seed),
             doing: "begin",
             seed,
@@ -76,6 +82,10 @@ impl Life {
     /// Adds a line to the steps that a failure prints.
     pub fn note(&mut self, step: impl Into<String>) {
         self.steps.push(step.into());
+    }
+
+    pub fn saw(&mut self, case: &str) {
+        *self.seen.entry(case.to_owned()).or_default() += 1;
     }
 
     pub fn cluster(&self) -> &Cluster {
@@ -166,19 +176,30 @@ impl Life {
 
     /// Adds new records to the model, and returns them for a producer to send.
     pub fn append(&mut self, name: &str, partition: u32) -> Vec<Row> {
-        // Some records are large enough to fill the smallest segments.
-        let (count, padding) = (self.between(2, 25), self.pick(&[0, 0, 3_000]));
+        let (count, padding) = (self.between(2, 25), self.pick(&PADDINGS));
+        self.append_exactly(name, partition, count, padding)
+    }
+
+    /// So many records, whose values are longer by `padding`. Three of five values are JSON.
+    pub fn append_exactly(&mut self, name: &str, partition: u32, count: u64, padding: usize) -> Vec<Row> {
         let end = self.partition(name, partition).end();
         let rows = Vec::from_iter((end..end + count).map(|offset| {
             self.records += 1;
             let number = self.records;
+            let text = format!("record {number}{}", ".".repeat(padding));
             Row {
                 partition,
                 offset,
                 // Out of order, as with several producers.
                 timestamp: FIRST_TIMESTAMP + 1_000 * number + self.between(0, 4_000) as i64,
                 key: (number % 3 > 0).then(|| format!("key-{}", number % 7)),
-                value: (number % 5 > 0).then(|| format!("record {number}{}", ".".repeat(padding))),
+                value: match number % 5 {
+                    0 => None,
+                    1 => Some(text),
+                    _ => Some(
+                        json!({"text": text, "is_even": number % 2 == 0, "modulo": {"11": number % 11}}).to_string(),
+                    ),
+                },
                 headers: Vec::from_iter((number % 4 == 0).then(|| ("number".to_owned(), number.to_string()))),
             }
         }));

@@ -1,9 +1,10 @@
 //! What the cluster must hold.
 
+use dlog_client::encryption::{ENVELOPE_HEADER, SEAL_HEADER};
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// A record and its place.
+/// A record and its place. Bytes that the model can't know are [`unknown`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Row {
     pub partition: u32,
@@ -13,6 +14,16 @@ pub struct Row {
     /// `None` in a tombstone.
     pub value: Option<String>,
     pub headers: Vec<(String, String)>,
+}
+
+/// What only a reader with a key learns of an encrypted record.
+#[derive(Clone, Debug)]
+pub struct Sealed {
+    pub plain: Row,
+    /// The offset of the first record under its data key.
+    pub data_key: u64,
+    /// Its number under that key.
+    pub number: u64,
 }
 
 #[derive(Clone, Debug, Default)]
@@ -26,6 +37,8 @@ pub struct Partition {
     pub purged: Vec<Row>,
     /// The offsets of markers and aborted records.
     pub hidden: BTreeSet<u64>,
+    /// The encrypted records, by offset.
+    pub sealed: BTreeMap<u64, Sealed>,
     /// By the group's name.
     pub committed: BTreeMap<&'static str, u64>,
     /// The next sequence number of the one producer that speaks Kafka's protocol.
@@ -43,14 +56,25 @@ pub struct Topic {
     /// `remote.storage.enable`; `None` if it was never on.
     pub tiering: Option<bool>,
     pub was_compacted: bool,
+    /// `retention.discard=new`.
+    pub discards_new: bool,
     pub partitions: Vec<Partition>,
+}
+
+/// Stands for so many bytes that are encrypted, or that a reader didn't ask for.
+pub fn unknown(bytes: usize) -> String {
+    "#".repeat(bytes)
 }
 
 impl Row {
     /// From a record as the command line and HTTP print it.
     #[track_caller]
     pub fn from_json(record: &Value) -> Row {
-        let text = |value: &Value| value.as_str().map(str::to_owned);
+        let text = |value: &Value| match value["base64"].as_str() {
+            Some(encoded) => Some(unknown(encoded.trim_end_matches('=').len() * 3 / 4)),
+            None => value.as_str().map(str::to_owned),
+        };
+        let left_out = record["value_bytes"].as_u64().map(|bytes| unknown(bytes as usize));
         let header = |header: &Value| text(&header["key"]).zip(text(&header["value"]));
         let row = || {
             Some(Row {
@@ -58,11 +82,20 @@ impl Row {
                 offset: record["offset"].as_u64()?,
                 timestamp: record["timestamp"].as_i64()?,
                 key: text(&record["key"]),
-                value: text(&record["value"]),
+                value: text(&record["value"]).or(left_out),
                 headers: record["headers"].as_array()?.iter().map(header).collect::<Option<_>>()?,
             })
         };
-        row().unwrap_or_else(|| panic!("this is no record: {record}"))
+        row().unwrap_or_else(|| panic!("this is no record: {record}")).masked()
+    }
+
+    /// Forgets the random bytes of an encrypted record, which may be valid text by chance.
+    pub fn masked(mut self) -> Row {
+        for (_, value) in self.headers.iter_mut().filter(|(key, _)| key == ENVELOPE_HEADER || key == SEAL_HEADER) {
+            value.clear();
+            self.value = self.value.map(|value| unknown(value.len()));
+        }
+        self
     }
 
     /// As the command line and HTTP take it.
@@ -82,6 +115,11 @@ impl Partition {
     pub fn from(&self, offset: u64) -> Vec<Row> {
         let rows = self.rows[offset.max(self.log_start) as usize..].iter();
         rows.filter(|row| !self.removed.contains(&row.offset) && !self.hidden.contains(&row.offset)).cloned().collect()
+    }
+
+    /// The offset of the first encrypted record that is kept.
+    pub fn first_sealed(&self) -> Option<u64> {
+        self.from(0).iter().map(|row| row.offset).find(|offset| self.sealed.contains_key(offset))
     }
 
     /// Where a group reads on.

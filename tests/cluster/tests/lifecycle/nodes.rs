@@ -1,6 +1,7 @@
 //! Operations on nodes, replicas and logins. They must change nothing that a reader sees.
 
 use super::life::{Life, NODES, USER};
+use super::model::Topic;
 use dlog_cluster_tests::http::Http;
 use dlog_cluster_tests::{Node, binary, wait};
 
@@ -21,6 +22,10 @@ pub fn move_replicas(life: &mut Life) {
     }
     let topic = life.pick(&movable);
     let partition = life.some_partition(&topic);
+    move_a_replica(life, &topic, partition);
+}
+
+fn move_a_replica(life: &mut Life, topic: &Topic, partition: u32) {
     let mut replicas = replicas_of(life, topic.name, partition);
     let others = Vec::from_iter((1..=NODES).map(|number| format!("n{number}")).filter(|node| !replicas.contains(node)));
     replicas[life.random.below(topic.replicas)] = life.pick(&others);
@@ -35,15 +40,22 @@ pub fn move_leader(life: &mut Life) {
     life.start_all();
     let topic = life.some_topic();
     life.cluster().wait_in_sync(topic.name);
-    for (partition, _) in topic.numbered() {
-        let leader = life.cluster().leader_of(topic.name, partition);
-        let followers =
-            Vec::from_iter(replicas_of(life, topic.name, partition).into_iter().filter(|node| *node != leader));
-        if !followers.is_empty() {
-            let to = life.pick(&followers);
-            life.step(format!("partition transfer {}/{partition} --to {to} --wait --timeout 90s", topic.name));
-        }
+    if topic.replicas > 1 {
+        topic.numbered().for_each(|(partition, _)| transfer(life, topic.name, partition));
     }
+}
+
+/// Gives a partition another leader. All nodes must run.
+pub fn change_leader(life: &mut Life, topic: &Topic, partition: u32) {
+    life.cluster().wait_in_sync(topic.name);
+    if topic.replicas > 1 { transfer(life, topic.name, partition) } else { move_a_replica(life, topic, partition) }
+}
+
+fn transfer(life: &mut Life, topic: &str, partition: u32) {
+    let leader = life.cluster().leader_of(topic, partition);
+    let followers = Vec::from_iter(replicas_of(life, topic, partition).into_iter().filter(|node| *node != leader));
+    let to = life.pick(&followers);
+    life.step(format!("partition transfer {topic}/{partition} --to {to} --wait --timeout 90s"));
 }
 
 pub fn restart(life: &mut Life) {

@@ -5,6 +5,7 @@ use super::kafka::Client;
 use super::life::Life;
 use super::model::Row;
 use bytes::Bytes;
+use dlog_cluster_tests::Verb;
 use dlog_core::batch::stamp_max_timestamp;
 use dlog_core::limits::PRODUCER_WINDOW_BATCHES;
 use dlog_core::{BatchBuilder, Codec, ProducerId, Record, TimestampMs};
@@ -27,10 +28,13 @@ pub fn by_grpc(life: &mut Life) {
 pub fn by_grpc_to(life: &mut Life, name: &str) {
     let codec = life.pick(&Codec::ALL);
     let rows = new_rows(life, name, &format!("gRPC with {codec}"));
-    let lines = String::from_iter(rows.iter().flatten().map(|row| format!("{}\n", row.to_json())));
-    life.user(&format!("produce {name} --format json --keep-partitions --compression {codec} --timeout 60s"))
-        .stdin(lines)
-        .ok();
+    command(life, name, &rows.concat()).args(["--compression", &codec.to_string()]).ok();
+}
+
+/// A `dlog produce` of these records.
+pub fn command(life: &Life, name: &str, rows: &[Row]) -> Verb {
+    let lines = String::from_iter(rows.iter().map(|row| format!("{}\n", row.to_json())));
+    life.user(&format!("produce {name} --format json --keep-partitions --timeout 60s")).stdin(lines)
 }
 
 pub fn by_http(life: &mut Life) {
@@ -58,14 +62,13 @@ fn by_kafka_in_requests(life: &mut Life, requests: usize) {
         format!("Kafka with {codec}, {requests} in flight, without the greatest timestamp: {without_greatest_time}");
     let name = life.some_topic().name;
     let rows = new_rows(life, name, &how);
-    let producer = life.kafka_producer.unwrap_or_else(|| Client::new(life).producer_id());
-    life.kafka_producer = Some(producer);
+    let producer = kafka_producer(life);
     for rows in rows {
         let (partition, parts) = (rows[0].partition, rows.chunks(rows.len().div_ceil(requests)));
         let offsets = Vec::from_iter(parts.clone().map(|rows| rows[0].offset));
         let sequence = &mut life.partition(name, partition).kafka_sequence;
         let batches = Vec::from_iter(parts.map(|rows| {
-            let mut batch = BatchBuilder::new(codec).producer(ProducerId(producer), 0, *sequence);
+            let mut batch = BatchBuilder::new(codec).producer(producer, 0, *sequence);
             *sequence += rows.len() as i32;
             rows.iter().for_each(|row| batch.push(&record_of(row)).expect("a small record"));
             let batch = batch.build().expect("a small batch");
@@ -77,6 +80,11 @@ fn by_kafka_in_requests(life: &mut Life, requests: usize) {
             assert_eq!(client.produce(name, partition, &batches), offsets);
         }
     }
+}
+
+pub fn kafka_producer(life: &mut Life) -> ProducerId {
+    let id = life.kafka_producer.unwrap_or_else(|| Client::new(life).producer_id());
+    ProducerId(*life.kafka_producer.insert(id))
 }
 
 pub fn record_of(row: &Row) -> Record {

@@ -26,6 +26,7 @@ pub fn assert_described(cluster: &Cluster, topic: &Topic) {
     let described = cluster.describe(topic.name);
     assert_eq!(described["partitions"].as_array().map(Vec::len), Some(topic.partitions.len()), "{described}");
     assert_eq!(described["config"]["remote.storage.enable"] == "true", topic.tiering == Some(true), "{described}");
+    assert_eq!(described["config"]["retention.discard"] == "new", topic.discards_new, "{described}");
     for (setting, value) in &topic.settings {
         assert_eq!(described["config"][setting], value.to_string(), "{setting} in {described}");
     }

@@ -1,9 +1,11 @@
 //! Topic settings through Kafka's protocol: those that dlog ignores or limits must read back too.
 
+use super::full;
 use super::life::Life;
 use super::model::Topic;
 use dlog_cluster_tests::kafka::{Kafka, text};
 use dlog_cluster_tests::wait;
+use kafka_protocol::ResponseError;
 use kafka_protocol::messages::describe_configs_request::DescribeConfigsResource;
 use kafka_protocol::messages::incremental_alter_configs_request::{AlterConfigsResource, AlterableConfig};
 use kafka_protocol::messages::{DescribeConfigsRequest, IncrementalAlterConfigsRequest};
@@ -35,7 +37,13 @@ pub fn alter(life: &mut Life) {
     let resource = AlterConfigsResource::default().with_resource_type(TOPIC).with_resource_name(text(name));
     let resource = resource.with_configs(settings.iter().map(set).collect());
     let request = IncrementalAlterConfigsRequest::default().with_resources(vec![resource]);
-    let answer = Kafka::with_login(&life.cluster().nodes[node], life.user_login().as_ref()).ask(1, &request);
+    let ask = |life: &Life| Kafka::with_login(&life.cluster().nodes[node], life.user_login().as_ref()).ask(1, &request);
+    // That many bytes mean no limit, which a topic that discards new records must have.
+    if life.topics[name].discards_new && settings.contains_key("retention.bytes") {
+        assert_eq!(ask(life).responses[0].error_code, ResponseError::InvalidConfig.code());
+        full::discard_old(life, name);
+    }
+    let answer = ask(life);
     assert_eq!(answer.responses[0].error_code, 0, "{answer:?}");
     life.topic(name).settings.extend(settings);
     read_back(life);

@@ -2,7 +2,7 @@
 
 use super::life::Life;
 use super::model::Topic;
-use super::{Action, nodes, producers, topics};
+use super::{Action, encryption, full, nodes, producers, topics};
 use crate::tier::{self, Status};
 use dlog_cluster_tests::wait;
 use serde_json::json;
@@ -19,6 +19,7 @@ pub fn turn_on(life: &mut Life) {
 /// Turns tiering on for some topic, whose records then leave the disks as soon as they can.
 fn tiered_topic(life: &mut Life) -> &'static str {
     let name = topics::some_where(life, |topic| !topic.was_compacted).name;
+    full::discard_old_for(life, name, "--config remote.storage.enable=true");
     let line = format!("topic alter {name} --config remote.storage.enable=true --config local.retention.ms=1");
     life.note(format!("dlog {line}"));
     let ran = wait::until_ok("all nodes pass the check of the store", wait::LONG, || {
@@ -38,15 +39,15 @@ pub fn turn_off(life: &mut Life) {
     }
 }
 
-/// Waits until some records are only in the store.
+/// Waits until some encrypted records are only in the store.
 pub fn wait_for_a_drop(life: &mut Life) {
     let name = tiered_topic(life);
-    if life.topics[name].rows().is_empty() {
-        producers::by_grpc_to(life, name);
+    if life.topics[name].partitions.iter().all(|partition| partition.first_sealed().is_none()) {
+        encryption::produce_to(life, name);
     }
     life.note(format!("wait until records of {name} are only in the store"));
     wait::until("records leave the disks", wait::LONG, || {
-        needs_the_store(&life.topics[name], &tier::status(life.cluster(), name)).then_some(())
+        has_sealed_in_the_store(&life.topics[name], &tier::status(life.cluster(), name)).then_some(())
     });
 }
 
@@ -66,9 +67,13 @@ fn needs_the_store(topic: &Topic, status: &[Status]) -> bool {
     partitions.any(|(partition, status)| partition.from(0).first().is_some_and(|row| row.offset < status.local_start))
 }
 
+fn has_sealed_in_the_store(topic: &Topic, status: &[Status]) -> bool {
+    let mut partitions = topic.partitions.iter().zip(status);
+    partitions.any(|(partition, status)| partition.first_sealed().is_some_and(|offset| offset < status.local_start))
+}
+
 /// `dlog tier status`, and no report of damage. Notes whether the next readers need the store.
 pub fn status(life: &mut Life) {
-    let mut is_needed = false;
     for topic in life.available() {
         let Some(enabled) = topic.tiering else {
             assert_eq!(life.user(&format!("tier status {} -o json", topic.name)).ok().json(), json!([]));
@@ -84,9 +89,13 @@ pub fn status(life: &mut Life) {
         for one in &status {
             assert!([one.log_start, one.local_start, one.tiered_end, one.high_watermark].is_sorted(), "{one:?}");
         }
-        is_needed |= needs_the_store(&topic, &status);
+        if needs_the_store(&topic, &status) {
+            life.saw("a read from the store");
+        }
+        if has_sealed_in_the_store(&topic, &status) {
+            life.saw("decryption from the store");
+        }
     }
-    life.store_reads += usize::from(is_needed);
     for code in ["tier_damaged", "tier_shared"] {
         assert_eq!(life.cluster().reasons(code).first(), None);
     }

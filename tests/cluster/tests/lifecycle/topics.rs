@@ -34,7 +34,8 @@ fn create_named(life: &mut Life, name: &'static str) {
     life.cluster().wait_in_sync(name);
     let id = life.cluster().describe(name)["id"].as_u64().expect("an id");
     let (settings, partitions) = (BTreeMap::from([(setting, value)]), vec![Partition::default(); partitions]);
-    life.topics.insert(name, Topic { name, id, replicas, settings, tiering: None, was_compacted: false, partitions });
+    let (tiering, was_compacted, discards_new) = (None, false, false);
+    life.topics.insert(name, Topic { name, id, replicas, settings, tiering, was_compacted, discards_new, partitions });
 }
 
 /// A copy of a topic that fits. If there is none, it is a new one with some records. All nodes run
@@ -52,10 +53,14 @@ pub fn some_where(life: &mut Life, fits: fn(&Topic) -> bool) -> Topic {
 }
 
 pub fn grow(life: &mut Life) {
-    let topic = life.some_topic();
-    let count = topic.partitions.len() + 1;
-    life.step(format!("topic alter {} --partitions {count}", topic.name));
-    life.topic(topic.name).partitions.resize_with(count, Partition::default);
+    let name = life.some_topic().name;
+    add_partition(life, name);
+}
+
+pub fn add_partition(life: &mut Life, name: &str) {
+    let count = life.topics[name].partitions.len() + 1;
+    life.step(format!("topic alter {name} --partitions {count}"));
+    life.topic(name).partitions.resize_with(count, Partition::default);
 }
 
 pub fn alter(life: &mut Life) {

@@ -5,7 +5,7 @@ use super::groups::GROUPS;
 use super::kafka::{Client, Transactional};
 use super::life::Life;
 use super::model::{Row, Topic, assert_rows};
-use super::producers::record_of;
+use super::producers::{self, record_of};
 use super::readers::rows_of;
 use super::{Action, nodes, topics};
 use dlog_cluster_tests::wait;
@@ -22,9 +22,7 @@ pub fn by_grpc(life: &mut Life) {
     let topic = life.some_topic();
     let rows = new_rows(life, &topic);
     life.note(format!("commit a transaction in {} by gRPC", topic.name));
-    let lines = String::from_iter(rows.iter().flatten().map(|row| format!("{}\n", row.to_json())));
-    let line = format!("produce {} --format json --keep-partitions --transactional-id {ID} --timeout 60s", topic.name);
-    life.user(&line).stdin(lines).ok();
+    producers::command(life, topic.name, &rows.concat()).args(["--transactional-id", ID]).ok();
     note_markers(life, &topic, &rows, true);
 }
 
@@ -78,14 +76,18 @@ fn end(life: &mut Life, producer: Transactional) -> bool {
         "new instance" => _ = Client::new(life).init(),
         _ => Client::new(life).end(producer, way == "commit"),
     }
+    wait_for_markers(life);
+    way == "commit"
+}
+
+pub fn wait_for_markers(life: &Life) {
     wait::until_ok("the markers are committed", wait::LONG, || {
         let listed = life.user("transaction list -o json --timeout 60s").ok().json();
         listed.as_array().is_some_and(Vec::is_empty).then_some(()).ok_or_else(|| listed.to_string())
     });
-    way == "commit"
 }
 
-fn note_markers(life: &mut Life, topic: &Topic, rows: &[Vec<Row>], commits: bool) {
+pub fn note_markers(life: &mut Life, topic: &Topic, rows: &[Vec<Row>], commits: bool) {
     for rows in rows {
         let partition = life.partition(topic.name, rows[0].partition);
         let marker = partition.end();
