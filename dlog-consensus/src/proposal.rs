@@ -107,7 +107,7 @@ mod tests {
         queue.push(pending(1, Acks::All, 1));
         queue.push(pending(2, Acks::Quorum, 2));
         queue.push(pending(3, Acks::Leader, 3));
-        assert!(released(&mut queue, 2, 3, 0).is_empty());
+        assert_eq!(released(&mut queue, 2, 3, 0), []);
         assert_eq!(released(&mut queue, 2, 3, 1), [1, 2, 3]);
         assert!(queue.is_empty());
     }
@@ -117,7 +117,7 @@ mod tests {
         for (acks, reached) in [(Acks::Quorum, (5, 0, 0)), (Acks::Leader, (0, 5, 0)), (Acks::All, (0, 0, 5))] {
             let mut queue = PendingQueue::default();
             queue.push(pending(1, acks, 5));
-            assert!(released(&mut queue, 4, 4, 4).is_empty());
+            assert_eq!(released(&mut queue, 4, 4, 4), []);
             assert_eq!(released(&mut queue, reached.0, reached.1, reached.2), [1]);
         }
     }

@@ -3,6 +3,7 @@
 
 mod condition;
 mod json;
+mod json_text;
 mod number;
 mod parse;
 pub mod scan;

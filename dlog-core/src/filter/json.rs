@@ -1,16 +1,13 @@
 //! [`Field`]: a condition on a field of a JSON value.
 //!
 //! No tree is built. One pass over an object or array checks its syntax and finds the text of the
-//! members that any condition names; only those are read again. Numbers stay text, so the result
-//! doesn't depend on the features of `serde_json` that a program turns on.
+//! members that any condition names; only those are read again.
 
 use super::Test;
+use super::json_text::{self, Place};
 use super::number::Number;
 use crate::limits::{FILTER_CONDITIONS_MAX, FILTER_POINTER_DEPTH_MAX};
-use serde::de::{DeserializeSeed, Deserializer, Error, IgnoredAny, MapAccess, SeqAccess, Visitor};
-use serde_json::value::RawValue;
 use std::cmp::Ordering;
-use std::fmt;
 
 /// One level of a JSON pointer.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -41,7 +38,7 @@ impl Field {
         let literal = match literal.first() {
             None => return Err("its literal is missing (the empty string is \"\")"),
             Some(b'=' | b'<' | b'>') => return Err("its operator is unknown"),
-            Some(b'"') => serde_json::from_str(text).map_err(|_| "its quoted literal is not a JSON string")?,
+            Some(b'"') => json_text::string(text).ok_or("its quoted literal is not a JSON string")?.into_owned(),
             Some(_) => text.to_owned(),
         };
         Ok(Field { path, test, literal, is_quoted: text.starts_with('"') })
@@ -55,7 +52,7 @@ impl Field {
     fn holds(&self, json: &str) -> bool {
         // Only numbers and strings have an order.
         let (order, is_named) = match json.as_bytes().first() {
-            Some(b'"') => (self.compare_string(json), false),
+            Some(b'"') => (json_text::unquote(json).map(|text| (*text).cmp(&self.literal)), false),
             _ if self.is_quoted => (None, false),
             Some(b't' | b'f' | b'n') => (None, json == self.literal),
             Some(b'{' | b'[') => (None, false),
@@ -70,13 +67,6 @@ impl Field {
             Test::FieldGreaterOrEqual => order.is_some_and(Ordering::is_ge),
             _ => is_equal,
         }
-    }
-
-    fn compare_string(&self, json: &str) -> Option<Ordering> {
-        if json.contains('\\') {
-            return serde_json::from_str::<String>(json).ok().map(|text| text.cmp(&self.literal));
-        }
-        Some(json[1..json.len() - 1].cmp(&self.literal))
     }
 }
 
@@ -98,14 +88,18 @@ pub(super) fn all_hold(fields: &[Field], value: &[u8]) -> bool {
 /// `json` is what the first `depth` steps of all `fields` lead to, and each has more steps.
 fn hold_inside(fields: &[Field], depth: usize, json: &str) -> bool {
     let mut found = [None; FILTER_CONDITIONS_MAX];
-    let members = Members { wanted: Wanted { fields, depth }, found: &mut found };
-    let mut parser = serde_json::Deserializer::from_str(json);
-    let parsed = match json.trim_ascii_start().as_bytes().first() {
-        Some(b'{') => parser.deserialize_map(members),
-        Some(b'[') => parser.deserialize_seq(members),
-        _ => return false,
-    };
-    if parsed.and_then(|()| parser.end()).is_err() {
+    // Of a repeated name the last one counts.
+    let parsed = json_text::members(json, |place, member| {
+        let mut steps = fields.iter().map(|field| &field.path[depth]);
+        let first = match place {
+            Place::Name(name) => json_text::unquote(name).and_then(|name| steps.position(|step| step.name == name)),
+            Place::Index(index) => steps.position(|step| step.index == Some(index)),
+        };
+        if let Some(first) = first {
+            found[first] = Some(member);
+        }
+    });
+    if parsed.is_none() {
         return false;
     }
     let mut first = 0;
@@ -115,72 +109,4 @@ fn hold_inside(fields: &[Field], depth: usize, json: &str) -> bool {
         let (here, deeper) = same.split_at(same.partition_point(|field| field.path.len() == depth + 1));
         here.iter().all(|field| field.holds(member)) && (deeper.is_empty() || hold_inside(deeper, depth + 1, member))
     })
-}
-
-/// Reads a member's name, and returns the position of the first field that names it.
-#[derive(Clone, Copy)]
-struct Wanted<'a> {
-    fields: &'a [Field],
-    depth: usize,
-}
-
-impl Wanted<'_> {
-    fn position(self, is_step: impl Fn(&Step) -> bool) -> Option<usize> {
-        self.fields.iter().position(|field| is_step(&field.path[self.depth]))
-    }
-}
-
-impl<'de> DeserializeSeed<'de> for Wanted<'_> {
-    type Value = Option<usize>;
-
-    fn deserialize<D: Deserializer<'de>>(self, name: D) -> Result<Option<usize>, D::Error> {
-        name.deserialize_str(self)
-    }
-}
-
-impl Visitor<'_> for Wanted<'_> {
-    type Value = Option<usize>;
-
-    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("a name")
-    }
-
-    fn visit_str<E: Error>(self, name: &str) -> Result<Option<usize>, E> {
-        Ok(self.position(|step| step.name == name))
-    }
-}
-
-/// Collects the text of the wanted members. Of a repeated name the last one counts.
-struct Members<'a, 'de> {
-    wanted: Wanted<'a>,
-    found: &'a mut [Option<&'de str>; FILTER_CONDITIONS_MAX],
-}
-
-impl<'de> Visitor<'de> for Members<'_, 'de> {
-    type Value = ();
-
-    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("an object or an array")
-    }
-
-    fn visit_map<A: MapAccess<'de>>(self, mut object: A) -> Result<(), A::Error> {
-        while let Some(wanted) = object.next_key_seed(self.wanted)? {
-            match wanted {
-                Some(at) => self.found[at] = Some(object.next_value::<&RawValue>()?.get()),
-                None => _ = object.next_value::<IgnoredAny>()?,
-            }
-        }
-        Ok(())
-    }
-
-    fn visit_seq<A: SeqAccess<'de>>(self, mut array: A) -> Result<(), A::Error> {
-        let mut index = 0;
-        while let Some(element) = array.next_element::<&RawValue>()? {
-            if let Some(at) = self.wanted.position(|step| step.index == Some(index)) {
-                self.found[at] = Some(element.get());
-            }
-            index += 1;
-        }
-        Ok(())
-    }
 }
