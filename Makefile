@@ -23,7 +23,7 @@ WITH_FULL_ROCKSDB = full=$$(scripts/rocksdb.sh --full) && ROCKSDB_LIB_DIR=$$full
 .DEFAULT_GOAL := help
 .PHONY: demo test build check lint lint-sources dist package bench docs interop kafka console compose helm crates
 .PHONY: state-store install-test fresh-machine slow full chaos soak lifecycle tiering sim sim-many mutants fuzz fuzz-corpus
-.PHONY: bench-storage bench-compaction bench-transactions console-load setup map help
+.PHONY: bench-storage bench-compaction bench-transactions bench-features console-load setup map help
 
 ##@ Main commands
 
@@ -105,7 +105,7 @@ slow: build ## run the slow cluster tests: load, faults and upgrades
 
 full: build ## run all Rust tests in their long form
 	@scripts/released.sh >/dev/null
-	DLOG_TEST_FULL=1 $(CARGO) test --workspace --locked -- $(addprefix --skip ,$(OPTIMISED_TESTS) tier_long::)
+	DLOG_TEST_FULL=1 $(CARGO) test --workspace --locked -- $(addprefix --skip ,$(OPTIMISED_TESTS) long::)
 	$(CARGO) build --locked --release -p dlog-server --bin dlog
 	DLOG_TEST_FULL=1 DLOG_BIN=$$(realpath "$${CARGO_TARGET_DIR:-target}/release/dlog") \
 		$(CARGO) test --workspace --locked --test cluster -- $(OPTIMISED_TESTS)
@@ -153,6 +153,10 @@ bench-compaction: dist ## measure a pass of compaction over 2 GB, beside Kafka's
 
 bench-transactions: dist ## measure transactions of Java and librdkafka, beside three Kafka brokers
 	DLOG_BIN=$${CARGO_TARGET_DIR:-target}/dist/dlog scripts/interop.sh --measure transactions $(BENCH)
+
+bench-features: dist ## measure filters, unique ids and encryption (needs jq and DLOG_FLIGHTS)
+	DLOG_TEST_FULL=1 DLOG_BIN=$$(realpath "$${CARGO_TARGET_DIR:-target}/dist/dlog") \
+		$(CARGO) test --workspace --locked --test cluster ::long:: -- --nocapture --test-threads 1
 
 console-load: dist ## measure the HTTP API with 10,000 partitions and 1,000 browser tabs
 	DLOG_TEST_FULL=1 DLOG_BIN=$$(realpath "$${CARGO_TARGET_DIR:-target}/dist/dlog") \

@@ -5,7 +5,7 @@
 #   scripts/rust-tests.sh build      compiles all of them
 #   scripts/rust-tests.sh unit       those that only compute
 #   scripts/rust-tests.sh sockets    those of the server and the client, which have sockets and timeouts
-#   scripts/rust-tests.sh cluster    those with real processes, which mostly wait, without the slow ones and those of `make tiering`
+#   scripts/rust-tests.sh cluster    those with real processes, which mostly wait, without the slow and the long ones
 #   scripts/rust-tests.sh slow       the slow ones
 set -euo pipefail
 cd "$(dirname "$0")/.."
@@ -37,7 +37,7 @@ build)
     ;;
 unit) run "!$is_cluster && !$has_sockets" ;;
 sockets) run "$has_sockets" ;;
-cluster) run "$is_cluster" --test-threads $clusters --skip slow:: --skip tier_long:: ;;
+cluster) run "$is_cluster" --test-threads $clusters --skip slow:: --skip long:: ;;
 slow) run "$is_cluster" --test-threads $clusters slow:: ;;
 *)
     echo "usage: $0 build|unit|sockets|cluster|slow" >&2
