@@ -137,8 +137,8 @@ export function records(query, topic) {
   }
 
   function drawRefusal() {
-    const lines = refusal.split("\n").map((line, at) => h(at ? "pre" : "p.bad", {}, visible(line)));
-    return [topicHead(topic, "Records"), bar(), h("p.foot", {}, h("span"), searchHelp()), h("div.card.reason", { role: "alert" }, lines)];
+    const reason = h("div.card.reason", { role: "alert" }, h("p.bad.sentence", {}, visible(refusal)));
+    return [topicHead(topic, "Records"), bar(), h("p.foot", {}, h("span"), searchHelp()), reason];
   }
 
   function draw() {

@@ -22,7 +22,7 @@ export function conditions({ where, key, header }) {
 // A field for each condition, and an empty one for the next.
 export const searchFields = (contains, where) => [
   field("Value has", "contains", { type: "search", value: contains }),
-  [...where, ""].map((value, at) => field(at ? "And" : "Where", "where", { value, placeholder: at ? "" : "key=ada or /sum>60" })),
+  [...where, ""].map((value, at) => field(at ? "And" : "Where", "where", { value, placeholder: at ? "" : "such as /sum>60" })),
 ];
 
 // The search of a form as parameters of an address. Conditions move up into emptied fields.

@@ -270,7 +270,7 @@ class OneNode(InBrowser):
         browser.expect('"key"', "header.NAME", "/POINTER")
         browser.look("bad-condition")
         browser.keys("=car-1" + ENTER)
-        browser.expect("Found 2 in all 11 records", '{"delay":90}')
+        browser.expect("Found 2 in all 11 records", '{"delay": 90}')
         browser.look("search")
         browser.press("Search help")
         browser.expect("A record must meet all")

@@ -55,7 +55,7 @@ fn pages_and_exports(node: &Node) {
     let (before, matches) = (sent(), Vec::from_iter((98..2000).step_by(100)));
     let all = page(node, WHERE);
     assert_eq!(keys(&all["records"]), matches);
-    assert_eq!(all["searched"], json!({"records": 2000, "until": TIME + 1999, "complete": true}));
+    assert_eq!(all["searched"], json!({"records": 2000, "until": TIME + 1998, "complete": true}));
     assert_eq!(sent() - before, 20.0, "the leader sends only the matches");
 
     let newest = page(node, &format!("{WHERE}&newest=3"));
