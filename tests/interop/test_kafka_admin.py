@@ -60,7 +60,9 @@ def in_kafkas_words(settings):
         unlimited = "-1" if name.startswith(("retention.", "local.retention.")) else str(2**63 - 1)
         return unlimited if value == "unlimited" else values.get(value, value)
 
-    return {names.get(name, name): value_of(name, value) for name, value in settings.items()}
+    # Kafka has no such setting, and its clients don't see it.
+    shown = {name: value for name, value in settings.items() if name != "retention.discard"}
+    return {names.get(name, name): value_of(name, value) for name, value in shown.items()}
 
 
 class Topics(unittest.TestCase):
