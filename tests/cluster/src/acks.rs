@@ -66,10 +66,17 @@ pub fn gaps(acks: &[Ack], from: Instant, under_way: Duration, partitions: &[u32]
     times.into_values().map(longest).collect()
 }
 
+/// The median of one or more figures; of two in the middle, the greater.
+pub fn median<T: PartialOrd + Copy>(figures: impl IntoIterator<Item = T>) -> T {
+    let mut figures = Vec::from_iter(figures);
+    figures.sort_by(|a, b| a.partial_cmp(b).expect("numbers"));
+    figures[figures.len() / 2]
+}
+
 /// The median and the greatest of some durations.
-pub fn median_and_worst(mut durations: Vec<Duration>) -> Option<(Duration, Duration)> {
-    durations.sort_unstable();
-    Some((*durations.get(durations.len() / 2)?, *durations.last()?))
+pub fn median_and_worst(durations: Vec<Duration>) -> Option<(Duration, Duration)> {
+    let worst = *durations.iter().max()?;
+    Some((median(durations), worst))
 }
 
 #[cfg(test)]

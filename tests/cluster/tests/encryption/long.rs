@@ -1,6 +1,7 @@
 //! What encryption costs: records a second with and without it, in alternating rounds.
 
 use super::Shell;
+use dlog_cluster_tests::acks::median;
 use dlog_cluster_tests::{Cluster, Random, Turn, full, short_or_full, verb};
 use std::io::Read;
 use std::process::Stdio;
@@ -52,12 +53,6 @@ fn round(cluster: &Cluster, shell: &Shell, copies: usize, is_encrypted: bool) ->
     }));
     shell.text("topic delete t --yes");
     [producing, reading].map(|seconds| records as f64 / seconds)
-}
-
-fn median(figures: impl Iterator<Item = f64>) -> f64 {
-    let mut figures = Vec::from_iter(figures);
-    figures.sort_by(f64::total_cmp);
-    figures[figures.len() / 2]
 }
 
 #[test]

@@ -5,6 +5,7 @@ use super::protocol::{read, request};
 use super::{LATE, late};
 use crate::wire;
 use dlog_client::{Filter, Selection};
+use dlog_cluster_tests::acks::median;
 use dlog_cluster_tests::{Cluster, Input, Turn, full, short_or_full, skip, verb};
 use dlog_protocol::gaps::records_from;
 use std::process::{Command, Stdio};
@@ -14,11 +15,6 @@ use tokio::net::{TcpListener, TcpStream};
 fn load(cluster: &Cluster, topic: &str, input: &Input, codec: &str) {
     cluster.create_topic(topic, 1, &[]);
     cluster.dlog(["produce", topic, "--compression", codec, "--timeout", "60s"]).stdin(input.bytes()).ok();
-}
-
-fn median<T: PartialOrd + Copy>(mut values: Vec<T>) -> T {
-    values.sort_by(|a, b| a.partial_cmp(b).expect("numbers"));
-    values[values.len() / 2]
 }
 
 /// Reads a topic through a relay. Returns its records, and the bytes of TCP payload in both directions.
