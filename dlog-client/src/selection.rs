@@ -17,7 +17,8 @@ impl Client {
     /// # use dlog_client::{Client, ConsumerOptions, Filter, Selection};
     /// # async fn read(client: Client) -> Result<(), Box<dyn std::error::Error>> {
     /// let late = Selection::new(Filter::parse(["/origin=JFK", "/dep_delay>60"])?);
-    /// let mut consumer = client.clone().with_selection(late).consumer(ConsumerOptions::new("flights")).await?;
+    /// let filtering = client.clone().with_selection(late);
+    /// let mut consumer = filtering.consumer(ConsumerOptions::new("flights")).await?;
     /// while let Some(found) = consumer.next().await {
     ///     println!("{:?}", found?.record.value);
     /// }

@@ -212,7 +212,7 @@ pub struct RecordJson<'a> {
     #[schema(nullable = false)]
     value: Option<Field>,
     headers: Vec<HeaderJson>,
-    /// The size of the whole value, if values were truncated or left out. In place of a null value it is null
+    /// With value_max or no_values: the size of the whole value. With no_values, a tombstone has null
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(value_type = Option<usize>)]
     value_bytes: Option<Option<usize>>,
