@@ -4,6 +4,7 @@ use super::Admin;
 use crate::client::Retry;
 use crate::connection::Connection;
 use crate::error::Error;
+use dlog_core::ErrorCode;
 use dlog_protocol::{services, v1};
 use std::time::Duration;
 
@@ -13,7 +14,33 @@ impl Admin {
     /// # Errors
     /// `no_leader` or `timeout` if some of them have no coordinator.
     pub async fn list_groups(&self) -> Result<Vec<v1::GroupSummary>, Error> {
-        let request = v1::ListGroupsRequest {};
+        self.ask_for_groups(v1::ListGroupsRequest::default()).await
+    }
+
+    /// The groups that have committed an offset in `topic`, sorted by name. Their lag counts only
+    /// this topic.
+    ///
+    /// # Errors
+    /// `invalid_argument` for an invalid name, and those of [`Admin::list_groups`].
+    pub async fn list_groups_of(&self, topic: &str) -> Result<Vec<v1::GroupSummary>, Error> {
+        let request = v1::ListGroupsRequest { topic: super::topic_name(topic)?.to_string() };
+        let mut groups = Vec::new();
+        for summary in self.ask_for_groups(request).await? {
+            if summary.topic == topic {
+                groups.push(summary);
+                continue;
+            }
+            // A coordinator of version 0.2 lists all its groups.
+            match self.describe_group(&summary.group).await {
+                Ok(described) => groups.extend(in_topic(described, topic)),
+                Err(error) if error.code() == ErrorCode::UnknownGroup => {}
+                Err(error) => return Err(error),
+            }
+        }
+        Ok(groups)
+    }
+
+    async fn ask_for_groups(&self, request: v1::ListGroupsRequest) -> Result<Vec<v1::GroupSummary>, Error> {
         let answer = ask!(self, "listing the groups", Retry::Always, groups_client.list_groups(request));
         Ok(answer.map_err(Error::of_read)?.groups)
     }
@@ -48,5 +75,39 @@ impl Admin {
         let request = v1::DeleteGroupRequest { group: group.to_owned(), topics };
         let answer = ask!(self, "deleting the group", Retry::Always, groups_client.delete_group(request.clone()));
         Ok(answer?.positions)
+    }
+}
+
+/// A group's summary with its lag in one topic; `None` if it has no committed offset there.
+fn in_topic(group: v1::DescribeGroupResponse, topic: &str) -> Option<v1::GroupSummary> {
+    let is_there = |lag: &&v1::GroupLag| lag.position.as_ref().is_some_and(|at| at.topic == topic);
+    let unread = |lag: &v1::GroupLag| {
+        let next = lag.position.as_ref()?.offset.max(lag.log_start?);
+        Some(lag.high_watermark?.saturating_sub(next).saturating_sub(lag.removed))
+    };
+    group.positions.iter().find(is_there)?;
+    let lag_records = group.positions.iter().chain(&group.unstarted).filter(is_there).map(unread).sum();
+    Some(v1::GroupSummary { lag_records, topic: topic.to_owned(), ..group.summary? })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_description_gives_the_lag_in_one_topic() {
+        let at = |topic: &str, offset| v1::GroupLag {
+            position: Some(v1::GroupPosition { topic: topic.into(), offset, ..Default::default() }),
+            log_start: Some(2),
+            high_watermark: Some(10),
+            ..Default::default()
+        };
+        let group = v1::DescribeGroupResponse {
+            summary: Some(v1::GroupSummary::default()),
+            positions: vec![at("a", 7), at("a", 0), at("b", 9)],
+            ..Default::default()
+        };
+        let lag = |topic| in_topic(group.clone(), topic).map(|summary| summary.lag_records);
+        assert_eq!([lag("a"), lag("b"), lag("c")], [Some(Some(11)), Some(Some(1)), None]);
     }
 }

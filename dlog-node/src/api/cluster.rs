@@ -38,6 +38,12 @@ pub async fn status(context: &Arc<NodeContext>, max_age_ms: u32) -> v1::StatusRe
 pub async fn list_nodes(context: &Arc<NodeContext>, max_age_ms: u32) -> v1::ListNodesResponse {
     let snapshot = snapshots::take(context, max_age_ms).await;
     v1::ListNodesResponse {
-        nodes: status::nodes(&snapshot.catalogue, snapshot.health(), &snapshot.view, context.listener),
+        nodes: status::nodes(
+            &snapshot.catalogue,
+            snapshot.health(),
+            &snapshot.view,
+            &context.presence,
+            context.listener,
+        ),
     }
 }

@@ -202,9 +202,18 @@ impl GroupApi {
     /// Lists the groups that the caller may see.
     ///
     /// # Errors
-    /// `no_leader` if a coordinator has no leader.
-    pub async fn list(&self, caller: &Caller) -> Result<v1::ListGroupsResponse, ErrorDetail> {
-        let mut listed = if self.passes_on { show::list_all(self).await? } else { show::list_here(self).await };
+    /// `permission_denied` for the request's topic; `no_leader` if a coordinator has no leader.
+    pub async fn list(
+        &self,
+        caller: &Caller,
+        request: v1::ListGroupsRequest,
+    ) -> Result<v1::ListGroupsResponse, ErrorDetail> {
+        let topic = request.topic.as_str();
+        if !topic.is_empty() {
+            caller.may(Permission::topic(Operation::Describe, topic))?;
+        }
+        let mut listed =
+            if self.passes_on { show::list_all(self, topic).await? } else { show::list_here(self, topic).await };
         listed.groups.retain(|summary| caller.sees_group(&summary.group));
         Ok(listed)
     }

@@ -4,10 +4,17 @@
 use dlog_core::NodeId;
 use std::collections::BTreeMap;
 use std::sync::{Mutex, PoisonError};
+use std::time::{Duration, Instant};
 
 /// Open streams, by the node that they are from.
 #[derive(Debug, Default)]
-pub struct Presence(Mutex<BTreeMap<NodeId, usize>>);
+pub struct Presence(Mutex<BTreeMap<NodeId, Streams>>);
+
+#[derive(Debug)]
+struct Streams {
+    open: usize,
+    changed: Instant,
+}
 
 /// One stream, open until this is dropped.
 #[derive(Debug)]
@@ -25,13 +32,19 @@ impl Presence {
 
     /// Whether the node has an open stream.
     pub fn has(&self, node: NodeId) -> bool {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner).get(&node).is_some_and(|streams| *streams > 0)
+        self.0.lock().unwrap_or_else(PoisonError::into_inner).get(&node).is_some_and(|streams| streams.open > 0)
+    }
+
+    /// The time since the node's last stream closed. `None` if it has one, or never had one.
+    pub fn absent_for(&self, node: NodeId) -> Option<Duration> {
+        let all = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        all.get(&node).filter(|streams| streams.open == 0).map(|streams| streams.changed.elapsed())
     }
 
     fn change(&self, node: NodeId, to: impl Fn(usize) -> usize) {
-        let mut open = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        let streams = open.entry(node).or_default();
-        *streams = to(*streams);
+        let mut all = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let open = to(all.get(&node).map_or(0, |streams| streams.open));
+        all.insert(node, Streams { open, changed: Instant::now() });
     }
 }
 
@@ -52,7 +65,8 @@ mod tests {
         let second = presence.enter(node);
         drop(first);
         assert!(presence.has(node) && !presence.has(NodeId(3)));
+        assert_eq!([presence.absent_for(node), presence.absent_for(NodeId(3))], [None, None]);
         drop(second);
-        assert!(!presence.has(node));
+        assert!(!presence.has(node) && presence.absent_for(node).is_some());
     }
 }

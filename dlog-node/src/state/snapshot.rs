@@ -3,7 +3,7 @@
 
 use super::view::ClusterView;
 use dlog_core::{LogIndex, NodeId, TopicName};
-use dlog_protocol::v1::{NodeReportResponse, TopicSummary};
+use dlog_protocol::v1::{NodeReportResponse, ReplicaReport, TopicSummary};
 use dlog_replication::Catalogue;
 use dlog_replication::catalogue::TopicInfo;
 use dlog_replication::health::Health;
@@ -52,14 +52,40 @@ impl ClusterSnapshot {
             id: info.topic.0,
             partitions: info.partitions,
             replicas: info.replicas,
+            records: Some(0),
             ..TopicSummary::default()
         };
         for partition in self.catalogue.partitions_of(info.topic) {
             let leader = self.view.leader(partition.log);
-            topic.bytes += leader.or_else(|| self.view.best(partition.log)).map_or(0, |replica| replica.bytes);
+            let best = self.view.best(partition.log);
+            topic.bytes += best.map_or(0, |replica| replica.bytes);
+            topic.records = topic.records.zip(best).map(|(sum, replica)| sum.saturating_add(records(replica)));
             topic.without_leader += u32::from(leader.is_none());
             topic.under_replicated += u32::from(leader.is_none_or(|led| led.in_sync.len() < info.replicas as usize));
         }
         topic
+    }
+}
+
+/// The records of a replica: one for each offset, except where compaction has left gaps.
+fn records(replica: &ReplicaReport) -> u64 {
+    let (to, kept) = replica.compaction.as_ref().map_or((0, 0), |clean| (clean.to, clean.records));
+    let clean = kept.min(to.saturating_sub(replica.log_start));
+    clean + replica.high_watermark.saturating_sub(to.max(replica.log_start))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use dlog_protocol::v1::Compaction;
+
+    #[test]
+    fn deleted_and_compacted_records_are_not_counted() {
+        let count = |log_start, clean: Option<(u64, u64)>| {
+            let compaction = clean.map(|(to, records)| Compaction { to, records, ..Compaction::default() });
+            records(&ReplicaReport { log_start, high_watermark: 100, compaction, ..ReplicaReport::default() })
+        };
+        assert_eq!([count(0, None), count(30, None)], [100, 70]);
+        assert_eq!([count(0, Some((80, 5))), count(90, Some((80, 5)))], [25, 10]);
     }
 }

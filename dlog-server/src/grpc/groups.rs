@@ -43,7 +43,7 @@ impl Groups for GroupsService {
         &self,
         request: Request<v1::ListGroupsRequest>,
     ) -> Result<Response<v1::ListGroupsResponse>, Status> {
-        respond(self.0.context(), self.0.list(&caller(&request)).await)
+        respond(self.0.context(), self.0.list(&caller(&request), request.into_inner()).await)
     }
 
     async fn describe_group(

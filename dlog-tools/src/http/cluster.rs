@@ -134,11 +134,14 @@ pub async fn moves(call: Call) -> HttpResult {
 }
 
 pub async fn groups(mut call: Call) -> HttpResult {
-    let Listing { prefix, after, sort, limit, recent } = Listing::take(&mut call.query, GROUP_ORDERS)?;
-    let mut groups = call.admin().list_groups().await?;
-    groups.retain(|group| group.group.starts_with(&prefix));
-    let total = groups.len();
-    groups.retain(|group| after.is_empty() || group.group > after);
+    let topic = call.query.one("topic")?;
+    let listing = Listing::take(&mut call.query, GROUP_ORDERS)?;
+    let Listing { sort, limit, recent, .. } = listing;
+    let mut groups = match topic {
+        Some(topic) => call.admin().list_groups_of(&topic).await?,
+        None => call.admin().list_groups().await?,
+    };
+    let total = listing.select(&mut groups, |group| &group.group);
     if sort == "lag" {
         groups.sort_by_key(|group| Reverse(group.lag_records));
     }

@@ -29,6 +29,8 @@ pub const TOPIC_ORDERS: &[&str] = &["name", "size", "rate"];
 /// The part of a list of topics or groups that a request wants.
 pub struct Listing {
     pub prefix: String,
+    /// A part of the name, in lower case.
+    part: String,
     pub after: String,
     pub sort: &'static str,
     pub limit: u32,
@@ -41,6 +43,7 @@ impl Listing {
     pub fn take(query: &mut Query, orders: &[&'static str]) -> Result<Listing, Problem> {
         let listing = Listing {
             prefix: query.one("prefix")?.unwrap_or_default(),
+            part: query.one("contains")?.unwrap_or_default().to_lowercase(),
             after: query.one("after")?.unwrap_or_default(),
             sort: query.choice("sort", orders)?,
             limit: query.number("limit", 1..=u32::MAX)?.unwrap_or(u32::MAX),
@@ -50,6 +53,14 @@ impl Listing {
             return Err(Problem::invalid("only a list sorted by name can be paged: leave out `sort` or `after`"));
         }
         query.end().map(|()| listing)
+    }
+
+    /// Keeps the rows whose names fit and come after `after`. Returns the number of those that fit.
+    pub fn select<T>(&self, rows: &mut Vec<T>, name: impl Fn(&T) -> &str) -> usize {
+        rows.retain(|row| name(row).starts_with(&self.prefix) && name(row).to_lowercase().contains(&self.part));
+        let total = rows.len();
+        rows.retain(|row| self.after.is_empty() || name(row) > self.after.as_str());
+        total
     }
 }
 
@@ -134,17 +145,25 @@ async fn parsed<T: DeserializeOwned>(call: &mut Call) -> Result<T, Problem> {
 }
 
 pub async fn list(mut call: Call) -> HttpResult {
-    let Listing { prefix, after, sort, limit, recent } = Listing::take(&mut call.query, TOPIC_ORDERS)?;
+    let listing = Listing::take(&mut call.query, TOPIC_ORDERS)?;
+    let Listing { sort, limit, recent, .. } = listing;
     let (admin, by_size, by_rate) = (call.admin(), sort == "size", sort == "rate");
-    // No single node knows the rates, so that order is made here.
+    // No single node knows the rates, and nodes select only by prefix, so the rest is done here.
+    let is_search = !listing.part.is_empty();
     let wanted = ListTopicsRequest {
-        prefix,
-        after,
+        prefix: listing.prefix.clone(),
+        after: if is_search { String::new() } else { listing.after.clone() },
         by_size,
-        limit: if by_rate { 0 } else { limit },
+        limit: if by_rate || is_search { 0 } else { limit },
         ..ListTopicsRequest::default()
     };
     let mut found = admin.page_of_topics(wanted).await?;
+    if is_search {
+        found.total = listing.select(&mut found.topics, |topic| &topic.name) as u32;
+    }
+    if !by_rate {
+        found.topics.truncate(limit as usize);
+    }
     let mut history = None;
     if recent || by_rate {
         let topics =
@@ -158,8 +177,8 @@ pub async fn list(mut call: Call) -> HttpResult {
     if by_rate {
         // The last minute counts, so that rows don't change places with each sample.
         found.topics.sort_by_cached_key(|topic| Reverse(written(&topic.name).iter().rev().take(6).sum::<u64>()));
+        found.topics.truncate(limit as usize);
     }
-    found.topics.truncate(limit as usize);
     let rows =
         found.topics.iter().map(|topic| TopicSummaryJson::with_health(topic, recent.then(|| written(&topic.name))));
     let list = Vec::from_iter(rows);
@@ -184,7 +203,7 @@ pub async fn create(mut call: Call) -> HttpResult {
 
 pub async fn describe(call: Call) -> HttpResult {
     call.query.end()?;
-    Ok(HttpResponse::json(&TopicJson::new(&call.admin().describe_topic(call.name()).await?)))
+    Ok(HttpResponse::json(&TopicJson::with_defaults(&call.admin().describe_topic(call.name()).await?)))
 }
 
 pub async fn alter(mut call: Call) -> HttpResult {

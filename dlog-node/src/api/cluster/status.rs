@@ -1,5 +1,6 @@
 //! Converts health, status and nodes to messages.
 
+use crate::peer::presence::Presence;
 use crate::state::context::NodeContext;
 use crate::state::snapshot::ClusterSnapshot;
 use crate::state::view::ClusterView;
@@ -95,6 +96,7 @@ pub(super) fn nodes(
     catalogue: &Catalogue,
     health: &Health,
     view: &ClusterView,
+    presence: &Presence,
     listener: usize,
 ) -> Vec<v1::NodeStatus> {
     let to_lead = Leaderships::of(catalogue, view);
@@ -106,6 +108,7 @@ pub(super) fn nodes(
         };
         let role = health.nodes.iter().find(|node| node.node == info.node).map_or(NodeRole::Unknown, |node| node.role);
         let intended = || u32::try_from(catalogue.replicas_on(info.node).count()).unwrap_or(u32::MAX);
+        let down_for = presence.absent_for(info.node).filter(|_| report.is_none());
         v1::NodeStatus {
             node: Some(node_message(info, listener)),
             alive: report.is_some(),
@@ -119,6 +122,7 @@ pub(super) fn nodes(
             bytes_to_move: leaves.iter().filter_map(|log| view.best(*log)).map(|replica| replica.bytes).sum(),
             leaders_to_move: to_lead.to_move.get(&info.node).copied().unwrap_or_default(),
             leaders_to_come: to_lead.to_come.get(&info.node).copied().unwrap_or_default(),
+            down_ms: down_for.map(|time| time.as_millis() as u64),
         }
     };
     catalogue.nodes().map(status).collect()
@@ -131,7 +135,7 @@ pub(super) fn status(context: &NodeContext, snapshot: &ClusterSnapshot) -> v1::S
     v1::StatusResponse {
         cluster_id: context.identity.cluster.0.to_vec().into(),
         cluster_name: context.config.cluster_name.clone(),
-        nodes: nodes(catalogue, health, view, context.listener),
+        nodes: nodes(catalogue, health, view, &context.presence, context.listener),
         metadata_leader: leader.map(|node| node.name.clone()),
         metadata_term: view.term(LogId::GROUP_ZERO),
         topics: u32::try_from(catalogue.topics().len()).unwrap_or(u32::MAX),
@@ -160,7 +164,7 @@ mod tests {
         };
         let reports = BTreeMap::from([(NodeId(1), Some(report)), (NodeId(2), None), (NodeId(3), None)]);
         let view = ClusterView::new(reports, &catalogue);
-        let nodes = nodes(&catalogue, &view.health(&catalogue), &view, 0);
+        let nodes = nodes(&catalogue, &view.health(&catalogue), &view, &Presence::default(), 0);
         let told: Vec<_> = nodes.iter().map(|n| (n.alive, n.replicas, n.leaders, n.bytes, n.boot_number)).collect();
         // Silent ones: what the catalogue knows.
         assert_eq!(told, [(true, 9, 4, 77, 5), (false, 2, 0, 0, 1), (false, 2, 0, 0, 1)]);

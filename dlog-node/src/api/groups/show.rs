@@ -23,41 +23,44 @@ fn state(phase: PhaseName) -> GroupState {
     }
 }
 
-/// The groups whose coordinators are on this node.
-pub(super) async fn list_here(service: &GroupApi) -> v1::ListGroupsResponse {
+/// The groups whose coordinators are on this node. Unless `topic` is empty, only those with a
+/// committed offset in it, and their lag there.
+pub(super) async fn list_here(service: &GroupApi, topic: &str) -> v1::ListGroupsResponse {
     let lists = Groups::list_here(&service.context).await;
     let coordinators = lists.keys().copied().collect();
-    let groups: Vec<Listed> = lists.into_values().flatten().collect();
+    let mut groups: Vec<Listed> = lists.into_values().flatten().collect();
     if groups.is_empty() {
         return v1::ListGroupsResponse { groups: Vec::new(), coordinators };
     }
     let mut lags: BTreeMap<String, Option<u64>> = BTreeMap::new();
-    for lag in lag::measure(&service.context).await.iter() {
+    for lag in lag::measure(&service.context).await.iter().filter(|lag| topic.is_empty() || lag.topic == topic) {
         let sum = lags.entry(lag.group.clone()).or_insert(Some(0));
         *sum = if lag.is_partial { None } else { sum.map(|sum| sum + lag.records) };
     }
+    groups.retain(|group| topic.is_empty() || lags.contains_key(&group.group));
     let summary = |group: Listed| GroupSummary {
         lag_records: lags.get(&group.group).copied().unwrap_or(Some(0)),
         kind: group.kind,
         state: state(group.phase).into(),
         members: group.members as u32,
         group: group.group,
+        topic: topic.to_owned(),
     };
     v1::ListGroupsResponse { groups: groups.into_iter().map(summary).collect(), coordinators }
 }
 
-/// The groups of the whole cluster.
+/// As [`list_here`], for the whole cluster.
 ///
 /// # Errors
 /// `no_leader` if a coordinator has no leader.
-pub(super) async fn list_all(service: &GroupApi) -> Result<v1::ListGroupsResponse, ErrorDetail> {
+pub(super) async fn list_all(service: &GroupApi, topic: &str) -> Result<v1::ListGroupsResponse, ErrorDetail> {
     let list = |context: Arc<NodeContext>, node| {
-        let service = service.clone();
+        let (service, topic) = (service.clone(), topic.to_owned());
         async move {
             let listed = match node == context.node_id() {
-                true => list_here(&service).await,
+                true => list_here(&service, &topic).await,
                 false => {
-                    let request = context.peers.request(v1::ListGroupsRequest {});
+                    let request = context.peers.request(v1::ListGroupsRequest { topic });
                     context.peers.groups(node).ok()?.list_groups(request).await.ok()?.into_inner()
                 }
             };
@@ -103,6 +106,7 @@ pub(super) async fn describe(
         state: state(described.phase).into(),
         members: described.members.len() as u32,
         lag_records: positions.iter().chain(&unstarted).map(lag).sum(),
+        topic: String::new(),
     };
     let members = described.members.into_iter().map(member).collect();
     Ok(v1::DescribeGroupResponse { summary: Some(summary), members, positions, unstarted })

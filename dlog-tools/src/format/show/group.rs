@@ -271,8 +271,14 @@ mod tests {
             unread_since_ms: Some(1000),
             removed: 0,
         };
-        let summary =
-            GroupSummary { group: "g".into(), kind: "consumer".into(), state: 4, members: 1, lag_records: Some(5) };
+        let summary = GroupSummary {
+            group: "g".into(),
+            kind: "consumer".into(),
+            state: 4,
+            members: 1,
+            lag_records: Some(5),
+            topic: String::new(),
+        };
         let unheard = GroupLag { position: Some(at(2, 1)), ..GroupLag::default() };
         DescribeGroupResponse {
             summary: Some(summary),

@@ -42,6 +42,10 @@ pub struct NodeJson {
     replicas_to_move: u32,
     bytes_to_move: u64,
     leaders_to_move: u32,
+    /// If it is down: the time since the answering node lost its connection to it, if it had one
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    down_ms: Option<u64>,
     // `None` is left out, and `Some(None)` is null.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(value_type = Option<u64>)]
@@ -103,6 +107,7 @@ impl NodeJson {
             replicas_to_move: status.replicas_to_move,
             bytes_to_move: status.bytes_to_move,
             leaders_to_move: status.leaders_to_move,
+            down_ms: status.down_ms,
             uptime_ms: None,
             journal_bytes: None,
             journal_sync_p50_ms: None,

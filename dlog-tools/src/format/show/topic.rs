@@ -27,6 +27,10 @@ pub struct TopicSummaryJson<'a> {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(required, nullable = false)]
     under_replicated: Option<u32>,
+    /// The number of records, with aborted ones and the markers of transactions; absent if unknown
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    records: Option<u64>,
     /// Records written in each interval of ten seconds
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
@@ -43,6 +47,10 @@ pub struct TopicJson<'a> {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     config_notes: Option<SettingsJson>,
+    /// The settings in `config` that aren't set, and so have their defaults; absent if unknown
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    config_defaults: Option<Vec<String>>,
     partitions: Vec<PartitionJson<'a>>,
 }
 
@@ -105,6 +113,7 @@ impl<'a> TopicSummaryJson<'a> {
             bytes: topic.bytes,
             without_leader: None,
             under_replicated: None,
+            records: None,
             recent: None,
         }
     }
@@ -114,6 +123,7 @@ impl<'a> TopicSummaryJson<'a> {
         TopicSummaryJson {
             without_leader: Some(topic.without_leader),
             under_replicated: Some(topic.under_replicated),
+            records: topic.records,
             recent,
             ..TopicSummaryJson::new(topic)
         }
@@ -127,8 +137,15 @@ impl<'a> TopicJson<'a> {
             id: topic.id,
             config: SettingsJson(topic.config.clone()),
             config_notes: (!topic.config_notes.is_empty()).then(|| SettingsJson(topic.config_notes.clone())),
+            config_defaults: None,
             partitions: topic.partitions.iter().map(|partition| PartitionJson::new(None, partition)).collect(),
         }
+    }
+
+    /// The HTTP API's description. Nodes of version 0.2 don't name the defaults.
+    pub fn with_defaults(topic: &'a TopicDescription) -> Self {
+        let config_defaults = Some(topic.config_defaults.clone()).filter(|names| !names.is_empty());
+        TopicJson { config_defaults, ..TopicJson::new(topic) }
     }
 }
 
