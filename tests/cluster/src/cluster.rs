@@ -1,6 +1,6 @@
 //! [`Cluster`]: nodes as processes, formed with `--initial-cluster`.
 
-use crate::{Node, NodeOptions, Ran, Turn, Verb, wait};
+use crate::{Node, NodeOptions, Ran, Turn, Verb, ports, wait};
 use rustix::process::Signal;
 use serde_json::Value;
 use std::collections::BTreeMap;
@@ -18,6 +18,15 @@ pub struct Cluster {
     pub nodes: Vec<Node>,
     /// The login file that commands use unless they name another.
     pub login: Option<PathBuf>,
+}
+
+/// The ports of a node that [`Cluster::restart_moved`] changes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Moved {
+    /// Only that for other nodes, so clients keep their list of servers.
+    PeerPort,
+    /// All three.
+    AllPorts,
 }
 
 impl Cluster {
@@ -69,7 +78,7 @@ impl Cluster {
     /// These nodes, which form a cluster; waits until all are ready.
     #[track_caller]
     pub fn form(mut options: Vec<NodeOptions>) -> Cluster {
-        let list: Vec<String> = options.iter().map(|o| format!("{}={}:{}", o.name, o.host, o.peer)).collect();
+        let list: Vec<String> = options.iter().map(|o| format!("{}={}", o.name, o.peer_address())).collect();
         options.iter_mut().for_each(|o| o.initial_cluster = Some(list.join(",")));
         let mut cluster = Cluster { nodes: options.into_iter().map(Node::new).collect(), login: None };
         cluster.nodes.iter_mut().for_each(Node::start);
@@ -91,8 +100,7 @@ impl Cluster {
 
     /// Where nodes reach the nodes, comma-separated.
     pub fn peers(&self) -> String {
-        let addresses: Vec<String> =
-            self.nodes.iter().map(|n| format!("{}:{}", n.options().host, n.options().peer)).collect();
+        let addresses: Vec<String> = self.nodes.iter().map(|n| n.options().peer_address()).collect();
         addresses.join(",")
     }
 
@@ -124,6 +132,37 @@ impl Cluster {
     pub fn restart(&mut self, node: usize) {
         self.nodes[node].start();
         self.nodes[node].wait_ready();
+    }
+
+    /// Starts nodes that were ended on new ports, and waits until they are ready. Their own
+    /// `--initial-cluster` or `--join` gets the present addresses; the other nodes keep stale ones.
+    #[track_caller]
+    pub fn restart_moved(&mut self, nodes: &[usize], moved: Moved) {
+        for &node in nodes {
+            let options = self.nodes[node].options_mut();
+            options.peer = ports::free();
+            if moved == Moved::AllPorts {
+                (options.client, options.ops) = (ports::free(), ports::free());
+            }
+        }
+        let peers = self.peers();
+        let addresses =
+            BTreeMap::from_iter(self.nodes.iter().map(|n| (n.name().to_owned(), n.options().peer_address())));
+        let renewed = |entry: &str| {
+            let name = entry.split_once('=').map_or(entry, |(name, _)| name);
+            addresses.get(name).map_or(entry.to_owned(), |address| format!("{name}={address}"))
+        };
+        for &node in nodes {
+            let options = self.nodes[node].options_mut();
+            if let Some(list) = &mut options.initial_cluster {
+                *list = Vec::from_iter(list.split(',').map(renewed)).join(",");
+            }
+            if let Some(at) = options.flags.iter().position(|flag| flag == "--join") {
+                options.flags[at + 1].clone_from(&peers);
+            }
+            self.nodes[node].start();
+        }
+        nodes.iter().for_each(|&node| self.nodes[node].wait_ready());
     }
 
     /// Makes a topic, and waits until each partition has its leader and all replicas in sync.

@@ -75,6 +75,11 @@ impl NodeOptions {
     pub fn client_address(&self) -> String {
         format!("{}:{}", self.host, self.client)
     }
+
+    /// Where other nodes reach it.
+    pub fn peer_address(&self) -> String {
+        format!("{}:{}", self.host, self.peer)
+    }
 }
 
 /// A node that runs, or ran.
@@ -97,6 +102,13 @@ impl Node {
     /// How it is started.
     pub fn options(&self) -> &NodeOptions {
         &self.options
+    }
+
+    /// How its next start is made.
+    #[track_caller]
+    pub fn options_mut(&mut self) -> &mut NodeOptions {
+        assert!(self.process.is_none(), "{} still runs", self.name());
+        &mut self.options
     }
 
     /// Has its next start run another `dlog`.
