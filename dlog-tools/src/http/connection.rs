@@ -3,13 +3,15 @@
 use super::Gateway;
 use super::authenticator::Authenticator;
 use hyper::Request;
-use hyper::body::Incoming;
+use hyper::body::{Body, Incoming};
 use hyper::server::conn::http1;
 use hyper::service::service_fn;
 use hyper_util::rt::{TokioIo, TokioTimer};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
-use tokio::io::{AsyncRead, AsyncWrite};
+use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite};
+use tokio::time::timeout;
 use tokio_util::either::Either;
 use tokio_util::sync::CancellationToken;
 
@@ -20,6 +22,10 @@ const BUFFER_BYTES: usize = 16 * 1024;
 /// How long a client may take to send its headers. An idle connection is closed after the same
 /// time.
 const HEADERS_TIMEOUT: Duration = Duration::from_secs(30);
+/// How long the rest of a refused body is read, at most.
+const DISCARD_TIME_MAX: Duration = Duration::from_secs(30);
+/// The pause after which its sender is taken to have stopped.
+const DISCARD_PAUSE_MAX: Duration = Duration::from_secs(5);
 
 /// Whether a connection's first bytes are those of an HTTP/1 request.
 pub fn begins_request(first: &[u8]) -> bool {
@@ -29,11 +35,13 @@ pub fn begins_request(first: &[u8]) -> bool {
 /// Answers the requests of a connection until it ends. `gateway` gives `None` until the node runs.
 pub async fn serve(
     authenticator: Arc<dyn Authenticator>,
-    stream: impl AsyncRead + AsyncWrite + Unpin,
+    mut stream: impl AsyncRead + AsyncWrite + Unpin,
     gateway: impl Fn() -> Option<Arc<Gateway>>,
     closing: CancellationToken,
 ) {
+    let last_had_body = &AtomicBool::new(false);
     let service = service_fn(move |request: Request<Incoming>| {
+        last_had_body.store(!request.body().is_end_stream(), Ordering::Relaxed);
         let is_safe = request.method().is_safe();
         let answer = super::answer(gateway(), Arc::clone(&authenticator), request);
         // hyper drops the answer's future when the client disconnects, maybe before its first poll.
@@ -46,22 +54,34 @@ pub async fn serve(
             }
         }
     });
-    let serving = http1::Builder::new()
-        .timer(TokioTimer::new())
-        .header_read_timeout(HEADERS_TIMEOUT)
-        .max_buf_size(BUFFER_BYTES)
-        .serve_connection(TokioIo::new(stream), service);
-    tokio::pin!(serving);
-    let ended = tokio::select! {
-        ended = serving.as_mut() => ended,
-        () = closing.cancelled() => {
-            serving.as_mut().graceful_shutdown();
-            serving.await
+    let ended = {
+        let serving = http1::Builder::new()
+            .timer(TokioTimer::new())
+            .header_read_timeout(HEADERS_TIMEOUT)
+            .max_buf_size(BUFFER_BYTES)
+            .serve_connection(TokioIo::new(&mut stream), service);
+        tokio::pin!(serving);
+        tokio::select! {
+            ended = serving.as_mut() => ended,
+            () = closing.cancelled() => {
+                serving.as_mut().graceful_shutdown();
+                serving.await
+            }
         }
     };
     if let Err(error) = ended {
         tracing::debug!(%error, "a connection over HTTP has ended");
+    } else if last_had_body.load(Ordering::Relaxed) {
+        closing.run_until_cancelled(timeout(DISCARD_TIME_MAX, discard_rest(stream))).await;
     }
+}
+
+/// Reads what a client still sends after the last response. Many clients read the response only
+/// once they have sent the whole body. If the socket were closed before, they would see a broken
+/// pipe instead of the refusal.
+async fn discard_rest(mut stream: impl AsyncRead + Unpin) {
+    let mut buffer = vec![0; BUFFER_BYTES];
+    while let Ok(Ok(1..)) = timeout(DISCARD_PAUSE_MAX, stream.read(&mut buffer)).await {}
 }
 
 #[cfg(test)]
