@@ -67,7 +67,7 @@ fn with_envelope(record: &Record, envelope: &[u8]) -> Record {
 
 #[test]
 fn the_documented_vector_is_read_and_written() {
-    let page = include_str!("../../../docs/developers/encryption-format.md");
+    let page = include_str!("../../ENCRYPTION.md");
     let vector = page.split_once("## A test vector").expect("the section").1;
     let text = |name: &str| String::from_iter(vector.lines().filter_map(|line| Some(line.strip_prefix(name)?.trim())));
     let bytes = |name: &str| {
