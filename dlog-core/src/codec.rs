@@ -7,7 +7,7 @@
 //! Compressed data is untrusted, so the size of the output is checked during decompression and
 //! never exceeds the given bound.
 
-use crate::snappy;
+use crate::{lz4, snappy};
 use std::fmt;
 use std::io::{self, BufReader, Read, Write};
 use std::str::FromStr;
@@ -123,7 +123,7 @@ impl Codec {
             Codec::None => Ok(input.to_vec()),
             Codec::Gzip => self.gzip_decompress(input, max),
             Codec::Snappy => snappy::decompress(input, max),
-            Codec::Lz4 => self.lz4_decompress(input, max),
+            Codec::Lz4 => lz4::decompress_usual(input, max).map_or_else(|| self.lz4_decompress(input, max), Ok),
             Codec::Zstd => self.zstd_decompress(input, max),
         }
     }

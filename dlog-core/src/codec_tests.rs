@@ -233,6 +233,21 @@ proptest! {
         }
     }
 
+    /// A node checks a batch with one of them, and a reader may use the other.
+    #[test]
+    fn both_lz4_decoders_accept_the_same_frames(
+        piece in proptest::collection::vec(any::<u8>(), 0..300),
+        copies in prop_oneof![0usize..4, 200usize..600],
+        damage in proptest::option::of((any::<prop::sample::Index>(), any::<u8>())),
+        max in prop_oneof![0usize..2_000, Just(MIB)],
+    ) {
+        let mut frame = compress(Codec::Lz4, &piece.repeat(copies));
+        if let Some((at, byte)) = damage {
+            *at.get_mut(&mut frame[7..]) = byte;
+        }
+        prop_assert_eq!(lz4::decompress_usual(&frame, max), Codec::Lz4.lz4_decompress(&frame, max).ok());
+    }
+
     /// Well-formed lz4 headers of every kind (block sizes, linked blocks, checksums) before
     /// arbitrary blocks.
     #[test]

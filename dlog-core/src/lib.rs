@@ -29,6 +29,7 @@ pub mod grant;
 pub mod identity;
 pub mod ids;
 pub mod limits;
+mod lz4;
 pub mod mutants;
 pub mod offset;
 pub mod record;
