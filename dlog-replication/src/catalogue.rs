@@ -16,6 +16,7 @@ pub mod load;
 mod node_states;
 mod nodes;
 pub mod placement;
+mod replicas;
 mod requests;
 pub(crate) mod state;
 mod storing;
@@ -211,7 +212,11 @@ impl Catalogue {
 
     fn alter_topic(&mut self, alter: &AlterTopic, changes: &mut Changes) -> Result<CommandOutcome, Rejection> {
         let (info, settings) = self.topics.check_alter(alter)?;
-        let altered = info.with_settings(settings, self.level)?;
+        let mut altered = info.with_settings(settings, self.level)?;
+        if alter.replicas != 0 {
+            self.check_replicas(info, alter.replicas)?;
+            altered.replicas = alter.replicas;
+        }
         self.check_store(&altered.settings)?;
         let topic = altered.topic;
         self.topics.replace(altered, changes);

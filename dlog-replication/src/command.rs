@@ -294,7 +294,7 @@ pub struct AddPartitions {
     pub assignment: Vec<NodeSet>,
 }
 
-/// Changes settings of a topic. All other settings stay as they are.
+/// Changes settings of a topic, its number of replicas, or both. All else stays as it is.
 #[derive(Clone, PartialEq, prost::Message)]
 pub struct AlterTopic {
     /// The name.
@@ -312,6 +312,9 @@ pub struct AlterTopic {
     /// As in [`DeleteTopic`].
     #[prost(uint64, tag = "5")]
     pub topic: u64,
+    /// If not 0, the new number of replicas of each partition. Level 4.
+    #[prost(uint32, tag = "6")]
+    pub replicas: u32,
 }
 
 /// Allocates a block of unique producer ids.

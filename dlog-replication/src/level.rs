@@ -30,6 +30,7 @@
 //! - entries of a partition's log that hold the bound of `retention.discard=new`
 //! - all other topic settings, and values beyond dlog's limits
 //! - partitions on nodes that the client chose: [`CreateTopic::assignment`](crate::command::CreateTopic)
+//! - another number of replicas: [`AlterTopic::replicas`](crate::command::AlterTopic)
 
 use crate::command::CommandBody;
 use crate::settings::level_of;
@@ -48,6 +49,8 @@ pub const LEVEL_OF_COMPACTION: u32 = 4;
 pub const LEVEL_OF_TRANSACTIONS: u32 = 4;
 /// The level from which topics may be tiered.
 pub const LEVEL_OF_TIERING: u32 = 4;
+/// The level from which a topic's number of replicas may change.
+pub const LEVEL_OF_RESIZING: u32 = 4;
 
 impl CommandBody {
     /// The level that the catalogue must have before such a command may be proposed.
@@ -56,6 +59,7 @@ impl CommandBody {
             CommandBody::AdmitNode(_) | CommandBody::SetNodeState(_) | CommandBody::Rearrange(_) => 1,
             CommandBody::CreateTopic(create) if !create.assignment.is_empty() => 4,
             CommandBody::AddPartitions(add) if !add.assignment.is_empty() => 4,
+            CommandBody::AlterTopic(alter) if alter.replicas != 0 => LEVEL_OF_RESIZING,
             CommandBody::CreateTopic(create) => {
                 level_of(create.settings.as_ref(), &[]).max(if create.avoid.is_empty() { 0 } else { 2 })
             }

@@ -1,19 +1,21 @@
 //! The planner: moves replicas and leaderships when nodes join, leave or are lost.
 //!
-//! First it moves replicas off nodes that are removed or being decommissioned, one replica of a
-//! partition at a time, and removes decommissioned nodes without replicas. Then it moves replicas
-//! and leaderships from nodes with many to nodes with few, except where an operator has placed
-//! them. Every step is a command with the intent on which it is based, so the catalogue refuses a
-//! late one. A new replica is first added as a learner, so the log keeps its quorum all the time.
+//! First it removes surplus replicas, and moves replicas off nodes that are removed or being
+//! decommissioned, one replica of a partition at a time. It removes decommissioned nodes without
+//! replicas, and adds the replicas that partitions lack. Then it moves replicas and leaderships from
+//! nodes with many to nodes with few, except where an operator has placed them. Every step is a
+//! command with the intent on which it is based, so the catalogue refuses a late one. A new replica
+//! is first added as a learner, so the log keeps its quorum all the time.
 
 mod destination;
 mod forecast;
+mod resize;
 mod spread;
 
-pub use forecast::{Forecast, Move, forecast};
+pub use forecast::{Forecast, Move, destined, forecast};
 
 use crate::catalogue::load::Load;
-use crate::catalogue::{Catalogue, PartitionInfo, REPLICAS_DEFAULT};
+use crate::catalogue::{Catalogue, PartitionInfo};
 use crate::command::{CommandBody, Rearrange, SetNodeState};
 use crate::node_state::NodeState;
 use destination::Destinations;
@@ -65,8 +67,7 @@ impl Seen {
 pub fn next_steps(catalogue: &Catalogue, seen: &Seen) -> Vec<CommandBody> {
     let mut steps = let_go(catalogue);
     let mut planner = Planner::new(catalogue, seen, MOVES_AT_ONCE);
-    planner.replace();
-    planner.grow();
+    planner.mend();
     if planner.steps.is_empty() && planner.under_way == 0 {
         planner.spread();
     }
@@ -118,11 +119,24 @@ impl<'a> Planner<'a> {
         }
     }
 
+    /// Plans all steps that are needed, as opposed to those that only balance the load. A surplus
+    /// replica needs no replacement, and a lost one is more urgent than an additional one.
+    fn mend(&mut self) {
+        self.shrink();
+        self.replace();
+        self.grow();
+    }
+
+    /// Whether a change of this partition would exceed the number of moves at the same time.
+    fn must_wait(&self, partition: &PartitionInfo) -> bool {
+        partition.is_confirmed() && self.under_way >= self.at_once
+    }
+
     /// Replaces replicas on removed nodes first, then those on nodes that are being decommissioned.
     fn replace(&mut self) {
         for state in [NodeState::Removed, NodeState::Decommissioning] {
             for partition in self.catalogue.partitions() {
-                let waits = partition.is_confirmed() && self.under_way >= self.at_once;
+                let waits = self.must_wait(partition);
                 if waits || self.touched.contains(&partition.log) || !self.seen.led.contains_key(&partition.log) {
                     continue;
                 }
@@ -135,27 +149,9 @@ impl<'a> Planner<'a> {
                 {
                     // The number of a coordinator log's replicas follows the number of nodes, so
                     // the replica can go without a replacement.
-                    self.drop_replica(partition, leaver);
+                    let stay = partition.intended.iter().filter(|replica| **replica != leaver);
+                    self.resize(partition, stay.map(|replica| replica.node()).collect());
                 }
-            }
-        }
-    }
-
-    /// Adds replicas to the coordinators' logs as the cluster grows. Otherwise a cluster that began
-    /// with one node would keep the state of all consumer groups on that node alone.
-    fn grow(&mut self) {
-        let wanted = self.destinations.nodes().len().min(REPLICAS_DEFAULT as usize);
-        for partition in self.catalogue.partitions().filter(|partition| partition.log.kind() == LogKind::Coordinator) {
-            let is_free = partition.is_confirmed() && !partition.chosen && !self.touched.contains(&partition.log);
-            let is_small = partition.intended.len() < wanted && self.seen.led.contains_key(&partition.log);
-            if self.under_way >= self.at_once || !is_free || !is_small {
-                continue;
-            }
-            if let Some(node) = self.destinations.best(partition, None, &self.load) {
-                let nodes = partition.intended.iter().map(|replica| replica.node()).chain([node]).collect();
-                self.load.take(node);
-                self.under_way += 1;
-                self.arrange(partition, nodes, partition.preferred.node());
             }
         }
     }
@@ -188,15 +184,6 @@ impl<'a> Planner<'a> {
         };
         self.load.exchange(leaver.node(), destination);
         self.under_way += usize::from(partition.is_confirmed());
-        self.arrange(partition, nodes, leader);
-    }
-
-    /// Removes a replica of a partition without a replacement.
-    fn drop_replica(&mut self, partition: &PartitionInfo, leaver: ReplicaId) {
-        let nodes: Vec<NodeId> =
-            partition.intended.iter().filter(|replica| **replica != leaver).map(|replica| replica.node()).collect();
-        let leader = if partition.preferred == leaver { nodes[0] } else { partition.preferred.node() };
-        self.under_way += 1;
         self.arrange(partition, nodes, leader);
     }
 

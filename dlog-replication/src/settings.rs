@@ -120,6 +120,14 @@ impl TopicSettings {
         Ok(settings)
     }
 
+    /// Checks that a topic with this many replicas gives the guarantees that these settings ask for.
+    ///
+    /// # Errors
+    /// [`SettingError::Guarantee`] for the first setting that asks for more.
+    pub fn check_guarantees(&self, replicas: u32) -> Result<(), SettingError> {
+        self.all_own().try_for_each(|(setting, value)| check_guarantee(setting, &value, replicas))
+    }
+
     /// These settings after a change.
     ///
     /// # Errors

@@ -1,7 +1,7 @@
 //! What the tests of this crate share: clusters that are quick to make.
 
 use crate::catalogue::Catalogue;
-use crate::command::{AdmitNode, Command, CommandBody, CommandId, CreateTopic, DeleteTopic, RegisterNode};
+use crate::command::{AdmitNode, AlterTopic, Command, CommandBody, CommandId, CreateTopic, DeleteTopic, RegisterNode};
 use crate::outcome::CommandOutcome;
 use dlog_core::LogIndex;
 
@@ -41,6 +41,10 @@ pub(crate) fn create(name: &str, partitions: u32, replicas: u32) -> CreateTopic 
 
 pub(crate) fn delete(name: &str) -> DeleteTopic {
     DeleteTopic { name: name.to_owned(), ..DeleteTopic::default() }
+}
+
+pub(crate) fn change_replicas(name: &str, replicas: u32) -> CommandBody {
+    CommandBody::AlterTopic(AlterTopic { name: name.to_owned(), replicas, ..AlterTopic::default() })
 }
 
 /// A catalogue with nodes 1 to the number of racks, each in its rack (none if empty).

@@ -43,6 +43,11 @@ impl Load {
         *self.replicas.entry(node).or_default() += 1;
     }
 
+    /// Removes one replica from a node.
+    pub fn give_up(&mut self, node: NodeId) {
+        self.replicas.entry(node).and_modify(|count| *count = count.saturating_sub(1));
+    }
+
     /// Moves one replica from one node to another.
     pub fn exchange(&mut self, leaves: NodeId, comes: NodeId) {
         shift(&mut self.replicas, leaves, comes);

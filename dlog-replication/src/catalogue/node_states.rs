@@ -84,7 +84,8 @@ impl Catalogue {
         match self.topics.iter().filter(is_chosen).find(|topic| topic.replicas as usize > stay) {
             None => Ok(()),
             Some(topic) => refuse(format!(
-                "without node {name} there are {stay} nodes for replicas, and topic {} has {}; start another node first",
+                "without node {name} there are {stay} nodes for replicas, and topic {} has {}; start another node \
+                 first, or lower that number with `dlog topic alter --replicas`",
                 topic.name, topic.replicas
             )),
         }

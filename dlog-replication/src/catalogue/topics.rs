@@ -34,7 +34,8 @@ pub struct TopicInfo {
     /// Unique in the namespace.
     pub name: TopicName,
     pub partitions: u32,
-    /// How many replicas each partition should have.
+    /// How many replicas each partition should have. For the coordinators' topic it is only the
+    /// first number: see [`Catalogue::replicas_wanted`](super::Catalogue::replicas_wanted).
     pub replicas: u32,
     /// The settings that were chosen. All others have their defaults.
     pub settings: TopicSettings,
@@ -337,7 +338,7 @@ impl Topics {
         let settings = alter.settings.clone().unwrap_or_default();
         check_settings(&settings)?;
         let wanted = SettingChanges { settings, defaults: alter.defaults.clone() };
-        if wanted.is_empty() {
+        if wanted.is_empty() && alter.replicas == 0 {
             let message = "no setting to change was given; write --config key=value";
             return Err(Rejection::new(RejectionCode::InvalidArgument, message));
         }

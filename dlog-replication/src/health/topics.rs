@@ -1,8 +1,26 @@
-//! Reasons about topics' settings.
+//! Reasons about topics' settings and their number of replicas.
 
 use super::{Reason, Reasons};
-use crate::catalogue::{Catalogue, TopicInfo};
-use crate::level::LEVEL_OF_COMPACTION;
+use crate::catalogue::{Catalogue, REPLICAS_DEFAULT, TopicInfo};
+use crate::level::{LEVEL_OF_COMPACTION, LEVEL_OF_RESIZING};
+use dlog_core::text;
+
+/// Warnings for topics with one replica, once the cluster has enough nodes to survive the loss of
+/// one. Two nodes aren't enough, since two replicas need both.
+pub(super) fn single_replica(catalogue: &Catalogue) -> Vec<Reason> {
+    if catalogue.replicas_default() < REPLICAS_DEFAULT {
+        return Vec::new();
+    }
+    let first = if catalogue.level() < LEVEL_OF_RESIZING { "finish the upgrade, then: " } else { "" };
+    let flags = format!("--replicas {REPLICAS_DEFAULT} --wait");
+    let mut warnings = Reasons::default();
+    for info in catalogue.topics().filter(|info| catalogue.replicas_wanted(info) == 1) {
+        let detail = "it has one replica: a partition stops with its node, and is lost with that node's disk";
+        let next = format!("{first}{}", text::command("dlog topic alter", &[info.name.as_str()], &flags));
+        warnings.add(Reason::new("topic_single_replica", info.name.as_str(), detail, next));
+    }
+    warnings.finish()
+}
 
 /// Warnings for topics whose compaction waits for an upgrade to be finished. If retention doesn't
 /// delete records either, the disk fills up.
@@ -20,4 +38,28 @@ pub(super) fn not_compacted(catalogue: &Catalogue) -> Vec<Reason> {
         warnings.add(Reason::new("topic_not_compacted", info.name.as_str(), detail, next));
     }
     warnings.finish()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::command::{CommandBody, CreateCoordinators, RaiseLevel};
+    use crate::support_tests::{apply, change_replicas, cluster, create_topic, register};
+
+    #[test]
+    fn a_cluster_that_grew_names_its_topics_with_one_replica() {
+        let mut catalogue = cluster(&[""]);
+        create_topic(&mut catalogue, "a", 2, 0);
+        apply(&mut catalogue, CommandBody::CreateCoordinators(CreateCoordinators {}));
+        let told = |catalogue: &Catalogue| Vec::from_iter(single_replica(catalogue).into_iter().map(|one| one.next));
+        for node in 2..=3 {
+            assert!(told(&catalogue).is_empty(), "no more replicas would help");
+            apply(&mut catalogue, CommandBody::RegisterNode(register(node, "")));
+        }
+        assert_eq!(told(&catalogue), ["finish the upgrade, then: dlog topic alter a --replicas 3 --wait"]);
+        apply(&mut catalogue, CommandBody::RaiseLevel(RaiseLevel { level: LEVEL_OF_RESIZING }));
+        assert_eq!(told(&catalogue), ["dlog topic alter a --replicas 3 --wait"]);
+        apply(&mut catalogue, change_replicas("a", 3));
+        assert!(told(&catalogue).is_empty());
+    }
 }

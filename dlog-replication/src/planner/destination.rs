@@ -5,7 +5,7 @@ use crate::catalogue::load::Load;
 use crate::catalogue::placement::copysets;
 use crate::catalogue::{Catalogue, PartitionInfo};
 use dlog_core::{NodeId, ReplicaId};
-use std::cell::RefCell;
+use std::cell::{RefCell, RefMut};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The nodes that answer and accept replicas.
@@ -33,10 +33,34 @@ impl<'a> Destinations<'a> {
         let stay: Vec<NodeId> =
             partition.intended.iter().filter(|other| Some(**other) != leaver).map(|other| other.node()).collect();
         let free = self.nodes.iter().copied().filter(|node| partition.replica_on(*node).is_none());
+        self.best_beside(&stay, free, load)
+    }
+
+    fn best_beside(&self, stay: &[NodeId], free: impl Iterator<Item = NodeId>, load: &Load) -> Option<NodeId> {
         free.min_by_key(|node| {
             let set: Vec<NodeId> = stay.iter().copied().chain([*node]).collect();
             (self.shared_racks(&set), load.replicas(*node), !self.is_copyset(set), *node)
         })
+    }
+
+    /// The nodes of a partition and further ones, `count` in all; `None` if there are too few. It
+    /// is a copyset if one has the partition's nodes, unless other nodes share fewer racks.
+    pub(super) fn extended(&self, partition: &PartitionInfo, count: usize, load: &Load) -> Option<Vec<NodeId>> {
+        let stay: Vec<NodeId> = partition.intended.iter().map(|replica| replica.node()).collect();
+        let mut picked = stay.clone();
+        while picked.len() < count {
+            let free = self.nodes.iter().copied().filter(|node| !picked.contains(node));
+            let best = self.best_beside(&picked, free, load)?;
+            picked.push(best);
+        }
+        let fits = |set: &&Vec<NodeId>| {
+            stay.iter().all(|node| set.contains(node))
+                && set.iter().all(|node| stay.contains(node) || self.nodes.contains(node))
+                && self.shared_racks(set) <= self.shared_racks(&picked)
+        };
+        let carried = |set: &&Vec<NodeId>| set.iter().map(|node| load.replicas(*node)).sum::<u64>();
+        let copyset = self.copysets_of(count).iter().filter(fits).min_by_key(carried).cloned();
+        Some(copyset.unwrap_or(picked))
     }
 
     /// How many pairs of these nodes share a rack.
@@ -48,11 +72,12 @@ impl<'a> Destinations<'a> {
 
     /// Whether these nodes are one of the copysets, from which new partitions get their nodes.
     pub(super) fn is_copyset(&self, mut set: Vec<NodeId>) -> bool {
-        let mut drawn = self.copysets.borrow_mut();
-        let sets = drawn
-            .entry(set.len())
-            .or_insert_with(|| copysets(self.catalogue, set.len() as u32).sets().iter().cloned().collect());
         set.sort_unstable();
-        sets.contains(&set)
+        self.copysets_of(set.len()).contains(&set)
+    }
+
+    fn copysets_of(&self, count: usize) -> RefMut<'_, BTreeSet<Vec<NodeId>>> {
+        let generate = || copysets(self.catalogue, count as u32).sets().iter().cloned().collect();
+        RefMut::map(self.copysets.borrow_mut(), |drawn| drawn.entry(count).or_insert_with(generate))
     }
 }

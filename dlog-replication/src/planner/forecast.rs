@@ -1,5 +1,5 @@
-//! Forecasts the moves of replicas from nodes that leave or are lost, by applying the planner's
-//! steps to a copy of the catalogue.
+//! Forecasts the moves of replicas from nodes that leave or are lost, and the replicas of a topic
+//! that gets more or fewer, by applying the planner's steps to a copy of the catalogue.
 
 use super::{Planner, Seen};
 use crate::catalogue::{Catalogue, PartitionInfo};
@@ -36,33 +36,47 @@ impl Forecast {
 /// Forecasts the moves of all replicas that have to leave their nodes. In `catalogue`, the nodes
 /// must already have the states that are planned for them.
 pub fn forecast(mut catalogue: Catalogue, seen: &Seen) -> Forecast {
+    let mut moves = play_all(&mut catalogue, seen);
+    let leaves = |partition: &PartitionInfo| -> Vec<Move> {
+        let stuck = partition.intended.iter().map(|replica| replica.node());
+        let stuck = stuck.filter(|node| !catalogue.takes_replicas(*node));
+        stuck.map(|from| waiting(partition, from, seen)).collect()
+    };
+    moves.extend(catalogue.partitions().flat_map(leaves));
+    Forecast { moves }
+}
+
+/// The catalogue once the planner has taken all steps that are needed and possible now. A partition
+/// that has no leader or too few nodes keeps its replicas.
+pub fn destined(mut catalogue: Catalogue, seen: &Seen) -> Catalogue {
+    play_all(&mut catalogue, seen);
+    catalogue
+}
+
+/// Applies and completes steps until none is left. Returns the moves among them.
+fn play_all(catalogue: &mut Catalogue, seen: &Seen) -> Vec<Move> {
     let mut seen = seen.clone();
     let mut moves = Vec::new();
     // Running moves are completed first.
     let under_way = catalogue.partitions().filter(|partition| !partition.is_confirmed());
     for place in under_way.map(|partition| (partition.topic, partition.index)).collect::<Vec<_>>() {
-        arrive(&mut catalogue, &mut seen, place);
+        arrive(catalogue, &mut seen, place);
     }
+    let newest_intent = |catalogue: &Catalogue| catalogue.partitions().map(|partition| partition.intent).max();
     loop {
-        let mut planner = Planner::new(&catalogue, &seen, usize::MAX);
-        planner.replace();
+        let before = newest_intent(catalogue);
+        let mut planner = Planner::new(catalogue, &seen, usize::MAX);
+        planner.mend();
         let steps = planner.steps;
-        let before = moves.len();
         for step in steps {
-            moves.extend(play(&mut catalogue, &mut seen, step));
+            moves.extend(play(catalogue, &mut seen, step));
         }
-        // Each round moves replicas from nodes that accept none to nodes that do, so the loop ends.
-        if moves.len() == before {
-            break;
+        // Each new intent takes a replica off a node that accepts none, or gives a partition its
+        // number of replicas, so the loop ends.
+        if newest_intent(catalogue) == before {
+            return moves;
         }
     }
-    let leaves = |partition: &PartitionInfo| -> Vec<Move> {
-        let stuck = partition.intended.iter().map(|replica| replica.node());
-        let stuck = stuck.filter(|node| !catalogue.takes_replicas(*node));
-        stuck.map(|from| waiting(partition, from, &seen)).collect()
-    };
-    moves.extend(catalogue.partitions().flat_map(leaves));
-    Forecast { moves }
 }
 
 fn waiting(partition: &PartitionInfo, from: NodeId, seen: &Seen) -> Move {
@@ -74,8 +88,8 @@ fn bytes_of(seen: &Seen, log: LogId) -> u64 {
     seen.led.get(&log).map_or(0, |led| led.bytes)
 }
 
-/// Applies one step, and completes it at once. Returns the move; `None` if a replica is only
-/// removed.
+/// Applies one step, and completes it at once. Returns the move; `None` if replicas are only added
+/// or removed.
 fn play(catalogue: &mut Catalogue, seen: &mut Seen, step: Rearrange) -> Option<Move> {
     let place = (TopicId(step.topic), PartitionIndex(step.partition));
     let before = catalogue.partition(place.0, place.1)?.clone();

@@ -1,6 +1,8 @@
 //! The planner on clusters that nodes leave and come to: each step is small and safe, and the steps
 //! come to an end.
 
+mod resizing;
+
 use super::*;
 use crate::bootstrap::BootstrapSet;
 use crate::command::{ConfirmReplicas, CreateCoordinators, SetReplicas};
@@ -94,17 +96,23 @@ fn settle(catalogue: &mut Catalogue, down: &[u32]) -> usize {
     }
 }
 
-/// A step changes at most one replica for another, on a node that answers and takes it.
+/// A step gives a partition its number of replicas, or changes at most one replica for another. New
+/// replicas are on nodes that answer and take them.
 fn check(catalogue: &Catalogue, seen: &Seen, step: &CommandBody) {
     let CommandBody::Rearrange(step) = step else { return };
     let info =
         catalogue.partition(dlog_core::TopicId(step.topic), dlog_core::PartitionIndex(step.partition)).expect("known");
     let before: BTreeSet<NodeId> = info.intended.iter().map(|replica| replica.node()).collect();
     let after: BTreeSet<NodeId> = step.nodes.iter().copied().map(NodeId).collect();
-    assert!(before.len() == after.len() || info.log.has_state(), "no topic gets fewer replicas");
     let comes: Vec<&NodeId> = after.difference(&before).collect();
-    assert!(comes.len() <= 1 && comes.iter().all(|node| seen.alive.contains(node)), "{before:?} to {after:?}");
-    assert!(comes.iter().all(|node| catalogue.takes_replicas(**node)));
+    assert!(comes.iter().all(|node| seen.alive.contains(node) && catalogue.takes_replicas(**node)), "{after:?}");
+    if before.len() != after.len() {
+        let wanted = catalogue.replicas_wanted(catalogue.topic(info.topic).expect("known"));
+        assert!(after.len() == wanted as usize || info.log.has_state(), "{before:?} to {after:?}");
+        assert!(before.is_subset(&after) || after.is_subset(&before), "{before:?} to {after:?}");
+        return;
+    }
+    assert!(comes.len() <= 1, "{before:?} to {after:?}");
     let leaves = before.difference(&after).find(|node| catalogue.takes_replicas(**node) && !seen.away.contains(node));
     if leaves.is_some() {
         assert!(info.intended.iter().all(|replica| seen.led[&info.log].in_sync.contains(replica)), "it wasn't needed");

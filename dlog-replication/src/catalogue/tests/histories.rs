@@ -47,6 +47,7 @@ fn any_body() -> impl Strategy<Value = CommandBody> {
             let defaults = default.map(|at| names[at].to_owned()).into_iter().collect();
             CommandBody::AlterTopic(AlterTopic { name, settings, topic, defaults, ..AlterTopic::default() })
         }),
+        1 => (name(), 0u32..11).prop_map(|(name, replicas)| crate::support_tests::change_replicas(&name, replicas)),
         1 => (0u32..2000).prop_map(|count| CommandBody::AllocateProducerIds(AllocateProducerIds { count })),
         1 => (0u64..4, 0u32..4, 0u32..6).prop_map(|(topic, partition, node)| {
             CommandBody::PreferLeader(PreferLeader { topic, partition, node })
