@@ -1,6 +1,6 @@
-//! Changes to a topic's settings and partitions, its deletion, and the transfer of a partition's
-//! leadership. Each request has a unique id, so the cluster applies it once, however often the
-//! client sends it.
+//! Changes to a topic's settings, partitions and replicas, its deletion, and the transfer of a
+//! partition's leadership. Each request has a unique id, so the cluster applies it once, however
+//! often the client sends it.
 
 use super::{Admin, tiering, topic_name};
 use crate::backoff::random_seed;
@@ -8,7 +8,8 @@ use crate::client::Retry;
 use crate::connection::Connection;
 use crate::error::Error;
 use bytes::Bytes;
-use dlog_core::TopicId;
+use dlog_core::error::Stage;
+use dlog_core::{ErrorCode, TopicId};
 use dlog_protocol::{TopicRef, services, v1};
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -68,6 +69,38 @@ impl Admin {
         let answer = ask!(self, "adding partitions", Retry::Always, admin_client.add_partitions(request));
         self.client.view().forget_topic(&topic_name(name)?);
         answer
+    }
+
+    /// Changes the number of replicas of each partition of a topic, which stays in use. Returns the
+    /// plan when the number is stored; [`Admin::list_partitions`] shows the progress.
+    ///
+    /// The settings in `config`, usually none, change in the same step, as with
+    /// [`Admin::alter_topic`]. That is for `min.insync.replicas`, which must fit the new number.
+    ///
+    /// # Errors
+    /// `unknown_topic`; `invalid_argument` if the cluster has too few nodes or a setting doesn't
+    /// fit; `unsafe_refused` if too few nodes answer for more replicas, or if there are to be fewer
+    /// while one is damaged; `no_leader`; `unsupported` if the cluster's upgrade isn't finished;
+    /// `timeout`.
+    pub async fn change_replicas(
+        &self,
+        name: &str,
+        replicas: u32,
+        config: BTreeMap<String, String>,
+        dry_run: bool,
+    ) -> Result<v1::ChangeReplicasResponse, Error> {
+        let topic = Some(selector(self.topic_now(name).await?));
+        let retry = tiering::retry_for(&config);
+        let request = v1::ChangeReplicasRequest { topic, replicas, config, dry_run, request_id: Some(request_id()) };
+        let answer = ask!(self, "changing the number of replicas", retry, admin_client.change_replicas(request));
+        answer.map_err(|error| match (error.code(), error.detail().stage) {
+            (ErrorCode::Unsupported, Stage::Connection) => {
+                let text = "a node runs a version that can't change the number of replicas: restart every node with \
+                    the new one, then run `dlog cluster finish-upgrade`";
+                Error::rejected(ErrorCode::Unsupported, text)
+            }
+            _ => error,
+        })
     }
 
     /// Chooses the preferred leader of a partition. The current leader hands its leadership over.

@@ -71,7 +71,8 @@ pub fn describe(catalogue: &Catalogue, body: &CommandBody) -> String {
         CommandBody::DeleteTopic(delete) => format!("delete topic {}", delete.name),
         CommandBody::AlterTopic(alter) => {
             let defaults: String = alter.defaults.iter().map(|key| format!(" {key}=(default)")).collect();
-            format!("alter topic {}{}{defaults}", alter.name, settings(alter.settings.as_ref()))
+            let replicas = if alter.replicas == 0 { String::new() } else { format!(" to {} replicas", alter.replicas) };
+            format!("alter topic {}{replicas}{}{defaults}", alter.name, settings(alter.settings.as_ref()))
         }
         CommandBody::AddPartitions(add) => format!("alter topic {} to {} partitions", add.name, add.partitions),
         CommandBody::PreferLeader(prefer) => {

@@ -47,11 +47,12 @@ impl ClusterSnapshot {
     }
 
     fn summary(&self, info: &TopicInfo) -> TopicSummary {
+        let replicas = self.catalogue.replicas_wanted(info);
         let mut topic = TopicSummary {
             name: info.name.to_string(),
             id: info.topic.0,
             partitions: info.partitions,
-            replicas: info.replicas,
+            replicas,
             records: Some(0),
             ..TopicSummary::default()
         };
@@ -61,7 +62,7 @@ impl ClusterSnapshot {
             topic.bytes += best.map_or(0, |replica| replica.bytes);
             topic.records = topic.records.zip(best).map(|(sum, replica)| sum.saturating_add(records(replica)));
             topic.without_leader += u32::from(leader.is_none());
-            topic.under_replicated += u32::from(leader.is_none_or(|led| led.in_sync.len() < info.replicas as usize));
+            topic.under_replicated += u32::from(leader.is_none_or(|led| led.in_sync.len() < replicas as usize));
         }
         topic
     }

@@ -64,6 +64,13 @@ impl Admin for AdminService {
         respond(&self.context, admin::add_partitions(&self.context, &caller(&request), request.into_inner()).await)
     }
 
+    async fn change_replicas(
+        &self,
+        request: Request<v1::ChangeReplicasRequest>,
+    ) -> Result<Response<v1::ChangeReplicasResponse>, Status> {
+        respond(&self.context, admin::change_replicas(&self.context, &caller(&request), request.into_inner()).await)
+    }
+
     async fn trim_partition(
         &self,
         request: Request<v1::TrimPartitionRequest>,

@@ -3,7 +3,6 @@
 use super::errors::KafkaError;
 use dlog_core::TopicName;
 use dlog_node::api::NodeContext;
-use dlog_node::api::admin::create::replicas_default;
 use dlog_replication::TopicSettings;
 use dlog_replication::catalogue::TopicInfo;
 use dlog_replication::settings::{MIN_IN_SYNC, SETTINGS, Setting, SettingError, Values};
@@ -115,7 +114,7 @@ pub fn of_topic(info: &TopicInfo) -> Vec<Config> {
 /// The settings of a node that Kafka's tools read.
 pub fn of_node(context: &NodeContext) -> Vec<Config> {
     let auto_create = context.config().auto_create_topics;
-    let replicas = replicas_default(&context.catalogue());
+    let replicas = context.catalogue().replicas_default();
     let default = |setting: &Setting| {
         let default = fixed(setting.broker_name?, default_of(setting, replicas), kind_of(setting));
         let meaning = || format!("The default of the topic setting {}.", setting.kafka_name);

@@ -4,8 +4,8 @@
 use super::errors::KafkaError;
 use super::metadata::{broker_id, find_partition};
 use super::{Broker, errors};
-use dlog_core::NodeId;
 use dlog_core::error::{ErrorCode, ErrorDetail};
+use dlog_core::{NodeId, text};
 use dlog_node::api::admin::reassign::{Reassignment, reassign};
 use dlog_node::api::cluster::in_sync::replica_nodes;
 use dlog_node::auth::Permission;
@@ -92,9 +92,17 @@ fn check<'a>(
 ) -> Result<Reassignment<'a>, KafkaError> {
     let refused = |error: ResponseError, text: String| Err((error.code(), text));
     let (topic, partition) = find_partition(catalogue, topic, asked.partition_index)?;
+    let replicas = catalogue.replicas_wanted(topic) as usize;
+    let alter = |to: usize| text::command("dlog topic alter", &[topic.name.as_str()], &format!("--replicas {to}"));
     let Some(brokers) = &asked.replicas else {
         if ongoing(partition).is_none() {
             return refused(ResponseError::NoReassignmentInProgress, "the partition isn't being moved".into());
+        }
+        // The planner would only begin again.
+        if partition.confirmed.len() != replicas {
+            let back = alter(partition.confirmed.len());
+            let text = format!("the topic's replication factor is changing to {replicas}; `{back}` takes that back");
+            return refused(ResponseError::InvalidReplicationFactor, text);
         }
         return Ok(Reassignment { partition, nodes: partition.confirmed.iter().map(|old| old.node()).collect() });
     };
@@ -112,9 +120,12 @@ fn check<'a>(
     if nodes.is_empty() {
         return refused(ResponseError::InvalidReplicaAssignment, "the list of replicas is empty".into());
     }
-    if nodes.len() != topic.replicas as usize {
-        let (has, listed) = (topic.replicas, nodes.len());
-        let text = format!("a topic's replication factor can't be changed: list {has} nodes, not {listed}");
+    if nodes.len() != replicas {
+        let text = format!(
+            "a reassignment can't change the replication factor: list {replicas} nodes, or change it for the whole \
+             topic with `{}`",
+            alter(nodes.len())
+        );
         return refused(ResponseError::InvalidReplicationFactor, text);
     }
     Ok(Reassignment { partition, nodes })
@@ -175,7 +186,7 @@ fn ongoing(partition: &PartitionInfo) -> Option<OngoingPartitionReassignment> {
 mod tests {
     use super::*;
     use dlog_node::testing::{apply, catalogue};
-    use dlog_replication::command::CreateTopic;
+    use dlog_replication::command::{AlterTopic, CreateTopic};
     use dlog_replication::{CommandBody, SetReplicas};
 
     #[test]
@@ -204,5 +215,19 @@ mod tests {
 
         apply(&mut known, set(old));
         assert_eq!(ongoing(&partition(&known)), None);
+    }
+
+    #[test]
+    fn another_replication_factor_is_left_to_the_command() {
+        let mut known = catalogue();
+        let refusal = |known: &Catalogue, nodes: Option<Vec<BrokerId>>| {
+            let asked = ReassignablePartition::default().with_replicas(nodes);
+            check(known, "a", &asked).map(drop).expect_err("refused").1
+        };
+        assert!(refusal(&known, Some(vec![BrokerId(1)])).ends_with("`dlog topic alter a --replicas 1`"));
+        apply(&mut known, CommandBody::AlterTopic(AlterTopic { name: "a".into(), replicas: 1, ..Default::default() }));
+        let topic = known.topic_by_name("a").expect("created").topic.0;
+        apply(&mut known, CommandBody::SetReplicas(SetReplicas { topic, nodes: vec![1], ..Default::default() }));
+        assert!(refusal(&known, None).ends_with("`dlog topic alter a --replicas 3` takes that back"));
     }
 }

@@ -2,6 +2,7 @@
 
 mod alter;
 mod compact;
+mod replicas;
 mod trim;
 
 use super::args::{Confirm, ShowArgs};
@@ -25,7 +26,7 @@ pub enum TopicCommand {
     List(ShowArgs),
     /// Show topics with their settings and partitions
     Describe(DescribeArgs),
-    /// Change the settings of topics, or add partitions
+    /// Change the settings of topics or their number of replicas, or add partitions
     Alter(alter::AlterArgs),
     /// Permanently delete the oldest records of a topic
     Trim(trim::TrimArgs),

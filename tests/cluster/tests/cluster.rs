@@ -2,6 +2,7 @@
 //! dlog-cluster-tests seed`.
 
 mod backup;
+mod bundle;
 mod changes;
 mod cli_verbs;
 mod clocks;
@@ -44,6 +45,7 @@ mod places;
 mod produce_input;
 mod put_back;
 mod quiet;
+mod replicas;
 mod retention;
 mod sealed_library;
 mod security;

@@ -70,6 +70,24 @@ impl Cluster for Node {
         Err(Status::unimplemented("not needed"))
     }
 
+    async fn diagnose(&self, _request: Request<v1::DiagnoseRequest>) -> Result<Response<v1::DiagnoseResponse>, Status> {
+        Err(Status::unimplemented("not needed"))
+    }
+
+    async fn local_topics(
+        &self,
+        _request: Request<v1::LocalTopicsRequest>,
+    ) -> Result<Response<v1::LocalTopicsResponse>, Status> {
+        Err(Status::unimplemented("not needed"))
+    }
+
+    async fn local_positions(
+        &self,
+        _request: Request<v1::LocalPositionsRequest>,
+    ) -> Result<Response<v1::LocalPositionsResponse>, Status> {
+        Err(Status::unimplemented("not needed"))
+    }
+
     async fn node_stats(
         &self,
         _request: Request<v1::NodeStatsRequest>,
@@ -137,6 +155,13 @@ impl Admin for Node {
         &self,
         _request: Request<v1::AddPartitionsRequest>,
     ) -> Result<Response<v1::AddPartitionsResponse>, Status> {
+        Err(Status::unimplemented("not needed"))
+    }
+
+    async fn change_replicas(
+        &self,
+        _request: Request<v1::ChangeReplicasRequest>,
+    ) -> Result<Response<v1::ChangeReplicasResponse>, Status> {
         Err(Status::unimplemented("not needed"))
     }
 

@@ -11,7 +11,7 @@ use crate::state::view::ClusterView;
 use dlog_core::error::{ErrorCode, ErrorDetail};
 use dlog_core::{TopicId, TopicName};
 use dlog_protocol::v1::{CreateTopicRequest, CreateTopicResponse, NodeReportRequest, Placement};
-use dlog_replication::catalogue::{PartitionInfo, REPLICAS_DEFAULT, TopicInfo};
+use dlog_replication::catalogue::{PartitionInfo, TopicInfo};
 use dlog_replication::command::{CreateTopic, NodeSet};
 use dlog_replication::{Catalogue, CommandBody, CommandOutcome, TopicSettings};
 use std::sync::Arc;
@@ -79,15 +79,10 @@ pub async fn create_all(
     outcomes.into_iter().map(|outcome| outcome.map(created)).collect()
 }
 
-/// The number of replicas of a topic whose request gives none.
-pub fn replicas_default(catalogue: &Catalogue) -> u32 {
-    (catalogue.nodes().filter(|info| info.takes_replicas()).count() as u32).clamp(1, REPLICAS_DEFAULT)
-}
-
 fn prepare(catalogue: &Catalogue, caller: &Caller, NewTopic { request, assignment }: NewTopic) -> Prepared {
     caller.may(Permission::topic(Operation::Create, &request.name))?;
     let id = request_id(request.request_id.as_deref())?;
-    let replicas = if request.replicas == 0 { replicas_default(catalogue) } else { request.replicas };
+    let replicas = if request.replicas == 0 { catalogue.replicas_default() } else { request.replicas };
     let settings = TopicSettings::requested(&request.config, replicas, catalogue.level()).map_err(refuse_setting)?;
     let create = CreateTopic {
         name: request.name,

@@ -89,7 +89,8 @@ pub async fn list_partitions(
     for topic in topics {
         let mut found: Vec<&PartitionInfo> = catalogue.partitions_of(topic.topic).collect();
         found.retain(|info| !request.moving || !info.is_confirmed());
-        found.retain(|info| !request.troubled || view.in_sync(info.log) < topic.replicas as usize);
+        let replicas = catalogue.replicas_wanted(topic) as usize;
+        found.retain(|info| !request.troubled || view.in_sync(info.log) < replicas);
         let page = found.iter().copied().skip(request.skip.saturating_sub(answer.total) as usize).take(room);
         answer.total += found.len() as u32;
         if page.len() > 0 {

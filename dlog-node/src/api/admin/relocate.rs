@@ -59,11 +59,12 @@ pub async fn relocate(
 fn nodes(catalogue: &Catalogue, topic: &TopicInfo, names: &[String]) -> Result<Vec<NodeId>, ErrorDetail> {
     let nodes: Vec<NodeId> =
         names.iter().map(|name| Ok(lookup::node(catalogue, name)?.node)).collect::<Result<_, ErrorDetail>>()?;
-    if nodes.len() != topic.replicas as usize {
+    let replicas = catalogue.replicas_wanted(topic);
+    if nodes.len() != replicas as usize {
         return Err(invalid_argument(format!(
-            "topic {} has {} replicas, so list that many nodes, not {}",
+            "topic {} has {replicas} replicas, so list that many nodes, not {}; `dlog topic alter --replicas` changes \
+             the number",
             topic.name,
-            topic.replicas,
             nodes.len()
         )));
     }

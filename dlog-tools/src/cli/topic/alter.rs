@@ -1,6 +1,6 @@
-//! `dlog topic alter`: changes the settings of topics, or adds partitions.
+//! `dlog topic alter`: changes the settings of topics or their number of replicas, or adds partitions.
 
-use super::{setting, settings};
+use super::{replicas, setting, settings};
 use crate::cli::each::each;
 use crate::cli::{ClientArgs, similar};
 use crate::format::exit::Exit;
@@ -8,7 +8,7 @@ use crate::format::{out, show};
 use anyhow::Context;
 use dlog_client::Client;
 use dlog_core::TopicName;
-use dlog_core::limits::PARTITIONS_PER_TOPIC_MAX;
+use dlog_core::limits::{PARTITIONS_PER_TOPIC_MAX, REPLICAS_PER_PARTITION_MAX};
 use std::collections::{BTreeMap, BTreeSet};
 
 #[derive(clap::Args, Debug)]
@@ -20,16 +20,26 @@ pub struct AlterArgs {
     /// retention.bytes, retention.ms (counted from when a record was appended), retention.discard,
     /// segment.bytes, segment.ms, max.batch.bytes, timestamp.type, cleanup.policy, and all topic
     /// settings of Kafka
-    #[arg(long, value_name = "KEY=VALUE", value_parser = setting, required_unless_present = "partitions")]
+    #[arg(long, value_name = "KEY=VALUE", value_parser = setting)]
+    #[arg(required_unless_present_any = ["partitions", "replicas"])]
     config: Vec<(String, String)>,
     /// New number of partitions, which can only increase. Existing records don't move, so new
     /// records may go to a different partition than earlier records with the same key
     #[arg(long, value_name = "N")]
     #[arg(value_parser = clap::value_parser!(u32).range(1..=i64::from(PARTITIONS_PER_TOPIC_MAX)))]
     partitions: Option<u32>,
+    /// New number of replicas of each partition, higher or lower. The topic stays in use while
+    /// replicas are copied or removed
+    #[arg(long, value_name = "N")]
+    #[arg(value_parser = clap::value_parser!(u32).range(1..=i64::from(REPLICAS_PER_PARTITION_MAX)))]
+    replicas: Option<u32>,
     /// Show what would change, without changing anything
     #[arg(long)]
     dry_run: bool,
+    /// Wait until every partition has the new number of replicas, for at most --timeout (10m by
+    /// default)
+    #[arg(long, requires = "replicas")]
+    wait: bool,
     #[command(flatten)]
     client: ClientArgs,
 }
@@ -37,17 +47,23 @@ pub struct AlterArgs {
 pub async fn alter(args: AlterArgs) -> anyhow::Result<Exit> {
     let config = settings(&args.config)?;
     let client = args.client.connect().await?;
-    each(&args.names, async |name| {
+    let mut resized = Vec::new();
+    let exit = each(&args.names, async |name| {
         let name = name.as_str();
-        if !config.is_empty() {
-            alter_one(&client, name, config.clone(), args.dry_run).await?;
+        if !config.is_empty() || args.replicas.is_some() {
+            alter_one(&client, name, config.clone(), &args).await?;
+            resized.push(name);
         }
         match args.partitions {
             Some(partitions) => add_partitions(&client, name, partitions, args.dry_run).await,
             None => Ok(()),
         }
-    })
-    .await
+    });
+    let exit = exit.await?;
+    if let Some(count) = args.replicas.filter(|_| args.wait && !args.dry_run && !resized.is_empty()) {
+        replicas::wait_for(&client, &args.client, &resized, count).await?;
+    }
+    Ok(exit)
 }
 
 async fn add_partitions(client: &Client, name: &str, partitions: u32, dry_run: bool) -> anyhow::Result<()> {
@@ -66,11 +82,28 @@ async fn add_partitions(client: &Client, name: &str, partitions: u32, dry_run: b
     Ok(())
 }
 
-async fn alter_one(client: &Client, name: &str, config: BTreeMap<String, String>, dry_run: bool) -> anyhow::Result<()> {
+/// Changes the settings and the number of replicas in one step, since each limits the other.
+async fn alter_one(
+    client: &Client,
+    name: &str,
+    config: BTreeMap<String, String>,
+    args: &AlterArgs,
+) -> anyhow::Result<()> {
     let cannot = || format!("can't alter topic {name}");
-    let before = client.admin().describe_topic(name).await;
-    let before = similar::explain(&client.admin(), name, before).await.with_context(cannot)?;
-    let after = client.admin().alter_topic(name, config, dry_run).await.with_context(cannot)?;
+    let (admin, dry_run, has_settings) = (client.admin(), args.dry_run, !config.is_empty());
+    let before = admin.describe_topic(name).await;
+    let before = similar::explain(&admin, name, before).await.with_context(cannot)?;
+    let after = match args.replicas {
+        Some(count) => {
+            let plan = admin.change_replicas(name, count, config, dry_run).await.with_context(cannot)?;
+            replicas::report(name, count, &plan, dry_run)?;
+            plan.config
+        }
+        None => admin.alter_topic(name, config, dry_run).await.with_context(cannot)?,
+    };
+    if !has_settings {
+        return Ok(());
+    }
     let changes = changes(&before.config.into_iter().collect(), &after);
     if dry_run {
         for change in &changes {

@@ -68,6 +68,9 @@ fn new_settings_wait_for_the_upgrade_and_then_survive_either_backup() {
             ran.expect_code(1).expect_says(&[key, "finish-upgrade"]);
         }
     }
+    for node in [0, 2] {
+        at(&cluster, node, &new, "topic alter t --replicas 1").run().expect_code(1).expect_says(&["upgrade"]);
+    }
     assert_eq!(config(&cluster, 0, &old), config(&cluster, 2, &old), "a new node and an old one");
     restore_with(&cluster, &old, &dir.join("mixed-old"));
     restore_with(&cluster, &new, &dir.join("mixed-new"));
