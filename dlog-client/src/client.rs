@@ -444,10 +444,8 @@ impl Client {
         if let Some(address) = error.detail().leader_address.as_ref().filter(|address| !address.is_empty()) {
             let unknown =
                 || NodeInfo { id: leader, name: format!("node {leader}"), address: String::new(), rack: String::new() };
-            let info = view.nodes.entry(leader).or_insert_with(unknown);
-            if info.address.is_empty() {
-                info.address.clone_from(address);
-            }
+            // The leader may have moved, and the node that says this may be at its old address.
+            view.nodes.entry(leader).or_insert_with(unknown).address.clone_from(address);
         }
         if !view.nodes.contains_key(&leader) {
             return false;
@@ -465,9 +463,10 @@ impl Client {
         }
     }
 
-    /// The node of this name; asks the cluster if it isn't known.
+    /// The node of this name; asks the cluster if it isn't known, or may have moved.
     pub(crate) async fn node(&self, name: &str, deadline: Deadline) -> Result<NodeInfo, Error> {
-        if let Some(node) = self.view().node_by_name(name) {
+        let known = self.view().node_by_name(name);
+        if let Some(node) = known.filter(|node| !self.connections().has_failed(&node.address)) {
             return Ok(node);
         }
         self.metadata(v1::MetadataRequest::default(), deadline).await?;

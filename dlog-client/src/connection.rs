@@ -156,6 +156,11 @@ impl Connections {
         self.avoided.lock().unwrap_or_else(PoisonError::into_inner).insert(address.to_owned(), Instant::now());
     }
 
+    /// Whether an address has failed since a connection to it was last opened.
+    pub(crate) fn has_failed(&self, address: &str) -> bool {
+        self.avoided.lock().unwrap_or_else(PoisonError::into_inner).contains_key(address)
+    }
+
     /// When an address last failed, if that was less than [`AVOIDED_FOR`] ago.
     pub(crate) fn avoided_since(&self, address: &str) -> Option<Instant> {
         let avoided = self.avoided.lock().unwrap_or_else(PoisonError::into_inner);

@@ -166,11 +166,18 @@ impl Reader {
 
     /// The replica to ask now: the chosen one, otherwise the next in turn.
     async fn replica(&mut self) -> Result<NodeInfo, Error> {
-        if let Some(node) = &self.node {
-            return Ok(node.clone());
-        }
         let (topic, partition) = (&self.topic, self.partition);
         let within = Deadline::after(self.deadline.remaining(FINDING.min(self.options.timeout)));
+        if let Some(node) = &mut self.node {
+            // The node may have moved. If no other can say so, it is tried where it was.
+            if let Some(since) = self.stale_since.take()
+                && self.client.refresh(&topic.name, false, since, within).await.is_ok()
+                && let Some(known) = self.client.node_by_id(node.id)
+            {
+                *node = known;
+            }
+            return Ok(node.clone());
+        }
         let leader = self.client.leader(&topic.name, topic.id, partition, self.stale_since.take(), within).await;
         let leader = match leader {
             Err(error) if !error.is_retryable() => return Err(error),
