@@ -16,13 +16,14 @@ use crate::cluster::cleaner::CleanerThread;
 use crate::cluster::readiness::{Readiness, Running};
 use crate::cluster::reconciler::Reconciler;
 use crate::cluster::{
-    auth_rules, clocks, compare, confirmations, lag, leaders, leadership, planner, registration, sampling, tier_watch,
-    tiering, transactions, upgrade, voters,
+    auth_rules, clocks, compare, confirmations, joining, lag, leaders, leadership, planner, registration, sampling,
+    tier_watch, tiering, transactions, upgrade, voters,
 };
 use crate::metrics::Metrics;
 use crate::peer::address_book::AddressBook;
 use crate::peer::arrivals::Arrivals;
 use crate::peer::hello::HelloCheck;
+use crate::peer::introduction::Introduction;
 use crate::peer::outgoing::Outgoing;
 use crate::peer::pool::PeerPool;
 use crate::shard::inbox::{Inbox, ShardMessage};
@@ -148,6 +149,7 @@ impl Starting {
             groups: Arc::new(Groups::new(coordinators)),
             metrics,
             shared_snapshot: Arc::default(),
+            shared_totals: Arc::default(),
             grouped_log: Arc::default(),
             stopping: Arc::default(),
             identity: identity.clone(),
@@ -160,10 +162,12 @@ impl Starting {
         let _ = formed.set(Formed::new(Arc::clone(&context), Arc::clone(&hello), greeter(&book, &meet)));
         book.nodes().into_iter().for_each(|node| meet(node));
         let meet = Box::new(move |node| meet(node));
+        let (registered_sender, registered) = watch::channel(false);
+        let introduced = introduce(&context, &book, &hello, &registered);
         let (shards, grouped_log) = (context.shards.clone(), Arc::clone(&context.grouped_log));
         let reconciler = Reconciler { shards, local, book, meet, outboxes: Arc::clone(&outboxes), grouped_log };
-        let (registered_sender, registered) = watch::channel(false);
         let mut tasks = vec![
+            introduced,
             tokio::spawn(reconciler.run(catalogue)),
             tokio::spawn(confirmations::propose(Arc::clone(&context), confirmed)),
             tokio::spawn(Arc::clone(&hello).save_reports_periodically()),
@@ -296,7 +300,7 @@ fn meet_peers(
     let (names, grouped_log) = (context.replicas.names.clone(), Arc::clone(&context.grouped_log));
     let (auth, presence) = (Arc::clone(&context.auth), Arc::clone(&context.presence));
     let arrivals = Arrivals { replicas: Arc::clone(&context.replicas), clock: Arc::clone(&context.clock_agreement) };
-    let runtime = tokio::runtime::Handle::current();
+    let (catalogue, runtime) = (context.catalogue.clone(), tokio::runtime::Handle::current());
     move |node| {
         if node == own {
             return;
@@ -312,6 +316,7 @@ fn meet_peers(
                     presence: Arc::clone(&presence),
                     inboxes: inboxes.clone(),
                     arrivals: arrivals.clone(),
+                    catalogue: catalogue.clone(),
                     names: names.clone(),
                     grouped_log: Arc::clone(&grouped_log),
                 };
@@ -323,18 +328,31 @@ fn meet_peers(
 
 /// The peers' addresses that are known before the catalogue is read.
 fn address_book(config: &NodeConfig, identity: &Identity) -> AddressBook {
-    let book = AddressBook::default();
+    let book = AddressBook::new(identity.node, identity.boot, &config.peer_advertise);
     for (node, address) in formation::known_addresses(config, identity) {
-        book.set(node, &address);
+        book.hint(node, &address);
     }
     book
 }
 
-/// Uses the address that a peer advertises if no other is known, and connects to it.
+/// Starts to greet the addresses in the node's settings.
+fn introduce(
+    context: &NodeContext,
+    book: &Arc<AddressBook>,
+    hello: &Arc<HelloCheck>,
+    registered: &watch::Receiver<bool>,
+) -> JoinHandle<()> {
+    let introduction =
+        Introduction { auth: Arc::clone(&context.auth), hello: Arc::clone(hello), book: Arc::clone(book) };
+    tokio::spawn(introduction.run(joining::listed_addresses(&context.config), registered.clone()))
+}
+
+/// Notes the address that a peer advertises, and connects to the peer. A joining node needs this
+/// too, since its first messages come from nodes that aren't in its catalogue yet.
 fn greeter(book: &Arc<AddressBook>, meet: &Arc<impl Fn(NodeId) + Send + Sync + 'static>) -> Greeter {
     let (book, meet) = (Arc::clone(book), Arc::clone(meet));
     Box::new(move |node, address| {
-        if book.learn(node, address) {
+        if book.hint(node, address) {
             meet(node);
         }
     })

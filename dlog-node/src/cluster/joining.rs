@@ -146,19 +146,26 @@ fn adopt(identity: &mut Identity, answer: &JoinResponse) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Checks that the listed nodes, as far as they answer, belong to the cluster of this directory.
+/// The addresses in `--join` or in `--initial-cluster`.
+pub fn listed_addresses(config: &NodeConfig) -> Vec<String> {
+    config.join.iter().chain(config.initial_cluster.values()).cloned().collect()
+}
+
+/// Checks that the listed nodes, as far as they answer, are of the cluster of this directory. One
+/// is enough, since an address that a node has left may be in other hands by now.
 ///
 /// # Errors
-/// One belongs to another: this directory is not for it.
+/// They belong to another: this directory is not for it.
 pub async fn check_cluster(
     state: &Arc<BootstrapState>,
     config: &NodeConfig,
     identity: &Identity,
 ) -> anyhow::Result<()> {
-    let neighbours = Neighbours::ask(state, &config.join).await;
-    let Some((other, nodes)) = neighbours.clusters.iter().find(|(cluster, _)| **cluster != identity.cluster) else {
+    let Neighbours { clusters, .. } = Neighbours::ask(state, &listed_addresses(config)).await;
+    let Some((other, nodes)) = clusters.first_key_value().filter(|_| !clusters.contains_key(&identity.cluster)) else {
         return Ok(());
     };
+    let flag = if config.join.is_empty() { "--initial-cluster" } else { "--join" };
     let alone = match &identity.bootstrap[..] {
         [only] if only.directory == identity.directory => {
             ", which it formed by itself when it was started without --join"
@@ -167,7 +174,7 @@ pub async fn check_cluster(
     };
     Err(StartError::needs_operator(format!(
         "the data directory {} belongs to cluster {}{alone}; {} belongs to cluster {other}. Use an empty directory \
-         to join that one, or leave --join out to stay in the old one",
+         to join that one, or leave {flag} out to stay in the old one",
         config.data_dir.display(),
         identity.cluster,
         nodes[0],

@@ -36,7 +36,7 @@ impl Reconciler {
         loop {
             let now = Arc::clone(&catalogue.borrow_and_update());
             for node in now.nodes() {
-                self.book.set(node.node, &node.peer_address);
+                self.book.set_registered(node.node, &node.peer_address);
                 (self.meet)(node.node);
             }
             for node in now.removed_nodes() {

@@ -11,7 +11,7 @@ use crate::cluster::readiness::Readiness;
 use anyhow::bail;
 use dlog_core::{NodeId, ShardId, text};
 use dlog_storage::space_keeper::with_room;
-use dlog_storage::{ClusterId, DirectoryId, Disk, Identity, OsDisk, identity};
+use dlog_storage::{ClusterId, DirectoryId, Disk, Identity, OsDisk, boots, identity};
 use std::sync::Arc;
 
 /// A node that has an identity, but may not belong to a cluster yet.
@@ -29,7 +29,7 @@ impl Formation {
     pub fn begin(config: &NodeConfig, disk: &OsDisk) -> anyhow::Result<Formation> {
         let identity = match identity::load(disk, "")? {
             Some(identity) => {
-                check_known(config, &identity)?;
+                check_known(config, disk, &identity)?;
                 identity
             }
             None => draw(config, disk)?,
@@ -63,10 +63,10 @@ impl Formation {
                 joining::join(&self.state, config, &mut self.identity, readiness).await?;
                 tracing::info!(cluster = %self.identity.cluster, node = %self.identity.node, "joined the cluster");
             }
-            // The flag is allowed after the first start, so that a service's configuration can keep
-            // it.
-            (false, false) => joining::check_cluster(&self.state, config, &self.identity).await?,
-            (false, true) => {}
+            (false, true) if lists_founders(config, &self.identity) => {}
+            // Both flags are allowed after the first start: a service's configuration can keep
+            // them, and they say where moved nodes are.
+            (false, _) => joining::check_cluster(&self.state, config, &self.identity).await?,
         }
         self.identity.begin_boot(random_seed());
         let shards = (0..self.identity.shards).map(ShardId);
@@ -78,7 +78,7 @@ impl Formation {
     }
 }
 
-fn check_known(config: &NodeConfig, identity: &Identity) -> anyhow::Result<()> {
+fn check_known(config: &NodeConfig, disk: &OsDisk, identity: &Identity) -> anyhow::Result<()> {
     let dir = config.data_dir.display();
     if identity.name != config.name {
         return Err(StartError::needs_operator(format!(
@@ -89,18 +89,28 @@ fn check_known(config: &NodeConfig, identity: &Identity) -> anyhow::Result<()> {
         )));
     }
     let formed = identity.cluster != ClusterId::default();
-    let listed = |name: &String| config.initial_cluster.contains_key(name);
-    let same_names = identity.bootstrap.len() == config.initial_cluster.len()
-        && identity.bootstrap.iter().all(|member| listed(&member.name));
-    if formed && !config.initial_cluster.is_empty() && !same_names {
+    if formed && !lists_founders(config, identity) && !has_grown(disk, identity)? {
         let names: Vec<&str> = identity.bootstrap.iter().map(|m| m.name.as_str()).collect();
         return Err(StartError::needs_operator(format!(
             "the data directory {dir} belongs to a cluster formed by {}, which isn't the one in --initial-cluster: use the \
-             directory of that cluster, or an empty one",
+             directory of that cluster, or an empty one. If only addresses have changed, list exactly these nodes",
             names.join(", ")
         )));
     }
     Ok(())
+}
+
+/// Whether `--initial-cluster`, if it is given, has the names of the nodes that formed the cluster.
+fn lists_founders(config: &NodeConfig, identity: &Identity) -> bool {
+    let (list, founders) = (&config.initial_cluster, &identity.bootstrap);
+    list.is_empty() || (list.len() == founders.len() && founders.iter().all(|member| list.contains_key(&member.name)))
+}
+
+/// Whether this node joined later, or has met one that did. `--initial-cluster` may then list the
+/// present nodes instead of the founders.
+fn has_grown(disk: &OsDisk, identity: &Identity) -> anyhow::Result<bool> {
+    let is_later = |node: &NodeId| node.0 as usize > identity.bootstrap.len();
+    Ok(is_later(&identity.node) || boots::load(disk, "")?.keys().any(is_later))
 }
 
 fn draw(config: &NodeConfig, disk: &OsDisk) -> anyhow::Result<Identity> {

@@ -139,6 +139,12 @@ impl HelloCheck {
         Ok(Admitted { node: peer.node, boot: peer.boot })
     }
 
+    /// Whether [`HelloCheck::check`] would record this hello's start as its node's latest.
+    pub fn is_new_start(&self, hello: &v1::Hello) -> bool {
+        let peers = self.peers.lock().expect("no holder panics");
+        peer_of(hello).is_ok_and(|peer| peers.check(&self.identity, &peer) == Ok(true))
+    }
+
     /// Does what [`PeerTable::admit`] does, without holding the table's lock while it is saved.
     fn admit(&self, peer: &PeerIdentity) -> Result<Result<(), PeerRefused>, StorageError> {
         let peers = || self.peers.lock().expect("no holder panics");

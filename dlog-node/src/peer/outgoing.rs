@@ -1,10 +1,11 @@
-//! One outgoing stream of Raft messages: connects, sends its hello, sends the queued messages in
-//! bundles, and starts over when the connection breaks.
+//! One outgoing stream of Raft messages: looks for its node, sends the queued messages in bundles,
+//! and starts over when the connection breaks. Of the two streams to a node, only that for
+//! consensus tries several addresses; the other follows it.
 
 use super::address_book::AddressBook;
 use super::arrivals::Arrivals;
-use super::hello::HelloCheck;
-use super::pool::CONNECT_TIMEOUT;
+use super::dial::{Dialed, Down, dial, ended};
+use super::hello::{Admitted, HelloCheck};
 use super::presence::Presence;
 use crate::auth::{Auth, Transport};
 use crate::base::grouped_log::GroupedLog;
@@ -13,25 +14,19 @@ use crate::shard::inbox::{Inbox, ShardMessage};
 use crate::shard::outbox::{OutboxEnd, OutboxItem, Priority};
 use crate::shard::synced::Reported;
 use crate::shard::{convert, heartbeats};
-use dlog_core::error::ErrorCode;
 use dlog_core::{NodeId, limits};
-use dlog_protocol::peer_stream::{self, BEAT_INTERVAL, Halves, MessageReader, MessageWriter, ReadHalf, WriteHalf};
-use dlog_protocol::tls::TlsClient;
-use dlog_protocol::v1::{PeerBundle, PeerNotice, StreamPriority};
-use dlog_protocol::wire::Wire;
-use std::io;
+use dlog_protocol::peer_stream::{BEAT_INTERVAL, MessageReader, MessageWriter, ReadHalf, WriteHalf};
+use dlog_protocol::v1::{Hello, PeerBundle, PeerNotice, StreamPriority};
+use dlog_replication::Catalogue;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
-use tokio::net::TcpStream;
-use tokio::time::timeout;
+use tokio::sync::watch;
 
 /// Pause after the first failure; doubles up to the longest. It begins small, because the next try
 /// shows whether the peer's process has ended, and until then its partitions have no leader.
 const BACKOFF_FIRST: Duration = Duration::from_millis(10);
 /// Longest pause: a node that comes back is found within half an election timeout.
 const BACKOFF_LONGEST: Duration = Duration::from_millis(400);
-/// The peer must answer the hello within this.
-const HELLO_TIMEOUT: Duration = Duration::from_secs(3);
 /// How soon an idle stream reports what was synced here, so that all peers know it. A copy of this
 /// directory that is older by no more than this may still be admitted by a peer.
 const REPORT_SYNCED_INTERVAL: Duration = BEAT_INTERVAL;
@@ -55,6 +50,8 @@ pub struct Outgoing {
     pub inboxes: Vec<Inbox>,
     /// The arrival times of old entries.
     pub arrivals: Arrivals,
+    /// Has the name that the peer's certificate must have.
+    pub catalogue: watch::Receiver<Arc<Catalogue>>,
     /// The nodes' names, for the log.
     pub names: Names,
     /// Recent log lines, to avoid repetition.
@@ -68,45 +65,27 @@ struct Link {
     missed: bool,
 }
 
-/// Why a stream is down.
-#[derive(Debug)]
-struct Down {
-    text: String,
-    /// The connection was refused: the host is up, but no process listens.
-    no_listener: bool,
-    /// One node has rejected the other, so waiting doesn't help.
-    refused: bool,
-}
-
-impl Down {
-    fn refused(text: impl Into<String>) -> Down {
-        Down { refused: true, ..text.into().into() }
-    }
-}
-
-impl<T: Into<String>> From<T> for Down {
-    fn from(text: T) -> Down {
-        Down { text: text.into(), no_listener: false, refused: false }
-    }
-}
-
 impl Outgoing {
     /// Runs until the queue is closed.
     pub async fn run(self, mut queue: OutboxEnd) {
         let mut backoff = BACKOFF_FIRST;
         let mut link = Link { is_up: false, down_since: Instant::now(), missed: false };
         loop {
-            let Err(down) = self.connect_and_send(&mut queue, &mut backoff, &mut link).await else {
-                return;
+            let addresses = match self.priority {
+                Priority::Consensus => self.book.candidates(self.node),
+                Priority::Bulk => Vec::from_iter(self.book.get(self.node)),
             };
-            self.log_down(&mut link, &down);
-            let no_listener = down.no_listener;
-            // All its messages were delivered before its streams count as closed.
-            let ended = no_listener && self.priority == Priority::Consensus && !self.presence.has(self.node);
-            for inbox in &self.inboxes {
-                inbox.send(ShardMessage::Unreachable { node: self.node });
-                if ended {
-                    inbox.send(ShardMessage::Ended { node: self.node });
+            if addresses.is_empty() {
+                self.note_down(&mut link, &"no address is known".into());
+            }
+            for (tried, address) in addresses.iter().enumerate() {
+                let Err(down) = self.connect_and_send(address, &mut queue, &mut link).await else { return };
+                let was_up = link.is_up;
+                // A closed port at a mere guess doesn't show that the process has ended.
+                self.note_down(&mut link, &Down { no_listener: down.no_listener && tried == 0, ..down });
+                if was_up {
+                    backoff = BACKOFF_FIRST;
+                    break;
                 }
             }
             // Drop the messages that are queued while disconnected. They become stale, and Raft
@@ -120,6 +99,19 @@ impl Outgoing {
                 }
             }
             backoff = (backoff * 2).min(BACKOFF_LONGEST);
+        }
+    }
+
+    /// Tells the log and the shards that the node can't be reached.
+    fn note_down(&self, link: &mut Link, down: &Down) {
+        self.log_down(link, down);
+        // All its messages were delivered before its streams count as closed.
+        let has_ended = down.no_listener && self.priority == Priority::Consensus && !self.presence.has(self.node);
+        for inbox in &self.inboxes {
+            inbox.send(ShardMessage::Unreachable { node: self.node });
+            if has_ended {
+                inbox.send(ShardMessage::Ended { node: self.node });
+            }
         }
     }
 
@@ -142,42 +134,19 @@ impl Outgoing {
     }
 
     /// `Ok` when the queue is closed, else why the stream ended.
-    async fn connect_and_send(
-        &self,
-        queue: &mut OutboxEnd,
-        backoff: &mut Duration,
-        link: &mut Link,
-    ) -> Result<(), Down> {
-        let address = self.book.get(self.node).ok_or("no address is known")?;
-        let (transport, (mut notices, mut bundles)) = connect(&address, self.auth.tls_to_peers().as_ref()).await?;
+    async fn connect_and_send(&self, address: &str, queue: &mut OutboxEnd, link: &mut Link) -> Result<(), Down> {
         let priority = match self.priority {
             Priority::Consensus => StreamPriority::Consensus,
             Priority::Bulk => StreamPriority::Bulk,
         };
-        let first = PeerBundle { hello: Some(self.hello.own(priority)), ..PeerBundle::default() };
-        bundles.send(&first).await.map_err(|error| ended(&error))?;
-        let answer = timeout(HELLO_TIMEOUT, notices.next::<PeerNotice>()).await;
-        let first =
-            answer.map_err(|_| format!("{address} did not answer the hello"))?.map_err(|error| ended(&error))?;
-        let first = first.ok_or("the peer ended the stream")?;
-        let name = first.hello.as_ref().map(|hello| hello.name.as_str());
-        self.auth.admit_node(&transport, name).map_err(|error| Down::refused(error.message))?;
-        if let Some(error) = &first.error {
-            if let Some(start) = &first.refused {
-                self.hello.note_refused(&self.names.of_node(self.node), start, &error.message);
-            }
-            let is_starting = error.code == u32::from(ErrorCode::Unavailable.number());
-            return Err(Down { refused: !is_starting, ..error.message.as_str().into() });
-        }
-        let peer = self.hello.check(first.hello.as_ref()).map_err(|refused| Down::refused(refused.error.message))?;
-        if peer.node != self.node {
-            return Err(Down::refused(format!("{address} is node {}, not node {}", peer.node, self.node)));
-        }
+        let dialed = dial(&self.auth, &self.hello, &self.names.of_node(self.node), address, priority).await?;
+        let Dialed { transport, hello, halves: (mut notices, mut bundles) } = dialed;
+        let peer = self.admit(address, &transport, &hello)?;
         link.is_up = true;
-        if self.priority == Priority::Consensus {
-            tracing::info!(node = name, address, "connected to a node");
-        }
-        *backoff = BACKOFF_FIRST;
+        let _connected = (self.priority == Priority::Consensus).then(|| {
+            tracing::info!(node = hello.name.as_str(), address, "connected to a node");
+            self.book.connect(self.node, peer.boot, address)
+        });
         // Sending and receiving go on at the same time: a peer that is cut off accepts no bundle,
         // and only its silence shows it.
         tokio::select! {
@@ -187,6 +156,20 @@ impl Outgoing {
         }
         bundles.finish(notices).await;
         Ok(())
+    }
+
+    /// Checks that this stream's node has answered. Any other is left before its start is recorded,
+    /// since it may be a copy of a node that runs.
+    fn admit(&self, address: &str, transport: &Transport, hello: &Hello) -> Result<Admitted, Down> {
+        if hello.node_id != self.node.0 {
+            return Err(Down::refused(format!("{address} is node {}, not node {}", hello.node_id, self.node)));
+        }
+        let name = self.catalogue.borrow().node(self.node).map(|info| info.name.clone());
+        self.auth.admit_node(transport, name.as_deref()).map_err(|error| Down::refused(error.message))?;
+        if self.book.connection(self.node).is_some() && self.hello.is_new_start(hello) {
+            return Err("an earlier start of the node is still connected".into());
+        }
+        self.hello.check(Some(hello)).map_err(|refused| Down::refused(refused.error.message))
     }
 
     /// Sends the queued messages until the queue is closed.
@@ -225,33 +208,16 @@ impl Outgoing {
                         tracing::warn!(node, error = error.message, times, "a node rejected a message from this one");
                     }
                 }
-                Ok(Some(_)) => {}
+                Ok(Some(PeerNotice { addresses, .. })) => {
+                    for known in addresses {
+                        self.book.hint(NodeId(known.node_id), &known.peer_address);
+                    }
+                }
                 Ok(None) => return "the peer ended the stream".to_string(),
                 Err(error) => return ended(&error),
             }
         }
     }
-}
-
-/// A connection to a peer's listener that carries messages.
-async fn connect(address: &str, tls: Option<&TlsClient>) -> Result<(Transport, Halves), Down> {
-    let begun = async {
-        let wire = match tls {
-            Some(tls) => tls.connect(address).await?,
-            None => Wire::Plain(TcpStream::connect(address).await?),
-        };
-        io::Result::Ok((Transport::of(&wire), peer_stream::begin(wire).await?))
-    };
-    let begun = timeout(CONNECT_TIMEOUT, begun).await.map_err(|_| format!("the connection to {address} timed out"))?;
-    begun.map_err(|error| Down {
-        text: format!("{address}: {error}"),
-        no_listener: error.kind() == io::ErrorKind::ConnectionRefused,
-        refused: false,
-    })
-}
-
-fn ended(error: &io::Error) -> String {
-    format!("the stream broke: {error}")
 }
 
 /// A bundle of `first` and further queued messages, up to the size limit.

@@ -71,6 +71,11 @@ impl PeerPool {
         PeerPool { cluster, node, book, auth, channels: Mutex::default() }
     }
 
+    /// Where the nodes are.
+    pub fn book(&self) -> &AddressBook {
+        &self.book
+    }
+
     fn client(&self, node: NodeId) -> Result<PeerClient<Channel>, ErrorDetail> {
         self.channel(node).map(services::peer_client)
     }
@@ -260,7 +265,12 @@ impl PeerPool {
     ) -> Result<NodeReportResponse, ErrorDetail> {
         request.cluster_id = self.cluster.0.to_vec().into();
         let mut client = self.client(node)?;
-        answered(node, timeout, client.node_report(tonic::Request::new(request))).await
+        let report = answered(node, timeout, client.node_report(tonic::Request::new(request))).await?;
+        if report.node_id != node.0 {
+            let text = format!("node {} has taken over the address of node {node}", report.node_id);
+            return Err(ErrorDetail::rejected(ErrorCode::Unavailable, Stage::Connection, text));
+        }
+        Ok(report)
     }
 }
 

@@ -25,7 +25,8 @@ use dlog_replication::Catalogue;
 use dlog_storage::{ClusterId, Identity};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use tokio::sync::watch;
+use tokio::sync::{Mutex, watch};
+use tokio::time::Instant;
 
 /// The shared state of one node. Services share it as `Arc<NodeContext>`. A process may run several
 /// nodes, and so have several contexts. Clones share all mutable state.
@@ -64,6 +65,9 @@ pub struct NodeContext {
     pub(crate) metrics: Arc<Metrics>,
     /// The reports of all nodes that callers share.
     pub(crate) shared_snapshot: Arc<SharedSnapshot>,
+    /// This node's last report without its replicas, and when it was begun. The lock is held while
+    /// the next one is made.
+    pub(crate) shared_totals: Arc<Mutex<Option<(Instant, v1::NodeReportResponse)>>>,
     /// Groups log lines that concern many partitions.
     pub(crate) grouped_log: Arc<GroupedLog>,
     /// Set when the node begins to stop. It then accepts no new requests.
@@ -202,7 +206,10 @@ impl NodeContext {
     /// The address of a node for clients of this listener; `None` until the node has registered.
     pub fn client_address(&self, node: NodeId) -> Option<String> {
         let catalogue = self.catalogue();
-        let address = catalogue.node(node)?.client_address_at(self.listener);
-        (!address.is_empty()).then(|| address.to_string())
+        let info = catalogue.node(node).filter(|info| !info.client_address.is_empty())?;
+        // This node may have moved, and can't register its new address without a majority.
+        let is_outdated = node == self.node_id() && info.boot < self.identity.boot.number;
+        let own = self.config.clients.get(self.listener).filter(|_| is_outdated);
+        Some(own.map_or(info.client_address_at(self.listener), |own| own.advertise.as_str()).to_string())
     }
 }

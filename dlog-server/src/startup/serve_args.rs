@@ -49,7 +49,7 @@ pub struct ServeArgs {
     #[arg(long, env = "DLOG_OPS_LISTEN", value_name = "HOST:PORT")]
     pub ops_listen: Option<String>,
     /// Bootstrap a new cluster with these nodes: NAME=HOST:PEERPORT,… Use the same list on every
-    /// node
+    /// node. After all nodes have moved, list their new addresses
     #[arg(long, env = "DLOG_INITIAL_CLUSTER", value_name = "LIST")]
     pub initial_cluster: Option<String>,
     /// Join an existing cluster through these nodes: HOST:PEERPORT,… The option can stay set after

@@ -1,6 +1,7 @@
 //! The cluster tests: one module for each thing that must hold. Run one with `cargo test -p
 //! dlog-cluster-tests seed`.
 
+mod addresses;
 mod backup;
 mod bundle;
 mod changes;

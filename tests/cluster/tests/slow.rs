@@ -1,6 +1,7 @@
 //! Tests that take long even in their short form: `make slow` runs them, and CI. `make test` leaves
 //! them out.
 
+mod addresses;
 mod bench_memory;
 mod compaction;
 mod cuts;

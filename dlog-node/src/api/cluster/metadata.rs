@@ -13,10 +13,10 @@ use dlog_core::error::ErrorDetail;
 use dlog_core::{LogId, NodeId, ReplicaId, Term};
 use dlog_protocol::TopicRef;
 use dlog_protocol::v1::{
-    MetadataRequest, MetadataResponse, NodeReportRequest, PartitionMetadata, TopicMetadata, TopicSelector,
+    MetadataRequest, MetadataResponse, Node, NodeReportRequest, PartitionMetadata, TopicMetadata, TopicSelector,
 };
 use dlog_replication::Catalogue;
-use dlog_replication::catalogue::{PartitionInfo, TopicInfo};
+use dlog_replication::catalogue::{NodeInfo, PartitionInfo, TopicInfo};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
@@ -91,10 +91,16 @@ impl Metadata {
             cluster_id: self.context.identity.cluster.0.to_vec().into(),
             cluster_name: self.context.config.cluster_name.clone(),
             answered_by: self.context.node_id().0,
-            nodes: catalogue.nodes().map(|info| node_message(info, self.context.listener)).collect(),
+            nodes: catalogue.nodes().map(|info| self.node(info)).collect(),
             topics: found.iter().map(|info| topic_message(&catalogue, info, &leaders)).collect(),
             unknown_topics,
         })
+    }
+
+    /// A node, with the address at which this node knows it to be.
+    fn node(&self, info: &NodeInfo) -> Node {
+        let client_address = self.context.client_address(info.node).unwrap_or_default();
+        Node { client_address, ..node_message(info, self.context.listener) }
     }
 
     /// Finds the leaders of some topics' partitions. Other nodes are asked only if this one has no

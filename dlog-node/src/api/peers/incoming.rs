@@ -3,8 +3,9 @@
 
 use super::Formed;
 use crate::auth::Transport;
+use crate::peer::address_book::AddressBook;
 use crate::peer::hello::{Admitted, HelloRefusal};
-use crate::peer::{arrivals, removed};
+use crate::peer::{arrivals, copies, removed};
 use crate::shard::heartbeats::{self, Heartbeat};
 use crate::shard::inbox::{FromPeers, Inbox};
 use crate::shard::{convert, shard_of};
@@ -42,7 +43,7 @@ pub(crate) async fn serve(formed: &OnceLock<Formed>, stream: Wire, connection: P
         Ok(_) => {
             settle();
             let Ok(Ok(Some(first))) = timeout(FIRST_BUNDLE_TIMEOUT, bundles.next::<PeerBundle>()).await else { return };
-            let admitted = admitted(formed, &connection, &first);
+            let admitted = admitted(formed, &connection, &first).await;
             (first, admitted)
         }
     };
@@ -70,7 +71,10 @@ pub(crate) async fn serve(formed: &OnceLock<Formed>, stream: Wire, connection: P
 fn log_refused(formed: Option<&Formed>, connection: &PeerConnection, first: &PeerBundle, refused: &HelloRefusal) {
     let node = first.hello.as_ref().map(|hello| hello.name.as_str());
     let error = &refused.error.message;
-    let Some(formed) = formed else { return tracing::debug!(node, error, "rejected a connection from a node") };
+    let is_passing = refused.error.code == ErrorCode::Unavailable && first.hello.is_some();
+    let Some(formed) = formed.filter(|_| !is_passing) else {
+        return tracing::debug!(node, error, "rejected a connection from a node");
+    };
     let Some(times) = formed.context.grouped_log.warns(error) else { return };
     if refused.start.as_ref().is_some_and(|start| start.removed) {
         tracing::info!(node, error, times, "rejected a connection from a removed node");
@@ -98,7 +102,7 @@ fn certified<'a>(
     Ok(formed)
 }
 
-fn admitted<'a>(
+async fn admitted<'a>(
     formed: &'a OnceLock<Formed>,
     connection: &PeerConnection,
     first: &PeerBundle,
@@ -110,6 +114,9 @@ fn admitted<'a>(
         // The certificate must match the node id too, since messages are trusted by that id.
         let error = formed.context.auth.admit_node(&connection.transport, Some(&known.name));
         error.map_err(|error| HelloRefusal { error: Box::new(error), start: None })?;
+    }
+    if let Some(hello) = &first.hello {
+        copies::refuse(&formed.hello, &formed.context.peers, hello).await?;
     }
     let peer = formed.hello.check(first.hello.as_ref())?;
     Ok((formed, removed::refuse(&formed.context.catalogue(), peer)?))
@@ -136,8 +143,13 @@ async fn carry(formed: &Formed, peer: Admitted, first: PeerBundle, (mut bundles,
         }
     };
     let speak = async {
+        let mut told = None;
         loop {
-            let notice = timeout(BEAT_INTERVAL, refused.recv()).await.ok().flatten().unwrap_or_default();
+            let notice = match timeout(BEAT_INTERVAL, refused.recv()).await {
+                Ok(Some(refusal)) => refusal,
+                _ if hello.priority() == v1::StreamPriority::Consensus => news(formed.context.peers.book(), &mut told),
+                _ => PeerNotice::default(),
+            };
             if notices.send(&notice).await.is_err() {
                 break;
             }
@@ -149,6 +161,17 @@ async fn carry(formed: &Formed, peer: Admitted, first: PeerBundle, (mut bundles,
         // The peer connects again, and then gets the reason.
         () = removed::seen(formed.context.catalogue.clone(), peer.node) => {}
     }
+}
+
+/// A notice with the addresses of the connected nodes, if the book has changed since the generation
+/// that was `told`; otherwise an empty one.
+fn news(book: &AddressBook, told: &mut Option<u64>) -> PeerNotice {
+    let generation = book.generation();
+    if told.replace(generation) == Some(generation) {
+        return PeerNotice::default();
+    }
+    let known = |(node, peer_address): (NodeId, String)| v1::NodeAddress { node_id: node.0, peer_address };
+    PeerNotice { addresses: book.connections().into_iter().map(known).collect(), ..PeerNotice::default() }
 }
 
 /// Passes a bundle's messages to their shards. Returns `false` if this node is shutting down.
