@@ -115,6 +115,8 @@ pub struct ConsumeInput {
     /// Whether the client has said that it allows gaps between batches.
     pub accepts_gaps: bool,
     pub isolation: Isolation,
+    /// Whether the stream goes on behind the last stable offset, whatever the isolation.
+    pub past_open_transactions: bool,
     /// Which records to send, and whether with their values.
     pub selection: Selection,
     /// Records from this time on are sent even if they don't match.
@@ -283,6 +285,7 @@ impl TryFrom<v1::ConsumeRequest> for ConsumeInput {
             max_wait: Duration::from_millis(u64::from(wait_ms)),
             linearizable: request.linearizable,
             accepts_gaps: request.accepts_gaps,
+            past_open_transactions: request.past_open_transactions,
             selection,
             stop_at: request.stop_timestamp_ms.map(TimestampMs),
             isolation: Isolation::from_message(request.isolation)?,

@@ -5,6 +5,7 @@
 //! it unhealthy.
 
 mod leaving;
+mod lost_majority;
 mod moves;
 mod partitions;
 mod topics;
@@ -14,6 +15,7 @@ use crate::catalogue::{Catalogue, NodeInfo};
 use crate::quorum::majority;
 use dlog_core::text;
 use dlog_core::{LogId, NodeId, Offset, ReplicaId, Term};
+use lost_majority::LostMajority;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The most reasons that are listed for one code. If there are more, one further reason says how
@@ -209,10 +211,13 @@ pub fn health(catalogue: &Catalogue, reports: &BTreeMap<NodeId, NodeReport>) -> 
     }
     check_group_zero(catalogue, reports, group_zero, &mut reasons);
     leaving::check(catalogue, reports, &mut reasons);
-    let partitions = partitions::check(catalogue, reports, &leaders, &mut reasons);
+    let mut lost = LostMajority::new(catalogue, reports, group_zero.is_some());
+    let partitions = partitions::check(catalogue, reports, &leaders, &mut lost, &mut reasons);
+    lost.add_to(&mut reasons);
     let mut warnings = warnings(catalogue, &nodes, reports);
     warnings.extend(leaving::drained(catalogue));
     warnings.extend(topics::not_compacted(catalogue));
+    warnings.extend(topics::single_replica(catalogue));
     Health { reasons: reasons.finish(), warnings, nodes, partitions }
 }
 

@@ -2,6 +2,7 @@
 //! reports of all nodes. `max_age_ms` is the greatest age that a caller allows for these reports.
 
 pub mod in_sync;
+pub mod local;
 pub mod metadata;
 mod placement;
 pub mod quorum;

@@ -1,6 +1,6 @@
 //! Reasons about partitions: a missing leader, and replicas that aren't in sync.
 
-use super::{Leadership, NodeReport, PartitionCounts, Reason, Reasons, moves};
+use super::{Leadership, LostMajority, NodeReport, PartitionCounts, Reason, Reasons, moves};
 use crate::catalogue::{Catalogue, PartitionInfo};
 use dlog_core::{LogId, NodeId, ReplicaId};
 use std::collections::{BTreeMap, BTreeSet};
@@ -9,6 +9,7 @@ pub(super) fn check(
     catalogue: &Catalogue,
     reports: &BTreeMap<NodeId, NodeReport>,
     leaders: &BTreeMap<LogId, Leadership<'_>>,
+    lost: &mut LostMajority<'_>,
     reasons: &mut Reasons,
 ) -> PartitionCounts {
     let mut counts = PartitionCounts::default();
@@ -19,15 +20,18 @@ pub(super) fn check(
         let Some(leadership) = leaders.get(&partition.log) else {
             counts.without_leader += 1;
             counts.under_replicated += 1;
-            reasons.add(without_leader(catalogue, partition, reports, subject));
+            if !lost.covers(topic, partition) {
+                reasons.add(without_leader(catalogue, partition, reports, subject));
+            }
             continue;
         };
         let voters: BTreeSet<ReplicaId> = leadership.report.voters.iter().copied().collect();
         let in_sync: BTreeSet<ReplicaId> =
             leadership.report.in_sync.iter().copied().filter(|replica| voters.contains(replica)).collect();
-        if in_sync.len() < topic.replicas as usize {
+        let wanted = catalogue.replicas_wanted(topic);
+        if in_sync.len() < wanted as usize {
             counts.under_replicated += 1;
-            reasons.add(under_replicated(catalogue, partition, &in_sync, topic.replicas, subject.clone()));
+            reasons.add(under_replicated(catalogue, partition, &in_sync, wanted, subject.clone()));
         }
         let intended: BTreeSet<ReplicaId> = partition.intended.iter().copied().collect();
         if leadership.report.changing || voters != intended {
@@ -75,7 +79,13 @@ fn under_replicated(
         true => format!("{} of {wanted} replicas are in sync", in_sync.len()),
         false => format!("{} of {wanted} replicas are in sync; missing: {}", in_sync.len(), names(catalogue, &behind)),
     };
-    let next = "wait if a node has just started (dlog cluster health --wait), else start the nodes that are down";
+    let next = match behind.is_empty() {
+        true => {
+            format!("wait while replicas are added (dlog cluster health --wait); that needs {wanted} nodes that answer")
+        }
+        false => "wait if a node has just started (dlog cluster health --wait), else start the nodes that are down"
+            .to_owned(),
+    };
     Reason::new("under_replicated", subject, detail, next)
 }
 

@@ -123,9 +123,10 @@ fn a_learner_does_not_count_as_in_sync() {
 }
 
 #[test]
-fn a_partition_without_a_leader_says_whom_to_start() {
+fn a_lost_majority_is_one_reason_that_says_how_to_save_the_rest() {
     let mut catalogue = cluster(&["", "", ""]);
-    create_topic(&mut catalogue, "events", 1, 3);
+    create_topic(&mut catalogue, "events", 30, 3);
+    create_topic(&mut catalogue, "single", 3, 1);
     let mut reports = well(&catalogue);
     reports.insert(NodeId(2), NodeReport::default());
     reports.insert(NodeId(3), NodeReport::default());
@@ -133,12 +134,25 @@ fn a_partition_without_a_leader_says_whom_to_start() {
         replica.leader = None;
     }
     let health = health(&catalogue, &reports);
-    let expected =
-        [("node_down", "n2"), ("node_down", "n3"), ("metadata_without_leader", "group 0"), ("no_leader", "events/0")];
-    assert_eq!(codes(&health), expected);
-    assert_eq!(health.reasons[3].next, "start n2, n3 again");
-    assert_eq!(health.partitions, PartitionCounts { total: 1, without_leader: 1, under_replicated: 1 });
+    let mut lost = health.reasons.iter().filter(|reason| reason.code == "majority_lost");
+    let (reason, None) = (lost.next().expect("one"), lost.next()) else { panic!("{health:?}") };
+    assert!(reason.detail.starts_with("without n2, n3, there is no majority for "), "{reason:?}");
+    assert!(reason.detail.contains("partitions of events, single"), "{reason:?}");
+    assert!(reason.next.starts_with("start n2, n3 again") && reason.next.ends_with("backup DIR --node n1"));
+    assert!(!codes(&health).iter().any(|(code, subject)| *code == "no_leader" && subject.starts_with("events")));
+    assert_eq!(health.partitions, PartitionCounts { total: 33, without_leader: 33, under_replicated: 33 });
     assert_eq!(health.nodes[0].role, NodeRole::Unknown);
+}
+
+#[test]
+fn a_partition_of_which_no_replica_is_left_says_whom_to_start() {
+    let mut catalogue = cluster(&["", "", ""]);
+    create_topic(&mut catalogue, "events", 3, 1);
+    let mut reports = well(&catalogue);
+    reports.remove(&NodeId(3));
+    let health = health(&catalogue, &reports);
+    let reason = health.reasons.last().expect("some");
+    assert_eq!((reason.code.as_str(), reason.next.as_str()), ("no_leader", "start n3 again"));
 }
 
 #[test]

@@ -19,6 +19,7 @@ use dlog_core::error::{ErrorDetail, Outcome};
 use dlog_core::limits::{GRPC_MESSAGE_BYTES_MAX, MIB};
 use dlog_memory::{ELEMENT_BYTES, RESERVATION_BYTES_MAX, Reservation, heavy};
 use dlog_node::api::cluster::metadata::{self, Metadata};
+use dlog_node::api::diagnostics::Diagnostics;
 use dlog_node::api::groups::GroupApi;
 use dlog_node::api::transactions::service::TransactionApi;
 use dlog_node::api::{NodeContext, offsets};
@@ -71,12 +72,12 @@ fn only_reads(head: &Parts) -> bool {
 }
 
 impl Services {
-    pub(crate) fn new(log: LogService, metadata: Arc<Metadata>) -> Services {
+    pub(crate) fn new(log: LogService, metadata: Arc<Metadata>, diagnostics: Arc<Diagnostics>) -> Services {
         let context = || Arc::clone(&log.context);
         let groups = GroupApi::for_clients(context(), Arc::clone(&metadata), log.closing.clone());
         Services {
             admin: services::admin_server(AdminService::new(context())),
-            cluster: services::cluster_server(ClusterService::new(context(), metadata)),
+            cluster: services::cluster_server(ClusterService::new(context(), metadata, diagnostics)),
             groups: services::groups_server(GroupsService(groups.clone())),
             transactions: services::transactions_server(TransactionsService(TransactionApi::new(groups))),
             ids: services::ids_server(IdsService(context())),
@@ -140,7 +141,7 @@ impl Services {
     fn described_partitions(&self, method: &str, message: &[u8]) -> usize {
         let may_describe_all = match method {
             "Metadata" => metadata::may_describe_all(fields(message).filter(|field| field.number == 1).count()),
-            method => ["DescribeTier", "ListPartitions", "ListTopics", "Placement"].contains(&method),
+            method => ["DescribeTier", "ListPartitions", "ListTopics", "LocalTopics", "Placement"].contains(&method),
         };
         if may_describe_all { self.context().catalogue().partitions().len() } else { 0 }
     }

@@ -3,6 +3,7 @@
 use super::callers::caller;
 use super::status::respond;
 use dlog_node::api::cluster::metadata::Metadata;
+use dlog_node::api::diagnostics::Diagnostics;
 use dlog_node::api::{NodeContext, cluster};
 use dlog_protocol::v1;
 use dlog_protocol::v1::cluster_server::Cluster;
@@ -13,11 +14,12 @@ use tonic::{Request, Response, Status};
 pub struct ClusterService {
     context: Arc<NodeContext>,
     metadata: Arc<Metadata>,
+    diagnostics: Arc<Diagnostics>,
 }
 
 impl ClusterService {
-    pub fn new(context: Arc<NodeContext>, metadata: Arc<Metadata>) -> ClusterService {
-        ClusterService { context, metadata }
+    pub fn new(context: Arc<NodeContext>, metadata: Arc<Metadata>, diagnostics: Arc<Diagnostics>) -> ClusterService {
+        ClusterService { context, metadata, diagnostics }
     }
 }
 
@@ -51,5 +53,23 @@ impl Cluster for ClusterService {
         request: Request<v1::NodeStatsRequest>,
     ) -> Result<Response<v1::NodeStatsResponse>, Status> {
         respond(&self.context, Ok(cluster::node_stats(&self.context, request.get_ref())))
+    }
+
+    async fn diagnose(&self, _: Request<v1::DiagnoseRequest>) -> Result<Response<v1::DiagnoseResponse>, Status> {
+        respond(&self.context, Ok(self.diagnostics.answer(&self.context)))
+    }
+
+    async fn local_topics(
+        &self,
+        request: Request<v1::LocalTopicsRequest>,
+    ) -> Result<Response<v1::LocalTopicsResponse>, Status> {
+        respond(&self.context, cluster::local::topics(&self.context, &caller(&request), request.into_inner()).await)
+    }
+
+    async fn local_positions(
+        &self,
+        request: Request<v1::LocalPositionsRequest>,
+    ) -> Result<Response<v1::LocalPositionsResponse>, Status> {
+        respond(&self.context, cluster::local::positions(&self.context, &caller(&request), request.into_inner()).await)
     }
 }

@@ -175,7 +175,7 @@ impl Consumer {
         if reads_to_the_end {
             let all = watch.wait_for(|progress| progress.read_bound >= progress.high_watermark);
             let _ = tokio::time::timeout(JUST_COMMITTED, all).await;
-            until = Some(reading::bound(&watch.borrow(), self.input.isolation));
+            until = Some(self.bound(&watch.borrow()));
         }
         let mut next = self.input.from;
         let mut outgoing = Outgoing::new(self.input.max_wait);
@@ -185,7 +185,7 @@ impl Consumer {
             if watch.has_changed().is_err() {
                 return Err(self.gone().into());
             }
-            let bound = reading::bound(&progress, self.input.isolation);
+            let bound = self.bound(&progress);
             match next_step(next, until, bound) {
                 Step::End => return Ok(()),
                 Step::Read => {
@@ -226,6 +226,14 @@ impl Consumer {
                     Err(_) => return Err(self.not_yet(next, progress.read_bound).into()),
                 },
             }
+        }
+    }
+
+    /// The offset at which the stream's reads must stop.
+    fn bound(&self, progress: &ReplicaProgress) -> Offset {
+        match self.input.past_open_transactions {
+            true => progress.read_bound,
+            false => reading::bound(progress, self.input.isolation),
         }
     }
 

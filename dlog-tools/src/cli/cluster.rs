@@ -1,5 +1,7 @@
-//! `dlog cluster`: status, health, turning authentication on and off, upgrades, backup and restore.
+//! `dlog cluster`: status, health, turning authentication on and off, upgrades, backup, restore
+//! and bug reports.
 
+mod bundle;
 mod close;
 mod finish_upgrade;
 
@@ -38,8 +40,11 @@ pub enum ClusterCommand {
     FinishUpgrade(finish_upgrade::FinishUpgradeArgs),
     /// Back up topics with their records and settings to a directory; later runs are incremental
     Backup(create::BackupArgs),
-    /// Restore topics from a backup into a cluster that doesn't have them
+    /// Restore topics from a backup into a cluster that doesn't have them, or check a backup
     Restore(restore::RestoreArgs),
+    /// Write one archive for a bug report: versions, health, status, metrics, settings and recent
+    /// stalls, without records or secrets
+    Bundle(bundle::BundleArgs),
 }
 
 #[derive(clap::Args, Debug)]
@@ -74,7 +79,8 @@ pub fn run(command: ClusterCommand) -> anyhow::Result<Exit> {
         ClusterCommand::Close(args) => runtime::run_change(access::CHECK_COMMAND, close::close(args)),
         ClusterCommand::Open(args) => runtime::run_change(access::CHECK_COMMAND, close::open(args)),
         ClusterCommand::Backup(args) => runtime::run(create::backup(args)),
-        ClusterCommand::Restore(args) => runtime::run(restore::restore(args)),
+        ClusterCommand::Restore(args) => restore::run(args),
+        ClusterCommand::Bundle(args) => runtime::run_until_interrupted(bundle::bundle(args)),
     }
 }
 
@@ -125,7 +131,7 @@ async fn wait_for_health(args: &ClientArgs) -> anyhow::Result<HealthResponse> {
     // Fail at once on a bad login file, because waiting can't fix it.
     args.login()?;
     let is_refused = |error| [ErrorCode::Unauthenticated, ErrorCode::PermissionDenied].map(Some).contains(&error);
-    let mut last_printed = String::new();
+    let (mut last_printed, mut previous) = (String::new(), None);
     loop {
         let left = deadline.saturating_duration_since(Instant::now()).max(Duration::from_millis(1));
         // A new client each time, because the set of running nodes may have changed completely.
@@ -134,8 +140,12 @@ async fn wait_for_health(args: &ClientArgs) -> anyhow::Result<HealthResponse> {
             Err(error) => Err(error),
         };
         let code = answer.as_ref().err().and_then(|error| error.downcast_ref().map(dlog_client::Error::code));
-        if answer.as_ref().is_ok_and(|health| health.healthy) || is_refused(code) || Instant::now() >= deadline {
+        if answer.as_ref().is_ok_and(|health| health.healthy) || is_refused(code) {
             return answer;
+        }
+        if Instant::now() >= deadline {
+            // The deadline has cut this try short, so its failure says less than the answer before.
+            return answer.or_else(|error| previous.ok_or(error));
         }
         let state = match &answer {
             Ok(health) => format!("waiting: {} reasons, first {}", health.reasons.len(), first_reason(health)),
@@ -145,6 +155,7 @@ async fn wait_for_health(args: &ClientArgs) -> anyhow::Result<HealthResponse> {
             out::note(&state);
             last_printed = state;
         }
+        previous = answer.ok();
         tokio::time::sleep(WAIT_INTERVAL.min(left)).await;
     }
 }

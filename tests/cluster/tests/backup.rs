@@ -3,6 +3,9 @@
 
 mod changes;
 mod files;
+mod long;
+mod renaming;
+mod survivor;
 
 use dlog_cluster_tests::cluster::partitions;
 use dlog_cluster_tests::process::Process;

@@ -28,12 +28,15 @@ use std::fs::{self, DirBuilder, File, OpenOptions, Permissions, TryLockError};
 use std::io::{ErrorKind, Write};
 use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt, PermissionsExt};
 use std::path::{Path, PathBuf};
+use std::sync::Mutex;
 
 /// The version of the directory's layout.
 const VERSION: u32 = 1;
 /// Names that a directory may have and still count as empty: those of file systems and file
 /// managers, and that of a first backup that was interrupted at once.
 const IGNORED: [&str; 5] = ["lost+found", ".DS_Store", "Thumbs.db", "desktop.ini", "cluster.json.new"];
+/// The bit of a mode that marks a directory as shared by all users.
+const STICKY: u32 = 0o1000;
 
 /// `cluster.json`.
 #[derive(Serialize, Deserialize, Debug)]
@@ -91,6 +94,18 @@ pub struct TopicFile {
     /// saved record. Their deletion is no loss.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub read_to: BTreeMap<u32, u64>,
+    /// The transactions that were open when the backup of a survivor went past them.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub open_transactions: Vec<PassedTransaction>,
+}
+
+/// A transaction whose records a partition's file lacks.
+#[derive(Serialize, Deserialize, Clone, Copy, Debug, PartialEq, Eq)]
+pub struct PassedTransaction {
+    pub partition: u32,
+    pub producer_id: i64,
+    /// The offset from which they were left out.
+    pub from: u64,
 }
 
 impl TopicFile {
@@ -121,13 +136,13 @@ pub struct Archive {
     /// The id of the cluster that it is a backup of.
     pub cluster_id: String,
     /// `None` if only version 0.2 has written to it.
-    contents: Option<Contents>,
+    contents: Mutex<Option<Contents>>,
     _lock: File,
 }
 
 impl Archive {
-    /// Opens the directory for a backup of this cluster. Creates it if necessary, accessible only
-    /// to its owner.
+    /// Opens the directory for a backup of this cluster. Creates it if necessary, and makes it
+    /// accessible only to its owner.
     ///
     /// # Errors
     /// If it holds other files or another cluster's backup, or another command is using it.
@@ -159,8 +174,13 @@ impl Archive {
                 None
             }
         };
-        private_dir(&dir.join("topics"))?;
-        Ok(Archive { dir: dir.to_owned(), cluster_id: cluster_id.to_owned(), contents, _lock: lock })
+        make_private(dir)?;
+        Ok(Archive {
+            dir: dir.to_owned(),
+            cluster_id: cluster_id.to_owned(),
+            contents: Mutex::new(contents),
+            _lock: lock,
+        })
     }
 
     /// Opens an existing backup, read-only.
@@ -174,7 +194,7 @@ impl Archive {
         let lock = dir.exists().then(|| lock(dir, File::try_lock_shared)).with_context(no_backup)??;
         let ClusterFile { version, cluster_id, contents } = read_json(&path)?.with_context(no_backup)?;
         check_version(&path, version)?;
-        Ok(Archive { dir: dir.to_owned(), cluster_id, contents, _lock: lock })
+        Ok(Archive { dir: dir.to_owned(), cluster_id, contents: Mutex::new(contents), _lock: lock })
     }
 
     /// The saved description of a topic, if there is one.
@@ -208,8 +228,11 @@ impl Archive {
     /// # Errors
     /// If it can't be written.
     pub fn write_topic(&self, topic: &TopicFile) -> anyhow::Result<()> {
-        private_dir(&self.topic_dir(&topic.name))?;
-        write_json(&self.topic_path(&topic.name), topic)
+        // Other topics go on during the syncs.
+        tokio::task::block_in_place(|| {
+            private_dir(&self.topic_dir(&topic.name))?;
+            write_json(&self.topic_path(&topic.name), topic)
+        })
     }
 
     /// How many saved records of a partition come before an offset of the cluster that they came
@@ -307,6 +330,19 @@ fn write_json(path: &Path, value: &impl Serialize) -> anyhow::Result<()> {
     write().with_context(|| format!("can't write {}", path.display()))
 }
 
+/// Closes a backup's directory to others, also if it existed before or version 0.2 wrote to it.
+fn make_private(dir: &Path) -> anyhow::Result<()> {
+    // A sticky directory, such as /tmp, is shared on purpose. And that of another user, such as a
+    // mount point, refuses the change. So what is inside must be private too.
+    if dir.metadata().is_ok_and(|dir| dir.permissions().mode() & STICKY == 0) {
+        private_dir(dir)?;
+    }
+    for name in ["cluster.json", groups::FILE, users::FILE] {
+        let _ = fs::set_permissions(dir.join(name), Permissions::from_mode(0o600));
+    }
+    private_dir(&dir.join("topics"))
+}
+
 /// Opens a file for writing, and lets only its owner read it.
 fn private_file(path: &Path, options: &mut OpenOptions) -> std::io::Result<File> {
     let file = options.write(true).mode(0o600).open(path)?;
@@ -352,6 +388,23 @@ mod tests {
     }
 
     #[test]
+    fn an_existing_directory_becomes_private_unless_it_is_shared_or_refused() {
+        let modes_after = |mode: u32, file: &str| {
+            let dir = tempfile::tempdir().expect("a folder");
+            let path = dir.path().join(file);
+            fs::write(&path, r#"{"version":1,"cluster_id":"a"}"#).expect("our own file");
+            for (path, mode) in [(dir.path(), mode), (path.as_path(), 0o644)] {
+                fs::set_permissions(path, Permissions::from_mode(mode)).expect("our own");
+            }
+            drop(Archive::for_backup(dir.path(), "a"));
+            [dir.path(), path.as_path()].map(|path| path.metadata().expect("it exists").permissions().mode() & 0o1777)
+        };
+        assert_eq!(modes_after(0o755, "cluster.json"), [0o700, 0o600]);
+        assert_eq!(modes_after(0o1777, "cluster.json"), [0o1777, 0o600]);
+        assert_eq!(modes_after(0o755, "foreign"), [0o755, 0o644]);
+    }
+
+    #[test]
     fn what_is_said_of_a_topic_comes_back() {
         let dir = tempfile::tempdir().expect("a folder");
         let archive = Archive::for_backup(dir.path(), "a").expect("an empty folder");
@@ -369,6 +422,7 @@ mod tests {
             log_starts: vec![4],
             tombstones_below: vec![2],
             read_to: [(0, 6)].into(),
+            open_transactions: vec![PassedTransaction { partition: 0, producer_id: 1, from: 4 }],
         };
         archive.write_topic(&topic).expect("written");
         assert_eq!(archive.topic("t").expect("readable"), Some(topic));

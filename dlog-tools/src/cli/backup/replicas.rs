@@ -33,14 +33,18 @@ pub struct Replicas {
 }
 
 /// Retries until a failure has lasted too long.
-struct Retry {
+pub struct Retry {
     timeout: Duration,
     failing_since: Option<Instant>,
 }
 
 impl Retry {
+    pub fn new(timeout: Duration) -> Retry {
+        Retry { timeout, failing_since: None }
+    }
+
     /// Waits before the next attempt, or returns the error if there is none.
-    async fn wait(&mut self, error: Error) -> Result<(), Error> {
+    pub async fn wait(&mut self, error: Error) -> Result<(), Error> {
         let since = *self.failing_since.get_or_insert_with(Instant::now);
         // Another replica may have an intact copy, and a node may not know an added partition yet.
         let is_transient =
@@ -56,8 +60,8 @@ impl Retry {
 impl Replicas {
     /// The batches that have records from the offset `next` on, up to the offset `until`.
     pub fn read(&self, next: u64, until: u64) -> BatchStream {
-        let retry = Retry { timeout: self.timeout, failing_since: None };
-        BatchStream { replicas: self.clone(), next, until, turn: 0, stream: None, retry }
+        let retry = Retry::new(self.timeout);
+        BatchStream { replicas: self.clone(), next, until, survivor: None, turn: 0, stream: None, retry }
     }
 
     /// The first batch that has a record in this range of offsets.
@@ -85,7 +89,7 @@ impl Replicas {
     /// # Errors
     /// `unknown_topic` if it was deleted; `timeout`.
     pub async fn offsets(&self) -> Result<v1::PartitionOffsets, Error> {
-        let mut retry = Retry { timeout: self.timeout, failing_since: None };
+        let mut retry = Retry::new(self.timeout);
         let admin = self.client.admin();
         loop {
             // The client finds topics by name in its cache, which may be older or newer than `id`.
@@ -150,7 +154,7 @@ fn rejected(code: ErrorCode, text: String) -> Error {
 }
 
 /// Runs one call with a timeout.
-async fn with_timeout<T>(call: impl Future<Output = Result<T, tonic::Status>>) -> Result<T, Error> {
+pub async fn with_timeout<T>(call: impl Future<Output = Result<T, tonic::Status>>) -> Result<T, Error> {
     match tokio::time::timeout(ATTEMPT, call).await {
         Ok(answer) => answer.map_err(|failure| status::from_status(&failure).into()),
         Err(_) => {
@@ -171,12 +175,20 @@ pub struct BatchStream {
     replicas: Replicas,
     next: u64,
     until: u64,
+    /// The address of the only node to read from.
+    survivor: Option<String>,
     turn: usize,
     stream: Option<Streaming<v1::ConsumeResponse>>,
     retry: Retry,
 }
 
 impl BatchStream {
+    /// Reads only from the node at this address, and doesn't stop at open transactions: the answers
+    /// have their batches too.
+    pub fn at_survivor(self, address: &str) -> BatchStream {
+        BatchStream { survivor: Some(address.to_owned()), ..self }
+    }
+
     /// Moves the end to this offset, unless it is later already.
     pub fn extend_to(&mut self, until: u64) {
         if until > self.until {
@@ -210,10 +222,11 @@ impl BatchStream {
     }
 
     async fn answer(&mut self) -> Result<Answer, Error> {
-        let stream = match &mut self.stream {
+        let stream = match self.stream.take() {
             Some(stream) => stream,
-            none => none.insert(open(&self.replicas, self.turn, self.next, self.until).await?),
+            None => self.open().await?,
         };
+        let stream = self.stream.insert(stream);
         let Some(answer) = with_timeout(stream.message()).await? else {
             let text = "the node ended the stream too early";
             return Err(ErrorDetail::rejected(ErrorCode::Unavailable, Stage::Connection, text).into());
@@ -235,26 +248,26 @@ impl BatchStream {
         self.next = next.max(answer.next_offset);
         Ok(Answer { batches, compacted_to: answer.compacted_to, tombstones_below: answer.tombstones_below })
     }
-}
 
-async fn open(
-    replicas: &Replicas,
-    turn: usize,
-    from: u64,
-    until: u64,
-) -> Result<Streaming<v1::ConsumeResponse>, Error> {
-    let mut node = services::log_client(replicas.connect(turn).await?);
-    let request = v1::ConsumeRequest {
-        topic: replicas.selector(),
-        partition: replicas.partition,
-        from,
-        until: Some(until),
-        max_bytes: CONSUME_ANSWER_BYTES_MAX as u32,
-        accepts_gaps: true,
-        isolation: replicas.client.isolation().to_message(),
-        ..v1::ConsumeRequest::default()
-    };
-    Ok(with_timeout(node.consume(replicas.request(request))).await?.into_inner())
+    async fn open(&mut self) -> Result<Streaming<v1::ConsumeResponse>, Error> {
+        let replicas = &self.replicas;
+        let channel = match &self.survivor {
+            Some(address) => replicas.client.direct().connect(address).await?,
+            None => replicas.connect(self.turn).await?,
+        };
+        let request = v1::ConsumeRequest {
+            topic: replicas.selector(),
+            partition: replicas.partition,
+            from: self.next,
+            until: Some(self.until),
+            max_bytes: CONSUME_ANSWER_BYTES_MAX as u32,
+            accepts_gaps: true,
+            isolation: replicas.client.isolation().to_message(),
+            past_open_transactions: self.survivor.is_some(),
+            ..v1::ConsumeRequest::default()
+        };
+        Ok(with_timeout(services::log_client(channel).consume(replicas.request(request))).await?.into_inner())
+    }
 }
 
 /// Appends batches to a partition, one at a time.
@@ -271,7 +284,7 @@ impl Appender {
     /// # Errors
     /// What the leader refuses, and what lasts for longer than the timeout.
     pub async fn append(&mut self, batch: Bytes) -> Result<u64, Error> {
-        let mut retry = Retry { timeout: self.replicas.timeout, failing_since: None };
+        let mut retry = Retry::new(self.replicas.timeout);
         loop {
             match self.try_append(batch.clone()).await {
                 Ok(offset) => return Ok(offset),
@@ -306,6 +319,9 @@ async fn leader_with_settings(
     config: &BTreeMap<String, String>,
 ) -> Result<LogClient<Channel>, Error> {
     let channel = replicas.connect(0).await?;
+    if config.is_empty() {
+        return Ok(services::log_client(channel));
+    }
     let request = replicas.request(v1::DescribeTopicRequest { topic: replicas.selector() });
     let answer = with_timeout(services::admin_client(channel.clone()).describe_topic(request)).await?.into_inner();
     let has = answer.topic.unwrap_or_default().config;

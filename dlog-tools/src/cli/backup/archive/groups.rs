@@ -7,7 +7,7 @@ use dlog_core::text::escape;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
-const FILE: &str = "groups.json";
+pub(super) const FILE: &str = "groups.json";
 
 /// A group's committed offsets.
 #[derive(Serialize, Deserialize, Clone, Debug, PartialEq, Eq)]
@@ -27,6 +27,8 @@ pub struct CommittedOffset {
     pub offset: u64,
     /// The metadata that the consumer committed with the offset.
     pub metadata: String,
+    /// When it was committed, in milliseconds since the Unix epoch; `None` in files of version 0.2.
+    pub committed_ms: Option<i64>,
 }
 
 impl CommittedOffset {
@@ -53,13 +55,14 @@ pub async fn of_cluster(client: &Client) -> anyhow::Result<Vec<GroupFile>> {
                 described.with_context(|| format!("can't read the committed offsets of group {}", escape(&group)))?
             }
         };
-        let positions = described.positions.into_iter().filter_map(|lag| lag.position);
-        let positions = positions.map(|at| CommittedOffset {
+        let positions = described.positions.into_iter().filter_map(|lag| Some((lag.position?, lag.committed_ms)));
+        let positions = positions.map(|(at, committed_ms)| CommittedOffset {
             topic: at.topic,
             topic_id: None,
             partition: at.partition,
             offset: at.offset,
             metadata: at.metadata,
+            committed_ms: Some(committed_ms),
         });
         groups.push(GroupFile { group, positions: positions.collect() });
     }
@@ -76,7 +79,11 @@ impl Archive {
         Ok(read_json(&path)?.ok_or_else(|| BadFile::new(&path, "the file is missing"))?)
     }
 
-    fn groups_so_far(&self) -> anyhow::Result<Vec<GroupFile>> {
+    /// As [`Archive::groups`], for a backup, which may be the first.
+    ///
+    /// # Errors
+    /// If it can't be read.
+    pub fn groups_so_far(&self) -> anyhow::Result<Vec<GroupFile>> {
         let known = read_json(&self.dir.join(FILE));
         Ok(known
             .context("can't update the committed offsets; move the file away to save them again")?
@@ -130,7 +137,14 @@ mod tests {
     use super::*;
 
     fn at(topic: &str, topic_id: Option<u64>, offset: u64) -> CommittedOffset {
-        CommittedOffset { topic: topic.into(), topic_id, partition: 0, offset, metadata: String::new() }
+        CommittedOffset {
+            topic: topic.into(),
+            topic_id,
+            partition: 0,
+            offset,
+            metadata: String::new(),
+            committed_ms: None,
+        }
     }
 
     fn of(group: &str, positions: &[CommittedOffset]) -> GroupFile {

@@ -1,18 +1,19 @@
 //! [`PartitionBackup`]: appends a partition's new batches to its file.
 
+use super::missing::Missing;
+use super::origin::Origin;
 use crate::cli::backup::archive::batches::{BatchWriter, Extent};
 use crate::cli::backup::meter::Meter;
 use crate::cli::backup::replicas::{Answer, Replicas};
-use anyhow::{Context, bail};
-use dlog_client::v1::PartitionOffsets;
-use dlog_client::{Error, ErrorCode, HeldBack};
+use anyhow::{Context, bail, ensure};
+use dlog_client::{Error, ErrorCode, Stage};
 use dlog_core::{Offset, batch_cut};
 use std::path::PathBuf;
 use std::sync::Arc;
 
 /// A partition that is to be saved.
 pub struct PartitionBackup {
-    pub replicas: Replicas,
+    pub origin: Origin,
     /// Its file in the backup.
     pub path: PathBuf,
     /// The part of the file that an earlier backup has synced.
@@ -38,81 +39,93 @@ pub struct PartitionResult {
     pub read_to: Option<u64>,
     pub log_start: u64,
     pub tombstones_below: u64,
+    /// What a survivor couldn't give.
+    pub missing: Vec<Missing>,
 }
 
 impl PartitionBackup {
     pub async fn run(mut self) -> anyhow::Result<PartitionResult> {
         let mut file = tokio::task::block_in_place(|| BatchWriter::open(&self.path, self.known))?;
         self.meter.add(file.has.bytes);
-        let (mut marks, is_held_back) = self.stable_offsets().await?;
-        let (mut until, mut tried, mut missed) = (marks.high_watermark, None, 0);
-        loop {
-            let (before, next) = (file.has, file.has.next_offset);
-            until = until.max(marks.compacted_to);
-            if next > until {
-                let Replicas { topic, partition, .. } = &self.replicas;
-                bail!(
-                    "{topic}/{partition} ends at offset {until}, but its backup ends at {next}: use another directory"
-                );
-            }
-            let copied = self.copy(&mut file, marks.log_start, until).await;
-            let lost = marks.log_start.saturating_sub(next.max(self.read_to.unwrap_or(0)));
-            // Each loss is reported once: by the backup that saves the first record after it.
-            let has_saved = file.has.records > before.records;
-            if has_saved && before.records > 0 {
-                missed += lost;
-            }
-            if copied.is_ok() && (has_saved || lost == 0) {
-                self.read_to = Some(until);
-            }
-            match copied {
-                // Retention has moved the log start in the meantime.
-                Err(error) if has_code(&error, ErrorCode::OffsetOutOfRange) && tried != Some(marks.log_start) => {
-                    (tried, marks) = (Some(marks.log_start), self.replicas.offsets().await?);
-                }
-                copied => break copied?,
+        let (mut missing, mut missed) = (self.origin.missing(file.has), 0);
+        if self.has_news(file.has)?
+            && let Err(error) = self.copy_all(&mut file, &mut missed).await
+        {
+            // No other replica can help, so a survivor's backup keeps what was readable.
+            match self.origin.held.as_ref().filter(|_| is_unreadable(&error)) {
+                Some(held) => missing.push(held.unreadable(&self.origin.name(), file.has, &error)),
+                None => return Err(error),
             }
         }
         if file.has != self.known {
             tokio::task::block_in_place(|| file.sync())?;
         }
+        let marks = &self.origin.marks;
         Ok(PartitionResult {
             has: file.has,
             new: file.has.records - self.known.records,
             missed,
             may_have_gaps: marks.has_transactions || marks.compacted_to > self.known.next_offset,
-            is_held_back,
+            is_held_back: self.origin.is_held_back,
             read_to: self.read_to.filter(|read_to| *read_to > file.has.next_offset),
             log_start: marks.log_start,
             tombstones_below: self.tombstones_below,
+            missing,
         })
     }
 
-    /// The partition's offsets after a short wait for its open transactions, and whether one of
-    /// them is still open.
-    async fn stable_offsets(&self) -> Result<(PartitionOffsets, bool), Error> {
-        let (marks, mut held) = (self.replicas.offsets().await?, HeldBack::default());
-        held.note(&marks, None);
-        if held.is_empty() {
-            return Ok((marks, false));
+    /// Whether the origin reaches the file's end. A survivor may lag, and the backup of a survivor
+    /// may have passed a transaction at which a leader stops.
+    fn has_news(&self, has: Extent) -> anyhow::Result<bool> {
+        let (origin, end, next) = (&self.origin, self.origin.end(), has.next_offset);
+        ensure!(
+            next <= end.max(origin.marks.uncommitted_end) || origin.held.is_some(),
+            "{} ends at offset {end}, but its backup ends at {next}: use another directory",
+            origin.name()
+        );
+        Ok(next <= end)
+    }
+
+    /// Saves the new records, and adds those that were deleted too early to `missed`.
+    async fn copy_all(&mut self, file: &mut BatchWriter, missed: &mut u64) -> anyhow::Result<()> {
+        let mut tried = None;
+        loop {
+            let (before, log_start, until) = (file.has, self.origin.marks.log_start, self.origin.end());
+            let copied = self.copy(file, self.origin.start(), until).await;
+            let lost = log_start.saturating_sub(before.next_offset.max(self.read_to.unwrap_or(0)));
+            // Each loss is reported once: by the backup that saves the first record after it.
+            let has_saved = file.has.records > before.records;
+            if has_saved && before.records > 0 {
+                *missed += lost;
+            }
+            if copied.is_ok() && (has_saved || lost == 0) {
+                self.read_to = self.read_to.max(Some(until));
+            }
+            match copied {
+                // Retention has moved the log start in the meantime.
+                Err(error) if has_code(&error, ErrorCode::OffsetOutOfRange) && tried != Some(log_start) => {
+                    tried = Some(log_start);
+                    self.origin.refresh_start().await?;
+                }
+                copied => return copied,
+            }
         }
-        held.wait(&self.replicas.client.admin(), &self.replicas.topic, HeldBack::WAIT).await?;
-        Ok((self.replicas.offsets().await?, !held.is_empty()))
     }
 
     /// Saves the records that the file lacks, from the log start on.
     async fn copy(&mut self, file: &mut BatchWriter, log_start: u64, until: u64) -> anyhow::Result<()> {
-        let mut reading = self.replicas.read(file.has.next_offset.max(log_start), until);
+        let mut reading = self.origin.read(file.has.next_offset.max(log_start), until);
         while let Some(Answer { mut batches, compacted_to, tombstones_below }) = reading.next().await? {
             self.check_tombstones(file.has, tombstones_below)?;
             // A record that is missing may have been replaced by one after the end.
             reading.extend_to(compacted_to);
+            batches.retain(|(header, _)| !self.origin.is_open(header));
             // A batch may hold the log start. And a replica that hasn't applied a compaction yet has
             // a whole batch where another one had runs of its records.
             let from = Offset(file.has.next_offset.max(log_start));
             if let Some((header, bytes)) = batches.first().filter(|(header, _)| header.base_offset < from) {
                 let rest = tokio::task::block_in_place(|| batch_cut::from_offset(bytes, from)).with_context(|| {
-                    let (Replicas { topic, partition, .. }, end) = (&self.replicas, header.next_offset());
+                    let (Replicas { topic, partition, .. }, end) = (&self.origin.replicas, header.next_offset());
                     format!(
                         "{topic}/{partition} begins inside a batch that can't be decoded; the next begins at \
                          offset {end}"
@@ -131,7 +144,7 @@ impl PartitionBackup {
         if has.records == 0 {
             self.tombstones_below = removed_below;
         } else if removed_below > self.tombstones_below.max(has.next_offset) {
-            let (Replicas { topic, partition, .. }, next) = (&self.replicas, has.next_offset);
+            let (Replicas { topic, partition, .. }, next) = (&self.origin.replicas, has.next_offset);
             let folder = self.path.parent().unwrap_or(&self.path).display();
             bail!(
                 "the backup of {topic}/{partition} ends at offset {next}, and compaction has since removed \
@@ -145,4 +158,10 @@ impl PartitionBackup {
 
 fn has_code(error: &anyhow::Error, code: ErrorCode) -> bool {
     error.downcast_ref::<Error>().is_some_and(|error| error.code() == code)
+}
+
+/// Whether a node has answered that its disk or the object store can't give the records.
+fn is_unreadable(error: &anyhow::Error) -> bool {
+    let is_of_storage = |error: &Error| error.stage() == Stage::Storage || error.code() == ErrorCode::CorruptData;
+    error.downcast_ref::<Error>().is_some_and(is_of_storage)
 }

@@ -1,0 +1,141 @@
+//! [`Missing`]: what the backup of a survivor may lack, and why.
+
+use super::survivor::Survivor;
+use crate::cli::backup::archive::batches::Extent;
+use crate::cli::backup::selection;
+use crate::format::out;
+use dlog_client::v1::{LocalPartition, LocalReplica};
+use serde::Serialize;
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+/// The most lines that are printed for one cause.
+const PRINTED_MAX: usize = 10;
+
+#[derive(Serialize, Clone, Debug)]
+pub struct Missing {
+    /// `TOPIC/N`, or `groups`.
+    pub subject: String,
+    pub why: Why,
+    pub detail: String,
+}
+
+#[derive(Serialize, Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[serde(rename_all = "snake_case")]
+pub enum Why {
+    NotHeld,
+    BehindBackup,
+    Unconfirmed,
+    OpenTransaction,
+    InStore,
+    Unreadable,
+}
+
+impl Missing {
+    /// Whether the node may have the records, and the backup has failed to get them.
+    pub fn is_failure(&self) -> bool {
+        self.why == Why::Unreadable
+    }
+}
+
+/// A partition as a survivor holds it.
+pub struct Held {
+    pub survivor: Arc<Survivor>,
+    pub local: LocalPartition,
+}
+
+impl Held {
+    /// The records below this offset aren't read, because they are in the object store.
+    pub fn skipped_below(&self) -> u64 {
+        self.local.replica.as_ref().filter(|_| self.survivor.without_store).map_or(0, |replica| replica.local_start)
+    }
+
+    /// What the survivor can't add to a file that has this part.
+    pub fn missing(&self, subject: &str, has: Extent) -> Vec<Missing> {
+        let node = &self.survivor.name;
+        let causes = match &self.local.replica {
+            Some(replica) => beyond(node, replica, has.next_offset, self.skipped_below()),
+            None => {
+                let saved = match has.records {
+                    0 => "the backup has no record of it".to_owned(),
+                    _ => format!("earlier backups have saved it up to offset {}", has.next_offset),
+                };
+                let others = selection::list(&self.local.nodes);
+                vec![(Why::NotHeld, format!("{node} has no replica (replicas: {others}); {saved}"))]
+            }
+        };
+        causes.into_iter().map(|(why, detail)| Missing { subject: subject.to_owned(), why, detail }).collect()
+    }
+
+    /// The records after this part, which an error has kept from the file.
+    pub fn unreadable(&self, subject: &str, has: Extent, error: &anyhow::Error) -> Missing {
+        let (log_start, local_start) = self.local.replica.as_ref().map_or((0, 0), |it| (it.log_start, it.local_start));
+        let from = has.next_offset.max(log_start).max(self.skipped_below());
+        let mut detail = format!("the records from offset {from} on can't be read: {error:#}");
+        if from < local_start {
+            detail += "; if the object store is lost, --without-store saves those on the node's disk";
+        }
+        Missing { subject: subject.to_owned(), why: Why::Unreadable, detail }
+    }
+}
+
+/// What a replica can't add to a file that ends at the offset `saved`.
+fn beyond(node: &str, replica: &LocalReplica, saved: u64, skipped_below: u64) -> Vec<(Why, String)> {
+    let (end, mut causes) = (replica.end, Vec::new());
+    if saved > end {
+        let detail = format!("{node} lags: it ends at offset {end}, and earlier backups have reached {saved}");
+        causes.push((Why::BehindBackup, detail));
+    }
+    let (first, last) = (saved.max(replica.log_start), saved.max(end));
+    if skipped_below > first {
+        let detail = format!("offsets {first} to {} are only in the object store, and are left out", skipped_below - 1);
+        causes.push((Why::InStore, detail));
+    }
+    if let Some(from) = replica.open_transactions.iter().map(|open| open.first_offset).min() {
+        let count = replica.open_transactions.len();
+        let detail = format!("the records of open transactions ({count}, from offset {from} on) are left out");
+        causes.push((Why::OpenTransaction, detail));
+    }
+    if replica.log_end > last {
+        let to = replica.log_end - 1;
+        let detail =
+            format!("offsets {last} to {to} are left out, because {node} doesn't know that they are committed");
+        causes.push((Why::Unconfirmed, detail));
+    }
+    causes
+}
+
+/// Prints what may be missing from the backup of a node.
+pub fn print(all: &[Missing], node: &str) {
+    let mut by_cause: BTreeMap<Why, Vec<&Missing>> = BTreeMap::new();
+    all.iter().for_each(|one| by_cause.entry(one.why).or_default().push(one));
+    for same in by_cause.values() {
+        for Missing { subject, detail, .. } in same.iter().take(PRINTED_MAX) {
+            out::note(format!("warning: {subject}: {detail}"));
+        }
+        if same.len() > PRINTED_MAX {
+            out::note(format!("warning: likewise {} more partitions; -o json lists all", same.len() - PRINTED_MAX));
+        }
+    }
+    out::note(format!(
+        "warning: what {node} hasn't received may be missing: the last records, committed offsets, settings and \
+         users; add every other survivor to the same directory"
+    ));
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_offsets_that_the_file_lacks_are_missing() {
+        let replica = LocalReplica { log_start: 5, end: 20, log_end: 23, ..LocalReplica::default() };
+        let details = |saved, skipped| {
+            Vec::from_iter(beyond("n1", &replica, saved, skipped).into_iter().map(|(_, detail)| detail)).join("; ")
+        };
+        assert!(details(0, 0).starts_with("offsets 20 to 22 are left out, because n1"));
+        assert!(details(0, 10).starts_with("offsets 5 to 9 are only in the object store"));
+        assert_eq!(details(10, 10), details(0, 0));
+        assert_eq!(details(23, 0), "n1 lags: it ends at offset 20, and earlier backups have reached 23");
+    }
+}

@@ -1,0 +1,104 @@
+//! [`Origin`]: where one partition is read, and what it had when its topic's turn came.
+
+use super::missing::{Held, Missing};
+use super::survivor::Survivor;
+use crate::cli::backup::archive::batches::Extent;
+use crate::cli::backup::replicas::{BatchStream, Replicas};
+use dlog_client::HeldBack;
+use dlog_client::v1::{LocalPartition, OpenTransaction, PartitionOffsets};
+use dlog_core::batch::BatchHeader;
+use std::sync::Arc;
+
+pub struct Origin {
+    pub replicas: Replicas,
+    /// `high_watermark` is the offset up to which it is read.
+    pub marks: PartitionOffsets,
+    /// Whether an open transaction ends the log there.
+    pub is_held_back: bool,
+    /// The partition at a survivor; `None` if it is read from its leader.
+    pub held: Option<Held>,
+}
+
+impl Origin {
+    /// Asks the leader, and waits a moment for open transactions.
+    pub async fn at_leader(replicas: Replicas) -> anyhow::Result<Origin> {
+        let (mut marks, mut open) = (replicas.offsets().await?, HeldBack::default());
+        open.note(&marks, None);
+        if !open.is_empty() {
+            open.wait(&replicas.client.admin(), &replicas.topic, HeldBack::WAIT).await?;
+            marks = replicas.offsets().await?;
+        }
+        Ok(Origin { replicas, marks, is_held_back: !open.is_empty(), held: None })
+    }
+
+    /// A partition of which the survivor has no replica counts as empty.
+    pub fn at_survivor(replicas: Replicas, survivor: &Arc<Survivor>, local: LocalPartition) -> Origin {
+        let marks = local.replica.as_ref().map(|replica| PartitionOffsets {
+            log_start: replica.log_start,
+            high_watermark: replica.end,
+            compacted_to: replica.compacted_to,
+            tombstones_below: replica.tombstones_below,
+            has_transactions: replica.has_transactions,
+            ..PartitionOffsets::default()
+        });
+        let held = Some(Held { survivor: Arc::clone(survivor), local });
+        Origin { replicas, marks: marks.unwrap_or_default(), is_held_back: false, held }
+    }
+
+    /// `TOPIC/N`.
+    pub fn name(&self) -> String {
+        format!("{}/{}", self.replicas.topic, self.replicas.partition)
+    }
+
+    /// The first offset to read.
+    pub fn start(&self) -> u64 {
+        self.marks.log_start.max(self.held.as_ref().map_or(0, Held::skipped_below))
+    }
+
+    /// The offset to read up to. A record that compaction has removed may have been replaced by one
+    /// after the high watermark.
+    pub fn end(&self) -> u64 {
+        self.marks.high_watermark.max(self.marks.compacted_to)
+    }
+
+    /// Learns how far retention and compaction have come since.
+    pub async fn refresh_start(&mut self) -> anyhow::Result<()> {
+        let now = match &self.held {
+            Some(held) => held.survivor.offsets(self.replicas.id, self.replicas.partition).await?,
+            None => self.replicas.offsets().await?,
+        };
+        (self.marks.log_start, self.marks.compacted_to) = (now.log_start, now.compacted_to);
+        Ok(())
+    }
+
+    /// As [`Replicas::read`]. The caller must leave out the batches for which [`Origin::is_open`]
+    /// holds.
+    pub fn read(&self, next: u64, until: u64) -> BatchStream {
+        let stream = self.replicas.read(next, until);
+        match &self.held {
+            Some(held) => stream.at_survivor(&held.survivor.address),
+            None => stream,
+        }
+    }
+
+    /// The open transactions that a read goes past.
+    pub fn open_transactions(&self) -> &[OpenTransaction] {
+        let replica = self.held.as_ref().and_then(|held| held.local.replica.as_ref());
+        replica.map_or(&[], |replica| &replica.open_transactions)
+    }
+
+    /// Whether a batch belongs to one of them.
+    pub fn is_open(&self, batch: &BatchHeader) -> bool {
+        self.open_transactions().iter().any(|open| is_of_transaction(batch, open.producer_id, open.first_offset))
+    }
+
+    /// What a survivor can't add to a file that has this part.
+    pub fn missing(&self, has: Extent) -> Vec<Missing> {
+        self.held.as_ref().map(|held| held.missing(&self.name(), has)).unwrap_or_default()
+    }
+}
+
+/// Whether this producer has written a batch in a transaction, at the offset `from` or later.
+pub fn is_of_transaction(batch: &BatchHeader, producer_id: i64, from: u64) -> bool {
+    batch.is_transactional() && batch.producer_id == producer_id && batch.base_offset.0 >= from
+}

@@ -1,0 +1,189 @@
+//! `dlog cluster backup --node`: what is left of a cluster that has lost its majority.
+
+use super::{dlog, lines, produce, records, run};
+use crate::transactions::Writer;
+use dlog_cluster_tests::{Cluster, Ran, Random, Turn, wait};
+use serde_json::{Value, json};
+use std::path::Path;
+
+#[track_caller]
+fn save(cluster: &Cluster, dir: &Path, node: &str) -> Ran {
+    run(cluster, "backup", dir, &["--node", node, "-o", "json", "--timeout", "1m"])
+}
+
+/// `SUBJECT WHY` of all that may be missing.
+fn missing(ran: &Ran) -> Vec<String> {
+    let all = ran.json()["may_be_missing"].as_array().cloned().unwrap_or_default();
+    let word = |value: &Value| value.as_str().unwrap_or_default().to_owned();
+    all.iter().map(|one| format!("{} {}", word(&one["subject"]), word(&one["why"]))).collect()
+}
+
+#[track_caller]
+fn values(cluster: &Cluster, args: &str) -> String {
+    Vec::from_iter(dlog(cluster, &format!("consume {args}")).ok().text().lines()).join(" ")
+}
+
+/// Waits until a node knows that all records of a topic are committed.
+#[track_caller]
+fn wait_received(cluster: &Cluster, node: &str, topic: &str) {
+    values(cluster, &format!("{topic} --node {node} --read linearizable --isolation uncommitted -f %o\\n"));
+}
+
+/// Creates a topic whose only replica is on this node.
+#[track_caller]
+fn create_on(cluster: &Cluster, topic: &str, node: &str) {
+    cluster.create_topic(topic, 1, &["--replicas", "1"]);
+    dlog(cluster, &format!("partition move {topic}/0 --replicas {node} --wait")).ok();
+}
+
+#[test]
+fn a_restarted_survivor_of_a_closed_cluster_gives_all_that_it_has() {
+    let turn = Turn::take("backup-survivor");
+    let mut source = Cluster::start_closed(&turn.dir().join("source"), 3, &[]);
+    let target = Cluster::start_closed(&turn.dir().join("target"), 1, &[]);
+    let (dir, login) = (turn.dir().join("backup"), turn.dir().join("shop.login"));
+    dlog(&source, "user create shop --read mixed --save").args([&login]).ok();
+    source.create_topic("mixed", 3, &["--config", "retention.ms=7d"]);
+    source.create_topic("paid", 1, &[]);
+    create_on(&source, "elsewhere", "n2");
+    dlog(&source, "produce elsewhere").stdin("saved\n").ok();
+    dlog(&source, "produce paid").stdin("a\nb\n").ok();
+    assert_eq!(values(&source, "paid --group g -n 1"), "a");
+    run(&source, "backup", &dir, &[]).expect_code(0);
+
+    dlog(&source, "produce elsewhere").stdin("lost\n").ok();
+    assert_eq!(values(&source, "paid --group g -n 1"), "b");
+    produce(&source, "mixed", &lines(&mut Random::of_seed(7), 200), &["--keep-partitions"]);
+    let [mut first, mut second] = ["first", "second"].map(|id| Writer::new(&source, id));
+    first.commit("paid", 0, &["c"]);
+    let mut open = first.open("paid", 0, &["open"]);
+    second.abort("paid", 0, &["aborted"]);
+    second.commit("paid", 0, &["d"]);
+    open.send("paid", 0, &["open too"]);
+    dlog(&source, "produce paid").stdin("e\n").ok();
+    ["mixed", "paid"].iter().for_each(|topic| wait_received(&source, "n1", topic));
+    let mixed = records(&source, "mixed");
+    (1..3).for_each(|node| source.nodes[node].kill());
+
+    // A token works as long as the survivor runs.
+    let own = turn.dir().join("of-shop");
+    let limited = dlog(&source, "cluster backup --node n1 -o json").args([&own]).env("DLOG_LOGIN", &login).ok().json();
+    assert_eq!((&limited["topics"][0]["records"], &limited["topics"][1]), (&json!(200), &Value::Null));
+    source.nodes[0].kill();
+    source.nodes[0].start();
+
+    let health = dlog(&source, "cluster health --wait --timeout 2s -o json");
+    let reason = source.wait_reason("majority_lost");
+    assert!(reason["next"].as_str().is_some_and(|next| next.ends_with("backup DIR --node n1")), "{reason}");
+    std::thread::scope(|scope| {
+        let health = scope.spawn(|| health.run());
+        run(&source, "backup", &dir, &["--timeout", "2s"]).expect_code(1).expect_says(&["--node n1"]);
+        let health = health.join().expect("it ends").expect_code(10).json();
+        let reasons = health["reasons"].as_array().into_iter().flatten().filter(|reason| reason["warning"] != true);
+        let codes = Vec::from_iter(reasons.map(|reason| &reason["code"]));
+        assert_eq!(codes, ["node_down", "node_down", "metadata_without_leader", "majority_lost"]);
+    });
+    save(&source, &dir, "n2").expect_code(1).expect_says(&["can't reach node n2"]);
+    save(&source, &dir, "n9").expect_code(1).expect_says(&["no node n9", "n1, n2, n3"]);
+    for new in [203, 0] {
+        let saved = save(&source, &dir, "n1").expect_code(0);
+        assert_eq!(missing(&saved), ["elsewhere/0 not_held", "paid/0 open_transaction"], "{saved}");
+        assert_eq!(saved.json()["new_records"], new, "{saved}");
+    }
+
+    run(&target, "restore", &dir, &[]).expect_code(0).expect_says(&["users that are restored: shop"]);
+    assert_eq!(records(&target, "mixed"), mixed);
+    assert_eq!(target.describe("mixed")["config"]["retention.ms"], "7d");
+    assert_eq!(values(&target, "elsewhere"), "saved");
+    assert_eq!(values(&target, "paid"), "a b c d e");
+    assert_eq!(values(&target, "paid --group g"), "c d e");
+    source.assert_no_panic();
+    target.finish();
+}
+
+#[test]
+fn a_later_backup_notices_that_a_passed_transaction_has_committed() {
+    let turn = Turn::take("backup-passed-transaction");
+    let (cluster, dir) = (Cluster::start(&turn, 1), turn.dir().join("backup"));
+    dlog(&cluster, "topic create aborted committed").ok();
+    let [mut first, mut second] = ["first", "second"].map(|id| Writer::new(&cluster, id));
+    let (aborting, committing) = (first.open("aborted", 0, &["open"]), second.open("committed", 0, &["open"]));
+    for topic in ["aborted", "committed"] {
+        dlog(&cluster, &format!("produce {topic}")).stdin("behind\n").ok();
+    }
+    assert_eq!(save(&cluster, &dir, "n1").expect_code(0).json()["new_records"], 2);
+    let held_back = run(&cluster, "backup", &dir, &["-o", "json"]).expect_code(0).json();
+    assert_eq!(held_back["held_back"], json!(["aborted/0", "committed/0"]));
+
+    aborting.abort();
+    committing.commit();
+    first.commit("aborted", 0, &["later"]);
+    for flags in [&["--node", "n1", "-o", "json"][..], &["-o", "json"]] {
+        let ran = run(&cluster, "backup", &dir, flags).expect_code(1);
+        let report = ran.expect_says(&["offset 0 of committed/0 was committed after"]).json();
+        assert_eq!((&report["failed"], &report["topics"][0]["records"]), (&json!(["committed"]), &json!(2)));
+    }
+    cluster.finish();
+}
+
+mod slow {
+    use super::*;
+    use crate::{gaps, tier};
+    use dlog_cluster_tests::Input;
+
+    #[test]
+    fn survivors_add_to_each_other_with_tiered_and_compacted_topics() {
+        let turn = Turn::take("backup-survivors");
+        let (mut source, store) = tier::start(&turn);
+        let (target, dir) = (Cluster::start_in(&turn.dir().join("target"), 1, &[]), turn.dir().join("backup"));
+        let input = Input::sample().first(3_000);
+        tier::create_topic(&source, tier::TOPIC, 1, &[]);
+        tier::produce(&source, tier::TOPIC, &input);
+        gaps::prepare(&source, "compacted", &[3, 8, 9], 10);
+        source.create_topic("t", 1, &[]);
+        create_on(&source, "on-n1", "n1");
+        dlog(&source, "produce on-n1").stdin("only here\n").ok();
+        dlog(&source, "produce t").stdin("a\nb\n").ok();
+        assert_eq!(values(&source, "t --group g -n 1"), "a");
+        tier::wait_tiered(&source, tier::TOPIC);
+
+        // n1 misses the last records and commits. n3 has them, and one that no majority has.
+        wait_received(&source, "n1", "t");
+        assert_eq!(source.nodes[0].terminate(), 0);
+        dlog(&source, "produce t").stdin("c\n").ok();
+        assert_eq!(values(&source, "t --group g -n 1"), "b");
+        if source.leader_of("t", 0) != "n3" {
+            dlog(&source, "partition transfer t/0 --to n3").ok();
+        }
+        wait_received(&source, "n3", tier::TOPIC);
+        source.nodes[1].pause();
+        dlog(&source, "produce t --acks leader").stdin("unconfirmed\n").ok();
+        (1..3).for_each(|node| source.nodes[node].kill());
+
+        store.unmount();
+        source.nodes[2].start();
+        source.wait_reason("majority_lost");
+        let failed = run(&source, "backup", &dir, &["--node", "n3", "-o", "json", "--timeout", "2s"]);
+        let failed = failed.expect_code(1).expect_says(&["--without-store"]);
+        assert_eq!(missing(&failed), ["flights/0 unreadable", "on-n1/0 not_held", "t/0 unconfirmed"]);
+        let of_disk =
+            run(&source, "backup", &turn.dir().join("disk"), &["--node", "n3", "--without-store", "-o", "json"]);
+        assert_eq!(missing(&of_disk)[0], "flights/0 in_store");
+        let on_disk = of_disk.expect_code(0).json()["topics"][1]["records"].as_u64();
+        assert!(on_disk.is_some_and(|records| (1..3_000).contains(&records)), "{on_disk:?}");
+        store.mount();
+        wait::until("the store is back", wait::LONG, || (save(&source, &dir, "n3").code == Some(0)).then_some(()));
+        source.nodes[2].kill();
+
+        source.nodes[0].start();
+        source.wait_reason("majority_lost");
+        assert_eq!(missing(&save(&source, &dir, "n1").expect_code(0)), ["t/0 behind_backup"]);
+        run(&target, "restore", &dir, &[]).expect_code(0);
+        input.assert_exact("the tiered topic", &target.consume(tier::TOPIC, None));
+        assert_eq!(values(&target, "compacted"), "3 8 9");
+        assert_eq!(values(&target, "on-n1"), "only here");
+        assert_eq!((values(&target, "t"), values(&target, "t --group g")), ("a b c".into(), "c".into()));
+        source.assert_no_panic();
+        target.finish();
+    }
+}
