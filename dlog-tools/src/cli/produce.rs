@@ -16,6 +16,7 @@ use super::progress::{Counted, Progress};
 use super::{ClientArgs, Output, runtime};
 use crate::format::exit::{Exit, ExitError};
 use crate::format::records::ranges::Ranges;
+use crate::format::records::time::Unit;
 use crate::format::show::{problem, to_value};
 use crate::format::{out, units};
 use advice::Invocation;
@@ -34,7 +35,7 @@ use line::{KeySource, LineFormat};
 use pick::Pointer;
 use pipeline::{Pipeline, ReadProgress, RunResult, Target};
 use reader::Plan;
-use stamp::{Stamp, Unit};
+use stamp::Stamp;
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
 use transaction::{Interrupts, TransactionArgs};
@@ -45,7 +46,7 @@ pub struct ProduceArgs {
     /// Topic to write to
     topic: TopicName,
     /// Input files; with - or no file, read standard input. Line numbers continue across files. An
-    /// empty line is a record with an empty value
+    /// empty line is a record with an empty value, or is skipped if lines must be JSON
     #[arg(value_name = "FILE", default_value = "-", hide_default_value = true)]
     files: Vec<PathBuf>,
     /// Input format. lines: each line is a value. json: each line is a complete record with key,
@@ -56,7 +57,7 @@ pub struct ProduceArgs {
     /// encrypted go there by default, since readers accept them nowhere else
     #[arg(long, conflicts_with = "partition")]
     keep_partitions: bool,
-    /// Keep a carriage return at the end of a line as part of the value
+    /// Keep carriage returns as part of the value; only a newline ends a line
     #[arg(long)]
     keep_cr: bool,
     /// Send the input unchanged, even if it starts with a byte-order mark or looks like UTF-16 or
@@ -90,9 +91,9 @@ pub struct ProduceArgs {
     /// [default: the current time]
     #[arg(long, value_name = "/POINTER", value_parser = Pointer::new)]
     timestamp_json: Option<Pointer>,
-    /// Unit of numeric timestamps, counted since 1970 [default: ms, and times outside the years
-    /// 1990 to 2100 are rejected]
-    #[arg(long, value_enum, value_name = "s|ms|us|ns", hide_possible_values = true, requires = "timestamp_json")]
+    /// Unit of numeric timestamps, counted since 1970, for --timestamp-json or --format json
+    /// [default: ms, and implausible times are rejected]
+    #[arg(long, value_enum, value_name = "s|ms|us|ns", hide_possible_values = true)]
     timestamp_unit: Option<Unit>,
     /// Add this header to every record; can be repeated
     #[arg(short = 'H', long = "header", value_name = "NAME=VALUE", value_parser = header)]
@@ -195,6 +196,9 @@ impl ProduceArgs {
             InputFormat::Lines if self.keep_partitions => {
                 refuse("--keep-partitions needs --format json: plain lines have no partition")
             }
+            InputFormat::Lines if self.timestamp_unit.is_some() && self.timestamp_json.is_none() => {
+                refuse("--timestamp-unit needs --timestamp-json or --format json: plain lines have no timestamp")
+            }
             _ => Ok(()),
         }
     }
@@ -207,6 +211,7 @@ impl ProduceArgs {
             key: fixed.or_else(separator).or_else(json).unwrap_or_default(),
             is_record: self.format == InputFormat::Json,
             keeps_partition: self.keep_partitions,
+            record_unit: self.timestamp_unit,
             stamp: self.timestamp_json.clone().map(|pointer| Stamp { pointer, unit: self.timestamp_unit }),
             headers: self.headers.clone(),
         }

@@ -8,3 +8,5 @@ pub mod malformed;
 pub mod range;
 pub mod ranges;
 pub mod report;
+pub mod text;
+pub mod time;

@@ -4,22 +4,30 @@
 use dlog_core::error::ErrorDetail;
 use dlog_protocol::token::{NotAToken, Token};
 
+/// What a request shows to log in.
+#[derive(Default)]
+pub struct Credentials {
+    pub token: Option<Result<Token, NotAToken>>,
+    /// The name that came with a token by Basic authentication. The token must be this user's.
+    pub user: Option<String>,
+}
+
 /// Authenticates the requests of one connection.
 pub trait Authenticator: Send + Sync {
-    /// Checks the token of a request, if it has one. No result is kept, so a revoked token fails at
-    /// its next request.
+    /// Checks the credentials of a request. No result is kept, so a revoked token fails at its next
+    /// request.
     ///
     /// # Errors
     /// Why the request is refused.
-    fn authenticate(&self, token: Option<Result<Token, NotAToken>>) -> Result<Identity, ErrorDetail>;
+    fn authenticate(&self, credentials: Credentials) -> Result<Identity, ErrorDetail>;
 
     /// As [`Authenticator::authenticate`], for a request that gets nothing but unique ids. A node
     /// accepts it even before it has reached a majority.
     ///
     /// # Errors
     /// Why the request is refused.
-    fn authenticate_for_ids(&self, token: Option<Result<Token, NotAToken>>) -> Result<Identity, ErrorDetail> {
-        self.authenticate(token)
+    fn authenticate_for_ids(&self, credentials: Credentials) -> Result<Identity, ErrorDetail> {
+        self.authenticate(credentials)
     }
 
     /// Whether requests need no token.

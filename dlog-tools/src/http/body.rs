@@ -1,5 +1,7 @@
 //! [`Upload`]: the body of a request, and the memory for it and its records.
 
+mod gzip;
+
 use super::header;
 use super::problem::Problem;
 use bytes::Bytes;
@@ -13,7 +15,7 @@ use tonic::body::Body;
 use tonic::codegen::http::request::Parts;
 use tonic::codegen::http::{StatusCode, Version};
 
-/// The most bytes of a body that is read as a whole.
+/// The most bytes of a body that is read as a whole, before and after it is unpacked.
 const BYTES_MAX: usize = 16 * MIB;
 /// How long one line of a longer body may take.
 pub const TIME_MAX: Duration = Duration::from_secs(60);
@@ -26,6 +28,7 @@ pub struct Upload {
     body: Mutex<Body>,
     /// 0 if the length isn't known.
     declared_bytes: usize,
+    is_gzip: bool,
     /// Whether receiving may wait for memory. Over HTTP/2 it may not, because the library would
     /// meanwhile buffer a whole flow control window.
     may_wait: bool,
@@ -39,16 +42,26 @@ pub struct Upload {
 
 impl Upload {
     /// # Errors
-    /// 415 if the body is compressed: it could unpack to any size.
+    /// 415 if the body has another encoding than gzip.
     pub fn new(head: &Parts, body: Body, pool: &Pool) -> Result<Upload, Problem> {
-        if head.headers.get("content-encoding").is_some_and(|encoding| encoding != "identity") {
-            let text = "a request can't be compressed; send it without Content-Encoding";
-            return Err(Problem::new(StatusCode::UNSUPPORTED_MEDIA_TYPE, ErrorCode::Unsupported, text));
-        }
+        let encodings =
+            head.headers.get_all("content-encoding").iter().map(|value| value.as_bytes().to_ascii_lowercase());
+        let encodings = Vec::from_iter(encodings.filter(|name| !name.is_empty() && name != b"identity"));
+        let is_gzip = match encodings.as_slice() {
+            [] => false,
+            [name] if name == b"gzip" || name == b"x-gzip" => true,
+            _ => return Err(Problem::unsupported_body("the only Content-Encoding that a request may have is gzip")),
+        };
         let declared_bytes = header(&head.headers, "content-length").and_then(|bytes| bytes.parse().ok()).unwrap_or(0);
         let (body, may_wait, mut memory) = (Mutex::new(body), head.version < Version::HTTP_2, pool.reservation());
         memory.announce(declared_bytes.min(BYTES_MAX));
-        Ok(Upload { body, declared_bytes, may_wait, uncounted: None, held: 0, pool: pool.clone(), memory })
+        Ok(Upload { body, declared_bytes, is_gzip, may_wait, uncounted: None, held: 0, pool: pool.clone(), memory })
+    }
+
+    /// Whether the body can be read in parts. A compressed one can't: its checksum is at its end,
+    /// and nothing damaged may be stored.
+    pub fn has_parts(&self) -> bool {
+        !self.is_gzip
     }
 
     /// The next bytes; `None` at the end. Safe to cancel.
@@ -73,14 +86,17 @@ impl Upload {
         Ok(self.memory.resize(self.held + bytes).await?)
     }
 
-    /// Releases bytes that are no longer in memory, and all that was decoded.
-    pub fn release(&mut self, bytes: usize) {
-        self.held -= bytes;
+    /// Releases all that was decoded, and all that has arrived except for these bytes.
+    pub fn release_all_but(&mut self, bytes: usize) {
+        self.held = bytes;
         self.memory.shrink_to(counted(self.held));
     }
 
+    /// All of the body, unpacked.
     pub async fn whole(&mut self) -> Result<Bytes, Problem> {
-        let too_large = || Problem::too_large("a request has at most 16 MiB; send several, or application/x-ndjson");
+        let too_large = || {
+            Problem::too_large("a request has at most 16 MiB; send several, or lines without compression or a sequence")
+        };
         let length = match self.declared_bytes {
             0 => BYTES_MAX,
             bytes if bytes <= BYTES_MAX => bytes,
@@ -97,8 +113,11 @@ impl Upload {
             }
             all.try_push(&part)?;
         }
-        let bytes;
+        let mut bytes;
         (bytes, self.memory) = all.finish();
+        if self.is_gzip {
+            bytes = gzip::unpack(bytes, &mut self.memory).await?;
+        }
         self.held = self.memory.bytes();
         Ok(bytes)
     }

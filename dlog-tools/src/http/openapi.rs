@@ -19,8 +19,9 @@ use utoipa::openapi::{
     ResponseBuilder, Schema, Type,
 };
 
-/// The name of the security scheme.
+/// The names of the security schemes.
 const TOKEN: &str = "token";
+const BASIC: &str = "basic";
 
 static DOCUMENT: LazyLock<String> = LazyLock::new(|| json_line(&document()));
 
@@ -154,10 +155,14 @@ fn document() -> Value {
     let token = HttpBuilder::new().scheme(HttpAuthScheme::Bearer);
     let token = token.description(Some("Required if authentication is on; accepted only over TLS"));
     components.add_security_scheme(TOKEN, SecurityScheme::Http(token.build()));
+    let basic = HttpBuilder::new().scheme(HttpAuthScheme::Basic);
+    let basic = basic.description(Some("The same token as the password, with the name of its user"));
+    components.add_security_scheme(BASIC, SecurityScheme::Http(basic.build()));
+    let [token, basic] = [TOKEN, BASIC].map(|scheme| SecurityRequirement::new(scheme, [""; 0]));
     let description = "The HTTP API of dlog, on the port for clients. docs/http.md is the guide.";
     let document = OpenApiBuilder::new()
         .info(InfoBuilder::new().title("dlog").version("1").description(Some(description)))
-        .security(Some([SecurityRequirement::default(), SecurityRequirement::new(TOKEN, [""; 0])]))
+        .security(Some([SecurityRequirement::default(), token, basic]))
         .components(Some(components));
     let mut document = to_value(document.build());
     document["paths"] = paths;

@@ -174,6 +174,11 @@ impl Problem {
         Problem::new(StatusCode::PAYLOAD_TOO_LARGE, ErrorCode::BatchTooLarge, text)
     }
 
+    /// The error for a body whose type or encoding can't be read.
+    pub fn unsupported_body(text: &str) -> Problem {
+        Problem::new(StatusCode::UNSUPPORTED_MEDIA_TYPE, ErrorCode::Unsupported, text)
+    }
+
     /// An error for a client that has to wait because a limit is reached.
     pub fn busy(what: &str) -> Problem {
         let text = format!("this node has reached its limit of {what}; try again in a moment, or ask another node");
@@ -260,6 +265,7 @@ impl Problem {
                 answer.with("retry-after", RETRY_AFTER_SECONDS)
             }
             StatusCode::METHOD_NOT_ALLOWED => answer.with("allow", json.allow.unwrap_or_default()),
+            // Basic is accepted too, but offering it would make browsers ask for a password.
             StatusCode::UNAUTHORIZED => answer.with("www-authenticate", "Bearer"),
             _ => answer,
         }

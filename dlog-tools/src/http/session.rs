@@ -1,9 +1,12 @@
 //! Logins of browsers. The cookie holds the token itself, so no node keeps a session.
 
+use super::authenticator::Credentials;
 use super::guard::Guard;
+use super::header;
 use super::problem::Problem;
 use super::response::{HttpResponse, HttpResult};
 use super::routes::Call;
+use crate::format::base64;
 use dlog_client::v1::{Operation, Resource};
 use dlog_protocol::ClusterId;
 use dlog_protocol::token::{NotAToken, Token};
@@ -63,9 +66,28 @@ impl Cookie {
     }
 }
 
-/// The token in a request's `Authorization`.
-pub fn bearer(headers: &HeaderMap) -> Option<Result<Token, NotAToken>> {
+/// The credentials in a request's `Authorization`.
+pub fn credentials(request: &Parts) -> Credentials {
+    // A browser that has once sent Basic credentials adds them by itself, as it does a cookie. So a
+    // foreign page can't use them either.
+    basic(&request.headers)
+        .filter(|_| !Guard::is_foreign(request))
+        .unwrap_or_else(|| Credentials { token: bearer(&request.headers), user: None })
+}
+
+fn bearer(headers: &HeaderMap) -> Option<Result<Token, NotAToken>> {
     headers.get("authorization").map(|value| Token::from_header(value.as_bytes()))
+}
+
+/// Basic authentication, with a token as the password.
+fn basic(headers: &HeaderMap) -> Option<Credentials> {
+    let value = header(headers, "authorization")?;
+    let (_, encoded) = value.split_once(' ').filter(|(scheme, _)| scheme.eq_ignore_ascii_case("basic"))?;
+    let pair = String::from_utf8(base64::decode(encoded.trim())?).ok()?;
+    let (user, password) = pair.split_once(':')?;
+    let token = password.parse::<Token>();
+    // Without a token, the name may belong to the login of a proxy.
+    Some(Credentials { user: token.is_ok().then(|| user.to_owned()), token: Some(token) })
 }
 
 /// Tells a page who its user is and what it may show.
@@ -119,5 +141,19 @@ mod tests {
         };
         assert_eq!(read(7400, "same-origin"), Some(token.hash()));
         assert_eq!([read(7400, "same-site"), read(740, "same-origin")], [None, None]);
+    }
+
+    #[test]
+    fn basic_credentials_are_a_user_and_a_token_and_not_for_foreign_pages() {
+        let token = Token::draw();
+        let read = |password: &str, site: &str| {
+            let value = format!("basic {}", base64::encode(format!("shop:{password}").as_bytes()));
+            let request = Request::get("/").header("sec-fetch-site", site).header("authorization", value);
+            let found = credentials(&request.body(()).expect("a request").into_parts().0);
+            (found.user, found.token.expect("a header").map(|token| token.hash()))
+        };
+        assert_eq!(read(token.reveal(), "none"), (Some("shop".to_owned()), Ok(token.hash())));
+        assert_eq!(read(token.reveal(), "cross-site"), (None, Err(NotAToken::Other)));
+        assert_eq!(read("of a proxy", "none"), (None, Err(NotAToken::Other)));
     }
 }

@@ -1,25 +1,25 @@
 //! Appends records, with a result for each in the request's order.
 
+mod layout;
+
 use super::input::{self, NewRecord};
+use super::lines;
 use super::problem::{Extension, Problem, ResultJson};
-use super::response::{HttpResponse, HttpResult, JSON, LINES};
+use super::response::{HttpResponse, HttpResult};
 use super::routes::{Call, is_outdated, within};
-use super::{lines, names};
 use crate::format::units;
 use bytes::Bytes;
-use dlog_client::{Codec, Delivered, Error, Offset, Outcome, Stage, TimestampMs};
+use dlog_client::{Codec, Delivered, Error, Offset, Outcome, Record, Stage, TimestampMs};
 use dlog_core::batch::BatchError;
 use dlog_core::{BatchBuilder, ProducerId, ProducerSequence};
 use dlog_memory::heavy;
+use layout::Layout;
 use serde::Serialize;
 use tonic::codegen::http::StatusCode;
 use utoipa::ToSchema;
 
 /// The result of each record.
 pub type Results = Vec<Result<Delivered, Problem>>;
-
-/// Parses the records of a body.
-type Parse = fn(&[u8]) -> Result<Vec<NewRecord>, Problem>;
 
 #[derive(Serialize, ToSchema)]
 pub struct ProducerJson {
@@ -41,7 +41,7 @@ pub async fn producer(call: Call) -> HttpResult {
 
 /// Appends records. It succeeds only if all of them are on the disks of a majority.
 pub async fn records(mut call: Call) -> HttpResult {
-    let (raw, query) = (call.query.switch("raw")?, &mut call.query);
+    let (layout, query) = (Layout::of(&call.headers, &mut call.query)?, &mut call.query);
     let partition = query.number("partition", 0..=u32::MAX)?;
     let sequence = match (partition, query.number("producer", 0..=i64::MAX)?, query.number("sequence", 0..=i32::MAX)?) {
         (_, None, None) => None,
@@ -54,37 +54,45 @@ pub async fn records(mut call: Call) -> HttpResult {
             ));
         }
     };
-    let is = |kind| !raw && names(&call.headers, "content-type", kind);
-    let (is_json, is_lines) = (is(JSON), is(LINES) || is("application/jsonl"));
-    if is_lines && sequence.is_none() {
-        return lines::records(call, partition).await;
-    }
-    let body = call.body.whole().await?;
-    let parse: Option<Parse> = if is_json { Some(input::list) } else { is_lines.then_some(input::lines) };
-    let decoded = if parse.is_some() { input::decoded_bytes(&body, input::RECORDS_MAX) } else { body.len() };
+    call.query.end()?;
+    let (body, decoded) = match layout {
+        Layout::Lines(format) if sequence.is_none() => return lines::records(call, format, partition).await,
+        Layout::Lines(ref format) => {
+            let text = lines::whole(&mut call.body).await?;
+            let decoded = format.decoded_bytes(&text);
+            (text, decoded)
+        }
+        Layout::Document(_) | Layout::Value(_) => {
+            let body = call.body.whole().await?;
+            let is_value = matches!(layout, Layout::Value(_));
+            let decoded = if is_value { body.len() } else { input::decoded_bytes(&body, input::RECORDS_MAX) };
+            (body, decoded)
+        }
+    };
     call.body.reserve_decoded(decoded).await?;
+    let is_heavy = !matches!(layout, Layout::Value(_)) && heavy::is_heavy(decoded);
     // An error has a result for each record as well, so it is encoded there too.
     let work = async move {
-        let answered = append_body(&mut call, body, parse, partition, sequence).await;
+        let answered = append_body(&call, body, layout, partition, sequence).await;
         // The call's reservation covers the results until they have their own.
         answered.unwrap_or_else(Problem::into_response).counted(&call.gateway.memory.answers).await
     };
-    Ok(heavy::run_if(parse.is_some() && heavy::is_heavy(decoded), work).await)
+    Ok(heavy::run_if(is_heavy, work).await)
 }
 
-/// Appends the records of a whole body. Without `parse`, the body is the value of one record.
+/// Appends the records of a whole body.
 async fn append_body(
-    call: &mut Call,
+    call: &Call,
     body: Bytes,
-    parse: Option<Parse>,
+    layout: Layout,
     partition: Option<u32>,
     sequence: Option<(u32, ProducerSequence)>,
 ) -> HttpResult {
-    let mut given = match parse {
-        Some(parse) => parse(&body)?,
-        None => vec![(None, input::plain(body, &mut call.query)?)],
+    let mut given = match layout {
+        Layout::Value(template) => vec![(None, Record { value: Some(body), ..template })],
+        Layout::Document(unit) => input::document(&body, unit)?,
+        Layout::Lines(format) => format.records(&body)?,
     };
-    call.query.end()?;
     given.iter_mut().for_each(|(own, _)| *own = partition.or(*own));
     answer(&match sequence {
         Some((partition, sequence)) if !given.is_empty() => {

@@ -59,11 +59,13 @@ impl Http {
     }
 
     pub fn send(&mut self, request: &str, headers: &str, body: &str) {
-        self.write(&format!(
-            "{request} HTTP/1.1\r\nHost: localhost\r\n{}{headers}Content-Length: {}\r\n\r\n{body}",
-            self.authorization,
-            body.len()
-        ));
+        self.send_bytes(request, headers, body.as_bytes());
+    }
+
+    fn send_bytes(&mut self, request: &str, headers: &str, body: &[u8]) {
+        let (login, length) = (&self.authorization, body.len());
+        let head = format!("{request} HTTP/1.1\r\nHost: localhost\r\n{login}{headers}Content-Length: {length}\r\n\r\n");
+        self.socket.get_mut().write_all(&[head.as_bytes(), body].concat()).expect("sent");
     }
 
     fn line(&mut self) -> String {
@@ -101,7 +103,11 @@ impl Http {
     }
 
     pub fn ask(&mut self, request: &str, headers: &str, body: &str) -> Reply {
-        self.send(request, headers, body);
+        self.ask_bytes(request, headers, body.as_bytes())
+    }
+
+    pub fn ask_bytes(&mut self, request: &str, headers: &str, body: &[u8]) -> Reply {
+        self.send_bytes(request, headers, body);
         self.reply()
     }
 

@@ -4,6 +4,7 @@ mod ask;
 mod filtering;
 mod load;
 mod reading;
+mod shipping;
 mod writing;
 
 use ask::{Http, json_of};
@@ -52,7 +53,7 @@ fn one_port_speaks_every_version_and_bad_clients_block_nobody() {
         ("GET /v1/topics/nosuch", friend, 404),
         ("OPTIONS /v1/topics", stranger, 403),
         ("GET /v1/topics", stranger, 403),
-        ("POST /v1/topics/t/records", "Content-Encoding: gzip\r\n", 415),
+        ("POST /v1/topics/t/records", "Content-Encoding: br\r\n", 415),
         ("GET /v1/topics/t/records/0/99999999", "", 416),
         ("GET /v1/topics/t/records?form=1", "", 400),
         ("POST /v1/health", "", 405),

@@ -9,7 +9,10 @@ use std::process::Stdio;
 /// Input, options, and the records that come of it, as `key|value`.
 type Meant<'a> = (&'a [u8], &'a [&'a str], &'a [&'a str]);
 
-const MEANT: [Meant<'_>; 9] = [
+const MEANT: [Meant<'_>; 12] = [
+    (b"a\rb\r", &[], &["|a", "|b"]),
+    (b"{\"id\":1}\r  \r{\"id\":2}\r", &["--key-json", "/id"], &["1|{\"id\":1}", "2|{\"id\":2}"]),
+    (b"{\"value\":\"v\",\"timestamp\":1766400000}", &["--format", "json", "--timestamp-unit", "s"], &["|v"]),
     (b"\xef\xbb\xbfbob:1\r\nbob:2\r\n\r\n", &["--key-separator", ":"], &["bob|1", "bob|2"]),
     (b"\xef\xbb\xbf{\"id\":1}\n", &["--key-json", "/id"], &["1|{\"id\":1}"]),
     (b"a\r\n\r\n", &[], &["|a", "|"]),
@@ -32,8 +35,9 @@ const MEANT: [Meant<'_>; 9] = [
 /// Input, options, and what the error names.
 type Helped<'a> = (&'a [u8], &'a [&'a str], &'a [&'a str]);
 
-const HELPED: [Helped<'_>; 11] = [
-    (b"{\"id\":1}\r{\"id\":2}\r", &["--key-json", "/id"], &["carriage returns", r"`tr '\r' '\n'`"]),
+const HELPED: [Helped<'_>; 12] = [
+    (b"{\"value\":\"v\",\"timestamp\":1766400000}", &["--format", "json"], &["seconds", "--timestamp-unit s"]),
+    (b"{\"id\":1}\r{\"id\":2}\n{\"id\":3}\n", &["--key-json", "/id"], &["carriage returns", r"`tr '\r' '\n'`"]),
     (b"{\n  \"id\": 1\n}\n", &["--key-json", "/id"], &["line 1:", "`jq -c .`"]),
     (b"{\n  \"id\": 1\n}\n", &["--timestamp-json", "/id"], &["line 1:", "`jq -c .`"]),
     (b"{\n  \"value\": \"v\"\n}\n", &["--format", "json"], &["line 1:", "`jq -c .`"]),

@@ -2,6 +2,7 @@
 //! Memory is bounded by the longest line allowed and by how many chunks the caller keeps.
 
 use crate::format::out;
+use crate::format::records::text::{self, Decoder, Encoded};
 use bytes::{Bytes, BytesMut};
 use dlog_core::limits::RECORD_VALUE_BYTES_MAX;
 use std::io::{self, Read};
@@ -27,51 +28,9 @@ pub struct Chunk {
 pub struct InputOptions {
     /// Strip and reject nothing: every byte except a newline belongs to a line.
     pub any_bytes: bool,
-    /// A carriage return before a newline belongs to the line.
+    /// Carriage returns belong to the line.
     pub keep_cr: bool,
 }
-
-/// Kinds of input that aren't text with lines.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Encoded {
-    /// UTF-16, with its byte-order mark.
-    Utf16,
-    Gzip,
-    Zstd,
-    Xz,
-    Bzip2,
-    Lz4,
-    Zip,
-}
-
-impl Encoded {
-    /// The format's name, and the command that decodes a file of this format.
-    pub const fn facts(self) -> (&'static str, &'static str) {
-        match self {
-            Encoded::Utf16 => ("UTF-16 text", "iconv -f UTF-16 -t UTF-8"),
-            Encoded::Gzip => ("gzip data", "gzip -dc"),
-            Encoded::Zstd => ("zstd data", "zstd -dc"),
-            Encoded::Xz => ("xz data", "xz -dc"),
-            Encoded::Bzip2 => ("bzip2 data", "bzip2 -dc"),
-            Encoded::Lz4 => ("lz4 data", "lz4 -dc"),
-            Encoded::Zip => ("a zip archive", "unzip -p"),
-        }
-    }
-}
-
-/// Magic bytes of input that isn't plain text. `None` is the UTF-8 byte-order mark, which is
-/// stripped.
-const MAGIC_BYTES: [(&[u8], Option<Encoded>); 9] = [
-    (b"\xef\xbb\xbf", None),
-    (b"\xff\xfe", Some(Encoded::Utf16)),
-    (b"\xfe\xff", Some(Encoded::Utf16)),
-    (b"\x1f\x8b", Some(Encoded::Gzip)),
-    (b"\x28\xb5\x2f\xfd", Some(Encoded::Zstd)),
-    (b"\xfd7zXZ\0", Some(Encoded::Xz)),
-    (b"BZh91AY&SY", Some(Encoded::Bzip2)),
-    (b"\x04\x22\x4d\x18", Some(Encoded::Lz4)),
-    (b"PK\x03\x04", Some(Encoded::Zip)),
-];
 
 /// Why the next line can't be read.
 #[derive(Debug, thiserror::Error)]
@@ -96,14 +55,16 @@ pub enum InputError {
 }
 
 /// Cuts what a reader gives into lines. A newline ends a line, with a carriage return before it or
-/// without; neither is part of it. The last line needs none.
+/// without; neither is part of it. The last line needs none. [`Decoder`] deals with other line ends.
 ///
 /// Invariant: `buffer` holds no newline before `searched`.
 pub struct Lines<R> {
     input: R,
     reading: InputOptions,
-    /// Whether the first bytes were checked.
-    begun: bool,
+    /// What the last read gave.
+    part: Vec<u8>,
+    /// The error is kept, because nothing more may be read after it.
+    decoder: Result<Decoder, Encoded>,
     buffer: BytesMut,
     searched: usize,
     next_line: u64,
@@ -113,22 +74,30 @@ pub struct Lines<R> {
     too_long: bool,
     /// The newlines that were discarded with it.
     skipped: u64,
+    /// Whether carriage returns within a line were pointed out.
+    has_warned: bool,
 }
 
 impl<R: Read> Lines<R> {
     /// The lines of `input`, the first of which has the number `next_line`.
     pub fn new(input: R, reading: InputOptions, next_line: u64) -> Lines<R> {
-        let begun = reading.any_bytes;
+        let decoder = match reading {
+            InputOptions { any_bytes: true, .. } => Decoder::of_any_bytes(),
+            InputOptions { keep_cr: true, .. } => Decoder::keeping_returns(),
+            _ => Decoder::default(),
+        };
         Lines {
             input,
             reading,
-            begun,
+            part: vec![0; READ_BYTES],
+            decoder: Ok(decoder),
             buffer: BytesMut::new(),
             searched: 0,
             next_line,
             ended: false,
             too_long: false,
             skipped: 0,
+            has_warned: false,
         }
     }
 
@@ -138,9 +107,6 @@ impl<R: Read> Lines<R> {
     /// # Errors
     /// [`InputError`]; the lines before the one named were all given.
     pub fn next_chunk(&mut self) -> Result<Option<Chunk>, InputError> {
-        while !self.begin()? {
-            self.read()?;
-        }
         loop {
             if !self.too_long
                 && let Some(chunk) = self.take_lines()
@@ -167,9 +133,6 @@ impl<R: Read> Lines<R> {
     /// # Errors
     /// It can't be read, or isn't text.
     pub fn last_line(mut self) -> Result<u64, InputError> {
-        while !self.begin()? {
-            self.read()?;
-        }
         let (mut newlines, mut open) = (self.skipped, false);
         loop {
             newlines += self.buffer.iter().filter(|byte| **byte == b'\n').count() as u64;
@@ -183,39 +146,23 @@ impl<R: Read> Lines<R> {
     }
 
     fn read(&mut self) -> Result<(), InputError> {
-        let filled = self.buffer.len();
-        self.buffer.resize(filled + READ_BYTES, 0);
-        let result = loop {
-            match self.input.read(&mut self.buffer[filled..]) {
+        let decoder = self.decoder.as_mut().map_err(|what| InputError::Encoded { what: *what })?;
+        let count = loop {
+            match self.input.read(&mut self.part) {
                 Err(error) if error.kind() == io::ErrorKind::Interrupted => {}
-                result => break result,
+                result => break result.map_err(|source| InputError::Io { line: self.next_line, source })?,
             }
         };
-        let read = *result.as_ref().unwrap_or(&0);
-        self.buffer.truncate(filled + read);
-        match result {
-            Ok(0) => self.ended = true,
-            Ok(_) => {}
-            Err(source) => return Err(InputError::Io { line: self.next_line, source }),
+        let decoded = match count {
+            0 => decoder.finish(&mut self.buffer),
+            _ => decoder.push(&self.part[..count], &mut self.buffer),
+        };
+        if let Err(what) = decoded {
+            self.decoder = Err(what);
+            return Err(InputError::Encoded { what });
         }
+        self.ended = count == 0;
         Ok(())
-    }
-
-    /// Checks the first bytes of the input. Returns `false` if more bytes are needed.
-    fn begin(&mut self) -> Result<bool, InputError> {
-        if self.begun {
-            return Ok(true);
-        }
-        match MAGIC_BYTES.into_iter().find(|(bytes, _)| self.buffer.starts_with(bytes)) {
-            Some((_, Some(what))) => return Err(InputError::Encoded { what }),
-            Some((mark, None)) => drop(self.buffer.split_to(mark.len())),
-            None if !self.ended && MAGIC_BYTES.iter().any(|(bytes, _)| bytes.starts_with(&self.buffer)) => {
-                return Ok(false);
-            }
-            None => {}
-        }
-        self.begun = true;
-        Ok(true)
     }
 
     /// All whole lines in the buffer, up to one that is too long.
@@ -239,23 +186,29 @@ impl<R: Read> Lines<R> {
             lines.push(block.slice(start..at - usize::from(cr)));
             start = at + 1;
         }
-        let chunk = Chunk { first_line: self.next_line, lines };
-        self.next_line += chunk.lines.len() as u64;
-        (!chunk.lines.is_empty()).then_some(chunk)
+        self.chunk_of(lines)
     }
 
     fn take_rest(&mut self) -> Option<Chunk> {
         let rest = self.buffer.split().freeze();
         self.searched = 0;
-        if !self.reading.any_bytes && !self.reading.keep_cr && rest.trim_ascii_end().contains(&b'\r') {
-            let line = self.next_line;
+        self.chunk_of(Vec::from_iter((!rest.is_empty()).then_some(rest)))
+    }
+
+    /// Numbers the lines, and warns of the first that may be several.
+    fn chunk_of(&mut self, lines: Vec<Bytes>) -> Option<Chunk> {
+        let first_line = self.next_line;
+        self.next_line += lines.len() as u64;
+        if !(self.has_warned || self.reading.any_bytes || self.reading.keep_cr)
+            && let Some(at) = lines.iter().position(|line| text::has_return_inside(line))
+        {
+            self.has_warned = true;
+            let line = first_line + at as u64;
             out::note(format!(
                 "line {line} has carriage returns inside; if they are line endings, use `tr '\\r' '\\n'`"
             ));
         }
-        let chunk = (!rest.is_empty()).then(|| Chunk { first_line: self.next_line, lines: vec![rest] });
-        self.next_line += u64::from(chunk.is_some());
-        chunk
+        (!lines.is_empty()).then_some(Chunk { first_line, lines })
     }
 }
 
@@ -311,6 +264,8 @@ mod tests {
             assert_eq!(kept[..2], [&b"a\r"[..], b"\r"]);
             assert_eq!(all(text, step)[0], b"\xef\xbb\xbfa\r");
             assert_eq!(all_as(b"PK", step, InputOptions::default()), [b"PK"], "only the beginning of a beginning");
+            assert_eq!(all_as(b"a\rb\r", step, InputOptions::default()), [b"a", b"b"]);
+            assert_eq!(all_as(b"a\rb", step, InputOptions { keep_cr: true, ..InputOptions::default() }), [b"a\rb"]);
         }
         for (bytes, expected) in [
             (&b"\xff\xfe{\0"[..], Encoded::Utf16),

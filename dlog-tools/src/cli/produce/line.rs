@@ -3,6 +3,7 @@
 use super::pick::{Pointer, pick, unquote};
 use super::stamp::Stamp;
 use crate::format::out;
+use crate::format::records::time::Unit;
 use crate::format::records::{envelope, malformed};
 use bytes::Bytes;
 use dlog_client::encryption::is_sealed;
@@ -17,6 +18,8 @@ pub struct LineFormat {
     pub is_record: bool,
     /// With `is_record`: the record goes to the partition that it came from.
     pub keeps_partition: bool,
+    /// With `is_record`: the unit of its timestamp.
+    pub record_unit: Option<Unit>,
     /// Where the key comes from.
     pub key: KeySource,
     /// Where to find the time; none: the time of sending.
@@ -51,6 +54,11 @@ impl LineFormat {
     /// Whether an empty line is invalid in this format.
     pub fn needs_content(&self) -> bool {
         self.is_record || self.stamp.is_some() || matches!(self.key, KeySource::Separator(_) | KeySource::Json(_))
+    }
+
+    /// Whether the line is left out wherever it stands: it is blank, and each line is JSON.
+    pub fn skips(&self, line: &[u8]) -> bool {
+        self.needs_content() && !matches!(self.key, KeySource::Separator(_)) && line.trim_ascii().is_empty()
     }
 
     /// The number of trailing blank lines, which are not records if they turn out to end the file.
@@ -108,7 +116,7 @@ impl LineFormat {
     }
 
     fn parse_record(&self, line: &[u8]) -> Result<Line, String> {
-        let (partition, mut record) = envelope::parse(line, self.keeps_partition)?;
+        let (partition, mut record) = envelope::parse(line, self.keeps_partition, self.record_unit)?;
         if !self.headers.is_empty() && is_sealed(&record) {
             static WARNED: Once = Once::new();
             WARNED.call_once(|| out::note("warning: --header changes encrypted records, so readers will refuse them"));
@@ -141,7 +149,6 @@ fn json_key(line: &Bytes, found: Option<&str>, pointer: &Pointer) -> Result<Opti
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::cli::produce::stamp::Unit;
 
     fn pointer(text: &str) -> Pointer {
         Pointer::new(text).expect("a pointer")

@@ -94,7 +94,7 @@ impl Plan {
             let mut parsed = Vec::with_capacity(texts.len() + 1);
             let mut bad = None;
             let numbered = before.into_iter().chain((first_line..).zip(texts));
-            for (line, text) in numbered.filter(|(line, _)| self.asked.contains(*line)) {
+            for (line, text) in numbered.filter(|(line, text)| self.asked.contains(*line) && !self.format.skips(text)) {
                 match self.format.parse(text) {
                     Ok(record) => parsed.push((line, record)),
                     Err(why) => {
@@ -121,6 +121,7 @@ impl Plan {
 mod tests {
     use super::*;
     use crate::cli::produce::line::KeySource;
+    use crate::cli::produce::pick::Pointer;
     use bytes::Bytes;
 
     /// Lines that were handed over, the line of the error with its text, and the end.
@@ -161,6 +162,12 @@ mod tests {
             assert_eq!((good, bad.map(|(line, _)| line)), (vec![1], Some(2)), "an empty line in between is an error");
         }
         assert_eq!(read(colon(), "1-", b"a:1\n\n  \n\n"), (vec![1], None, Some(4)), "nor have several");
+    }
+
+    #[test]
+    fn blank_lines_between_json_are_left_out() {
+        let by_id = KeySource::Json(Pointer::new("/id").expect("a pointer"));
+        assert_eq!(read(by_id, "1-", b"\n{\"id\":1}\n  \n\n{\"id\":2}\n"), (vec![2, 5], None, Some(5)));
     }
 
     #[test]

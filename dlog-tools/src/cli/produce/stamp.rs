@@ -1,49 +1,9 @@
 //! Parses a record's timestamp from a line of JSON: RFC 3339, or a number in some unit since 1970.
 
 use super::pick::{Pointer, unquote};
+use crate::format::records::envelope::UNIT_FLAG;
+use crate::format::records::time::Unit;
 use crate::format::units;
-use jiff::Timestamp;
-
-/// 1990 and 2100 in seconds. A number between them counts as a time even without a unit.
-const PLAUSIBLE: std::ops::Range<f64> = 631_152_000.0..4_102_444_800.0;
-
-/// The unit of a numeric timestamp.
-#[derive(clap::ValueEnum, Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Unit {
-    /// Seconds.
-    S,
-    /// Milliseconds.
-    Ms,
-    /// Microseconds.
-    Us,
-    /// Nanoseconds.
-    Ns,
-}
-
-impl Unit {
-    /// The name in `--timestamp-unit`, in words, and how many are a second.
-    const fn facts(self) -> (&'static str, &'static str, i64) {
-        match self {
-            Unit::S => ("s", "seconds", 1),
-            Unit::Ms => ("ms", "milliseconds", 1_000),
-            Unit::Us => ("us", "microseconds", 1_000_000),
-            Unit::Ns => ("ns", "nanoseconds", 1_000_000_000),
-        }
-    }
-
-    fn ms(self, number: &str) -> Option<i64> {
-        let (_, _, a_second) = self.facts();
-        match number.parse::<i64>() {
-            Ok(whole) => i64::try_from(i128::from(whole) * 1000 / i128::from(a_second)).ok(),
-            Err(_) => {
-                // Exact to the millisecond for some hundred thousand years.
-                let ms = number.parse::<f64>().ok()? * 1000.0 / a_second as f64;
-                (ms.abs() < 9e15).then(|| (ms + 1e-3).floor() as i64)
-            }
-        }
-        .filter(|ms| *ms >= 0)
-    }
-}
 
 /// Where the timestamp is in a line.
 #[derive(Clone, Debug)]
@@ -77,17 +37,10 @@ impl Stamp {
         if let Some(unit) = self.unit {
             return unit.ms(number).ok_or_else(bad);
         }
-        let value: f64 = number.parse().map_err(|_| bad())?;
-        let plausible = |unit: &Unit| PLAUSIBLE.contains(&(value / unit.facts().2 as f64));
-        let looks_like = [Unit::Ms, Unit::S, Unit::Us, Unit::Ns].into_iter().find(plausible);
         let not_ms = format!("{pointer} is {number}, which is not a time in milliseconds between 1990 and 2100");
-        match looks_like {
+        match Unit::guess(number) {
             Some(Unit::Ms) => Unit::Ms.ms(number).ok_or_else(bad),
-            Some(unit) => {
-                let (name, words, _) = unit.facts();
-                let time = unit.ms(number).and_then(|ms| Timestamp::from_millisecond(ms).ok()).ok_or_else(bad)?;
-                Err(format!("{not_ms}; it looks like {words} ({time}): if so, add --timestamp-unit {name}"))
-            }
+            Some(unit) => Err(format!("{not_ms}; {}", unit.advice(number, UNIT_FLAG))),
             None => Err(format!("{not_ms}; if the value is correct, specify its unit with --timestamp-unit")),
         }
     }

@@ -1,5 +1,6 @@
 //! A record as `dlog consume -f json` prints it, read back.
 
+use super::time::{self, Unit};
 use super::{kcat, malformed};
 use crate::format::base64;
 use bytes::Bytes;
@@ -10,12 +11,14 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use serde_json::value::RawValue;
 use std::borrow::Cow;
 use std::fmt;
-use std::str::FromStr;
 use utoipa::openapi::schema::{Object, OneOfBuilder, Type};
 use utoipa::openapi::{Ref, RefOr, Schema};
 use utoipa::{PartialSchema, ToSchema};
 
-/// A line of input. Its topic and offset are ignored.
+/// How `dlog produce` is told the unit of timestamps.
+pub const UNIT_FLAG: &str = "--timestamp-unit ";
+
+/// A line of input. Its topic and offset aren't stored.
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields, expecting = "a record as `dlog consume -f json` prints it")]
 struct Envelope<'a> {
@@ -23,8 +26,7 @@ struct Envelope<'a> {
     _topic: IgnoredAny,
     #[serde(borrow)]
     partition: Option<&'a RawValue>,
-    #[serde(default, rename = "offset")]
-    _offset: IgnoredAny,
+    offset: Option<IgnoredAny>,
     #[serde(borrow)]
     timestamp: Option<&'a RawValue>,
     #[serde(default)]
@@ -103,8 +105,23 @@ impl<'de> Deserialize<'de> for Field {
     }
 }
 
-/// The valid forms of a [`Field`], and how to convert other JSON.
-const FIELD: &str = "text, null or {\"base64\":…}; `jq -c '.value |= tojson'` makes text of JSON";
+/// The valid forms of a [`Field`].
+const FIELD: &str = "text, null or {\"base64\":…}";
+
+/// The part of a record that has caused this error by being other JSON than a [`Field`]: `key` or
+/// `value`.
+pub fn wrong_field(error: &serde_json::Error, record: &[u8]) -> Option<&'static str> {
+    #[derive(Deserialize)]
+    struct Fields<'a> {
+        #[serde(borrow)]
+        key: Option<&'a RawValue>,
+        #[serde(borrow)]
+        value: Option<&'a RawValue>,
+    }
+    let Fields { key, value } = serde_json::from_slice(record).ok().filter(|_| error.to_string().contains(FIELD))?;
+    let is_wrong = |json: &RawValue| serde_json::from_str::<Field>(json.get()).is_err();
+    [("key", key), ("value", value)].into_iter().find_map(|(name, json)| json.is_some_and(is_wrong).then_some(name))
+}
 
 struct FieldVisitor;
 
@@ -141,45 +158,50 @@ impl<'de> Visitor<'de> for FieldVisitor {
 }
 
 /// The record of a line, and the partition that it came from, if that is wanted. It is always
-/// wanted for an encrypted record, which readers accept in no other partition.
+/// wanted for an encrypted record, which readers accept in no other partition. `unit` is that of
+/// its timestamp.
 ///
 /// # Errors
 /// What is wrong with the line.
-pub fn parse(line: &[u8], partition_wanted: bool) -> Result<(Option<u32>, Record), String> {
+pub fn parse(line: &[u8], partition_wanted: bool, unit: Option<Unit>) -> Result<(Option<u32>, Record), String> {
     if malformed::is_array(line) {
         return Err(malformed::ARRAY.into());
     }
     let parsed = serde_json::from_slice(line);
     if parsed.is_err() && kcat::has_printed(line) {
-        let (partition, record) = kcat::parse(line)?;
+        let (partition, mut record) = kcat::parse(line)?;
+        record.timestamp = time::of_record(&record.timestamp.0.to_string(), unit, true, UNIT_FLAG)?;
         return Ok(((partition_wanted || is_sealed(&record)).then_some(partition), record));
     }
     let envelope: Envelope<'_> = parsed.map_err(|error| {
         // In a line that isn't JSON, an unknown field before the break would mislead.
         let error = serde_json::from_slice::<serde::de::IgnoredAny>(line).err().unwrap_or(error);
-        let hint =
-            if error.is_data() { "; without --format json each line is stored as a value, unchanged" } else { "" };
+        let hint = match wrong_field(&error, line) {
+            Some(name) => format!("; `jq -c '.{name} |= tojson'` makes text of the {name}"),
+            None if error.is_data() => "; without --format json each line is stored as a value, unchanged".into(),
+            None => String::new(),
+        };
         format!("{}{hint}", malformed::explain(&error, line))
     })?;
-    let timestamp = envelope.timestamp.map(|json| number("timestamp", json)).transpose()?;
+    let was_read = envelope.offset.is_some();
+    let timestamp = envelope.timestamp.map(|json| time::of_record(json.get(), unit, was_read, UNIT_FLAG));
     let record = Record {
-        timestamp: timestamp.map_or(TimestampMs::NONE, TimestampMs),
+        timestamp: timestamp.transpose()?.unwrap_or(TimestampMs::NONE),
         key: envelope.key.0,
         value: envelope.value.0,
         headers: envelope.headers.into_iter().map(Header::from).collect(),
     };
     let partition = match envelope.partition {
-        Some(json) if partition_wanted || is_sealed(&record) => Some(number("partition", json)?),
+        Some(json) if partition_wanted || is_sealed(&record) => Some(partition(json)?),
         None if partition_wanted => return Err("the record has no partition, which --keep-partitions requires".into()),
         _ => None,
     };
     Ok((partition, record))
 }
 
-fn number<N: FromStr>(name: &str, json: &RawValue) -> Result<N, String> {
-    json.get()
-        .parse()
-        .map_err(|_| format!("the record's {name} is {json}, not a whole number as `consume -f json` prints it"))
+fn partition(json: &RawValue) -> Result<u32, String> {
+    let wrong = |_| format!("the record's partition is {json}, not a whole number as `consume -f json` prints it");
+    json.get().parse().map_err(wrong)
 }
 
 #[cfg(test)]
@@ -218,7 +240,7 @@ mod tests {
             let mut line = Vec::new();
             Format::Json.write(&mut line, &view).expect("memory");
             prop_assert_eq!(line.iter().filter(|byte| **byte == b'\n').count(), 1);
-            prop_assert_eq!(parse(&line, true), Ok((Some(partition), record)));
+            prop_assert_eq!(parse(&line, true, None), Ok((Some(partition), record)));
         }
     }
 
@@ -233,7 +255,9 @@ mod tests {
             (r#"{"value":{"base64":"?"}}"#, "not valid base64"),
             (r#"{"value":{"a":"b"}}"#, "text, null or {\"base64\":…}"),
             (r#"{"value":"v","headers":[{"key":"k"}]}"#, "missing field `value`"),
-            (r#"{"value":{"a":1}}"#, "tojson"),
+            (r#"{"value":{"a":1}}"#, ".value |= tojson"),
+            (r#"{"key":17,"value":"v"}"#, ".key |= tojson"),
+            (r#"{"value":"v","partition":0,"timestamp":1709618828}"#, "--timestamp-unit s"),
             (r#"{"value":"v","partition":-1}"#, "partition is -1"),
             (r#"{"value":"v"}"#, "--keep-partitions"),
             (r#"{"value":"v","partition":0,"timestamp":1709618828.5}"#, "timestamp is 1709618828.5"),
@@ -242,10 +266,10 @@ mod tests {
             ("hello", "malformed JSON"),
             (r#"{"value":"v","#, "`jq -c .`"),
         ] {
-            let error = parse(line.as_bytes(), true).expect_err(line);
+            let error = parse(line.as_bytes(), true, None).expect_err(line);
             assert!(error.contains(part) && !error.contains("line 1"), "{line}: {error}");
         }
-        let (partition, record) = parse(br#"{"value":null,"partition":"?"}"#, false).expect("the least there is");
+        let (partition, record) = parse(br#"{"value":null,"partition":"?"}"#, false, None).expect("the least there is");
         assert_eq!((partition, record), (None, Record { timestamp: TimestampMs::NONE, ..Record::default() }));
     }
 }

@@ -94,8 +94,8 @@ mod tests {
         let headers = [Some(Bytes::from("1")), None].map(|value| Header { key: "a".into(), value }).into();
         let record =
             Record { timestamp: TimestampMs(5), key: None, value: Some(Bytes::from_static(b"\0\xff\n")), headers };
-        assert_eq!(envelope::parse(&line, false), Ok((None, record.clone())));
-        assert_eq!(envelope::parse(&line, true), Ok((Some(2), record)));
+        assert_eq!(envelope::parse(&line, false, None), Ok((None, record.clone())));
+        assert_eq!(envelope::parse(&line, true, None), Ok((Some(2), record)));
     }
 
     #[test]
@@ -107,7 +107,7 @@ mod tests {
             (r#""headers":["a"],"payload":null"#, "must alternate"),
             (r#""payload":"cut"#, "JSON"),
         ] {
-            let error = envelope::parse(&line(rest.as_bytes()), false).expect_err(rest);
+            let error = envelope::parse(&line(rest.as_bytes()), false, None).expect_err(rest);
             assert!(error.contains(part) && !error.contains("unknown field"), "{rest}: {error}");
         }
     }

@@ -1,9 +1,12 @@
 //! Explains why a line isn't the expected JSON, and which command helps.
 
+use serde::de::IgnoredAny;
 use serde_json::error::Category;
 
 /// The error for a line that holds an array of records.
 pub const ARRAY: &str = "the line is a JSON array: `jq -c '.[]'` writes each of its records on a line of its own";
+/// The advice for JSON that isn't UTF-8.
+pub const CONVERT: &str = "`iconv -f CP1252 -t UTF-8` converts Latin-1 and Windows text";
 /// Text of the line that an error shows.
 const SHOWN_CHARS: usize = 20;
 
@@ -15,6 +18,13 @@ pub fn is_array(line: &[u8]) -> bool {
 /// Whether the line is a JSON array of objects.
 pub fn is_array_of_objects(line: &[u8]) -> bool {
     is_array(line) && line.trim_ascii_start()[1..].trim_ascii_start().first() == Some(&b'{')
+}
+
+/// Whether the line has several JSON objects and nothing else.
+pub fn is_several_objects(line: &[u8]) -> bool {
+    let mut values = serde_json::Deserializer::from_slice(line).into_iter::<IgnoredAny>();
+    line.trim_ascii_start().starts_with(b"{")
+        && values.try_fold(0usize, |count, value| value.map(|_| count + 1)).is_ok_and(|count| count > 1)
 }
 
 /// The parser's error, without the line's number, which the caller adds.
@@ -31,11 +41,7 @@ pub fn explain(error: &serde_json::Error, line: &[u8]) -> String {
             let what = what.replace("EOF while parsing", "the line ends within");
             format!("malformed JSON: {what}; `jq -c .` writes each value on one line")
         }
-        _ if what == "invalid unicode code point" => {
-            format!(
-                "the line isn't UTF-8 (column {column}); `iconv -f CP1252 -t UTF-8` converts Latin-1 and Windows text"
-            )
-        }
+        _ if what == "invalid unicode code point" => format!("the line isn't UTF-8 (column {column}); {CONVERT}"),
         _ if what == "trailing characters" && matches!(rest.first(), Some(b'{' | b'[')) => {
             format!("malformed JSON: a second value at column {column}; `jq -c .` writes each value on one line")
         }
@@ -49,7 +55,6 @@ pub fn explain(error: &serde_json::Error, line: &[u8]) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use serde::de::IgnoredAny;
 
     #[test]
     fn errors_suggest_a_fix() {

@@ -2,7 +2,8 @@
 //! their names are the operation ids, which generated clients depend on.
 
 use super::parameters::{
-    choice, dry_run, listing, no_values, number, partition_listing, query, string, switch, text, value_max,
+    choice, dry_run, listing, no_values, number, partition_listing, query, required_text, string, switch, text,
+    value_max,
 };
 use super::{Operation, success};
 use crate::format::records::format::RecordJson;
@@ -85,12 +86,21 @@ pub fn undrain_node(call: Operation) -> Operation {
 pub fn list_groups(call: Operation) -> Operation {
     call.summary("Consumer groups with their lag")
         .common(listing())
-        .parameters([choice("sort", GROUP_ORDERS, "The sort order")])
+        .parameters([
+            choice("sort", GROUP_ORDERS, "The sort order"),
+            text("topic", "Only groups with a committed offset in this topic, and their lag there"),
+        ])
         .returns_page::<GroupSummaryJson>()
 }
 
 pub fn describe_group(call: Operation) -> Operation {
     call.summary("One consumer group: members, committed offsets, lag").returns::<GroupJson>()
+}
+
+pub fn describe_group_by_query(call: Operation) -> Operation {
+    call.summary("One consumer group, also if its name has a slash or is . or ..")
+        .common([required_text("name", "The name of the group", "billing")])
+        .returns::<GroupJson>()
 }
 
 pub fn list_all_partitions(call: Operation) -> Operation {
@@ -133,7 +143,7 @@ pub fn describe_topic(call: Operation) -> Operation {
 
 pub fn alter_topic(mut call: Operation) -> Operation {
     let altered = call.inline::<AlteredTopicJson>();
-    call.summary("Change settings")
+    call.summary("Change settings, and with the key `replicas` the number of replicas")
         .common([dry_run()])
         .accepts::<NewSettingsJson>()
         .response("200", success(JSON, altered))
@@ -186,17 +196,24 @@ pub fn read_records(mut call: Operation) -> Operation {
 pub fn write_records(mut call: Operation) -> Operation {
     let record = call.reference::<NewRecordJson>();
     let records = ArrayBuilder::new().items(record.clone()).max_items(Some(RECORDS_MAX));
-    let other_types = "application/x-ndjson has one record per line, and gets a Report. A body of any other type is \
-                       the value of one record";
+    let other_types = "application/x-ndjson and the other types of JSON lines have one record per line, and get a \
+                       Report. So does a body with ?lines. A body of any other type is the value of one record. \
+                       Content-Encoding may be gzip";
     let result = OneOfBuilder::new().item(call.reference::<WrittenJson>()).item(call.reference::<Report>());
     let parameters = [
         number("partition", 0, Some(u32::MAX), "The partition of all records"),
         number("producer", 0, None, "An id from /v1/producers; requires partition and sequence"),
         number("sequence", 0, Some(i32::MAX as u32), "How many records this producer has written to the partition"),
         switch("raw", "Store the body as one value, even if it is JSON"),
-        text("key", "The key, if the body is one value"),
-        query("header", "NAME:VALUE, if the body is one value", Array::new(string())),
-        number("timestamp", -1, None, "Milliseconds since 1970, if the body is one value"),
+        text("key", "The key, if the body has only values"),
+        query("header", "NAME:VALUE, if the body has only values", Array::new(string())),
+        number("timestamp", -1, None, "Milliseconds since 1970, if the body has only values"),
+        switch("lines", "Store each line that isn't blank as one value, whatever the type"),
+        choice(
+            "timestamp_unit",
+            &["s", "ms", "us", "ns"],
+            "By default ms, and what looks like another unit is refused",
+        ),
     ];
     call.summary("Append records; 200 only if a majority has all of them on disk")
         .parameters(parameters)

@@ -21,6 +21,10 @@ pub fn text(name: &str, description: &str) -> Parameter {
     query(name, description, string())
 }
 
+pub fn required_text(name: &str, description: &str, example: &str) -> Parameter {
+    ParameterBuilder::from(text(name, description)).required(Required::True).example(Some(example.into())).build()
+}
+
 pub fn switch(name: &str, description: &str) -> Parameter {
     query(name, description, ObjectBuilder::new().schema_type(Type::Boolean))
 }
@@ -72,12 +76,13 @@ fn limit() -> Parameter {
 }
 
 /// The parameters of a list of topics or groups.
-pub fn listing() -> [Parameter; 4] {
+pub fn listing() -> [Parameter; 5] {
     [
         text("prefix", "Only names with this prefix"),
         text("after", "The last name of the previous page; only in a list sorted by name"),
         limit(),
         switch("recent", "Add the last five minutes to each row"),
+        text("contains", "Only names that contain this text, in upper or lower case"),
     ]
 }
 
