@@ -52,6 +52,12 @@ export async function list(path, parameters) {
 // What all pages know: who is logged in, and the nodes as last seen.
 export const known = { session: null, nodes: [] };
 
+// Asks for the nodes, if the user may see them.
+export async function refreshNodes() {
+  if (hasRole("viewer")) known.nodes = await ask("nodes");
+  return known.nodes;
+}
+
 const ROLES = ["viewer", "operator", "admin"];
 export const hasRole = (role) => ROLES.indexOf(known.session?.role) >= ROLES.indexOf(role);
 

@@ -3,16 +3,17 @@
 // A page is a function of its address. It returns `load`, which asks for data; `draw`, which makes
 // elements of it; and `every`, which says after how many milliseconds to ask again, if at all.
 
-import { ask, hasRole, known, may, pageQuery } from "./api.js";
+import { ask, hasRole, known, may, pageQuery, refreshNodes } from "./api.js";
 import { h, patch } from "./dom.js";
 import { age, visible } from "./format.js";
-import { group, groups } from "./groups.js";
+import { group, groups, topicGroups } from "./groups.js";
 import { login, logout, useLink } from "./login.js";
-import { nodes } from "./nodes.js";
+import { node, nodes } from "./nodes.js";
 import { overview } from "./overview.js";
 import { button, dialog, heading, problem } from "./parts.js";
 import { records } from "./records.js";
-import { partitions, settings, topics, troubled } from "./topics.js";
+import { settings } from "./settings.js";
+import { partitions, topics, troubled } from "./topics.js";
 
 const PAGES = [
   [/^$/, overview],
@@ -20,11 +21,13 @@ const PAGES = [
   [/^topics\/([^/]+)$/, (query, name) => (may("read", name) ? records : partitions)(query, name)],
   [/^topics\/([^/]+)\/records$/, records],
   [/^topics\/([^/]+)\/partitions$/, partitions],
+  [/^topics\/([^/]+)\/groups$/, topicGroups],
   [/^topics\/([^/]+)\/settings$/, settings],
   [/^partitions$/, troubled],
   [/^groups$/, groups],
   [/^groups\/([^/]+)$/, group],
   [/^nodes$/, nodes],
+  [/^nodes\/([^/]+)$/, node],
 ];
 // The path, name and minimum role of each section.
 const PARTS = [["", "Overview", "viewer"], ["topics", "Topics"], ["groups", "Groups"], ["nodes", "Nodes", "viewer"]];
@@ -74,8 +77,8 @@ function show(next) {
 }
 
 function otherNodes() {
-  const others = known.nodes.filter((node) => node.address && node.address !== location.host);
-  const link = (node) => [" ", h("a", { href: `${location.protocol}//${node.address}/${location.hash}` }, node.name)];
+  const others = known.nodes.filter(({ address }) => address && address !== location.host);
+  const link = ({ address, name }) => [" ", h("a", { href: `${location.protocol}//${address}/${location.hash}` }, name)];
   return others.length > 0 && h("p.others", {}, "Open the console of another node:", others.slice(0, 12).map(link));
 }
 
@@ -94,7 +97,7 @@ function fail(error) {
     trouble = [lines, h("p.quiet", {}, `What you see is from ${new Date(shown.at).toLocaleTimeString("sv")}, ${age(ms / 1000)} ago.`)];
     main.classList.add("stale");
   } else {
-    const back = path().startsWith("groups/") ? "groups" : "topics";
+    const back = /^(groups|nodes)\//.exec(path())?.[1] ?? "topics";
     const link = error.status < 500 && h("p", {}, h("a", { href: `#/${back}` }, `Show all ${back}`));
     show({ title, draw: () => [heading(title ?? "This page can't be shown"), h("div.card.reason", {}, lines, link)] });
   }
@@ -115,7 +118,7 @@ async function load() {
   try {
     if (!known.session) {
       known.session = await ask("session");
-      if (hasRole("viewer")) ask("nodes").then((all) => { known.nodes = all; }, () => {});
+      refreshNodes().catch(() => {});
     }
     const page = turn.page ??= find();
     drawTop();

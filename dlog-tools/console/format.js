@@ -2,6 +2,8 @@
 
 const plain = new Intl.NumberFormat("en");
 export const count = (number) => (number == null ? "–" : plain.format(number));
+// An offset has no commas, so that it can be copied into a command.
+export const offsetText = (number) => String(number ?? "–");
 export const some = (number, one, many = `${one}s`) => `${count(number)} ${number === 1 ? one : many}`;
 export const milliseconds = (number) => (number == null ? "–" : `${count(number)} ms`);
 
@@ -24,6 +26,12 @@ export function moment(ms) {
   return `${time.toLocaleTimeString("sv")}.${String(time.getMilliseconds()).padStart(3, "0")}`;
 }
 
+// Local time to the minute, with the date unless it is today.
+export function minute(ms) {
+  const [day, time] = new Date(ms).toLocaleString("sv").split(" ");
+  return `${day === new Date().toLocaleDateString("sv") ? "" : `${day} `}${time.slice(0, 5)}`;
+}
+
 export function age(seconds) {
   if (seconds == null) return "–";
   if (seconds < 60) return `${Math.round(seconds)} s`;
@@ -41,24 +49,8 @@ export function visible(text) {
 // One word of a shell command. Anybody can name a group, and its name must not run when pasted.
 export const word = (text) => (/^\w[\w.-]*$/.test(text) ? text : `'${visible(text).replaceAll("'", "'\\''")}'`);
 
-// Indents JSON without parsing it into numbers, which would lose digits of large ones.
-export function indented(json) {
-  try { JSON.parse(json); } catch { return json; }
-  if (!/^\s*[[{]/.test(json)) return json;
-  let out = "", depth = 0, isText = false;
-  for (let at = 0; at < json.length; at += 1) {
-    const letter = json[at];
-    if (isText) {
-      out += letter;
-      if (letter === "\\") out += json[++at]; else if (letter === '"') isText = false;
-    } else if (letter === '"') { isText = true; out += letter; }
-    else if ("[{".includes(letter)) {
-      const rest = /^\s*[\]}]/.exec(json.slice(at + 1, at + 50));
-      if (rest) { out += letter + rest[0].trim(); at += rest[0].length; } else { depth += 1; out += `${letter}\n${"  ".repeat(Math.min(depth, 40))}`; }
-    } else if ("]}".includes(letter)) { depth -= 1; out += `\n${"  ".repeat(Math.min(depth, 40))}${letter}`; }
-    else if (letter === ",") out += `,\n${"  ".repeat(Math.min(depth, 40))}`;
-    else if (letter === ":") out += ": ";
-    else if (!/\s/.test(letter)) out += letter;
-  }
-  return out;
+// Bytes as pairs of hexadecimal digits, sixteen to a line.
+export function hex(base64) {
+  const pairs = Array.from(atob(base64), (byte) => byte.charCodeAt(0).toString(16).padStart(2, "0"));
+  return pairs.map((pair, at) => pair + (at % 16 === 15 ? "\n" : " ")).join("").trimEnd();
 }

@@ -2,8 +2,10 @@
 
 import { ROWS, ask, hasRole, list, may, segment } from "./api.js";
 import { h } from "./dom.js";
-import { age, count, visible, word } from "./format.js";
-import { chart, command, empty, figure, finder, heading, pager, plot, state, table, topicLink } from "./parts.js";
+import { age, count, offsetText, visible, word } from "./format.js";
+import { command, empty, figure, finder, heading, pager, sought, state, table, topicLink } from "./parts.js";
+import { chart, plotColumn } from "./plot.js";
+import { topicHead } from "./topics.js";
 
 const phase = (group) => state({ stable: "good", empty: "quiet" }[group.state] ?? "warn", group.state === "empty" ? "no reader" : group.state);
 
@@ -15,40 +17,62 @@ function trend(recent = [], now) {
   return steps.includes(1) ? state("warn.aside", "grows") : state("good.aside", "shrinks");
 }
 
+const groupCells = (one) => [h("a", { href: `#/groups/${segment(one.group)}` }, visible(one.group)), phase(one), count(one.members), count(one.lag)];
+const COLUMNS = ["Group:name", "State:spark.extra", "Members:number.extra", "Records behind:number"];
+
+const noGroup = (title, topic) => empty(title,
+  h("p.quiet", {}, "A group remembers how far it has read:"), command(`dlog consume ${topic} --group NAME`));
+
+function groupTable(rows) {
+  if (!rows[0].recent) return table("Groups", COLUMNS, rows.map(groupCells));
+  const plots = plotColumn(rows.map((one) => [...one.recent, one.lag]), count);
+  return table("Groups", [...COLUMNS, plots.column, "Trend:short.unnamed"],
+    rows.map((one, at) => [...groupCells(one), plots.cells[at], trend(one.recent, one.lag)]));
+}
+
 export function groups(query) {
-  const { prefix, after, sort = "name" } = query;
-  const recent = hasRole("viewer");
-  const row = (one) => [
-    h("a", { href: `#/groups/${segment(one.group)}` }, visible(one.group)), phase(one), count(one.members), count(one.lag),
-    ...(recent ? [plot([...one.recent, one.lag]), trend(one.recent, one.lag)] : []),
-  ];
-  const columns = ["Group:name", "State:spark.extra", "Members:number.extra", "Records behind:number", ...(recent ? ["Last 5 min:spark.extra", "Trend:short.unnamed"] : [])];
-  const none = () => (prefix ? empty(`No group begins with “${prefix}”`) : empty("Nobody reads as a group yet",
-    h("p.quiet", {}, "A group remembers how far it has read:"), command("dlog consume TOPIC --group NAME")));
+  const [{ after, sort = "name" }, contains] = [query, sought(query)];
+  const none = () => (contains ? empty(`No group has “${contains}” in its name`) : noGroup("Nobody reads as a group yet", "TOPIC"));
   return {
     title: "Groups",
     every: () => 10000,
-    load: () => list("groups", { prefix, after, sort, recent }),
+    load: () => list("groups", { contains, after, sort, recent: hasRole("viewer") }),
     draw: (found) => [
       heading("Consumer groups"),
-      (found.total > 0 || prefix) && finder("group", query, ["name", "lag"]),
-      found.rows.length ? table("Groups", columns, found.rows.map(row)) : none(),
+      (found.total > 0 || contains) && finder("group", query, ["name", "lag"]),
+      found.rows.length ? groupTable(found.rows) : none(),
       pager(query, found, sort === "name" && { after: found.rows.at(-1)?.group }),
     ],
   };
 }
 
+// The groups that have committed an offset in a topic. The second request fails if there is no such
+// topic.
+export const topicGroups = (query, topic) => ({
+  title: topic,
+  every: () => 10000,
+  load: () => Promise.all([list("groups", { topic, after: query.after }), list(`topics/${segment(topic)}/partitions`, { limit: 1 })]),
+  draw: ([found]) => [
+    topicHead(topic, "Groups"),
+    found.rows.length
+      ? table("Groups", COLUMNS.with(-1, "Behind in this topic:number"), found.rows.map(groupCells))
+      : noGroup(hasRole("viewer") ? "No group has a position in this topic" : "None of your groups has a position in this topic", word(topic)),
+    pager(query, found, { after: found.rows.at(-1)?.group }),
+  ],
+});
+
 export const group = (query, name) => ({
   title: name,
   every: () => 10000,
-  load: () => Promise.all([ask(`groups/${segment(name)}`), hasRole("viewer") && ask("recent", { group: name })]),
+  // In a path, a proxy would decode the slash of "a/b", and the browser would drop "..".
+  load: () => Promise.all([ask("group", { name }), hasRole("viewer") && ask("recent", { group: name })]),
   draw([found, recent]) {
     const { members, lag, unstarted = [] } = found;
     const positions = [...found.positions, ...unstarted].sort((a, b) => a.topic.localeCompare(b.topic) || a.partition - b.partition);
     const readers = new Map(members.map((member) => [member.member, visible(`${member.client} at ${member.host}`)]));
     const rows = positions.slice(Number(query.skip) || 0).slice(0, ROWS).map((at) => [
       [topicLink(at.topic), ` / ${at.partition} `, at.lost > 0 && state("bad.aside", `${count(at.lost)} deleted unread`)],
-      readers.get(at.member) ?? "–", count(at.committed), count(at.high_watermark), count(at.lag), age(at.lag_seconds),
+      readers.get(at.member) ?? "–", offsetText(at.committed), offsetText(at.high_watermark), count(at.lag), age(at.lag_seconds),
     ]);
     const oldest = positions.reduce((most, at) => Math.max(most, at.lag_seconds ?? 0), 0);
     const topic = positions[0]?.topic;

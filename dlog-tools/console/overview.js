@@ -1,36 +1,52 @@
 // The first page: whether all is well, if not why, and what to do next.
 
-import { ask, known, list } from "./api.js";
+import { ask, known, list, refreshNodes } from "./api.js";
 import { h } from "./dom.js";
 import { bytes, count, milliseconds, rate, some, visible } from "./format.js";
-import { chart, command, empty, figure, prose, topicLink } from "./parts.js";
+import { downSince } from "./nodes.js";
+import { command, empty, figure, nodeLink, prose, topicLink } from "./parts.js";
+import { chart } from "./plot.js";
 import { newTopic, topicTable } from "./topics.js";
 
 // Reasons that mostly follow from a node that is down.
 const FOLLOWING = ["no_leader", "under_replicated", "metadata_under_replicated"];
 
-// The headline says first whether producers can still write.
-function headline({ healthy, partitions }) {
-  if (partitions.without_leader) return ["bad", `${some(partitions.without_leader, "partition takes", "partitions take")} no writes`];
-  if (partitions.under_replicated) return ["warn", "Writes go on; one more failure may stop them"];
-  return healthy ? ["good", "All is well"] : ["warn", "Something needs attention"];
+// The partitions of the users' topics that are in trouble. Those of `health` include dlog's own logs.
+async function partitionsInTrouble(health) {
+  const topics = health.partitions.under_replicated > 0 ? await ask("topics") : [];
+  const sum = (key) => topics.reduce((all, topic) => all + topic[key], 0);
+  return { silent: sum("without_leader"), thin: sum("under_replicated") - sum("without_leader") };
+}
+
+// The headline says first whether producers can still write. It is green only with nothing below it.
+function headline({ healthy, partitions, reasons }, { silent, thin }) {
+  if (silent) return ["bad", `${some(silent, "partition takes", "partitions take")} no writes`];
+  if (partitions.without_leader) return ["bad", "Some consumer groups and transactions can't commit"];
+  if (thin) return ["warn", "Writes go on; one more failure may stop them"];
+  if (!healthy) return ["warn", "Something needs attention"];
+  return reasons.length ? ["warn", `Running, with ${some(reasons.length, "warning")}`] : ["good", "All is well"];
+}
+
+function subjectOf({ code, subject, warning }) {
+  const node = known.nodes.find(({ name }) => name === subject);
+  if (node && code === "node_down") return [nodeLink(subject), ` is ${downSince(node)}`];
+  return [warning && "Warning for ", visible(subject)];
 }
 
 // One card for each node that is down, and one for all other reasons of a kind.
-function reasons(health) {
+function reasonCards(health, { silent, thin }) {
   const isDown = (reason) => reason.code === "node_down";
   const hasDown = health.reasons.some(isDown);
   const told = health.reasons.filter((reason) => !(hasDown && FOLLOWING.includes(reason.code)));
   const kinds = Map.groupBy(told.toSorted((a, b) => isDown(b) - isDown(a)), (reason) => (isDown(reason) ? reason : reason.code));
-  const cards = [...kinds.values()].map(([{ subject, detail, next, warning }, ...same]) =>
-    h(warning ? "div.card.reason.warning" : "div.card.reason", {},
-      h("p", {}, h("strong", {}, warning && "Warning for ", visible(subject), ": "), visible(detail)),
+  const cards = [...kinds.values()].map(([first, ...same]) =>
+    h(first.warning ? "div.card.reason.warning" : "div.card.reason", {},
+      h("p", {}, h("strong", {}, subjectOf(first), ": "), visible(first.detail)),
       same.length > 0 && h("p", {}, `Likewise: ${visible(same.slice(0, 8).map((one) => one.subject).join(", "))}`, same.length > 8 && " and more"),
-      next && h("p.quiet", {}, "Next: ", prose(next))));
-  const { without_leader: silent, under_replicated: all } = health.partitions;
-  return h("section.reasons", {}, cards, all > 0 && h("p", {},
+      first.next && h("p.quiet", {}, "Next: ", prose(first.next))));
+  return h("section.reasons", {}, cards, silent + thin > 0 && h("p", {},
     silent > 0 && `${some(silent, "partition has", "partitions have")} no leader. `,
-    all > silent && `${some(all - silent, "partition misses", "partitions miss")} a replica. `,
+    thin > 0 && `${some(thin, "partition misses", "partitions miss")} a replica. `,
     h("a", { href: "#/partitions" }, "Which?")));
 }
 
@@ -53,17 +69,19 @@ function firstSteps([{ address }]) {
 }
 
 export const overview = () => ({
-  load: () => Promise.all([
-    ask("health"), ask("nodes"), ask("recent"), ask("moves"), list("topics", { sort: "size", limit: 8, recent: true }),
-  ]),
-  draw([health, nodes, recent, moves, topics]) {
-    known.nodes = nodes;
-    const [kind, text] = headline(health);
+  async load() {
+    const all = await Promise.all([
+      ask("health"), refreshNodes(), ask("recent"), ask("moves"), list("topics", { sort: "size", limit: 8, recent: true }),
+    ]);
+    return [...all, await partitionsInTrouble(all[0])];
+  },
+  draw([health, nodes, recent, moves, topics, inTrouble]) {
+    const [kind, text] = headline(health, inTrouble);
     const up = nodes.filter((node) => node.alive).length;
     const free = recent.nodes.map((node) => node.disk_free_bytes).filter((one) => one != null);
     return [
       h("div.heading", { "aria-live": "polite" }, h(`h1.state.${kind}`, {}, text)),
-      reasons(health),
+      reasonCards(health, inTrouble),
       h("dl.figures", {},
         figure("Nodes up", `${up} of ${nodes.length}`, up < nodes.length ? "bad" : ""),
         figure("Topics", count(topics.total)),

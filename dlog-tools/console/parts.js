@@ -1,14 +1,15 @@
-// The parts that pages are made of: tables, plots, fields and dialogs.
+// The parts that pages are made of: tables, fields and dialogs.
 
-import { ROWS, address, pageQuery, segment } from "./api.js";
+import { ROWS, address, hasRole, pageQuery, segment } from "./api.js";
 import { h, patch, tell } from "./dom.js";
-import { age, count, visible } from "./format.js";
+import { count, visible } from "./format.js";
 
 export const button = (text, onclick, kind = "") => h(`button.${kind}`, { type: "button", onclick }, text);
 export const heading = (title, ...actions) => h("div.heading", {}, h("h1", {}, title), actions);
 export const state = (kind, text) => h(`span.state.${kind}`, {}, text);
 export const empty = (title, ...more) => h("div.card.empty", {}, h("p", {}, h("strong", {}, title)), more);
 export const topicLink = (name) => h("a", { href: `#/topics/${segment(name)}` }, name);
+export const nodeLink = (name) => (hasRole("viewer") ? h("a", { href: `#/nodes/${segment(name)}` }, name) : name);
 
 // A node's text, in which `commands` are marked.
 export const prose = (text) => visible(text).split("`").map((part, at) => (at % 2 ? h("code", {}, part) : part));
@@ -44,8 +45,11 @@ export function choice(label, chosen, options, change) {
     options.map(([value, text = value]) => h("option", { value, selected: value === chosen }, text))));
 }
 
-export const field = (label, name, more = {}) =>
-  h("label.grows", {}, label, h("input", { name, autocomplete: "off", spellcheck: "false", ...more }));
+export const field = (label, name, more = {}, kind = "") =>
+  h(`label.grows.${kind}`, {}, label, h("input", { name, autocomplete: "off", spellcheck: "false", ...more }));
+
+// The part of a name that a list is searched for. Links from version 0.2 have `prefix`.
+export const sought = (query) => query.contains ?? query.prefix;
 
 let typing;
 
@@ -54,39 +58,14 @@ export function finder(what, query, orders) {
   const go = (changes) => location.replace(here({ ...changes, after: "", skip: 0 }));
   const oninput = ({ target }) => {
     clearTimeout(typing);
-    typing = setTimeout(() => target.isConnected && go({ prefix: target.value }), 200);
+    typing = setTimeout(() => target.isConnected && go({ contains: target.value.trim(), prefix: "" }), 200);
   };
   return h("div.bar", {},
-    field(`Find a ${what}`, "prefix", { type: "search", value: query.prefix, placeholder: "Its name begins with…", oninput }),
+    field(`Find a ${what}`, "contains", { type: "search", value: sought(query), placeholder: "Any part of its name", oninput }),
     choice("Sorted by", query.sort, orders.map((order) => [order]), (sort) => go({ sort })));
 }
 
-// Draws values from 0 up, the newest at the right. A null is a gap. All but the newest `complete`
-// values lack the figures of some node, and are dashed.
-export function plot(values, complete = values.length) {
-  const [most, places] = [Math.max(...values, 0) || 1, Math.max(7, values.length)];
-  const x = (at) => (((at + places - values.length) / (places - 1)) * 200).toFixed(1);
-  const line = (from, to) => values.map((value, at) => {
-    if (value == null || at < from || at > to) return "";
-    const point = `${x(at)},${(39 - (value / most) * 36).toFixed(1)}`;
-    return at === from || values[at - 1] == null ? `M${point}h0` : `L${point}`;
-  }).join("");
-  const whole = values.length - complete;
-  return h("svg", { viewBox: "0 0 200 40", preserveAspectRatio: "none", "aria-hidden": "true" },
-    h("path.axis", { d: "M0,39H200" }), h("path.partial", { d: line(0, whole) }), h("path", { d: line(whole, values.length) }));
-}
-
 export const figure = (name, value, kind = "") => h("div.card", {}, h("dt", {}, name), h(`dd.value.${kind}`, {}, value));
-
-// One series of /v1/recent with its newest and its highest value.
-export function chart(name, recent, series, shown) {
-  const values = recent[series];
-  const note = values.some((value) => value != null)
-    ? [`last ${age(Math.max(60, values.length * recent.every_seconds))}`, `peak ${shown(Math.max(...values))}`] : ["nothing measured yet"];
-  return h("div.card", {}, h("dt", {}, name), h("dd.value", {}, shown(values.at(-1))),
-    h("dd", {}, plot(values, series === "lag" ? values.length : recent.complete)),
-    h("dd.scale", {}, note.map((text) => h("span", {}, text))));
-}
 
 export async function copy(text) {
   try {

@@ -2,7 +2,8 @@
 
 import { address, ask, may, post, segment } from "./api.js";
 import { h, redraw, refresh, tell } from "./dom.js";
-import { bytes, count, indented, moment, some, visible } from "./format.js";
+import { bytes, hex, moment, visible } from "./format.js";
+import { drawJson, linesOf } from "./json.js";
 import { button, copy, dialog, field, prose } from "./parts.js";
 
 // Bytes of a value in a row, and in an opened one.
@@ -22,25 +23,52 @@ function shown(value, most) {
   return [value.base64 != null && tag("base64"), visible(text(value).slice(0, most)), text(value).length > most && "…"];
 }
 
+const isEditable = (value) => value == null || (typeof value === "string" && value.length <= OPEN_BYTES);
+
+// The attributes of a field that begins with a part of the first record.
+const filled = (value) => (isEditable(value) ? { value } : { placeholder: "as in the first record" });
+
+// The fields for headers, and a function that reads them.
+function headerFields(headers) {
+  const readers = new Map();
+  const line = (model) => {
+    const [name, value] = [["name", model.key], ["value", model.value]].map(([part, content]) =>
+      h("input", { "aria-label": `Header ${part}`, placeholder: part, autocomplete: "off", spellcheck: "false", ...filled(content) }));
+    const element = h("div.header", {}, name, value, button("Remove", () => { readers.delete(element); element.remove(); add.focus(); }, "plain"));
+    const before = [name.value, value.value];
+    readers.set(element, () => {
+      const key = name.value === before[0] ? model.key : name.value;
+      if (key == null && value.value) throw new Error(`The header with the value “${value.value}” needs a name.`);
+      return key == null ? [] : { key, value: value.value === before[1] ? model.value : value.value };
+    });
+    return element;
+  };
+  const add = button("Add a header", () => {
+    add.before(line({ value: "" }));
+    add.previousSibling.firstChild.focus();
+  }, "plain");
+  return [h("div.headers", {}, headers.map(line), add), () => [...readers.values()].flatMap((read) => read())];
+}
+
 // Opens the form, filled with `model` to send that again.
 export function send(topic, model = { key: null, value: "", headers: [] }) {
-  const isEditable = (value) => value == null || (typeof value === "string" && value.length <= OPEN_BYTES);
-  const hint = (value) => (isEditable(value) ? {} : { placeholder: "as in the first record" });
+  const { value, ...hint } = filled(model.value);
+  const [headers, readHeaders] = headerFields(model.headers);
   const box = dialog(`Send a record to ${topic}`, [
-    h("label", {}, "Value", h("textarea", { name: "value", spellcheck: "false", ...hint(model.value) }, isEditable(model.value) && model.value)),
+    h("label", {}, "Value", h("textarea", { name: "value", spellcheck: "false", ...hint }, value)),
     h("div.bar", {},
-      field("Key", "key", { value: isEditable(model.key) && model.key, placeholder: "none", ...hint(model.key) }),
+      field("Key", "key", { placeholder: "none", ...filled(model.key) }),
       field("Partition", "partition", { type: "number", min: 0, value: model.partition, placeholder: "by its key" })),
-    model.headers.length > 0 && h("p.quiet", {}, `With the ${some(model.headers.length, "header")} of the first record.`),
+    headers,
   ], "Send", async (said) => {
     // Fields change line breaks, so what wasn't edited is sent as it was read.
     const { results: [at] } = await post(`topics/${segment(topic)}/records`, {
       key: said.key === before.get("key") ? model.key : said.key || null,
       value: said.value === before.get("value") ? model.value : said.value,
-      headers: model.headers,
+      headers: readHeaders(),
       partition: said.partition ? Number(said.partition) : undefined,
     });
-    tell(`Sent: partition ${at.partition}, offset ${count(at.offset)}, on the disks of a majority.`);
+    tell(`Sent: partition ${at.partition}, offset ${at.offset}, on the disks of a majority.`);
     refresh();
   });
   const before = new FormData(box.querySelector("form"));
@@ -53,16 +81,24 @@ export async function toggle(record) {
 
 const safely = (act) => () => act().catch((error) => tell(error.message));
 
+// An opened record's value, and the name of the button for its other form, if it has one.
+function valueView(record, value, isCut) {
+  if (value?.base64) return record.isOther ? [hex(value.base64), "Show as base64"] : [shown(value, Infinity), "Show as hex"];
+  record.lines ??= (typeof value === "string" && !isCut && linesOf(value)) || false;
+  if (record.lines && !record.isOther) return [drawJson(record.lines), "Show as it is"];
+  return [shown(value, Infinity), record.lines && "Show indented"];
+}
+
 function details(record) {
   const { topic, partition, offset } = record;
   const [value, isCut] = [record.longer ?? record.value, record.value_bytes > OPEN_BYTES];
-  record.neat ??= typeof value === "string" && !isCut ? indented(value) : value;
+  const [view, otherForm] = valueView(record, value, isCut);
   const pair = (name, content) => [h("dt", {}, name), h("dd", {}, content)];
   const isPlain = !isEncrypted(record);
   const headerValue = ({ key, value }) => (key === ENVELOPE ? tag("envelope") : shown(value, 2000));
   return h("div.details", {},
     isPlain
-      ? h("pre", { tabindex: 0 }, shown(record.isRaw ? value : record.neat, Infinity))
+      ? h("pre", { tabindex: 0 }, view)
       : h("p", {}, prose(`The producer has encrypted this record. Read it with \`dlog consume ${topic} --decrypt-with FILE\`.`)),
     isPlain && isCut && h("p.quiet", {}, `These are the first ${bytes(OPEN_BYTES)} of ${bytes(record.value_bytes)}. The download has all.`),
     h("dl.pairs", {},
@@ -70,7 +106,7 @@ function details(record) {
       pair("Key", shown(record.key, 2000)),
       record.headers.map((header) => pair("Header", [shown(header.key, 200), " = ", headerValue(header)]))),
     h("div.actions", {},
-      isPlain && record.neat !== value && button(record.isRaw ? "Show indented" : "Show as it is", () => { record.isRaw = !record.isRaw; redraw(); }, "plain"),
+      isPlain && otherForm && button(otherForm, () => { record.isOther = !record.isOther; redraw(); }, "plain"),
       isPlain && value && !isCut && button("Copy", () => copy(text(value)), "plain"),
       value && h("a", { href: `v1/${pathOf(record)}/value`, download: `${topic}-${partition}-${offset}` }, "Download"),
       // Readers would refuse a copy of an encrypted record as a replay.
@@ -82,7 +118,7 @@ export function row(record) {
   return h("li", { "data-key": `${record.partition}/${record.offset}` },
     h("button.record", { type: "button", "aria-expanded": String(Boolean(record.isOpen)), onclick: safely(() => toggle(record).then(redraw)) },
       h("span.quiet", {}, moment(record.timestamp)),
-      h("span.quiet", {}, `${record.partition} / ${count(record.offset)}`),
+      h("span.quiet", {}, `${record.partition} / ${record.offset}`),
       h("code.key", {}, record.key == null ? "–" : shown(record.key, 100)),
       h("code.text", {}, isEncrypted(record) && record.value != null ? tag("encrypted") : shown(record.value, ROW_BYTES)),
       h("span.quiet.size", {}, bytes(record.value_bytes))),

@@ -7,6 +7,7 @@ import { count, moment, some, visible } from "./format.js";
 import { button, choice, empty, here } from "./parts.js";
 import { ROW_BYTES, row, toggle } from "./record.js";
 import { conditions, searchFields, searchHelp, searchOf } from "./search.js";
+import { isOffset, startField, startOf, startText } from "./start.js";
 import { topicHead } from "./topics.js";
 
 const PAGE = 50;
@@ -14,7 +15,7 @@ const PAGE = 50;
 const MERGED = 100;
 // How often a page that stays open asks for added partitions.
 const COUNT_EVERY_MS = 10000;
-const STARTS = [["", "newest first"], ["earliest", "oldest first"], ["@-5m", "from 5 min ago"], ["@-1h", "from 1 h ago"], ["@-1d", "from 1 day ago"]];
+const ORDERS = [["", "newest first"], ["earliest", "oldest first"]];
 
 // Each run of partitions that can be merged, and the single ones of the chosen run.
 function partitionChoices(total, chosen) {
@@ -51,7 +52,7 @@ export function records(query, topic) {
   const filter = { contains, where: conditions(query) };
   const [isSearch, isHead] = [Boolean(contains || filter.where.length), !from && !query.page];
   let isLive = isHead && Boolean(query.live), isStopped = false;
-  let shown = [], partitions, countedAt, partition, last, end, refusal, searched = 0, skipped = 0;
+  let shown = [], partitions, countedAt, partition, last, end, refusal, typo, searched = 0, skipped = 0;
 
   const read = (span) => ask(path, { partition, value_max: ROW_BYTES, ...filter, ...span });
   const isFilling = () => !last || (last.left > 0 && shown.length < PAGE && !isStopped && isSearch && !isLive);
@@ -96,9 +97,11 @@ export function records(query, topic) {
     try {
       if (isFilling()) await readOn(); else if (isHead) await readNew();
     } catch (error) {
-      // The form stays, so that a condition can be corrected.
-      if (!isFirst || !isSearch || error.status !== 400) throw error;
-      refusal = error.message;
+      // The form stays, so that a condition or a start can be corrected.
+      const isTyped = [400, 416].includes(error.status) || error.code === "unknown_partition";
+      if (!isFirst || !(isSearch || from) || !isTyped) throw error;
+      const isOfSeveral = error.status === 416 && partitions > 1 && !/^\d+$/.test(partition);
+      refusal = `${error.message}${isOfSeveral ? ". Each partition has its own offsets: choose one." : ""}`;
     }
     if (isFirst && query.open && shown.length) await toggle(shown[0]);
   }
@@ -113,11 +116,18 @@ export function records(query, topic) {
 
   function bar() {
     const go = (changes) => location.assign(here({ ...changes, page: "", open: "" }));
-    const onsubmit = (event) => { event.preventDefault(); go(searchOf(event.target)); };
-    const starts = STARTS.some(([value]) => value === from) ? STARTS : [...STARTS, [from, `from ${from}`]];
+    const onsubmit = (event) => {
+      event.preventDefault();
+      const typed = event.target.elements.start.value.trim();
+      const start = typed === startText(from) ? {} : typed ? startOf(typed) : { from: "" };
+      typo = !start && `“${typed}” is neither a time nor an offset. Write it like 2026-03-01 14:05, 1h ago or 3390.`;
+      if (start) go({ ...searchOf(event.target), ...start, ...(start.from && { live: "" }) });
+      redraw();
+    };
     return h("form.bar", { onsubmit },
-      choice("Order", from, starts, (value) => go({ from: value, live: "" })),
-      choice("Partition", partition, partitionChoices(partitions, partition), (value) => go({ partition: value, from: starts === STARTS && from })),
+      choice("Order", from && "earliest", ORDERS, (value) => go({ from: value, live: "" })),
+      choice("Partition", partition, partitionChoices(partitions, partition), (value) => go({ partition: value, from: (refusal || !isOffset(from)) && from })),
+      startField(from),
       searchFields(contains, filter.where),
       h("button", {}, "Find"),
       h("button.live", { type: "button", "aria-pressed": String(isLive), onclick: switchLive }, "Live"));
@@ -137,14 +147,17 @@ export function records(query, topic) {
   }
 
   function drawRefusal() {
-    const reason = h("div.card.reason", { role: "alert" }, h("p.bad.sentence", {}, visible(refusal)));
+    const reason = h("div.card.reason", { role: "alert" }, h("p.bad.sentence", {}, visible(typo || refusal)));
     return [topicHead(topic, "Records"), bar(), h("p.foot", {}, h("span"), searchHelp()), reason];
   }
 
   function draw() {
-    if (refusal) return drawRefusal();
+    if (typo || refusal) return drawRefusal();
     const further = !isFilling() && !isLive && last.left > 0;
     const next = () => further && h("a", { href: here({ page: last.next, open: "" }) }, isSearch ? "Look further" : "Next page");
+    // The same place, read in the other direction.
+    const place = query.page ?? (/^(@|\d)/.test(from) && from);
+    const back = place && h("a", { href: here({ from: from ? "" : "earliest", page: place, open: "" }) }, from ? "Earlier records" : "Later records");
     const names = [h("span", {}, "Time"), h("span", {}, "Partition / offset"), h("span", {}, "Key"), h("span", {}, "Value"), h("span.size", {}, "Size")];
     return [
       topicHead(topic, "Records"),
@@ -153,7 +166,7 @@ export function records(query, topic) {
         isFilling() && button("Stop", () => { isStopped = true; redraw(); }, "plain"),
         searchHelp(),
         shown.length > 0 && button("Download as NDJSON", () => download(path, filter, shown, last.next).catch((error) => tell(error.message)), "plain"),
-        next()),
+        back, next()),
       shown.length ? h("div.card", {}, h("div.record.names", { "aria-hidden": "true" }, names), h("ol.records", {}, shown.map(row))) : none(),
       further && shown.length > 15 && h("p.foot", {}, h("span"), next()),
     ];

@@ -2,6 +2,7 @@
 
 import { h } from "./dom.js";
 import { button, dialog, field } from "./parts.js";
+import { START_FORMS } from "./start.js";
 
 const FORMS = [
   ["key=ada", "The key is this text."],
@@ -33,7 +34,10 @@ export function searchOf(form) {
   return { contains: form.elements.contains.value, where, key: "", header: "" };
 }
 
-export const searchHelp = () => button("Search help", () => dialog("Conditions", [
-  h("dl.pairs", {}, FORMS.map(([form, means]) => [h("dt", {}, h("code", {}, form)), h("dd", {}, means)])),
+const examples = (forms) => h("dl.pairs.examples", {}, forms.map(([form, means]) => [h("dt", {}, h("code", {}, form)), h("dd", {}, means)]));
+
+export const searchHelp = () => button("Search help", () => dialog("Search help", [
+  h("h3", {}, "Go to"), examples(START_FORMS),
+  h("h3", {}, "Where"), examples(FORMS),
   h("p.quiet", {}, "Write one condition in each field. A record must meet all of them. Encrypted values can't be searched."),
 ]), "plain");

@@ -1,9 +1,11 @@
-// The list of topics, and a topic's partitions and settings.
+// The list of topics, and a topic's partitions.
 
-import { ask, hasRole, known, list, may, post, segment } from "./api.js";
+import { ask, hasRole, known, list, may, post, refreshNodes, segment } from "./api.js";
 import { h, redraw } from "./dom.js";
-import { age, bytes, count, rate, some, word } from "./format.js";
-import { button, chart, command, dialog, empty, field, finder, heading, pager, plot, state, table, topicLink } from "./parts.js";
+import { bytes, count, offsetText, rate, some } from "./format.js";
+import { downSince } from "./nodes.js";
+import { button, dialog, empty, field, finder, heading, nodeLink, pager, sought, state, table, topicLink } from "./parts.js";
+import { chart, plotColumn } from "./plot.js";
 import { send } from "./record.js";
 
 export function newTopic() {
@@ -18,29 +20,30 @@ export function newTopic() {
 }
 
 function trouble({ without_leader: silent, under_replicated: thin }) {
-  if (silent) return state("bad.aside", `${some(silent, "takes", "take")} no writes`);
-  return thin > 0 && state("warn.aside", `${some(thin, "misses", "miss")} a replica`);
+  if (silent) return state("bad.aside", `${some(silent, "partition takes", "partitions take")} no writes`);
+  return thin > 0 && state("warn.aside", `${some(thin, "partition misses", "partitions miss")} a replica`);
 }
 
 export function topicTable(rows) {
-  const recent = rows[0].recent ? ["Records in:number", "Last 5 min:spark.extra"] : [];
-  return table("Topics", ["Topic:name", "Partitions:number.extra", "Replicas:number.extra", "Size:number", ...recent],
-    rows.map((topic) => [
-      [topicLink(topic.name), " ", trouble(topic)], count(topic.partitions), count(topic.replicas), bytes(topic.bytes),
-      ...(topic.recent ? [rate(topic.recent.at(-1)), plot(topic.recent)] : []),
+  const plots = rows[0].recent && plotColumn(rows.map((topic) => topic.recent), rate);
+  const columns = ["Topic:name", "Partitions:number.extra", "Replicas:number.extra", "Records:number", "Size:number"];
+  return table("Topics", [...columns, ...(plots ? ["Records in:number.extra", plots.column] : [])],
+    rows.map((topic, at) => [
+      [topicLink(topic.name), " ", trouble(topic)], count(topic.partitions), count(topic.replicas), count(topic.records), bytes(topic.bytes),
+      ...(plots ? [rate(topic.recent.at(-1)), plots.cells[at]] : []),
     ]));
 }
 
 export function topics(query) {
-  const { prefix, after, sort = "name" } = query;
-  const none = () => (prefix ? empty(`No topic begins with “${prefix}”`)
+  const [{ after, sort = "name" }, contains] = [query, sought(query)];
+  const none = () => (contains ? empty(`No topic has “${contains}” in its name`)
     : empty(hasRole("viewer") ? "No topic yet" : "No topic that you may use", h("p.quiet", {}, "A topic is a named stream of records.")));
   return {
     title: "Topics",
-    load: () => list("topics", { prefix, after, sort, recent: hasRole("viewer") }),
+    load: () => list("topics", { contains, after, sort, recent: hasRole("viewer") }),
     draw: (found) => [
       heading("Topics", newTopic()),
-      (found.total > 0 || prefix) && finder("topic", query, hasRole("viewer") ? ["name", "size", "rate"] : ["name", "size"]),
+      (found.total > 0 || contains) && finder("topic", query, hasRole("viewer") ? ["name", "size", "rate"] : ["name", "size"]),
       found.rows.length ? topicTable(found.rows) : none(),
       pager(query, found, sort === "name" && { after: found.rows.at(-1)?.name }),
     ],
@@ -49,7 +52,7 @@ export function topics(query) {
 
 // The header of each of a topic's pages.
 export function topicHead(name, current) {
-  const tabs = [may("read", name) && "Records", "Partitions", "Settings"].filter(Boolean);
+  const tabs = [may("read", name) && "Records", "Partitions", "Groups", "Settings"].filter(Boolean);
   const link = (tab) => h("a", { href: `#/topics/${segment(name)}/${tab.toLowerCase()}`, "aria-current": tab === current && "page" }, tab);
   return [
     heading(name, may("write", name) && button("Send a record", () => send(name), "main")),
@@ -57,16 +60,22 @@ export function topicHead(name, current) {
   ];
 }
 
-const leader = (one) => one.leader ?? state("bad", "nobody");
+const leader = (one) => (one.leader ? nodeLink(one.leader) : state("bad", "nobody"));
 
+// Only those who may see the nodes know which of them are down.
 function replicas(one) {
-  const behind = one.leader ? one.replicas.filter((node) => !one.in_sync.includes(node)) : [];
-  return [one.replicas.toSorted().join(" "), " ", behind.length > 0 && state("warn.aside", `${behind.join(", ")} behind`)];
+  const note = (name) => {
+    const node = known.nodes.find((each) => each.name === name);
+    if (node && !node.alive) return [" ", state("bad.aside", `${name} is ${downSince(node)}`)];
+    return one.leader && !one.in_sync.includes(name) && [" ", state("warn.aside", `${name} is out of sync`)];
+  };
+  const names = one.replicas.toSorted();
+  return [names.map((name, at) => [at > 0 && " ", nodeLink(name)]), names.map(note)];
 }
 
 function compaction(rows) {
   const row = ({ partition, compaction: { to, records, dirty_bytes: dirty, running } }) =>
-    [partition, running ? "running" : "–", count(to), count(records), bytes(dirty)];
+    [partition, running ? "running" : "–", offsetText(to), count(records), bytes(dirty)];
   return rows[0]?.compaction && [
     h("h2", {}, "Compaction"),
     table("Compaction", ["Partition:short", "Pass", "Compacted below:number.extra", "Records kept:number", "Not yet compacted:number"], rows.map(row)),
@@ -74,7 +83,7 @@ function compaction(rows) {
 }
 
 function tiering(rows) {
-  const span = (from, end) => (from < end ? `${count(from)} – ${count(end - 1)}` : "none");
+  const span = (from, end) => (from < end ? `${from} – ${end - 1}` : "none");
   const row = (one) => [
     one.partition, span(one.local_start, one.high_watermark), span(one.log_start, one.tiered_end), count(one.objects),
     one.bytes == null ? state("warn", "unknown") : bytes(one.bytes), one.enabled ? bytes(one.behind_bytes) : "uploads are off",
@@ -106,7 +115,9 @@ export function partitions(query, name) {
   return {
     title: name,
     async load() {
-      const all = await Promise.all([list(`topics/${segment(name)}/partitions`, { skip: query.skip }), hasRole("viewer") && ask("recent", { topic: name })]);
+      const all = await Promise.all([
+        list(`topics/${segment(name)}/partitions`, { skip: query.skip }), hasRole("viewer") && ask("recent", { topic: name }), refreshNodes(),
+      ]);
       seen = [...seen.slice(-6), { at: performance.now(), ends: new Map(all[0].rows.map((one) => [one.partition, one.high_watermark])) }];
       askForTiers();
       return all;
@@ -115,7 +126,7 @@ export function partitions(query, name) {
       topicHead(name, "Partitions"),
       recent && h("dl.figures", {}, chart("Records in", recent, "records_in", rate), chart("Records out", recent, "records_out", rate)),
       table("Partitions", ["Partition:short", "Leader:short", "Replicas", "First offset:number.extra", "Next offset:number.extra", "Records in:number.extra", "Size:number"],
-        found.rows.map((one) => [link(one), leader(one), replicas(one), count(one.log_start), count(one.high_watermark), speed(one), bytes(one.bytes)])),
+        found.rows.map((one) => [link(one), leader(one), replicas(one), offsetText(one.log_start), offsetText(one.high_watermark), speed(one), bytes(one.bytes)])),
       compaction(found.rows),
       tiering(found.rows.flatMap((one) => tiers[one.partition] ?? [])),
       pager(query, found, {}),
@@ -125,31 +136,13 @@ export function partitions(query, name) {
 
 export const troubled = (query) => ({
   title: "Partitions in trouble",
-  load: () => list("partitions", { troubled: true, skip: query.skip }),
-  draw: (found) => [
+  load: () => Promise.all([list("partitions", { troubled: true, skip: query.skip }), refreshNodes()]),
+  draw: ([found]) => [
     heading("Partitions in trouble"),
     found.rows.length
       ? table("Partitions", ["Partition:name", "Leader", "Replicas", "Size:number.extra"],
         found.rows.map((one) => [[topicLink(one.topic), ` / ${one.partition}`], leader(one), replicas(one), bytes(one.bytes)]))
       : empty("Every partition of your topics has a leader and all its replicas"),
     pager(query, found, {}),
-    h("p.foot", {}, "The overview also counts the 32 partitions in which dlog keeps consumer groups."),
-  ],
-});
-
-function meaning(key, value) {
-  if (!/\.(ms|bytes)$/.test(key) || !(value > 0)) return "";
-  return key.endsWith(".ms") ? age(value / 1000) : bytes(Number(value));
-}
-
-export const settings = (_, name) => ({
-  title: name,
-  every: () => null,
-  load: () => ask(`topics/${segment(name)}`),
-  draw: ({ config }) => [
-    topicHead(name, "Settings"),
-    table("Settings", ["Setting", "Value", "That is:extra"], Object.entries(config).map(([key, value]) =>
-      [h("code", {}, key), h("code", {}, value), h("span.quiet", {}, meaning(key, value))])),
-    may("admin", name) && [h("h2", {}, "Change a setting"), command(`dlog topic alter ${word(name)} --config retention.ms=7d --dry-run`)],
   ],
 });

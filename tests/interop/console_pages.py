@@ -7,7 +7,6 @@ import random
 import shlex
 import signal
 import threading
-import urllib.parse
 import urllib.request
 
 from browser import ENTER, ESCAPE, TAB
@@ -48,7 +47,7 @@ class Tour(InBrowser):
         browser.expect("from somewhere else", "Send again")
         self.assertIn("from the page", browser.run("return document.activeElement.innerText"), "the focus stays")
         self.post(f"{page}v1/topics/greetings/records", [{"json": number} for number in range(1000)])
-        browser.expect("has jumped over", "0 / 1,001")
+        browser.expect("has jumped over", "0 / 1001")
 
         # The same by keys alone.
         browser.keys("?")
@@ -86,6 +85,7 @@ class Tour(InBrowser):
         page, done = f"http://{nodes.addresses['n1']}/", threading.Event()
         for name, partitions in ("orders", 6), ("payments", 3), ("audit", 1):
             self.post(f"{page}v1/topics", {"name": name, "partitions": partitions})
+        dlog(nodes.servers, "topic", "alter", "orders", "--config", "retention.ms=1d")
 
         def order():
             orders = [{"order": random.randrange(10000), "sum": 9007199254740993, "items": ["tea"]} for _ in range(30)]
@@ -113,6 +113,8 @@ class Tour(InBrowser):
         browser = self.browser
         nodes, page, stop_ordering = self.shop()
         self.see(f"{page}#/topics/orders/settings", "settings", "retention.ms", "dlog topic alter orders")
+        self.assertEqual(self.rows()[0], ["retention.ms", "86400000", "24 h", "set here"])
+        self.assertEqual({row[3] for row in self.rows()[1:]}, {"default"})
         browser.press("Records")
         browser.click("li:nth-child(2) button.record")
         browser.expect('\n  "sum": 9007199254740993,', "trace = 7f2c")
@@ -132,15 +134,21 @@ class Tour(InBrowser):
         self.see(f"{page}#/topics?sort=rate", "topics", "payments")
         self.assertEqual(browser.run("return document.querySelector('td').innerText.trim()"), "orders")
         self.see(f"{page}#/topics/orders/partitions", "partitions", "n1 n2 n3")
+        browser.press("n2")
+        browser.expect("Running for", "orders / 5", "follows")
+        browser.look("node")
         self.see(f"{page}#/", "overview", "All is well")
         stop_ordering()
 
         nodes.processes["n3"].kill()
         nodes.processes["n3"].wait()
         browser.expect("Writes go on; one more failure", "Next: start it again (dlog serve --name n3", "2 of 3")
+        browser.expect("n3 is down since", "10 partitions miss a replica")
         browser.look("broken-overview")
-        self.see(f"{page}#/partitions", "broken-partitions", "n3 behind")
-        self.see(f"{page}#/nodes", "broken-nodes", "does not answer")
+        self.see(f"{page}#/partitions", "broken-partitions", "n3 is down since")
+        self.assertEqual(len(self.rows()), 10)
+        self.see(f"{page}#/nodes", "broken-nodes", "down since")
+        self.see(f"{page}#/nodes/n3", "broken-node", "Down for", "orders / 5")
         nodes.start_again("n3")
         browser.press("Overview")
         browser.expect("All is well", "3 of 3")
@@ -239,9 +247,8 @@ class OneNode(InBrowser):
         group = {"group": name, "state": "stable", "members": 1, "lag": 1, "recent": []}
         members = [{"member": "m", "client": HOSTILE[0], "host": HOSTILE[4]}]
         described = {**group, "members": members, "positions": [{"topic": "t", "partition": 0, "member": "m"}]}
-        path = "v1/groups/" + urllib.parse.quote(name, safe="'()")
         error = {"detail": HOSTILE[1] + "\ud800", "next": HOSTILE[0], "status": 500}
-        page = self.proxy({"v1/groups": (200, [group]), path: (200, described), "v1/topics": (500, error)})
+        page = self.proxy({"v1/groups": (200, [group]), "v1/group": (200, described), "v1/topics": (500, error)})
         browser.open(f"{page}dlog/#/groups")
         browser.click("td a")
         browser.expect(name, f"{HOSTILE[0]} at gnp.\\u202eexe")
@@ -273,7 +280,7 @@ class OneNode(InBrowser):
         browser.expect("Found 2 in all 11 records", '{"delay": 90}')
         browser.look("search")
         browser.press("Search help")
-        browser.expect("A record must meet all")
+        browser.expect("A record must meet all", "This time of today")
         browser.look("search-help")
         browser.keys(ESCAPE)
 
@@ -285,6 +292,147 @@ class OneNode(InBrowser):
         browser.open(f"{page}?key=car-9&header=dlog-envelope:wr")
         browser.expect("Found 1 in all 11 records")
         self.assertEqual([line for line in browser.log() if "400 (Bad Request)" not in line], [])
+
+    def go_to(self, text, *parts):
+        self.browser.run("document.querySelector('[name=start]').value = ''")
+        self.browser.type("[name=start]", text + ENTER)
+        self.browser.expect(*parts)
+
+    def test_go_to_finds_a_time_or_an_offset(self):
+        browser, page = self.browser, f"{self.page}#/topics/days/records"
+        browser.devtools("Emulation.setTimezoneOverride", timezoneId="America/New_York")
+        self.addCleanup(browser.devtools, "Emulation.setTimezoneOverride", timezoneId="")
+        self.post(f"{self.page}v1/topics", {"name": "days", "partitions": 2, "config": {"retention.ms": -1}})
+        # One record for each minute from 2013-07-01 00:00 UTC, and one of now.
+        minutes = [{"value": f"minute {at}.", "timestamp": 1372636800000 + at * 60000} for at in range(1500)]
+        self.post(f"{self.page}v1/topics/days/records?partition=0", minutes)
+        self.post(f"{self.page}v1/topics/days/records?partition=1", {"value": "recent"})
+        browser.open(page)
+        browser.expect("of 1,501")
+        for text, first in [
+            ("2013-07-01 8:30", "minute 750."),
+            ("2013-07-01T08:30Z", "minute 510."),
+            ("2013-07-01", "minute 240."),
+            ("@1372636860000", "minute 1."),
+            ("1h ago", "recent"),
+            ("2013-07-01 08:30:00.001+02:00", "minute 391."),
+            ("0 / 1,234", "minute 1234."),
+            ("1400", "minute 1400."),
+        ]:
+            self.go_to(text)
+            script = "return document.querySelector('code.text')?.innerText === arguments[0]"
+            browser.wait(lambda script=script, first=first: browser.run(script, first), f"{text} begins with {first}")
+        browser.expect("0 / 1400")
+        browser.press("Earlier records")
+        browser.expect("minute 1399.", "50 records of 1,400")
+        browser.press("Later records")
+        browser.expect("minute 1400.", "50 records of 100")
+
+        self.see(f"{page}?from=@2013-07-01T12:30:00Z", "go-to", "minute 750.")
+        self.assertEqual(browser.run("return document.querySelector('[name=start]').value"), "2013-07-01 08:30:00")
+        for text in "2013-02-30", "25:00", "soon":
+            self.go_to(text, f"“{text}” is neither a time nor an offset")
+        self.go_to("1400", "offset 1400 of days/1 can't be read", "choose one")
+        browser.look("bad-offset")
+        browser.click("option[value='0']")
+        browser.expect("minute 1400.")
+        self.go_to("7/1", "partition")
+        browser.find("[role=alert] .bad")
+        self.go_to("0/5", "minute 5.")
+
+    def test_a_topic_is_found_by_a_part_of_its_name_and_shows_its_groups(self):
+        browser, servers = self.browser, self.nodes.servers
+        for name, records in ("prod.shop.Orders", 1200), ("prod.shop.carts", 7):
+            self.post(f"{self.page}v1/topics", {"name": name})
+            self.post(f"{self.page}v1/topics/{name}/records", [{"value": "v"}] * records)
+            dlog(servers, "consume", name, "--group", "dc-1/pay", "--count", "2")
+        dlog(servers, "consume", "prod.shop.carts", "--group", "..")
+        browser.open(f"{self.page}#/topics")
+        browser.type("[type=search]", "p.ord")
+        browser.wait(lambda: [row[:4] for row in self.rows()] == [["prod.shop.Orders", "1", "1", "1,200"]], "one row")
+        browser.press("prod.shop.Orders")
+        browser.click(".tabs [href$=groups]")
+        browser.expect("Behind in this topic")
+        self.assertEqual(self.rows(), [["dc-1/pay", "no reader", "0", "1,198"]])
+        browser.look("topic-groups")
+        browser.press("dc-1/pay")
+        browser.expect("Oldest unread", "1,203")
+        self.assertEqual(self.rows()[1][:5], ["prod.shop.Orders / 0", "–", "2", "1200", "1,198"])
+        browser.open(f"{self.page}#/groups?contains=.")
+        browser.press("..")
+        browser.expect("dlog group seek '..'")
+        browser.open(f"{self.page}#/topics/nosuch/groups")
+        browser.expect("there is no topic nosuch")
+
+    def test_headers_are_sent_as_typed_and_the_others_as_they_were(self):
+        browser, records = self.browser, f"{self.page}v1/topics/headed/records"
+        self.post(f"{self.page}v1/topics", {"name": "headed"})
+        values = {"gone": "x", "binary": {"base64": "/w=="}, "null": None, "lines": "a\r\nb", "edited": "v"}
+        headers = [{"key": key, "value": value} for key, value in values.items()]
+        self.post(records, {"value": "first", "headers": headers})
+        browser.open(f"{self.page}#/topics/headed/records?open=1")
+        browser.press("Send again")
+        browser.type(".header:nth-child(5) input + input", "2")
+        browser.click(".header button")
+        browser.press("Add a header")
+        browser.keys(TAB + "7f2c" + ENTER)
+        browser.expect("“7f2c” needs a name")
+        browser.type(".header:nth-child(5) input", "trace")
+        browser.press("Add a header")
+        browser.look("send-headers")
+        browser.press("Send")
+        browser.expect("offset 1")
+        wanted = [*headers[1:4], {"key": "edited", "value": "v2"}, {"key": "trace", "value": "7f2c"}]
+        self.assertEqual(call(f"{records}/0/1")[1]["headers"], wanted)
+
+    def test_json_has_colours_and_folds_and_keeps_its_text(self):
+        browser, records = self.browser, f"{self.page}v1/topics/json/records"
+        self.post(f"{self.page}v1/topics", {"name": "json"})
+        odd = r'{"2":1.10,"1":-1E+400,"1":12345678901234567890,"\u0061\"":"[,:]\\","list":[{ },[],null],"z":{"a":true}}'
+        long = json.dumps(list(range(5000)), separators=(",", ":"))
+        self.post(records, [{"value": odd}, {"value": long}, {"value": {"base64": "/wAQ"}}])
+
+        def shown(selector="pre"):
+            return browser.run(
+                "return [...document.querySelectorAll(arguments[0])].map(one => one.innerText)", selector
+            )
+
+        browser.open(f"{self.page}#/topics/json/records?from=0&open=1")
+        browser.expect('\n  "list": [\n    {},\n    [],\n    null\n  ],\n')
+        self.assertEqual("".join(shown()[0].split()), odd.replace(" ", ""))
+        self.assertEqual(shown(".literal"), ["1.10", "-1E+400", "12345678901234567890", "null", "true"])
+        self.assertEqual((shown(".field")[3], shown(".string")), (r'"\u0061\""', [r'"[,:]\\"']))
+        browser.click("[aria-label='Contents of line 6']")
+        browser.expect('\n  "list": [ … 3 items ],\n  "z": {\n')
+        browser.look("json")
+        browser.keys(ENTER)
+        browser.expect("    null\n")
+        browser.press("Show as it is")
+        self.assertEqual(shown(), [odd])
+        browser.open(f"{self.page}#/topics/json/records?from=1&open=1")
+        browser.expect("  4999\n]")
+        self.assertEqual("".join(shown()[0].split()), long)
+        browser.click(".fold")
+        self.assertEqual(shown(), ["[ … 5,000 items ]"])
+        browser.open(f"{self.page}#/topics/json/records?from=2&open=1")
+        browser.press("Show as hex")
+        self.assertEqual(shown(), ["ff 00 10"])
+
+    def test_plots_have_a_scale_and_a_warning_is_not_green(self):
+        browser = self.browser
+        recent = {"records_in": [10, 7000], "records_out": [0, 0], "ack_p99_ms": [None, 25, None], "sync_p99_ms": []}
+        recent |= {"nodes": [], "complete": 3, "every_seconds": 10}
+        topics = [{"name": "busy", "recent": [4000]}, {"name": "quiet", "recent": [400, 0]}]
+        lost = {"code": "group_lost_records", "subject": "billing", "detail": "records were deleted", "warning": True}
+        health = {"healthy": True, "reasons": [lost], "partitions": {}}
+        page = self.proxy({"v1/recent": (200, recent), "v1/topics": (200, topics), "v1/health": (200, health)})
+        self.see(f"{page}dlog/", "warning", "Running, with 1 warning", "Last 5 min, 0–400/s", "5 min ago")
+        self.assertEqual(browser.count("h1.warn"), 1)
+        levels = browser.run("return [...document.querySelectorAll('.levels')].map(one => one.innerText.split('\\n'))")
+        self.assertEqual([levels[0], levels[2]], [["800/s", "400/s", "0"], ["30 ms", "15 ms", "0"]])
+        script = "return [...document.querySelectorAll('.area.whole')].map(one => Math.round(one.getBBox().height))"
+        # Of 40: in, out, the lone column of acks, no syncs, and the two rows on one scale.
+        self.assertEqual(browser.run(script), [35, 0, 33, 0, 40, 4])
 
     def test_of_a_million_rows_the_page_holds_200(self):
         rows = [{"partition": number, "leader": "n1", "replicas": ["n1"], "in_sync": ["n1"]} for number in range(5000)]

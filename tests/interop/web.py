@@ -81,3 +81,10 @@ class InBrowser(unittest.TestCase):
         self.browser.open(address)
         self.browser.expect(*parts)
         self.browser.look(name)
+
+    def rows(self):
+        """The text of each cell of the page's tables."""
+        script = (
+            "return [...document.querySelectorAll('tbody tr')].map(row => [...row.cells].map(one => one.innerText))"
+        )
+        return [[cell.strip() for cell in row] for row in self.browser.run(script)]

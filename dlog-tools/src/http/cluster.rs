@@ -161,3 +161,10 @@ pub async fn group(call: Call) -> HttpResult {
     call.query.end()?;
     Ok(HttpResponse::json(&GroupJson::new(&call.admin().describe_group(call.name()).await?, units::now_ms())))
 }
+
+/// As [`group`], for names that don't survive in a path: proxies decode `%2F`, and clients drop `..`.
+pub async fn group_by_query(mut call: Call) -> HttpResult {
+    let name = call.query.one("name")?.filter(|name| !name.is_empty());
+    call.names = vec![name.ok_or_else(|| Problem::invalid("name is missing; write group?name=billing"))?];
+    group(call).await
+}
