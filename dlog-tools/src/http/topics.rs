@@ -137,11 +137,12 @@ fn settings(NewSettingsJson(config): NewSettingsJson) -> Result<BTreeMap<String,
 async fn parsed<T: DeserializeOwned>(call: &mut Call) -> Result<T, Problem> {
     call.query.end()?;
     let body = call.body.whole().await?;
+    let body = super::input::json_text(&body)?;
     // Parsed JSON takes many times the memory of its text.
     if body.len() > 64 * 1024 || !body.trim_ascii_start().starts_with(b"{") {
         return Err(Problem::invalid("the body must be a JSON object of at most 64 KiB"));
     }
-    serde_json::from_slice(&body).map_err(|error| Problem::invalid(error.to_string()))
+    serde_json::from_slice(body).map_err(|error| Problem::invalid(error.to_string()))
 }
 
 pub async fn list(mut call: Call) -> HttpResult {
