@@ -114,6 +114,9 @@ pub struct TopicChangeJson<'a> {
 pub struct AlteredTopicJson<'a> {
     name: &'a str,
     config: SettingsJson,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    replicas: Option<u32>,
     dry_run: bool,
 }
 
@@ -209,9 +212,14 @@ pub async fn describe(call: Call) -> HttpResult {
 
 pub async fn alter(mut call: Call) -> HttpResult {
     let dry_run = call.query.switch("dry_run")?;
-    let wanted = settings(parsed(&mut call).await?)?;
-    let config = call.admin().alter_topic(call.name(), wanted, dry_run).await?;
-    Ok(HttpResponse::json(&AlteredTopicJson { name: call.name(), config: SettingsJson(config), dry_run }))
+    let mut wanted = settings(parsed(&mut call).await?)?;
+    let number = |text: String| text.parse().map_err(|_| Problem::invalid("replicas must be a number, such as 3"));
+    let replicas: Option<u32> = wanted.remove("replicas").map(number).transpose()?;
+    let config = match replicas {
+        Some(replicas) => call.admin().change_replicas(call.name(), replicas, wanted, dry_run).await?.config,
+        None => call.admin().alter_topic(call.name(), wanted, dry_run).await?,
+    };
+    Ok(HttpResponse::json(&AlteredTopicJson { name: call.name(), config: SettingsJson(config), replicas, dry_run }))
 }
 
 pub async fn delete(mut call: Call) -> HttpResult {
