@@ -13,6 +13,7 @@ use std::path::Path;
 pub struct Login {
     servers: Vec<String>,
     ca: String,
+    root: Option<String>,
     user: Option<String>,
     certificate: Option<String>,
     pub(crate) token: Option<Token>,
@@ -26,7 +27,7 @@ impl Login {
     /// `invalid_argument` if `ca` has no certificate.
     pub fn new(ca: &str, token: Option<Token>) -> Result<Login, Error> {
         let tls = TlsClient::new(ca.as_bytes(), None).map_err(no_login)?;
-        Ok(Login { servers: Vec::new(), ca: ca.to_owned(), user: None, certificate: None, token, tls })
+        Ok(Login { servers: Vec::new(), ca: ca.to_owned(), root: None, user: None, certificate: None, token, tls })
     }
 
     /// Reads a login file, as `dlog user create` and `dlog cert new` write them.
@@ -42,7 +43,7 @@ impl Login {
 
     /// Parses the text of a login file: TOML with `servers`, a list of `host:port`; `ca`, a
     /// certificate in PEM form; and `user` and `token`, or `certificate` and `key` in PEM form.
-    /// Unknown keys are ignored.
+    /// [`root`](Login::root) is optional, and unknown keys are ignored.
     ///
     /// # Errors
     /// `invalid_argument` if the text isn't a valid login.
@@ -59,6 +60,7 @@ impl Login {
         Ok(Login {
             servers: servers.filter_map(|server| Some(server.as_str()?.to_owned())).collect(),
             ca: ca.to_owned(),
+            root: text("root").map(str::to_owned),
             user: text("user").map(str::to_owned),
             certificate: text("certificate").map(str::to_owned),
             token: text("token").map(str::parse).transpose().map_err(no_login)?,
@@ -75,6 +77,12 @@ impl Login {
     /// The certificates of the CAs that it trusts, in PEM form.
     pub fn ca(&self) -> &str {
         &self.ca
+    }
+
+    /// The certificates above an intermediate CA, in PEM form. This client doesn't trust them. They
+    /// are for clients based on OpenSSL, which need a chain that ends at a self-signed certificate.
+    pub fn root(&self) -> Option<&str> {
+        self.root.as_deref()
     }
 
     /// The name of the user or admin, as written in the file. It is informational: the cluster

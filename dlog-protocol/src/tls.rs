@@ -9,16 +9,20 @@
 #[cfg(feature = "certificates")]
 pub mod certificates;
 mod chain;
+mod pem;
+mod refusal;
 
 pub use chain::{Chain, Fingerprint};
+pub use pem::certificates;
 
 use crate::wire::Wire;
 use hyper_util::rt::TokioIo;
+use pem::private_key;
+use refusal::{in_words, refused};
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
 use rustls::client::{Resumption, WebPkiServerVerifier};
 use rustls::crypto::{CryptoProvider, aws_lc_rs, verify_tls12_signature, verify_tls13_signature};
-use rustls::pki_types::pem::PemObject;
-use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName, UnixTime};
+use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use rustls::server::danger::ClientCertVerifier;
 use rustls::server::{Acceptor, NoServerSessionStorage, WebPkiClientVerifier};
 use rustls::version::{TLS12, TLS13};
@@ -60,24 +64,10 @@ pub(crate) fn provider() -> Arc<CryptoProvider> {
     Arc::new(aws_lc_rs::default_provider())
 }
 
-pub fn certificates(what: &str, pem: &[u8]) -> Result<Vec<CertificateDer<'static>>, TlsError> {
-    let found: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(pem).collect();
-    match found {
-        Ok(certificates) if !certificates.is_empty() => Ok(certificates),
-        Ok(_) => Err(TlsError::new(what, "it has no certificate in PEM form")),
-        Err(error) => Err(TlsError::new(what, error)),
-    }
-}
-
-fn private_key(pem: &[u8]) -> Result<PrivateKeyDer<'static>, TlsError> {
-    // The parser's error may quote the key.
-    PrivateKeyDer::from_pem_slice(pem).map_err(|_| TlsError::new("the key", "it is no private key in PEM form"))
-}
-
 fn roots(ca: &[u8]) -> Result<Arc<RootCertStore>, TlsError> {
     let mut roots = RootCertStore::empty();
     for certificate in certificates("the CA's certificate", ca)? {
-        roots.add(certificate).map_err(|error| TlsError::new("the CA's certificate", error))?;
+        roots.add(certificate).map_err(|error| refused("the CA's certificate", &error))?;
     }
     Ok(Arc::new(roots))
 }
@@ -120,7 +110,7 @@ impl TlsClient {
             None => config.with_no_client_auth(),
             Some((certificate, key)) => config
                 .with_client_auth_cert(certificates("the certificate", certificate)?, private_key(key)?)
-                .map_err(|error| TlsError::new("the certificate and its key", error))?,
+                .map_err(|error| refused("the certificate and its key", &error))?,
         };
         config.resumption = Resumption::disabled();
         config.alpn_protocols = vec![b"h2".to_vec()];
@@ -184,6 +174,9 @@ fn explained(address: &str, error: &io::Error) -> io::Error {
         Some(rustls::Error::InvalidCertificate(
             dates @ (CertificateError::ExpiredContext { .. } | CertificateError::NotValidYetContext { .. }),
         )) => format!("{address}: {dates}; compare `date -u` with `dlog cert show {address}`"),
+        Some(refusal @ rustls::Error::InvalidCertificate(_)) => {
+            format!("the certificate of {address} isn't valid for a dlog node: {}", in_words(refusal))
+        }
         _ if knows_no_tls(error) => {
             format!("{address} answers without TLS or hangs up: it runs without --certs, or too many connect at once")
         }
@@ -280,7 +273,7 @@ impl TlsServer {
             .with_protocol_versions(versions)
             .map_err(|error| TlsError::new("TLS", error))?;
         let config = config.with_client_cert_verifier(Arc::clone(&verifier)).with_single_cert(chain, private_key(key)?);
-        let mut config = config.map_err(|error| TlsError::new("the certificate and its key", error))?;
+        let mut config = config.map_err(|error| refused("the certificate and its key", &error))?;
         config.alpn_protocols = protocols.iter().map(|protocol| protocol.to_vec()).collect();
         config.session_storage = Arc::new(NoServerSessionStorage {});
         config.send_tls13_tickets = 0;
@@ -296,7 +289,7 @@ impl TlsServer {
         let config = ServerConfig::builder_with_provider(provider()).with_protocol_versions(&[&TLS13, &TLS12]);
         let config = config.map_err(|error| TlsError::new("TLS", error))?.with_no_client_auth();
         let config = config.with_single_cert(certificates("the certificate", certificate)?, private_key(key)?);
-        let mut config = config.map_err(|error| TlsError::new("the certificate and its key", error))?;
+        let mut config = config.map_err(|error| refused("the certificate and its key", &error))?;
         config.alpn_protocols.clone_from(&self.config.alpn_protocols);
         config.session_storage = Arc::new(NoServerSessionStorage {});
         config.send_tls13_tickets = 0;
@@ -308,8 +301,7 @@ impl TlsServer {
     /// # Errors
     /// The reason why they aren't valid for a caller.
     pub fn verify(&self, chain: &Chain) -> Result<(), TlsError> {
-        let verified = self.verifier.verify_client_cert(&chain.first, &chain.others, UnixTime::now());
-        verified.map(drop).map_err(|error| TlsError::new("the certificate", error))
+        verify_caller(&*self.verifier, chain)
     }
 
     /// Accepts a connection whose first byte is [`FIRST_BYTE`].
@@ -394,5 +386,19 @@ pub fn check(ca: &[u8], certificate: &[u8], name: &str) -> Result<(), TlsError> 
     let name = ServerName::try_from(name.to_owned()).map_err(|error| TlsError::new(name, error))?;
     let (first, others) = chain.split_first().expect("there is one");
     let checked = verifier.verify_server_cert(first, others, &name, &[], UnixTime::now());
-    checked.map(|_| ()).map_err(|error| TlsError::new("the certificate", error))
+    checked.map(|_| ()).map_err(|error| refused("the certificate", &error))
+}
+
+/// Checks a caller's certificate as a node with this CA would.
+///
+/// # Errors
+/// The reason why the certificate isn't valid.
+pub fn check_caller(ca: &[u8], chain: &Chain) -> Result<(), TlsError> {
+    let verifier = WebPkiClientVerifier::builder_with_provider(roots(ca)?, provider()).build();
+    verify_caller(&*verifier.map_err(|error| TlsError::new("the CA's certificate", error))?, chain)
+}
+
+fn verify_caller(verifier: &dyn ClientCertVerifier, chain: &Chain) -> Result<(), TlsError> {
+    let verified = verifier.verify_client_cert(&chain.first, &chain.others, UnixTime::now());
+    verified.map(drop).map_err(|error| refused("the certificate", &error))
 }

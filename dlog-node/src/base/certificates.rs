@@ -1,6 +1,6 @@
 //! A node's certificates: the folder of `--certs`.
 
-use anyhow::{Context, bail, ensure};
+use anyhow::{Context, anyhow, bail, ensure};
 use dlog_protocol::tls::certificates::{CA, CERTIFICATE, Fields, KEY, name_of};
 use dlog_protocol::tls::{self, Callers, Chain, NODE_NAME, TlsClient, TlsServer, certificates};
 use jiff::Timestamp;
@@ -39,7 +39,8 @@ impl Certificates {
     /// If a file is missing, unreadable, expired or for another node, or if a key is
     /// world-readable.
     pub fn read(dir: &Path, node: &str) -> anyhow::Result<Certificates> {
-        Files::read(dir)?.check(dir, node)
+        const NEXT: &str = "correct the files in that directory, or create new ones: dlog cert new --help";
+        Files::read(dir).and_then(|files| files.check(dir, node)).map_err(|error| anyhow!("{error:#}\nnext: {NEXT}"))
     }
 
     /// Reads the folder again; `None` if it hasn't changed.
@@ -90,16 +91,22 @@ impl Files {
     fn fit_together(&self, dir: &Path, node: &str) -> anyhow::Result<Certificates> {
         let Files { ca, certificate, key, web } = self;
         let chain = Chain::from_pem(certificate)?;
-        let (Fields { from, until, names }, now) = (Fields::of(&chain)?, Timestamp::now());
+        let (Fields { from, until, names, .. }, now) = (Fields::of(&chain)?, Timestamp::now());
         ensure!(
             (from..until).contains(&now),
             "the certificate is valid from {from} to {until}, but the time here is {now:.0}: check the clock (date \
              -u)"
         );
-        tls::check(ca, certificate, NODE_NAME)?;
-        if !chain.is_for(&name_of(node)) {
-            let other = names.iter().find_map(|name| name.strip_suffix(&name_of(""))).unwrap_or("no node");
-            bail!("it is for {other}, and this node is {node} (--name)");
+        tls::check(ca, certificate, NODE_NAME).map_err(|error| certificates::explain(error, ca, certificate))?;
+        let own = name_of(node);
+        if !chain.is_for(&own) {
+            match names.iter().find_map(|name| name.strip_suffix(&name_of(""))) {
+                _ if chain.covers(&own) => {
+                    bail!("the certificate has a wildcard for all nodes; it must name only {own}")
+                }
+                Some(other) => bail!("it is for {other}, and this node is {node} (--name)"),
+                None => bail!("the certificate: its subject alternative names lack {own}"),
+            }
         }
         let peers = TlsServer::new(ca, certificate, key, Callers::Nodes)?;
         peers.verify(&chain).context("a node's certificate must also be valid for client authentication")?;

@@ -1,13 +1,13 @@
 //! The certificates of nodes: their files and names, and the dates and names in one, which are only
 //! shown. rustls decides whether a certificate is valid.
 
-use super::{Chain, NODE_NAME, TlsError};
+use super::{Chain, NODE_NAME, TlsError, certificates};
 use jiff::{SignedDuration, Timestamp};
 use std::net::IpAddr;
 use x509_cert::Certificate;
 use x509_cert::der::{self, Decode};
-use x509_cert::ext::pkix::SubjectAltName;
 use x509_cert::ext::pkix::name::GeneralName;
+use x509_cert::ext::pkix::{BasicConstraints, SubjectAltName};
 use x509_cert::time::Time;
 
 /// The CA's certificate, by which nodes and clients know each other.
@@ -32,6 +32,11 @@ pub struct Fields {
     pub until: Timestamp,
     /// Host names and addresses; a CA has none.
     pub names: Vec<String>,
+    /// The distinguished name, such as `CN=dlog CA`.
+    pub subject: String,
+    /// That of the certificate that has signed it.
+    pub issuer: String,
+    pub is_ca: bool,
 }
 
 impl Fields {
@@ -40,7 +45,19 @@ impl Fields {
     /// # Errors
     /// If it is malformed.
     pub fn of(chain: &Chain) -> Result<Fields, TlsError> {
-        read(chain.der()).map_err(|error| TlsError::new("the certificate can't be read", error))
+        read(chain.der())
+    }
+
+    /// Reads all certificates of a PEM file.
+    ///
+    /// # Errors
+    /// If there is none, or a malformed one.
+    pub fn of_all(pem: &[u8]) -> Result<Vec<Fields>, TlsError> {
+        certificates("the certificate", pem)?.iter().map(|der| read(der)).collect()
+    }
+
+    pub fn is_self_signed(&self) -> bool {
+        self.subject == self.issuer
     }
 }
 
@@ -49,10 +66,37 @@ impl Fields {
 /// # Errors
 /// If there is no certificate, or a malformed one.
 pub fn last_end(pem: &str) -> Result<Timestamp, TlsError> {
-    Chain::from_pem(pem.as_bytes())?.links().try_fold(Timestamp::MIN, |last, ca| Ok(last.max(Fields::of(&ca)?.until)))
+    Ok(Fields::of_all(pem.as_bytes())?.iter().map(|ca| ca.until).fold(Timestamp::MIN, Timestamp::max))
 }
 
-fn read(der: &[u8]) -> der::Result<Fields> {
+/// Replaces the error for a refused chain (PEM) if its order or its issuers show the cause. The
+/// verifier knows only that it has found no path to a CA.
+pub fn explain(error: TlsError, ca: &[u8], chain: &[u8]) -> TlsError {
+    let (Ok(trusted), Ok(chain)) = (Fields::of_all(ca), Fields::of_all(chain)) else { return error };
+    let (first, last) = (&chain[0], &chain[chain.len() - 1]);
+    let is_issued_by_trusted = |link: &Fields| trusted.iter().any(|ca| ca.subject == link.issuer);
+    let why = if first.is_ca && !last.is_ca {
+        format!("its chain is in the wrong order: {:?} must come first, and the CAs after it", last.subject)
+    } else if chain.iter().any(is_issued_by_trusted) {
+        return error;
+    } else if first.is_self_signed() {
+        "it is self-signed, but the cluster's CA must issue it".to_owned()
+    } else {
+        format!(
+            "its chain ends at the issuer {:?}, but the trusted CAs are {:?}: append the missing intermediate CA to the \
+             certificate, or use the right CA",
+            last.issuer,
+            Vec::from_iter(trusted.iter().map(|ca| &ca.subject))
+        )
+    };
+    TlsError::new("the certificate", why)
+}
+
+fn read(der: &[u8]) -> Result<Fields, TlsError> {
+    decode(der).map_err(|error| TlsError::new("the certificate can't be read", error))
+}
+
+fn decode(der: &[u8]) -> der::Result<Fields> {
     let certificate = Certificate::from_der(der)?;
     let fields = certificate.tbs_certificate();
     let names = fields.get_extension::<SubjectAltName>()?.map(|(_, names)| names.0).unwrap_or_default();
@@ -60,6 +104,9 @@ fn read(der: &[u8]) -> der::Result<Fields> {
         from: timestamp(fields.validity().not_before),
         until: timestamp(fields.validity().not_after),
         names: names.iter().filter_map(name).collect(),
+        subject: fields.subject().to_string(),
+        issuer: fields.issuer().to_string(),
+        is_ca: fields.get_extension::<BasicConstraints>()?.is_some_and(|(_, constraints)| constraints.ca),
     })
 }
 

@@ -1,5 +1,6 @@
 //! [`Chain`]: the certificates that one side of a connection shows.
 
+use super::refusal::refused;
 use super::{TlsError, certificates};
 use crate::token::random_text;
 use rustls::client::verify_server_name;
@@ -41,10 +42,11 @@ impl Chain {
     /// Reads certificates in PEM form.
     ///
     /// # Errors
-    /// If there is none.
+    /// If there is none, or the first can't be read.
     pub fn from_pem(pem: &[u8]) -> Result<Chain, TlsError> {
-        let chain = Chain::new(&certificates("the certificate", pem)?);
-        chain.ok_or_else(|| TlsError::new("the certificate", "it can't be read"))
+        let all = certificates("the certificate", pem)?;
+        ParsedCertificate::try_from(&all[0]).map_err(|error| refused("the certificate", &error))?;
+        Ok(Chain::new(&all).expect("the first can be read"))
     }
 
     /// The first certificate as DER.

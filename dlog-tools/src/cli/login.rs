@@ -5,8 +5,8 @@ use crate::format::exit::{Exit, ExitError};
 use crate::format::out;
 use anyhow::{Context, ensure};
 use dlog_client::{Login, Token};
-use dlog_protocol::tls::Chain;
-use dlog_protocol::tls::certificates::{Fields, WARN_AHEAD};
+use dlog_protocol::tls::certificates::{Fields, WARN_AHEAD, explain};
+use dlog_protocol::tls::{self, ADMIN_NAME, Chain};
 use jiff::Timestamp;
 use serde_json::json;
 use std::path::Path;
@@ -24,6 +24,9 @@ pub struct ShowArgs {
     /// Print settings for this type of client
     #[arg(long = "for", value_enum, value_name = "CLIENT")]
     library: Option<Library>,
+    /// Print only the secret token
+    #[arg(long, conflicts_with = "library")]
+    token: bool,
     #[command(flatten)]
     client: ClientArgs,
     #[command(flatten)]
@@ -38,9 +41,11 @@ enum Library {
     Librdkafka,
     /// Any gRPC client
     Grpc,
+    /// A file for `curl --config`
+    Curl,
 }
 
-/// Reads a login file, and warns if an admin's certificate expires soon.
+/// Reads a login file, and warns if an admin's certificate expires soon or will be refused.
 ///
 /// # Errors
 /// If the file is invalid, or its certificate isn't valid now.
@@ -58,11 +63,23 @@ pub fn read(path: &Path) -> anyhow::Result<Login> {
             "{path} is valid from {from} to {until}, but the time on this machine is {now:.0}: compare date \
              -u with a correct clock; {renew}"
         );
-        if now.duration_until(until) < WARN_AHEAD {
+        // A node refuses a certificate with an alert that names no cause. This is only a warning,
+        // because the nodes may trust a CA that the login lacks.
+        if let Err(why) = check_admin(&login, &chain) {
+            WARNED.call_once(|| out::note(format!("warning: nodes may refuse {path}: {why}")));
+        } else if now.duration_until(until) < WARN_AHEAD {
             WARNED.call_once(|| out::note(format!("warning: {path} expires at {until}; {renew}")));
         }
     }
     Ok(login)
+}
+
+/// Checks the certificate of a login as a node with the login's CA would.
+fn check_admin(login: &Login, chain: &Chain) -> anyhow::Result<()> {
+    let (ca, certificate) = (login.ca().as_bytes(), login.certificate().unwrap_or_default().as_bytes());
+    tls::check_caller(ca, chain).map_err(|error| explain(error, ca, certificate))?;
+    ensure!(chain.is_for(ADMIN_NAME), "the certificate: its subject alternative names lack {ADMIN_NAME}");
+    Ok(())
 }
 
 /// The certificate of an admin's login.
@@ -70,21 +87,21 @@ pub(super) fn chain(login: &Login) -> anyhow::Result<Option<Chain>> {
     Ok(login.certificate().map(|pem| Chain::from_pem(pem.as_bytes())).transpose()?)
 }
 
-/// The text of a login file. `proof` has the keys for a token or a certificate. PEM stays as it is,
+/// The text of a login file. `others` has the further keys, such as the token. PEM stays as it is,
 /// so that OpenSSL can read the CA from this file.
-pub(super) fn text(servers: &[String], ca: &str, user: &str, proof: &[(&str, &str)]) -> String {
+pub(super) fn text(servers: &[String], ca: &str, user: &str, others: &[(&str, &str)]) -> String {
     let entry = |(key, value): &(&str, &str)| match value.contains('\n') {
         true => format!("{key} = '''\n{}\n'''\n", value.trim()),
         false => format!("{key} = {}\n", json!(value)),
     };
-    let entries: String = [("user", user)].iter().chain(proof).chain(&[("ca", ca)]).map(entry).collect();
+    let entries: String = [("user", user)].iter().chain(others).chain(&[("ca", ca)]).map(entry).collect();
     format!("servers = {}\n{entries}", json!(servers))
 }
 
 /// Works without connecting to a cluster.
 ///
 /// # Errors
-/// If there is no login, or `--for` is used with an admin's login.
+/// If there is no login, or `--for` or `--token` is used with an admin's login.
 pub fn run(LoginCommand::Show(args): LoginCommand) -> anyhow::Result<Exit> {
     let path = args
         .client
@@ -95,6 +112,7 @@ pub fn run(LoginCommand::Show(args): LoginCommand) -> anyhow::Result<Exit> {
     let servers = args.client.server.as_deref().unwrap_or(login.servers()).join(",");
     let settings = match args.library {
         Some(library) => settings(library, &login, servers, &std::path::absolute(path)?)?,
+        None if args.token => vec![("token", credentials(&login)?.1.to_owned())],
         None => {
             let token = login.token().map(|token| ("token_id", token.id().to_owned()));
             let certificate = chain(&login)?.map(|chain| ("fingerprint", chain.fingerprint().to_string()));
@@ -104,10 +122,30 @@ pub fn run(LoginCommand::Show(args): LoginCommand) -> anyhow::Result<Exit> {
     };
     if args.output.is_json() {
         out::json(&serde_json::Value::from_iter(settings))?;
-    } else {
-        settings.iter().try_for_each(|(key, value)| out::raw(&format!("{key}={}\n", value.replace('\n', "\\n"))))?;
+        return Ok(Exit::Done);
+    }
+    for (key, value) in settings {
+        out::raw(&match args.library {
+            None if args.token => format!("{value}\n"),
+            Some(Library::Curl) => format!("{key} = {}\n", json!(value)),
+            _ => format!("{key}={}\n", value.replace('\n', "\\n")),
+        })?;
     }
     Ok(Exit::Done)
+}
+
+/// The user's name and token.
+fn credentials(login: &Login) -> anyhow::Result<(&str, &str)> {
+    login.user().zip(login.token().map(Token::reveal)).context(
+        "this login has no token, which other clients need: run dlog user create NAME, with --role admin \
+         for full access",
+    )
+}
+
+/// Whether the login has a self-signed certificate, without which OpenSSL trusts no chain.
+fn has_root(login: &Login) -> bool {
+    let certificates = [login.ca()].into_iter().chain(login.root()).flat_map(|pem| Fields::of_all(pem.as_bytes()));
+    certificates.flatten().any(|fields| fields.is_self_signed())
 }
 
 fn settings(
@@ -116,16 +154,20 @@ fn settings(
     servers: String,
     path: &Path,
 ) -> anyhow::Result<Vec<(&'static str, String)>> {
-    let (user, token) = login.user().zip(login.token().map(Token::reveal)).context(
-        "this login has no token, which other clients need: run dlog user create NAME, with --role admin \
-         for full access",
-    )?;
+    let (user, token) = credentials(login)?;
     let path = path.display().to_string();
     let own = match library {
         Library::Grpc => {
             return Ok(vec![("targets", servers), ("ca_file", path), ("authorization", format!("Bearer {token}"))]);
         }
+        Library::Curl => return Ok(vec![("cacert", path), ("header", format!("Authorization: Bearer {token}"))]),
         Library::Librdkafka => {
+            if !has_root(login) {
+                out::note(format!(
+                    "warning: the CA of {path} is an intermediate, and librdkafka also needs its root: add that to \
+                     the file as root = '''PEM'''"
+                ));
+            }
             [("sasl.username", user.to_owned()), ("sasl.password", token.to_owned()), ("ssl.ca.location", path)]
         }
         Library::Java => {

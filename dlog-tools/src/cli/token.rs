@@ -101,7 +101,8 @@ pub(super) async fn create(args: &CreateArgs, mut change: ChangeAccessRequest) -
     });
     let servers =
         if client.server.is_some() || own.servers().is_empty() { client.servers() } else { own.servers().to_vec() };
-    let text = login::text(&servers, own.ca(), user, &[("token", token.reveal())]);
+    let entries = Vec::from_iter([("token", token.reveal())].into_iter().chain(own.root().map(|root| ("root", root))));
+    let text = login::text(&servers, own.ca(), user, &entries);
     let usual = Some(PathBuf::from(format!("{user}.login"))).filter(|path| !path.exists());
     let path = args.save.clone().or(usual).unwrap_or_else(|| format!("{user}-{}.login", token.id()).into());
     ensure!(!path.exists(), "{} exists, and may be the only copy of a login: choose another file", path.display());

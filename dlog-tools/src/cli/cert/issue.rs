@@ -2,7 +2,7 @@
 
 use crate::format::base64;
 use anyhow::{Context, ensure};
-use dlog_protocol::tls::certificates::{self, name_of};
+use dlog_protocol::tls::certificates::{self, Fields, name_of};
 use dlog_protocol::tls::{ADMIN_NAME, Chain, NODE_NAME};
 use jiff::tz::TimeZone;
 use jiff::{SignedDuration, Timestamp};
@@ -47,12 +47,16 @@ fn dated(until: Timestamp) -> CertificateParams {
     params
 }
 
-/// The parameters of the CA's certificate. They depend only on its key, so they needn't be stored.
-fn authority(key: &KeyPair) -> CertificateParams {
+fn authority_name(key: &KeyPair) -> String {
     let digest = Sha256::digest(key.public_key_raw());
     let number: String = digest[..4].iter().map(|byte| format!("{byte:02x}")).collect();
+    format!("dlog CA {number}")
+}
+
+/// The parameters of the CA's certificate. They depend only on its key, so they needn't be stored.
+fn authority(key: &KeyPair) -> CertificateParams {
     let mut params = dated(Timestamp::now() + CA_LIFE);
-    params.distinguished_name = named(&format!("dlog CA {number}"));
+    params.distinguished_name = named(&authority_name(key));
     params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
     params.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign];
     params
@@ -76,11 +80,18 @@ impl Authority {
     /// Loads a CA from its key and certificate.
     ///
     /// # Errors
-    /// If the key can't be read.
+    /// If the key can't be read, or isn't that of a CA from [`Authority::create`].
     pub fn read(key: &str, certificate_pem: String) -> anyhow::Result<Authority> {
         let der: String = key.lines().filter(|line| !line.starts_with("-----")).collect();
         let der = base64::decode(&der).context("the CA's key isn't in PEM form")?;
         let key = KeyPair::try_from(der).context("the CA's key can't be read")?;
+        // Certificates get this name as their issuer, so with any other CA they would be refused.
+        let subject = format!("CN={}", authority_name(&key));
+        ensure!(
+            Fields::of_all(certificate_pem.as_bytes())?.iter().any(|ca| ca.subject == subject),
+            "ca.key and ca.crt aren't a pair that `dlog cert new` has created; with a CA of your own, issue \
+             certificates with its tools"
+        );
         Ok(Authority { issuer: Issuer::new(authority(&key), key), certificate_pem })
     }
 

@@ -13,12 +13,12 @@ use std::path::Path;
 
 /// The certificates in a PEM file, or in an admin's login.
 pub fn of_file(path: &Path) -> anyhow::Result<Chain> {
-    let text = std::fs::read_to_string(path).with_context(|| format!("can't read {}", path.display()))?;
-    let chain = match Login::parse(&text) {
+    let bytes = std::fs::read(path).with_context(|| format!("can't read {}", path.display()))?;
+    let chain = match Login::parse(&String::from_utf8_lossy(&bytes)) {
         Ok(login) => {
             login::chain(&login)?.context("it is a user's login: see `dlog login show` and `dlog token revoke`")
         }
-        Err(_) => Chain::from_pem(text.as_bytes()).map_err(anyhow::Error::from),
+        Err(_) => Chain::from_pem(&bytes).map_err(anyhow::Error::from),
     };
     chain.with_context(|| format!("{} has no certificate of its own", path.display()))
 }
@@ -31,8 +31,13 @@ pub async fn show(of: &str, output: Output) -> anyhow::Result<Exit> {
     };
     let (mut text, mut documents) = (String::new(), Vec::new());
     for link in chain.links() {
-        let (Fields { from, until, names }, fingerprint) = (Fields::of(&link)?, link.fingerprint().to_string());
-        let shown = if names.is_empty() { "a CA".to_owned() } else { escape(&names.join(", ")).into_owned() };
+        let (Fields { from, until, names, is_ca, .. }, fingerprint) =
+            (Fields::of(&link)?, link.fingerprint().to_string());
+        let shown = match names.is_empty() {
+            true if is_ca => "a CA".to_owned(),
+            true => "nobody: it has no subject alternative names".to_owned(),
+            false => escape(&names.join(", ")).into_owned(),
+        };
         text += &format!("for          {shown}\nvalid        {from} to {until}\nfingerprint  {fingerprint}\n");
         documents.push(json!({"names": names, "from": from.as_millisecond(), "until": until.as_millisecond(), "fingerprint": fingerprint}));
     }

@@ -26,7 +26,9 @@ pub fn text(error: &anyhow::Error) -> String {
     // The deepest cause shows best what helps, since a timeout comes before its reason.
     if let Some(next) = error.chain().filter_map(next_for).last() {
         text.push_str(&format!("\nnext: {next}"));
-    } else if error.chain().any(|cause| cause.downcast_ref::<ExitError>().is_some_and(|e| e.exit == Exit::Usage)) {
+    } else if !text.contains("\nnext: ")
+        && error.chain().any(|cause| cause.downcast_ref::<ExitError>().is_some_and(|e| e.exit == Exit::Usage))
+    {
         text.push_str("\nnext: dlog --help, or --help after the command");
     }
     text
