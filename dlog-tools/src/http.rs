@@ -3,6 +3,7 @@
 //! [`routes`] finds its call. The answer comes from a dlog client of the caller, so the gateway can
 //! do nothing that the caller can't.
 
+mod accept;
 pub mod authenticator;
 mod body;
 mod callers;
@@ -22,6 +23,7 @@ mod problem;
 mod query;
 mod read;
 mod recent;
+mod reconnect;
 mod response;
 mod routes;
 mod search;
@@ -35,6 +37,7 @@ mod write;
 pub use connection::{begins_request, serve};
 
 use crate::http::settings::{HttpConfig, HttpMode};
+use accept::names;
 use authenticator::Authenticator;
 use bytes::Bytes;
 use callers::Callers;
@@ -55,7 +58,7 @@ use tokio_util::sync::CancellationToken;
 use tonic::body::Body;
 use tonic::codegen::StdError;
 use tonic::codegen::http::request::Parts;
-use tonic::codegen::http::{HeaderMap, Request, Response, StatusCode};
+use tonic::codegen::http::{HeaderMap, Request, Response, StatusCode, Uri};
 
 /// The limit of concurrent record streams.
 const FOLLOWERS_MAX: usize = 256;
@@ -165,17 +168,17 @@ impl Gateway {
         }
         self.guard.check_site(head)?;
         let (route, names) = routes::find(&head.method, head.uri.path())?;
-        let mut token = session::bearer(&head.headers);
+        let mut credentials = session::credentials(head);
         // A page under a foreign host name has no cookie, so the name matters only without authentication.
         if is_open {
             self.guard.check_host(head)?;
-        } else if matches!(token, None | Some(Err(NotAToken::Other))) {
+        } else if matches!(credentials.token, None | Some(Err(NotAToken::Other))) {
             // A proxy may have a login of its own in that header.
-            token = self.cookie.read(head).or(token);
+            credentials.token = self.cookie.read(head).or(credentials.token);
         }
         let identity = match route.path {
-            "ids" => authenticator.authenticate_for_ids(token),
-            _ => authenticator.authenticate(token),
+            "ids" => authenticator.authenticate_for_ids(credentials),
+            _ => authenticator.authenticate(credentials),
         };
         let found = identity.map_err(Error::new).and_then(|who| self.callers.find(who));
         if found.is_err() {
@@ -187,24 +190,37 @@ impl Gateway {
     }
 }
 
-/// Answers one request of any HTTP version. `gateway` is `None` until the node runs.
-pub async fn answer<B>(
-    gateway: Option<Arc<Gateway>>,
-    authenticator: Arc<dyn Authenticator>,
-    request: Request<B>,
-) -> Response<Body>
+/// What answers a request.
+#[derive(Clone)]
+pub enum Phase {
+    /// The node doesn't run yet, and has only its settings.
+    Starting(HttpConfig),
+    Running(Arc<Gateway>),
+}
+
+/// Answers one request of any HTTP version.
+pub async fn answer<B>(phase: Phase, authenticator: Arc<dyn Authenticator>, request: Request<B>) -> Response<Body>
 where
     B: hyper::body::Body<Data = Bytes> + Send + 'static,
     B::Error: Into<StdError>,
 {
-    let (head, body) = request.map(Body::new).into_parts();
-    let answered = match (authenticator.refusal(), &gateway) {
-        (Some(why), _) => Err(Problem::unavailable(why)),
-        (None, None) => Err(Problem::unavailable("the node is still starting")),
-        (None, Some(gateway)) => gateway.handle(&*authenticator, &head, body).await,
+    let (mut head, body) = request.map(Body::new).into_parts();
+    drop_doubled_slash(&mut head.uri);
+    let gateway = match phase {
+        Phase::Running(gateway) => gateway,
+        Phase::Starting(config) => {
+            // An allowed page must be able to read this too, or its event streams give up.
+            let guard = Guard::new(&config.origins, &[]);
+            let problem = Problem::unavailable(authenticator.refusal().unwrap_or("the node is still starting"));
+            let answer = guard.preflight(&head).unwrap_or_else(|| reconnect::response_to(&head, problem));
+            return guard.share(&head, answer).into_http(&head, None).await;
+        }
     };
-    let mut answer = answered.unwrap_or_else(Problem::into_response);
-    let Some(gateway) = gateway else { return answer.into_http(&head, None).await };
+    let answered = match authenticator.refusal() {
+        Some(why) => Err(Problem::unavailable(why)),
+        None => gateway.handle(&*authenticator, &head, body).await,
+    };
+    let mut answer = answered.unwrap_or_else(|problem| reconnect::response_to(&head, problem));
     answer = match head.method.is_safe() {
         true => {
             answer.try_counted(&gateway.memory.answers).unwrap_or_else(|error| Problem::from(error).into_response())
@@ -214,16 +230,17 @@ where
     gateway.guard.share(&head, answer).into_http(&head, Some(&gateway.memory)).await
 }
 
+/// A proxy that replaces `/dlog` by `/` turns `/dlog/app.js` into `//app.js`.
+fn drop_doubled_slash(uri: &mut Uri) {
+    let Some(rest) = uri.path_and_query().and_then(|target| target.as_str().strip_prefix("//")) else { return };
+    let mut parts = uri.clone().into_parts();
+    parts.path_and_query = format!("/{rest}").parse().ok();
+    if let Ok(shorter) = Uri::from_parts(parts) {
+        *uri = shorter;
+    }
+}
+
 /// A header's value, if it is there and is text.
 fn header<'a>(headers: &'a HeaderMap, name: &str) -> Option<&'a str> {
     headers.get(name)?.to_str().ok()
-}
-
-/// Whether a header such as `Accept` or `Content-Type` names `wanted`, and not with weight 0.
-fn names(headers: &HeaderMap, name: &str, wanted: &str) -> bool {
-    header(headers, name).unwrap_or_default().split(',').any(|item| {
-        let mut parts = item.split(';').map(str::trim);
-        parts.next().is_some_and(|first| first.eq_ignore_ascii_case(wanted))
-            && !parts.any(|part| part.strip_prefix("q=").is_some_and(|weight| weight.parse() == Ok(0.0)))
-    })
 }

@@ -278,6 +278,16 @@ impl Connection {
         &self.info
     }
 
+    /// Sets whether the other side gets a reset instead of an orderly end. A reset drops what wasn't
+    /// sent yet.
+    pub fn reset_on_close(&self, resets: bool) {
+        #[expect(deprecated, reason = "only a time above zero blocks the thread")]
+        let set = self.stream.tcp().set_linger(resets.then_some(Duration::ZERO));
+        if let Err(error) = set {
+            tracing::debug!(%error, "can't set how a connection ends");
+        }
+    }
+
     /// The underlying connection after its first bytes, and its slot. This is for protocols other
     /// than HTTP.
     pub fn into_bare(self) -> (Wire, ConnectionInfo, ConnectionSlot) {

@@ -5,8 +5,7 @@ use dlog_core::error::{ErrorCode, ErrorDetail, Stage};
 use dlog_node::api::NodeContext;
 use dlog_node::auth::{Auth, Caller};
 use dlog_protocol::ClusterId;
-use dlog_protocol::token::{NotAToken, Token};
-use dlog_tools::http::authenticator::{Authenticator, Identity};
+use dlog_tools::http::authenticator::{Authenticator, Credentials, Identity};
 use dlog_tools::http::settings::HttpConfig;
 use dlog_tools::http::{Gateway, Host};
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
@@ -54,9 +53,13 @@ impl NodeAuthenticator {
     fn identity(
         &self,
         admitted: Result<Caller, ErrorDetail>,
-        token: Option<Result<Token, NotAToken>>,
+        Credentials { token, user }: Credentials,
     ) -> Result<Identity, ErrorDetail> {
         match (admitted, token) {
+            (Ok(caller), Some(Ok(token))) if user.as_deref().is_some_and(|user| user != caller.name()) => {
+                let (id, owner) = (token.id(), caller.name());
+                Err(caller.refuse_login(format!("token {id} belongs to user {owner}: use that as the user name")))
+            }
             (Ok(_), Some(Ok(token))) => match self.auth.certificates() {
                 Some(certificates) => Ok(Identity::User { token, ca: certificates.ca.clone() }),
                 None => Err(unauthenticated("this node has no certificates")),
@@ -71,8 +74,15 @@ impl NodeAuthenticator {
                         "this cluster requires TLS and authentication: use `https://` at this port, or `dlog \
                          console`"
                     }
-                    false => "this cluster requires authentication: send the header Authorization: Bearer TOKEN",
+                    false => {
+                        "this cluster requires authentication: send the header Authorization: Bearer TOKEN, or Basic \
+                         with user and token"
+                    }
                 }))
+            }
+            (Err(error), Some(Ok(_))) if self.connection.transport.is_plain() => {
+                let message = format!("use `https://` at this port, also from a proxy; {}", error.message);
+                Err(ErrorDetail { message, ..error })
             }
             (Err(error), _) => Err(error),
         }
@@ -80,13 +90,15 @@ impl NodeAuthenticator {
 }
 
 impl Authenticator for NodeAuthenticator {
-    fn authenticate(&self, token: Option<Result<Token, NotAToken>>) -> Result<Identity, ErrorDetail> {
-        self.identity(self.auth.log_in(&self.connection.transport, self.connection.address(), token.clone()), token)
+    fn authenticate(&self, credentials: Credentials) -> Result<Identity, ErrorDetail> {
+        let token = credentials.token.clone();
+        self.identity(self.auth.log_in(&self.connection.transport, self.connection.address(), token), credentials)
     }
 
-    fn authenticate_for_ids(&self, token: Option<Result<Token, NotAToken>>) -> Result<Identity, ErrorDetail> {
-        let admitted = self.auth.log_in_for_ids(&self.connection.transport, self.connection.address(), token.clone());
-        self.identity(admitted, token)
+    fn authenticate_for_ids(&self, credentials: Credentials) -> Result<Identity, ErrorDetail> {
+        let token = credentials.token.clone();
+        let admitted = self.auth.log_in_for_ids(&self.connection.transport, self.connection.address(), token);
+        self.identity(admitted, credentials)
     }
 
     fn is_open(&self) -> bool {

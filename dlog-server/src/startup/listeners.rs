@@ -145,7 +145,7 @@ fn is_short_start(first: &[u8]) -> bool {
 }
 
 /// Serves a connection for which [`is_short_start`] holds.
-async fn serve_without_tonic(connection: Connection, client_services: &ClientServices, closing: CancellationToken) {
+async fn serve_without_tonic(mut connection: Connection, client_services: &ClientServices, closing: CancellationToken) {
     match connection.first_bytes().try_into() {
         Ok(length) if !http::begins_request(connection.first_bytes()) => {
             let (stream, info, slot) = connection.into_bare();
@@ -155,13 +155,13 @@ async fn serve_without_tonic(connection: Connection, client_services: &ClientSer
                 .await;
         }
         _ => {
-            http::serve(
-                client_services.authenticator(connection.info().clone()),
-                connection,
-                || client_services.gateway(),
-                closing,
-            )
-            .await
+            let authenticator = client_services.authenticator(connection.info().clone());
+            // In HTTP/1.0, which nginx speaks by default, a stream ends with its connection. Only a
+            // reset tells that it was cut. It is set first so that it also follows a crash.
+            connection.reset_on_close(true);
+            if http::serve(authenticator, &mut connection, || client_services.gateway(), closing).await {
+                connection.reset_on_close(false);
+            }
         }
     }
 }

@@ -13,6 +13,7 @@ use crate::net::incoming::ConnectionInfo;
 use dlog_core::error::{ErrorCode, ErrorDetail, Outcome, Stage};
 use dlog_node::api::Readiness;
 use dlog_node::api::cluster::metadata::Metadata;
+use dlog_node::api::diagnostics::Diagnostics;
 use dlog_node::auth::{Auth, Caller};
 use dlog_protocol::ClusterId;
 use dlog_protocol::cluster_id::CLUSTER_ID_HEADER;
@@ -75,12 +76,13 @@ impl ClientServices {
         let context = self.readiness.context()?;
         let all = self.listeners.get_or_init(|| {
             let node = LogService::new(Arc::clone(context), self.closing.clone());
+            let diagnostics = Arc::new(Diagnostics::new(Arc::clone(&self.readiness), self.http.listed()));
             let of_listener = |listener| {
                 let context = Arc::new(context.at_listener(listener));
                 let log = LogService { context: Arc::clone(&context), ..node.clone() };
                 let metadata = Arc::new(Metadata::new(Arc::clone(&context)));
                 let broker = Broker::new(context, Arc::clone(&metadata), self.closing.clone());
-                Listener { broker, services: Arc::new(Services::new(log, metadata)) }
+                Listener { broker, services: Arc::new(Services::new(log, metadata, Arc::clone(&diagnostics))) }
             };
             (0..context.config().clients.len()).map(of_listener).collect()
         });
@@ -92,11 +94,11 @@ impl ClientServices {
         self.running(listener).map(|listener| listener.broker.clone())
     }
 
-    /// The handler for HTTP requests; `None` until the node runs.
-    pub(super) fn gateway(&self) -> Option<Arc<Gateway>> {
-        let context = self.readiness.context()?;
+    /// What answers HTTP requests now.
+    pub(super) fn gateway(&self) -> http::Phase {
+        let Some(context) = self.readiness.context() else { return http::Phase::Starting(self.http.clone()) };
         let new = || Arc::new(authenticator::gateway(context, &self.http, self.closing.clone()));
-        Some(Arc::clone(self.gateway.get_or_init(new)))
+        http::Phase::Running(Arc::clone(self.gateway.get_or_init(new)))
     }
 
     /// Authenticates the HTTP requests of a connection.

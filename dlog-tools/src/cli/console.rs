@@ -5,12 +5,11 @@ use super::signals::StopSignals;
 use super::{ClientArgs, runtime};
 use crate::format::exit::Exit;
 use crate::format::out;
-use crate::http::authenticator::{Authenticator, Identity};
+use crate::http::authenticator::{Authenticator, Credentials, Identity};
 use crate::http::{self, Gateway};
 use anyhow::Context;
 use dlog_client::Token;
 use dlog_core::error::{ErrorCode, ErrorDetail, Stage};
-use dlog_protocol::token::NotAToken;
 use std::net::Ipv4Addr;
 use std::sync::Arc;
 use tokio::net::TcpListener;
@@ -33,8 +32,8 @@ pub struct ConsoleArgs {
 struct Secret([u8; 32]);
 
 impl Authenticator for Secret {
-    fn authenticate(&self, token: Option<Result<Token, NotAToken>>) -> Result<Identity, ErrorDetail> {
-        if matches!(token, Some(Ok(token)) if token.has_hash(&self.0)) {
+    fn authenticate(&self, credentials: Credentials) -> Result<Identity, ErrorDetail> {
+        if matches!(credentials.token, Some(Ok(token)) if token.has_hash(&self.0)) {
             return Ok(Identity::Gateway);
         }
         let text = "open the link that `dlog console` has printed";
@@ -73,11 +72,11 @@ async fn serve(args: ConsoleArgs) -> anyhow::Result<Exit> {
         }
         let (stream, _) = listener.accept().await.context("can't accept a connection")?;
         let _ = stream.set_nodelay(true);
-        let gateway = Some(Arc::clone(&gateway));
+        let phase = http::Phase::Running(Arc::clone(&gateway));
         connections.spawn(http::serve(
             Arc::clone(&authenticator),
             stream,
-            move || gateway.clone(),
+            move || phase.clone(),
             CancellationToken::new(),
         ));
     }

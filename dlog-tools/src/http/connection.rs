@@ -1,6 +1,6 @@
 //! Connections that speak HTTP/1. tonic could serve them, but with 408 KiB of buffer for each.
 
-use super::Gateway;
+use super::Phase;
 use super::authenticator::Authenticator;
 use hyper::Request;
 use hyper::body::{Body, Incoming};
@@ -32,18 +32,19 @@ pub fn begins_request(first: &[u8]) -> bool {
     METHODS.contains(&first)
 }
 
-/// Answers the requests of a connection until it ends. `gateway` gives `None` until the node runs.
+/// Answers the requests of a connection until it ends. Returns false if a response may have been
+/// cut short.
 pub async fn serve(
     authenticator: Arc<dyn Authenticator>,
     mut stream: impl AsyncRead + AsyncWrite + Unpin,
-    gateway: impl Fn() -> Option<Arc<Gateway>>,
+    phase: impl Fn() -> Phase,
     closing: CancellationToken,
-) {
+) -> bool {
     let last_had_body = &AtomicBool::new(false);
     let service = service_fn(move |request: Request<Incoming>| {
         last_had_body.store(!request.body().is_end_stream(), Ordering::Relaxed);
         let is_safe = request.method().is_safe();
-        let answer = super::answer(gateway(), Arc::clone(&authenticator), request);
+        let answer = super::answer(phase(), Arc::clone(&authenticator), request);
         // hyper drops the answer's future when the client disconnects, maybe before its first poll.
         // A change that has arrived whole is made anyway, so its task starts here.
         let answer = if is_safe { Either::Left(answer) } else { Either::Right(tokio::spawn(answer)) };
@@ -71,9 +72,13 @@ pub async fn serve(
     };
     if let Err(error) = ended {
         tracing::debug!(%error, "a connection over HTTP has ended");
-    } else if last_had_body.load(Ordering::Relaxed) {
+        // These happen between responses.
+        return error.is_timeout() || error.is_parse();
+    }
+    if last_had_body.load(Ordering::Relaxed) {
         closing.run_until_cancelled(timeout(DISCARD_TIME_MAX, discard_rest(stream))).await;
     }
+    true
 }
 
 /// Reads what a client still sends after the last response. Many clients read the response only

@@ -6,6 +6,7 @@ use super::problem::Problem;
 use super::response::HttpResponse;
 use crate::http::settings::Origins;
 use dlog_core::error::ErrorCode;
+use dlog_core::text;
 use std::net::IpAddr;
 use tonic::codegen::http::request::Parts;
 use tonic::codegen::http::{Method, StatusCode};
@@ -13,6 +14,8 @@ use tonic::codegen::http::{Method, StatusCode};
 /// Suffixes of host names that nobody can register on the internet. So no foreign page can be
 /// served under such a name.
 const LOCAL_SUFFIXES: [&str; 3] = [".localhost", ".internal", ".svc"];
+/// The suffix of services in Kubernetes.
+const SERVICE_SUFFIX: &str = ".svc.cluster.local";
 
 #[derive(Default)]
 pub struct Guard {
@@ -31,6 +34,31 @@ fn name_of(address: &str) -> String {
 /// The `host:port` that a request was sent to. HTTP/2 has it in the address.
 fn target(request: &Parts) -> &str {
     request.uri.authority().map(|authority| authority.as_str()).or(header(&request.headers, "host")).unwrap_or_default()
+}
+
+/// Whether it is a name that Compose or Kubernetes gives to a service. It can't be registered on the
+/// internet, but a neighbour in a browser's network can claim it (LLMNR, mDNS).
+fn is_service(name: &str) -> bool {
+    !name.contains('.') || name.ends_with(SERVICE_SUFFIX)
+}
+
+/// Whether a browser may have sent the request. A page's own GET over plain HTTP has no `Origin` or
+/// `Sec-Fetch-*`, and in some browsers it can change `User-Agent`. But it can neither remove
+/// `Accept-Language` nor add `Sec-Fetch-Mode`, which Node's `fetch` sends with it.
+fn may_be_browser(request: &Parts) -> bool {
+    let has = |name: &str| request.headers.contains_key(name);
+    has("origin")
+        || has("sec-fetch-site")
+        || (has("accept-language") && !has("sec-fetch-mode"))
+        || header(&request.headers, "user-agent").is_some_and(|agent| agent.starts_with("Mozilla/"))
+}
+
+/// The origin under which the sender knows the gateway. A proxy may have ended its TLS.
+fn own_origin(request: &Parts) -> String {
+    let told = header(&request.headers, "x-forwarded-proto").or(request.uri.scheme_str());
+    // Browsers send this header to names other than localhost only over TLS.
+    let is_tls = told == Some("https") || request.headers.contains_key("sec-fetch-site");
+    format!("{}://{}", if is_tls { "https" } else { "http" }, target(request))
 }
 
 fn refused(text: String) -> Result<(), Problem> {
@@ -75,14 +103,13 @@ impl Guard {
     pub fn check_host(&self, request: &Parts) -> Result<(), Problem> {
         let name = name_of(target(request));
         let is_local = name == "localhost" || LOCAL_SUFFIXES.iter().any(|end| name.ends_with(end));
+        let is_known = is_local || name.parse::<IpAddr>().is_ok() || self.hosts.contains(&name);
         // HTTP/1.0 needs no host, and no browser uses it.
-        if target(request).is_empty() || is_local || name.parse::<IpAddr>().is_ok() || self.hosts.contains(&name) {
+        if target(request).is_empty() || is_known || (is_service(&name) && !may_be_browser(request)) {
             return Ok(());
         }
-        refused(format!(
-            "{name} isn't known as this node's name: use its address, or start it with --http-origins http://{}",
-            target(request)
-        ))
+        let flag = text::flag("--http-origins", &own_origin(request));
+        refused(format!("{name} isn't known as this node's name: use its address, or start it with {flag}"))
     }
 
     /// The answer to a browser that asks whether an allowed page may send a request.
@@ -90,7 +117,7 @@ impl Guard {
         self.allowed_origin(request).filter(|_| request.method == Method::OPTIONS)?;
         let answer = HttpResponse::empty()
             .with("access-control-allow-methods", "GET, POST, PATCH, DELETE")
-            .with("access-control-allow-headers", "authorization, content-type, last-event-id");
+            .with("access-control-allow-headers", "authorization, content-encoding, content-type, last-event-id");
         Some(answer.with("access-control-max-age", 600))
     }
 
@@ -127,6 +154,24 @@ mod tests {
         assert!(from("https://app.example.com") && allowed(&[("host", "app.example.com")]));
         assert!(!from("http://app.example.com") && !from("https://app.example.com.evil.example"));
         assert!(allowed_at("http://localhost/v1/health", &[]) && !allowed_at("http://evil.example/v1/health", &[]));
+    }
+
+    #[test]
+    fn only_programs_may_use_the_names_of_services() {
+        for host in ["dlog", "dlog_n1:7411", "dlog.prod.svc.cluster.local.:7411"] {
+            assert!(allowed(&[("host", host), ("user-agent", "curl/8.5.0")]), "{host}");
+            assert!(allowed(&[("host", host), ("accept-language", "*"), ("sec-fetch-mode", "cors")]), "{host}");
+            let origin = format!("http://{host}");
+            for mark in [
+                ("origin", origin.as_str()),
+                ("sec-fetch-site", "same-origin"),
+                ("accept-language", ""),
+                ("user-agent", "Mozilla/5.0"),
+            ] {
+                assert!(!allowed(&[("host", host), mark]), "{host} {mark:?}");
+            }
+        }
+        assert!(!allowed(&[("host", "dlog.svc.cluster.local.evil.example")]));
     }
 
     #[test]

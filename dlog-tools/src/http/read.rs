@@ -6,7 +6,7 @@ use super::problem::Problem;
 use super::response::{BYTES, EVENTS, HttpResponse, HttpResult, JSON, LINES, json_line};
 use super::routes::Call;
 use super::span::{BOOKMARK_PARTITIONS_MAX, Span};
-use super::{follow, names, search};
+use super::{accept, follow, search};
 use crate::format::records::format::RecordJson;
 use crate::format::records::range::{From, To};
 use dlog_client::{Filter, Selection};
@@ -69,11 +69,10 @@ fn json_options(call: &mut Call, filter: Filter) -> Result<ReadOptions, Problem>
 pub async fn records(mut call: Call) -> HttpResult {
     let filter = search::filter(&mut call.query)?;
     let options = json_options(&mut call, filter)?;
-    if names(&call.headers, "accept", EVENTS) {
-        return follow::events(call, options).await;
-    }
-    if names(&call.headers, "accept", LINES) {
-        return follow::lines(call, options).await;
+    match accept::preferred(&call.headers) {
+        EVENTS => return follow::events(call, options).await,
+        LINES => return follow::lines(call, options).await,
+        _ => {}
     }
     let newest = call.query.number("newest", 1..=COUNT_MAX)?;
     let count = call.query.number("count", 1..=COUNT_MAX)?.into_iter().chain(newest).min().unwrap_or(COUNT_DEFAULT);

@@ -120,7 +120,9 @@ impl HttpResponse {
 
     pub fn stream(kind: &'static str, memory: &Memory) -> (HttpResponse, Sink) {
         let (sink, body) = Sink::new(memory);
-        (HttpResponse { stream: Some(body), ..HttpResponse::new(kind, "") }, sink)
+        // Otherwise nginx holds the parts back until its buffer is full.
+        let head = HttpResponse::new(kind, "").with("x-accel-buffering", "no");
+        (HttpResponse { stream: Some(body), ..head }, sink)
     }
 
     fn needs_memory(&self) -> bool {

@@ -80,6 +80,7 @@ routes! {
     POST   "nodes/{node}/undrain"                              Change cluster::undrain,   undrain_node;
     GET    "groups"                                            List   cluster::groups,    list_groups;
     GET    "groups/{group}"                                    Read   cluster::group,     describe_group;
+    GET    "group"                                             Read   cluster::group_by_query, describe_group_by_query;
     GET    "partitions"                                        List   topics::partitions, list_all_partitions;
     POST   "producers"                                         Change write::producer,    create_producer;
     POST   "ids"                                               Read   ids::next,          create_ids;
@@ -226,14 +227,16 @@ pub fn find(method: &Method, path: &str) -> Result<(&'static Route, Vec<String>)
             let names = pairs.filter(|(own, _)| own.starts_with('{')).map(|(_, given)| segment(given));
             return Ok((route, names.collect::<Result<_, _>>()?));
         }
-        allowed.push(route.method);
+        allowed.push(if route.method == "GET" { "GET, HEAD" } else { route.method });
     }
     if allowed.is_empty() {
         let text = format!("there is nothing at {path}; /v1/openapi.json lists all calls");
         return Err(Problem::new(StatusCode::NOT_FOUND, ErrorCode::Unsupported, text));
     }
     let allowed = allowed.join(", ");
-    let text = format!("{path} supports {allowed}, not {method}");
+    // Proxies repeat a PUT, so it can't stand for a POST.
+    let hint = if method == "PUT" && allowed.contains("POST") { "; with `curl -T`, add `-X POST`" } else { "" };
+    let text = format!("{path} supports {allowed}, not {method}{hint}");
     Err(Problem::new(StatusCode::METHOD_NOT_ALLOWED, ErrorCode::InvalidArgument, text).with(Extension::Allow(allowed)))
 }
 
@@ -249,7 +252,7 @@ mod tests {
         }
         let answer = refused(Method::PUT, "/v1/topics/t");
         assert_eq!(answer.status, 405);
-        assert_eq!(answer.headers["allow"], "GET, PATCH, DELETE");
+        assert_eq!(answer.headers["allow"], "GET, HEAD, PATCH, DELETE");
         assert_eq!(find(&Method::HEAD, "/v1/groups/a%2Fb").expect("a call").1, ["a/b"]);
     }
 }

@@ -1,6 +1,6 @@
 //! Pages, searches and streams miss no record and have none twice.
 
-use super::ask::{Http, follow, json_of, numbers};
+use super::ask::{EVENTS, Http, follow, json_of, numbers};
 use dlog_cluster_tests::{Cluster, Turn};
 use serde_json::{Value, json};
 
@@ -79,6 +79,11 @@ fn a_follower_resumes_after_its_last_event() {
     let cluster = Cluster::start(&turn, 1);
     let node = &cluster.nodes[0];
     cluster.create_topic("t", 2, &[]);
+    let mut stream = Http::to(node);
+    stream.send("GET /v1/topics/t/records", EVENTS, "");
+    assert_eq!(stream.head().header("x-accel-buffering"), Some("no"));
+    let page = Http::to(node).ask("GET /v1/topics/t/records", "Accept: */*, text/event-stream;q=0.1\r\n", "");
+    assert!(numbers(&page.json(200)["records"]).is_empty());
     let (mut last, mut seen) = (follow(node, "").event().0, Vec::new());
     assert_eq!(last, "0:0,1:0,*@1", "it has a position before its first record");
     let write = |number: usize| {

@@ -3,7 +3,7 @@
 use super::{get, run, write};
 use dlog_cluster_tests::{Cluster, Turn, wait};
 use serde_json::{Value, json};
-use std::io::{BufRead, BufReader, Read, Write};
+use std::io::{BufRead, BufReader, ErrorKind, Read, Write};
 use std::net::TcpStream;
 
 const LINES: &str = "Accept: application/x-ndjson\r\n";
@@ -55,8 +55,8 @@ fn an_export_that_is_cut_does_not_look_complete() {
     cluster.dlog(["produce", "t", "--compression", "lz4"]).stdin(line.repeat(RECORDS)).ok();
     let assert_cut = |(announced, mut rest): (Option<usize>, BufReader<TcpStream>)| {
         let mut body = Vec::new();
-        // A reset would show the cut too, but a proxy may hide it.
-        let _ = rest.read_to_end(&mut body);
+        assert_eq!(rest.read_to_end(&mut body).map_err(|error| error.kind()), Err(ErrorKind::ConnectionReset));
+        // A proxy may hide the reset.
         assert_eq!(announced, Some(RECORDS));
         assert!(body.iter().filter(|byte| **byte == b'\n').count() < RECORDS);
         assert!(parsed(&body).is_err(), "the last line is complete");
