@@ -42,7 +42,7 @@ impl<'a> LostMajority<'a> {
             survivors,
         };
         let voters = &catalogue.metadata_voters().intended;
-        lost.has_metadata_group = !metadata_has_leader && lost.note(voters.iter().copied().collect());
+        lost.has_metadata_group = !metadata_has_leader && lost.note(voters.clone());
         lost
     }
 

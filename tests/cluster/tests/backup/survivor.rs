@@ -93,7 +93,7 @@ fn a_restarted_survivor_of_a_closed_cluster_gives_all_that_it_has() {
 
     run(&target, "restore", &dir, &[]).expect_code(0).expect_says(&["users that are restored: shop"]);
     assert_eq!(records(&target, "mixed"), mixed);
-    assert_eq!(target.describe("mixed")["config"]["retention.ms"], "7d");
+    assert_eq!(target.describe("mixed")["config"]["retention.ms"], "604800000");
     assert_eq!(values(&target, "elsewhere"), "saved");
     assert_eq!(values(&target, "paid"), "a b c d e");
     assert_eq!(values(&target, "paid --group g"), "c d e");
@@ -156,16 +156,21 @@ mod slow {
             dlog(&source, "partition transfer t/0 --to n3").ok();
         }
         wait_received(&source, "n3", tier::TOPIC);
-        source.nodes[1].pause();
-        dlog(&source, "produce t --acks leader").stdin("unconfirmed\n").ok();
-        (1..3).for_each(|node| source.nodes[node].kill());
+        source.nodes[1].kill();
+        // It fails if n3 notices first that it has no majority.
+        let alone = dlog(&source, "produce t --acks leader --timeout 2s").stdin("unconfirmed\n").run();
+        source.nodes[2].kill();
 
         store.unmount();
         source.nodes[2].start();
         source.wait_reason("majority_lost");
         let failed = run(&source, "backup", &dir, &["--node", "n3", "-o", "json", "--timeout", "2s"]);
         let failed = failed.expect_code(1).expect_says(&["--without-store"]);
-        assert_eq!(missing(&failed), ["flights/0 unreadable", "on-n1/0 not_held", "t/0 unconfirmed"]);
+        let expected = ["flights/0 unreadable", "on-n1/0 not_held", "t/0 unconfirmed"];
+        assert!(
+            missing(&failed) == expected || (alone.code != Some(0) && missing(&failed) == expected[..2]),
+            "{failed}"
+        );
         let of_disk =
             run(&source, "backup", &turn.dir().join("disk"), &["--node", "n3", "--without-store", "-o", "json"]);
         assert_eq!(missing(&of_disk)[0], "flights/0 in_store");
