@@ -149,7 +149,6 @@ impl Starting {
             groups: Arc::new(Groups::new(coordinators)),
             metrics,
             shared_snapshot: Arc::default(),
-            shared_totals: Arc::default(),
             grouped_log: Arc::default(),
             stopping: Arc::default(),
             identity: identity.clone(),

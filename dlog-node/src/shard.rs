@@ -58,8 +58,13 @@ pub struct ShardHandle {
 impl ShardHandle {
     /// Updates `status`, and waits until that is done, at most [`CHECK_TIMEOUT`].
     pub async fn refresh_status(&self) {
+        self.refresh_status_of(None).await;
+    }
+
+    /// As [`ShardHandle::refresh_status`], but only for these replicas if some are given.
+    pub async fn refresh_status_of(&self, only: Option<Vec<ReplicaId>>) {
         let (done, looked) = oneshot::channel();
-        self.inbox.send(ShardMessage::RefreshStatus { done });
+        self.inbox.send(ShardMessage::RefreshStatus { only, done });
         let _ = tokio::time::timeout(CHECK_TIMEOUT, looked).await;
     }
 }

@@ -3,6 +3,7 @@
 use crate::base::clock::wall_clock;
 use crate::cluster::health_issues::{health_issues, space};
 use crate::shard::replicas::{ReplicaHandle, ReplicaProgress};
+use crate::shard::shard_of;
 use crate::state::context::NodeContext;
 use dlog_consensus::{Role, Standing, Status};
 use dlog_core::{LogId, NodeId};
@@ -18,51 +19,62 @@ pub const REPORT_TIMEOUT: Duration = Duration::from_millis(1000);
 
 /// This node's own report. The caller must check the cluster id of `request`.
 pub async fn local_report(context: &NodeContext, request: &NodeReportRequest) -> NodeReportResponse {
+    let logs = BTreeSet::from_iter(request.logs.iter().copied().map(LogId));
+    let named = || Vec::from_iter(logs.iter().filter_map(|log| context.replicas.get(*log)));
+    let only = (request.replicas_only && !logs.is_empty()).then(|| Vec::from_iter(named().iter().map(|h| h.replica)));
     for shard in &context.shards {
-        shard.refresh_status().await;
+        shard.refresh_status_of(only.clone()).await;
     }
     if request.lagging_only {
         let replicas = lagging(context);
         return NodeReportResponse { node_id: context.node_id().0, replicas, ..NodeReportResponse::default() };
     }
-    let wanted: BTreeSet<LogId> = request.logs.iter().map(|log| LogId(*log)).collect();
     let catalogue = context.catalogue();
-    let mut report = NodeReportResponse {
+    let wanted = match logs.is_empty() {
+        _ if request.totals_only => Vec::new(),
+        true => context.replicas.all(),
+        false => named(),
+    };
+    let replica = |handle: &Arc<ReplicaHandle>| {
+        let shard = &context.shards[shard_of(handle.replica, context.shards.len())];
+        let status = shard.status.lock().expect("no holder panics").get(&handle.replica).cloned()?;
+        // Before the progress: a leader that is deposed in between must not report that its pass has
+        // ended.
+        let compaction = compacts(&catalogue, handle.log).then(|| compaction(handle));
+        let report = replica_report(&status, &handle.progress(), handle.log_start().0, handle.stored_bytes());
+        Some(ReplicaReport { compaction, ..report })
+    };
+    NodeReportResponse {
         node_id: context.node_id().0,
         boot_number: context.identity.boot.number,
         applied_index: catalogue.applied().0,
         uptime_ms: context.clock.now().0 / 1_000_000,
-        troubles: health_issues(context),
         wall_clock_ms: Some(wall_clock().0),
         level: dlog_replication::LEVEL,
+        replicas: wanted.iter().filter_map(replica).collect(),
+        ..if request.replicas_only { NodeReportResponse::default() } else { totals(context) }
+    }
+}
+
+/// Asks for the replicas of these logs alone. Its cost doesn't grow with a node's other replicas.
+pub fn of_logs(logs: Vec<u64>) -> NodeReportRequest {
+    NodeReportRequest { logs, replicas_only: true, ..NodeReportRequest::default() }
+}
+
+/// The part of a report that takes a look at every replica.
+fn totals(context: &NodeContext) -> NodeReportResponse {
+    let mut report = NodeReportResponse {
+        troubles: health_issues(context),
         room_bytes: space(context).map(|space| space.free_bytes.saturating_sub(space.reserve_bytes)),
         ..NodeReportResponse::default()
     };
-    for shard in &context.shards {
-        let statuses = shard.status.lock().expect("no holder panics").clone();
-        for status in statuses.values() {
-            // A replica without a handle has been removed since.
-            let Some(handle) = context.replicas.get(status.log).filter(|h| h.replica == status.replica) else {
-                continue;
-            };
-            let is_wanted = !request.totals_only && (wanted.is_empty() || wanted.contains(&status.log));
-            // Before the progress: a leader that is deposed in between must not report that its pass
-            // has ended.
-            let compaction = (is_wanted && compacts(&catalogue, status.log)).then(|| compaction(&handle));
-            let progress = handle.progress();
-            let bytes = handle.stored_bytes();
-            report.bytes += bytes;
-            if status.log != LogId::GROUP_ZERO {
-                report.replica_count += 1;
-                report.leader_count += u32::from(progress.role == Role::Leader);
-            }
-            if is_wanted {
-                let replica = replica_report(status, &progress, handle.log_start().0, bytes);
-                report.replicas.push(ReplicaReport { compaction, ..replica });
-            }
+    for handle in context.replicas.all() {
+        report.bytes += handle.stored_bytes();
+        if handle.log != LogId::GROUP_ZERO {
+            report.replica_count += 1;
+            report.leader_count += u32::from(handle.progress().role == Role::Leader);
         }
     }
-    report.replicas.sort_by_key(|replica| (replica.log, replica.replica));
     report
 }
 

@@ -15,7 +15,7 @@ use tokio::time::Instant;
 /// call, so a change shows at once.
 pub async fn take(context: &Arc<NodeContext>, max_age_ms: u32) -> Arc<ClusterSnapshot> {
     if max_age_ms == 0 {
-        return Arc::new(gather(context, Vec::new()).await);
+        return Arc::new(gather(context, &NodeReportRequest::default()).await);
     }
     let (asked_at, applied) = (Instant::now(), context.catalogue().applied());
     let mut shared = context.shared_snapshot.0.lock().await;
@@ -25,7 +25,7 @@ pub async fn take(context: &Arc<NodeContext>, max_age_ms: u32) -> Arc<ClusterSna
     {
         return Arc::clone(snapshot);
     }
-    let snapshot = Arc::new(gather(context, Vec::new()).await);
+    let snapshot = Arc::new(gather(context, &NodeReportRequest::default()).await);
     tracing::debug!(took = ?asked_at.elapsed(), "gathered a shared look");
     *shared = Some((Instant::now(), Arc::clone(&snapshot)));
     snapshot
@@ -58,11 +58,11 @@ async fn catch_up(context: &NodeContext, index: LogIndex) -> Result<(), ErrorDet
 /// A new snapshot that has only the reports about one topic.
 pub async fn at_topic(context: &Arc<NodeContext>, topic: TopicId) -> ClusterSnapshot {
     let logs = context.catalogue().partitions_of(topic).map(|partition| partition.log.0).collect();
-    gather(context, logs).await
+    gather(context, &report::of_logs(logs)).await
 }
 
-async fn gather(context: &Arc<NodeContext>, logs: Vec<u64>) -> ClusterSnapshot {
-    let reports = report::gather(context, &NodeReportRequest { logs, ..NodeReportRequest::default() }).await;
+async fn gather(context: &Arc<NodeContext>, request: &NodeReportRequest) -> ClusterSnapshot {
+    let reports = report::gather(context, request).await;
     ClusterSnapshot::new(context.catalogue(), reports)
 }
 
@@ -85,7 +85,7 @@ mod tests {
     async fn a_node_that_is_behind_another_gives_no_list() {
         let dir = tempfile::tempdir().expect("a folder");
         let node = PlayedNode::start(dir.path());
-        let mut snapshot = gather(&node.context, Vec::new()).await;
+        let mut snapshot = gather(&node.context, &NodeReportRequest::default()).await;
         snapshot.reported = snapshot.catalogue.applied().next();
         *node.context.shared_snapshot.0.lock().await = Some((Instant::now(), Arc::new(snapshot)));
         let refused = for_list(&node.context, u32::MAX).await.err().expect("it is behind");

@@ -98,8 +98,8 @@ pub enum ShardMessage {
     /// Transfer all leaderships to other nodes. The reply is the number of logs that are still led
     /// here.
     HandOver { reply: oneshot::Sender<usize> },
-    /// Update the status of every replica at once. Replies when that is done.
-    RefreshStatus { done: oneshot::Sender<()> },
+    /// Update the status of these replicas, or of all, at once. Replies when that is done.
+    RefreshStatus { only: Option<Vec<ReplicaId>>, done: oneshot::Sender<()> },
     /// A message about damaged segments and their repair.
     Repair(RepairMessage),
     /// Stop after all messages that were queued before.

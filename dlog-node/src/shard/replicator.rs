@@ -237,7 +237,7 @@ impl ReplicatorShell {
             ShardMessage::Repair(message) => self.take_repair(message),
             ShardMessage::Delete { replica, ended } => self.delete(replica, ended),
             ShardMessage::Transfer { replica, to } => self.step(replica, Input::TransferLeadership { to: Some(to) }),
-            ShardMessage::RefreshStatus { done } => self.refresh_status(done),
+            ShardMessage::RefreshStatus { only, done } => self.refresh_status(only, done),
             ShardMessage::TakeProducers => {
                 self.replicator.take_producers(now, &mut |output| self.port.carry_out(output));
             }
@@ -334,8 +334,15 @@ impl ReplicatorShell {
         }
     }
 
-    fn refresh_status(&mut self, done: oneshot::Sender<()>) {
-        self.publish_status();
+    fn refresh_status(&mut self, only: Option<Vec<ReplicaId>>, done: oneshot::Sender<()>) {
+        match only {
+            None => self.publish_status(),
+            Some(replicas) => {
+                let host = self.replicator.host();
+                let statuses = replicas.into_iter().filter_map(|id| Some((id, host.get(id)?.status())));
+                self.status.lock().expect("no holder panics").extend(statuses);
+            }
+        }
         let _ = done.send(());
     }
 

@@ -25,8 +25,7 @@ use dlog_replication::Catalogue;
 use dlog_storage::{ClusterId, Identity};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use tokio::sync::{Mutex, watch};
-use tokio::time::Instant;
+use tokio::sync::watch;
 
 /// The shared state of one node. Services share it as `Arc<NodeContext>`. A process may run several
 /// nodes, and so have several contexts. Clones share all mutable state.
@@ -65,9 +64,6 @@ pub struct NodeContext {
     pub(crate) metrics: Arc<Metrics>,
     /// The reports of all nodes that callers share.
     pub(crate) shared_snapshot: Arc<SharedSnapshot>,
-    /// This node's last report without its replicas, and when it was begun. The lock is held while
-    /// the next one is made.
-    pub(crate) shared_totals: Arc<Mutex<Option<(Instant, v1::NodeReportResponse)>>>,
     /// Groups log lines that concern many partitions.
     pub(crate) grouped_log: Arc<GroupedLog>,
     /// Set when the node begins to stop. It then accepts no new requests.

@@ -9,8 +9,8 @@ use crate::cluster::report;
 use crate::state::context::NodeContext;
 use crate::state::view::ClusterView;
 use dlog_core::error::{ErrorCode, ErrorDetail};
-use dlog_core::{TopicId, TopicName};
-use dlog_protocol::v1::{CreateTopicRequest, CreateTopicResponse, NodeReportRequest, Placement};
+use dlog_core::{LogId, TopicId, TopicName};
+use dlog_protocol::v1::{CreateTopicRequest, CreateTopicResponse, Placement};
 use dlog_replication::catalogue::{PartitionInfo, TopicInfo};
 use dlog_replication::command::{CreateTopic, NodeSet};
 use dlog_replication::{Catalogue, CommandBody, CommandOutcome, TopicSettings};
@@ -104,8 +104,7 @@ pub(super) async fn avoid_silent_nodes(context: &Arc<NodeContext>, commands: &mu
     if commands.iter().all(Result::is_err) || context.catalogue().level() < 2 {
         return;
     }
-    let asked = NodeReportRequest { totals_only: true, ..NodeReportRequest::default() };
-    let answers = report::gather(context, &asked).await;
+    let answers = report::gather(context, &report::of_logs(vec![LogId::GROUP_ZERO.0])).await;
     let silent = Vec::from_iter(answers.into_iter().filter(|(_, report)| report.is_none()).map(|(node, _)| node.0));
     for (_, body) in commands.iter_mut().flatten() {
         match body {

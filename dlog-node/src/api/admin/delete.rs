@@ -10,7 +10,7 @@ use crate::state::view::ClusterView;
 use dlog_core::TopicId;
 use dlog_core::error::{ErrorCode, ErrorDetail};
 use dlog_protocol::TopicRef;
-use dlog_protocol::v1::{DeleteTopicRequest, DeleteTopicResponse, NodeReportRequest};
+use dlog_protocol::v1::{DeleteTopicRequest, DeleteTopicResponse};
 use dlog_replication::command::DeleteTopic;
 use dlog_replication::{Catalogue, CommandBody, CommandId, CommandOutcome};
 use std::sync::Arc;
@@ -108,8 +108,5 @@ pub(super) async fn view_of(
         // An empty list would ask for all logs.
         return ClusterView::default();
     }
-    ClusterView::new(
-        report::gather(context, &NodeReportRequest { logs, ..NodeReportRequest::default() }).await,
-        catalogue,
-    )
+    ClusterView::new(report::gather(context, &report::of_logs(logs)).await, catalogue)
 }
