@@ -20,6 +20,8 @@ pub struct Problem {
     detail: Box<ErrorDetail>,
     /// Whether other records of the request were, or may have been, written.
     is_partial: bool,
+    /// The step that its code suggests, unless that is known not to help.
+    next: Option<&'static str>,
     extension: Option<Arc<Extension>>,
 }
 
@@ -156,7 +158,7 @@ impl From<Error> for Problem {
             (Some(ErrorReason::TopicFull), Outcome::Rejected) => StatusCode::INSUFFICIENT_STORAGE,
             (_, outcome) => status(error.code(), outcome),
         };
-        Problem { status, detail, is_partial: false, extension: None }
+        Problem::with_detail(status, detail)
     }
 }
 
@@ -166,12 +168,16 @@ impl Problem {
     }
 
     pub fn new(status: StatusCode, code: ErrorCode, text: impl Into<String>) -> Problem {
-        let detail = ErrorDetail::rejected(code, Stage::Service, text).into();
-        Problem { status, detail, is_partial: false, extension: None }
+        Problem::with_detail(status, ErrorDetail::rejected(code, Stage::Service, text).into())
     }
 
+    fn with_detail(status: StatusCode, detail: Box<ErrorDetail>) -> Problem {
+        Problem { status, next: next_step(&detail), detail, is_partial: false, extension: None }
+    }
+
+    /// The error at a limit of the gateway, which no setting of a topic raises.
     pub fn too_large(text: &str) -> Problem {
-        Problem::new(StatusCode::PAYLOAD_TOO_LARGE, ErrorCode::BatchTooLarge, text)
+        Problem { next: None, ..Problem::new(StatusCode::PAYLOAD_TOO_LARGE, ErrorCode::BatchTooLarge, text) }
     }
 
     /// The error for a body whose type or encoding can't be read.
@@ -242,7 +248,7 @@ impl Problem {
             code: self.detail.name(),
             stage: stage.name(),
             outcome: if self.is_partial { OutcomeJson::Partial } else { (*outcome).into() },
-            next: next_step(&self.detail),
+            next: self.next,
             node: node.as_deref(),
             results: None,
             report: None,

@@ -92,7 +92,8 @@ fn bodies_are_stored_as_they_are_meant_or_refused_readably() {
     assert_eq!(post("lines", GZIP, &megabyte.repeat(1000)).json(413)["outcome"], "rejected");
     assert_eq!(post("lines", GZIP, &cut[..cut.len() - 1]).json(400)["outcome"], "rejected");
     // This client sends all before it reads, and the sockets can't buffer so much.
-    assert_eq!(post("", "", &vec![b'x'; 32 << 20]).json(413)["code"], "batch_too_large");
+    let problem = post("", "", &vec![b'x'; 32 << 20]).json(413);
+    assert!(problem["detail"].to_string().contains("16 MiB") && problem["next"].is_null(), "{problem}");
     assert!(written.values().is_empty(), "what is refused is not there");
     let long = [&b"{\"value\":\"a\"}\nwrong\n"[..], &vec![b'\n'; 32 << 20]].concat();
     let problem = post("", "Content-Type: application/x-ndjson\r\n", &long).json(400);
