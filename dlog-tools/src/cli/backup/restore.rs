@@ -1,10 +1,12 @@
 //! `dlog cluster restore`: restores topics into a cluster that doesn't have them, or has part of
 //! them from an earlier attempt.
 
+mod check;
 mod committed_offsets;
 mod filling;
 mod packing;
 mod plan;
+mod renaming;
 mod report;
 mod survey;
 mod tiering;
@@ -22,9 +24,11 @@ use dlog_client::{Client, ErrorCode, Isolation};
 use dlog_core::{TopicId, TopicName};
 use filling::PartitionRestore;
 use plan::{Planner, TopicPlan};
+use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::sync::Arc;
 use survey::Inventory;
+use tokio::sync::Mutex;
 
 #[derive(clap::Args, Debug)]
 pub struct RestoreArgs {
@@ -33,9 +37,15 @@ pub struct RestoreArgs {
     /// Restore only this topic; can be repeated [default: all topics]
     #[arg(long, value_name = "NAME")]
     topic: Vec<TopicName>,
+    /// Restore the one topic that --topic names under this name
+    #[arg(long = "as", value_name = "NEW", requires = "topic")]
+    new_name: Option<TopicName>,
     /// Check every file and show what would be done, without changing anything
     #[arg(long)]
     dry_run: bool,
+    /// Only check every file and list the topics; needs no cluster
+    #[arg(long, conflicts_with_all = ["dry_run", "new_name"])]
+    check: bool,
     #[command(flatten)]
     client: ClientArgs,
     #[command(flatten)]
@@ -45,15 +55,24 @@ pub struct RestoreArgs {
 struct Restore {
     args: RestoreArgs,
     client: Client,
-    archive: Archive,
+    archive: Arc<Archive>,
+    /// Held while tiering is turned on, because the first tiered topic chooses the cluster's store.
+    enabling_tiering: Mutex<()>,
 }
 
-pub async fn restore(args: RestoreArgs) -> anyhow::Result<Exit> {
-    let archive = Archive::for_restore(&args.dir)?;
+pub fn run(args: RestoreArgs) -> anyhow::Result<Exit> {
+    if args.new_name.is_some() && args.topic.len() > 1 {
+        return Err(ExitError::usage("--as renames one topic: give --topic once, and run the command for each topic"));
+    }
+    if args.check { runtime::run_local(false, move |_| check::check(&args)) } else { runtime::run(restore(args)) }
+}
+
+async fn restore(args: RestoreArgs) -> anyhow::Result<Exit> {
+    let archive = Arc::new(Archive::for_restore(&args.dir)?);
     // The records of open and aborted transactions take offsets too, so a restore must see them.
     let client = args.client.connect().await?.with_isolation(Isolation::Uncommitted);
     let dry_run = args.dry_run;
-    let restore = Restore { args, client, archive };
+    let restore = Arc::new(Restore { args, client, archive, enabling_tiering: Mutex::default() });
     tokio::select! {
         result = restore.run() => result,
         () = runtime::interrupted() => {
@@ -64,10 +83,11 @@ pub async fn restore(args: RestoreArgs) -> anyhow::Result<Exit> {
 }
 
 impl Restore {
-    async fn run(self) -> anyhow::Result<Exit> {
+    async fn run(self: Arc<Self>) -> anyhow::Result<Exit> {
         let mut survey = Inventory::of(&self.archive, &self.args.topic)?;
         let plans = self.plans(std::mem::take(&mut survey.topics)).await?;
         report::warn(&plans);
+        tokio::task::block_in_place(|| plans.iter().for_each(|plan| renaming::warn(&self.archive, plan)));
         if self.args.dry_run {
             for plan in &plans {
                 tiering::enable(&self.client, plan, true).await?;
@@ -83,8 +103,7 @@ impl Restore {
         }
         users::restore(&self.client, std::mem::take(&mut survey.users), self.args.dry_run).await?;
         report::print(&self.args, &plans, &survey)?;
-        survey.damaged.iter().for_each(|damage| out::note(format!("error: {damage}")));
-        survey.bad_files.iter().for_each(|file| out::note(format!("error: {file}")));
+        report::print_damage(&survey);
         match survey.problems() {
             0 => Ok(Exit::Done),
             files if self.args.dry_run => bail!("damaged files in the backup: {files}"),
@@ -101,11 +120,15 @@ impl Restore {
         let there = topics::current(&self.client).await?;
         let nodes = usable_nodes(&self.client).await.context("can't list the nodes")?;
         let timeout = self.args.client.timeout();
-        let planner = Planner { client: &self.client, archive: &self.archive, timeout, nodes };
+        let planner = Planner { client: self.client.clone(), archive: Arc::clone(&self.archive), timeout, nodes };
+        let jobs = Vec::from_iter(saved.into_iter().map(|topic| {
+            let name = self.args.new_name.as_ref().map_or_else(|| topic.name.clone(), TopicName::to_string);
+            let id = there.get(&name).map(|shape| shape.id);
+            planner.clone().plan(topic, name, id)
+        }));
         let (mut plans, mut refused) = (Vec::new(), Vec::new());
-        for topic in saved {
-            let id = there.get(&topic.name).map(|shape| shape.id);
-            match planner.plan(topic, id).await? {
+        for planned in concurrent::topics(jobs).await? {
+            match planned {
                 Ok(plan) => plans.push(plan),
                 Err(why) => refused.push(why),
             }
@@ -115,7 +138,8 @@ impl Restore {
         }
         // No advice to delete the topic: it may have the only copy of its records.
         let message = format!(
-            "nothing was restored: {}\nnext: restore into another cluster, or name the other topics with --topic",
+            "nothing was restored: {}\nnext: restore under another name with --topic NAME --as NEW, or into another \
+             cluster, or name the other topics with --topic",
             refused.join("; ")
         );
         Err(ExitError { exit: Exit::Unsafe, message }.into())
@@ -123,7 +147,7 @@ impl Restore {
 
     /// Restores the records. Returns the topics that have all of theirs now.
     async fn execute<'a>(
-        &self,
+        self: &Arc<Self>,
         plans: &'a [TopicPlan],
         damaged: &mut Vec<Damage>,
     ) -> anyhow::Result<Vec<&'a TopicPlan>> {
@@ -134,12 +158,10 @@ impl Restore {
             parts.map(bytes).sum::<f64>() as u64
         };
         let meter = Arc::new(Meter::new(plans.iter().map(share).sum()));
+        let jobs =
+            Vec::from_iter(plans.iter().map(|plan| Arc::clone(self).one_topic(plan.clone(), Arc::clone(&meter))));
         let mut complete = Vec::new();
-        for plan in plans {
-            let cannot = || format!("can't restore topic {}", plan.topic.name);
-            let id = self.prepare(plan).await.with_context(cannot)?;
-            let found =
-                if plan.is_done() { Vec::new() } else { self.fill(plan, id, &meter).await.with_context(cannot)? };
+        for (plan, (id, found)) in plans.iter().zip(concurrent::topics(jobs).await?) {
             if found.is_empty() {
                 complete.push((plan, id));
             }
@@ -147,53 +169,66 @@ impl Restore {
         }
         meter.finish();
         // Committed offsets are set by topic name.
-        self.check_ids(&complete).await?;
+        let now = topics::current(&self.client).await?;
+        for (plan, id) in &complete {
+            check_id(plan, *id, now.get(&plan.name).map(|shape| shape.id))?;
+        }
         Ok(complete.into_iter().map(|(plan, _)| plan).collect())
     }
 
-    /// Fails unless each topic's name still stands for this id.
-    async fn check_ids(&self, planned: &[(&TopicPlan, TopicId)]) -> anyhow::Result<()> {
-        let now = topics::current(&self.client).await?;
-        for (TopicPlan { topic: TopicFile { name, .. }, .. }, id) in planned {
-            ensure!(now.get(name).is_some_and(|now| now.id == *id), "topic {name} was deleted while the restore ran");
-        }
-        Ok(())
+    /// Restores the records and settings of a topic. Returns its id, and the damage in its files.
+    async fn one_topic(self: Arc<Self>, plan: TopicPlan, meter: Arc<Meter>) -> anyhow::Result<(TopicId, Vec<Damage>)> {
+        let cannot = || format!("can't restore topic {}", plan.name);
+        let id = self.prepare(&plan).await.with_context(cannot)?;
+        let damaged =
+            if plan.is_done() { Vec::new() } else { self.fill(&plan, id, &meter).await.with_context(cannot)? };
+        Ok((id, damaged))
     }
 
     /// Creates the topic, or gives it the partitions and settings that the restore needs.
     async fn prepare(&self, plan: &TopicPlan) -> anyhow::Result<TopicId> {
-        let (admin, topic) = (self.client.admin(), &plan.topic);
+        let (admin, name) = (self.client.admin(), &plan.name);
         let Some(id) = plan.there else { return Ok(TopicId(admin.create_topic(plan.new_topic()).await?.topic_id)) };
         if !plan.is_done() {
-            self.check_ids(&[(plan, id)]).await?;
-            admin.alter_topic(&topic.name, plan.restore_settings(), false).await?;
+            check_id(plan, id, topics::current_id(&self.client, name).await?)?;
+            admin.alter_topic(name, plan.restore_settings(), false).await?;
         }
         if plan.new_partitions > 0 {
-            admin.add_partitions(&topic.name, topic.partitions.len() as u32, false).await?;
+            admin.add_partitions(name, plan.topic.partitions.len() as u32, false).await?;
         }
         Ok(id)
     }
 
     async fn fill(&self, plan: &TopicPlan, id: TopicId, meter: &Arc<Meter>) -> anyhow::Result<Vec<Damage>> {
         let (admin, topic) = (self.client.admin(), &plan.topic);
-        let tiering = tiering::enable(&self.client, plan, false).await?;
-        let config = plan.restore_settings();
+        let tiering = {
+            let _alone = self.enabling_tiering.lock().await;
+            tiering::enable(&self.client, plan, false).await?
+        };
+        // A leader that knows a new topic knows the settings that it was created with.
+        let config = if plan.there.is_some() { plan.restore_settings() } else { BTreeMap::new() };
         let lacking = topic.partitions.iter().zip(&plan.missing).filter(|(_, missing)| **missing > 0);
         let jobs = lacking.map(|(has, _)| {
             let (client, timeout) = (self.client.clone(), self.args.client.timeout());
-            let replicas = Replicas { client, topic: topic.name.clone(), id, partition: has.partition, timeout };
+            let replicas = Replicas { client, topic: plan.name.clone(), id, partition: has.partition, timeout };
             let path = self.archive.partition_path(&topic.name, has.partition);
             PartitionRestore { replicas, config: config.clone(), path, has: *has, meter: Arc::clone(meter) }.run()
         });
-        let filled = concurrent::run(jobs.collect::<Vec<_>>()).await?;
+        let filled = concurrent::partitions(jobs.collect::<Vec<_>>()).await?;
         let damaged: Vec<Damage> = filled.into_iter().flatten().collect();
         if damaged.is_empty() {
             // The real settings come last: the restored records are old, and retention could delete
             // them during the restore.
-            admin.alter_topic(&topic.name, plan.final_settings().into_iter().chain(tiering).collect(), false).await?;
+            admin.alter_topic(&plan.name, plan.final_settings().into_iter().chain(tiering).collect(), false).await?;
         }
         Ok(damaged)
     }
+}
+
+/// Fails unless the topic's name still stands for the planned id.
+fn check_id(plan: &TopicPlan, planned: TopicId, now: Option<TopicId>) -> anyhow::Result<()> {
+    ensure!(now == Some(planned), "topic {} was deleted while the restore ran", plan.name);
+    Ok(())
 }
 
 /// How many nodes can hold replicas.

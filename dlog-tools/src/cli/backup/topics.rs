@@ -4,6 +4,7 @@ use anyhow::Context;
 use dlog_client::Client;
 use dlog_client::v1::MetadataRequest;
 use dlog_core::{TopicId, TopicName};
+use dlog_protocol::TopicRef;
 use std::collections::BTreeMap;
 
 /// What a topic's name stands for at one moment.
@@ -24,4 +25,12 @@ pub async fn current(client: &Client) -> anyhow::Result<BTreeMap<String, TopicSh
     Ok(topics
         .map(|topic| (topic.name, TopicShape { id: TopicId(topic.id), partitions: topic.partitions.len() as u32 }))
         .collect())
+}
+
+/// The id that [`current`] would give for one name.
+pub async fn current_id(client: &Client, name: &str) -> anyhow::Result<Option<TopicId>> {
+    let topics = vec![(&TopicRef::Name(TopicName::new(name)?)).into()];
+    let request = MetadataRequest { topics, fresh: true, ..MetadataRequest::default() };
+    let found = client.direct().metadata(request).await.with_context(|| format!("can't look up topic {name}"))?;
+    Ok(found.topics.first().map(|topic| TopicId(topic.id)))
 }

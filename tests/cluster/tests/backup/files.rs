@@ -1,7 +1,8 @@
 //! The files of a backup: lost and stray ones, who may read them, and those of the last release.
 
 use super::{closed_with_token, dlog, run};
-use dlog_cluster_tests::{Cluster, Turn};
+use dlog_cluster_tests::cluster::entries;
+use dlog_cluster_tests::{Cluster, Turn, Verb};
 use serde_json::{Value, json};
 use std::fs::{self, File, Permissions};
 use std::os::unix::fs::PermissionsExt;
@@ -19,17 +20,15 @@ fn edit_json(path: &Path, edit: impl FnOnce(&mut Value)) {
 }
 
 #[track_caller]
-fn assert_private(dir: &Path) {
-    for path in fs::read_dir(dir).expect("our own folder").flatten().map(|entry| entry.path()) {
-        assert_eq!(path.metadata().expect("it exists").permissions().mode() & 0o077, 0, "{}", path.display());
-        if path.is_dir() {
-            assert_private(&path);
-        }
+fn assert_private(path: &Path) {
+    assert_eq!(path.metadata().expect("it exists").permissions().mode() & 0o077, 0, "{}", path.display());
+    for inside in entries(path) {
+        assert_private(&inside);
     }
 }
 
 #[test]
-fn every_lost_or_damaged_file_fails_the_dry_run_and_stray_ones_do_not() {
+fn every_lost_or_damaged_file_fails_the_dry_run_and_the_check_and_stray_ones_do_not() {
     let turn = Turn::take("backup-files");
     let cluster = closed_with_token(turn.dir());
     let (dir, away) = (turn.dir().join("backup"), turn.dir().join("away"));
@@ -42,8 +41,10 @@ fn every_lost_or_damaged_file_fails_the_dry_run_and_stray_ones_do_not() {
     dlog(&cluster, "topic delete t other --yes").ok();
 
     let assert_found = |name: &str| {
-        let found = run(&cluster, "restore", &dir, &["--dry-run", "-o", "json"]).expect_code(1).expect_says(&[name]);
-        assert!(name == "cluster.json" || found.json()["damaged"][0]["file"].to_string().contains(name), "{found}");
+        for flag in ["--dry-run", "--check"] {
+            let found = run(&cluster, "restore", &dir, &[flag, "-o", "json"]).expect_code(1).expect_says(&[name]);
+            assert!(name == "cluster.json" || found.json()["damaged"][0]["file"].to_string().contains(name), "{found}");
+        }
     };
     for name in ["cluster.json", "groups.json", "users.json", "topics/t/topic.json", "topics/t/0.batches", "topics/t"] {
         let path = dir.join(name);
@@ -73,7 +74,16 @@ fn every_lost_or_damaged_file_fails_the_dry_run_and_stray_ones_do_not() {
     fs::remove_dir_all(dir.join("topics/other")).expect("our own folder");
     run(&cluster, "restore", &dir, &[]).expect_code(1).expect_says(&["topics/other", "directory is missing"]);
     assert_eq!(dlog(&cluster, "consume t --group g").ok().text(), "b\n");
+
+    // A check needs no cluster, and reads every byte.
+    let servers = cluster.servers();
     cluster.finish();
+    let check = || Verb::new(&servers, ["cluster", "restore", "--check", "--topic", "t"]).args([&dir]).run();
+    let intact = check().expect_code(0).expect_says(&["the backup is intact: 2 records of 1 topic"]);
+    assert!(intact.text().starts_with("TOPIC") && intact.text().contains("\nt "), "{intact}");
+    let file = dir.join("topics/t/0.batches");
+    super::damage(&file, &fs::read(&file).expect("our own file"));
+    check().expect_code(1).expect_says(&["0.batches is damaged at byte"]);
 }
 
 #[test]

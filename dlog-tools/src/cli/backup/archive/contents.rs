@@ -4,6 +4,7 @@ use super::{Archive, BadFile, ClusterFile, TopicFile, names, users, write_json};
 use dlog_core::TopicName;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::{MutexGuard, PoisonError};
 
 /// Part of `cluster.json`. Version 0.2 neither writes nor updates it, so a directory that isn't
 /// listed belongs to the backup too.
@@ -18,13 +19,17 @@ pub struct Contents {
 }
 
 impl Archive {
+    pub(super) fn contents(&self) -> MutexGuard<'_, Option<Contents>> {
+        self.contents.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
     /// Names of the topics that it has or should have, sorted.
     ///
     /// # Errors
     /// If it can't be read.
     pub fn topic_names(&self) -> anyhow::Result<Vec<String>> {
         let mut names = self.topic_folders()?;
-        if let Some(Contents { topics, unfinished, .. }) = &self.contents {
+        if let Some(Contents { topics, unfinished, .. }) = &*self.contents() {
             names.extend(topics.keys().chain(unfinished).cloned());
         }
         Ok(Vec::from_iter(names))
@@ -55,7 +60,7 @@ impl Archive {
 
     /// The id under which a topic is listed.
     pub fn listed_id(&self, topic: &str) -> Option<u64> {
-        *self.contents.as_ref()?.topics.get(topic)?
+        *self.contents().as_ref()?.topics.get(topic)?
     }
 
     /// A topic for a restore; `None` if it was deleted before its first backup ended.
@@ -63,8 +68,8 @@ impl Archive {
     /// # Errors
     /// [`BadFile`] if it should be there and isn't; that it can't be read.
     pub fn finished_topic(&self, name: &str) -> anyhow::Result<Option<TopicFile>> {
-        let is_saved = self.contents.as_ref().is_some_and(|contents| contents.topics.contains_key(name));
-        let is_expected = self.contents.as_ref().is_none_or(|contents| contents.unfinished.contains(name));
+        let is_saved = self.contents().as_ref().is_some_and(|contents| contents.topics.contains_key(name));
+        let is_expected = self.contents().as_ref().is_none_or(|contents| contents.unfinished.contains(name));
         let why = match self.topic(name)? {
             Some(topic) if topic.backed_up_at.is_some() => return Ok(Some(topic)),
             None if is_saved && !self.topic_dir(name).exists() => {
@@ -83,9 +88,9 @@ impl Archive {
     ///
     /// # Errors
     /// If it can't be read or written.
-    pub fn begin(&mut self, chosen: &[String], is_deleted: impl Fn(&str) -> bool) -> anyhow::Result<Vec<String>> {
+    pub fn begin(&self, chosen: &[String], is_deleted: impl Fn(&str) -> bool) -> anyhow::Result<Vec<String>> {
         let folders = self.topic_folders()?;
-        let mut contents = self.contents.clone().unwrap_or_default();
+        let mut contents = self.contents().clone().unwrap_or_default();
         let removed = Vec::from_iter(contents.topics.keys().filter(|name| !folders.contains(*name)).cloned());
         contents.topics.retain(|name, _| folders.contains(name));
         for name in &folders {
@@ -107,18 +112,17 @@ impl Archive {
     ///
     /// # Errors
     /// If it can't be written.
-    pub fn finish(&mut self, saved: &[&TopicFile], deleted: &[String]) -> anyhow::Result<()> {
-        let mut contents = self.contents.clone().unwrap_or_default();
+    pub fn finish(&self, saved: &[&TopicFile], deleted: &[String]) -> anyhow::Result<()> {
+        let mut contents = self.contents().clone().unwrap_or_default();
         contents.topics.extend(saved.iter().map(|topic| (topic.name.clone(), Some(topic.id))));
         contents.unfinished.retain(|name| !contents.topics.contains_key(name) && !deleted.contains(name));
         self.write_contents(contents)
     }
 
-    fn write_contents(&mut self, mut contents: Contents) -> anyhow::Result<()> {
+    fn write_contents(&self, mut contents: Contents) -> anyhow::Result<()> {
         contents.users |= self.dir.join(users::FILE).exists();
-        self.contents = Some(contents);
-        let file = ClusterFile::new(&self.cluster_id, self.contents.clone());
-        write_json(&self.dir.join("cluster.json"), &file)
+        *self.contents() = Some(contents.clone());
+        write_json(&self.dir.join("cluster.json"), &ClusterFile::new(&self.cluster_id, Some(contents)))
     }
 }
 
@@ -140,12 +144,12 @@ mod tests {
     #[test]
     fn a_backup_that_was_interrupted_is_incomplete_until_it_has_every_topic() {
         let dir = tempfile::tempdir().expect("a folder");
-        let mut archive = Archive::for_backup(dir.path(), "c").expect("an empty folder");
+        let archive = Archive::for_backup(dir.path(), "c").expect("an empty folder");
         archive.begin(&["done", "half", "waiting"].map(String::from), |_| false).expect("written");
         archive.write_topic(&topic("done", true)).expect("written");
         archive.write_topic(&topic("half", false)).expect("written");
         drop(archive);
-        let mut archive = Archive::for_backup(dir.path(), "c").expect("the same folder");
+        let archive = Archive::for_backup(dir.path(), "c").expect("the same folder");
         assert_eq!(archive.topic_names().expect("readable"), ["done", "half", "waiting"]);
         assert!(archive.finished_topic("done").expect("intact").is_some());
         assert!(["half", "waiting"].iter().all(|name| problem(&archive, name).contains("wasn't finished")));
@@ -157,7 +161,7 @@ mod tests {
     #[test]
     fn a_removed_folder_is_damage_until_the_next_backup() {
         let dir = tempfile::tempdir().expect("a folder");
-        let mut archive = Archive::for_backup(dir.path(), "c").expect("an empty folder");
+        let archive = Archive::for_backup(dir.path(), "c").expect("an empty folder");
         archive.write_topic(&topic("t", true)).expect("written");
         archive.finish(&[&topic("t", true)], &[]).expect("written");
         fs::remove_dir_all(dir.path().join("topics/t")).expect("our own folder");

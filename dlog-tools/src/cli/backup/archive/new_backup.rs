@@ -22,7 +22,7 @@ impl NewBackup {
         if let Some(file) = first_file(dir)? {
             bail!("{} isn't empty: it contains {file}; use another directory", dir.display());
         }
-        let mut archive = Archive::for_backup(dir, cluster_id)?;
+        let archive = Archive::for_backup(dir, cluster_id)?;
         archive.begin(topics, |_| false)?;
         archive.write_groups(&[], true, &[])?;
         Ok(NewBackup(archive))

@@ -100,7 +100,7 @@ impl Archive {
     pub fn users(&self) -> anyhow::Result<Vec<UserFile>> {
         let path = self.dir.join(FILE);
         match read_json(&path)? {
-            None if self.contents.as_ref().is_some_and(|contents| contents.users) => {
+            None if self.contents().as_ref().is_some_and(|contents| contents.users) => {
                 Err(BadFile::new(&path, "the file is missing").into())
             }
             users => Ok(users.unwrap_or_default()),

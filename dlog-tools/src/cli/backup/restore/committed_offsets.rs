@@ -18,12 +18,13 @@ pub async fn restore(
     groups: &[GroupFile],
     plans: &[&TopicPlan],
 ) -> anyhow::Result<usize> {
+    let by_name = BTreeMap::from_iter(plans.iter().map(|plan| (plan.topic.name.as_str(), *plan)));
     let mut moved = 0;
     for group in groups {
         let name = escape(&group.group);
         let mut positions = Vec::new();
         for at in &group.positions {
-            if let Some(plan) = plans.iter().find(|plan| at.is_in(&plan.topic)) {
+            if let Some(plan) = by_name.get(at.topic.as_str()).filter(|plan| at.is_in(&plan.topic)) {
                 positions.extend(tokio::task::block_in_place(|| restored(archive, plan, at))?);
             }
         }
@@ -59,5 +60,5 @@ pub async fn restore(
 fn restored(archive: &Archive, plan: &TopicPlan, at: &CommittedOffset) -> anyhow::Result<Option<GroupPosition>> {
     let Some(has) = plan.topic.partitions.get(at.partition as usize) else { return Ok(None) };
     let offset = if plan.is_original { at.offset } else { archive.records_before(&at.topic, *has, at.offset)? };
-    Ok(Some(GroupPosition { topic: at.topic.clone(), partition: at.partition, offset, metadata: at.metadata.clone() }))
+    Ok(Some(GroupPosition { topic: plan.name.clone(), partition: at.partition, offset, metadata: at.metadata.clone() }))
 }

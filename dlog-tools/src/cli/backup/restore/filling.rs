@@ -28,7 +28,7 @@ const PAUSE: Duration = Duration::from_millis(50);
 /// A partition that lacks records.
 pub struct PartitionRestore {
     pub replicas: Replicas,
-    /// The topic's settings during the restore.
+    /// The settings that the leader must know before it gets a batch.
     pub config: BTreeMap<String, String>,
     /// Its file in the backup.
     pub path: PathBuf,
@@ -65,15 +65,17 @@ impl PartitionRestore {
                 let Replicas { topic, partition, .. } = &self.replicas;
                 bail!("another producer writes to {topic}/{partition}; stop it, and run the same command again");
             }
-            if let Err(error) = self.fill(end).await {
-                return error.downcast::<Damage>().map(Some);
+            match self.fill(end).await {
+                Ok(reached) if reached >= self.has.records => return Ok(None),
+                Ok(_) => tokio::time::sleep(PAUSE).await,
+                Err(error) => return error.downcast::<Damage>().map(Some),
             }
-            tokio::time::sleep(PAUSE).await;
         }
     }
 
-    /// Writes from this record on, until all are there or another batch was faster.
-    async fn fill(&self, from: u64) -> anyhow::Result<()> {
+    /// Writes from this record on, until all are there or another batch was faster. Returns the
+    /// offset after the last record that it knows to be written.
+    async fn fill(&self, from: u64) -> anyhow::Result<u64> {
         let mut sequence = self.sequence(from).await?;
         let mut appender = self.replicas.appender(self.config.clone());
         let (mut batches, mut at) = (self.read(from), from);
@@ -82,7 +84,7 @@ impl PartitionRestore {
             let offset = loop {
                 match appender.append(stamp_producer(&bytes, sequence)).await {
                     Ok(offset) => break offset,
-                    Err(error) if error.code() == ErrorCode::OutOfOrderSequence => return Ok(()),
+                    Err(error) if error.code() == ErrorCode::OutOfOrderSequence => return Ok(at),
                     // The producer expired after a day of inactivity, so none of its batches is
                     // still in flight.
                     Err(error) if error.code() == ErrorCode::UnknownProducerId && sequence != begin(at) => {
@@ -99,7 +101,7 @@ impl PartitionRestore {
             at += u64::from(records);
             self.meter.add(bytes.len() as u64);
         }
-        Ok(())
+        Ok(at)
     }
 
     /// The next batch's sequence, which follows from the batch before it.

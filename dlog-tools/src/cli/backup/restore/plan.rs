@@ -14,6 +14,8 @@ use dlog_core::limits::BATCH_BYTES_MAX;
 use dlog_core::{Offset, Record, TopicId};
 use std::collections::BTreeMap;
 use std::ops::Range;
+use std::path::Path;
+use std::sync::Arc;
 use std::time::Duration;
 
 /// `retention.ms` of a topic that is being restored: a hundred years, which nobody else sets. It
@@ -24,8 +26,10 @@ const UNFINISHED_MS: &str = "3153600000000";
 const MIN_IN_SYNC: &str = "min.insync.replicas";
 const DISCARD: &str = "retention.discard";
 
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub struct TopicPlan {
+    /// The topic's name in the cluster. Its files and committed offsets have that in `topic`.
+    pub name: String,
     /// What the backup has.
     pub topic: TopicFile,
     /// The topic's id in the cluster; `None` if it must be created.
@@ -80,20 +84,27 @@ enum Comparison {
 type Place = (u64, BatchHeader, Bytes);
 
 /// Compares the backup with the cluster.
-pub struct Planner<'a> {
-    pub client: &'a Client,
-    pub archive: &'a Archive,
+#[derive(Clone)]
+pub struct Planner {
+    pub client: Client,
+    pub archive: Arc<Archive>,
     /// The timeout of one request.
     pub timeout: Duration,
     /// Nodes that can hold replicas.
     pub nodes: u32,
 }
 
-impl Planner<'_> {
-    /// The plan for one topic; the inner error says why it can't be restored there.
-    pub async fn plan(&self, topic: TopicFile, there: Option<TopicId>) -> anyhow::Result<Result<TopicPlan, String>> {
-        let (admin, name) = (self.client.admin(), topic.name.clone());
+impl Planner {
+    /// The plan for restoring one topic as `name`; the inner error says why that can't be done.
+    pub async fn plan(
+        self,
+        topic: TopicFile,
+        name: String,
+        there: Option<TopicId>,
+    ) -> anyhow::Result<Result<TopicPlan, String>> {
+        let admin = self.client.admin();
         let mut plan = TopicPlan {
+            name: name.clone(),
             there,
             missing: topic.partitions.iter().map(|partition| partition.records).collect(),
             unfinished: there.is_none(),
@@ -167,14 +178,15 @@ impl Planner<'_> {
         id: TopicId,
         marks: &[PartitionOffsets],
     ) -> anyhow::Result<Option<String>> {
-        let TopicFile { name, partitions, .. } = &plan.topic;
+        let (name, partitions) = (&plan.name, &plan.topic.partitions);
         let would_write = plan.missing_records() > 0 || plan.new_partitions > 0;
         if would_write && marks.len() > partitions.len() {
             return Ok(Some(format!("it has {} partitions, and {} in the backup", marks.len(), partitions.len())));
         }
         let mut has_match = false;
         for (has, marks) in partitions.iter().zip(marks) {
-            match self.compare(&self.replicas(name, id, has.partition), *has, marks).await? {
+            let path = self.archive.partition_path(&plan.topic.name, has.partition);
+            match compare(&self.replicas(name, id, has.partition), &path, *has, marks).await? {
                 Comparison::NoRecords => {}
                 Comparison::Same => has_match = true,
                 Comparison::Differs(why) => return Ok(Some(format!("partition {} {why}", has.partition))),
@@ -207,39 +219,43 @@ impl Planner<'_> {
     fn replicas(&self, name: &str, id: TopicId, partition: u32) -> Replicas {
         Replicas { client: self.client.clone(), topic: name.to_owned(), id, partition, timeout: self.timeout }
     }
+}
 
-    /// Compares the first and the last of the backup's records that the partition still has.
-    async fn compare(&self, replicas: &Replicas, has: Extent, marks: &PartitionOffsets) -> anyhow::Result<Comparison> {
-        let common = has.records.min(marks.high_watermark);
-        let lacks = marks.high_watermark < has.records;
-        let Some(places) = first_and_last(replicas, marks.log_start..common).await? else {
-            let gone = "no longer has any of the backup's records, so they can't be compared";
-            return Ok(if lacks && common > 0 { Comparison::Differs(gone.to_owned()) } else { Comparison::NoRecords });
+/// Compares the first and the last of the backup's records that the partition still has.
+async fn compare(
+    replicas: &Replicas,
+    path: &Path,
+    has: Extent,
+    marks: &PartitionOffsets,
+) -> anyhow::Result<Comparison> {
+    let common = has.records.min(marks.high_watermark);
+    let lacks = marks.high_watermark < has.records;
+    let Some(places) = first_and_last(replicas, marks.log_start..common).await? else {
+        let gone = "no longer has any of the backup's records, so they can't be compared";
+        return Ok(if lacks && common > 0 { Comparison::Differs(gone.to_owned()) } else { Comparison::NoRecords });
+    };
+    let by_others = lacks && filling::after(&places[1].1).is_none();
+    for (number, header, bytes) in places {
+        let skipped = number.saturating_sub(header.base_offset.0);
+        let mut ours = BatchReader::open(path, Extent::empty(has.partition), has.bytes)?;
+        ours.skip_to(number)?;
+        let before = ours.passed().records;
+        let (_, in_backup) = ours.next()?.with_context(|| format!("{} ends too early", path.display()))?;
+        // A restore sends a batch with malformed records unchanged.
+        let is_same_batch =
+            skipped == number - before && bytes[BATCH_HEADER_BYTES..] == in_backup[BATCH_HEADER_BYTES..];
+        let is_same = match record(&in_backup, number - before) {
+            Ok(ours) => record(&bytes, skipped).is_ok_and(|theirs| theirs == ours),
+            Err(_) => is_same_batch,
         };
-        let path = self.archive.partition_path(&replicas.topic, has.partition);
-        let by_others = lacks && filling::after(&places[1].1).is_none();
-        for (number, header, bytes) in places {
-            let skipped = number.saturating_sub(header.base_offset.0);
-            let mut ours = BatchReader::open(&path, Extent::empty(has.partition), has.bytes)?;
-            ours.skip_to(number)?;
-            let before = ours.passed().records;
-            let (_, in_backup) = ours.next()?.with_context(|| format!("{} ends too early", path.display()))?;
-            // A restore sends a batch with malformed records unchanged.
-            let is_same_batch =
-                skipped == number - before && bytes[BATCH_HEADER_BYTES..] == in_backup[BATCH_HEADER_BYTES..];
-            let is_same = match record(&in_backup, number - before) {
-                Ok(ours) => record(&bytes, skipped).is_ok_and(|theirs| theirs == ours),
-                Err(_) => is_same_batch,
-            };
-            if !is_same {
-                return Ok(Comparison::Differs(format!("has a different record at offset {number}")));
-            }
+        if !is_same {
+            return Ok(Comparison::Differs(format!("has a different record at offset {number}")));
         }
-        Ok(match by_others {
-            true => Comparison::Differs("was written to by another producer before the restore was complete".into()),
-            false => Comparison::Same,
-        })
     }
+    Ok(match by_others {
+        true => Comparison::Differs("was written to by another producer before the restore was complete".into()),
+        false => Comparison::Same,
+    })
 }
 
 /// The first and the last record that exist in a range of offsets.
@@ -298,7 +314,7 @@ impl TopicPlan {
     /// The request that creates the topic.
     pub fn new_topic(&self) -> NewTopic {
         NewTopic {
-            name: self.topic.name.clone(),
+            name: self.name.clone(),
             partitions: self.topic.partitions.len() as u32,
             replicas: self.replicas,
             config: self.restore_settings(),
@@ -316,7 +332,7 @@ fn explain_original(topic: &TopicFile, marks: &[PartitionOffsets]) {
     if topic.partitions.iter().zip(marks).any(|(has, marks)| has.records > 0 && has.first_offset < marks.log_start) {
         out::note(format!(
             "topic {name} is the one that was backed up; to recover its trimmed or expired records, restore \
-             into another cluster"
+             into another cluster, or with --topic {name} --as NEW"
         ));
     }
 }

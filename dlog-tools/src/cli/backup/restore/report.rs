@@ -12,12 +12,13 @@ use serde_json::{Value, json};
 /// Says how the restored topics will differ from those in the cluster that was backed up.
 pub fn warn(plans: &[TopicPlan]) {
     let names = |is_meant: fn(&TopicPlan) -> bool| {
-        Vec::from_iter(plans.iter().filter(|plan| is_meant(plan)).map(|plan| plan.topic.name.clone()))
+        Vec::from_iter(plans.iter().filter(|plan| is_meant(plan)).map(|plan| plan.name.clone()))
     };
     let fewer = names(|plan| plan.there.is_none() && plan.replicas < plan.topic.replicas);
     if !fewer.is_empty() {
         out::note(format!(
-            "these topics get fewer replicas than before, because the cluster has too few nodes: {}",
+            "these topics get fewer replicas than before, because the cluster has too few nodes: {}; once more \
+             nodes have joined: dlog topic alter NAME --replicas N",
             selection::list(&fewer)
         ));
     }
@@ -26,7 +27,7 @@ pub fn warn(plans: &[TopicPlan]) {
             out::note(format!(
                 "topic {}: {count} records that were trimmed or had expired come back, because an earlier \
                  backup saved them",
-                plan.topic.name
+                plan.name
             ));
         }
     }
@@ -42,11 +43,9 @@ pub fn warn(plans: &[TopicPlan]) {
 
 pub fn print(args: &RestoreArgs, plans: &[TopicPlan], survey: &Inventory) -> anyhow::Result<()> {
     if args.output.is_json() {
-        let batches = survey.damaged.iter().map(|damage| damage_json(&damage.path, damage.intact, &damage.why));
-        let files = survey.bad_files.iter().map(|file| damage_json(&file.path, Extent::default(), &file.why));
         return out::json(&json!({
             "topics": Value::from_iter(plans.iter().map(topic_json)), "left_out": survey.left_out,
-            "damaged": Value::from_iter(batches.chain(files)), "dry_run": args.dry_run,
+            "damaged": damaged_json(survey), "dry_run": args.dry_run,
         }));
     }
     if args.dry_run {
@@ -56,7 +55,7 @@ pub fn print(args: &RestoreArgs, plans: &[TopicPlan], survey: &Inventory) -> any
                 0 => plan.action().to_owned(),
                 count => format!("{}, add {count} partitions", plan.action()),
             };
-            vec![plan.topic.name.clone(), records, units::show_bytes(plan.topic.bytes()), missing, action]
+            vec![plan.name.clone(), records, units::show_bytes(plan.topic.bytes()), missing, action]
         };
         table::print(&["TOPIC", "RECORDS", "BYTES", "MISSING", "ACTION"], &Vec::from_iter(plans.iter().map(row)))?;
         out::note("nothing was changed");
@@ -72,10 +71,23 @@ pub fn print(args: &RestoreArgs, plans: &[TopicPlan], survey: &Inventory) -> any
 
 fn topic_json(plan: &TopicPlan) -> Value {
     json!({
-        "name": plan.topic.name, "partitions": plan.topic.partitions.len(), "replicas": plan.replicas,
+        "name": plan.name, "partitions": plan.topic.partitions.len(), "replicas": plan.replicas,
         "records": plan.topic.records(), "missing": plan.missing_records(), "action": plan.action(),
         "new_partitions": plan.new_partitions, "deleted_records": plan.deleted_records,
+        "name_in_backup": plan.topic.name,
     })
+}
+
+/// Names each damaged or missing file on standard error.
+pub fn print_damage(survey: &Inventory) {
+    survey.damaged.iter().for_each(|damage| out::note(format!("error: {damage}")));
+    survey.bad_files.iter().for_each(|file| out::note(format!("error: {file}")));
+}
+
+pub fn damaged_json(survey: &Inventory) -> Value {
+    let batches = survey.damaged.iter().map(|damage| damage_json(&damage.path, damage.intact, &damage.why));
+    let files = survey.bad_files.iter().map(|file| damage_json(&file.path, Extent::default(), &file.why));
+    batches.chain(files).collect()
 }
 
 fn damage_json(path: &str, intact: Extent, why: &str) -> Value {

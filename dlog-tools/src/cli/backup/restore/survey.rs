@@ -2,12 +2,13 @@
 
 use super::packing::Repacker;
 use crate::cli::backup::archive::batches::{BatchReader, Damage, Extent};
-use crate::cli::backup::archive::groups::GroupFile;
+use crate::cli::backup::archive::groups::{CommittedOffset, GroupFile};
 use crate::cli::backup::archive::users::UserFile;
 use crate::cli::backup::archive::{Archive, BadFile, TopicFile};
 use crate::cli::backup::meter::Meter;
 use crate::cli::backup::selection;
 use dlog_core::TopicName;
+use std::collections::BTreeMap;
 use std::path::Path;
 
 /// What a backup has for a restore, except the records.
@@ -66,10 +67,13 @@ impl Inventory {
 
     /// Version 0.2 left added partitions out of a backup. A committed offset can reveal that.
     fn find_missing_partitions(&mut self, archive: &Archive) {
-        let positions = self.groups.iter().flat_map(|group| &group.positions);
+        let mut by_topic = BTreeMap::<&str, Vec<&CommittedOffset>>::new();
+        for at in self.groups.iter().flat_map(|group| &group.positions) {
+            by_topic.entry(&at.topic).or_default().push(at);
+        }
         for topic in &self.topics {
-            let beyond =
-                positions.clone().find(|at| at.is_in(topic) && at.partition as usize >= topic.partitions.len());
+            let mut positions = by_topic.get(topic.name.as_str()).into_iter().flatten();
+            let beyond = positions.find(|at| at.is_in(topic) && at.partition as usize >= topic.partitions.len());
             if let Some(at) = beyond {
                 let why = format!("it lacks partition {}, which a group has read; back up again", at.partition);
                 self.bad_files.push(BadFile::new(&archive.topic_path(&topic.name), why));

@@ -16,7 +16,7 @@ const LOCAL_BYTES_MEANWHILE: &str = "64MiB";
 /// Sets what the backup has of [`SETTINGS`]. Returns their values for the end of the restore; none
 /// if they were refused.
 pub async fn enable(client: &Client, plan: &TopicPlan, dry_run: bool) -> Result<BTreeMap<String, String>, Error> {
-    let (admin, name) = (client.admin(), &plan.topic.name);
+    let (admin, name) = (client.admin(), &plan.name);
     let mut own = plan.topic.own_settings();
     own.retain(|key, _| SETTINGS.contains(&key.as_str()));
     if own.is_empty() || plan.is_done() {
