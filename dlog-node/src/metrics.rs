@@ -14,19 +14,24 @@ pub mod recent;
 pub mod render;
 pub mod tier;
 
+use crate::base::clock::wall_clock;
 use crate::metrics::connections::ConnectionStats;
 use dlog_core::error::ErrorCode;
 use dlog_protocol::Acks;
+use dlog_protocol::v1::RecentStall;
 use dlog_shard::Work;
 use histogram::Histogram;
 use kafka::KafkaStats;
 use recent::Recent;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, VecDeque};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
 use tier::TierStats;
 use tokio::sync::Semaphore;
+
+/// How many of its last stalls a node remembers.
+const RECENT_STALLS_MAX: usize = 100;
 
 /// A number that only grows.
 #[derive(Debug, Default)]
@@ -132,6 +137,7 @@ pub struct Metrics {
     errors: Vec<Count>,
     /// A lock costs nothing here: a shard stalls at most ten times a second.
     stalls: Mutex<BTreeMap<Stall, u64>>,
+    recent_stalls: Mutex<VecDeque<RecentStall>>,
 }
 
 impl Default for Metrics {
@@ -170,6 +176,7 @@ impl Metrics {
             consumers: OnceLock::new(),
             // One series is always there, so that a query finds the metric.
             stalls: Mutex::new([(Stall { cause: Work::JournalSync.name(), beside: "nothing" }, 0)].into()),
+            recent_stalls: Mutex::default(),
             errors: ErrorCode::ALL.iter().map(|_| Count::default()).collect(),
         }
     }
@@ -193,8 +200,24 @@ impl Metrics {
         &self.ack[ACKS.iter().position(|(known, _)| *known == acks).unwrap_or(0)]
     }
 
-    pub fn stalled(&self, stall: Stall) {
+    /// Counts and remembers a stall that has just ended.
+    pub fn stalled(&self, stall: Stall, took: Duration) {
         *self.stalls.lock().expect("no holder panics").entry(stall).or_default() += 1;
+        let mut recent = self.recent_stalls.lock().expect("no holder panics");
+        if recent.len() == RECENT_STALLS_MAX {
+            recent.pop_front();
+        }
+        recent.push_back(RecentStall {
+            ended_at_ms: wall_clock().0,
+            duration_ms: took.as_millis() as u64,
+            cause: stall.cause.to_owned(),
+            beside: stall.beside.to_owned(),
+        });
+    }
+
+    /// The last stalls, oldest first.
+    pub fn recent_stalls(&self) -> Vec<RecentStall> {
+        self.recent_stalls.lock().expect("no holder panics").iter().cloned().collect()
     }
 
     /// How many stalls of each kind there were.

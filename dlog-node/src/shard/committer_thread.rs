@@ -97,8 +97,8 @@ impl CommitterPort for Port {
                 channels.inbox.received().release(received);
                 if synced {
                     channels.metrics.append.observe_duration(channels.clock.now().since(since));
-                    if let Some(stall) = channels.stalls.finished(since) {
-                        channels.metrics.stalled(stall);
+                    if let Some((stall, took)) = channels.stalls.finished(since) {
+                        channels.metrics.stalled(stall, took);
                     }
                 }
             }

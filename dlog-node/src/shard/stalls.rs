@@ -74,8 +74,8 @@ impl StallWatch {
     }
 
     /// Notes that the last group has writes that were queued at `since`. Logs and returns their
-    /// stall, once for each group.
-    pub fn finished(&mut self, since: MonotonicTime) -> Option<Stall> {
+    /// stall with its length, once for each group.
+    pub fn finished(&mut self, since: MonotonicTime) -> Option<(Stall, Duration)> {
         let now = self.committed[0];
         let from = since.max(std::mem::replace(&mut self.committed[1], now));
         let took = now.since(from);
@@ -91,7 +91,7 @@ impl StallWatch {
         } else {
             tracing::debug!(%cause, %beside, ms, "writes paused");
         }
-        (took >= STALL).then_some(Stall { cause, beside })
+        (took >= STALL).then_some((Stall { cause, beside }, took))
     }
 }
 
@@ -111,7 +111,8 @@ mod tests {
         watch.committer.set(Some(Work::JournalSync), at(1180));
         watch.flusher.set(Some(Work::Deletion), at(1050));
         watch.committed(at(1200));
-        assert_eq!(watch.finished(at(1000)), Some(Stall { cause: "ballast", beside: "deletion" }));
+        let stall = Stall { cause: "ballast", beside: "deletion" };
+        assert_eq!(watch.finished(at(1000)), Some((stall, Duration::from_millis(200))));
         assert_eq!(watch.finished(at(1001)), None, "the same group");
     }
 
@@ -128,6 +129,7 @@ mod tests {
         let mut watch = StallWatch::default();
         watch.committer.set(Some(Work::JournalSync), at(198));
         watch.committed(at(200));
-        assert_eq!(watch.finished(at(0)), Some(Stall { cause: "processor", beside: "nothing" }));
+        let stall = Stall { cause: "processor", beside: "nothing" };
+        assert_eq!(watch.finished(at(0)), Some((stall, Duration::from_millis(200))));
     }
 }

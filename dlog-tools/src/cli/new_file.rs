@@ -1,4 +1,4 @@
-//! [`NewFile`]: writes a key or login file atomically.
+//! [`NewFile`]: writes a file, such as a key or a login, atomically.
 
 use anyhow::Context;
 use std::fs::OpenOptions;
@@ -13,11 +13,11 @@ pub struct NewFile {
 }
 
 impl NewFile {
-    /// Writes the text. Only its owner can read a secret file.
+    /// Writes the content. Only its owner can read a secret file.
     ///
     /// # Errors
     /// If the directory can't be written.
-    pub fn write(path: &Path, text: &str, is_secret: bool) -> anyhow::Result<NewFile> {
+    pub fn write(path: &Path, content: impl AsRef<[u8]>, is_secret: bool) -> anyhow::Result<NewFile> {
         let new = NewFile {
             draft: path.with_added_extension(format!("{:x}", crate::cli::runtime::random().u64(..))),
             path: path.to_owned(),
@@ -27,7 +27,7 @@ impl NewFile {
             .create_new(true)
             .mode(if is_secret { 0o600 } else { 0o644 })
             .open(&new.draft);
-        let written = file.and_then(|mut file| file.write_all(text.as_bytes()).and_then(|()| file.sync_all()));
+        let written = file.and_then(|mut file| file.write_all(content.as_ref()).and_then(|()| file.sync_all()));
         written.with_context(|| format!("can't write {}", path.display())).map(|()| new)
     }
 

@@ -67,6 +67,9 @@ fn warns_of_a_slow_disk() {
         cluster.nodes[0].stderr().contains("writes stalled cause=journal_sync").then_some(())
     });
     drop(tracer);
+    let bundle = turn.dir().join("bundle.tar.gz");
+    cluster.dlog(["cluster", "bundle"]).args([&bundle]).ok();
+    assert!(crate::bundle::unpack(&bundle)["stalls/n1.json"].contains(r#""cause": "journal_sync""#));
     producing.finish(Duration::from_secs(120)).assert_all_acked(4_000);
     cluster.finish();
 }
