@@ -95,6 +95,9 @@ fn all_protocols_fill_a_topic_over_a_leaders_death() {
     let full = partition(&cluster);
     let uncounted = number(&full["bytes"]) - number(&full["held_bytes"]);
     assert!(uncounted < 1024, "only the segments' headers and the first entries don't count: {full}");
+    let described = run(&cluster, &format!("topic describe {TOPIC}")).expect_code(0);
+    let percent = number(&full["held_bytes"]) * 100 / BOUND;
+    assert!(described.text().ends_with(&format!(" {percent} %\n")), "{described}");
 
     writers.web.sequence -= 1;
     let (value, offset) = writers.web.write().remove(0);

@@ -2,6 +2,7 @@
 
 use crate::api::lookup;
 use crate::auth::{Caller, Operation};
+use crate::cluster::health_issues::fullness::Fullness;
 use crate::cluster::{report, snapshots};
 use crate::state::context::NodeContext;
 use crate::state::view::ClusterView;
@@ -123,6 +124,7 @@ fn partition(catalogue: &Catalogue, info: &PartitionInfo, view: &ClusterView) ->
     let name = |replica: ReplicaId| catalogue.node_name(replica.node());
     let leader = view.leader(info.log);
     let best = view.best(info.log);
+    let held_bytes = leader.and_then(|replica| replica.held_bytes);
     PartitionDescription {
         partition: info.index.0,
         leader: leader.map(|replica| name(ReplicaId(replica.replica))),
@@ -132,7 +134,8 @@ fn partition(catalogue: &Catalogue, info: &PartitionInfo, view: &ClusterView) ->
         high_watermark: best.map_or(0, |replica| replica.high_watermark),
         term: leader.map_or_else(|| view.term(info.log), |replica| replica.term),
         bytes: best.map_or(0, |replica| replica.bytes),
-        held_bytes: leader.and_then(|replica| replica.held_bytes),
+        held_bytes,
+        held_percent: Fullness::of(catalogue, info.log, held_bytes).map(|fullness| fullness.percent()),
         compaction: report::compacts(catalogue, info.log)
             .then(|| best.and_then(|replica| replica.compaction.clone()).unwrap_or_default()),
         moving: (!info.is_confirmed()).then(|| moving(catalogue, info, view)),

@@ -4,6 +4,7 @@ use crate::state::context::NodeContext;
 use dlog_consensus::Status;
 use dlog_core::{LogId, units};
 use dlog_protocol::v1::NodeTrouble;
+use dlog_replication::Catalogue;
 use dlog_replication::health::REASONS_PER_CODE_MAX;
 use std::cmp::Reverse;
 
@@ -19,6 +20,13 @@ pub struct Fullness {
 }
 
 impl Fullness {
+    /// `None` if the bytes aren't known, or the log has no bound.
+    pub fn of(catalogue: &Catalogue, log: LogId, held: Option<u64>) -> Option<Fullness> {
+        let held = held?;
+        let topic = catalogue.topic(catalogue.partition_of_log(log)?.topic)?;
+        Some(Fullness { log, held, bound: topic.settings.bound_bytes()? })
+    }
+
     /// Rounded down, so 100 means full.
     pub fn percent(&self) -> u64 {
         self.held.saturating_mul(100) / self.bound
@@ -28,11 +36,7 @@ impl Fullness {
 /// The partitions with a bound that are led here.
 pub fn bounded_here(context: &NodeContext) -> Vec<Fullness> {
     let catalogue = context.catalogue();
-    let of = |status: &Status| {
-        let held = status.held_bytes?;
-        let topic = catalogue.topic(catalogue.partition_of_log(status.log)?.topic)?;
-        Some(Fullness { log: status.log, held, bound: topic.settings.bound_bytes()? })
-    };
+    let of = |status: &Status| Fullness::of(&catalogue, status.log, status.held_bytes);
     let statuses = context.shards.iter().map(|shard| shard.status.lock().expect("no holder panics"));
     statuses.flat_map(|statuses| Vec::from_iter(statuses.values().filter_map(of))).collect()
 }

@@ -9,9 +9,6 @@ use serde_json::Value;
 use std::collections::BTreeMap;
 use utoipa::ToSchema;
 
-/// A smaller `retention.bytes` acts as this.
-const BOUND_BYTES_MIN: u64 = 1 << 10;
-
 #[derive(Serialize, ToSchema)]
 #[schema(as = TopicSummary)]
 pub struct TopicSummaryJson<'a> {
@@ -250,10 +247,8 @@ pub fn describe_text(topic: &TopicDescription) -> String {
 
 /// How full the partitions of a topic with `retention.discard=new` are.
 fn held_rows(topic: &TopicDescription) -> Vec<Vec<String>> {
-    let bound = topic.config.get("retention.bytes").and_then(|bytes| bytes.parse::<u64>().ok());
     let row = |partition: &PartitionDescription| {
-        let held = partition.held_bytes?;
-        let percent = held.saturating_mul(100) / bound?.max(BOUND_BYTES_MIN);
+        let (held, percent) = (partition.held_bytes?, partition.held_percent?);
         Some(vec![partition.partition.to_string(), units::show_bytes(held), format!("{percent} %")])
     };
     topic.partitions.iter().filter_map(row).collect()
