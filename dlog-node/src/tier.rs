@@ -18,6 +18,10 @@ pub use parts::{Batches, Place};
 use remote::Remote;
 use std::fmt::Display;
 use std::sync::Arc;
+use tokio::sync::Semaphore;
+
+/// So many reads that no client has asked for run at once. More would crowd readers out of the cache.
+const BACKGROUND_READS: usize = 8;
 
 /// The store of a node, if it has one.
 #[derive(Default)]
@@ -28,7 +32,8 @@ impl Tier {
     pub fn start(config: &NodeConfig, cluster: ClusterId, metrics: &Arc<Metrics>) -> anyhow::Result<Tier> {
         let Some(config) = &config.tier else { return Ok(Tier(None)) };
         let remote = Remote::start(config, cluster, Arc::clone(metrics))?;
-        Ok(Tier(Some(Arc::new(Parts { remote, cluster, cache: Cache::new(config.cache_bytes) }))))
+        let (cache, background) = (Cache::new(config.cache_bytes), Semaphore::new(BACKGROUND_READS));
+        Ok(Tier(Some(Arc::new(Parts { remote, cluster, cache, background }))))
     }
 
     pub fn remote(&self) -> Option<&Arc<Remote>> {

@@ -7,26 +7,41 @@ use dlog_core::{LogId, NodeId, Offset};
 use dlog_protocol::v1::{LogPlace, UnreadRecords};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
+use std::time::Duration;
 use tokio::task::JoinSet;
+use tokio::time::Instant;
+
+/// The longest wait for the object store. The node that asks gives up after [`REPORT_TIMEOUT`].
+const STORE_WAIT: Duration = Duration::from_millis(300);
 
 /// A log, and the next offset to read.
 pub type Place = (LogId, Offset);
 
 /// Reports the unread records after each place whose log this node leads.
 pub async fn here(context: &NodeContext, places: Vec<LogPlace>) -> Vec<UnreadRecords> {
-    let led = |place: LogPlace| Some((context.leading_replica(LogId(place.log)).ok()?.0, place));
-    let led: Vec<_> = places.into_iter().filter_map(led).collect();
-    let read = move || led.into_iter().map(|(handle, place)| behind(&handle, place)).collect();
+    let deadline = Instant::now() + STORE_WAIT;
+    let start = |place: LogPlace| {
+        let (handle, _) = context.leading_replica(LogId(place.log)).ok()?;
+        let passed = handle.pass_hidden_tiered(Offset(place.offset).max(handle.log_start()), deadline);
+        Some((handle, place, passed))
+    };
+    let started: Vec<_> = places.into_iter().filter_map(start).collect();
+    let mut led = Vec::new();
+    for (handle, place, passed) in started {
+        led.push((handle, place, passed.await));
+    }
+    let read = move || led.into_iter().map(|(handle, place, passed)| behind(&handle, place, passed)).collect();
     // Reading the time stamps from disk would block the runtime.
     tokio::task::spawn_blocking(read).await.unwrap_or_default()
 }
 
-fn behind(handle: &ReplicaHandle, place: LogPlace) -> UnreadRecords {
+/// Between the place and `passed`, all offsets are known to be hidden.
+fn behind(handle: &ReplicaHandle, place: LogPlace, passed: Offset) -> UnreadRecords {
     let (log_start, high_watermark) = (handle.log_start(), handle.progress().high_watermark);
     let next = Offset(place.offset).max(log_start);
     // Markers and aborted records behind the first unread record count, since it would take too
     // long to find them.
-    let (first, since) = handle.blocking_first_visible(next..high_watermark);
+    let (first, since) = handle.blocking_first_visible(next.max(passed)..high_watermark);
     let offsets = high_watermark.0.saturating_sub(next.0);
     // If the records can't be counted, every offset counts, so that lag is never too low.
     let records = if offsets > 0 { handle.blocking_count_records(first..high_watermark) } else { None };

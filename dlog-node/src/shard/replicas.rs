@@ -5,6 +5,7 @@ pub mod by_time;
 pub mod compaction;
 pub mod reads;
 pub mod tiered;
+mod tiered_lag;
 mod transactions;
 pub mod visible;
 

@@ -11,6 +11,7 @@ use dlog_tier::{Chain, Listing, ObjectName, keys};
 use std::ops::Range;
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
+use tokio::sync::SemaphorePermit;
 use tokio::time::Instant;
 
 /// For so long, readers of a gap get the error without new requests.
@@ -118,6 +119,11 @@ impl LogObjects {
             }
         }
         Err(self.note_damage(tiered, offset))
+    }
+
+    /// Waits for the turn of a read that no client has asked for. `None` if the node has no store.
+    pub async fn background_turn(&self) -> Option<SemaphorePermit<'_>> {
+        self.tier.parts().ok()?.background.acquire().await.ok()
     }
 
     /// The chain as far as it is listed.

@@ -12,6 +12,7 @@ use dlog_tier::{Block, Chain, Object, ObjectError, ObjectName, StoreError, Summa
 use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
+use tokio::sync::Semaphore;
 
 /// The first request for a summary. It has all of it, unless there are many aborts.
 const SUMMARY_BYTES: u64 = 4 * KIB as u64;
@@ -108,6 +109,8 @@ pub(super) struct Parts {
     pub remote: Arc<Remote>,
     pub cluster: ClusterId,
     pub cache: Cache<Key, Result<Part, FetchError>>,
+    /// The turns of reads that no client has asked for.
+    pub background: Semaphore,
 }
 
 impl Parts {

@@ -2,6 +2,7 @@
 
 use super::ReplicaHandle;
 use super::reads::LogRead;
+use super::tiered_lag::Searches;
 use crate::tier::objects::{ANY_TIME, Damage, Found, LogObjects, Tiered};
 use crate::tier::{Batches, Flight, Place, Tier};
 use bytes::Bytes;
@@ -57,6 +58,7 @@ pub(crate) struct Tiering {
     /// By the offset that was asked for.
     fetches: Mutex<BTreeMap<Offset, Fetching>>,
     keeping: Mutex<Keeping>,
+    pub(super) searches: Mutex<Searches>,
 }
 
 /// What the replica's keeper has told.
@@ -71,7 +73,12 @@ pub(crate) struct Keeping {
 
 impl Tiering {
     pub fn new(tier: Arc<Tier>, log: LogId) -> Tiering {
-        Tiering { objects: LogObjects::new(tier, log), fetches: Mutex::default(), keeping: Mutex::default() }
+        Tiering {
+            objects: LogObjects::new(tier, log),
+            fetches: Mutex::default(),
+            keeping: Mutex::default(),
+            searches: Mutex::default(),
+        }
     }
 
     pub fn keeping(&self) -> MutexGuard<'_, Keeping> {

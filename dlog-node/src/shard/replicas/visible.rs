@@ -16,11 +16,11 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 /// The bytes of one read of a search.
-const STEP_BYTES: usize = 256 * KIB;
+pub(super) const STEP_BYTES: usize = 256 * KIB;
 /// The most records of one step backwards. This bounds the list of their offsets.
 const STEP_RECORDS_MAX: u64 = 1 << 16;
 /// The most hidden bytes that a measurement of lag passes. The rest counts as lag.
-const LAG_BYTES_MAX: usize = 8 * MIB;
+pub(super) const LAG_BYTES_MAX: usize = 8 * MIB;
 /// The pause before a read is repeated whose batches weren't in their segment yet.
 const REREAD_AFTER: Duration = Duration::from_millis(2);
 
@@ -144,7 +144,7 @@ impl ReplicaHandle {
 
     /// Reads the first batches of a range. Returns the offsets that the reader gets of them, and the
     /// offset after them, which is above the range's start.
-    async fn read_visible(
+    pub(super) async fn read_visible(
         &self,
         range: Range<Offset>,
         isolation: Isolation,
@@ -171,7 +171,8 @@ impl ReplicaHandle {
 
     /// Passes the hidden offsets at the start of a range, as far as that is cheap. Returns the next
     /// offset, and the greatest timestamp of the batch there. It blocks, so that the lag in
-    /// thousands of partitions can be measured with one change of thread.
+    /// thousands of partitions can be measured with one change of thread. It doesn't read the
+    /// object store: [`ReplicaHandle::pass_hidden_tiered`] does.
     pub(crate) fn blocking_first_visible(&self, range: Range<Offset>) -> (Offset, Option<TimestampMs>) {
         if (self.log_start()..self.local_start()).contains(&range.start) {
             return (range.start, self.tiering.objects.time_near(self.tiered(), range.start));

@@ -135,16 +135,14 @@ pub fn lag(life: &mut Life) {
     for group in GROUPS {
         let reads = |topic: &&Topic| topic.partitions.iter().any(|partition| partition.committed.contains_key(group));
         let topics = life.topics.values().filter(reads);
-        let partitions = Vec::from_iter(topics.flat_map(|topic| topic.partitions.iter().map(move |one| (topic, one))));
+        let partitions = Vec::from_iter(topics.flat_map(|topic| &topic.partitions));
         if !partitions.is_empty() {
             let (mut least, mut hidden) = (0, 0);
-            for (topic, partition) in partitions {
+            for partition in partitions {
                 let unread = partition.from(partition.next_of(group));
                 least += unread.len() as u64;
-                // Markers and aborted records count if they are behind an unread record. In the
-                // store they all do, since it isn't read for this.
-                let first = topic.tiering.map(|_| partition.next_of(group)).or(unread.first().map(|row| row.offset));
-                hidden += first.map_or(0, |first| partition.hidden.range(first..).count() as u64);
+                // Markers and aborted records count if they are behind an unread record.
+                hidden += unread.first().map_or(0, |first| partition.hidden.range(first.offset..).count() as u64);
             }
             let wanted = least..=least + hidden;
             // The figures come from the nodes' reports, which may be a moment old.

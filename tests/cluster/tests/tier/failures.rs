@@ -1,9 +1,11 @@
 //! A store that is damaged or away: readers get errors and never a jump, and all heals by itself.
 
 use super::TOPIC;
+use super::reading::{EACH, TRANSACTIONS, write_transactions};
+use crate::gaps::run;
 use crate::tier;
 use dlog_cluster_tests::flights::{ROW_FORMAT, parse_rows};
-use dlog_cluster_tests::{Cluster, Input, Turn};
+use dlog_cluster_tests::{Cluster, Input, Turn, wait};
 use std::fs;
 
 /// A read from this offset must end with this error. Returns the offsets that came before it.
@@ -12,6 +14,12 @@ fn read_fails(cluster: &Cluster, from: u64, code: &str) -> Vec<u64> {
     let read = cluster.dlog(["consume", TOPIC, "-p", "0", "--from", &from.to_string(), "--format", ROW_FORMAT]);
     let ran = read.args(["--timeout", "3s"]).run().expect_code(1).expect_says(&[code]);
     parse_rows(&ran.stdout).iter().map(|row| row.offset).collect()
+}
+
+/// The lag of each group, by name.
+fn lags(cluster: &Cluster) -> Vec<Option<u64>> {
+    let groups = run(cluster, "group list -o json").json();
+    groups.as_array().expect("a list").iter().map(|group| group["lag"].as_u64()).collect()
 }
 
 #[test]
@@ -77,5 +85,31 @@ fn without_its_mount_only_old_reads_fail_and_uploads_catch_up_later() {
     tier::wait_status(&cluster, TOPIC, "uploads catch up", |status| status.local_start > 2_000);
     cluster.wait_healthy();
     input.assert_exact("with the mount back", &cluster.consume(TOPIC, None));
+    cluster.finish();
+}
+
+#[test]
+fn lag_skips_what_is_hidden_in_the_store_and_is_an_upper_bound_without_it() {
+    let turn = Turn::take("tier-lag");
+    let (cluster, folder) = tier::start(&turn);
+    // The first and the last of three transactions are aborted.
+    write_transactions(&cluster);
+    let (second_marker, end) = (2 * EACH + 1, 3 * (EACH + 1));
+    tier::wait_status(&cluster, TRANSACTIONS, "two markers are only in the store", |status| {
+        status.local_start > second_marker
+    });
+
+    folder.unmount();
+    for (group, offset) in [("at-the-start", 0), ("has-read-all", second_marker)] {
+        run(&cluster, &format!("group seek {group} --topic {TRANSACTIONS} --to {offset}"));
+    }
+    assert_eq!(lags(&cluster), [Some(end), Some(end - second_marker)]);
+
+    folder.mount();
+    let exact = [Some(end - (EACH + 1)), Some(0)];
+    wait::until_ok("the lags begin at a record", wait::LONG, || {
+        let lags = lags(&cluster);
+        (lags == exact).then_some(()).ok_or_else(|| format!("{lags:?}"))
+    });
     cluster.finish();
 }

@@ -9,7 +9,9 @@ use dlog_client::{Record, TimestampMs};
 use dlog_cluster_tests::http::Http;
 use dlog_cluster_tests::{Cluster, Input, Node, Turn, wait};
 
-const TRANSACTIONS: &str = "transactions";
+pub const TRANSACTIONS: &str = "transactions";
+/// The records of each transaction.
+pub const EACH: u64 = 40;
 
 #[test]
 fn old_records_leave_the_disks_and_every_reader_gets_them() {
@@ -78,8 +80,7 @@ fn assert_seeks_are_exact(cluster: &Cluster, input: &Input, local_start: usize) 
 
 /// Each transaction fills several segments, so markers are in later objects than their records,
 /// and the last one is on the disk. Returns the offsets of the committed records.
-fn write_transactions(cluster: &Cluster) -> Vec<u64> {
-    const EACH: u64 = 40;
+pub fn write_transactions(cluster: &Cluster) -> Vec<u64> {
     tier::create_topic(cluster, TRANSACTIONS, 1, &[]);
     let (mut writer, mut committed) = (Writer::new(cluster, "writer"), Vec::new());
     for (number, commits) in (0..).zip([false, true, false]) {
