@@ -10,7 +10,7 @@
 #   scripts/setup.sh --faults    what the tests that break networks, disks and clocks need instead
 #   scripts/setup.sh --java      what the tests with Java's clients need instead (a JDK and Maven)
 #   scripts/setup.sh --debootstrap  what making a bare Debian needs instead
-#   scripts/setup.sh --ci        all that .ci/run needs beside a build, a Docker engine included
+#   scripts/setup.sh --ci        all that .ci/run needs beside a build, a Docker engine and nginx included
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
@@ -91,6 +91,7 @@ look_for() {
         for part in python browser package faults java debootstrap; do look_for $part; done
         need rsync rsync
         need openssl openssl
+        [ -x /usr/sbin/nginx ] || need nginx nginx-light
         need promtool prometheus
         need systemd-analyze systemd
         timeout 20 docker info >/dev/null 2>&1 || need dockerd docker.io
@@ -116,7 +117,28 @@ install_with_apt() {
     fi
     say "$reason needs ${missing[*]}: installing with ${as_root[*]:+sudo }apt-get"
     "${as_root[@]}" apt-get update -qq >&2
-    "${as_root[@]}" env DEBIAN_FRONTEND=noninteractive apt-get install -y -qq --no-install-recommends "${missing[@]}" >&2
+    local package others=()
+    for package in "${missing[@]}"; do
+        if [ "$package" = nginx-light ]; then (install_nginx); else others+=("$package"); fi
+    done
+    [ ${#others[@]} -eq 0 ] || apt_install "${others[@]}"
+}
+
+apt_install() {
+    "${as_root[@]}" env DEBIAN_FRONTEND=noninteractive apt-get install -y -qq --no-install-recommends "$@" >&2
+}
+
+# The tests start their own nginx, so the package's service must take port 80 neither now nor after a reboot. A machine that has a
+# policy for starting services keeps it. Call this in a subshell, for the trap.
+install_nginx() {
+    local policy=/usr/sbin/policy-rc.d
+    if [ ! -e $policy ]; then
+        # shellcheck disable=SC2064
+        trap "${as_root[*]} rm -f $policy" EXIT
+        printf '#!/bin/sh\nexit 101\n' | "${as_root[@]}" install -m 755 /dev/stdin $policy
+    fi
+    apt_install nginx-light
+    "${as_root[@]}" update-rc.d nginx disable >&2
 }
 
 purpose=${1:---build}

@@ -33,8 +33,9 @@ class Browser:
         self.base = f"http://127.0.0.1:{port}"
         self.wait(lambda: self.ask("GET", "/status")["ready"], "the driver is ready")
         arguments = ["--headless=new", "--no-sandbox", "--disable-gpu", "--window-size=1280,900"]
-        # One foreign name leads to this machine, as after DNS rebinding, and no other leads anywhere.
-        arguments += ["--host-resolver-rules=MAP evil.example 127.0.0.1, MAP * ~NOTFOUND, EXCLUDE 127.0.0.1"]
+        # Two foreign names lead to this machine, as after DNS rebinding, and no other leads anywhere.
+        foreign = "MAP evil.example 127.0.0.1, MAP neighbour 127.0.0.1"
+        arguments += [f"--host-resolver-rules={foreign}, MAP * ~NOTFOUND, EXCLUDE 127.0.0.1"]
         arguments += ["--no-proxy-server", "--hide-scrollbars"]
         options = {"goog:chromeOptions": {"args": arguments}, "goog:loggingPrefs": {"browser": "ALL"}}
         wanted = {"capabilities": {"alwaysMatch": {**options, "acceptInsecureCerts": True}}}
