@@ -60,7 +60,7 @@ cp deploy/debian/copyright "$deb/usr/share/doc/dlog/"
 cp deploy/debian/needrestart.conf "$deb/etc/needrestart/conf.d/dlog.conf"
 cp deploy/debian/lintian-overrides "$deb/usr/share/lintian/overrides/dlog"
 # A user of its own that stays, not one for each start: it owns the data for `dlog verify` too.
-sed -i -e 's|/usr/local/bin/dlog|/usr/bin/dlog|' -e 's|^DynamicUser=yes$|User=dlog|' \
+sed -i -e 's|/usr/local/bin/dlog|/usr/bin/dlog|' -e 's|^DynamicUser=yes$|User=dlog|' -e '/^# With a dynamic user/d' \
     "$deb/usr/lib/systemd/system/dlog.service"
 
 # Debian writes a version that comes before another with a tilde.

@@ -8,7 +8,7 @@
 {{ include "dlog.name" . }}-nodes
 {{- end -}}
 
-{{/* The domain of the pods. A node can't change its peer address, so this must never change. */}}
+{{/* The domain of the pods. It is part of the peer addresses and of the certificates. */}}
 {{- define "dlog.domain" -}}
 {{ include "dlog.headlessService" . }}.{{ .Release.Namespace }}.svc
 {{- end -}}
