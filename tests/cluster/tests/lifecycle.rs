@@ -11,6 +11,7 @@
 //! | `DLOG_LIFECYCLE_ROUNDS` | the length of its lives, in rounds of all operations |
 //! | `DLOG_LIFECYCLE_WITHOUT` | names of operations and readers to leave out, with commas between |
 
+mod addresses;
 mod backup;
 mod compaction;
 mod encryption;
@@ -24,7 +25,9 @@ mod model;
 mod nodes;
 mod producers;
 mod readers;
+mod replicas;
 mod settings;
+mod survivor;
 mod tiering;
 mod topics;
 mod transactions;
@@ -69,6 +72,10 @@ const OPERATIONS: &[(&str, usize, Action)] = &[
     ("seek", 1, groups::seek),
     ("move-replicas", 1, nodes::move_replicas),
     ("move-leader", 1, nodes::move_leader),
+    ("replicas-up-down", 1, replicas::raise_and_lower),
+    ("new-address", 1, addresses::move_one),
+    ("new-addresses", 1, addresses::move_all),
+    ("lose-majority", 1, survivor::lose_the_majority),
     ("restart", 1, nodes::restart),
     ("kill", 1, nodes::kill),
     ("kill-all", 1, nodes::kill_all),

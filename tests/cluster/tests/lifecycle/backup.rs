@@ -8,6 +8,10 @@ use super::model::{Partition, Row, Topic, assert_rows};
 use super::readers::{assert_described, rows_of};
 use dlog_cluster_tests::Cluster;
 use std::collections::BTreeMap;
+use std::path::Path;
+
+/// The name that `--as` gives a topic.
+const RENAMED: &str = "rescued";
 
 #[derive(Default)]
 pub struct Backup {
@@ -59,7 +63,7 @@ pub fn back_up(life: &mut Life) {
 }
 
 /// What was saved stays, even if the cluster has deleted it since.
-fn save(saved: &mut Partition, partition: &Partition) {
+pub fn save(saved: &mut Partition, partition: &Partition) {
     let next = saved.rows.last().map_or(0, |row| row.offset + 1);
     saved.rows.extend(partition.from(next));
     saved.sealed.clone_from(&partition.sealed);
@@ -67,12 +71,18 @@ fn save(saved: &mut Partition, partition: &Partition) {
     saved.committed = partition.committed.iter().map(|(group, offset)| (*group, moved(*offset))).collect();
 }
 
+/// The second cluster, which is started when it is first needed.
+fn second(life: &mut Life) -> &Cluster {
+    life.backup.second.get_or_insert_with(|| start_cluster(&life.dir.join("second"), 1, life.login.is_some(), None).0)
+}
+
 pub fn restore(life: &mut Life) {
-    let Life { backup, dir, login, topics, .. } = life;
-    if backup.is_restored || backup.topics.is_empty() {
+    if life.backup.is_restored || life.backup.topics.is_empty() {
         return;
     }
-    let second = backup.second.get_or_insert_with(|| start_cluster(&dir.join("second"), 1, login.is_some(), None).0);
+    second(life);
+    let Life { backup, dir, topics, .. } = life;
+    let second = backup.second.as_ref().expect("it was started");
     for saved in backup.topics.values() {
         if backup.restored.insert(saved.name, saved.id).is_some_and(|id| id != saved.id) {
             second.dlog(["topic", "delete", saved.name, "--yes"]).ok();
@@ -104,11 +114,31 @@ pub fn restore(life: &mut Life) {
     }
     backup.is_restored = true;
     for topic in Vec::from_iter(life.backup.topics.values().map(as_restored)) {
-        let consume = life.backup.second.as_ref().expect("it was started").dlog(["consume", topic.name]);
+        let consume = self::second(life).dlog(["consume", topic.name]);
         if encryption::compare(life, consume, &topic) > 0 {
             life.saw("decryption after a restore");
         }
     }
+}
+
+/// Restores one topic of a backup under another name, compares it, and deletes it again.
+pub fn restore_renamed(life: &mut Life, folder: &Path, saved: &Topic) {
+    let line = format!("cluster restore --topic {} --as {RENAMED} --timeout 60s", saved.name);
+    life.note(format!("dlog {line}"));
+    let (cluster, renamed) = (second(life), Topic { name: RENAMED, ..as_restored(saved) });
+    cluster.dlog(line.split_whitespace()).args([folder]).ok();
+    assert_described(cluster, &renamed);
+    assert_rows(&line, rows_of(cluster.dlog(["consume", RENAMED])), renamed.rows());
+    for group in GROUPS {
+        let got = committed(cluster, group);
+        for (number, partition) in saved.numbered() {
+            let got = got.get(&(RENAMED.to_owned(), number));
+            assert_eq!(got, partition.committed.get(group), "the offset of {group} in partition {number} after {line}");
+        }
+    }
+    let consume = cluster.dlog(["consume", RENAMED, "--from-topic", saved.name]);
+    encryption::compare(life, consume, &renamed);
+    second(life).dlog(["topic", "delete", RENAMED, "--yes"]).ok();
 }
 
 /// A restore numbers the saved records from 0.

@@ -19,14 +19,16 @@ pub struct Cursor {
     ends: Vec<u64>,
 }
 
-/// Sends a request to some node, again after a 503. `read` reads as much of the answer as is wanted.
+/// Sends a request to some node, again after passing trouble. `read` reads as much of the answer as is wanted.
 fn call(life: &mut Life, request: &str, headers: &str, body: &str, read: fn(&mut Http) -> Reply) -> (Http, Reply) {
     let node = life.some_node();
     wait::until_ok(request, wait::LONG, || {
         let mut http = Http::with_login(&life.cluster().nodes[node], life.user_login().as_ref());
         http.send(request, headers, body);
         let reply = read(&mut http);
-        if reply.status == 503 { Err(String::from_utf8_lossy(&reply.body).into_owned()) } else { Ok((http, reply)) }
+        // An event stream asks for a retry with 200, because browsers give up after a 503.
+        let is_passing = reply.status == 503 || (reply.status == 200 && reply.header("retry-after").is_some());
+        if is_passing { Err(String::from_utf8_lossy(&reply.body).into_owned()) } else { Ok((http, reply)) }
     })
 }
 

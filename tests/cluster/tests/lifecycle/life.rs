@@ -92,8 +92,12 @@ impl Life {
         self.cluster.as_ref().expect("the life isn't over")
     }
 
+    pub fn cluster_mut(&mut self) -> &mut Cluster {
+        self.cluster.as_mut().expect("the life isn't over")
+    }
+
     pub fn nodes(&mut self) -> &mut [Node] {
-        &mut self.cluster.as_mut().expect("the life isn't over").nodes
+        &mut self.cluster_mut().nodes
     }
 
     /// A command of the admin. Its words are separated by spaces.
@@ -142,8 +146,12 @@ impl Life {
             self.note("start what is down");
             self.nodes().iter_mut().filter(|node| !node.is_started()).for_each(Node::start);
             self.nodes().iter_mut().for_each(Node::wait_ready);
-            self.topics.keys().for_each(|name| self.cluster().wait_in_sync(name));
+            self.wait_in_sync();
         }
+    }
+
+    pub fn wait_in_sync(&self) {
+        self.topics.keys().for_each(|name| self.cluster().wait_in_sync(name));
     }
 
     /// Copies of the topics that must work now: with a node down, those with three replicas.

@@ -2,6 +2,7 @@
 
 use super::life::{Life, NODES, USER};
 use super::model::Topic;
+use super::{addresses, replicas, survivor};
 use dlog_cluster_tests::http::Http;
 use dlog_cluster_tests::{Node, binary, wait};
 
@@ -80,15 +81,20 @@ pub fn kill_all(life: &mut Life) {
     life.start_all();
 }
 
-/// From the last release to this build, node by node.
+/// From the last release to this build, node by node. The first one also moves, and outlives the others.
 pub fn upgrade(life: &mut Life) {
     for node in 0..NODES {
         life.note(format!("upgrade n{}", node + 1));
         assert_eq!(life.nodes()[node].terminate(), 0);
         life.nodes()[node].set_binary(&binary::dlog());
         life.start_all();
+        if node == 0 {
+            addresses::move_nodes(life, &[node]);
+            survivor::rescue(life, "n1", life.available(), None);
+        }
     }
     life.cluster().wait_healthy();
+    replicas::assert_refused(life);
     life.step("cluster finish-upgrade".to_owned());
 }
 

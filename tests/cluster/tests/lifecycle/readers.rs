@@ -13,11 +13,14 @@ pub fn rows_of(consume: Verb) -> Vec<Row> {
     consume.args(["--format", "json", "--timeout", "60s"]).ok().json_lines().iter().map(Row::from_json).collect()
 }
 
-/// The topics, their numbers of partitions, and their settings.
+/// The topics, their numbers of partitions and replicas, and their settings.
 pub fn description(life: &mut Life) {
     let listed = life.user("topic list -o json").ok().json();
     let names = Vec::from_iter(listed.as_array().expect("a list").iter().filter_map(|topic| topic["name"].as_str()));
     assert_eq!(names, Vec::from_iter(life.topics.keys().copied()));
+    for (one, topic) in listed.as_array().expect("a list").iter().zip(life.topics.values()) {
+        assert_eq!(one["replicas"], topic.replicas, "{listed}");
+    }
     life.available().iter().for_each(|topic| assert_described(life.cluster(), topic));
 }
 

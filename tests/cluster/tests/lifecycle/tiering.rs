@@ -2,13 +2,14 @@
 
 use super::life::Life;
 use super::model::Topic;
-use super::{Action, encryption, full, nodes, producers, topics};
+use super::{Action, addresses, encryption, full, nodes, producers, replicas, topics};
 use crate::tier::{self, Status};
 use dlog_cluster_tests::wait;
 use serde_json::json;
 
 /// What may happen while the store is away.
-const EVENTS: [Action; 4] = [nodes::kill, nodes::restart, nodes::move_leader, nodes::move_replicas];
+const EVENTS: [Action; 6] =
+    [nodes::kill, nodes::restart, nodes::move_leader, nodes::move_replicas, addresses::move_one, replicas::change];
 /// The exit code of a command that is refused as unsafe.
 const UNSAFE: i32 = 11;
 

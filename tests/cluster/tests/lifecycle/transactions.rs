@@ -7,14 +7,32 @@ use super::life::Life;
 use super::model::{Row, Topic, assert_rows};
 use super::producers::{self, record_of};
 use super::readers::rows_of;
-use super::{Action, nodes, topics};
+use super::{Action, addresses, nodes, replicas, topics};
 use dlog_cluster_tests::wait;
 use dlog_core::{BatchBuilder, Codec, ProducerId};
 
 /// An id that the user owns.
 pub const ID: &str = "app.life";
 /// What may happen while a transaction is open.
-const EVENTS: [Action; 5] = [nodes::kill, nodes::kill_all, nodes::move_leader, nodes::move_replicas, topics::grow];
+const EVENTS: [Action; 7] = [
+    nodes::kill,
+    nodes::kill_all,
+    nodes::move_leader,
+    nodes::move_replicas,
+    topics::grow,
+    addresses::move_all,
+    replicas::change,
+];
+
+/// An open transaction of Kafka's old protocol. It commits the group to where it began in partition 0.
+pub struct Open {
+    /// Its topic, without its records.
+    pub before: Topic,
+    /// By partition.
+    pub rows: Vec<Vec<Row>>,
+    producer: Transactional,
+    group: &'static str,
+}
 
 /// `dlog produce --transaction`, which speaks the new protocol.
 pub fn by_grpc(life: &mut Life) {
@@ -26,8 +44,13 @@ pub fn by_grpc(life: &mut Life) {
     note_markers(life, &topic, &rows, true);
 }
 
-/// Kafka's old protocol, with a group's offset in the transaction.
 pub fn by_kafka(life: &mut Life) {
+    let open = open(life);
+    life.pick(&EVENTS)(life);
+    close(life, open);
+}
+
+pub fn open(life: &mut Life) -> Open {
     life.start_all();
     let (topic, group, codec) = (life.some_topic(), life.pick(&GROUPS), life.pick(&Codec::ALL));
     let (name, rows) = (topic.name, new_rows(life, &topic));
@@ -40,15 +63,17 @@ pub fn by_kafka(life: &mut Life) {
         let batch = batch.build().expect("a small batch");
         assert_eq!(Client::new(life).produce(name, rows[0].partition, &[batch]), [rows[0].offset]);
     }
-    let offset = topic.partitions[0].end();
-    Client::new(life).stage(producer, group, name, offset);
-    life.pick(&EVENTS)(life);
+    Client::new(life).stage(producer, group, name, topic.partitions[0].end());
+    Open { before: topic, rows, producer, group }
+}
+
+pub fn close(life: &mut Life, Open { before, rows, producer, group }: Open) {
     life.start_all();
-    assert_held_back(life, &topic);
+    assert_held_back(life, &before);
     let commits = end(life, producer);
-    note_markers(life, &topic, &rows, commits);
+    note_markers(life, &before, &rows, commits);
     if commits {
-        life.partition(name, 0).committed.insert(group, offset);
+        life.partition(before.name, 0).committed.insert(group, before.partitions[0].end());
     }
 }
 
@@ -92,6 +117,6 @@ pub fn note_markers(life: &mut Life, topic: &Topic, rows: &[Vec<Row>], commits: 
         let partition = life.partition(topic.name, rows[0].partition);
         let marker = partition.end();
         partition.rows.push(Row { offset: marker, ..rows[0].clone() });
-        partition.hidden.extend(if commits { marker } else { rows[0].offset }..=marker);
+        partition.hidden.extend(rows.iter().filter(|_| !commits).map(|row| row.offset).chain([marker]));
     }
 }
