@@ -98,7 +98,7 @@ fn one_node_moves_and_then_all_of_a_closed_cluster() {
     assert_clients_follow(cluster, &login, 106);
     assert_found(cluster, 109);
     cluster.wait_healthy();
-    secured.finish();
+    secured.cluster.finish();
 }
 
 /// Runs a copy of n3's directory as it is now, on ports of its own, once `between` is done.

@@ -1,7 +1,8 @@
-//! New addresses in the harder cases: stale lists, exchanged addresses, nodes that joined later,
-//! and a cluster that is being upgraded.
+//! New addresses in the harder cases: stale lists, exchanged addresses, a frozen machine, nodes
+//! that joined later, and a cluster that is being upgraded.
 
 use crate::addresses::{TOPIC, assert_found, produce};
+use crate::put_back::copy;
 use dlog_cluster_tests::cluster::Moved;
 use dlog_cluster_tests::{Cluster, Node, NodeOptions, Producing, Turn, Verb, binary, ports, skip, wait};
 
@@ -33,6 +34,15 @@ fn two_moved_nodes_meet_through_the_third_and_may_exchange_addresses() {
     (n2.peer, n2.client, n3.peer, n3.client) = (n3.peer, n3.client, n2.peer, n2.client);
     cluster.nodes[1..].iter_mut().for_each(Node::start);
     producing.finish(wait::LONG).assert_all_acked(100);
+    assert_found(&cluster, 100);
+
+    // A machine freezes, so its connections stay open for a while, and its disk goes to another.
+    cluster.nodes[2].pause();
+    let elsewhere = NodeOptions::new(&turn.dir().join("elsewhere"), "n3");
+    copy(cluster.data_dir(2), &elsewhere.data_dir).expect("nothing changes in it");
+    let mut frozen = std::mem::replace(&mut cluster.nodes[2], Node::new(elsewhere));
+    cluster.restart(2);
+    frozen.kill();
     assert_found(&cluster, 100);
 
     // Without a majority a moved node can't register, but it still serves what it has.
