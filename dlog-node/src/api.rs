@@ -5,6 +5,7 @@ pub mod admin;
 pub mod admission;
 pub mod append;
 pub mod cluster;
+pub mod diagnostics;
 pub mod filtering;
 pub mod groups;
 pub mod ids;

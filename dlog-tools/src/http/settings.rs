@@ -11,6 +11,18 @@ pub struct HttpConfig {
     pub origins: Origins,
 }
 
+impl HttpConfig {
+    /// The settings by their keys in the configuration file.
+    pub fn listed(&self) -> Vec<(&'static str, String)> {
+        let mode = match self.mode {
+            HttpMode::On => "on",
+            HttpMode::Api => "api",
+            HttpMode::Off => "off",
+        };
+        vec![("http", mode.to_owned()), ("http_origins", self.origins.0.join(","))]
+    }
+}
+
 /// What is answered over HTTP.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum HttpMode {

@@ -93,7 +93,7 @@ fn it_has_every_node_that_answers_and_no_record_or_secret() {
     // The majority is lost: one node is gone, and one hangs.
     cluster.nodes[1].kill();
     cluster.nodes[2].pause();
-    let (files, ran) = bundle(&cluster, "survivor.tar.gz", "3s");
+    let (files, ran) = bundle(&cluster, "survivor.tar.gz", "5s");
     ran.expect_says(&["missing from the bundle", "metrics/n2.txt", "metrics/n3.txt"]);
     assert_eq!(parsed(&files, "health.json")["healthy"], false);
     for name in ["status.json", "topics.json", "metrics/n1.txt", "settings/n1.json", "stalls/n1.json"] {

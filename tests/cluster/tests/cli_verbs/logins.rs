@@ -79,6 +79,7 @@ const REMOTE: &[&str] = &[
     "node recommission n1",
     "cluster status",
     "cluster health",
+    "cluster bundle ./bundle.tar.gz",
     "cluster finish-upgrade",
     "cluster open --dry-run",
     "bench produce --duration 100ms --warm-up 0s",
