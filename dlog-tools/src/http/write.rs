@@ -11,10 +11,12 @@ use crate::format::units;
 use bytes::Bytes;
 use dlog_client::{Codec, Delivered, Error, Offset, Outcome, Record, Stage, TimestampMs};
 use dlog_core::batch::BatchError;
-use dlog_core::{BatchBuilder, ProducerId, ProducerSequence};
+use dlog_core::error::{ErrorCode, ErrorDetail};
+use dlog_core::{BatchBuilder, ProducerId, ProducerSequence, TopicId};
 use dlog_memory::heavy;
 use layout::Layout;
 use serde::Serialize;
+use std::time::Duration;
 use tonic::codegen::http::StatusCode;
 use utoipa::ToSchema;
 
@@ -109,16 +111,29 @@ async fn append_body(
 /// Appends records through the caller's producer, whose own retries create no duplicates.
 pub async fn append(call: &Call, given: &[NewRecord]) -> Results {
     let send = || async {
+        let sent_to = call.admin().topic_id(call.name()).await.ok();
         let results = call.caller.producer.send_all(call.name(), given.to_vec()).await?.await;
-        match results.first() {
-            Some(Err(error)) if results.iter().all(|one| one.as_ref().is_err_and(is_outdated)) => Err(error.clone()),
-            _ => Ok(results),
+        let Some(Err(first)) = results.first() else { return Ok(results) };
+        let all_have = |test: fn(&Error) -> bool| results.iter().all(|one| one.as_ref().is_err_and(test));
+        // The outcome of batches in flight is unknown, but whatever they wrote went with their topic.
+        if all_have(is_outdated)
+            || (all_have(|error| error.code() == ErrorCode::UnknownTopic) && is_replaced(call, sent_to).await)
+        {
+            return Err(Error::new(ErrorDetail { outcome: Outcome::Rejected, ..first.detail().clone() }));
         }
+        Ok(results)
     };
     match within(call.timeout, Outcome::Unknown, call.with_topic(send)).await {
         Ok(results) => results.into_iter().map(|result| result.map_err(Problem::from)).collect(),
         Err(problem) => vec![Err(problem); given.len()],
     }
+}
+
+/// Whether the topic with this id was deleted, and a newer one has its name.
+async fn is_replaced(call: &Call, old: Option<TopicId>) -> bool {
+    let admin = call.admin();
+    admin.refresh_topic(call.name(), Duration::ZERO).await.is_ok()
+        && admin.topic_id(call.name()).await.is_ok_and(|new| old.is_some_and(|old| new.0 > old.0))
 }
 
 /// Appends records as one batch that the leader deduplicates. Returns the offset of the first.

@@ -76,6 +76,11 @@ fn a_topic_that_was_made_anew_is_found_at_once() {
         assert_eq!(stored(node), [number]);
         cluster.dlog(["topic", "delete", "t", "--yes"]).ok();
     }
+    // Several batches are in flight to the old topic.
+    cluster.create_topic("t", 1, &[]);
+    let lines = format!("{}\n", "x".repeat(999)).repeat(2000);
+    assert_eq!(Http::to(node).ask(&format!("{WRITE}?lines"), "", &lines).json(200)["records"], 2000);
+    assert_eq!(json_of(node, "GET /v1/topics/t/records?newest=1", "", 200)["records"][0]["offset"], 1999);
     cluster.finish();
 }
 
