@@ -5,7 +5,7 @@ export const count = (number) => (number == null ? "–" : plain.format(number))
 // An offset has no commas, so that it can be copied into a command.
 export const offsetText = (number) => String(number ?? "–");
 export const some = (number, one, many = `${one}s`) => `${count(number)} ${number === 1 ? one : many}`;
-export const milliseconds = (number) => (number == null ? "–" : `${count(number)} ms`);
+export const milliseconds = (number) => (number == null ? "–" : `${count(Number(number.toPrecision(3)))} ms`);
 
 // A sample counts the records of ten seconds.
 export const rate = (sample) => (sample == null ? "–" : `${count(sample < 100 ? sample / 10 : Math.round(sample / 10))}/s`);

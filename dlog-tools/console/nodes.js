@@ -43,7 +43,11 @@ export const nodes = () => ({
       ];
     });
     const columns = ["Node", "State:spark", "Leads:number.extra", "Data:number.extra", "Free disk:number.extra", "Memory:number.extra", "Sync p99:number.extra"];
-    return [heading("Nodes"), table("Nodes", [...columns, ...(hasRole("operator") ? ["Action:number.unnamed"] : [])], rows)];
+    return [
+      heading("Nodes"),
+      table("Nodes", [...columns, ...(hasRole("operator") ? ["Action:number.unnamed"] : [])], rows),
+      h("p.foot.extra", {}, "The partitions that a node leads and holds include dlog's own, which keep consumer groups and transactions."),
+    ];
   },
 });
 
@@ -72,7 +76,7 @@ export const node = (query, name) => ({
         figure("State", condition(found)),
         found.alive ? figure("Running for", age(found.uptime_ms && found.uptime_ms / 1000)) : figure("Down for", age(found.down_ms && found.down_ms / 1000)),
         figure("Data", found.alive ? bytes(found.bytes) : "–"),
-        figure("Disk sync, p99", milliseconds(found.journal_sync_p99_ms))),
+        figure("Sync p99 since its start", milliseconds(found.journal_sync_p99_ms))),
       h("dl.card.pairs", {}, Object.entries(facts).map(([key, value]) => value && [h("dt", {}, key), h("dd", {}, visible(value))])),
       kafkaClients(found.kafka_clients),
       rows.length > 0 && [h("h2", {}, "Partitions"), table("Partitions", ["Partition:name", "Role:spark"], rows)],

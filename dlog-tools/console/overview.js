@@ -8,8 +8,11 @@ import { command, empty, figure, nodeLink, prose, topicLink } from "./parts.js";
 import { chart } from "./plot.js";
 import { newTopic, topicTable } from "./topics.js";
 
-// Reasons that mostly follow from a node that is down.
-const FOLLOWING = ["no_leader", "under_replicated", "metadata_under_replicated"];
+// The causes that come first, each with the reasons that mostly follow from it and are left out.
+const CAUSES = {
+  majority_lost: ["metadata_without_leader"],
+  node_down: ["no_leader", "under_replicated", "metadata_under_replicated"],
+};
 
 // The partitions of the users' topics that are in trouble. Those of `health` include dlog's own logs.
 async function partitionsInTrouble(health) {
@@ -29,16 +32,16 @@ function headline({ healthy, partitions, reasons }, { silent, thin }) {
 
 function subjectOf({ code, subject, warning }) {
   const node = known.nodes.find(({ name }) => name === subject);
-  if (node && code === "node_down") return [nodeLink(subject), ` is ${downSince(node)}`];
+  if (node && code === "node_down") return [nodeLink(subject), `, ${downSince(node)}`];
   return [warning && "Warning for ", visible(subject)];
 }
 
 // One card for each node that is down, and one for all other reasons of a kind.
 function reasonCards(health, { silent, thin }) {
-  const isDown = (reason) => reason.code === "node_down";
-  const hasDown = health.reasons.some(isDown);
-  const told = health.reasons.filter((reason) => !(hasDown && FOLLOWING.includes(reason.code)));
-  const kinds = Map.groupBy(told.toSorted((a, b) => isDown(b) - isDown(a)), (reason) => (isDown(reason) ? reason : reason.code));
+  const causes = Object.keys(CAUSES).flatMap((cause) => health.reasons.filter(({ code }) => code === cause));
+  const covered = causes.flatMap(({ code }) => [code, ...CAUSES[code]]);
+  const told = [...causes, ...health.reasons.filter(({ code }) => !covered.includes(code))];
+  const kinds = Map.groupBy(told, (reason) => (reason.code === "node_down" ? reason : reason.code));
   const cards = [...kinds.values()].map(([first, ...same]) =>
     h(first.warning ? "div.card.reason.warning" : "div.card.reason", {},
       h("p", {}, h("strong", {}, subjectOf(first), ": "), visible(first.detail)),

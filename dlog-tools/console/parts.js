@@ -11,8 +11,11 @@ export const empty = (title, ...more) => h("div.card.empty", {}, h("p", {}, h("s
 export const topicLink = (name) => h("a", { href: `#/topics/${segment(name)}` }, name);
 export const nodeLink = (name) => (hasRole("viewer") ? h("a", { href: `#/nodes/${segment(name)}` }, name) : name);
 
+// Lines break only between words, so that no flag is split at its dash.
+const code = (text) => h("code.words", {}, text.split(" ").map((word, at) => [at > 0 && " ", h("span", {}, word)]));
+
 // A node's text, in which `commands` are marked.
-export const prose = (text) => visible(text).split("`").map((part, at) => (at % 2 ? h("code", {}, part) : part));
+export const prose = (text) => visible(text).split("`").map((part, at) => (at % 2 ? code(part) : part));
 
 export const problem = (error) => [
   h("p.bad", {}, prose(error.message)), error.next && h("p.quiet", {}, "Next: ", prose(error.next)),
@@ -77,10 +80,8 @@ export async function copy(text) {
   }
 }
 
-// Lines break only between words, so that no flag is split at its dash.
 export function command(text) {
-  const line = (one) => h("code", {}, one.split(" ").map((word, at) => [at > 0 && " ", h("span", {}, word)]));
-  return h("div.command", {}, h("div", {}, text.split("\n").map(line)), button("Copy", () => copy(text), "plain"));
+  return h("div.command", {}, h("div", {}, text.split("\n").map(code)), button("Copy", () => copy(text), "plain"));
 }
 
 // A form that stays, with the error, if `act` fails.

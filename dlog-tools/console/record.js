@@ -25,8 +25,10 @@ function shown(value, most) {
 
 const isEditable = (value) => value == null || (typeof value === "string" && value.length <= OPEN_BYTES);
 
-// The attributes of a field that begins with a part of the first record.
-const filled = (value) => (isEditable(value) ? { value } : { placeholder: "as in the first record" });
+const AS_IT_WAS = { placeholder: "as in the first record" };
+
+// The attributes of a one-line field that begins with a part of the first record.
+const filled = (value) => (isEditable(value) && !/[\r\n]/.test(value) ? { value } : AS_IT_WAS);
 
 // The fields for headers, and a function that reads them.
 function headerFields(headers) {
@@ -52,7 +54,7 @@ function headerFields(headers) {
 
 // Opens the form, filled with `model` to send that again.
 export function send(topic, model = { key: null, value: "", headers: [] }) {
-  const { value, ...hint } = filled(model.value);
+  const { value, ...hint } = isEditable(model.value) ? { value: model.value } : AS_IT_WAS;
   const [headers, readHeaders] = headerFields(model.headers);
   const box = dialog(`Send a record to ${topic}`, [
     h("label", {}, "Value", h("textarea", { name: "value", spellcheck: "false", ...hint }, value)),

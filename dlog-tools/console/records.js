@@ -120,7 +120,7 @@ export function records(query, topic) {
       event.preventDefault();
       const typed = event.target.elements.start.value.trim();
       const start = typed === startText(from) ? {} : typed ? startOf(typed) : { from: "" };
-      typo = !start && `“${typed}” is neither a time nor an offset. Write it like 2026-03-01 14:05, 1h ago or 3390.`;
+      typo = !start && `Can't go to “${typed}”. Write a time or an offset like 2026-03-01 14:05, 1h ago or 3390.`;
       if (start) go({ ...searchOf(event.target), ...start, ...(start.from && { live: "" }) });
       redraw();
     };

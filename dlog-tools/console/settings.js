@@ -30,7 +30,7 @@ export const settings = (_, name) => ({
   load: () => ask(`topics/${segment(name)}`),
   draw: (topic) => [
     topicHead(name, "Settings"),
-    table("Settings", ["Setting:name", "Value", "That is:extra", "Source:short"], rows(topic)),
+    table("Settings", ["Setting", "Value", "That is:extra", "Source:short.extra"], rows(topic)),
     may("admin", name) && [h("h2", {}, "Change a setting"), command(`dlog topic alter ${word(name)} --config retention.ms=7d --dry-run`)],
   ],
 });

@@ -66,8 +66,8 @@ const leader = (one) => (one.leader ? nodeLink(one.leader) : state("bad", "nobod
 function replicas(one) {
   const note = (name) => {
     const node = known.nodes.find((each) => each.name === name);
-    if (node && !node.alive) return [" ", state("bad.aside", `${name} is ${downSince(node)}`)];
-    return one.leader && !one.in_sync.includes(name) && [" ", state("warn.aside", `${name} is out of sync`)];
+    if (node && !node.alive) return [" ", state("bad.aside", `${name} ${downSince(node)}`)];
+    return one.leader && !one.in_sync.includes(name) && [" ", state("warn.aside", `${name} out of sync`)];
   };
   const names = one.replicas.toSorted();
   return [names.map((name, at) => [at > 0 && " ", nodeLink(name)]), names.map(note)];

@@ -62,6 +62,8 @@ class Closed(InBrowser):
             *((path, None, viewers) for path in ("health", "status", "nodes", "nodes/n1", "moves", "recent")),
             *((path, None, viewers) for path in ("topics?recent", "topics/salaries", "topics/salaries/partitions")),
             ("topics/salaries/tier", None, viewers),
+            ("groups?topic=salaries", None, viewers),
+            ("groups?topic=orders", None, f"shop {viewers}"),
             ("topics/orders/records", record, "shop"),
             ("topics/orders/records", None, "shop"),
             ("topics/orders-old/records", record, ""),

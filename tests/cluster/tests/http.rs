@@ -80,8 +80,6 @@ fn lists_come_in_pages_and_say_what_is_in_trouble() {
     assert!(json_of(&cluster.nodes[0], "GET /", "", 404).to_string().contains("--http api"));
     assert!(json_of(&cluster.nodes[1], "GET /v1/health", "", 404).to_string().contains("--http off"));
     cluster.dlog(["produce", "ad"]).stdin("x".repeat(10_000)).ok();
-    cluster.dlog(["consume", "ad", "--group", "g"]).ok();
-    cluster.dlog(["produce", "ad"]).stdin("y").ok();
     let mut http = Http::to(&cluster.nodes[0]);
     let mut shows = |path: &str, key: &str, wanted: Value, total: &str| {
         wait::until_ok(path, Duration::from_secs(30), || {
@@ -93,9 +91,7 @@ fn lists_come_in_pages_and_say_what_is_in_trouble() {
     shows("topics?prefix=a&after=ab&limit=1", "name", json!(["ac"]), "3");
     shows("topics?contains=B", "name", json!(["ab", "b"]), "2");
     shows("topics?contains=a&after=ab&limit=1", "name", json!(["ac"]), "3");
-    shows("topics?prefix=a", "records", json!([0, 0, 2]), "3");
-    shows("groups?topic=ad&contains=G", "lag", json!([1]), "1");
-    shows("groups?topic=ab", "lag", json!([]), "0");
+    shows("topics?prefix=a", "records", json!([0, 0, 1]), "3");
     shows("topics?sort=size&limit=1&fresh", "name", json!(["ad"]), "4");
     shows("partitions?skip=2&limit=3", "topic", json!(["ab", "ac", "ac"]), "12");
     shows("partitions?troubled", "topic", json!([]), "0");

@@ -36,6 +36,9 @@ fn lag_counts_the_partitions_that_a_group_has_not_begun() {
     write(&cluster, 1, 100..200);
     run(&cluster, "consume t --group g -p 0 --count 10");
     let group = described(&cluster, 190);
+    let listed = |query| Http::to(&cluster.nodes[0]).ask(&format!("GET /v1/groups?{query}"), "", "").json(200);
+    assert_eq!(listed("topic=t&contains=G")[0]["lag"], 190);
+    assert_eq!([listed("topic=other"), listed("contains=x")].map(|none| none.to_string()), ["[]", "[]"]);
     assert_eq!((group["positions"].as_array().map(Vec::len), &group["unstarted"][0]["lag"]), (Some(1), &100.into()));
     assert_eq!(group["unstarted"][0]["committed"], Value::Null);
     assert!(
