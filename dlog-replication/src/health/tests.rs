@@ -125,6 +125,8 @@ fn a_learner_does_not_count_as_in_sync() {
 #[test]
 fn a_lost_majority_is_one_reason_that_says_how_to_save_the_rest() {
     let mut catalogue = cluster(&["", "", ""]);
+    let set = BootstrapSet::new((1u8..=3).map(|node| (format!("n{node}"), [node; 16]))).expect("valid");
+    apply(&mut catalogue, CommandBody::FoundCluster(set.found_command()));
     create_topic(&mut catalogue, "events", 30, 3);
     create_topic(&mut catalogue, "single", 3, 1);
     let mut reports = well(&catalogue);

@@ -69,20 +69,17 @@ fn a_restarted_survivor_of_a_closed_cluster_gives_all_that_it_has() {
     let own = turn.dir().join("of-shop");
     let limited = dlog(&source, "cluster backup --node n1 -o json").args([&own]).env("DLOG_LOGIN", &login).ok().json();
     assert_eq!((&limited["topics"][0]["records"], &limited["topics"][1]), (&json!(200), &Value::Null));
+    run(&source, "backup", &dir, &["--timeout", "2s"]).expect_code(1).expect_says(&["--node n1"]);
     source.nodes[0].kill();
     source.nodes[0].start();
 
-    let health = dlog(&source, "cluster health --wait --timeout 2s -o json");
     let reason = source.wait_reason("majority_lost");
     assert!(reason["next"].as_str().is_some_and(|next| next.ends_with("backup DIR --node n1")), "{reason}");
-    std::thread::scope(|scope| {
-        let health = scope.spawn(|| health.run());
-        run(&source, "backup", &dir, &["--timeout", "2s"]).expect_code(1).expect_says(&["--node n1"]);
-        let health = health.join().expect("it ends").expect_code(10).json();
-        let reasons = health["reasons"].as_array().into_iter().flatten().filter(|reason| reason["warning"] != true);
-        let codes = Vec::from_iter(reasons.map(|reason| &reason["code"]));
-        assert_eq!(codes, ["node_down", "node_down", "metadata_without_leader", "majority_lost"]);
-    });
+    let health = dlog(&source, "cluster health --wait --timeout 2s -o json").run().expect_code(10).json();
+    let reasons = health["reasons"].as_array().into_iter().flatten().filter(|reason| reason["warning"] != true);
+    let codes = Vec::from_iter(reasons.map(|reason| &reason["code"]));
+    assert_eq!(codes, ["node_down", "node_down", "metadata_without_leader", "majority_lost"]);
+    println!("{reason}");
     save(&source, &dir, "n2").expect_code(1).expect_says(&["can't reach node n2"]);
     save(&source, &dir, "n9").expect_code(1).expect_says(&["no node n9", "n1, n2, n3"]);
     for new in [203, 0] {
@@ -101,35 +98,35 @@ fn a_restarted_survivor_of_a_closed_cluster_gives_all_that_it_has() {
     target.finish();
 }
 
-#[test]
-fn a_later_backup_notices_that_a_passed_transaction_has_committed() {
-    let turn = Turn::take("backup-passed-transaction");
-    let (cluster, dir) = (Cluster::start(&turn, 1), turn.dir().join("backup"));
-    dlog(&cluster, "topic create aborted committed").ok();
-    let [mut first, mut second] = ["first", "second"].map(|id| Writer::new(&cluster, id));
-    let (aborting, committing) = (first.open("aborted", 0, &["open"]), second.open("committed", 0, &["open"]));
-    for topic in ["aborted", "committed"] {
-        dlog(&cluster, &format!("produce {topic}")).stdin("behind\n").ok();
-    }
-    assert_eq!(save(&cluster, &dir, "n1").expect_code(0).json()["new_records"], 2);
-    let held_back = run(&cluster, "backup", &dir, &["-o", "json"]).expect_code(0).json();
-    assert_eq!(held_back["held_back"], json!(["aborted/0", "committed/0"]));
-
-    aborting.abort();
-    committing.commit();
-    first.commit("aborted", 0, &["later"]);
-    for flags in [&["--node", "n1", "-o", "json"][..], &["-o", "json"]] {
-        let ran = run(&cluster, "backup", &dir, flags).expect_code(1);
-        let report = ran.expect_says(&["offset 0 of committed/0 was committed after"]).json();
-        assert_eq!((&report["failed"], &report["topics"][0]["records"]), (&json!(["committed"]), &json!(2)));
-    }
-    cluster.finish();
-}
-
 mod slow {
     use super::*;
     use crate::{gaps, tier};
     use dlog_cluster_tests::Input;
+
+    #[test]
+    fn a_later_backup_notices_that_a_passed_transaction_has_committed() {
+        let turn = Turn::take("backup-passed-transaction");
+        let (cluster, dir) = (Cluster::start(&turn, 1), turn.dir().join("backup"));
+        dlog(&cluster, "topic create aborted committed").ok();
+        let [mut first, mut second] = ["first", "second"].map(|id| Writer::new(&cluster, id));
+        let (aborting, committing) = (first.open("aborted", 0, &["open"]), second.open("committed", 0, &["open"]));
+        for topic in ["aborted", "committed"] {
+            dlog(&cluster, &format!("produce {topic}")).stdin("behind\n").ok();
+        }
+        assert_eq!(save(&cluster, &dir, "n1").expect_code(0).json()["new_records"], 2);
+        let held_back = run(&cluster, "backup", &dir, &["-o", "json"]).expect_code(0).json();
+        assert_eq!(held_back["held_back"], json!(["aborted/0", "committed/0"]));
+
+        aborting.abort();
+        committing.commit();
+        first.commit("aborted", 0, &["later"]);
+        for flags in [&["--node", "n1", "-o", "json"][..], &["-o", "json"]] {
+            let ran = run(&cluster, "backup", &dir, flags).expect_code(1);
+            let report = ran.expect_says(&["offset 0 of committed/0 was committed after"]).json();
+            assert_eq!((&report["failed"], &report["topics"][0]["records"]), (&json!(["committed"]), &json!(2)));
+        }
+        cluster.finish();
+    }
 
     #[test]
     fn survivors_add_to_each_other_with_tiered_and_compacted_topics() {
