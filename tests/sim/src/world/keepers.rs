@@ -199,10 +199,15 @@ impl World {
         if let Some(expired) = objects.iter().find(|stored| stored.object.offsets().end <= checks.log_start) {
             return Some(format!("the store keeps {}", expired.object.name));
         }
-        let bytes_max = options.local.bytes? + 2 * self.options.store.log.segment_bytes;
-        self.directory.nodes_of(log).into_iter().filter(|node| !self.is_lost(*node)).find_map(|node| {
+        let nodes = self.directory.nodes_of(log).into_iter().filter(|node| !self.is_lost(*node));
+        let readers = Vec::from_iter(nodes.filter_map(|node| {
             let process = self.nodes[node].process.as_ref()?;
-            let reader = process.shard.store.readers.get(process.by_log.get(&log)?)?;
+            Some((node, process.shard.store.readers.get(process.by_log.get(&log)?)?))
+        }));
+        // A direct write is never split, so it can make a segment larger than the setting.
+        let sizes = readers.iter().filter_map(|(_, reader)| reader.segments()).flatten().map(|segment| segment.bytes);
+        let bytes_max = options.local.bytes? + 2 * sizes.fold(self.options.store.log.segment_bytes, u64::max);
+        readers.into_iter().find_map(|(node, reader)| {
             let tiered = checks.end.next_offset.max(checks.log_start);
             let waits = reader.segments()?.iter().any(|segment| segment.ended && segment.end > tiered);
             let is_behind = reader.bytes() > bytes_max || (waits && self.leader_at(node, log).is_some());
