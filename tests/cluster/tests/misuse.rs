@@ -112,7 +112,7 @@ fn of_lines() {
     let very_long = "x".repeat(9_000_000);
     let cases: [(&[&str], &str, &[&str]); 9] = [
         (&["--key-json", "/k"], "{\"k\":", &["json"]),
-        (&["--key-json", "/k"], "", &["json"]),
+        (&["--key-separator", ":"], "", &["separator"]),
         (&["--key-json", "/k"], r#"{"k":{"a":1}}"#, &["/k", "object"]),
         (&["--key-json", "/k"], r#"{"k":[1]}"#, &["/k", "array"]),
         (&["--timestamp-json", "/t"], r#"{"t":"yesterday"}"#, &["yesterday"]),
