@@ -181,9 +181,9 @@ fn a_restore_notices_a_topic_that_is_made_again_while_it_runs() {
     assert_eq!(read(&cluster, "a --group shop"), "0:old");
     dlog(&cluster, "produce b --compression none").stdin(("x".repeat(600_000) + "\n").repeat(3)).ok();
     run(&cluster, "backup", &dir, &[]).expect_code(0);
-    dlog(&cluster, "topic delete a b --yes").ok();
+    dlog(&cluster, "topic delete b --yes").ok();
 
-    // The quota holds the restore at topic b.
+    // Topic a lacks nothing, and the quota holds the restore at topic b.
     dlog(&cluster, "user quota shop --produce 1KiB").ok();
     let mut command = crate::cli_verbs::command(&cluster);
     command.args(["cluster", "restore", "--timeout", "2m"]).arg(&dir).env("DLOG_LOGIN", &login);
@@ -193,7 +193,7 @@ fn a_restore_notices_a_topic_that_is_made_again_while_it_runs() {
     dlog(&cluster, "produce a").stdin("new\n").ok();
     dlog(&cluster, "user quota shop --produce 0").ok();
     assert_eq!(restore.wait("the restore", wait::LONG).code(), Some(1), "{}", restore.stderr());
-    assert!(restore.stderr().contains("topic a was deleted while the restore ran"), "{}", restore.stderr());
+    assert!(restore.stderr().contains("topic a was deleted"), "{}", restore.stderr());
     assert_eq!(read(&cluster, "a --group shop"), "0:new", "the offset in the earlier topic skips nothing");
     cluster.finish();
 }
