@@ -156,7 +156,7 @@ bench-transactions: dist ## measure transactions of Java and librdkafka, beside 
 
 bench-features: dist ## measure filters, unique ids and encryption (needs jq and DLOG_FLIGHTS)
 	DLOG_TEST_FULL=1 DLOG_BIN=$$(realpath "$${CARGO_TARGET_DIR:-target}/dist/dlog") \
-		$(CARGO) test --workspace --locked --test cluster ::long:: -- --nocapture --test-threads 1
+		$(CARGO) test --workspace --locked --test cluster ::long:: -- --skip backup:: --nocapture --test-threads 1
 
 console-load: dist ## measure the HTTP API with 10,000 partitions and 1,000 browser tabs
 	DLOG_TEST_FULL=1 DLOG_BIN=$$(realpath "$${CARGO_TARGET_DIR:-target}/dist/dlog") \
