@@ -97,6 +97,10 @@ impl LineEnd {
     /// may be from an editor. `None` if more text is needed to tell.
     fn of(text: &[u8], has_ended: bool) -> Option<LineEnd> {
         let start = &text[..text.len().min(FIRST_LINE_BYTES_MAX)];
+        // Such bytes show binary data, which splitting would destroy.
+        if start.iter().any(|byte| *byte < b'\t') {
+            return Some(LineEnd::Newline);
+        }
         match memchr::memchr(b'\n', start) {
             Some(at) if at + 1 < text.len() || !has_return_inside(&start[..at]) => Some(LineEnd::Newline),
             Some(_) => has_ended.then_some(LineEnd::Return),
@@ -225,6 +229,7 @@ mod tests {
             ("a\rb\n", "a\nb\n"),
             ("a\r\nb\r\n", "a\r\nb\r\n"),
             ("10%\r20%\ndone\n", "10%\r20%\ndone\n"),
+            ("\x08\r\x10\x01", "\x08\r\x10\x01"),
             ("PK", "PK"),
         ] {
             assert_eq!(in_parts(input.as_bytes(), 1), Ok(text.into()), "{input:?}");
