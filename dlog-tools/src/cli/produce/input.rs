@@ -84,7 +84,7 @@ impl<R: Read> Lines<R> {
         let decoder = match reading {
             InputOptions { any_bytes: true, .. } => Decoder::of_any_bytes(),
             InputOptions { keep_cr: true, .. } => Decoder::keeping_returns(),
-            _ => Decoder::default(),
+            _ => Decoder::prompt(),
         };
         Lines {
             input,
@@ -280,6 +280,14 @@ mod tests {
             assert!(matches!(error, InputError::Encoded { what } if what == expected), "{error}");
             assert_eq!(all(bytes, 1).len(), 1);
         }
+    }
+
+    #[test]
+    fn a_first_line_with_carriage_returns_does_not_wait_for_the_next() {
+        let mut input = Drip(b"10%\r20%\ndone\n", 1);
+        let chunk = Lines::new(&mut input, InputOptions::default(), 1).next_chunk().expect("text").expect("a line");
+        assert_eq!(chunk.lines, [Bytes::from_static(b"10%\r20%")]);
+        assert_eq!(input.0, &b"done\n"[..]);
     }
 
     #[test]

@@ -121,6 +121,8 @@ pub fn has_return_inside(line: &[u8]) -> bool {
 pub struct Decoder {
     /// A carriage return never ends a line.
     keeps_returns: bool,
+    /// The first newline shows what ends the lines, even if nothing follows it.
+    is_prompt: bool,
     /// The beginning of the input, until `line_end` is known.
     start: Vec<u8>,
     line_end: Option<LineEnd>,
@@ -129,6 +131,12 @@ pub struct Decoder {
 }
 
 impl Decoder {
+    /// A decoder that never holds back a line that has its newline. So it keeps the carriage returns
+    /// of a text to which an editor has added a last newline, and its caller must point them out.
+    pub fn prompt() -> Decoder {
+        Decoder { is_prompt: true, ..Decoder::default() }
+    }
+
     /// A decoder for which only newlines end lines.
     pub fn keeping_returns() -> Decoder {
         Decoder { keeps_returns: true, ..Decoder::default() }
@@ -183,7 +191,9 @@ impl Decoder {
     fn release_start(&mut self, has_ended: bool, out: &mut BytesMut) -> Result<(), Encoded> {
         let start = std::mem::take(&mut self.start);
         let text = without_mark(&start)?;
-        self.line_end = if self.keeps_returns { Some(LineEnd::Newline) } else { LineEnd::of(text, has_ended) };
+        let has_newline = text[..text.len().min(FIRST_LINE_BYTES_MAX)].contains(&b'\n');
+        let by_newlines = self.keeps_returns || (self.is_prompt && has_newline);
+        self.line_end = if by_newlines { Some(LineEnd::Newline) } else { LineEnd::of(text, has_ended) };
         match self.line_end {
             Some(_) => self.convert(text, out),
             None => self.start = start,
