@@ -23,8 +23,14 @@ pub fn is_array_of_objects(line: &[u8]) -> bool {
 /// Whether the line has several JSON objects and nothing else.
 pub fn is_several_objects(line: &[u8]) -> bool {
     let mut values = serde_json::Deserializer::from_slice(line).into_iter::<IgnoredAny>();
-    line.trim_ascii_start().starts_with(b"{")
-        && values.try_fold(0usize, |count, value| value.map(|_| count + 1)).is_ok_and(|count| count > 1)
+    let mut count = 0usize;
+    while let Some(first) = line[values.byte_offset()..].trim_ascii_start().first() {
+        if *first != b'{' || !matches!(values.next(), Some(Ok(_))) {
+            return false;
+        }
+        count += 1;
+    }
+    count > 1
 }
 
 /// The parser's error, without the line's number, which the caller adds.
@@ -76,6 +82,14 @@ mod tests {
         let latin_1 = b"{\"id\":\"M\xfcller\"}";
         let error = serde_json::from_slice::<serde_json::Value>(latin_1).expect_err("not UTF-8");
         assert!(explain(&error, latin_1).starts_with("the line isn't UTF-8 (column 9); `iconv"), "{error}");
+    }
+
+    #[test]
+    fn several_objects_are_not_an_object_and_other_values() {
+        assert!(is_several_objects(b"{}{}") && is_several_objects(b" {\"a\":[1]}\n{\"b\":\"\xfc\"} "));
+        for line in ["", "{}", "{} 200", "{} \"GET /\"", "{} []", "{}{", "{}{} x"] {
+            assert!(!is_several_objects(line.as_bytes()), "{line}");
+        }
     }
 
     #[test]
