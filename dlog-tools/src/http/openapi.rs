@@ -197,6 +197,17 @@ mod tests {
         assert_eq!(names, Vec::from_iter(expected.split(' ')));
     }
 
+    /// Generated clients take arguments in this order.
+    #[test]
+    fn new_parameters_of_lists_follow_the_released_ones() {
+        let document = document();
+        for path in ["/v1/topics", "/v1/groups"] {
+            let parameters = document["paths"][path]["get"]["parameters"].as_array().expect("a list");
+            let names = Vec::from_iter(parameters.iter().take(8).map(|one| &one["name"]));
+            assert_eq!(names, ["prefix", "after", "limit", "recent", "fresh", "timeout", "sort", "contains"]);
+        }
+    }
+
     #[test]
     fn every_route_has_a_summary_a_response_and_the_parameters_of_its_kind() {
         let document = document();

@@ -2,8 +2,8 @@
 //! their names are the operation ids, which generated clients depend on.
 
 use super::parameters::{
-    choice, dry_run, listing, no_values, number, partition_listing, query, required_text, string, switch, text,
-    value_max,
+    choice, contains, dry_run, listing, no_values, number, partition_listing, query, required_text, string, switch,
+    text, value_max,
 };
 use super::{Operation, success};
 use crate::format::records::format::RecordJson;
@@ -88,6 +88,7 @@ pub fn list_groups(call: Operation) -> Operation {
         .common(listing())
         .parameters([
             choice("sort", GROUP_ORDERS, "The sort order"),
+            contains(),
             text("topic", "Only groups with a committed offset in this topic, and their lag there"),
         ])
         .returns_page::<GroupSummaryJson>()
@@ -123,7 +124,7 @@ pub fn create_ids(mut call: Operation) -> Operation {
 pub fn list_topics(call: Operation) -> Operation {
     call.summary("Topics")
         .common(listing())
-        .parameters([choice("sort", TOPIC_ORDERS, "The sort order")])
+        .parameters([choice("sort", TOPIC_ORDERS, "The sort order"), contains()])
         .returns_page::<TopicSummaryJson>()
 }
 

@@ -76,14 +76,17 @@ fn limit() -> Parameter {
 }
 
 /// The parameters of a list of topics or groups.
-pub fn listing() -> [Parameter; 5] {
+pub fn listing() -> [Parameter; 4] {
     [
         text("prefix", "Only names with this prefix"),
         text("after", "The last name of the previous page; only in a list sorted by name"),
         limit(),
         switch("recent", "Add the last five minutes to each row"),
-        text("contains", "Only names that contain this text, in upper or lower case"),
     ]
+}
+
+pub fn contains() -> Parameter {
+    text("contains", "Only names that contain this text, in upper or lower case")
 }
 
 pub fn partition_listing() -> [Parameter; 3] {
