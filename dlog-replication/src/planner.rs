@@ -19,7 +19,7 @@ use crate::catalogue::{Catalogue, PartitionInfo};
 use crate::command::{CommandBody, Rearrange, SetNodeState};
 use crate::node_state::NodeState;
 use destination::Destinations;
-use dlog_core::{LogId, LogKind, NodeId, ReplicaId};
+use dlog_core::{LogId, NodeId, ReplicaId};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Number of partitions that move at the same time. For each, the leader sends a copy of the data
@@ -143,14 +143,6 @@ impl<'a> Planner<'a> {
                 let Some(leaver) = self.leaver(partition, state) else { continue };
                 if let Some(destination) = self.destinations.best(partition, Some(leaver), &self.load) {
                     self.exchange(partition, leaver, destination);
-                } else if partition.log.kind() == LogKind::Coordinator
-                    && partition.is_confirmed()
-                    && partition.intended.len() > 1
-                {
-                    // The number of a coordinator log's replicas follows the number of nodes, so
-                    // the replica can go without a replacement.
-                    let stay = partition.intended.iter().filter(|replica| **replica != leaver);
-                    self.resize(partition, stay.map(|replica| replica.node()).collect());
                 }
             }
         }

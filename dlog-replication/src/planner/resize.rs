@@ -81,7 +81,7 @@ impl Planner<'_> {
     }
 
     /// Gives a partition these nodes, unless it has them. Its preferred leader stays if it can.
-    pub(super) fn resize(&mut self, partition: &PartitionInfo, nodes: Vec<NodeId>) {
+    fn resize(&mut self, partition: &PartitionInfo, nodes: Vec<NodeId>) {
         let before = Vec::from_iter(partition.intended.iter().map(|replica| replica.node()));
         if nodes.len() == before.len() && nodes.iter().all(|node| before.contains(node)) {
             return;

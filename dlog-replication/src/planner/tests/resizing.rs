@@ -115,6 +115,21 @@ fn a_lower_number_lets_a_node_leave_at_once() {
     assert!(catalogue.was_removed(NodeId(1)));
 }
 
+#[test]
+fn coordinators_keep_a_leaving_replica_while_its_successor_is_down() {
+    let mut catalogue = founded(&["", "", ""]);
+    apply(&mut catalogue, CommandBody::CreateCoordinators(CreateCoordinators {}));
+    assert!(set(&mut catalogue, 3, NodeState::Decommissioning));
+    assert!(!is_complete(&forecast(catalogue.clone(), &seen(&catalogue, &[2]))));
+    for (down, nodes) in [(vec![2], [1, 3]), (Vec::new(), [1, 2])] {
+        settle(&mut catalogue, &down);
+        for mut held in catalogue.partitions().map(nodes_of) {
+            held.sort_unstable();
+            assert_eq!(held, nodes, "with {down:?} down");
+        }
+    }
+}
+
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(64))]
 
