@@ -128,7 +128,7 @@ impl Backup {
         let saved = Vec::from_iter(results.done.iter().map(|one| &one.topic));
         self.archive.write_groups(&groups, sees_all, &saved)?;
         if self.args.topic.is_empty() {
-            self.archive.back_up_users(&self.source.client).await?;
+            self.archive.back_up_users(&self.source.client, self.source.users()).await?;
         }
         self.archive.finish(&saved, &results.deleted)?;
 

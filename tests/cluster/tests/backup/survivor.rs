@@ -129,6 +129,28 @@ mod slow {
     }
 
     #[test]
+    fn the_users_are_those_of_the_named_survivor() {
+        let turn = Turn::take("backup-survivor-users");
+        let (mut cluster, dir) = (Cluster::start_closed(turn.dir(), 5, &[]), turn.dir().join("backup"));
+        // `None` while the node doesn't answer.
+        let knows_user = |cluster: &Cluster, node: &str| {
+            let is_saved = save(cluster, &dir, node).code == Some(0);
+            is_saved.then(|| std::fs::read_to_string(dir.join("users.json")).expect("saved").contains("shop"))
+        };
+        assert_eq!(cluster.nodes[0].terminate(), 0);
+        dlog(&cluster, "user create shop").ok();
+        wait::until("n5 knows the user", wait::LONG, || knows_user(&cluster, "n5").filter(|knows| *knows));
+        (1..4).for_each(|node| cluster.nodes[node].kill());
+        // Or n5 might still lead, and tell n1.
+        cluster.wait_reason("metadata_without_leader");
+        cluster.nodes[0].start();
+        assert!(!wait::until("n1 answers", wait::LONG, || knows_user(&cluster, "n1")));
+        // A client asks n1 first.
+        assert_eq!(knows_user(&cluster, "n5"), Some(true));
+        cluster.assert_no_panic();
+    }
+
+    #[test]
     fn survivors_add_to_each_other_with_tiered_and_compacted_topics() {
         let turn = Turn::take("backup-survivors");
         let (mut source, store) = tier::start(&turn);

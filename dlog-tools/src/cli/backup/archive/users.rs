@@ -68,20 +68,33 @@ enum UserVisibility {
     NoLogin,
 }
 
-async fn visible_users(client: &Client) -> anyhow::Result<UserVisibility> {
+/// The users as any node knows them.
+pub async fn of_cluster(client: &Client) -> anyhow::Result<DescribeAccessResponse> {
+    client.security().describe().await.context("can't list the users")
+}
+
+/// Awaits `listing` only if the login is an admin's.
+async fn visible_users(
+    client: &Client,
+    listing: impl Future<Output = anyhow::Result<DescribeAccessResponse>>,
+) -> anyhow::Result<UserVisibility> {
     match client.security().who_am_i().await {
         // A version that had no users.
         Err(error) if error.code() == ErrorCode::Unsupported => Ok(UserVisibility::NoLogin),
         Ok(own) if own.user.is_empty() => Ok(UserVisibility::NoLogin),
         Ok(own) if own.role != "admin" => Ok(UserVisibility::NoAdmin),
-        _ => Ok(UserVisibility::All(client.security().describe().await.context("can't list the users")?)),
+        _ => Ok(UserVisibility::All(listing.await?)),
     }
 }
 
 impl Archive {
-    /// Saves the cluster's users, if the caller is an admin.
-    pub async fn back_up_users(&self, client: &Client) -> anyhow::Result<()> {
-        match visible_users(client).await? {
+    /// Saves the users of `listing`, if the caller is an admin.
+    pub async fn back_up_users(
+        &self,
+        client: &Client,
+        listing: impl Future<Output = anyhow::Result<DescribeAccessResponse>>,
+    ) -> anyhow::Result<()> {
+        match visible_users(client, listing).await? {
             UserVisibility::All(all) => {
                 write_json(&self.dir.join(FILE), &Vec::from_iter(User::all(&all).into_iter().map(UserFile::of)))?
             }
@@ -115,7 +128,7 @@ pub async fn restore(client: &Client, mut users: Vec<UserFile>, dry_run: bool) -
         return Ok(());
     }
     let names = |users: &[UserFile]| Vec::from_iter(users.iter().map(|user| user.name.clone()));
-    let UserVisibility::All(there) = visible_users(client).await? else {
+    let UserVisibility::All(there) = visible_users(client, of_cluster(client)).await? else {
         selection::print_left_out(&names(&users), "because restoring users requires an admin login");
         return Ok(());
     };

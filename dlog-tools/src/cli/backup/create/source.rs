@@ -4,14 +4,16 @@ use super::BackupArgs;
 use super::missing::Missing;
 use super::origin::Origin;
 use super::survivor::Survivor;
-use crate::cli::backup::archive::Archive;
 use crate::cli::backup::archive::groups::{self, GroupFile};
+use crate::cli::backup::archive::{Archive, users};
 use crate::cli::backup::concurrent;
 use crate::cli::backup::replicas::Replicas;
 use crate::cli::backup::topics::{self, TopicShape};
 use anyhow::{Context, ensure};
 use dlog_client::Client;
-use dlog_client::v1::{ListPartitionsRequest, LocalPartition, MetadataRequest, TopicDescription};
+use dlog_client::v1::{
+    DescribeAccessResponse, ListPartitionsRequest, LocalPartition, MetadataRequest, TopicDescription,
+};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
@@ -70,6 +72,14 @@ impl Source {
         match &self.survivor {
             Some(survivor) => survivor.groups(archive.groups_so_far()?, topics).await,
             None => Ok((groups::of_cluster(&self.client).await?, None)),
+        }
+    }
+
+    /// The users, with their grants and quotas.
+    pub async fn users(&self) -> anyhow::Result<DescribeAccessResponse> {
+        match &self.survivor {
+            Some(survivor) => survivor.users().await,
+            None => users::of_cluster(&self.client).await,
         }
     }
 

@@ -101,6 +101,12 @@ impl Survivor {
         Ok((newest(known, positions, topics), missing))
     }
 
+    /// The users that the node knows. Another survivor may have missed a revocation.
+    pub async fn users(&self) -> anyhow::Result<v1::DescribeAccessResponse> {
+        let call = |channel, request| async move { services::security_client(channel).describe_access(request).await };
+        self.ask("users", v1::DescribeAccessRequest {}, call).await
+    }
+
     /// The present offsets of the node's replica of a partition.
     pub async fn offsets(&self, topic: TopicId, partition: u32) -> anyhow::Result<PartitionOffsets> {
         let topic = Some((&TopicRef::Id(topic)).into());
