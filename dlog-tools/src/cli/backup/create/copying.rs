@@ -104,8 +104,10 @@ impl PartitionBackup {
             match copied {
                 // Retention has moved the log start in the meantime.
                 Err(error) if has_code(&error, ErrorCode::OffsetOutOfRange) && tried != Some(log_start) => {
+                    // It may even have passed the end, while the partition waited behind other topics.
+                    // The end moves only once, or a copy that is slower than the writers would never end.
+                    self.origin.refresh(tried.is_none()).await?;
                     tried = Some(log_start);
-                    self.origin.refresh_start().await?;
                 }
                 copied => return copied,
             }

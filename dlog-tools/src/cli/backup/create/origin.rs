@@ -61,13 +61,14 @@ impl Origin {
         self.marks.high_watermark.max(self.marks.compacted_to)
     }
 
-    /// Learns how far retention and compaction have come since.
-    pub async fn refresh_start(&mut self) -> anyhow::Result<()> {
+    /// Learns how far retention and compaction have come since. With `moves_end`, a leader is read up
+    /// to its present end. A survivor's end stays, because its open transactions are as of that end.
+    pub async fn refresh(&mut self, moves_end: bool) -> anyhow::Result<()> {
         let now = match &self.held {
             Some(held) => held.survivor.offsets(self.replicas.id, self.replicas.partition).await?,
             None => self.replicas.offsets().await?,
         };
-        (self.marks.log_start, self.marks.compacted_to) = (now.log_start, now.compacted_to);
+        update(&mut self.marks, &now, moves_end && self.held.is_none());
         Ok(())
     }
 
@@ -98,7 +99,31 @@ impl Origin {
     }
 }
 
+/// Takes the start, and perhaps the end, from newer offsets.
+fn update(marks: &mut PartitionOffsets, now: &PartitionOffsets, moves_end: bool) {
+    (marks.log_start, marks.compacted_to) = (now.log_start, now.compacted_to);
+    if moves_end {
+        marks.high_watermark = marks.high_watermark.max(now.high_watermark);
+    }
+}
+
 /// Whether this producer has written a batch in a transaction, at the offset `from` or later.
 pub fn is_of_transaction(batch: &BatchHeader, producer_id: i64, from: u64) -> bool {
     batch.is_transactional() && batch.producer_id == producer_id && batch.base_offset.0 >= from
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_partition_that_retention_has_overtaken_gets_a_new_end() {
+        let at = |log_start, high_watermark| PartitionOffsets { log_start, high_watermark, ..Default::default() };
+        let updated = |moves_end| {
+            let mut marks = at(0, 100);
+            update(&mut marks, &at(300, 400), moves_end);
+            (marks.log_start, marks.high_watermark)
+        };
+        assert_eq!([true, false].map(updated), [(300, 400), (300, 100)]);
+    }
 }
