@@ -35,6 +35,8 @@ pub struct Seen {
     pub away: BTreeSet<NodeId>,
     /// The reports of the partitions' leaders. Partitions without a leader are missing.
     pub led: BTreeMap<LogId, Led>,
+    /// Partitions with a replica that may not have the right records, even if it is in sync.
+    pub damaged: BTreeSet<LogId>,
 }
 
 /// A partition's state, as its leader reports it.
@@ -57,6 +59,7 @@ impl Seen {
             alive: catalogue.nodes().map(|info| info.node).collect(),
             away: BTreeSet::new(),
             led: catalogue.partitions().map(led).collect(),
+            damaged: BTreeSet::new(),
         }
     }
 }

@@ -1,5 +1,6 @@
 //! The state of the cluster according to the reports of all nodes: leaders and progress.
 
+use crate::base::names::name_of_log;
 use dlog_core::{LogId, NodeId, Offset, ReplicaId, Term};
 use dlog_protocol::v1::{NodeReportResponse, NodeTrouble, ReplicaReport};
 use dlog_replication::health::{self, NodeReport, Reason};
@@ -11,6 +12,10 @@ use std::collections::{BTreeMap, BTreeSet};
 /// without the field `warning` send it as a problem.
 pub const INSECURE: &str = "insecure";
 
+/// Health's codes for a replica that may not have the right records although it is in sync. Their
+/// subjects are `topic/partition`, or that and ` on node`.
+pub const DAMAGE: [&str; 2] = ["replica_damaged", "replicas_differ"];
+
 /// Reports of one round, indexed by log.
 ///
 /// Invariants: a replica is listed under its own node (reports about another node's replicas are
@@ -21,6 +26,7 @@ pub struct ClusterView {
     by_log: BTreeMap<LogId, Vec<ReplicaReport>>,
     leaders: BTreeMap<LogId, ReplicaId>,
     health_reports: BTreeMap<NodeId, NodeReport>,
+    damaged: BTreeSet<LogId>,
 }
 
 impl ClusterView {
@@ -41,7 +47,8 @@ impl ClusterView {
             }
         }
         let leaders = health::leaders(&health_reports).into_iter().map(|(log, found)| (log, found.leader)).collect();
-        ClusterView { nodes, by_log, leaders, health_reports }
+        let damaged = damaged_logs(nodes.values().flatten().flat_map(|report| &report.troubles), catalogue);
+        ClusterView { nodes, by_log, leaders, health_reports, damaged }
     }
 
     /// A node's report; `None` if it didn't answer.
@@ -100,13 +107,24 @@ impl ClusterView {
             let in_sync = leader.in_sync.iter().copied().map(ReplicaId).collect();
             Some((*log, Led { in_sync, bytes: leader.bytes }))
         });
-        Seen { alive: self.alive(), away, led: led.collect() }
+        Seen { alive: self.alive(), away, led: led.collect(), damaged: self.damaged.clone() }
     }
 
     /// The cluster's health, according to these reports.
     pub fn health(&self, catalogue: &Catalogue) -> Health {
         health::health(catalogue, &self.health_reports)
     }
+}
+
+/// The partitions that these troubles call damaged.
+fn damaged_logs<'a>(troubles: impl Iterator<Item = &'a NodeTrouble>, catalogue: &Catalogue) -> BTreeSet<LogId> {
+    let damage = troubles.filter(|trouble| DAMAGE.contains(&trouble.code.as_str()));
+    let names: BTreeSet<&str> = damage.filter_map(|trouble| trouble.subject.split(' ').next()).collect();
+    if names.is_empty() {
+        return BTreeSet::new();
+    }
+    let logs = catalogue.partitions().map(|partition| partition.log);
+    logs.filter(|log| names.contains(name_of_log(catalogue, *log).as_str())).collect()
 }
 
 fn health_report(report: &NodeReportResponse, version: String) -> NodeReport {

@@ -55,7 +55,9 @@ pub fn destined(mut catalogue: Catalogue, seen: &Seen) -> Catalogue {
 
 /// Applies and completes steps until none is left. Returns the moves among them.
 fn play_all(catalogue: &mut Catalogue, seen: &Seen) -> Vec<Move> {
+    // Damage only delays a step until the repair.
     let mut seen = seen.clone();
+    seen.damaged.clear();
     let mut moves = Vec::new();
     // Running moves are completed first.
     let under_way = catalogue.partitions().filter(|partition| !partition.is_confirmed());

@@ -15,6 +15,10 @@ impl Planner<'_> {
     pub(super) fn shrink(&mut self) {
         for partition in self.catalogue.partitions() {
             let Some(led) = self.seen.led.get(&partition.log) else { continue };
+            // The replica that would go may be the only one from which another can be repaired.
+            if self.seen.damaged.contains(&partition.log) {
+                continue;
+            }
             let wanted = self.wanted(partition);
             let candidates = if self.is_stranded(partition) {
                 &partition.confirmed

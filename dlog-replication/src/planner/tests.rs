@@ -46,6 +46,7 @@ fn seen(catalogue: &Catalogue, down: &[u32]) -> Seen {
         alive: catalogue.nodes().map(|info| info.node).filter(|node| is_up(*node)).collect(),
         away: down.iter().copied().map(NodeId).collect(),
         led: led.collect(),
+        damaged: BTreeSet::new(),
     }
 }
 

@@ -6,7 +6,7 @@ use crate::api::lookup;
 use crate::auth::{Caller, Operation};
 use crate::cluster::report;
 use crate::state::context::NodeContext;
-use crate::state::view::ClusterView;
+use crate::state::view::{ClusterView, DAMAGE};
 use dlog_core::error::{ErrorCode, ErrorDetail, Stage};
 use dlog_core::limits::REPLICAS_PER_PARTITION_MAX;
 use dlog_core::{ReplicaId, text};
@@ -18,10 +18,6 @@ use dlog_replication::settings::MIN_IN_SYNC;
 use dlog_replication::{AlterTopic, Catalogue, CommandBody, SettingChanges};
 use std::collections::BTreeSet;
 use std::sync::Arc;
-
-/// Health's codes for a replica that may not have the right records although it is in sync. Their
-/// subjects begin with `topic/`.
-const DAMAGE: [&str; 2] = ["replica_damaged", "replicas_differ"];
 
 /// Changes the number of replicas of a topic, and returns the plan. With `dry_run`, only returns it.
 ///
@@ -201,6 +197,16 @@ mod tests {
         let with = |damaged| ask(&catalogue, &view(&catalogue, &[1, 2, 3], &[damaged]), 1, &[]);
         assert_eq!(with("t/0 on n1").expect_err("refused").code, ErrorCode::UnsafeRefused);
         assert_eq!(with("other/0 on n1").expect("another topic")[0].to, ["n1"]);
+    }
+
+    #[test]
+    fn the_planner_sees_which_partition_is_damaged() {
+        let catalogue = with_topic(&[1, 2, 3], &[]);
+        let log = catalogue.partitions().last().expect("that of t").log;
+        let seen = |subject| view(&catalogue, &[1, 2, 3], &[subject]).seen(BTreeSet::new()).damaged;
+        assert_eq!(seen("t/0 on n1"), BTreeSet::from([log]));
+        assert_eq!(seen("t/0"), BTreeSet::from([log]));
+        assert!(seen("other/0 on n1").is_empty());
     }
 
     #[test]

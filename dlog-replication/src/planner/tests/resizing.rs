@@ -95,6 +95,23 @@ fn another_replica_stays_if_the_chosen_one_dies() {
 }
 
 #[test]
+fn a_damaged_partition_keeps_its_replicas_until_it_is_repaired() {
+    let mut catalogue = founded(&["", "", ""]);
+    create_topic(&mut catalogue, "a", 2, 3);
+    change(&mut catalogue, 1);
+    let sizes = |catalogue: &Catalogue| Vec::from_iter(catalogue.partitions().map(|info| info.intended.len()));
+    let first = catalogue.partitions().next().expect("there are two").log;
+    let damaged = Seen { damaged: BTreeSet::from([first]), ..seen(&catalogue, &[]) };
+    assert_eq!(sizes(&destined(catalogue.clone(), &damaged)), [1, 1], "the forecast expects the repair");
+    for planned in next_steps(&catalogue, &damaged) {
+        apply(&mut catalogue, planned);
+    }
+    assert_eq!(sizes(&catalogue), [3, 1]);
+    step(&mut catalogue, &[]);
+    assert_eq!(sizes(&catalogue), [1, 1]);
+}
+
+#[test]
 fn a_running_move_ends_before_replicas_are_added() {
     let mut catalogue = placed(&["", "", "", ""], &[1]);
     apply(&mut catalogue, CommandBody::SetReplicas(SetReplicas { topic: 1, partition: 0, nodes: vec![4], intent: 0 }));
