@@ -5,6 +5,7 @@ mod archive;
 pub mod concurrent;
 pub(super) mod create;
 mod meter;
+mod missing;
 mod replicas;
 pub(super) mod restore;
 pub mod selection;

@@ -13,6 +13,7 @@
 
 pub mod batches;
 mod contents;
+pub mod gaps;
 pub mod groups;
 pub mod new_backup;
 pub mod users;
@@ -21,9 +22,10 @@ use crate::format::out;
 use anyhow::{Context, bail};
 use batches::{BatchReader, Extent};
 use contents::Contents;
+use gaps::Gap;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, DirBuilder, File, OpenOptions, Permissions, TryLockError};
 use std::io::{ErrorKind, Write};
 use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt, PermissionsExt};
@@ -97,6 +99,12 @@ pub struct TopicFile {
     /// The transactions that were open when the backup of a survivor went past them.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub open_transactions: Vec<PassedTransaction>,
+    /// The nodes that were saved with `--node` since the last backup from the leaders.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub survivors: BTreeSet<String>,
+    /// The other records that survivors couldn't give, and that no later run has added.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub gaps: Vec<Gap>,
 }
 
 /// A transaction whose records a partition's file lacks.
@@ -369,6 +377,7 @@ fn sync_dir(dir: &Path) -> anyhow::Result<()> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::cli::backup::missing::Why;
 
     #[test]
     fn a_directory_belongs_to_one_cluster_and_one_command_at_a_time() {
@@ -423,6 +432,8 @@ mod tests {
             tombstones_below: vec![2],
             read_to: [(0, 6)].into(),
             open_transactions: vec![PassedTransaction { partition: 0, producer_id: 1, from: 4 }],
+            survivors: ["n1".to_owned()].into(),
+            gaps: vec![Gap { partition: 0, why: Why::InStore, offsets: Some(0..3) }],
         };
         archive.write_topic(&topic).expect("written");
         assert_eq!(archive.topic("t").expect("readable"), Some(topic));

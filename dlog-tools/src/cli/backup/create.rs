@@ -2,6 +2,7 @@
 //! run copies only new records. It reads from the leaders, or with `--node` from one survivor.
 
 mod copying;
+mod gaps;
 mod missing;
 mod origin;
 mod source;
@@ -11,6 +12,7 @@ mod transactions;
 
 use super::archive::{Archive, TopicFile};
 use super::meter::Meter;
+use super::missing::Missing;
 use super::{concurrent, selection};
 use crate::cli::{ClientArgs, Output, runtime};
 use crate::format::exit::{Exit, ExitError};
@@ -18,7 +20,6 @@ use crate::format::{out, units};
 use anyhow::{Context, anyhow, ensure};
 use dlog_client::{Client, ErrorCode};
 use dlog_core::{TopicName, text};
-use missing::Missing;
 use serde_json::{Value, json};
 use source::{Source, SourceTopic};
 use std::path::PathBuf;
@@ -119,14 +120,15 @@ impl Backup {
         }
         // Committed offsets refer to topics by name. They are saved only for topics that have the
         // same id before and after, and for partitions that exist afterwards.
-        let (groups, missing_groups) = self.source.groups(&self.archive, &before).await?;
+        let groups = self.source.groups(&self.archive, &before).await?;
         let mut after = self.source.survey(chosen.len()).await?;
         after.retain(|name, topic| before.get(name).is_some_and(|before| before.id == topic.shape.id));
 
         let mut results = self.all_topics(Vec::from_iter(chosen.iter().map(|name| after.remove(name))), chosen).await?;
-        results.missing.extend(missing_groups);
+        results.missing.extend(groups.missing);
         let saved = Vec::from_iter(results.done.iter().map(|one| &one.topic));
-        self.archive.write_groups(&groups, sees_all, &saved)?;
+        self.archive.write_groups(&groups.all, sees_all, &saved)?;
+        self.archive.note_offset_logs(&saved, groups.lacking.as_ref(), sees_all);
         if self.args.topic.is_empty() {
             self.archive.back_up_users(&self.source.client, self.source.users()).await?;
         }

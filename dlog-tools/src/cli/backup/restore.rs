@@ -87,6 +87,7 @@ impl Restore {
         let mut survey = Inventory::of(&self.archive, &self.args.topic)?;
         let plans = self.plans(std::mem::take(&mut survey.topics)).await?;
         report::warn(&plans);
+        report::warn_of_gaps(&survey);
         tokio::task::block_in_place(|| plans.iter().for_each(|plan| renaming::warn(&self.archive, plan)));
         if self.args.dry_run {
             for plan in &plans {

@@ -11,6 +11,11 @@ fn save(cluster: &Cluster, dir: &Path, node: &str) -> Ran {
     run(cluster, "backup", dir, &["--node", node, "-o", "json", "--timeout", "1m"])
 }
 
+#[track_caller]
+fn check(cluster: &Cluster, dir: &Path) -> Ran {
+    run(cluster, "restore", dir, &["--check", "-o", "json"]).expect_code(0)
+}
+
 /// `SUBJECT WHY` of all that may be missing.
 fn missing(ran: &Ran) -> Vec<String> {
     let all = ran.json()["may_be_missing"].as_array().cloned().unwrap_or_default();
@@ -34,6 +39,23 @@ fn wait_received(cluster: &Cluster, node: &str, topic: &str) {
 fn create_on(cluster: &Cluster, topic: &str, node: &str) {
     cluster.create_topic(topic, 1, &["--replicas", "1"]);
     dlog(cluster, &format!("partition move {topic}/0 --replicas {node} --wait")).ok();
+}
+
+/// A backup lacks `elsewhere`, which only n2 holds, until it is saved from there or from its leader.
+fn assert_later_runs_fill_a_gap(cluster: &Cluster, dir: &Path) {
+    let after = |flags: &[&str]| {
+        run(cluster, "backup", dir, &[flags, &["--topic", "elsewhere"][..]].concat()).expect_code(0);
+        check(cluster, dir)
+    };
+    let (n1, n2) = (["--node", "n1"], ["--node", "n2"]);
+    let empty = after(&n1).expect_says(&["lacks all its records", "may be incomplete"]);
+    assert_eq!(missing(&empty), ["elsewhere/0 not_held"]);
+    after(&[]).expect_says(&["the backup is intact: 2 records"]);
+    assert_eq!(missing(&after(&n1)), ["elsewhere/0 not_held"]);
+    for node in [n2, n1] {
+        let report = after(&node).json();
+        assert_eq!((&report["may_be_missing"], &report["survivors"]), (&json!([]), &json!(["n1", "n2"])));
+    }
 }
 
 #[test]
@@ -63,6 +85,7 @@ fn a_restarted_survivor_of_a_closed_cluster_gives_all_that_it_has() {
     dlog(&source, "produce paid").stdin("e\n").ok();
     ["mixed", "paid"].iter().for_each(|topic| wait_received(&source, "n1", topic));
     let mixed = records(&source, "mixed");
+    assert_later_runs_fill_a_gap(&source, &turn.dir().join("filled"));
     (1..3).for_each(|node| source.nodes[node].kill());
 
     // A token works as long as the survivor runs.
@@ -88,7 +111,12 @@ fn a_restarted_survivor_of_a_closed_cluster_gives_all_that_it_has() {
         assert_eq!(saved.json()["new_records"], new, "{saved}");
     }
 
-    run(&target, "restore", &dir, &[]).expect_code(0).expect_says(&["users that are restored: shop"]);
+    let restore = |flags: &[&str]| run(&target, "restore", &dir, flags).expect_code(0);
+    let (checked, tried) = (check(&target, &dir), restore(&["--dry-run", "-o", "json"]));
+    for ran in [checked, tried, restore(&["-o", "json"]).expect_says(&["users that are restored: shop"])] {
+        assert_eq!(missing(&ran), ["elsewhere/0 not_held", "paid/0 open_transaction"], "{ran}");
+        ran.expect_says(&["warning: elsewhere/0", "from offset 1 on", "warning: paid/0", "survivors (n1)"]);
+    }
     assert_eq!(records(&target, "mixed"), mixed);
     assert_eq!(target.describe("mixed")["config"]["retention.ms"], "604800000");
     assert_eq!(values(&target, "elsewhere"), "saved");
@@ -125,6 +153,7 @@ mod slow {
             let report = ran.expect_says(&["offset 0 of committed/0 was committed after"]).json();
             assert_eq!((&report["failed"], &report["topics"][0]["records"]), (&json!(["committed"]), &json!(2)));
         }
+        assert_eq!(missing(&check(&cluster, &dir)), ["committed/0 open_transaction"]);
         cluster.finish();
     }
 
@@ -193,16 +222,21 @@ mod slow {
         let of_disk =
             run(&source, "backup", &turn.dir().join("disk"), &["--node", "n3", "--without-store", "-o", "json"]);
         assert_eq!(missing(&of_disk)[0], "flights/0 in_store");
-        let on_disk = of_disk.expect_code(0).json()["topics"][1]["records"].as_u64();
+        let of_disk = of_disk.expect_code(0);
+        let on_disk = of_disk.json()["topics"][1]["records"].as_u64();
         assert!(on_disk.is_some_and(|records| (1..3_000).contains(&records)), "{on_disk:?}");
         store.mount();
         wait::until("the store is back", wait::LONG, || (save(&source, &dir, "n3").code == Some(0)).then_some(()));
+        // It is too late for the records that were skipped.
+        save(&source, &turn.dir().join("disk"), "n3").expect_code(0);
+        assert_eq!(missing(&check(&target, &turn.dir().join("disk"))), missing(&of_disk));
         source.nodes[2].kill();
 
         source.nodes[0].start();
         source.wait_reason("majority_lost");
         assert_eq!(missing(&save(&source, &dir, "n1").expect_code(0)), ["t/0 behind_backup"]);
-        run(&target, "restore", &dir, &[]).expect_code(0);
+        let restored = run(&target, "restore", &dir, &["-o", "json"]).expect_code(0);
+        assert_eq!(missing(&restored), missing(&failed)[2..], "only the unconfirmed record");
         input.assert_exact("the tiered topic", &target.consume(tier::TOPIC, None));
         assert_eq!(values(&target, "compacted"), "3 8 9");
         assert_eq!(values(&target, "on-n1"), "only here");

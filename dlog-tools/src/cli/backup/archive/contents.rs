@@ -16,6 +16,10 @@ pub struct Contents {
     pub unfinished: BTreeSet<String>,
     /// Whether there is a `users.json`.
     pub users: bool,
+    /// For each topic that was last saved from survivors, the coordinators whose committed offsets
+    /// none of them had.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub unsaved_offset_logs: BTreeMap<String, BTreeSet<u32>>,
 }
 
 impl Archive {
@@ -93,6 +97,7 @@ impl Archive {
         let mut contents = self.contents().clone().unwrap_or_default();
         let removed = Vec::from_iter(contents.topics.keys().filter(|name| !folders.contains(*name)).cloned());
         contents.topics.retain(|name, _| folders.contains(name));
+        contents.unsaved_offset_logs.retain(|name, _| folders.contains(name));
         for name in &folders {
             if contents.topics.contains_key(name) {
                 continue;
@@ -117,6 +122,22 @@ impl Archive {
         contents.topics.extend(saved.iter().map(|topic| (topic.name.clone(), Some(topic.id))));
         contents.unfinished.retain(|name| !contents.topics.contains_key(name) && !deleted.contains(name));
         self.write_contents(contents)
+    }
+
+    /// Notes the coordinators that a survivor lacks (`None` for the leaders), once the committed
+    /// offsets in these topics are saved. [`Archive::finish`] writes the note. A login that doesn't
+    /// see all groups fills no gap.
+    pub fn note_offset_logs(&self, saved: &[&TopicFile], lacking: Option<&BTreeSet<u32>>, sees_all: bool) {
+        let mut contents = self.contents();
+        let unsaved = &mut contents.get_or_insert_default().unsaved_offset_logs;
+        for topic in saved {
+            if let Some(lacking) = lacking {
+                let logs = unsaved.entry(topic.name.clone()).or_insert_with(|| lacking.clone());
+                logs.retain(|log| !sees_all || lacking.contains(log));
+            } else if sees_all {
+                unsaved.remove(&topic.name);
+            }
+        }
     }
 
     fn write_contents(&self, mut contents: Contents) -> anyhow::Result<()> {
@@ -168,6 +189,18 @@ mod tests {
         assert!(problem(&archive, "t").contains("directory is missing"));
         assert_eq!(archive.begin(&[], |_| true).expect("written"), ["t"]);
         assert!(archive.topic_names().expect("readable").is_empty());
+    }
+
+    #[test]
+    fn committed_offsets_are_missing_until_some_run_has_had_each_log() {
+        let dir = tempfile::tempdir().expect("a folder");
+        let archive = Archive::for_backup(dir.path(), "c").expect("an empty folder");
+        let warns_after = |lacking: Option<[u32; 2]>| {
+            archive.note_offset_logs(&[&topic("t", true)], lacking.map(BTreeSet::from).as_ref(), true);
+            !archive.may_be_missing(&[topic("t", true)]).is_empty()
+        };
+        let runs = [Some([1, 2]), None, Some([1, 2]), Some([2, 3]), Some([1, 3])];
+        assert_eq!(runs.map(warns_after), [true, false, true, true, false]);
     }
 
     #[test]

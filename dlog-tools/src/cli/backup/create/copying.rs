@@ -1,9 +1,11 @@
 //! [`PartitionBackup`]: appends a partition's new batches to its file.
 
-use super::missing::Missing;
+use super::gaps::{self, Progress};
 use super::origin::Origin;
 use crate::cli::backup::archive::batches::{BatchWriter, Extent};
+use crate::cli::backup::archive::gaps::Gap;
 use crate::cli::backup::meter::Meter;
+use crate::cli::backup::missing::Missing;
 use crate::cli::backup::replicas::{Answer, Replicas};
 use anyhow::{Context, bail, ensure};
 use dlog_client::{Error, ErrorCode, Stage};
@@ -22,6 +24,8 @@ pub struct PartitionBackup {
     pub tombstones_below: u64,
     /// How far an earlier backup has read, if that was beyond the file's last record.
     pub read_to: Option<u64>,
+    /// What the file is known to lack.
+    pub gaps: Vec<Gap>,
     pub meter: Arc<Meter>,
 }
 
@@ -41,12 +45,15 @@ pub struct PartitionResult {
     pub tombstones_below: u64,
     /// What a survivor couldn't give.
     pub missing: Vec<Missing>,
+    /// What the file lacks now, after this run and all earlier ones.
+    pub gaps: Vec<Gap>,
 }
 
 impl PartitionBackup {
     pub async fn run(mut self) -> anyhow::Result<PartitionResult> {
         let mut file = tokio::task::block_in_place(|| BatchWriter::open(&self.path, self.known))?;
         self.meter.add(file.has.bytes);
+        let before = file.has.next_offset;
         let (mut missing, mut missed) = (self.origin.missing(file.has), 0);
         if self.has_news(file.has)?
             && let Err(error) = self.copy_all(&mut file, &mut missed).await
@@ -60,6 +67,8 @@ impl PartitionBackup {
         if file.has != self.known {
             tokio::task::block_in_place(|| file.sync())?;
         }
+        let end = if missing.iter().any(Missing::is_failure) { 0 } else { self.origin.end() };
+        let progress = Progress { before, reached: file.has.next_offset.max(end) };
         let marks = &self.origin.marks;
         Ok(PartitionResult {
             has: file.has,
@@ -71,6 +80,7 @@ impl PartitionBackup {
             log_start: marks.log_start,
             tombstones_below: self.tombstones_below,
             missing,
+            gaps: gaps::after_copy(self.gaps, &self.origin, progress),
         })
     }
 

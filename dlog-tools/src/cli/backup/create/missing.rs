@@ -1,42 +1,12 @@
-//! [`Missing`]: what the backup of a survivor may lack, and why.
+//! [`Held`]: what one survivor can't add to a backup, and why.
 
 use super::survivor::Survivor;
 use crate::cli::backup::archive::batches::Extent;
+use crate::cli::backup::missing::{self, Missing, Why};
 use crate::cli::backup::selection;
 use crate::format::out;
 use dlog_client::v1::{LocalPartition, LocalReplica};
-use serde::Serialize;
-use std::collections::BTreeMap;
 use std::sync::Arc;
-
-/// The most lines that are printed for one cause.
-const PRINTED_MAX: usize = 10;
-
-#[derive(Serialize, Clone, Debug)]
-pub struct Missing {
-    /// `TOPIC/N`, or `groups`.
-    pub subject: String,
-    pub why: Why,
-    pub detail: String,
-}
-
-#[derive(Serialize, Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-#[serde(rename_all = "snake_case")]
-pub enum Why {
-    NotHeld,
-    BehindBackup,
-    Unconfirmed,
-    OpenTransaction,
-    InStore,
-    Unreadable,
-}
-
-impl Missing {
-    /// Whether the node may have the records, and the backup has failed to get them.
-    pub fn is_failure(&self) -> bool {
-        self.why == Why::Unreadable
-    }
-}
 
 /// A partition as a survivor holds it.
 pub struct Held {
@@ -107,16 +77,7 @@ fn beyond(node: &str, replica: &LocalReplica, saved: u64, skipped_below: u64) ->
 
 /// Prints what may be missing from the backup of a node.
 pub fn print(all: &[Missing], node: &str) {
-    let mut by_cause: BTreeMap<Why, Vec<&Missing>> = BTreeMap::new();
-    all.iter().for_each(|one| by_cause.entry(one.why).or_default().push(one));
-    for same in by_cause.values() {
-        for Missing { subject, detail, .. } in same.iter().take(PRINTED_MAX) {
-            out::note(format!("warning: {subject}: {detail}"));
-        }
-        if same.len() > PRINTED_MAX {
-            out::note(format!("warning: likewise {} more partitions; -o json lists all", same.len() - PRINTED_MAX));
-        }
-    }
+    missing::warn(all);
     out::note(format!(
         "warning: what {node} hasn't received may be missing: the last records, committed offsets, settings and \
          users; add every other survivor to the same directory"

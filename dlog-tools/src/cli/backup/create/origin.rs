@@ -1,8 +1,9 @@
 //! [`Origin`]: where one partition is read, and what it had when its topic's turn came.
 
-use super::missing::{Held, Missing};
+use super::missing::Held;
 use super::survivor::Survivor;
 use crate::cli::backup::archive::batches::Extent;
+use crate::cli::backup::missing::Missing;
 use crate::cli::backup::replicas::{BatchStream, Replicas};
 use dlog_client::HeldBack;
 use dlog_client::v1::{LocalPartition, OpenTransaction, PartitionOffsets};

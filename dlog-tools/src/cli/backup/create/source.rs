@@ -1,12 +1,12 @@
 //! [`Source`]: what a backup reads from, which is either the leaders or one survivor.
 
 use super::BackupArgs;
-use super::missing::Missing;
 use super::origin::Origin;
 use super::survivor::Survivor;
 use crate::cli::backup::archive::groups::{self, GroupFile};
 use crate::cli::backup::archive::{Archive, users};
 use crate::cli::backup::concurrent;
+use crate::cli::backup::missing::Missing;
 use crate::cli::backup::replicas::Replicas;
 use crate::cli::backup::topics::{self, TopicShape};
 use anyhow::{Context, ensure};
@@ -14,7 +14,7 @@ use dlog_client::Client;
 use dlog_client::v1::{
     DescribeAccessResponse, ListPartitionsRequest, LocalPartition, MetadataRequest, TopicDescription,
 };
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -45,6 +45,15 @@ pub struct SourceTopic {
     pub local: Vec<LocalPartition>,
 }
 
+/// The committed offsets to save.
+pub struct SourceGroups {
+    pub all: Vec<GroupFile>,
+    /// The coordinators of which a survivor has no replica; `None` for the leaders.
+    pub lacking: Option<BTreeSet<u32>>,
+    /// The warning about them.
+    pub missing: Option<Missing>,
+}
+
 impl Source {
     pub async fn connect(args: &BackupArgs) -> anyhow::Result<Source> {
         let client = args.client.connect().await?;
@@ -53,6 +62,11 @@ impl Source {
             None => None,
         };
         Ok(Source { client, timeout: args.client.timeout(), survivor })
+    }
+
+    /// The name of the survivor; `None` for the leaders.
+    pub fn node(&self) -> Option<&str> {
+        self.survivor.as_ref().map(|survivor| survivor.name.as_str())
     }
 
     /// The topics that exist now, by name.
@@ -68,10 +82,10 @@ impl Source {
         &self,
         archive: &Archive,
         topics: &BTreeMap<String, TopicShape>,
-    ) -> anyhow::Result<(Vec<GroupFile>, Option<Missing>)> {
+    ) -> anyhow::Result<SourceGroups> {
         match &self.survivor {
             Some(survivor) => survivor.groups(archive.groups_so_far()?, topics).await,
-            None => Ok((groups::of_cluster(&self.client).await?, None)),
+            None => Ok(SourceGroups { all: groups::of_cluster(&self.client).await?, lacking: None, missing: None }),
         }
     }
 

@@ -1,9 +1,9 @@
 //! [`Survivor`]: the one node that `--node` reads. No call here needs a leader or another node.
 
 use super::BackupArgs;
-use super::missing::{Missing, Why};
-use super::source::SourceTopic;
+use super::source::{SourceGroups, SourceTopic};
 use crate::cli::backup::archive::groups::{CommittedOffset, GroupFile};
+use crate::cli::backup::missing::{Missing, Why};
 use crate::cli::backup::replicas::{Retry, with_timeout};
 use crate::cli::backup::selection;
 use crate::cli::backup::topics::TopicShape;
@@ -72,8 +72,8 @@ impl Survivor {
         &self,
         known: Vec<GroupFile>,
         topics: &BTreeMap<String, TopicShape>,
-    ) -> anyhow::Result<(Vec<GroupFile>, Option<Missing>)> {
-        let (mut positions, mut lacking, mut holders) = (Vec::new(), 0, BTreeSet::new());
+    ) -> anyhow::Result<SourceGroups> {
+        let (mut positions, mut lacking, mut holders) = (Vec::new(), BTreeSet::new(), BTreeSet::new());
         for coordinator in 0..COORDINATORS {
             let mut after = None;
             loop {
@@ -81,7 +81,9 @@ impl Survivor {
                 let call =
                     |channel, request| async move { services::cluster_client(channel).local_positions(request).await };
                 let page = self.ask("committed offsets", request, call).await?;
-                lacking += u32::from(!page.only_on.is_empty());
+                if !page.only_on.is_empty() {
+                    lacking.insert(coordinator);
+                }
                 holders.extend(page.only_on);
                 after = page.positions.last().cloned();
                 positions.extend(page.positions);
@@ -90,15 +92,16 @@ impl Survivor {
                 }
             }
         }
-        let missing = (lacking > 0).then(|| {
+        let missing = (!lacking.is_empty()).then(|| {
+            let count = lacking.len();
             let (name, holders) = (&self.name, selection::list(&Vec::from_iter(holders)));
             let detail = format!(
-                "{name} has no replica of {lacking} of the {COORDINATORS} logs that keep committed offsets; they are \
+                "{name} has no replica of {count} of the {COORDINATORS} logs that keep committed offsets; they are \
                  on {holders}"
             );
             Missing { subject: "groups".to_owned(), why: Why::NotHeld, detail }
         });
-        Ok((newest(known, positions, topics), missing))
+        Ok(SourceGroups { all: newest(known, positions, topics), lacking: Some(lacking), missing })
     }
 
     /// The users that the node knows. Another survivor may have missed a revocation.

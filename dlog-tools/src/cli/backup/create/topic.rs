@@ -1,13 +1,13 @@
 //! [`TopicBackup`]: saves a topic's settings, and the new records of all its partitions.
 
 use super::copying::{PartitionBackup, PartitionResult};
-use super::missing::Missing;
 use super::origin::Origin;
 use super::source::{Source, SourceTopic};
-use super::transactions;
+use super::{gaps, transactions};
 use crate::cli::backup::archive::batches::Extent;
 use crate::cli::backup::archive::{Archive, TopicFile};
 use crate::cli::backup::meter::Meter;
+use crate::cli::backup::missing::Missing;
 use crate::cli::backup::{concurrent, selection};
 use crate::format::out;
 use anyhow::bail;
@@ -53,12 +53,14 @@ impl TopicBackup<'_> {
         let origins = self.source.origins(&found, topic.partitions.len() as u32).await?;
         self.note_tombstones(&mut topic, &origins);
         topic.open_transactions = transactions::left_out(self.archive, &topic, &origins).await?;
+        gaps::foresee(self.archive, &mut topic, &origins)?;
         // From here on the directory says which topic the files belong to, and what they will lack.
         let begun = known.as_ref().map_or_else(
             || topic.clone(),
             |known| TopicFile {
                 tombstones_below: topic.tombstones_below.clone(),
                 open_transactions: topic.open_transactions.clone(),
+                gaps: topic.gaps.clone(),
                 ..known.clone()
             },
         );
@@ -71,7 +73,8 @@ impl TopicBackup<'_> {
         {
             let (path, meter) = (self.archive.partition_path(&topic.name, known.partition), Arc::clone(self.meter));
             let (tombstones_below, read_to) = (*tombstones_below, topic.read_to.get(&known.partition).copied());
-            jobs.push(PartitionBackup { origin, path, known: *known, tombstones_below, read_to, meter }.run());
+            let gaps = Vec::from_iter(topic.gaps.iter().filter(|gap| gap.partition == known.partition).cloned());
+            jobs.push(PartitionBackup { origin, path, known: *known, tombstones_below, read_to, gaps, meter }.run());
         }
         let copied = concurrent::partitions(jobs).await?;
         let held_back = report_unsaved(&topic.name, &copied);
@@ -81,6 +84,11 @@ impl TopicBackup<'_> {
         let noted = |one: &PartitionResult| known.as_ref()?.log_starts.get(one.has.partition as usize).copied();
         topic.log_starts = copied.iter().map(|one| one.log_start.max(noted(one).unwrap_or(0))).collect();
         topic.partitions = copied.iter().map(|one| one.has).collect();
+        topic.gaps = copied.iter().flat_map(|one| one.gaps.iter().cloned()).collect();
+        match self.source.node() {
+            Some(node) => topic.survivors.extend([node.to_owned()]),
+            None => topic.survivors.clear(),
+        }
         topic.backed_up_at = Some(Timestamp::now().to_string());
         self.archive.write_topic(&topic)?;
         let new = copied.iter().map(|one| one.new).sum();

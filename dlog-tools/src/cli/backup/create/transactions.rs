@@ -32,7 +32,10 @@ pub async fn left_out(
             let is_same = |passed: &PassedTransaction, open: &OpenTransaction| {
                 open.producer_id == passed.producer_id && open.first_offset <= passed.from
             };
-            let ended = Vec::from_iter(passed.extract_if(.., |it| !open.iter().any(|open| is_same(it, open))));
+            // An origin that ends before a transaction can't know what became of it.
+            let has_ended =
+                |it: &PassedTransaction| it.from < origin.end() && !open.iter().any(|open| is_same(it, open));
+            let ended = Vec::from_iter(passed.extract_if(.., |it| has_ended(it)));
             if let Some(offset) = first_committed(origin, &ended, next).await? {
                 bail!(
                     "a transaction at offset {offset} of {} was committed after a backup with --node had left its \

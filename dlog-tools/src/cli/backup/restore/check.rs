@@ -19,17 +19,21 @@ pub fn check(args: &RestoreArgs) -> anyhow::Result<Exit> {
         out::json(&json!({
             "topics": Value::from_iter(survey.topics.iter().map(topic_json)), "left_out": survey.left_out,
             "damaged": report::damaged_json(&survey), "cluster_id": archive.cluster_id,
+            "may_be_missing": survey.may_be_missing, "survivors": survey.survivors,
         }))
     } else {
         let rows = Vec::from_iter(survey.topics.iter().map(row));
         table::print(&["TOPIC", "PARTITIONS", "RECORDS", "BYTES", "SAVED"], &rows)
     };
+    report::warn_of_gaps(&survey);
     report::print_damage(&survey);
     // First, because a closed pipe ends a command with 0.
     ensure!(survey.problems() == 0, "damaged files in the backup: {}", survey.problems());
     printed?;
     let records: u64 = survey.topics.iter().map(TopicFile::records).sum();
-    out::note(format!("the backup is intact: {records} records of {}", selection::topics(survey.topics.len())));
+    let is_complete = survey.may_be_missing.is_empty() && survey.survivors.is_empty();
+    let state = if is_complete { "intact" } else { "intact, but may be incomplete" };
+    out::note(format!("the backup is {state}: {records} records of {}", selection::topics(survey.topics.len())));
     Ok(Exit::Done)
 }
 

@@ -4,7 +4,7 @@ use super::RestoreArgs;
 use super::plan::TopicPlan;
 use super::survey::Inventory;
 use crate::cli::backup::archive::batches::Extent;
-use crate::cli::backup::selection;
+use crate::cli::backup::{missing, selection};
 use crate::format::show::table;
 use crate::format::{out, units};
 use serde_json::{Value, json};
@@ -41,11 +41,24 @@ pub fn warn(plans: &[TopicPlan]) {
     }
 }
 
+/// Says what the backup may lack, because it was made from survivors.
+pub fn warn_of_gaps(survey: &Inventory) {
+    missing::warn(&survey.may_be_missing);
+    if !survey.survivors.is_empty() {
+        out::note(format!(
+            "warning: this backup was made from survivors ({}), so what they hadn't received may be missing: the \
+             last records, committed offsets, settings and users",
+            selection::list(&Vec::from_iter(survey.survivors.iter().cloned()))
+        ));
+    }
+}
+
 pub fn print(args: &RestoreArgs, plans: &[TopicPlan], survey: &Inventory) -> anyhow::Result<()> {
     if args.output.is_json() {
         return out::json(&json!({
             "topics": Value::from_iter(plans.iter().map(topic_json)), "left_out": survey.left_out,
             "damaged": damaged_json(survey), "dry_run": args.dry_run,
+            "may_be_missing": survey.may_be_missing, "survivors": survey.survivors,
         }));
     }
     if args.dry_run {

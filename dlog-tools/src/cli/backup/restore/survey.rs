@@ -6,9 +6,10 @@ use crate::cli::backup::archive::groups::{CommittedOffset, GroupFile};
 use crate::cli::backup::archive::users::UserFile;
 use crate::cli::backup::archive::{Archive, BadFile, TopicFile};
 use crate::cli::backup::meter::Meter;
+use crate::cli::backup::missing::Missing;
 use crate::cli::backup::selection;
 use dlog_core::TopicName;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
 /// What a backup has for a restore, except the records.
@@ -26,6 +27,10 @@ pub struct Inventory {
     pub bad_files: Vec<BadFile>,
     /// Files of batches that are damaged or missing.
     pub damaged: Vec<Damage>,
+    /// The nodes from which the topics were last saved, if that wasn't from the leaders.
+    pub survivors: BTreeSet<String>,
+    /// What survivors couldn't give.
+    pub may_be_missing: Vec<Missing>,
 }
 
 impl Inventory {
@@ -51,6 +56,8 @@ impl Inventory {
             survey.users = survey.intact(archive.users())?.unwrap_or_default();
         }
         survey.find_missing_partitions(archive);
+        survey.survivors = survey.topics.iter().flat_map(|topic| topic.survivors.iter().cloned()).collect();
+        survey.may_be_missing = archive.may_be_missing(&survey.topics);
         Ok(survey)
     }
 
