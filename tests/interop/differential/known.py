@@ -74,7 +74,7 @@ CLUSTER = [
     ),
     Known(
         "A reassignment cannot change the number of replicas.",
-        "That number is a property of the whole topic in dlog.",
+        "That number is a property of the whole topic in dlog, and `dlog topic alter --replicas` changes it.",
         "replicas.move/(same number required|more replicas)/*/ErrorCode: 0 -> 38",
     ),
 ]
