@@ -187,7 +187,11 @@ impl Bench {
     fn compact(&mut self) {
         self.ms += 100;
         self.cleaner.request();
-        assert!((0..3).any(|_| !self.run() || !self.cleaner.is_running()) && !self.cleaner.is_running());
+        // An earlier pass may be under way, or may lack only its last step.
+        assert!((0..3).any(|_| {
+            self.run();
+            !self.cleaner.is_running()
+        }));
     }
 
     /// The readable records.
