@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 const COUNTS: [usize; 2] = [100, 1000];
-/// Ten times the topics may take this many times as long. The rest is for noise.
+/// Ten times the topics may take this many times as long. Only an optimised binary meets it.
 const GROWTH_MAX: f64 = 15.0;
 const SPEED_UP_MIN: f64 = 5.0;
 
