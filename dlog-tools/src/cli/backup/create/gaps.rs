@@ -1,7 +1,7 @@
 //! Keeps a topic's gaps true: a run adds those that it leaves, and removes those that it fills.
 
 use super::origin::Origin;
-use crate::cli::backup::archive::batches::BatchWriter;
+use crate::cli::backup::archive::batches::{BatchWriter, Extent};
 use crate::cli::backup::archive::gaps::Gap;
 use crate::cli::backup::archive::{Archive, TopicFile};
 use crate::cli::backup::missing::Why;
@@ -32,14 +32,22 @@ pub fn foresee(archive: &Archive, topic: &mut TopicFile, origins: &[Origin]) -> 
                 topic.gaps.push(gap);
             }
         } else if !in_store(origin, known.next_offset).is_empty() {
-            // An interrupted backup may have saved more than `known`.
-            let path = archive.partition_path(&topic.name, partition);
-            let open = || BatchWriter::open(&path, *known);
-            let has = if path.exists() { tokio::task::block_in_place(open)?.has } else { *known };
-            add(&mut topic.gaps, partition, Why::InStore, in_store(origin, has.next_offset));
+            let next = file_end(archive, &topic.name, *known)?;
+            add(&mut topic.gaps, partition, Why::InStore, in_store(origin, next));
         }
     }
     Ok(())
+}
+
+/// The offset at which a partition's file ends. An interrupted backup may have saved more than
+/// `known`.
+///
+/// # Errors
+/// If the file can't be read.
+pub fn file_end(archive: &Archive, topic: &str, known: Extent) -> anyhow::Result<u64> {
+    let path = archive.partition_path(topic, known.partition);
+    let has = if path.exists() { tokio::task::block_in_place(|| BatchWriter::open(&path, known))?.has } else { known };
+    Ok(has.next_offset)
 }
 
 /// The gaps of a partition after a copy from this origin.

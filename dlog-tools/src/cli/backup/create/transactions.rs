@@ -1,8 +1,8 @@
 //! The open transactions that the backup of a survivor has passed. If the majority comes back, one
 //! of them may still commit. A file can't get records in its middle, so later backups must notice.
 
+use super::gaps::file_end;
 use super::origin::{Origin, is_of_transaction};
-use crate::cli::backup::archive::batches::BatchWriter;
 use crate::cli::backup::archive::{Archive, PassedTransaction, TopicFile};
 use anyhow::bail;
 use dlog_client::v1::OpenTransaction;
@@ -23,11 +23,7 @@ pub async fn left_out(
         if passed.is_empty() && open.is_empty() {
             continue;
         }
-        // An interrupted backup may have saved more than `known`.
-        let path = archive.partition_path(&topic.name, partition);
-        let next =
-            if path.exists() { tokio::task::block_in_place(|| BatchWriter::open(&path, *known))?.has } else { *known };
-        let next = next.next_offset;
+        let next = file_end(archive, &topic.name, *known)?;
         if origin.end() >= next {
             let is_same = |passed: &PassedTransaction, open: &OpenTransaction| {
                 open.producer_id == passed.producer_id && open.first_offset <= passed.from
