@@ -19,7 +19,8 @@ pub struct Cursor {
     ends: Vec<u64>,
 }
 
-/// Sends a request to some node, again after passing trouble. `read` reads as much of the answer as is wanted.
+/// Sends a request to some node, and retries after a temporary error. `read` reads as much of the
+/// answer as is wanted.
 fn call(life: &mut Life, request: &str, headers: &str, body: &str, read: fn(&mut Http) -> Reply) -> (Http, Reply) {
     let node = life.some_node();
     wait::until_ok(request, wait::LONG, || {
