@@ -89,14 +89,9 @@ fn parse(arguments: impl Iterator<Item = String>) -> Result<Option<Arguments>, S
 
 /// What must be typed to see the same again.
 fn again(seeds: &Seeds, seed: u64) -> String {
-    match (seeds.shape, seeds.broken) {
-        (None, Broken::No) => format!("reproduce: make sim SEED={seed}"),
-        (shape, broken) => {
-            let shape = shape.map_or(String::new(), |shape| format!(" --shape {}", shape.name()));
-            let broken = if broken == Broken::No { String::new() } else { format!(" --broken {broken}") };
-            format!("reproduce: cargo run -p dlog-sim -- --seed {seed}{shape}{broken}")
-        }
-    }
+    let shape = seeds.shape.map_or(String::new(), |shape| format!(" SHAPE={}", shape.name()));
+    let broken = if seeds.broken == Broken::No { String::new() } else { format!(" SIM='--broken {}'", seeds.broken) };
+    format!("reproduce: make sim SEED={seed}{shape}{broken}")
 }
 
 fn code(report: &Report) -> ExitCode {

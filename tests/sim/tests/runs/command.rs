@@ -25,7 +25,7 @@ fn a_failing_seed_has_an_exit_code_of_its_kind() {
     let output = sim(&["--seed", "1", "--shape", "power-loss", "--broken", "votes-forgotten"]);
     assert_eq!(output.status.code(), Some(12), "a promise is broken");
     let last = lines(&output).pop().unwrap_or_default();
-    assert_eq!(last, "reproduce: cargo run -p dlog-sim -- --seed 1 --shape power-loss --broken votes-forgotten");
+    assert_eq!(last, "reproduce: make sim SEED=1 SHAPE=power-loss SIM='--broken votes-forgotten'");
 }
 
 #[test]

@@ -15,7 +15,7 @@ fn run_all(shape: Shape, short: u64, long: u64) -> Vec<Report> {
     let mut reports = Vec::new();
     seeds.run(|report| {
         if report.failure.is_some() {
-            let again = format!("cargo run -p dlog-sim -- --seed {} --shape {}", report.seed, shape.name());
+            let again = format!("make sim SEED={} SHAPE={}", report.seed, shape.name());
             eprintln!("{}\n{report}\nreproduce: {again}", seeds.options(report.seed));
         }
         reports.push(report);

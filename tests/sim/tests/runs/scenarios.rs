@@ -32,8 +32,8 @@ fn look_at(path: &Path, update: bool) -> Result<(), String> {
     if !update && now != text {
         let changed = difference(&text, &now);
         wrong.push(format!(
-            "it prints something else (-: expected, +: now):\n{changed}If that is right: DLOG_SCENARIO_UPDATE=1 cargo test \
-             -p dlog-sim --test scenarios"
+            "it prints something else (-: expected, +: now):\n{changed}If that is right: DLOG_SCENARIO_UPDATE=1 make check \
+             CRATE=dlog-sim TEST=scenarios::"
         ));
     }
     if wrong.is_empty() { Ok(()) } else { Err(format!("{name}: {}", wrong.join("\n"))) }

@@ -1,0 +1,7 @@
+//! Whole runs of the simulator, from seeds and from scripts.
+
+mod broken;
+mod command;
+mod same_trace;
+mod scenarios;
+mod seeds;
