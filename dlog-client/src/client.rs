@@ -20,9 +20,11 @@ use dlog_protocol::token::Token;
 use dlog_protocol::{ClusterId, Isolation, TopicRef, services, status, v1};
 use std::collections::{BTreeMap, BTreeSet};
 use std::future::Future;
+use std::pin::Pin;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
+use tokio::sync::oneshot;
 use tokio::time::Instant;
 use tonic::{Request, Response, Status};
 
@@ -272,8 +274,9 @@ impl Client {
         within: Duration,
         call: impl Future<Output = Result<Response<T>, Status>> + Send + 'static,
     ) -> Result<T, Error> {
-        let ended = |_| Err(Status::cancelled("the runtime ends"));
-        let answered = async { tokio::spawn(call).await.unwrap_or_else(ended) };
+        let (sender, answer) = oneshot::channel();
+        spawn_boxed(Box::pin(async move { drop(sender.send(call.await)) }));
+        let answered = async { answer.await.unwrap_or_else(|_| Err(Status::cancelled("the runtime ends"))) };
         match tokio::time::timeout(within, answered).await {
             Ok(Ok(response)) => Ok(response.into_inner()),
             Ok(Err(status)) => {
@@ -494,4 +497,9 @@ impl Client {
         addresses.sort_by_key(|address| self.connections().avoided_since(address));
         addresses
     }
+}
+
+/// Not generic: `tokio::spawn` would compile a task's machinery again for each method of the protocol.
+fn spawn_boxed(task: Pin<Box<dyn Future<Output = ()> + Send>>) {
+    tokio::spawn(task);
 }

@@ -6,12 +6,20 @@ use crate::format::show::log::EscapedFields;
 use anyhow::Context;
 use std::future::Future;
 use std::hash::{BuildHasher, RandomState};
+use std::pin::Pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+
+/// The functions below box their commands, or tokio's `block_on` would be compiled for each of them.
+type Command<'a> = Pin<Box<dyn Future<Output = anyhow::Result<Exit>> + 'a>>;
 
 /// Runs a command that handles Ctrl-C itself. Its traces are shown only if `RUST_LOG` asks for
 /// them.
 pub fn run(command: impl Future<Output = anyhow::Result<Exit>>) -> anyhow::Result<Exit> {
+    block_on(Box::pin(command))
+}
+
+fn block_on(command: Command<'_>) -> anyhow::Result<Exit> {
     init_tracing("off");
     let runtime =
         tokio::runtime::Builder::new_multi_thread().enable_all().build().context("can't start the runtime")?;
@@ -23,22 +31,22 @@ pub fn run(command: impl Future<Output = anyhow::Result<Exit>>) -> anyhow::Resul
 
 /// Runs a command that Ctrl-C simply cancels.
 pub fn run_until_interrupted(command: impl Future<Output = anyhow::Result<Exit>>) -> anyhow::Result<Exit> {
-    run(async {
-        tokio::select! {
-            result = command => result,
-            () = interrupted() => Ok(Exit::Interrupted),
-        }
-    })
+    cancel_at_interrupt(Box::pin(command), None)
 }
 
 /// Does what [`run_until_interrupted`] does, for a command that changes something. At Ctrl-C it
 /// says that the outcome is unknown, and which command shows it.
 pub fn run_change(check_command: &str, command: impl Future<Output = anyhow::Result<Exit>>) -> anyhow::Result<Exit> {
+    let note = format!("interrupted; the change may still have been applied: check with {check_command}");
+    cancel_at_interrupt(Box::pin(command), Some(note))
+}
+
+fn cancel_at_interrupt(command: Command<'_>, note: Option<String>) -> anyhow::Result<Exit> {
     run(async {
         tokio::select! {
             result = command => result,
             () = interrupted() => {
-                out::note(format!("interrupted; the change may still have been applied: check with {check_command}"));
+                note.into_iter().for_each(out::note);
                 Ok(Exit::Interrupted)
             }
         }
