@@ -1,7 +1,13 @@
 # `make help` lists each target that has a `##` comment, under the `##@` heading above it.
 
 CARGO ?= cargo
+CRATE ?=
+TEST ?=
 SEED ?= 1
+SHAPE ?=
+SIM ?=
+FUZZ ?=
+PROFILE ?= dist
 BENCH ?=
 PEERS ?=
 CHAOS ?= cuts clocks leader_death death_of_all graceful_stop stopped_minority put_back disk_full disk_stuck damage moves
@@ -17,12 +23,27 @@ PERCENT ?= 100
 # In their long form (10,000 logins, 2,000 partitions) these tests are too much for unoptimised nodes on two cores.
 OPTIMISED_TESTS = security::storm slow::idle
 
+# Cargo chooses features by the selected packages. With the whole workspace, nothing is compiled twice.
+BUILD = $(CARGO) build --workspace --locked --features dlog-node/testing
+TARGET = $${CARGO_TARGET_DIR:-target}
+
 # Release builds link a fully optimised RocksDB. Other builds use the one that .cargo/config.toml names.
 WITH_FULL_ROCKSDB = full=$$(scripts/rocksdb.sh --full) && ROCKSDB_LIB_DIR=$$full ROCKSDB_STATIC=1
 
+# Benchmarks measure what ships. With PROFILE=perf they are built much sooner after an edit.
+ifeq ($(PROFILE),dist)
+BUILD_OPTIMISED = $(WITH_FULL_ROCKSDB) $(CARGO) build --locked --profile dist -p dlog-bench
+optimised: dist
+else
+BUILD_OPTIMISED = $(CARGO) build --locked --profile $(PROFILE) -p dlog-server -p dlog-bench
+optimised: setup
+	$(BUILD_OPTIMISED) --bin dlog
+endif
+WITH_OPTIMISED = DLOG_BIN=$$(realpath "$(TARGET)/$(PROFILE)/dlog")
+
 .DEFAULT_GOAL := help
 .PHONY: demo test build check lint lint-sources dist package bench docs interop kafka console compose helm crates
-.PHONY: state-store install-test fresh-machine slow full chaos soak lifecycle tiering sim sim-many mutants fuzz fuzz-corpus
+.PHONY: optimised release-check simulator state-store install-test fresh-machine slow full chaos soak lifecycle tiering sim sim-many mutants fuzz fuzz-corpus
 .PHONY: bench-storage bench-compaction bench-transactions bench-features console-load setup map help
 
 ##@ Main commands
@@ -34,10 +55,10 @@ test: build ## run the tests (except the slow ones) and the manual's commands
 	@scripts/test.sh
 
 build: setup ## build the binary for development, target/debug/dlog
-	$(CARGO) build --workspace --locked --features dlog-node/testing --bin dlog
+	$(BUILD) --bin dlog
 
-check: setup ## check an edit quickly: format, lints, fast tests, simulations
-	@scripts/check.sh
+check: setup ## check an edit quickly; one crate with CRATE=dlog-node [TEST=word]
+	@scripts/check.sh $(CRATE) $(if $(CRATE),$(TEST))
 
 lint: lint-sources ## check formatting, clippy, documentation, dependencies and licences
 	@scripts/deny.sh
@@ -55,12 +76,17 @@ dist: ## build the optimised binary, target/dist/dlog (about 15 minutes)
 
 package: build dist ## build a .deb and a tarball in target/package
 	@scripts/setup.sh --package
-	$(CARGO) build --locked -p dlog-server --example man
+	$(BUILD) --example man
 	@scripts/package.sh
 
-bench: dist ## benchmark three nodes and update docs/developers/benchmarks.md
-	$(WITH_FULL_ROCKSDB) $(CARGO) run --locked --profile dist -p dlog-bench -- cluster \
-		--out docs/developers/benchmarks.md $(if $(PEERS),--peers "$(PEERS)") $(BENCH)
+release-check: build ## test what CI leaves out: packages, Helm, crates, state store (needs root)
+	$(BUILD) --example man
+	@scripts/release-check.sh
+
+bench: optimised ## benchmark three nodes and update docs/developers/benchmarks.md
+	$(BUILD_OPTIMISED) --bin dlog-bench
+	$(TARGET)/$(PROFILE)/dlog-bench cluster $(if $(filter dist,$(PROFILE)),--out docs/developers/benchmarks.md) \
+		$(if $(PEERS),--peers "$(PEERS)") $(BENCH)
 
 ##@ Tests of one area
 
@@ -87,10 +113,10 @@ crates: ## package the client's crates and compile the packaged sources
 
 state-store: setup ## test the state store with the optimised RocksDB
 	$(WITH_FULL_ROCKSDB) CARGO_PROFILE_DEV_OPT_LEVEL=0 \
-		$(CARGO) test --locked --target-dir "$${CARGO_TARGET_DIR:-target}/full-rocksdb" -p dlog-storage --features rocksdb --lib state_store
+		$(CARGO) test --locked --target-dir "$(TARGET)/full-rocksdb" -p dlog-storage --features rocksdb --lib state_store
 
 install-test: build ## test each method of installation in a minimal Debian (needs root)
-	$(CARGO) build --locked -p dlog-server --example man
+	$(BUILD) --example man
 	@scripts/install-test.sh
 
 fresh-machine: ## run make demo and make test in a minimal Debian (needs root)
@@ -99,15 +125,15 @@ fresh-machine: ## run make demo and make test in a minimal Debian (needs root)
 ##@ Long tests with real nodes
 
 slow: build ## run the slow cluster tests: load, faults and upgrades
-	@scripts/released.sh >/dev/null
+	@scripts/released.sh --all
 	@scripts/rust-tests.sh build
 	@scripts/rust-tests.sh slow
 
 full: build ## run all Rust tests in their long form
-	@scripts/released.sh >/dev/null
+	@scripts/released.sh --all
 	DLOG_TEST_FULL=1 $(CARGO) test --workspace --locked -- $(addprefix --skip ,$(OPTIMISED_TESTS) long::)
 	$(CARGO) build --locked --release -p dlog-server --bin dlog
-	DLOG_TEST_FULL=1 DLOG_BIN=$$(realpath "$${CARGO_TARGET_DIR:-target}/release/dlog") \
+	DLOG_TEST_FULL=1 DLOG_BIN=$$(realpath "$(TARGET)/release/dlog") \
 		$(CARGO) test --workspace --locked --test cluster -- $(OPTIMISED_TESTS)
 
 chaos: build ## inject crashes, partitions, full disks, wrong clocks (needs root)
@@ -118,48 +144,54 @@ soak: build ## restart random nodes under load (DLOG_SOAK_SECONDS=3600)
 	DLOG_TEST_FULL=1 DLOG_SOAK_SECONDS=$(DLOG_SOAK_SECONDS) $(CARGO) test --workspace --locked --test cluster soak -- --nocapture
 
 lifecycle: build ## check random operations against a model (MINUTES=30)
-	DLOG_LIFECYCLE_SECONDS=$$(($(MINUTES) * 60)) $(CARGO) test --workspace --locked --test cluster lifecycle::fresh_seeds -- --nocapture
+	DLOG_LIFECYCLE_SECONDS=$$(($(MINUTES) * 60)) $(CARGO) test --workspace --locked --test cluster lifecycle::fresh_seeds -- --ignored --nocapture
 
-tiering: setup dist ## test and measure tiered storage on SeaweedFS and Azurite (PERCENT=100)
-	DLOG_TEST_FULL=1 DLOG_TIERING_PERCENT=$(PERCENT) DLOG_BIN=$$(realpath "$${CARGO_TARGET_DIR:-target}/dist/dlog") \
+tiering: setup optimised ## test and measure tiered storage on SeaweedFS and Azurite (PERCENT=100)
+	DLOG_TEST_FULL=1 DLOG_TIERING_PERCENT=$(PERCENT) $(WITH_OPTIMISED) \
 		$(CARGO) test --workspace --locked --test cluster tier_long::$(TIERING) -- --nocapture --test-threads 1
 
 ##@ Simulation and fuzzing
 
-sim: setup ## simulate one cluster (SEED=1)
-	$(CARGO) run --locked -p dlog-sim -- --seed $(SEED)
+sim: simulator ## simulate one cluster (SEED=1 SHAPE=tiering SIM=--trace)
+	$(TARGET)/debug/dlog-sim --seed $(SEED) $(addprefix --shape ,$(SHAPE)) $(SIM)
 
-sim-many: setup ## simulate N clusters with consecutive seeds (N=100 SEED=1)
-	$(CARGO) run --locked -p dlog-sim -- --seed $(SEED) --count $(N)
+sim-many: simulator ## simulate N clusters with consecutive seeds (N=100 SEED=1)
+	$(TARGET)/debug/dlog-sim --seed $(SEED) --count $(N) $(addprefix --shape ,$(SHAPE)) $(SIM)
+
+simulator: setup
+	$(BUILD) --bin dlog-sim
 
 mutants: setup ## check that the tests find deliberate bugs (GATE=--short is faster)
-	$(CARGO) build --workspace --locked --features dlog-sim/mutants --bin dlog-sim
-	$${CARGO_TARGET_DIR:-target}/debug/dlog-sim mutants $(GATE)
-	$(CARGO) test --locked -p dlog-storage --features mutants --lib walk_tests::wrong -- --nocapture
+	$(BUILD) --features dlog-sim/mutants --bin dlog-sim
+	$(TARGET)/debug/dlog-sim mutants $(GATE)
+	$(CARGO) test --locked -p dlog-storage -p dlog-features --features dlog-storage/mutants walk_tests::wrong -- --nocapture
 
 fuzz: setup ## fuzz every decoder (DLOG_FUZZ_SECONDS=600 DLOG_FUZZ_SEED=1)
-	DLOG_FUZZ_SEED=$(DLOG_FUZZ_SEED) DLOG_FUZZ_SECONDS=$(DLOG_FUZZ_SECONDS) $(CARGO) run --locked -p dlog-fuzz -- run
+	$(BUILD) --bin dlog-fuzz
+	DLOG_FUZZ_SEED=$(DLOG_FUZZ_SEED) DLOG_FUZZ_SECONDS=$(DLOG_FUZZ_SECONDS) $(TARGET)/debug/dlog-fuzz run $(FUZZ)
 
 fuzz-corpus: setup ## regenerate the valid inputs for fuzzing after a format change
-	$(CARGO) run --locked -p dlog-fuzz -- corpus
+	$(BUILD) --bin dlog-fuzz
+	$(TARGET)/debug/dlog-fuzz corpus
 
 ##@ Other benchmarks
 
 bench-storage: setup ## compare the storage engine with the raw disk (see BENCH=--help)
-	$(WITH_FULL_ROCKSDB) $(CARGO) run --locked --profile dist -p dlog-bench -- storage $(BENCH)
+	$(BUILD_OPTIMISED) --bin dlog-bench
+	$(TARGET)/$(PROFILE)/dlog-bench storage $(BENCH)
 
-bench-compaction: dist ## measure a pass of compaction over 2 GB, beside Kafka's cleaner
-	DLOG_BIN=$${CARGO_TARGET_DIR:-target}/dist/dlog scripts/interop.sh --measure compaction $(BENCH)
+bench-compaction: optimised ## measure a pass of compaction over 2 GB, beside Kafka's cleaner
+	$(WITH_OPTIMISED) scripts/interop.sh --measure compaction $(BENCH)
 
-bench-transactions: dist ## measure transactions of Java and librdkafka, beside three Kafka brokers
-	DLOG_BIN=$${CARGO_TARGET_DIR:-target}/dist/dlog scripts/interop.sh --measure transactions $(BENCH)
+bench-transactions: optimised ## measure transactions of Java and librdkafka, beside three Kafka brokers
+	$(WITH_OPTIMISED) scripts/interop.sh --measure transactions $(BENCH)
 
-bench-features: dist ## measure filters, unique ids and encryption (needs jq and DLOG_FLIGHTS)
-	DLOG_TEST_FULL=1 DLOG_BIN=$$(realpath "$${CARGO_TARGET_DIR:-target}/dist/dlog") \
-		$(CARGO) test --workspace --locked --test cluster ::long:: -- --skip backup:: --nocapture --test-threads 1
+bench-features: optimised ## measure filters, ids, encryption and backup (needs jq and DLOG_FLIGHTS)
+	DLOG_TEST_FULL=1 $(WITH_OPTIMISED) \
+		$(CARGO) test --workspace --locked --test cluster ::long:: -- --nocapture --test-threads 1
 
-console-load: dist ## measure the HTTP API with 10,000 partitions and 1,000 browser tabs
-	DLOG_TEST_FULL=1 DLOG_BIN=$$(realpath "$${CARGO_TARGET_DIR:-target}/dist/dlog") \
+console-load: optimised ## measure the HTTP API with 10,000 partitions and 1,000 browser tabs
+	DLOG_TEST_FULL=1 $(WITH_OPTIMISED) \
 		$(CARGO) test --workspace --locked --test cluster http::load -- --nocapture
 
 ##@ Tools

@@ -1,14 +1,29 @@
 #!/usr/bin/env bash
-# Compiles the binary of the last release from its commit, once for all clones of this user, and prints its path. The tests of
-# upgrades run it beside the one of this clone.
+# Compiles the binary of a release from its commit, once for all clones of this user, and prints its
+# path. The tests of upgrades run it beside the one of this clone.
+#
+#   scripts/released.sh [VERSION]     default: the last release
+#   scripts/released.sh --all         compiles each release that a test runs, and prints nothing
 #
 # Where the clone doesn't have that commit it says so and prints nothing: then those tests are skipped.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
-commit=ce388af
-
 say() { printf 'released: %s\n' "$*" >&2; }
+
+version=${1:-0.3.0}
+case $version in
+--all)
+    for version in 0.2.0 0.3.0; do scripts/released.sh $version >/dev/null; done
+    exit
+    ;;
+0.2.0) commit=ce388af ;;
+0.3.0) commit=1d6f007a ;;
+*)
+    say "there is no release $version"
+    exit 2
+    ;;
+esac
 
 cache=${XDG_CACHE_HOME:-$HOME/.cache}/dlog
 folder=$cache/released-$commit
@@ -18,7 +33,7 @@ if "$folder/dlog" --version >/dev/null 2>&1; then
     exit 0
 fi
 if ! git cat-file -e "$commit^{commit}" 2>/dev/null; then
-    say "this clone doesn't have commit $commit, the last release: \`git fetch --unshallow\` brings it"
+    say "this clone doesn't have commit $commit, version $version: \`git fetch --unshallow\` brings it"
     exit 0
 fi
 
@@ -26,7 +41,7 @@ mkdir -p "$cache"
 work=$(mktemp -d "$cache/making.XXXXXXXX")
 trap 'rm -rf "$work"' EXIT
 started=$SECONDS
-say "compiling the last release, once: a minute or two"
+say "compiling version $version, once: a few minutes"
 git archive "$commit" | tar -x -C "$work"
 
 # With this clone's profile, what it has compiled of other people's crates serves both. Links to them leave its folder as it is.
@@ -35,9 +50,8 @@ if [ -f .cargo/config.toml ]; then
     cp .cargo/config.toml "$work/.cargo/"
 fi
 sed -n '/^\[profile\.dev/,/^\[profile\.dist\]/p' Cargo.toml | sed '$d' >"$work/profile.toml"
-own=(dlog-core dlog-storage dlog-replication dlog-consensus dlog-shard dlog-groups dlog-protocol dlog-client dlog-server)
 quick=()
-for crate in "${own[@]}"; do quick+=(--config "profile.dev.package.$crate.opt-level=0"); done
+for crate in "$work"/dlog-*; do quick+=(--config "profile.dev.package.${crate##*/}.opt-level=0"); done
 compiled=${CARGO_TARGET_DIR:-target}/debug
 into=$work/target/debug
 if [ -d "$compiled/.fingerprint" ]; then

@@ -4,6 +4,7 @@
 #   step NAME COMMAND…       runs a command with its output in a log, which is shown if it fails
 #   side_by_side FUNCTION…   runs the functions at once. Each goes on after a step that fails
 #   all_passed               fails if a step has failed
+#   only_allowed_skips       fails if a test was skipped that .ci/allowed-skips does not name
 #
 # At its end, the outermost of those scripts prints the seconds of each step, the slowest tests and
 # the skipped ones. The logs stay in target/steps.
@@ -49,6 +50,14 @@ logged() { cat "$DLOG_STEP_LOGS"/*.log 2>/dev/null; }
 
 # One line for each test that was skipped, with the reason.
 skipped() { logged | sed -n 's/.*\*\*\* SKIPPED \(.*\) \*\*\*.*/\1/p' | sort -u; }
+
+only_allowed_skips() {
+    local unlisted
+    unlisted=$(skipped | grep -vFf <(grep -v -e '^#' -e '^$' .ci/allowed-skips) || true)
+    [ -n "$unlisted" ] || return 0
+    printf 'FAILED: these were skipped, and .ci/allowed-skips does not name them:\n%s\n' "$unlisted"
+    return 1
+}
 
 report() {
     local passed failed

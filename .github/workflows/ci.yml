@@ -25,11 +25,7 @@ jobs:
           fetch-depth: 0
           persist-credentials: false
 
-      - name: Install the oldest supported Rust
-        run: |
-          version=$(sed -n 's/^rust-version = "\(.*\)"/\1/p' Cargo.toml)
-          rustup toolchain install "$version" --profile minimal --component clippy,rustfmt
-          rustup default "$version"
+      - uses: ./.github/actions/rust
 
       # As root, because it installs packages and creates network namespaces.
       - name: Run the tests and lints

@@ -1,5 +1,6 @@
-//! All hard limits of dlog, with the reason for each value. Constant assertions check the relations
-//! between them.
+//! The hard limits of records, logs and nodes, with the reason for each value. Those of
+//! transactions, tiering and encryption are beside their code. Constant assertions check the
+//! relations between them.
 //!
 //! Sizes of things in memory or on the wire are `usize`, sizes and positions of files `u64`. A
 //! `_DEFAULT` is the default value of a setting, and `_MIN` and `_MAX` are the setting's range. All

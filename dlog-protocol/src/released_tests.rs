@@ -1,4 +1,4 @@
-//! What version 0.2.0 has on the wire stays as it is: later versions only gain messages, fields,
+//! What version 0.3.0 has on the wire stays as it is: later versions only gain messages, fields,
 //! values and methods.
 
 use prost::Message;
@@ -56,6 +56,10 @@ fn methods(scope: &str, service: &ServiceDescriptorProto, lines: &mut BTreeSet<S
 #[test]
 fn what_was_released_is_still_there() {
     let now = listing(&FileDescriptorSet::decode(crate::FILE_DESCRIPTOR_SET).expect("own bytes"));
+    if std::env::var_os("DLOG_RELEASED_UPDATE").is_some() {
+        let text = String::from_iter(now.iter().map(|line| format!("{line}\n")));
+        std::fs::write(concat!(env!("CARGO_MANIFEST_DIR"), "/released.txt"), text).expect("written");
+    }
     let missing: Vec<&str> = RELEASED.lines().filter(|line| !now.contains(*line)).collect();
     assert!(RELEASED.lines().count() > 600 && missing.is_empty(), "gone or changed: {missing:#?}");
 }

@@ -11,7 +11,8 @@
 //! | 1 | [`AdmitNode`](crate::command::AdmitNode), [`SetNodeState`](crate::command::SetNodeState), [`Rearrange`](crate::command::Rearrange) |
 //! | 2 | nodes that a new topic avoids ([`CreateTopic::avoid`](crate::command::CreateTopic)); version 0.1.0 |
 //! | 3 | those of the list below; version 0.2.0 |
-//! | 4 | the formats of version 0.3.0 |
+//! | 4 | those of the list below; version 0.3.0 |
+//! | 5 | the formats of version 0.4.0 |
 //!
 //! Level 3 allows:
 //! - several listeners: [`RegisterNode::further_client_addresses`](crate::RegisterNode)
@@ -38,9 +39,9 @@ use crate::settings::level_of;
 /// The level that this version supports. A new kind of command, a new field of a command or a new
 /// key of the state store needs the next level and a row in the table above. Each release has its
 /// own level, which shows whether the upgrade to it was finished.
-pub const LEVEL: u32 = 4;
+pub const LEVEL: u32 = 5;
 /// The level that the release before supports.
-pub const LEVEL_BEFORE: u32 = 3;
+pub const LEVEL_BEFORE: u32 = 4;
 /// The level from which a cluster can be closed, and has an audit.
 pub const LEVEL_OF_ACCESS: u32 = 3;
 /// The level from which logs are compacted.

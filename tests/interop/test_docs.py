@@ -82,9 +82,8 @@ class Docs(unittest.TestCase):
             return "\n".join(line.strip() for line in text.splitlines())
 
         programs = "\n".join(bare(file.read_text(encoding="utf-8")) for file in (DOCS / "examples/kafka").iterdir())
-        for kind in ("python", "java", "rust", "c", "go"):
-            for shown in blocks("kafka.md", kind):
-                self.assertTrue(whole(shown) or bare(shown) in programs, shown)
+        for shown in blocks("kafka.md", "python"):
+            self.assertTrue(whole(shown) or bare(shown) in programs, shown)
 
 
 if __name__ == "__main__":

@@ -10,4 +10,5 @@ mod places;
 mod producer;
 mod released;
 mod released_0_2;
+mod released_0_3;
 mod retries;

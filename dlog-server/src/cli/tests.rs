@@ -187,12 +187,31 @@ fn every_command_that_an_error_names_is_there() {
     assert!(named > 10, "{named}");
 }
 
-/// Each command of version 0.2.0, with its flags: scripts use them.
+/// Each command of version 0.3.0, with its flags: scripts use them.
 const RELEASED: &str = include_str!("released.txt");
+
+/// The lines of [`RELEASED`] for the commands below this one.
+fn listing(parent: &clap::Command, prefix: &str) -> String {
+    let lines = parent.get_subcommands().map(|command| {
+        let words = format!("{prefix}{}", command.get_name());
+        let flags = command.get_arguments().filter(|arg| !arg.is_hide_set()).flat_map(|arg| {
+            [arg.get_short().map(|short| format!(" -{short}")), arg.get_long().map(|long| format!(" --{long}"))]
+        });
+        let flags = String::from_iter(flags.flatten());
+        let own =
+            if flags.is_empty() && command.has_subcommands() { String::new() } else { format!("{words}{flags}\n") };
+        own + &listing(command, &format!("{words} "))
+    });
+    lines.collect()
+}
 
 #[test]
 fn released_commands_and_flags_are_still_there() {
     let tree = Cli::command();
+    if std::env::var_os("DLOG_RELEASED_UPDATE").is_some() {
+        let path = concat!(env!("CARGO_MANIFEST_DIR"), "/src/cli/released.txt");
+        std::fs::write(path, listing(&tree, "")).expect("written");
+    }
     for line in RELEASED.lines() {
         let (words, flags): (Vec<&str>, Vec<&str>) = line.split(' ').partition(|word| !word.starts_with('-'));
         let found_command =

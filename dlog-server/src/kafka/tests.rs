@@ -99,6 +99,7 @@ fn configs_of_a() -> DescribeConfigsRequest {
 
 mod cluster;
 mod groups;
+mod manual;
 mod memory;
 mod old_clients;
 mod overlap;

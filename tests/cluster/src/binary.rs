@@ -1,4 +1,4 @@
-//! Where the binary `dlog` is: this build's, and that of the last release.
+//! Where the binary `dlog` is: this build's, and those of releases.
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -16,11 +16,7 @@ pub fn dlog() -> PathBuf {
         Some(path) => PathBuf::from(path),
         None => build_dir().join("dlog"),
     };
-    assert!(
-        path.is_file(),
-        "there is no dlog binary at {}: run `cargo build -p dlog-server` first (or set DLOG_BIN)",
-        path.display()
-    );
+    assert!(path.is_file(), "there is no dlog binary at {}: run `make build` first (or set DLOG_BIN)", path.display());
     path
 }
 
@@ -29,8 +25,22 @@ pub fn dlog() -> PathBuf {
 /// # Errors
 /// Why there is none: a shallow clone doesn't have its commit.
 pub fn released() -> Result<PathBuf, String> {
+    of_release(&[])
+}
+
+/// The binary of version 0.2, which has no compaction, transactions, tiering, filters or ids. Its
+/// programs and its data must still work.
+///
+/// # Errors
+/// As for [`released`].
+pub fn version_0_2() -> Result<PathBuf, String> {
+    of_release(&["0.2.0"])
+}
+
+fn of_release(arguments: &[&str]) -> Result<PathBuf, String> {
     let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../scripts/released.sh");
-    let ran = Command::new(&script).output().unwrap_or_else(|e| panic!("can't run {}: {e}", script.display()));
+    let ran = Command::new(&script).args(arguments).output();
+    let ran = ran.unwrap_or_else(|e| panic!("can't run {}: {e}", script.display()));
     let said = String::from_utf8_lossy(&ran.stderr).trim().to_owned();
     assert!(ran.status.success(), "{} failed: {said}", script.display());
     match String::from_utf8_lossy(&ran.stdout).trim() {

@@ -1,5 +1,5 @@
-//! The cluster tests: one module for each thing that must hold. Run one with `cargo test -p
-//! dlog-cluster-tests seed`.
+//! The cluster tests: one module for each thing that must hold. Run one with
+//! `make check CRATE=dlog-cluster-tests TEST=seed`.
 
 mod addresses;
 mod backup;

@@ -9,7 +9,6 @@ use std::process::Command;
 
 /// What Prometheus itself adds.
 const LABELS_OF_PROMETHEUS: [&str; 3] = ["instance", "job", "le"];
-const RUNBOOK: &str = "docs/operating/runbook.md";
 const MONITORING: &str = "docs/operating/monitoring.md";
 const HEALTH_CODES: &str = "docs/reference/health.md";
 
@@ -153,17 +152,14 @@ fn anchor(heading: &str) -> String {
 #[test]
 fn name_sections_of_the_manual() {
     let monitoring = read(MONITORING);
-    let headings: BTreeSet<String> = read(RUNBOOK)
-        .lines()
-        .filter(|line| line.starts_with('#'))
-        .map(|line| anchor(line.trim_start_matches('#').trim()))
-        .collect();
     let alerts = read("deploy/alerts.yml");
     let (names, runbooks) = (values(&alerts, "alert"), values(&alerts, "runbook"));
     assert_eq!(names.len(), runbooks.len(), "each alert has a runbook");
     for (name, runbook) in names.iter().zip(&runbooks) {
-        let section = runbook.strip_prefix(&format!("{RUNBOOK}#")).unwrap_or_else(|| panic!("{name}: {runbook}"));
-        assert!(headings.contains(section), "{name}: {RUNBOOK} has no section {section}");
+        let (page, section) = runbook.split_once('#').unwrap_or_else(|| panic!("{name}: {runbook}"));
+        let has_section =
+            read(page).lines().filter_map(|line| line.strip_prefix("## ")).any(|title| anchor(title) == section);
+        assert!(has_section, "{name}: {page} has no section {section}");
         assert!(monitoring.contains(&format!("`{name}`")), "{MONITORING} doesn't list {name}");
     }
 }

@@ -107,6 +107,10 @@ const BEFORE_UPGRADE: &[(&str, Action)] = &[
     ("produce-grpc", producers::by_grpc),
     ("create", topics::create),
     ("produce-http", producers::by_http),
+    ("tier-on", tiering::turn_on),
+    ("transaction-grpc", transactions::by_grpc),
+    ("transaction-kafka", transactions::by_kafka),
+    ("compact", compaction::compact),
     ("commit-grpc", groups::read_by_grpc),
     ("produce-encrypted", encryption::produce),
     ("backup", backup::back_up),
@@ -194,8 +198,9 @@ fn of_an_open_cluster() {
 
 /// Goes on after a life that fails, and names all that did.
 #[test]
+#[ignore = "make lifecycle runs it"]
 fn fresh_seeds() {
-    let Ok(seconds) = std::env::var("DLOG_LIFECYCLE_SECONDS") else { return };
+    let seconds = std::env::var("DLOG_LIFECYCLE_SECONDS").expect("DLOG_LIFECYCLE_SECONDS is set");
     let wanted = Duration::from_secs(seconds.parse().expect("DLOG_LIFECYCLE_SECONDS is a number"));
     let rounds = std::env::var("DLOG_LIFECYCLE_ROUNDS").map_or(LONG_ROUNDS, |rounds| rounds.parse().expect("a number"));
     let (began, first) = (Instant::now(), Random::seed("lifecycle"));

@@ -1,7 +1,8 @@
 //! Data directories that a release made (`tests/data/directories`) are opened, whether their
 //! node was stopped or killed: nothing in them is lost, and they go on.
 
-use dlog_cluster_tests::{Cluster, NodeOptions, Turn, Verb, wait};
+use crate::tier;
+use dlog_cluster_tests::{Cluster, Input, NodeOptions, Turn, Verb, wait};
 use serde_json::{Value, json};
 use sha2::{Digest, Sha256};
 use std::collections::BTreeMap;
@@ -18,7 +19,7 @@ pub fn lock_ports() -> MutexGuard<'static, ()> {
 }
 
 /// Unpacks what a release made.
-fn unpack(commit: &str, into: &Path) {
+pub fn unpack(commit: &str, into: &Path) {
     let path = Path::new(env!("CARGO_MANIFEST_DIR")).join(format!("../data/directories/released-{commit}.tar.zst"));
     let mut tar = Command::new("tar").arg("-x").arg("-C").arg(into).stdin(Stdio::piped()).spawn().expect("tar runs");
     let archive = File::open(path).expect("it is there");
@@ -119,19 +120,33 @@ fn assert_has_the_user(cluster: &Cluster) {
     assert!(["grown", "orders*", "10485760"].iter().all(|part| shown.contains(part)), "{shown}");
 }
 
+fn expectations(dir: &Path) -> Value {
+    fs::read_to_string(dir.join("expect.json")).expect("it is there").parse().expect("JSON")
+}
+
+/// Compares offsets, records and committed offsets with an `expect.json`.
+#[track_caller]
+fn assert_holds(cluster: &Cluster, expected: &Value) {
+    let each = |key: &str| expected[key].as_object().expect("an object");
+    for (topic, wanted) in each("offsets") {
+        let offsets = cluster.dlog(["offsets", topic, "-o", "json"]).ok().json();
+        assert_eq!(&fields(&offsets, &["log_start", "high_watermark"]), wanted, "{topic}");
+    }
+    each("records").iter().for_each(|(topic, wanted)| assert_eq!(&digest(cluster, topic), wanted, "{topic}"));
+    each("groups").iter().for_each(|(group, wanted)| assert_eq!(&committed(cluster, group), wanted, "{group}"));
+    assert_eq!(digest_of_newest(cluster, "latest"), expected["newest_of_latest"]);
+}
+
 /// Starts a healthy cluster from the directories of version 0.2. Also returns their `expect.json`.
 pub fn start_version_0_2(dir: &Path) -> (Cluster, Value) {
     unpack("ce388af", dir);
-    let expected = fs::read_to_string(dir.join("expect.json")).expect("it is there");
-    let expected: Value = expected.parse().expect("JSON");
-
     let certs = dir.join("certs");
     let members = "n1=127.0.0.1:27012,n2=127.0.0.1:27022,n3=127.0.0.1:27032";
     Verb::new("", ["cert", "new", "--initial-cluster", members]).args([&certs]).ok();
     let mut cluster = start_released(dir, |name| vec!["--certs".into(), certs.join(name).display().to_string()]);
     cluster.login = Some(certs.join("admin.login"));
     cluster.wait_healthy();
-    (cluster, expected)
+    (cluster, expectations(dir))
 }
 
 /// As above, with added partitions, a trim, consumer groups and a user; beside them `expect.json`
@@ -141,14 +156,7 @@ fn and_the_backup_of_version_0_2_hold_all_that_they_held() {
     let _ports = lock_ports();
     let turn = Turn::take("released-directories");
     let (cluster, expected) = start_version_0_2(turn.dir());
-    let each = |key: &str| expected[key].as_object().expect("an object");
-    for (topic, wanted) in each("offsets") {
-        let offsets = cluster.dlog(["offsets", topic, "-o", "json"]).ok().json();
-        assert_eq!(&fields(&offsets, &["log_start", "high_watermark"]), wanted, "{topic}");
-    }
-    each("records").iter().for_each(|(topic, wanted)| assert_eq!(&digest(&cluster, topic), wanted, "{topic}"));
-    each("groups").iter().for_each(|(group, wanted)| assert_eq!(&committed(&cluster, group), wanted, "{group}"));
-    assert_eq!(digest_of_newest(&cluster, "latest"), expected["newest_of_latest"]);
+    assert_holds(&cluster, &expected);
     assert_has_the_user(&cluster);
 
     let restored = Cluster::start_closed(&turn.dir().join("restored"), 1, &[]);
@@ -166,6 +174,60 @@ fn and_the_backup_of_version_0_2_hold_all_that_they_held() {
     cluster.dlog(["produce", "grown", "--partition", "3"]).stdin("one\ntwo\n").ok();
     let saved = cluster.dlog(["cluster", "backup", "-o", "json"]).args([turn.dir().join("backup")]).ok().json();
     assert_eq!(saved["new_records"], 2, "{saved}");
+    let tiering = cluster.dlog(["topic", "alter", "grown"]).args(tier::settings()).run();
+    tiering.expect_code(1).expect_says(&["unsupported", "finish-upgrade"]);
     crate::transactions::assert_they_need_the_upgrade(&cluster, "grown");
+    finish_and_verify(cluster);
+}
+
+/// With compacted, tiered, full and encrypted topics and with transactions; beside them the object
+/// store, `expect.json` and a backup.
+#[test]
+fn and_the_store_and_backup_of_version_0_3_hold_all_that_they_held() {
+    let _ports = lock_ports();
+    let turn = Turn::take("released-directories");
+    let dir = turn.dir();
+    unpack("1d6f007a", dir);
+    let expected = expectations(dir);
+    let store = format!("file://{}", dir.join("store").display());
+    let cluster = start_released(dir, |_| tier::flags(&store).map(str::to_owned).into());
+    cluster.wait_healthy();
+    assert_holds(&cluster, &expected);
+    let tiered = tier::status(&cluster, "history")[0];
+    assert!(tiered.local_start > 0, "the oldest records came from the store: {tiered:?}");
+    let listed = cluster.dlog(["transaction", "list", "--all", "-o", "json"]).ok().json();
+    assert_eq!(fields(&listed, &["id", "state"]), expected["transactions"]);
+    let assert_opens = |cluster: &Cluster| {
+        let read = cluster.dlog(["consume", "sealed", "--decrypt-with"]).args([dir.join("reader.key")]).ok();
+        assert_eq!(sha256(read.text()), expected["opened_sealed"]);
+    };
+    assert_opens(&cluster);
+    cluster.dlog(["produce", "jobs"]).stdin("one\n").run().expect_code(1).expect_says(&["topic_full"]);
+
+    let second_store = tier::Folder::new(&dir.join("restored")).url();
+    let restored = Cluster::start_in(&dir.join("restored"), 1, &tier::flags(&second_store));
+    restored.dlog(["cluster", "restore"]).args([dir.join("backup")]).ok();
+    for (topic, count) in expected["counts"].as_object().expect("an object") {
+        let values = |cluster: &Cluster| {
+            let records = cluster.dlog(["consume", topic, "-f", "json"]).ok().json_lines();
+            let mut values = Vec::from_iter(records.iter().map(|record| record["value"].to_string()));
+            values.sort_unstable();
+            values
+        };
+        let found = values(&restored);
+        assert!(found == values(&cluster) && found.len() == *count, "{topic}");
+    }
+    assert_eq!(digest_of_newest(&restored, "latest"), expected["newest_of_latest"]);
+    assert_opens(&restored);
+    restored.finish();
+
+    // The new version goes on with the old transactional id, compaction, objects and backup.
+    cluster.dlog(["produce", "ledger", "--transactional-id", "load"]).stdin("one\ntwo\n").ok();
+    cluster.dlog(["topic", "compact", "latest", "--wait"]).ok();
+    assert_eq!(digest_of_newest(&cluster, "latest"), expected["newest_of_latest"]);
+    tier::produce(&cluster, "history", &Input::sample().first(1_000));
+    tier::wait_status(&cluster, "history", "more is uploaded", |status| status.tiered_end > tiered.tiered_end);
+    let saved = cluster.dlog(["cluster", "backup", "-o", "json"]).args([dir.join("backup")]).ok().json();
+    assert_eq!(saved["new_records"], 1_002, "{saved}");
     finish_and_verify(cluster);
 }

@@ -241,8 +241,8 @@ mod slow {
     }
 
     #[test]
-    fn what_the_last_release_acknowledged_is_read_found_and_restored() {
-        let old = match binary::released() {
+    fn what_version_0_2_acknowledged_is_read_found_and_restored() {
+        let old = match binary::version_0_2() {
             Ok(old) => old,
             Err(why) => return skip("stored batches", &why),
         };

@@ -103,7 +103,7 @@ RECORDS = [
     ),
     Known(
         "A compacted topic accepts records without a key, and DeleteRecords.",
-        "Version 0.2 accepted both. Such records are never compacted away.",
+        "Such records are never compacted away.",
         "compaction.no_key/record: 87 -> 0",
         "offsets.trimming/compacted topic/*/(ErrorCode: 44 -> 0|LowWatermark: -1 -> 0)",
     ),

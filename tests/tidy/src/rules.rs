@@ -3,6 +3,7 @@
 pub mod arrows;
 pub mod attributes;
 pub mod docs;
+pub mod features;
 pub mod folders;
 pub mod markdown;
 pub mod mutants;

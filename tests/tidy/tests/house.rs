@@ -3,13 +3,24 @@
 use dlog_tidy::assert_none;
 use dlog_tidy::rules::sizes::Ratchet;
 use dlog_tidy::rules::{
-    arrows, attributes, docs, folders, markdown, mutants, named_files, paths, purity, sizes, words,
+    arrows, attributes, docs, features, folders, markdown, mutants, named_files, paths, purity, sizes, words,
 };
 use dlog_tidy::tree::Tree;
 
 #[test]
 fn arrows_run_one_way() {
     assert_none("arrows", &arrows::check(&Tree::load().ending("Cargo.toml")));
+}
+
+#[test]
+fn one_crate_is_tested_with_the_features_of_all() {
+    let tree = |packages: &str| {
+        let arguments = ["tree", "--locked", "--prefix=none", "--format={p}|{f}", packages];
+        let ran = std::process::Command::new(env!("CARGO")).args(arguments).output().expect("cargo runs");
+        assert!(ran.status.success(), "{}", String::from_utf8_lossy(&ran.stderr));
+        String::from_utf8(ran.stdout).expect("text")
+    };
+    assert_none("features", &features::check(&tree("--workspace"), &tree("--package=dlog-features")));
 }
 
 #[test]

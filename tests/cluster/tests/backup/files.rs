@@ -1,13 +1,12 @@
-//! The files of a backup: lost and stray ones, who may read them, and those of the last release.
+//! The files of a backup: lost and stray ones, who may read them, and those of version 0.2.
 
 use super::{closed_with_token, dlog, run};
 use dlog_cluster_tests::cluster::entries;
 use dlog_cluster_tests::{Cluster, Turn, Verb};
 use serde_json::{Value, json};
-use std::fs::{self, File, Permissions};
+use std::fs::{self, Permissions};
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
-use std::process::{Command, Stdio};
 
 fn read_json(path: &Path) -> Value {
     serde_json::from_slice(&fs::read(path).expect("our own file")).expect("JSON")
@@ -104,19 +103,10 @@ fn a_login_without_a_role_saves_what_it_sees_and_says_so() {
     cluster.finish();
 }
 
-/// Unpacks the backup that version 0.2.0 wrote into `dir/backup`.
-fn unpack_released(dir: &Path) {
-    let archive = Path::new(env!("CARGO_MANIFEST_DIR")).join("../data/directories/released-ce388af.tar.zst");
-    let mut tar = Command::new("tar").arg("-x").arg("-C").arg(dir).stdin(Stdio::piped()).spawn().expect("tar runs");
-    zstd::stream::copy_decode(File::open(archive).expect("it is there"), tar.stdin.take().expect("piped"))
-        .expect("an archive");
-    assert!(tar.wait().expect("it ends").success());
-}
-
 #[test]
-fn a_backup_of_the_last_release_is_restored_and_continued() {
+fn a_backup_of_version_0_2_is_restored_and_continued() {
     let turn = Turn::take("backup-released");
-    unpack_released(turn.dir());
+    crate::old_directories::unpack("ce388af", turn.dir());
     let (dir, cluster) = (turn.dir().join("backup"), Cluster::start_closed(&turn.dir().join("cluster"), 1, &[]));
     let restored =
         run(&cluster, "restore", &dir, &["-o", "json"]).expect_code(0).expect_says(&["may come back"]).json();

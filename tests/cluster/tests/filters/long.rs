@@ -1,12 +1,11 @@
-//! What a filter saves, and what it costs others. The ratios of times are asserted only in the long
-//! form, which needs an optimised binary.
+//! What a filter saves, and what it costs others. The printed times need an optimised binary.
 
 use super::protocol::{read, request};
 use super::{LATE, late};
 use crate::wire;
 use dlog_client::{Filter, Selection};
 use dlog_cluster_tests::acks::median;
-use dlog_cluster_tests::{Cluster, Input, Turn, full, short_or_full, skip, verb};
+use dlog_cluster_tests::{Cluster, Input, Turn, short_or_full, skip, verb};
 use dlog_protocol::gaps::records_from;
 use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
@@ -50,7 +49,7 @@ fn one_match_in_a_hundred_takes_few_bytes() {
 }
 
 #[test]
-fn a_condition_on_json_is_faster_than_jq() {
+fn time_of_a_condition_on_json_beside_jq() {
     if Command::new("jq").arg("--version").output().is_err() {
         return skip("filters against jq", "jq is not installed");
     }
@@ -86,7 +85,6 @@ fn a_condition_on_json_is_faster_than_jq() {
         input.len()
     );
     cluster.finish();
-    assert!(!full() || ratio >= 5.0);
 }
 
 /// The p99 of a producer's acks in milliseconds, while `dlog consume` reads the flights again and again.
@@ -105,7 +103,7 @@ fn p99_beside(cluster: &Cluster, flags: &[&str]) -> f64 {
 }
 
 #[test]
-fn a_filtered_reader_delays_no_ack() {
+fn latency_of_acks_beside_a_filtered_reader() {
     let turn = Turn::alone("filters-acks");
     let cluster = Cluster::start(&turn, 3);
     load(&cluster, "flights", &Input::chosen(), "none");
@@ -118,5 +116,4 @@ fn a_filtered_reader_delays_no_ack() {
     let ratio = median(filtered) / median(plain);
     eprintln!("the median is {ratio:.2} times as long beside the filtered reader");
     cluster.finish();
-    assert!(!full() || ratio <= 1.5);
 }

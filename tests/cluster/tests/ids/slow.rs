@@ -1,12 +1,12 @@
-//! Ids during an upgrade: a node of the last release sends clients on, and runs on a directory
+//! Ids during an upgrade: a node of version 0.2 sends clients on, and runs on a directory
 //! that has a ceiling.
 
 use super::{assert_rising, at, lines, parts};
 use dlog_cluster_tests::{Cluster, NodeOptions, Turn, binary, skip};
 
 #[test]
-fn the_last_release_gives_none_and_keeps_the_ceiling() {
-    let old = match binary::released() {
+fn version_0_2_gives_none_and_keeps_the_ceiling() {
+    let old = match binary::version_0_2() {
         Ok(old) => old,
         Err(why) => return skip("upgrade", &why),
     };

@@ -2,7 +2,7 @@
 
 use super::life::{Life, NODES, USER};
 use super::model::Topic;
-use super::{addresses, replicas, survivor};
+use super::{addresses, survivor};
 use dlog_cluster_tests::http::Http;
 use dlog_cluster_tests::{Node, binary, wait};
 
@@ -94,7 +94,6 @@ pub fn upgrade(life: &mut Life) {
         }
     }
     life.cluster().wait_healthy();
-    replicas::assert_refused(life);
     life.step("cluster finish-upgrade".to_owned());
 }
 

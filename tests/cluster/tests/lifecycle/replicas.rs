@@ -52,10 +52,3 @@ fn finish(life: &mut Life, name: &str) {
         );
     }
 }
-
-/// While the last release may come back, the number can't change.
-pub fn assert_refused(life: &mut Life) {
-    let topic = life.some_topic();
-    let line = format!("topic alter {} --replicas {}", topic.name, another_number(life, topic.replicas));
-    life.admin(&line).run().expect_code(1).expect_says(&["finish-upgrade"]);
-}

@@ -1,4 +1,4 @@
-//! Filters with a node of the last release, with tiered records, and under a quota.
+//! Filters with a node of version 0.2, with tiered records, and under a quota.
 
 use crate::filters::{LATE, committed, late};
 use crate::security::Secured;
@@ -17,10 +17,10 @@ fn assert_filtered(cluster: &Cluster, input: &Input) {
 }
 
 #[test]
-fn the_client_filters_what_a_node_of_the_last_release_sends() {
-    let binary = match binary::released() {
+fn the_client_filters_what_a_node_of_version_0_2_sends() {
+    let binary = match binary::version_0_2() {
         Ok(old) => old,
-        Err(why) => return skip("filters with the last release", &why),
+        Err(why) => return skip("filters with version 0.2", &why),
     };
     let turn = Turn::take("filters-released");
     let (cluster, input) = (

@@ -1,23 +1,33 @@
-//! The commands of the last release, which know nothing of gaps, read and back up a compacted topic,
-//! and one with transactions.
+//! The commands of released versions read and back up a compacted topic, and one with transactions.
+//! Version 0.2 knows nothing of gaps.
 
 use crate::gaps::{numbers, prepare, run, write};
 use crate::transactions::readers::{self, OPEN, STABLE, records};
 use dlog_cluster_tests::{Cluster, Turn, Verb, binary, skip};
+use std::path::Path;
+
+fn with_each_release(test: fn(&Path)) {
+    for binary in [binary::version_0_2(), binary::released()] {
+        match binary {
+            Ok(old) => test(&old),
+            Err(why) => skip("released readers", &why),
+        }
+    }
+}
 
 #[test]
-fn the_last_release_reads_and_backs_up_a_compacted_topic() {
+fn releases_read_and_back_up_a_compacted_topic() {
+    with_each_release(compacted_topic);
+}
+
+fn compacted_topic(old: &Path) {
     /// The last gap needs two fillers.
     const END: u64 = 300_000;
-    let old = match binary::released() {
-        Ok(old) => old,
-        Err(why) => return skip("released readers", &why),
-    };
     let turn = Turn::take("released-readers");
     let [source, target] = ["source", "target"].map(|name| Cluster::start_in(&turn.dir().join(name), 1, &[]));
     let existing = [2, 3, 5, 1000, END - 2, END - 1];
     prepare(&source, "t", &existing, END);
-    let released = |line: &str| Verb::of(&old, &source.servers(), line.split(' '));
+    let released = |line: &str| Verb::of(old, &source.servers(), line.split(' '));
     let read = |flags: &str| numbers(&released(&format!("consume t {flags}")).ok());
     assert_eq!(read("--from earliest"), existing);
     assert_eq!(read("--from -3"), existing[3..]);
@@ -28,7 +38,7 @@ fn the_last_release_reads_and_backs_up_a_compacted_topic() {
     }
     assert_eq!(read("--group g -n 3"), existing[..3]);
 
-    // Its backup has fillers. Both versions add to it in turn.
+    // A backup by version 0.2 has fillers. Both versions add to it in turn.
     let dir = turn.dir().join("backup");
     let restore = |flags: &[&str]| target.dlog(["cluster", "restore", "-o", "json"]).args([&dir]).args(flags).ok();
     released("cluster backup").args([&dir]).ok();
@@ -51,20 +61,22 @@ fn the_last_release_reads_and_backs_up_a_compacted_topic() {
 }
 
 #[test]
-fn the_last_release_reads_and_backs_up_committed_records_only() {
-    let old = match binary::released() {
-        Ok(old) => old,
-        Err(why) => return skip("released readers", &why),
-    };
+fn releases_read_and_back_up_committed_records_only() {
+    with_each_release(committed_records);
+}
+
+fn committed_records(old: &Path) {
     let turn = Turn::take("released-readers-transactions");
     let [source, target] = ["source", "target"].map(|name| Cluster::start_in(&turn.dir().join(name), 1, &[]));
     let (mut writers, dir) = (readers::writers(&source), turn.dir().join("backup"));
     source.create_topic("t", 1, &[]);
     readers::prepare(&source, "t", &mut writers);
     let open = writers[0].open_with("t", 0, records(OPEN));
-    let released = |line: &str| Verb::of(&old, &source.servers(), line.split(' '));
+    let released = |line: &str| Verb::of(old, &source.servers(), line.split(' '));
     let read = |flags: &str| numbers(&released(&format!("consume t {flags}")).ok());
-    assert_eq!(read("--read linearizable"), STABLE);
+    // From version 0.3 on, a linearizable read waits for the open transaction.
+    let is_0_2 = released("--version").ok().text().contains(" 0.2.");
+    assert_eq!(read(if is_0_2 { "--read linearizable" } else { "--from earliest" }), STABLE);
     assert_eq!(read("--from -3"), STABLE[5..]);
     assert_eq!(read("--from 4 --follow -n 4"), STABLE[4..]);
     for (from, to) in [(3, 11), (4, 10), (6, 13), (16, 22)] {

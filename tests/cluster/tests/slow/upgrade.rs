@@ -3,20 +3,21 @@
 //! refused.
 
 use crate::tier::{self, Folder};
-use dlog_cluster_tests::{Cluster, Input, NodeOptions, Producing, Ran, Turn, Verb, acks, binary, skip, wait};
+use dlog_cluster_tests::{Cluster, Input, NodeOptions, Producing, Turn, Verb, acks, binary, skip, wait};
 use rustix::process::Signal;
 use serde_json::json;
 use std::path::Path;
 use std::time::Duration;
 
 const TOPIC: &str = "flights";
-/// Only the old version writes to it.
-const OLD: &str = "old";
+/// Both versions upload its records in turn.
+const TIERED: &str = "tiered";
+const TIERED_STEP: usize = 1_500;
 /// Exit codes: refused as unsafe, and a node that an operator must see to.
 const UNSAFE: i32 = 11;
 const NEEDS_OPERATOR: i32 = 12;
 
-/// A cluster whose nodes run these binaries. Those that know tiered storage have a store.
+/// A cluster with a store, whose nodes run these binaries.
 fn form(dir: &Path, binaries: [&Path; 3]) -> Cluster {
     let folder = Folder::new(dir);
     let options = |(number, binary): (usize, &Path)| NodeOptions {
@@ -89,6 +90,7 @@ fn administer(cluster: &Cluster, name: &str) {
     let lines: String = (0..2_000).map(|line| format!("{line} {}\n", "x".repeat(100))).collect();
     cluster.dlog(["produce", name, "--compression", "zstd", "--batch-bytes", "16KiB"]).stdin(lines).ok();
     cluster.dlog(["topic", "alter", name, "--config", "retention.bytes=1048576"]).ok();
+    cluster.dlog(["produce", name, "--transaction", "--timeout", "60s"]).stdin("last\n").ok();
     // A node that has just restarted can fall behind again under load, and a drain is then refused.
     let drained = wait::until_ok("n2 can be spared", wait::LONG, || {
         let ran = cluster.dlog(["node", "drain", "n2", "--wait"]).run();
@@ -98,27 +100,26 @@ fn administer(cluster: &Cluster, name: &str) {
     cluster.dlog(["node", "undrain", "n2", "--wait"]).ok();
 }
 
-fn enable_tiering(cluster: &Cluster, topic: &str) -> Ran {
-    cluster.dlog(["topic", "alter", topic]).args(tier::settings()).run()
-}
-
-/// Records that the old version wrote go to the store, and its command line reads them from there.
-fn tier_old_records(cluster: &Cluster, topic: &str, old: &Path) {
-    let read = || Verb::of(old, &cluster.servers(), ["consume", topic, "-p", "0"]).ok().stdout;
-    let before = read();
-    enable_tiering(cluster, topic).expect_code(0);
-    tier::wait_tiered(cluster, topic);
-    assert!(read() == before, "the old version reads other records from the store than from the disk");
+/// The running version uploads part number `step` of the input. Then the command line of the old
+/// version reads all parts so far, most of them from the store.
+fn tier_more(cluster: &Cluster, input: &Input, step: usize, old: &Path) {
+    let end = (step + 1) * TIERED_STEP;
+    tier::produce(cluster, TIERED, &input.part(end - TIERED_STEP..end));
+    tier::wait_status(cluster, TIERED, "new records are only in the store", |status| {
+        status.local_start > (end - TIERED_STEP) as u64
+    });
+    let read = Verb::of(old, &cluster.servers(), ["consume", TIERED]).ok();
+    assert!(read.stdout == input.part(0..end).bytes(), "other records after step {step}");
 }
 
 /// The third node can't start with the old version, and then starts with the new one again.
-fn assert_refused(cluster: &mut Cluster, old: &Path, code: i32, says: &str) {
+fn assert_refused(cluster: &mut Cluster, old: &Path) {
     let node = &mut cluster.nodes[2];
     assert_eq!(node.terminate(), 0);
     node.set_binary(old);
     node.start();
-    assert_eq!(node.wait_end(), code, "{}", node.stderr());
-    assert!(node.stderr().contains(says), "{}", node.stderr());
+    assert_eq!(node.wait_end(), NEEDS_OPERATOR, "{}", node.stderr());
+    assert!(node.stderr().contains("Start this node with the version that the others run"), "{}", node.stderr());
     node.set_binary(&binary::dlog());
     cluster.restart(2);
 }
@@ -134,21 +135,21 @@ fn the_old_version_can_come_back_until_the_upgrade_is_finished() {
     let input = Input::sample();
     let mut cluster = form(turn.dir(), [&old; 3]);
     cluster.create_topic(TOPIC, 6, &["--replicas", "3"]);
-    cluster.create_topic(OLD, 1, &["--config", "segment.bytes=65536"]);
-    tier::produce(&cluster, OLD, &input.part(0..2_000));
+    tier::create_topic(&cluster, TIERED, 1, &[]);
+    tier_more(&cluster, &input, 0, &old);
     let before = level(&cluster);
     let mut producing = Producing::flights(&cluster, TOPIC, &input, input.len() / 40, &["--timeout", "2m"]);
 
     replace_each(&mut cluster, &new, &mut producing, |cluster, node| {
         if node == 0 {
             assert_eq!(warnings(cluster), ["versions_differ", "upgrade_unfinished"]);
-            cluster.dlog(["cluster", "finish-upgrade"]).run().expect_code(UNSAFE).expect_says(&["n2 runs dlog 0.2.0"]);
+            cluster.dlog(["cluster", "finish-upgrade"]).run().expect_code(UNSAFE).expect_says(&["n2 runs dlog 0.3.0"]);
             administer(cluster, "mixed");
         }
     });
     assert_eq!(warnings(&cluster), ["upgrade_unfinished"]);
     administer(&cluster, "upgraded");
-    enable_tiering(&cluster, OLD).expect_code(1).expect_says(&["unsupported", "finish-upgrade"]);
+    tier_more(&cluster, &input, 1, &old);
     let plan = cluster.dlog(["cluster", "finish-upgrade", "--dry-run", "-o", "json"]).ok().json();
     let version = env!("CARGO_PKG_VERSION");
     let wanted = json!({
@@ -159,12 +160,13 @@ fn the_old_version_can_come_back_until_the_upgrade_is_finished() {
 
     replace_each(&mut cluster, &old, &mut producing, |_, _| {});
     assert_eq!(warnings(&cluster), [""; 0]);
+    tier_more(&cluster, &input, 2, &old);
     replace_all(&mut cluster, &new, &mut producing, true);
     administer(&cluster, "again");
     replace_all(&mut cluster, &old, &mut producing, false);
     for topic in ["mixed", "upgraded", "again"] {
         let read = Verb::of(&old, &cluster.servers(), ["consume", topic]).ok();
-        assert_eq!(read.text().lines().count(), 2_000, "the old version reads what the new one wrote");
+        assert_eq!(read.text().lines().count(), 2_001, "the old version reads what the new one wrote");
     }
     replace_all(&mut cluster, &new, &mut producing, false);
 
@@ -172,9 +174,8 @@ fn the_old_version_can_come_back_until_the_upgrade_is_finished() {
     assert_eq!(level(&cluster), before + 1);
     assert_eq!(warnings(&cluster), [""; 0]);
     cluster.dlog(["cluster", "finish-upgrade"]).ok().expect_says(&["no upgrade to finish"]);
-    assert_refused(&mut cluster, &old, NEEDS_OPERATOR, "Start this node with the version that the others run");
-    tier_old_records(&cluster, OLD, &old);
-    assert_refused(&mut cluster, &old, 1, "start the version that wrote it");
+    assert_refused(&mut cluster, &old);
+    tier_more(&cluster, &input, 3, &old);
 
     let produced = producing.finish(Duration::from_secs(300));
     produced.assert_all_acked(input.len());

@@ -1,5 +1,5 @@
-//! Topic settings during and after an upgrade: nothing is stored that the last release can't apply,
-//! and its command line can describe, back up and restore whatever is stored later.
+//! Topic settings during and after an upgrade: nothing is stored that version 0.2 can't apply, and
+//! its command line can describe, back up and restore whatever is stored later.
 
 use dlog_cluster_tests::{Cluster, NodeOptions, Turn, Verb, binary, skip, wait};
 use serde_json::{Value, json};
@@ -49,7 +49,7 @@ fn defaults_in(folder: &Path) -> Value {
 #[test]
 fn new_settings_wait_for_the_upgrade_and_then_survive_either_backup() {
     let new = binary::dlog();
-    let old = match binary::released() {
+    let old = match binary::version_0_2() {
         Ok(old) => old,
         Err(why) => return skip("settings in an upgrade", &why),
     };

@@ -63,6 +63,7 @@ const PLACES: &[Place] = &[
         uses: &[CORE, STORAGE, REPLICATION, CONSENSUS, TIER, PROTOCOL, CLIENT, SERVER],
         runtime: false,
     },
+    Place { name: "dlog-features", uses: &[NODE, SERVER], runtime: false },
     Place { name: "dlog-interop", uses: &[CORE], runtime: false },
     Place { name: "dlog-tidy", uses: &[], runtime: false },
 ];

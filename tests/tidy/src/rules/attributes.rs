@@ -1,9 +1,9 @@
-//! Attributes that switch a check off: a lint only with a reason, a test never.
+//! Attributes that switch a check off: a lint needs a reason, and a test a make target that runs it.
 
 use crate::Violation;
 use crate::rust::RustFile;
 
-/// Finds `#[allow]` and `#[expect]` without `reason`, and `#[ignore]`.
+/// Finds `#[allow]` and `#[expect]` without `reason`, and `#[ignore]` without a make target.
 pub fn check(files: &[RustFile]) -> Vec<Violation> {
     let mut violations = Vec::new();
     for file in files {
@@ -16,8 +16,11 @@ pub fn check(files: &[RustFile]) -> Vec<Violation> {
             }
         }
         for (at, _) in file.attributes("ignore") {
-            let message = "an ignored test proves nothing: make it fast, make it right, or delete it";
-            violations.push(Violation::new(&file.path, file.line_at(at), message));
+            let line = file.line_at(at);
+            if !file.text.lines().nth(line - 1).is_some_and(|text| text.contains("#[ignore = \"make ")) {
+                let message = "an ignored test proves nothing: write `#[ignore = \"make TARGET runs it\"]`";
+                violations.push(Violation::new(&file.path, line, message));
+            }
         }
     }
     violations
@@ -54,5 +57,6 @@ mod tests {
             ),
             [2, 4, 6]
         );
+        assert_eq!(lines("#[test]\n#[ignore = \"make soak runs it\"]\nfn a() {}\n"), [0usize; 0]);
     }
 }

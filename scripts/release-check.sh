@@ -1,0 +1,22 @@
+#!/usr/bin/env bash
+# `make release-check`: the checks that take long and rarely fail, which .ci/run leaves out. Run it as
+# root before a release, and after a change to deploy/helm, the packages, RocksDB or a manifest.
+set -euo pipefail
+cd "$(dirname "$0")/.."
+. scripts/steps.sh
+
+installing() {
+    step "helm chart" scripts/helm-test.sh
+    step packages scripts/install-test.sh --packages
+}
+
+compiling() {
+    step "client crates" nice -n 19 scripts/crates-test.sh
+    step "state store" nice -n 19 make state-store
+}
+
+for purpose in python package debootstrap; do scripts/setup.sh --$purpose; done
+side_by_side installing compiling
+all_passed
+only_allowed_skips
+echo "release-check: passed"
