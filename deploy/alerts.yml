@@ -10,7 +10,7 @@ groups:
           severity: page
         annotations:
           summary: "{{ $labels.instance }} does not respond"
-          runbook: docs/operating/runbook.md#a-node-is-down
+          runbook: docs/operating/runbook-nodes.md#a-node-is-down
 
       - alert: DlogNodeNotReady
         expr: dlog_ready == 0
@@ -19,7 +19,7 @@ groups:
           severity: page
         annotations:
           summary: "{{ $labels.instance }} does not accept writes; its /readyz gives the reason"
-          runbook: docs/operating/runbook.md#a-node-is-not-ready
+          runbook: docs/operating/runbook-nodes.md#a-node-is-not-ready
 
       - alert: DlogPartitionsWithoutLeader
         expr: dlog_replicas_without_leader > 0
@@ -28,7 +28,7 @@ groups:
           severity: page
         annotations:
           summary: "{{ $labels.instance }} sees {{ $value }} partitions without a leader"
-          runbook: docs/operating/runbook.md#there-is-no-leader
+          runbook: docs/operating/runbook-nodes.md#there-is-no-leader
 
       - alert: DlogUnderReplicated
         expr: dlog_partitions_under_replicated > 0
@@ -37,7 +37,7 @@ groups:
           severity: ticket
         annotations:
           summary: "{{ $value }} partitions led by {{ $labels.instance }} are under-replicated; one more failure may stop writes"
-          runbook: docs/operating/runbook.md#partitions-are-under-replicated
+          runbook: docs/operating/runbook-nodes.md#partitions-are-under-replicated
 
       - alert: DlogDiskFull
         expr: max by (instance) (dlog_disk_full) > 0
@@ -45,7 +45,7 @@ groups:
           severity: page
         annotations:
           summary: "The disk of {{ $labels.instance }} is full, and the node rejects records"
-          runbook: docs/operating/runbook.md#a-disk-is-full
+          runbook: docs/operating/runbook-storage.md#a-disk-is-full
 
       - alert: DlogDiskNearlyFull
         expr: dlog_disk_free_bytes / dlog_disk_capacity_bytes < 0.15
@@ -54,7 +54,7 @@ groups:
           severity: ticket
         annotations:
           summary: "The disk of {{ $labels.instance }} has {{ $value | humanizePercentage }} free"
-          runbook: docs/operating/runbook.md#a-disk-is-full
+          runbook: docs/operating/runbook-storage.md#a-disk-is-full
 
       - alert: DlogDiskStuck
         expr: max by (instance) (dlog_disk_stuck) > 0
@@ -62,7 +62,7 @@ groups:
           severity: page
         annotations:
           summary: "The disk of {{ $labels.instance }} does not respond"
-          runbook: docs/operating/runbook.md#a-disk-is-stuck
+          runbook: docs/operating/runbook-storage.md#a-disk-is-stuck
 
       - alert: DlogDiskSlow
         expr: histogram_quantile(0.99, sum by (instance, le) (rate(dlog_journal_sync_duration_seconds_bucket[5m]))) > 0.1
@@ -71,7 +71,7 @@ groups:
           severity: ticket
         annotations:
           summary: "The p99 sync latency of {{ $labels.instance }} is {{ $value | humanizeDuration }}"
-          runbook: docs/operating/runbook.md#a-disk-is-slow
+          runbook: docs/operating/runbook-storage.md#a-disk-is-slow
 
       - alert: DlogDataDamaged
         expr: increase(dlog_faults_found_total[1d]) > 0
@@ -79,7 +79,7 @@ groups:
           severity: ticket
         annotations:
           summary: "{{ $labels.instance }} found damaged data on its disk; the disk may be failing"
-          runbook: docs/operating/runbook.md#data-is-damaged
+          runbook: docs/operating/runbook-storage.md#data-is-damaged
 
       - alert: DlogCorruptDataTold
         expr: increase(dlog_errors_total{code="corrupt_data"}[15m]) > 0
@@ -87,7 +87,7 @@ groups:
           severity: page
         annotations:
           summary: "Consumers of {{ $labels.instance }} requested damaged data of which no replica has an intact copy"
-          runbook: docs/operating/runbook.md#data-is-damaged
+          runbook: docs/operating/runbook-storage.md#data-is-damaged
 
       - alert: DlogTransactionStuck
         expr: dlog_transaction_oldest_seconds > 600
@@ -95,7 +95,7 @@ groups:
           severity: ticket
         annotations:
           summary: "A transaction coordinated by {{ $labels.instance }} has held readers back for over 10 minutes"
-          runbook: docs/operating/runbook.md#a-transaction-is-stuck
+          runbook: docs/operating/runbook-clients.md#a-transaction-is-stuck
 
       - alert: DlogTopicFull
         expr: dlog_full_partitions > 0
@@ -104,7 +104,7 @@ groups:
           severity: ticket
         annotations:
           summary: "{{ $value }} partitions led by {{ $labels.instance }} are full and refuse records"
-          runbook: docs/operating/runbook.md#a-topic-is-full
+          runbook: docs/operating/runbook-storage.md#a-topic-is-full
 
       - alert: DlogCompactionStalled
         expr: dlog_compaction_stalled_partitions > 0
@@ -113,7 +113,7 @@ groups:
           severity: ticket
         annotations:
           summary: "Compaction of {{ $value }} partitions led by {{ $labels.instance }} makes no progress"
-          runbook: docs/operating/runbook.md#a-compacted-topic-keeps-growing
+          runbook: docs/operating/runbook-storage.md#a-compacted-topic-keeps-growing
 
       - alert: DlogClocksDiffer
         expr: dlog_wall_clock_agrees == 0
@@ -122,7 +122,7 @@ groups:
           severity: ticket
         annotations:
           summary: "The clock of {{ $labels.instance }} differs from the others; time-based retention is suspended there"
-          runbook: docs/operating/runbook.md#clocks-differ
+          runbook: docs/operating/runbook-nodes.md#clocks-differ
 
       - alert: DlogLeadersChange
         expr: rate(dlog_leader_changes_total[15m]) > 0.05
@@ -131,7 +131,7 @@ groups:
           severity: ticket
         annotations:
           summary: "{{ $labels.instance }} sees frequent leader changes"
-          runbook: docs/operating/runbook.md#leaders-keep-changing
+          runbook: docs/operating/runbook-nodes.md#leaders-keep-changing
 
       - alert: DlogClientsTurnedAway
         expr: sum by (instance, code) (rate(dlog_errors_total{code=~"overloaded|timeout|internal"}[5m])) > 0
@@ -140,7 +140,7 @@ groups:
           severity: ticket
         annotations:
           summary: "{{ $labels.instance }} returns {{ $labels.code }} to clients"
-          runbook: docs/operating/runbook.md#clients-are-rejected
+          runbook: docs/operating/runbook-clients.md#clients-are-rejected
 
       - alert: DlogConnectionsTurnedAway
         expr: sum by (instance, listener) (rate(dlog_connections_turned_away_total{reason=~"full|address_full"}[5m])) > 0
@@ -149,7 +149,7 @@ groups:
           severity: ticket
         annotations:
           summary: "{{ $labels.instance }} has reached its connection limit ({{ $labels.listener }})"
-          runbook: docs/operating/runbook.md#clients-are-rejected
+          runbook: docs/operating/runbook-clients.md#clients-are-rejected
 
       - alert: DlogFewFileDescriptors
         expr: dlog_process_open_fds / dlog_process_max_fds > 0.8
@@ -158,7 +158,7 @@ groups:
           severity: ticket
         annotations:
           summary: "{{ $labels.instance }} uses {{ $value | humanizePercentage }} of its file descriptors"
-          runbook: docs/operating/runbook.md#clients-are-rejected
+          runbook: docs/operating/runbook-clients.md#clients-are-rejected
 
       - alert: DlogGroupBehind
         expr: max by (group, topic) (dlog_group_lag_seconds) > 3600
@@ -167,7 +167,7 @@ groups:
           severity: ticket
         annotations:
           summary: "Consumer group {{ $labels.group }} is {{ $value | humanizeDuration }} behind in {{ $labels.topic }}"
-          runbook: docs/operating/runbook.md#a-consumer-group-is-stuck
+          runbook: docs/operating/runbook-clients.md#a-consumer-group-is-stuck
 
       - alert: DlogGroupLostRecords
         expr: max by (group, topic) (dlog_group_lost_records) > 0
@@ -175,7 +175,7 @@ groups:
           severity: ticket
         annotations:
           summary: "{{ $value }} records of {{ $labels.topic }} were deleted before consumer group {{ $labels.group }} read them"
-          runbook: docs/operating/runbook.md#a-consumer-group-is-stuck
+          runbook: docs/operating/runbook-clients.md#a-consumer-group-is-stuck
 
       - alert: DlogStoreFails
         expr: sum by (instance) (rate(dlog_tier_errors_total[2m])) > 0
@@ -184,7 +184,7 @@ groups:
           severity: page
         annotations:
           summary: "Requests of {{ $labels.instance }} to the store fail, so its disk may fill and old records be unreadable"
-          runbook: docs/operating/runbook.md#tiered-storage
+          runbook: docs/operating/runbook-storage.md#tiered-storage
 
       - alert: DlogUploadsBehind
         expr: min_over_time(dlog_tier_behind_bytes[15m]) > 1073741824
@@ -192,7 +192,7 @@ groups:
           severity: ticket
         annotations:
           summary: "At least {{ $value | humanize1024 }}B on {{ $labels.instance }} have waited for their upload for 15 minutes"
-          runbook: docs/operating/runbook.md#tiered-storage
+          runbook: docs/operating/runbook-storage.md#tiered-storage
 
       - alert: DlogCertificateExpires
         expr: dlog_certificate_expires_timestamp_seconds - time() < 30 * 86400
@@ -200,7 +200,7 @@ groups:
           severity: ticket
         annotations:
           summary: "The certificate of {{ $labels.instance }} or its CA expires in {{ $value | humanizeDuration }}"
-          runbook: docs/operating/runbook.md#a-certificate-or-token-expires
+          runbook: docs/operating/runbook-clients.md#a-certificate-or-token-expires
 
       - alert: DlogVersionsDiffer
         expr: count(count by (version) (dlog_build_info)) > 1
@@ -209,4 +209,4 @@ groups:
           severity: ticket
         annotations:
           summary: "The nodes have run {{ $value }} different versions for a day"
-          runbook: docs/operating/runbook.md#versions-differ
+          runbook: docs/operating/runbook-nodes.md#versions-differ
