@@ -79,6 +79,8 @@ struct Live<D: Disk> {
     records_to: LogIndex,
     /// The file's modification time must be set to `at.written`.
     time_owed: bool,
+    /// The file's time was set, and direct writes that aren't adopted yet may be older than that call.
+    time_was_set: bool,
     /// The journal's side may still write to the file. So bytes after `at.end` must not be changed,
     /// and the file must not be removed.
     shared: bool,
@@ -457,7 +459,16 @@ impl<D: Disk> Log<D> {
 impl<D: Disk> Live<D> {
     fn new(at: SegmentView<D>, open: Option<Arc<OpenSegment<D>>>) -> Live<D> {
         let records_to = at.last.index;
-        Live { at, open, unsynced: false, index_owed: false, records_to, time_owed: false, shared: false }
+        Live {
+            at,
+            open,
+            unsynced: false,
+            index_owed: false,
+            records_to,
+            time_owed: false,
+            time_was_set: false,
+            shared: false,
+        }
     }
 
     fn end_here(&mut self, position: u64, last: LogPoint) {

@@ -74,6 +74,27 @@ fn entries_without_records_make_none_younger() {
     assert_eq!(times(&log), [1000, 2000, 2500]);
 }
 
+/// Both direct writes reach the file before the first is adopted, which sets the time back.
+#[test]
+fn adopted_records_keep_their_time_behind_an_adopted_entry_without_records() {
+    use crate::DiskFile;
+    let disk = disk(1);
+    let mut log = three(&disk);
+    disk.set_now(at(9000));
+    let mut maker = FrameMaker::new(log.last());
+    let frames = [maker.no_op(), maker.records(&[7], 90)];
+    let last = &log.segments.last().expect("a segment").at;
+    let (generation, mut position, mut bytes) = (last.segment.generation, last.end, Vec::new());
+    frames.iter().for_each(|frame| frame.encode_into(&mut bytes));
+    disk.open(&last.segment.path()).expect("open").write_at(&[&bytes], position).expect("written");
+    for frame in frames {
+        log.adopt_frames(generation, position, std::slice::from_ref(&frame)).expect("adopted");
+        position += frame.encoded_bytes() as u64;
+    }
+    assert_eq!(times(&log), [1000, 2000, 9000]);
+    assert_eq!(times(&open(&disk, &log.state(), 0)), [1000, 2000, 9000], "the file has it");
+}
+
 #[test]
 fn what_was_copied_gets_the_time_that_it_has_elsewhere() {
     let disk = disk(1);

@@ -31,7 +31,7 @@ impl<D: Disk> Log<D> {
         }
         frames.iter().for_each(|frame| self.advance(frame));
         self.find_short()?;
-        self.note_write(frames.iter().any(|frame| frame.header.record_count > 0));
+        self.note_adoption(frames.iter().any(|frame| frame.header.record_count > 0));
         self.publish();
         Ok(())
     }

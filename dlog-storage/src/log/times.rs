@@ -49,6 +49,17 @@ impl<D: Disk> Log<D> {
         }
     }
 
+    /// Does what [`Log::note_write`] does, for frames that are in the file already. If the file's time
+    /// was set back after their write, no other write will correct it.
+    pub(super) fn note_adoption(&mut self, records: bool) {
+        self.note_write(records);
+        let is_behind = |live: &&mut Live<D>| records && live.time_was_set && !live.time_owed;
+        if let Some(live) = self.segments.last_mut().filter(is_behind) {
+            live.restore_time(&self.shared.disk);
+            live.time_was_set = false;
+        }
+    }
+
     /// Adopts the arrival time of another replica. Records up to this entry that arrived here later
     /// were copied, so they get the earlier time. No effect unless this log has the same entry.
     pub fn note_arrival(&mut self, arrival: &Arrival) {
@@ -128,7 +139,7 @@ impl<D: Disk> Live<D> {
     /// Sets the file's modification time to `at.written`. If this fails, retention removes the
     /// segment too late, but never too early.
     pub(super) fn restore_time(&mut self, disk: &D) {
-        self.time_owed = false;
+        (self.time_owed, self.time_was_set) = (false, true);
         let path = self.at.segment.path();
         if self.at.written != TIME_UNKNOWN
             && let Err(error) = disk.set_modified(&path, self.at.written)
