@@ -82,11 +82,16 @@ impl Replica {
                 Admitted::Now => Ok(()),
                 Admitted::AfterCheck(producer) => self.hold(now, (proposal, producer), out),
             });
-            if let Err(error) = result {
-                if let Some(chain) = chain {
-                    chain.note(&error);
+            match result {
+                Ok(()) => {}
+                // A successor may have taken the batches in between, and clients take these for fatal.
+                Err(error) if matches!(error.code, ErrorCode::OutOfOrderSequence | ErrorCode::UnknownProducerId) => {
+                    self.refuse_if_leading(request, error, out);
                 }
-                out.push(Output::Reply { request, result: Err(error) });
+                Err(error) => {
+                    chain.inspect(|chain| chain.note(&error));
+                    out.push(Output::Reply { request, result: Err(error) });
+                }
             }
         }
         self.take_step(now, step, out);

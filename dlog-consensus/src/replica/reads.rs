@@ -28,6 +28,8 @@ struct PendingRead {
     /// The tick at which the leader is asked again.
     again: u64,
     index: Option<LogIndex>,
+    /// What a confirmed read answers instead of the end of the log.
+    refusal: Option<ErrorDetail>,
     /// The numbers of the later attempts. An answer to any attempt answers the read.
     attempts: Vec<u64>,
 }
@@ -59,9 +61,10 @@ impl Reads {
     }
 
     /// Adds a read and returns the context of its first attempt.
-    pub(crate) fn begin(&mut self, request: RequestId, deadline: u64, again: u64) -> Vec<u8> {
+    fn begin(&mut self, request: RequestId, refusal: Option<ErrorDetail>, deadline: u64, again: u64) -> Vec<u8> {
         let number = self.next;
-        self.pending.insert(number, PendingRead { request, deadline, again, index: None, attempts: Vec::new() });
+        let read = PendingRead { request, deadline, again, index: None, refusal, attempts: Vec::new() };
+        self.pending.insert(number, read);
         self.attempt(number)
     }
 
@@ -127,7 +130,8 @@ impl Reads {
 
     /// Answers confirmed reads whose index is committed here.
     pub(crate) fn release(&mut self, commit: LogIndex, high_watermark: Offset, out: &mut Vec<Output>) {
-        let result = |_: &PendingRead| Ok(Reply::ReadIndex { high_watermark, index: commit });
+        let end = Reply::ReadIndex { high_watermark, index: commit };
+        let result = |read: &PendingRead| read.refusal.clone().map_or(Ok(end.clone()), Err);
         self.end_where(|read| read.index.is_some_and(|index| index <= commit), result, out);
     }
 
@@ -182,6 +186,16 @@ impl Reads {
 
 impl Replica {
     pub(super) fn on_read_index(&mut self, request: RequestId, out: &mut Vec<Output>) {
+        self.begin_read(request, None, out);
+    }
+
+    /// Answers with an error that is true only if this replica still leads, once a majority has
+    /// confirmed that. Otherwise the answer is one that the sender retries.
+    pub(super) fn refuse_if_leading(&mut self, request: RequestId, refusal: ErrorDetail, out: &mut Vec<Output>) {
+        self.begin_read(request, Some(refusal), out);
+    }
+
+    fn begin_read(&mut self, request: RequestId, refusal: Option<ErrorDetail>, out: &mut Vec<Output>) {
         let refused = if self.reads.is_full() {
             let text = "too many reads wait for the leader's confirmation; ask again in a moment";
             Some(ErrorDetail::rejected(ErrorCode::Overloaded, Stage::Replication, text))
@@ -197,13 +211,13 @@ impl Replica {
             out.push(Output::Reply { request, result: Err(error) });
             return;
         }
-        if mutants::is(Mutant::EndWithoutReadIndex) && self.driver.is_leader() {
+        if mutants::is(Mutant::EndWithoutReadIndex) && refusal.is_none() && self.driver.is_leader() {
             let (high_watermark, index) = (self.progress.high_watermark, self.progress.commit);
             out.push(Output::Reply { request, result: Ok(Reply::ReadIndex { high_watermark, index }) });
             return;
         }
         let deadline = self.ticks + DEADLINE_ELECTIONS * u64::from(self.options.election_ticks);
-        let context = self.reads.begin(request, deadline, self.next_attempt());
+        let context = self.reads.begin(request, refusal, deadline, self.next_attempt());
         self.driver.call(|raw| raw.read_index(context));
     }
 

@@ -102,3 +102,27 @@ fn what_was_lost_with_leadership_is_not_remembered() {
     assert!(!cluster.appended(retry).duplicate);
     cluster.heal_and_check();
 }
+
+#[test]
+fn a_deposed_leader_does_not_blame_a_producer_for_batches_that_it_has_missed() {
+    let (mut cluster, old) = crate::cluster::three_at_rest(7);
+    let first = cluster.propose(old, named("a", Some((1, 0, 0))), Acks::Quorum);
+    cluster.await_answer(first).expect("appended");
+    cluster.settle();
+    // The old leader is paused: it gets neither ticks nor messages.
+    let others = crate::cluster::others(old);
+    while !others.iter().any(|id| cluster.leads(*id)) {
+        cluster.tick_on(&others);
+        cluster.settle_but(&[], &[old]);
+    }
+    let new = *others.iter().find(|id| cluster.leads(**id)).expect("a leader");
+    let second = cluster.propose(new, named("b", Some((1, 0, 1))), Acks::Quorum);
+    cluster.settle_but(&[], &[old]);
+    assert_eq!(cluster.appended(second).base_offset, Offset(1));
+
+    assert!(cluster.leads(old));
+    let third = cluster.propose(old, named("c", Some((1, 0, 2))), Acks::Quorum);
+    let error = cluster.await_answer(third).expect_err("it doesn't lead");
+    assert!(error.is_retryable() && error.code != ErrorCode::OutOfOrderSequence, "{error:?}");
+    cluster.heal_and_check();
+}
