@@ -3,7 +3,7 @@
 use crate::options::StoreFaults;
 use bytes::Bytes;
 use dlog_core::{LogId, TimestampMs};
-use dlog_tier::{Listed, Object, Store, StoreError, keys};
+use dlog_tier::{Listed, Object, Store, StoreError, keys, read_whole};
 use std::cell::RefCell;
 use std::collections::BTreeMap;
 
@@ -118,8 +118,11 @@ impl Store for SimStore {
         let state = &mut *self.0.borrow_mut();
         state.deliver()?;
         let stored = state.objects.get(key).filter(|stored| stored.object.modified <= state.now);
-        let bytes = stored.ok_or_else(|| StoreError::NotFound(key.to_owned()))?.bytes.clone();
-        Ok(state.transfer(&bytes))
+        let stored = stored.ok_or_else(|| StoreError::NotFound(key.to_owned()))?.clone();
+        let bytes = state.transfer(&stored.bytes);
+        // No reader could notice a second change that undoes the first.
+        let is_undone = !stored.is_intact && read_whole(&bytes, &stored.object).is_ok();
+        Ok(if is_undone { stored.bytes } else { bytes })
     }
 
     fn list(&self, folder: &str, after: &str) -> Result<Vec<Listed>, StoreError> {
