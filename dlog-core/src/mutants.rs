@@ -112,6 +112,7 @@ mutants! {
 
     // Tiered storage.
     TierEntryUnverified "tier-entry-unverified" "The tiered end moves though its object wasn't read back."
+    FloorTrustsNames "floor-trusts-names" "The floor passes objects that are only known from a listing."
     FloorAboveTieredEnd "floor-above-tiered-end" "Local retention moves the floor over frames that aren't uploaded."
     FloorByOffset "floor-by-offset" "Frames without records behind the floor are dropped with those before it."
     ResetRaisesLogStart "reset-raises-log-start" "A snapshot moves its receiver's log start to the local start."

@@ -22,6 +22,7 @@ pub mod registration;
 pub mod report;
 pub mod sampling;
 pub mod snapshots;
+pub mod tier_check;
 pub mod tier_watch;
 pub mod tiering;
 pub mod transactions;

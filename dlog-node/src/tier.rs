@@ -10,11 +10,12 @@ pub mod remote;
 use crate::base::config::NodeConfig;
 use crate::metrics::Metrics;
 use cache::Cache;
-use dlog_core::ClusterId;
 use dlog_core::error::{ErrorCode, ErrorDetail, Stage};
+use dlog_core::{ClusterId, LogId};
+use dlog_tier::{Object, Origin, StoreError};
 pub use flight::Flight;
-use parts::Parts;
 pub use parts::{Batches, Place};
+use parts::{FetchError, Parts};
 use remote::Remote;
 use std::fmt::Display;
 use std::sync::Arc;
@@ -38,6 +39,16 @@ impl Tier {
 
     pub fn remote(&self) -> Option<&Arc<Remote>> {
         self.0.as_ref().map(|parts| &parts.remote)
+    }
+
+    /// Whose object this is; `None` if it doesn't say, or isn't of this log.
+    pub async fn origin(&self, log: LogId, object: Object) -> Result<Option<Origin>, StoreError> {
+        let Some(parts) = &self.0 else { return Ok(None) };
+        match parts.summary(log, object).await {
+            Ok(summary) => Ok(Some(summary.origin.clone())),
+            Err(FetchError::Damaged(_)) => Ok(None),
+            Err(FetchError::Unavailable(why)) => Err(StoreError::Failed(why)),
+        }
     }
 
     fn parts(&self) -> Result<&Arc<Parts>, ErrorDetail> {

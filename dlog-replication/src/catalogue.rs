@@ -11,6 +11,7 @@ mod assignment;
 mod audit;
 mod coordinators;
 mod deleted;
+mod deleted_tiered;
 mod ids;
 pub mod load;
 mod node_states;
@@ -26,6 +27,7 @@ mod voters;
 
 pub use crate::changes::StateChange;
 pub use crate::command::AuditEntry;
+pub use deleted_tiered::DeletedObjects;
 pub use ids::PRODUCER_IDS_MAX;
 pub use nodes::{CLIENT_LISTENERS_MAX, DIRECTORY_ID_BYTES, NodeInfo};
 pub use requests::REQUESTS_MAX;
@@ -37,10 +39,12 @@ use crate::access::{Access, ChangeAccess};
 use crate::bootstrap;
 use crate::changes::Changes;
 use crate::command::{AdmitNode, AlterTopic, Command, CommandBody, CommandId, FoundCluster, SetReplicas};
+use crate::level::LEVEL_OF_DELETED_TOPICS;
 use crate::node_state::NodeState;
 use crate::outcome::{CommandOutcome, Rejection, RejectionCode};
 use audit::Audit;
 use deleted::DeletedLogs;
+use deleted_tiered::DeletedTiered;
 use dlog_core::{Frame, FrameKind, LogId, LogIndex, NodeId, PartitionIndex, ReplicaId, Term, TopicId};
 use ids::Ids;
 use nodes::Nodes;
@@ -81,6 +85,7 @@ pub struct Catalogue {
     nodes: Nodes,
     topics: Topics,
     deleted: DeletedLogs,
+    deleted_tiered: DeletedTiered,
     ids: Ids,
     requests: Requests,
     /// Shared, because a node copies the catalogue for each batch of commands.
@@ -173,7 +178,11 @@ impl Catalogue {
             }
             CommandBody::DeleteTopic(delete) => {
                 let topic = self.topics.check_delete(delete)?;
+                let tiered = self.topic(topic).filter(|info| info.was_tiered).cloned();
                 let logs = self.topics.delete(topic, changes);
+                if let Some(info) = tiered.filter(|_| self.level >= LEVEL_OF_DELETED_TOPICS) {
+                    self.deleted_tiered.insert(index, &info, &logs, changes);
+                }
                 logs.into_iter().for_each(|run| self.deleted.insert(run, index, changes));
                 self.ids.begin_above(Term(delete.greatest_term), changes);
                 Ok(CommandOutcome::TopicDeleted { topic })
@@ -225,8 +234,11 @@ impl Catalogue {
 
     fn raise_level(&mut self, level: u32, changes: &mut Changes) {
         if level > self.level {
+            if (self.level + 1..=level).contains(&LEVEL_OF_DELETED_TOPICS) && self.ids.next_log() > LogId(1) {
+                self.deleted_tiered.first_log = self.ids.next_log();
+            }
             self.level = level;
-            changes.put(Key::Level, &LevelValue { level });
+            changes.put(Key::Level, &LevelValue { level, first_recorded_log: self.deleted_tiered.first_log.0 });
         }
     }
 

@@ -23,6 +23,7 @@ use std::time::{Duration, UNIX_EPOCH};
 const UNFINISHED: &str = ".unfinished";
 /// An unfinished file of this age was left by a crash.
 const ABANDONED_AFTER: Duration = Duration::from_secs(3600);
+const PLACING_TRIES: usize = 8;
 
 pub(crate) struct Folder {
     pub root: PathBuf,
@@ -80,6 +81,7 @@ fn explain(root: &Path, error: &io::Error) -> StoreError {
         ErrorKind::NotFound => {
             StoreError::Failed(format!("the folder {} doesn't exist; create it, or mount it", root.display()))
         }
+        ErrorKind::PermissionDenied => StoreError::Refused(format!("{error}; check the owner and the permissions")),
         _ => StoreError::Failed(format!("{error}; check the folder's mount, permissions and free space")),
     }
 }
@@ -95,8 +97,9 @@ fn write(root: &Path, key: &Path, bytes: &[u8]) -> io::Result<()> {
     let temporary = root.join(unfinished).join(format!("{:016x}", RandomState::new().hash_one(key)));
     let mut file = File::create_new(&temporary)?;
     let place = || create_folders(root, folder).and_then(|()| fs::rename(&temporary, root.join(key)));
-    // A second try, because a deletion may remove the empty folder just before the file arrives.
-    let placed = file.write_all(bytes).and_then(|()| file.sync_data()).and_then(|()| place().or_else(|_| place()));
+    // More tries, because deletions may remove the empty folder just before the file arrives.
+    let place = || (1..PLACING_TRIES).fold(place(), |placed, _| placed.or_else(|_| place()));
+    let placed = file.write_all(bytes).and_then(|()| file.sync_data()).and_then(|()| place());
     if placed.is_err() {
         let _ = fs::remove_file(&temporary);
     }

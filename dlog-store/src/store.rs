@@ -49,7 +49,7 @@ impl ObjectStore {
             Backend::Folder(folder) => folder.put(key, bytes).await,
             Backend::Cloud(cloud) => cloud.put(key, bytes).await,
         };
-        result.map_err(|error| StoreError::Failed(self.describe("write", key, &error)))
+        result.map_err(|error| self.failure("write", key, error))
     }
 
     /// Reads an object, or a range of it. A range beyond the end gives the bytes that are there, so
@@ -62,7 +62,7 @@ impl ObjectStore {
         };
         result.map_err(|error| match error {
             StoreError::NotFound(_) => StoreError::NotFound(self.describe("read", key, &error)),
-            StoreError::Failed(_) => StoreError::Failed(self.describe("read", key, &error)),
+            error => self.failure("read", key, error),
         })
     }
 
@@ -84,7 +84,7 @@ impl ObjectStore {
         };
         match result {
             Ok(()) | Err(StoreError::NotFound(_)) => Ok(()),
-            Err(error) => Err(StoreError::Failed(self.describe("delete", key, &error))),
+            Err(error) => Err(self.failure("delete", key, error)),
         }
     }
 
@@ -94,7 +94,16 @@ impl ObjectStore {
             Backend::Folder(folder) => folder.list(key, after).await,
             Backend::Cloud(cloud) => cloud.list(key, after).await,
         };
-        result.map_err(|error| StoreError::Failed(self.describe("list", &format!("{key}/"), &error)))
+        result.map_err(|error| self.failure("list", &format!("{key}/"), error))
+    }
+
+    fn failure(&self, action: &str, key: &str, error: StoreError) -> StoreError {
+        let text = self.describe(action, key, &error);
+        match error {
+            StoreError::Refused(_) => StoreError::Refused(text),
+            StoreError::Busy(_) => StoreError::Busy(text),
+            StoreError::NotFound(_) | StoreError::Failed(_) => StoreError::Failed(text),
+        }
     }
 
     fn describe(&self, action: &str, key: &str, error: &StoreError) -> String {

@@ -28,11 +28,17 @@ pub struct Chain {
 }
 
 impl Chain {
-    /// Goes back from the tiered end. Of several objects with the right end it takes the longest.
-    /// Below a gap it goes on with the object that ends highest.
+    /// Goes back from the tiered end. Of several objects with the right end it takes the one that
+    /// leads furthest back, and then the longest. Below a gap it goes on with the object that ends
+    /// highest.
     pub fn back_from(end: Point, log_start: Offset, objects: impl IntoIterator<Item = Object>) -> Chain {
         let mut left: Vec<Object> = objects.into_iter().filter(|object| object.offsets().end > log_start).collect();
-        left.sort_by_key(|object| (object.name.last, Reverse(object.name.before)));
+        left.sort_by_key(|object| object.name.last);
+        let mut reach = Reach::default();
+        left.iter().for_each(|object| reach.add(object, log_start));
+        left.sort_by_cached_key(|Object { name, .. }| {
+            (name.last, Reverse((reach.from(name.before, log_start), name.before)))
+        });
         let (mut chain, mut at) = (Chain::default(), end);
         while at.next_offset > log_start {
             let next = std::iter::from_fn(|| left.pop()).find(|object| object.name.last.leads_to(at));
@@ -66,12 +72,33 @@ impl Chain {
     }
 }
 
+/// For the end of each object, the lowest offset from which objects lead there without a gap.
+#[derive(Default)]
+struct Reach(BTreeMap<Point, Offset>);
+
+impl Reach {
+    /// Objects must come in the order of their ends.
+    fn add(&mut self, object: &Object, log_start: Offset) {
+        let offset = self.from(object.name.before, log_start);
+        self.0.entry(object.name.last).and_modify(|known| *known = offset.min(*known)).or_insert(offset);
+    }
+
+    fn from(&self, point: Point, log_start: Offset) -> Offset {
+        // Frames without records may be missing between two objects.
+        let near = self.0.range(..=point).rev().take_while(|(end, _)| end.next_offset == point.next_offset);
+        let lowest = near.filter(|(end, _)| end.leads_to(point)).map(|(_, offset)| *offset).min();
+        lowest.unwrap_or(point.next_offset).max(log_start)
+    }
+}
+
 /// What a node knows of one log's folder.
 #[derive(Debug, Default)]
 pub struct Listing {
     objects: BTreeMap<ObjectName, Object>,
     /// Objects that may be damaged. No chain has them.
     excluded: BTreeSet<ObjectName>,
+    /// Objects of another topic, which listings leave out.
+    foreign: BTreeSet<ObjectName>,
     /// The last chain, with its tiered end and log start.
     chain: Option<((Point, Offset), Arc<Chain>)>,
 }
@@ -81,13 +108,20 @@ impl Listing {
     /// [`ObjectName::before_those_ending_at`].
     pub fn update(&mut self, from: Offset, listed: &[Listed]) {
         self.objects.retain(|name, _| name.last.next_offset < from);
-        self.objects.extend(listed.iter().filter_map(Object::of).map(|object| (object.name, object)));
+        let objects = listed.iter().filter_map(Object::of).filter(|object| !self.foreign.contains(&object.name));
+        self.objects.extend(objects.map(|object| (object.name, object)));
         self.chain = None;
     }
 
     pub(crate) fn insert(&mut self, object: Object) {
         self.objects.insert(object.name, object);
+        self.excluded.remove(&object.name);
         self.chain = None;
+    }
+
+    pub(crate) fn disown(&mut self, name: ObjectName) {
+        self.remove(&name);
+        self.foreign.insert(name);
     }
 
     pub(crate) fn remove(&mut self, name: &ObjectName) {
@@ -141,6 +175,15 @@ mod tests {
         assert_eq!(spans(8, 0, &objects), (vec![(0, 20), (20, 50), (50, 80)], vec![]));
         assert_eq!(spans(8, 20, &objects).0, [(20, 50), (50, 80)]);
         assert_eq!(spans(8, 80, &objects), (vec![], vec![]));
+    }
+
+    #[test]
+    fn a_longer_object_whose_predecessor_is_lost_makes_no_gap() {
+        let objects = [object(0, 3), object(3, 6), object(2, 6)];
+        assert_eq!(spans(6, 0, &objects), (vec![(0, 30), (30, 60)], vec![]));
+        assert_eq!(spans(6, 25, &objects).0, [(20, 60)], "nothing before it is needed");
+        let further_back = [object(0, 1), object(1, 4), object(4, 6), object(2, 3), object(3, 6), object(6, 7)];
+        assert_eq!(spans(7, 0, &further_back).1, []);
     }
 
     #[test]

@@ -53,6 +53,14 @@ pub struct Origin {
     pub partitions: u32,
 }
 
+impl Origin {
+    /// Whether both name one partition. Ids alone don't tell: a cluster that is started from
+    /// snapshots gives the ids of its lost topics to new ones.
+    pub fn is_same_partition(&self, other: &Origin) -> bool {
+        *self == Origin { partitions: self.partitions, ..other.clone() }
+    }
+}
+
 /// A run of frames that is fetched and checked as one.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Block {
@@ -99,6 +107,8 @@ pub struct Summary {
 impl Summary {
     /// The bytes before the summary.
     pub const PREFIX_BYTES: u64 = 20;
+    /// The first request for a summary. It has all of it, unless there are many aborts.
+    pub const USUAL_BYTES: u64 = 4096;
 
     /// The position after the summary, given the first bytes of an object.
     ///

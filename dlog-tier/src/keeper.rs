@@ -1,6 +1,7 @@
 //! [`Keeper`]: a leader's work on one tiered log, in rounds. A round uses the store, and returns
 //! what to propose. It acts only on committed facts, so a deposed leader's round does no harm.
 
+mod checking;
 mod deleting;
 mod limits;
 #[cfg(test)]
@@ -11,6 +12,7 @@ use crate::chain::{Chain, Gap, Listing};
 use crate::format::Origin;
 use crate::object::{Object, ObjectName};
 use crate::store::{Store, StoreError, keys};
+use checking::Checked;
 use deleting::KnownStarts;
 use dlog_core::compaction::CompactionState;
 use dlog_core::limits::MIB;
@@ -61,6 +63,8 @@ pub struct Leader<'a> {
     pub aborts: &'a AbortIndex,
     /// Whether no copy of the cluster uses the store.
     pub may_delete: bool,
+    /// Whether all nodes use the same store, as far as they answer.
+    pub may_drop: bool,
 }
 
 /// What the leader has to do after a round.
@@ -84,6 +88,9 @@ pub enum Failure {
     Store(#[from] StoreError),
     #[error(transparent)]
     Log(#[from] StorageError),
+    /// The text names an object that is uploaded again, and says why.
+    #[error("{0}")]
+    Object(String),
 }
 
 /// What one replica remembers between its rounds as a leader.
@@ -95,6 +102,9 @@ pub struct Keeper {
     listed: Option<(MonotonicTime, Term)>,
     gaps: Vec<Gap>,
     starts: KnownStarts,
+    checked: Checked,
+    /// An upload whose put or read-back has failed, and its term. No other follows until it is settled.
+    unconfirmed: Option<(Object, Term)>,
     /// The generation of the active segment, and since when it is known.
     active: Option<(u64, MonotonicTime)>,
 }
@@ -102,8 +112,8 @@ pub struct Keeper {
 impl Keeper {
     /// The seed must differ between all keepers, since it gives the nonces of names.
     pub fn new(seed: u64) -> Keeper {
-        let (listing, listed, gaps, starts, active) = Default::default();
-        Keeper { random: fastrand::Rng::with_seed(seed), listing, listed, gaps, starts, active }
+        let (listing, listed, gaps, starts, checked, unconfirmed, active) = Default::default();
+        Keeper { random: fastrand::Rng::with_seed(seed), listing, listed, gaps, starts, checked, unconfirmed, active }
     }
 
     /// The gaps of the chain, as of the last round that could use the store.
@@ -125,6 +135,7 @@ impl Keeper {
         // The state first: the segments then include all frames up to its tiered end.
         let (state, segments) = (log.tier(), log.local_segments());
         let mut work = Work { keeper: self, store, log, settings, leader, state, segments, round: Round::default() };
+        work.keeper.checked.forget_old(leader.now);
         work.attempt(Work::list_if_due);
         if settings.uploads {
             work.attempt(Work::upload_ended_segments);
@@ -164,7 +175,10 @@ impl<S: Store, D: Disk> Work<'_, S, D> {
         let every = self.settings.delete_delay.min(at_most);
         match self.keeper.listed {
             Some((at, term)) if term == self.leader.term && self.leader.now.since(at) < every => return Ok(()),
-            Some((_, term)) if term != self.leader.term => self.keeper.listing.include_all(),
+            // An operator may have put an object back.
+            Some((_, term)) if term != self.leader.term || !self.keeper.gaps.is_empty() => {
+                self.keeper.listing.include_all();
+            }
             _ => {}
         }
         self.list(Offset::ZERO)?;

@@ -3,6 +3,7 @@
 use bytes::Bytes;
 use dlog_core::TimestampMs;
 use dlog_core::mutants::{self, Mutant};
+use std::ops::Range;
 
 /// One entry of a folder.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -20,6 +21,12 @@ pub enum StoreError {
     /// The key doesn't exist. Some stores also say this of a missing bucket.
     #[error("{0}")]
     NotFound(String),
+    /// The store denies this request, and may grant others. An archived object is an example.
+    #[error("{0}")]
+    Refused(String),
+    /// The store asks for a pause. As after any failure, a put or a delete may have happened.
+    #[error("{0}")]
+    Busy(String),
     /// A put or a delete may have happened all the same.
     #[error("{0}")]
     Failed(String),
@@ -30,7 +37,8 @@ pub trait Store {
     /// Writes an object, whole or not at all.
     fn put(&self, key: &str, bytes: Bytes) -> Result<(), StoreError>;
 
-    fn get(&self, key: &str) -> Result<Bytes, StoreError>;
+    /// Reads an object, or those bytes of a range that it has.
+    fn get(&self, key: &str, range: Option<Range<u64>>) -> Result<Bytes, StoreError>;
 
     /// The objects directly in a folder whose names sort after `after`, in any order. A missing
     /// folder is empty.
@@ -54,7 +62,7 @@ pub trait Store {
 /// If a request fails, or the bytes differ.
 pub fn put_and_read_back(store: &(impl Store + ?Sized), key: &str, bytes: &Bytes) -> Result<(), StoreError> {
     store.put(key, bytes.clone())?;
-    if mutants::is(Mutant::TierEntryUnverified) || store.get(key)? == bytes {
+    if mutants::is(Mutant::TierEntryUnverified) || store.get(key, None)? == bytes {
         return Ok(());
     }
     store.delete(key)?;

@@ -169,7 +169,7 @@ impl PeerApi {
     }
 
     pub async fn probe_tier(&self, request: &v1::ProbeTierRequest) -> Result<v1::ProbeTierResponse, ErrorDetail> {
-        Ok(tier::probe(self.context(&request.cluster_id)?, request).await)
+        Ok(crate::cluster::tier_check::probe(self.context(&request.cluster_id)?, request).await)
     }
 
     pub async fn tier_report(&self, request: v1::TierReportRequest) -> Result<v1::TierReportResponse, ErrorDetail> {

@@ -1,25 +1,33 @@
-//! Watches the store of tiered storage: verifies it, looks for copies of this node, and deletes the
-//! objects of deleted topics.
+//! Watches the store of tiered storage: verifies it, looks for copies of this node and of the
+//! store, and deletes the objects of deleted topics.
 
 mod claim;
 
-use super::leads_here;
+use super::{leads_here, tier_check};
 use crate::state::context::NodeContext;
-use crate::tier::remote::Remote;
+use crate::tier::remote::{Comparison, Remote};
 use bytes::Bytes;
 use claim::{Claim, Event};
-use dlog_core::LogId;
-use dlog_tier::{StoreError, keys};
+use dlog_core::{LogId, NodeId};
+use dlog_replication::Catalogue;
+use dlog_replication::catalogue::DeletedObjects;
+use dlog_tier::{Object, StoreError, keys};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
-use tokio::time::sleep;
+use tokio::time::{sleep, timeout};
 
 const VERIFY_EVERY: Duration = Duration::from_secs(5);
 const CLAIMS_PER_DELAY: u32 = 6;
 /// A folder is noticed by one pass and emptied by a later one, so it goes within two delays.
 const PASSES_PER_DELAY: u32 = 2;
 const PASS_EVERY_MAX: Duration = Duration::from_secs(3600);
+/// The pauses between two comparisons of the nodes' stores: at first, while a node fails, and if all pass.
+const COMPARE_SOON: Duration = Duration::from_secs(1);
+const COMPARE_AGAIN: Duration = Duration::from_secs(30);
+const COMPARE_EVERY: Duration = Duration::from_secs(3600);
+/// A node that fails so many comparisons in a row is down or reports its store, so it isn't awaited.
+const COMPARE_TRIES: u32 = 3;
 
 /// Runs until the node stops. It begins anew whenever the catalogue names another store.
 pub async fn run(context: Arc<NodeContext>) {
@@ -35,6 +43,7 @@ pub async fn run(context: Arc<NodeContext>) {
             is_running = changed => is_running,
             () = watch.verify() => false,
             () = watch.look_for_copies(), if id.is_some() => false,
+            () = watch.compare_stores(), if id.is_some() => false,
             () = watch.clean_up(), if id.is_some() => false,
         };
         if !is_running {
@@ -43,9 +52,19 @@ pub async fn run(context: Arc<NodeContext>) {
     }
 }
 
-/// Its three loops never return.
+/// Whether all nodes that answer have shown the same store since their last starts.
+pub fn is_one_store(context: &NodeContext, remote: &Remote) -> bool {
+    let boots = boots(&context.catalogue());
+    remote.comparison().as_ref().is_some_and(|last| last.boots == boots && last.outsider.is_none())
+}
+
+fn boots(catalogue: &Catalogue) -> Vec<(NodeId, u64)> {
+    catalogue.nodes().map(|info| (info.node, info.boot)).collect()
+}
+
+/// Its loops never return.
 struct Watch<'a> {
-    context: &'a NodeContext,
+    context: &'a Arc<NodeContext>,
     remote: &'a Remote,
     delay: Duration,
 }
@@ -103,6 +122,36 @@ impl Watch<'_> {
         }
     }
 
+    /// A copy of the store has its mark too, so only probes tell the two apart.
+    async fn compare_stores(&self) {
+        let (mut catalogue, mut failures) = (self.context.catalogue.clone(), 0);
+        loop {
+            let _ = catalogue.wait_for(|catalogue| catalogue.has_tiered_topics()).await;
+            let began = boots(&self.context.catalogue());
+            let tier_check::Checked { nodes, outsider } = tier_check::run(self.context).await;
+            let failed = Vec::from_iter(nodes.iter().filter(|check| check.error.is_some()).map(|check| &check.node));
+            // A node that can't use its store learns nothing about the others.
+            let is_blind = failed.iter().any(|node| **node == *self.context.config.name);
+            failures = if is_blind || failed.is_empty() { 0 } else { failures + 1 };
+            let pause = match (&outsider, failures) {
+                (Some(_), _) => VERIFY_EVERY,
+                (None, _) if is_blind => VERIFY_EVERY,
+                (None, 0) => COMPARE_EVERY,
+                (None, ..COMPARE_TRIES) => COMPARE_SOON,
+                (None, _) => COMPARE_AGAIN,
+            };
+            if outsider.is_some() || failed.is_empty() || failures >= COMPARE_TRIES {
+                *self.remote.comparison() = Some(Comparison { boots: began.clone(), outsider });
+            }
+            match timeout(pause, catalogue.wait_for(|catalogue| boots(catalogue) != began)).await.map(|end| end.is_ok())
+            {
+                Ok(true) => failures = 0,
+                Ok(false) => return std::future::pending().await,
+                Err(_) => {}
+            }
+        }
+    }
+
     /// The leader of group 0 empties the folders of deleted topics.
     async fn clean_up(&self) {
         let mut noticed = BTreeMap::new();
@@ -121,24 +170,36 @@ impl Watch<'_> {
         let folders = self.remote.folders(keys::LOGS).await?;
         let (catalogue, now) = (self.context.catalogue(), Instant::now());
         let logs = folders.iter().filter_map(|name| name.parse().ok().map(LogId));
-        let deleted = logs.filter(|log| catalogue.was_deleted(*log));
+        let deleted = logs.filter(|log| catalogue.deleted_objects(*log).is_some());
         *noticed = deleted.map(|log| (log, noticed.get(&log).copied().unwrap_or(now))).collect();
         for (log, since) in noticed.iter() {
-            if now - *since >= self.delay && self.remote.may_delete() {
-                self.empty(*log).await?;
+            if let Some(which) = catalogue.deleted_objects(*log).filter(|_| now - *since >= self.delay) {
+                // A folder that fails doesn't keep the others.
+                let _ = self.empty(*log, which).await;
             }
         }
         Ok(())
     }
 
-    async fn empty(&self, log: LogId) -> Result<(), StoreError> {
+    async fn empty(&self, log: LogId, which: DeletedObjects<'_>) -> Result<(), StoreError> {
         let folder = keys::log(log);
-        for object in self.remote.list(&folder, "").await? {
+        self.remote.usable().await?;
+        for listed in self.remote.list(&folder, "").await? {
             self.remote.usable().await?;
             if !self.remote.may_delete() {
                 break;
             }
-            self.remote.delete(&format!("{folder}/{}", object.name)).await?;
+            if let (DeletedObjects::Of(topic, name), Some(object)) = (which, Object::of(&listed))
+                && let Some(origin) = self.context.replicas.tier.origin(log, object).await?
+                && (origin.topic, origin.topic_name.as_str()) != (topic, name)
+            {
+                continue;
+            }
+            match self.remote.delete(&format!("{folder}/{}", listed.name)).await {
+                // An object under a legal hold, for instance. The next pass tries again.
+                Ok(()) | Err(StoreError::Refused(_)) => {}
+                Err(error) => return Err(error),
+            }
         }
         Ok(())
     }

@@ -1,6 +1,7 @@
 //! Runs a [`Keeper`] for each replica of a topic that is or was tiered, and proposes what its rounds
 //! return. All of it runs on the store's runtime, so nothing else waits for the store.
 
+use super::tier_watch;
 use crate::base::random::{random, random_seed};
 use crate::shard::inbox::{ReplyResult, ShardMessage};
 use crate::shard::replicas::ReplicaHandle;
@@ -136,6 +137,7 @@ impl Keepers {
             bound: progress.read_bound.min(progress.last_stable()),
             aborts: &handle.aborts(),
             may_delete: self.remote.may_delete(),
+            may_drop: tier_watch::is_one_store(&self.context, &self.remote),
         };
         keeper.round(&self.remote.blocking(), reader, settings, &leader)
     }
@@ -166,6 +168,7 @@ impl Keepers {
     fn report(&self, handle: &ReplicaHandle, failure: &Failure) {
         let what = match failure {
             Failure::Store(_) => "tiering can't use the store",
+            Failure::Object(_) => "an object is of no use, so its records are uploaded again",
             Failure::Log(error) => {
                 handle.report(error);
                 "tiering can't read the log"

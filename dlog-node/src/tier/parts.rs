@@ -6,7 +6,7 @@ use super::flight::Flight;
 use super::remote::Remote;
 use bytes::Bytes;
 use dlog_core::frame::FRAME_HEADER_BYTES;
-use dlog_core::limits::{KIB, MIB};
+use dlog_core::limits::MIB;
 use dlog_core::{ClusterId, FrameKind, LogId, Offset};
 use dlog_tier::{Block, Chain, Object, ObjectError, ObjectName, StoreError, Summary, keys};
 use std::ops::Range;
@@ -14,8 +14,6 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::Semaphore;
 
-/// The first request for a summary. It has all of it, unless there are many aborts.
-const SUMMARY_BYTES: u64 = 4 * KIB as u64;
 /// How often a part is fetched before it counts as damaged. Bytes may change on their way, too.
 const TRIES: usize = 3;
 /// How long a part is protected whose reader will come back for the rest.
@@ -35,7 +33,7 @@ pub(super) enum Part {
 
 #[derive(Clone, Debug)]
 pub(super) enum FetchError {
-    /// The object is missing or wrong.
+    /// The object is missing, refused or wrong. Another one may have the same records.
     Damaged(String),
     Unavailable(String),
 }
@@ -138,7 +136,7 @@ impl Parts {
         let (mut bytes, mut parts) = (0, 0);
         // Returns `None` when enough is on its way, else the part if it is there.
         let mut want = |object: &Object, block: Option<(usize, &Block)>| {
-            let size = block.map_or(SUMMARY_BYTES, |(_, block)| block.bytes.end - block.bytes.start);
+            let size = block.map_or(Summary::USUAL_BYTES, |(_, block)| block.bytes.end - block.bytes.start);
             (bytes, parts) = (bytes + size, parts + 1);
             if bytes > AHEAD_BYTES || parts > AHEAD_PARTS {
                 return None;
@@ -167,7 +165,7 @@ impl Parts {
         block: Option<(usize, &Block)>,
     ) -> Flight<Result<Part, FetchError>> {
         let key = (log, object.name, block.map(|(number, _)| number));
-        let bytes = block.map_or(SUMMARY_BYTES, |(_, block)| block.bytes.end - block.bytes.start);
+        let bytes = block.map_or(Summary::USUAL_BYTES, |(_, block)| block.bytes.end - block.bytes.start);
         self.cache.get_or_start(key, bytes, || {
             let (flight, task) = Flight::of(Arc::clone(self).fetch(key, object, block.map(|(_, block)| block.clone())));
             self.remote.spawn(task);
@@ -196,9 +194,9 @@ impl Parts {
     }
 
     async fn fetch_summary(&self, key: &Key, object: &Object) -> Result<Part, FetchError> {
-        let mut bytes = self.get(key, 0..SUMMARY_BYTES, 0).await?;
+        let mut bytes = self.get(key, 0..Summary::USUAL_BYTES, 0).await?;
         let end = Summary::end(&bytes)?;
-        if end > SUMMARY_BYTES {
+        if end > Summary::USUAL_BYTES {
             bytes = self.get(key, 0..end.min(object.bytes), end.min(object.bytes)).await?;
         }
         let summary = Summary::decode(&bytes, object)?;
@@ -218,14 +216,14 @@ impl Parts {
     async fn get(&self, key: &Key, range: Range<u64>, decoded: u64) -> Result<Bytes, FetchError> {
         self.remote.usable().await?;
         self.cache.take_room(key, decoded.saturating_add(range.end - range.start)).await?;
-        match self.remote.get(&keys::object(key.0, &key.1), Some(range)).await {
-            Err(StoreError::NotFound(_)) => {
-                // A missing bucket or mount isn't damage.
-                self.remote.verify().await?;
-                Err(FetchError::Damaged("is missing".to_owned()))
-            }
-            result => Ok(result?),
-        }
+        let flaw = match self.remote.get(&keys::object(key.0, &key.1), Some(range)).await {
+            Err(StoreError::NotFound(_)) => "is missing".to_owned(),
+            Err(StoreError::Refused(why)) => format!("is refused: {why}"),
+            result => return Ok(result?),
+        };
+        // A missing bucket or mount and wrong credentials aren't damage.
+        self.remote.verify().await?;
+        Err(FetchError::Damaged(flaw))
     }
 }
 

@@ -13,7 +13,8 @@ use crate::metrics::Metrics;
 use crate::metrics::tier::Request;
 use anyhow::Context;
 use bytes::Bytes;
-use dlog_core::ClusterId;
+use dlog_core::{ClusterId, NodeId};
+use dlog_protocol::v1::TierCheck;
 use dlog_store::ObjectStore;
 use dlog_tier::{Listed, Store, StoreError, keys};
 use gate::Gate;
@@ -51,6 +52,16 @@ pub struct Remote {
     verifying: tokio::sync::Mutex<()>,
     may_delete: AtomicBool,
     is_shared: AtomicBool,
+    comparison: Mutex<Option<Comparison>>,
+}
+
+/// Whether the nodes have one store, or copies of it. Only a restart gives a node another store.
+#[derive(Clone)]
+pub struct Comparison {
+    /// The boot of each node when the check began.
+    pub boots: Vec<(NodeId, u64)>,
+    /// A node that has another store than the others.
+    pub outsider: Option<TierCheck>,
 }
 
 impl Remote {
@@ -85,6 +96,7 @@ impl Remote {
             verifying: tokio::sync::Mutex::default(),
             may_delete: AtomicBool::new(false),
             is_shared: AtomicBool::new(false),
+            comparison: Mutex::default(),
         }))
     }
 
@@ -191,6 +203,11 @@ impl Remote {
         self.is_shared.store(is_shared, Ordering::Release);
     }
 
+    /// The result of the last check of all nodes; `None` before the first.
+    pub fn comparison(&self) -> MutexGuard<'_, Option<Comparison>> {
+        self.comparison.lock().expect("no holder panics")
+    }
+
     /// The store for threads outside of a runtime. Its requests back off, and go only to the right store.
     pub fn blocking(&self) -> impl Store + '_ {
         Blocking(self)
@@ -279,8 +296,8 @@ impl Store for Blocking<'_> {
         self.wait(Request::Put, self.0.put(key, bytes))
     }
 
-    fn get(&self, key: &str) -> Result<Bytes, StoreError> {
-        self.wait(Request::Get, self.0.get(key, None))
+    fn get(&self, key: &str, range: Option<Range<u64>>) -> Result<Bytes, StoreError> {
+        self.wait(Request::Get, self.0.get(key, range))
     }
 
     fn list(&self, folder: &str, after: &str) -> Result<Vec<Listed>, StoreError> {

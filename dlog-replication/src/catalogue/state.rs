@@ -12,6 +12,7 @@
 //! | `topic/` + topic id, u64 BE | [`TopicValue`] |
 //! | `partition/` + topic id, u64 BE + partition, u32 BE | [`PartitionValue`] |
 //! | `deleted/` + first log id, u64 BE | [`DeletedValue`]: a run of log ids whose topics are deleted |
+//! | `deleted-topic/` + group 0 index, u64 BE | [`DeletedTopic`]: a tiered topic that was deleted; level 5 |
 //! | `request/` + group 0 index, u64 BE | [`RequestValue`]: a recent command and its outcome |
 //! | `change/` + group 0 index, u64 BE | [`AuditEntry`](super::AuditEntry) |
 //! | `access` | whether the cluster is closed, a version, the default quota; missing means open |
@@ -44,6 +45,7 @@ pub(crate) enum Key {
     Topic(TopicId),
     Partition(TopicId, PartitionIndex),
     Deleted(LogId),
+    DeletedTopic(LogIndex),
     Request(LogIndex),
     Audit(LogIndex),
     Access(AccessKey),
@@ -53,6 +55,7 @@ const NODE: &[u8] = b"node/";
 const TOPIC: &[u8] = b"topic/";
 const PARTITION: &[u8] = b"partition/";
 const DELETED: &[u8] = b"deleted/";
+const DELETED_TOPIC: &[u8] = b"deleted-topic/";
 const REQUEST: &[u8] = b"request/";
 const AUDIT: &[u8] = b"change/";
 
@@ -68,6 +71,7 @@ impl StateKey for Key {
             Key::Topic(topic) => [TOPIC, &topic.0.to_be_bytes()].concat(),
             Key::Partition(topic, index) => [PARTITION, &topic.0.to_be_bytes(), &index.0.to_be_bytes()].concat(),
             Key::Deleted(log) => [DELETED, &log.0.to_be_bytes()].concat(),
+            Key::DeletedTopic(index) => [DELETED_TOPIC, &index.0.to_be_bytes()].concat(),
             Key::Request(index) => [REQUEST, &index.0.to_be_bytes()].concat(),
             Key::Audit(index) => [AUDIT, &index.0.to_be_bytes()].concat(),
             Key::Access(key) => key.encode(),
@@ -108,6 +112,9 @@ impl Key {
         if let Some(rest) = bytes.strip_prefix(DELETED) {
             return Some(Key::Deleted(LogId(u64_of(rest)?)));
         }
+        if let Some(rest) = bytes.strip_prefix(DELETED_TOPIC) {
+            return Some(Key::DeletedTopic(LogIndex(u64_of(rest)?)));
+        }
         if let Some(rest) = bytes.strip_prefix(REQUEST) {
             return Some(Key::Request(LogIndex(u64_of(rest)?)));
         }
@@ -129,6 +136,9 @@ pub(crate) struct ClusterValue {
 pub(crate) struct LevelValue {
     #[prost(uint32, tag = "1")]
     pub(crate) level: u32,
+    /// The next log id when the level reached 5; 0 if there had been no log.
+    #[prost(uint64, tag = "2")]
+    pub(crate) first_recorded_log: u64,
 }
 
 #[derive(Clone, PartialEq, Message)]
@@ -251,6 +261,17 @@ pub(crate) struct DeletedValue {
     pub(crate) deleted_at: u64,
 }
 
+#[derive(Clone, PartialEq, Eq, Message)]
+pub(crate) struct DeletedTopic {
+    #[prost(uint64, tag = "1")]
+    pub(crate) topic: u64,
+    #[prost(string, tag = "2")]
+    pub(crate) name: String,
+    /// For each run of its logs, the first id and the one after the last.
+    #[prost(uint64, repeated, tag = "3")]
+    pub(crate) logs: Vec<u64>,
+}
+
 #[derive(Clone, PartialEq, Message)]
 pub(crate) struct RequestValue {
     #[prost(fixed64, tag = "1")]
@@ -280,6 +301,7 @@ mod tests {
         let partition = Key::Partition(TopicId(3), PartitionIndex(4));
         assert_eq!(partition.encode(), b"partition/\0\0\0\0\0\0\0\x03\0\0\0\x04");
         assert_eq!(Key::Deleted(LogId(5)).encode(), b"deleted/\0\0\0\0\0\0\0\x05");
+        assert_eq!(Key::DeletedTopic(LogIndex(7)).encode(), b"deleted-topic/\0\0\0\0\0\0\0\x07");
         assert_eq!(Key::Request(LogIndex(6)).encode(), b"request/\0\0\0\0\0\0\0\x06");
     }
 

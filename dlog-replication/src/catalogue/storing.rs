@@ -4,7 +4,7 @@ use super::Catalogue;
 use super::state::{ClusterValue, Key, LevelValue};
 use crate::changes::{Changes, decode};
 use crate::command::SetTierStore;
-use dlog_core::LogIndex;
+use dlog_core::{LogId, LogIndex};
 use std::sync::Arc;
 
 /// The reason why stored entries aren't a valid catalogue: the state store is damaged, or a newer
@@ -65,7 +65,8 @@ impl Catalogue {
                 Ok(())
             }
             Key::Level => {
-                self.level = decode::<LevelValue>(value)?.level;
+                let value: LevelValue = decode(value)?;
+                (self.level, self.deleted_tiered.first_log) = (value.level, LogId(value.first_recorded_log));
                 Ok(())
             }
             Key::Metadata => {
@@ -78,6 +79,7 @@ impl Catalogue {
             Key::Topic(topic) => self.topics.load_topic(topic, decode(value)?),
             Key::Partition(topic, index) => self.topics.load_partition(topic, index, decode(value)?),
             Key::Deleted(first) => self.deleted.load(first, decode(value)?),
+            Key::DeletedTopic(index) => decode(value).map(|topic| self.deleted_tiered.load(index, topic)),
             Key::Request(index) => self.requests.load(index, decode(value)?),
             Key::Audit(index) => decode(value).map(|entry| self.audit.load(index, entry)),
             Key::Access(key) => Arc::make_mut(&mut self.access).load(key, value),
@@ -92,7 +94,10 @@ impl Catalogue {
             changes.put(Key::Cluster, &ClusterValue { cluster: cluster.to_vec() });
         }
         if self.level > 0 {
-            changes.put(Key::Level, &LevelValue { level: self.level });
+            changes.put(
+                Key::Level,
+                &LevelValue { level: self.level, first_recorded_log: self.deleted_tiered.first_log.0 },
+            );
         }
         if let Some(id) = self.tier_store {
             changes.put(Key::Tier, &SetTierStore::new(id));
@@ -102,6 +107,7 @@ impl Catalogue {
         self.nodes.save_all(&mut changes);
         self.topics.save_all(&mut changes);
         self.deleted.save_all(&mut changes);
+        self.deleted_tiered.save_all(&mut changes);
         self.requests.save_all(&mut changes);
         self.access.save_all(&mut changes);
         self.audit.save_all(&mut changes);

@@ -59,6 +59,17 @@ async fn only_a_missing_object_is_not_found() {
 }
 
 #[tokio::test]
+async fn a_refused_object_and_a_busy_store_are_told_apart() {
+    for (scheme, status, code) in [("s3", 403, "InvalidObjectState"), ("az", 409, "BlobArchived")] {
+        let body = format!("<Error><Code>{code}</Code></Error>");
+        let (store, _server) = store(scheme, &[(status, &body), (503, ""), (503, "")]);
+        let error = store.get("k", None).await;
+        assert!(matches!(&error, Err(StoreError::Refused(text)) if text.contains("archive class")), "{error:?}");
+        assert!(matches!(store.list("f", "").await, Err(StoreError::Busy(_))), "{scheme}");
+    }
+}
+
+#[tokio::test]
 async fn errors_have_no_secret_that_a_server_echoes() {
     let echo = "<Error><Code>SignatureDoesNotMatch</Code><Id>hunter1</Id><Signature>hunter9</Signature></Error>";
     for scheme in SCHEMES {

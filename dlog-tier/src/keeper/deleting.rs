@@ -2,7 +2,7 @@
 //! lags still reads them, and an operator can still save what was trimmed by mistake.
 
 use super::{Failure, Work};
-use crate::store::{Store, keys};
+use crate::store::Store;
 use dlog_core::{MonotonicTime, Offset};
 use dlog_storage::Disk;
 use std::collections::VecDeque;
@@ -35,9 +35,13 @@ impl<S: Store, D: Disk> Work<'_, S, D> {
         let Some(log_start) = settled.filter(|_| self.leader.may_delete) else { return Ok(()) };
         for _ in 0..ROUND_DELETIONS {
             let oldest = self.keeper.listing.oldest().filter(|object| object.offsets().end <= log_start);
-            let Some(name) = oldest.map(|object| object.name) else { return Ok(()) };
-            self.store.delete(&keys::object(self.settings.origin.log, &name))?;
-            self.keeper.listing.remove(&name);
+            let Some(&object) = oldest else { return Ok(()) };
+            if self.is_foreign(&object)? {
+                self.keeper.listing.disown(object.name);
+            } else {
+                self.store.delete(&self.key(&object.name))?;
+                self.keeper.listing.remove(&object.name);
+            }
         }
         self.round.has_more = true;
         Ok(())

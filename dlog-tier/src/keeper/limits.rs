@@ -10,9 +10,9 @@ use dlog_storage::Disk;
 use dlog_storage::retention::{LogFacts, SegmentFacts, plan};
 
 impl<S: Store, D: Disk> Work<'_, S, D> {
-    /// Raises the floor, if the store still lists all that replicas would drop.
+    /// Raises the floor, as far as the store has intact objects for all that replicas would drop.
     pub(super) fn raise_floor(&mut self) -> Result<(), Failure> {
-        let wanted = self.wanted_floor();
+        let wanted = self.wanted_floor().filter(|_| self.leader.may_drop);
         if let (Some(_), Some(first)) = (wanted, self.segments.first()) {
             self.list(first.facts.start)?;
         }
@@ -20,7 +20,8 @@ impl<S: Store, D: Disk> Work<'_, S, D> {
         let is_listed = wanted.is_some() || self.keeper.listed.is_some_and(|(_, term)| term == self.leader.term);
         if is_listed
             && self.fill_local_gaps()?
-            && let Some(floor) = wanted
+            && let Some(floor) = wanted.map(|wanted| self.check_through(wanted))
+            && floor > self.state.floor
         {
             self.entry().floor = floor;
         }

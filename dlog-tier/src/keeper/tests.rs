@@ -8,6 +8,7 @@ use dlog_core::{Frame, FrameKind, ReplicaId};
 use dlog_storage::{Log, LogIdentity, LogOptions, SimDisk, TailCache};
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
+use std::ops::Range;
 
 const DELAY: Duration = Duration::from_secs(100);
 const SEGMENT_BYTES: u64 = 2000;
@@ -17,6 +18,8 @@ struct Memory {
     objects: RefCell<BTreeMap<String, Bytes>>,
     changes_bytes: Cell<bool>,
     is_unmounted: Cell<bool>,
+    read_error: RefCell<Option<StoreError>>,
+    reads: Cell<usize>,
 }
 
 impl Store for Memory {
@@ -26,8 +29,11 @@ impl Store for Memory {
         Ok(())
     }
 
-    fn get(&self, key: &str) -> Result<Bytes, StoreError> {
-        self.objects.borrow().get(key).cloned().ok_or(StoreError::NotFound(key.to_owned()))
+    fn get(&self, key: &str, range: Option<Range<u64>>) -> Result<Bytes, StoreError> {
+        self.reads.set(self.reads.get() + 1);
+        self.read_error.borrow().clone().map_or(Ok(()), Err)?;
+        let bytes = self.objects.borrow().get(key).cloned().ok_or(StoreError::NotFound(key.to_owned()))?;
+        Ok(range.map_or(bytes.clone(), |range| bytes.slice(range.start as usize..bytes.len().min(range.end as usize))))
     }
 
     fn list(&self, folder: &str, after: &str) -> Result<Vec<Listed>, StoreError> {
@@ -57,6 +63,7 @@ struct Bench {
     now: MonotonicTime,
     open_from: Option<Offset>,
     may_delete: bool,
+    may_drop: bool,
 }
 
 impl Bench {
@@ -76,8 +83,17 @@ impl Bench {
             object_bytes_max: 1000,
         };
         let (store, frames, now, open_from) = Default::default();
-        let mut bench =
-            Bench { keeper: Keeper::new(1), store, log, frames, settings, now, open_from, may_delete: true };
+        let mut bench = Bench {
+            keeper: Keeper::new(1),
+            store,
+            log,
+            frames,
+            settings,
+            now,
+            open_from,
+            may_delete: true,
+            may_drop: true,
+        };
         let frames: Vec<Frame> = (0..records).map(|time| bench.frames.record(time, 300)).collect();
         frames.chunks(1).for_each(|frame| bench.log.append(frame).expect("appended"));
         bench
@@ -96,6 +112,7 @@ impl Bench {
                 bound: self.open_from.unwrap_or(reader.log_end()),
                 aborts: &aborts,
                 may_delete: self.may_delete,
+                may_drop: self.may_drop,
             };
             let round = self.keeper.round(&self.store, &reader, &self.settings, &leader);
             if let Some(entry) = round.entry {
@@ -125,11 +142,41 @@ impl Bench {
         self.log.reader().local_start().next_offset.0
     }
 
+    /// Uploads all ended segments, and drops nothing until [`Bench::assert_drops_safely`].
+    fn uploaded() -> Bench {
+        let mut bench = Bench { may_drop: false, ..Bench::new(100) };
+        assert!(bench.settle().is_none());
+        assert!(bench.tiered_end() >= 95 && bench.local_start() == 0);
+        bench
+    }
+
+    /// Changes the bytes of the object with this number.
+    fn change(&self, number: usize, change: impl FnOnce(&mut Vec<u8>)) {
+        let mut objects = self.store.objects.borrow_mut();
+        let object = objects.values_mut().nth(number).expect("an object");
+        let mut bytes = object.to_vec();
+        change(&mut bytes);
+        *object = bytes.into();
+    }
+
+    #[track_caller]
+    fn assert_drops_safely(&mut self) {
+        self.may_drop = true;
+        self.settle();
+        assert!(self.local_start() >= 80 && self.keeper.gaps().is_empty());
+        let listed = self.store.list(&keys::log(origin().log), "").expect("listed");
+        let is_intact = |object: &Object| {
+            read_whole(&self.store.objects.borrow()[&keys::object(origin().log, &object.name)], object).is_ok()
+        };
+        let intact = listed.iter().filter_map(Object::of).filter(is_intact);
+        assert_eq!(Chain::back_from(self.log.reader().tier().end, Offset::ZERO, intact).gaps, []);
+    }
+
     /// The offsets of all records in the store, in order.
     fn stored(&self) -> Vec<u64> {
         let listed = self.store.list(&keys::log(origin().log), "").expect("listed");
         let frames = listed.iter().filter_map(Object::of).flat_map(|object| {
-            let bytes = self.store.get(&keys::object(origin().log, &object.name)).expect("there");
+            let bytes = self.store.get(&keys::object(origin().log, &object.name), None).expect("there");
             read_whole(&bytes, &object).expect("intact").1
         });
         frames.filter(|frame| frame.record_count > 0).map(|frame| frame.base_offset.0).collect()
@@ -204,4 +251,69 @@ fn retention_counts_the_whole_log_and_objects_go_a_delay_later() {
     bench.may_delete = true;
     bench.settle();
     assert_eq!(bench.stored(), Vec::from_iter(log_start..bench.tiered_end()));
+}
+
+#[test]
+fn empty_and_short_objects_are_uploaded_again_before_their_records_are_dropped() {
+    let mut bench = Bench::uploaded();
+    bench.change(1, Vec::clear);
+    bench.change(5, |bytes| bytes.truncate(bytes.len() / 2));
+    bench.assert_drops_safely();
+}
+
+#[test]
+fn a_changed_byte_is_found_by_a_new_leader_and_by_the_same_one_later() {
+    let mut bench = Bench::uploaded();
+    bench.change(3, |bytes| *bytes.last_mut().expect("not empty") ^= 1);
+    bench.keeper = Keeper::new(2);
+    bench.assert_drops_safely();
+
+    let mut bench = Bench::uploaded();
+    bench.change(3, |bytes| *bytes.last_mut().expect("not empty") ^= 1);
+    bench.after(checking::CHECK_HOLDS);
+    bench.assert_drops_safely();
+}
+
+#[test]
+fn a_recent_read_back_is_not_repeated() {
+    let mut bench = Bench::uploaded();
+    bench.assert_drops_safely();
+    assert_eq!(bench.store.reads.get(), bench.store.objects.borrow().len());
+}
+
+#[test]
+fn nothing_is_dropped_while_objects_can_not_be_read() {
+    let mut bench = Bench { keeper: Keeper::new(2), may_drop: true, ..Bench::uploaded() };
+    bench.store.read_error.replace(Some(StoreError::Busy("503".to_owned())));
+    let objects = bench.store.objects.borrow().len();
+    assert!(bench.settle().is_some());
+    assert_eq!((bench.local_start(), bench.store.objects.borrow().len()), (0, objects));
+    bench.store.read_error.take();
+    bench.assert_drops_safely();
+}
+
+#[test]
+fn failed_read_backs_leave_no_copies() {
+    for error in [StoreError::Busy("503".to_owned()), StoreError::Refused("403".to_owned())] {
+        let mut bench = Bench::new(100);
+        bench.store.read_error.replace(Some(error));
+        assert!((0..5).all(|_| bench.settle().is_some()));
+        assert_eq!((bench.tiered_end(), bench.store.objects.borrow().len()), (0, 1));
+        bench.store.read_error.take();
+        assert!(bench.settle().is_none());
+        assert_eq!(bench.stored(), Vec::from_iter(0..bench.tiered_end()));
+    }
+}
+
+#[test]
+fn retention_spares_the_objects_of_a_topic_that_had_the_same_ids() {
+    let mut bench = Bench::new(100);
+    let other = Origin { topic_name: "lost".to_owned(), ..origin() };
+    let (name, bytes) = crate::encode(&other, &[Frames::default().record(7, 10)], Vec::new(), (TimestampMs(1), 1));
+    let key = keys::object(other.log, &name);
+    bench.store.put(&key, bytes).expect("written");
+    bench.settle();
+    bench.log.set_log_start(Offset(100));
+    (0..3).for_each(|_| drop(bench.after(DELAY)));
+    assert_eq!(Vec::from_iter(bench.store.objects.borrow().keys()), [&key]);
 }

@@ -1,9 +1,10 @@
 //! Uploads ended segments, and frames whose object has gone missing.
 
+use super::checking::Flaw;
 use super::{Failure, Work};
 use crate::format;
 use crate::object::Object;
-use crate::store::{Store, keys};
+use crate::store::{Store, StoreError};
 use dlog_core::limits::MIB;
 use dlog_core::mutants::{self, Mutant};
 use dlog_core::tier::Point;
@@ -12,8 +13,8 @@ use dlog_storage::Disk;
 use dlog_storage::reader::LocalSegment;
 
 /// A round ends after so many objects or bytes, so that the floor follows and other logs get a turn.
-const ROUND_OBJECTS: usize = 16;
-const ROUND_BYTES: u64 = 60 * MIB as u64;
+pub(super) const ROUND_OBJECTS: usize = 16;
+pub(super) const ROUND_BYTES: u64 = 60 * MIB as u64;
 /// A time that no clock has: storage gives it to a segment whose file's time can't be read.
 const TIME_UNKNOWN: TimestampMs = TimestampMs(i64::MAX);
 
@@ -76,22 +77,51 @@ impl<S: Store, D: Disk> Work<'_, S, D> {
 
     /// Uploads the first frames after a point. `None` if their aborts aren't known at the moment.
     fn upload(&mut self, after: Point, through: LogIndex) -> Result<Option<Object>, Failure> {
+        let earlier = self.settle_unconfirmed()?;
         let frames = self.read(after, through)?;
         let (Some(first), Some(last)) = (frames.first(), frames.last()) else { return Ok(None) };
+        if earlier.is_some_and(|Object { name, .. }| name.before == Point::before(first) && name.last.index <= through)
+        {
+            return Ok(earlier);
+        }
         let offsets = first.base_offset.max(self.leader.log_start)..last.next_offset();
         let Some(aborts) = self.log.aborts_of(self.leader.aborts, &offsets)? else { return Ok(None) };
         let stamps = (self.arrival(last.next_offset()), self.keeper.random.u64(..));
         let (name, bytes) = format::encode(&self.settings.origin, &frames, aborts, stamps);
         drop(frames);
-        if let Err(error) = self.store.put_verified(&keys::object(self.settings.origin.log, &name), &bytes) {
-            // It may be there, with other bytes.
-            self.keeper.listing.exclude(name);
-            return Err(error.into());
-        }
         // The next listing has the store's time. Until then, the object doesn't expire by that.
         let object = Object { name, bytes: bytes.len() as u64, modified: TIME_UNKNOWN };
+        if let Err(error) = self.store.put_verified(&self.key(&name), &bytes) {
+            // It may be there, with other bytes.
+            self.keeper.listing.exclude(name);
+            self.keeper.unconfirmed = Some((object, self.leader.term));
+            return Err(error.into());
+        }
         self.keeper.listing.insert(object);
+        self.note_intact(&object);
         Ok(Some(object))
+    }
+
+    /// Repeats the read-back of a failed upload, so that the store doesn't fill up with copies.
+    /// Returns the object if it is intact, and deletes it otherwise.
+    fn settle_unconfirmed(&mut self) -> Result<Option<Object>, StoreError> {
+        // Another leader may rely on an upload of an earlier term.
+        self.keeper.unconfirmed.take_if(|(_, term)| *term != self.leader.term);
+        let Some((object, _)) = self.keeper.unconfirmed else { return Ok(None) };
+        match self.flaw_of(&object)? {
+            None => {
+                self.keeper.listing.insert(object);
+                self.note_intact(&object);
+                return Ok(Some(object));
+            }
+            Some(Flaw::Missing) => {}
+            // A store that refuses deletions must still get uploads.
+            Some(Flaw::Damaged(_)) => drop(self.store.delete(&self.key(&object.name))),
+            // The next upload may be refused too, so this one must go first.
+            Some(Flaw::Refused(_)) => self.store.delete(&self.key(&object.name))?,
+        }
+        self.keeper.unconfirmed = None;
+        Ok(None)
     }
 
     /// The frames for one object. Deleted records are left out: their aborts are forgotten.

@@ -33,6 +33,10 @@ pub fn run(command: TierCommand) -> anyhow::Result<Exit> {
 
 async fn check(args: ShowArgs) -> anyhow::Result<Exit> {
     let nodes = args.client.connect().await?.admin().check_tier().await.context("can't check the object store")?;
+    anyhow::ensure!(
+        !nodes.is_empty(),
+        "the cluster is still forming, so no node was checked; see `dlog cluster health`"
+    );
     match args.output.is_json() {
         true => out::json(&Vec::from_iter(nodes.iter().map(CheckJson::new)))?,
         false => out::print(&show::check_text(&nodes))?,

@@ -4,6 +4,7 @@ mod deleting;
 mod enabling;
 mod failures;
 mod folder;
+mod names;
 mod reading;
 mod recover;
 

@@ -1,4 +1,4 @@
-//! [`SimStore`]: an object store that refuses requests, loses answers, and changes bytes.
+//! [`SimStore`]: an object store that refuses requests, loses answers, changes bytes, and cuts objects short.
 
 use crate::options::StoreFaults;
 use bytes::Bytes;
@@ -6,6 +6,7 @@ use dlog_core::{LogId, TimestampMs};
 use dlog_tier::{Listed, Object, Store, StoreError, keys, read_whole};
 use std::cell::RefCell;
 use std::collections::BTreeMap;
+use std::ops::Range;
 
 /// How long after its request a put may still happen, in milliseconds.
 const LATE_MS_MAX: i64 = 1_500;
@@ -18,6 +19,8 @@ pub struct Stored {
     pub bytes: Bytes,
     /// Whether these are the bytes that were put.
     pub is_intact: bool,
+    /// Whether reads of this key are refused while faults come.
+    is_refused: bool,
 }
 
 /// What the store has done since it was last asked.
@@ -65,6 +68,13 @@ impl SimStore {
     pub fn lose(&mut self, log: LogId, object: &Object) {
         self.0.get_mut().objects.remove(&keys::object(log, &object.name));
     }
+
+    /// An object keeps only its first bytes.
+    pub fn cut(&mut self, log: LogId, object: &Object, bytes: u64) {
+        let stored = self.0.get_mut().objects.get_mut(&keys::object(log, &object.name)).expect("it is listed");
+        stored.bytes.truncate(bytes as usize);
+        (stored.object.bytes, stored.is_intact) = (bytes, false);
+    }
 }
 
 impl State {
@@ -90,7 +100,7 @@ impl State {
 
     /// Bytes travel.
     fn transfer(&mut self, bytes: &Bytes) -> Bytes {
-        if !self.goes_wrong(self.faults.changed_per_mille) {
+        if bytes.is_empty() || !self.goes_wrong(self.faults.changed_per_mille) {
             return bytes.clone();
         }
         let mut changed = bytes.to_vec();
@@ -108,21 +118,28 @@ impl Store for SimStore {
         let name = key.rsplit('/').next().unwrap_or(key).to_owned();
         let listed = Listed { name, bytes: bytes.len() as u64, modified: TimestampMs(state.now.0 + late_ms) };
         let object = Object::of(&listed).expect("leaders put only objects");
-        let stored = Stored { object, is_intact: bytes == sent, bytes };
+        let is_refused = state.goes_wrong(state.faults.refused_per_mille);
+        let stored = Stored { object, is_intact: bytes == sent, bytes, is_refused };
         state.activity.puts.push(stored.clone());
         assert!(state.objects.insert(key.to_owned(), stored).is_none(), "{key} is written twice");
         answer
     }
 
-    fn get(&self, key: &str) -> Result<Bytes, StoreError> {
+    fn get(&self, key: &str, range: Option<Range<u64>>) -> Result<Bytes, StoreError> {
         let state = &mut *self.0.borrow_mut();
         state.deliver()?;
         let stored = state.objects.get(key).filter(|stored| stored.object.modified <= state.now);
         let stored = stored.ok_or_else(|| StoreError::NotFound(key.to_owned()))?.clone();
-        let bytes = state.transfer(&stored.bytes);
+        if stored.is_refused && state.faults.refused_per_mille > 0 {
+            return Err(StoreError::Refused(key.to_owned()));
+        }
+        let length = stored.bytes.len() as u64;
+        let Range { start, end } = range.unwrap_or(0..length);
+        let wanted = stored.bytes.slice(start.min(length) as usize..end.min(length) as usize);
+        let bytes = state.transfer(&wanted);
         // No reader could notice a second change that undoes the first.
         let is_undone = !stored.is_intact && read_whole(&bytes, &stored.object).is_ok();
-        Ok(if is_undone { stored.bytes } else { bytes })
+        Ok(if is_undone { wanted } else { bytes })
     }
 
     fn list(&self, folder: &str, after: &str) -> Result<Vec<Listed>, StoreError> {

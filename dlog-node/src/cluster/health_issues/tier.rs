@@ -20,6 +20,7 @@ pub fn issues(context: &NodeContext) -> Vec<NodeTrouble> {
         return Vec::from_iter(is_needed.then(|| without_store(node)));
     };
     let of_store = unusable(node, remote.trouble()).into_iter().chain(shared(node, remote));
+    let of_store = of_store.chain(outsider(node, remote).filter(|_| is_needed));
     let mut issues = Vec::from_iter(of_store.map(|issue| NodeTrouble { warning: !is_needed, ..issue }));
     let tiered = catalogue.topics().filter(|info| info.was_tiered).flat_map(|info| catalogue.partitions_of(info.topic));
     let replicas = tiered.filter_map(|partition| context.replicas.get(partition.log));
@@ -49,6 +50,17 @@ fn unusable(node: &str, trouble: Option<(Duration, String)>) -> Option<NodeTroub
         subject: node.into(),
         detail: format!("its object store has failed for {} s: {error}", since.as_secs()),
         next: "run `dlog tier check`; until the store works, old records can't be read and the disks fill up".into(),
+        warning: false,
+    })
+}
+
+fn outsider(node: &str, remote: &Remote) -> Option<NodeTrouble> {
+    let check = remote.comparison().as_ref()?.outsider.clone()?;
+    Some(NodeTrouble {
+        code: "tier_unusable".into(),
+        subject: check.node,
+        detail: format!("{} (found by {node})", check.error?),
+        next: "run `dlog tier check`; until all nodes have one store, the disks keep all records".into(),
         warning: false,
     })
 }

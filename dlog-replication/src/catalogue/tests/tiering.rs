@@ -72,6 +72,20 @@ fn a_policy_counts_only_if_it_outlived_the_upgrade() {
 }
 
 #[test]
+fn only_the_objects_of_a_deleted_topic_that_was_tiered_may_go() {
+    let gone = |name| CommandBody::DeleteTopic(delete(name));
+    let before = [raise(4), store(7), make("old", &[]), gone("old")];
+    assert_eq!(after(before.clone()).deleted_objects(LogId(1)), Some(DeletedObjects::All));
+    let later =
+        [raise(5), make("plain", &[]), make("tiered", &[ON]), make("kept", &[ON]), gone("plain"), gone("tiered")];
+    let catalogue = after(before.into_iter().chain(later));
+    let loaded = Catalogue::load(catalogue.applied(), catalogue.entries()).expect("its own entries");
+    assert_eq!(loaded, catalogue);
+    let wanted = [Some(DeletedObjects::All), None, Some(DeletedObjects::Of(TopicId(3), "tiered")), None];
+    assert_eq!([1, 2, 3, 4].map(|log| loaded.deleted_objects(LogId(log))), wanted);
+}
+
+#[test]
 fn golden_values() {
     let topics = [make("t", &[ON]), make("c", &[COMPACT]), alter("c", &[DELETE])];
     let catalogue = after([raise(LEVEL), store((1 << 64) + 2)].into_iter().chain(topics));

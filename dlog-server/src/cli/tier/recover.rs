@@ -1,6 +1,7 @@
 //! `dlog tier recover`: writes a backup from the objects of a cluster that is lost.
 
 mod copying;
+mod history;
 mod logs;
 mod topics;
 
@@ -48,7 +49,7 @@ struct Recovered {
     partitions: Vec<Extent>,
 }
 
-/// Offsets that no intact object has.
+/// Offsets that the backup lacks.
 struct Missing {
     /// `None` if no object of the log says whose it is.
     partition: Option<(TopicName, u32)>,
@@ -78,12 +79,18 @@ async fn recover(args: &RecoverArgs) -> anyhow::Result<Exit> {
     let mut backup = NewBackup::create(&args.dir, &cluster, &chosen)?;
     let meter = Arc::new(Meter::new(topics.values().map(StoredTopic::bytes).sum()));
     let mut missing = Vec::from_iter(unknown.into_iter().map(|offsets| Missing { partition: None, offsets }));
-    let mut recovered = Vec::new();
+    let (abandoned, mut recovered) = (Vec::from_iter(topics.values().flat_map(abandoned)), Vec::new());
     for topic in topics.into_values() {
         recovered.push(write_topic(&mut backup, topic, &meter, &mut missing).await?);
     }
     meter.finish();
-    report(args, &recovered, &missing)
+    report(args, &recovered, &missing, &abandoned)
+}
+
+fn abandoned(topic: &StoredTopic) -> impl Iterator<Item = Missing> {
+    topic.logs.iter().filter_map(|(partition, log)| {
+        Some(Missing { partition: Some((topic.name.clone(), *partition)), offsets: log.abandoned.clone()? })
+    })
 }
 
 async fn write_topic(
@@ -110,10 +117,23 @@ async fn write_topic(
     Ok(Recovered { name, partitions })
 }
 
-fn report(args: &RecoverArgs, topics: &[Recovered], missing: &[Missing]) -> anyhow::Result<Exit> {
+fn report(
+    args: &RecoverArgs,
+    topics: &[Recovered],
+    missing: &[Missing],
+    abandoned: &[Missing],
+) -> anyhow::Result<Exit> {
+    for one in abandoned {
+        out::note(format!(
+            "warning: the history forks, as after a start from disk snapshots; the backup has the later one, and leaves \
+             out the earlier records of {}",
+            one.text()
+        ));
+    }
     if args.output.is_json() {
         let topics = Value::from_iter(topics.iter().map(Recovered::json));
-        out::json(&json!({ "topics": topics, "missing": Value::from_iter(missing.iter().map(Missing::json)) }))?;
+        let [missing, abandoned] = [missing, abandoned].map(|all| Value::from_iter(all.iter().map(Missing::json)));
+        out::json(&json!({ "topics": topics, "missing": missing, "abandoned": abandoned }))?;
     } else {
         let rows = Vec::from_iter(topics.iter().map(Recovered::row));
         table::print(&["TOPIC", "PARTITIONS", "RECORDS", "BYTES"], &rows)?;

@@ -32,6 +32,13 @@ impl Folder {
         logs.flat_map(|log| entries(&log)).filter_map(Object::at).collect()
     }
 
+    /// Copies the store into `dir/store`.
+    pub fn copy_to(&self, dir: &Path) -> Folder {
+        let copy = Folder::new(dir);
+        copy_folder(&self.path, &copy.path);
+        copy
+    }
+
     /// Leaves an empty folder in its place, as a missing mount does.
     pub fn unmount(&self) {
         fs::rename(&self.path, self.path.with_extension("away")).expect("it is mounted");
@@ -43,6 +50,15 @@ impl Folder {
         let hidden = tempfile::tempdir_in(self.path.with_file_name("")).expect("our own folder");
         fs::rename(&self.path, hidden.path().join("store")).expect("it is there");
         fs::rename(self.path.with_extension("away"), &self.path).expect("it was unmounted");
+    }
+}
+
+/// Files that vanish meanwhile are left out.
+pub fn copy_folder(from: &Path, to: &Path) {
+    fs::create_dir_all(to).expect("our own folder");
+    for path in entries(from) {
+        let target = to.join(path.file_name().expect("a name"));
+        if path.is_dir() { copy_folder(&path, &target) } else { drop(fs::copy(&path, target)) }
     }
 }
 

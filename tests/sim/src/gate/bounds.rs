@@ -57,7 +57,7 @@ fn bound_of_mutant(mutant: Mutant) -> (Place, u64) {
         Mutant::LateRequestTaken => (Place::Cluster(Shape::Transactions), 100),
         Mutant::MarkerIgnoredInCheck | Mutant::CheckUnconfirmed => (Place::Cluster(Shape::Transactions), 300),
         Mutant::TierEntryUnverified | Mutant::FloorAboveTieredEnd | Mutant::FloorByOffset => (tiering, 80),
-        Mutant::ResetRaisesLogStart | Mutant::UploadAboveStable => (tiering, 80),
+        Mutant::FloorTrustsNames | Mutant::ResetRaisesLogStart | Mutant::UploadAboveStable => (tiering, 80),
         Mutant::EmptySegmentExpiresTier => (tiering, 300),
         Mutant::QueuedIsDurable => (mixed, 80),
         Mutant::NoCheckpointUnreported => (mixed, 300),

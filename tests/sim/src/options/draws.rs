@@ -120,7 +120,7 @@ pub(super) fn draw_compaction(random: &mut fastrand::Rng) -> CompactionOptions {
 
 /// Limits of a few segments and moments, so that a short run reaches them.
 pub(super) fn draw_tiering(random: &mut fastrand::Rng, segment_bytes: u64) -> TieringOptions {
-    let (changed_per_mille, lost_per_mille) = [(0, 0), (100, 0), (100, 0), (0, 30)][random.usize(0..4)];
+    let [changed_per_mille, lost_per_mille, refused_per_mille] = [100, 30, 50].map(|often| often * random.u32(0..2));
     TieringOptions {
         whole: RetentionLimits {
             bytes: random.bool().then(|| segment_bytes * random.u64(3..=20)),
@@ -135,6 +135,11 @@ pub(super) fn draw_tiering(random: &mut fastrand::Rng, segment_bytes: u64) -> Ti
         delete_delay: Duration::from_millis(random.u64(100..=600)),
         object_bytes_max: [segment_bytes as usize * 2 / 3, 1 << 20][random.usize(0..2)],
         switched_per_mille: [0, 0, 30][random.usize(0..3)],
-        faults: StoreFaults { failed_per_mille: [0, 20, 100][random.usize(0..3)], changed_per_mille, lost_per_mille },
+        faults: StoreFaults {
+            failed_per_mille: [0, 20, 100][random.usize(0..3)],
+            changed_per_mille,
+            lost_per_mille,
+            refused_per_mille,
+        },
     }
 }

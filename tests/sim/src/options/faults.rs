@@ -74,6 +74,8 @@ pub struct StoreFaults {
     pub failed_per_mille: u32,
     /// A bit changes in a put or a get.
     pub changed_per_mille: u32,
-    /// An object above the floor is gone after a round.
+    /// An object above the floor is gone, or cut short, after a round.
     pub lost_per_mille: u32,
+    /// All reads of a new object are refused.
+    pub refused_per_mille: u32,
 }

@@ -105,7 +105,7 @@ impl World {
         let round = self.round(node, keeper, (&status, &reader), options);
         self.note_round(log, &status, &round);
         match &round.failure {
-            None | Some(dlog_tier::Failure::Store(_)) => {}
+            None | Some(dlog_tier::Failure::Store(_) | dlog_tier::Failure::Object(_)) => {}
             Some(dlog_tier::Failure::Log(_)) if self.is_disk_bad(node) => {}
             Some(dlog_tier::Failure::Log(error)) if self.is_damage(node, error) => {
                 if !self.repair(node, status.replica, error) {
@@ -122,7 +122,7 @@ impl World {
             allowed.map_err(|what| Failure::correctness(what).about(log))?;
         }
         let gap = keeper.gaps().iter().find(|gap| gap.offsets.end > checks.log_start);
-        if let Some(gap) = gap.filter(|_| options.faults.lost_per_mille == 0) {
+        if let Some(gap) = gap.filter(|_| options.faults.lost_per_mille + options.faults.refused_per_mille == 0) {
             return Err(Failure::correctness(format!("the store has lost nothing, but has a {gap:?}")).about(log));
         }
         if round.entry.is_none() && round.log_start.is_none() && !round.end_segment {
@@ -157,6 +157,7 @@ impl World {
             bound: status.progress.read_bound.min(status.progress.last_stable()),
             aborts: &aborts.unwrap_or_default(),
             may_delete: true,
+            may_drop: true,
         };
         let round = keeper.round(&self.tier.store, reader, &settings, &leader);
         // The shard's own retention knows only the local segments.

@@ -56,14 +56,17 @@ impl World {
         stored.map_err(|what| Failure::correctness(what).about(log))
     }
 
-    /// The store loses an object of which the replicas still have all frames.
+    /// The store loses all or a part of an object of which the replicas still have all frames.
     pub(super) fn lose_object(&mut self, log: LogId) {
         let floor = self.tier.wanted_floors.get(&log).copied().unwrap_or_default();
         let above: Vec<_> = intact(&self.tier.store.objects(log)).filter(|it| it.name.before.index >= floor).collect();
         if let Some(object) = self.fault_random.choice(above) {
             self.note(format_args!("the store loses {:?} of log {log}", object.offsets()));
             self.counts.objects_lost += 1;
-            self.tier.store.lose(log, &object);
+            match self.fault_random.bool() {
+                true => self.tier.store.lose(log, &object),
+                false => self.tier.store.cut(log, &object, self.fault_random.u64(0..object.bytes)),
+            }
         }
     }
 

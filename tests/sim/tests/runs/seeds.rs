@@ -163,6 +163,7 @@ fn tiered_records_stay_readable_until_they_expire() {
     let happened = [
         ("uploads", sum(&reports, |c| c.uploads)),
         ("faults of the store", sum(&reports, |c| c.store_faults)),
+        ("objects lost or cut short", sum(&reports, |c| c.objects_lost)),
         ("logs shortened", sum(&reports, |c| c.drops)),
         ("reads from the store", sum(&reports, |c| c.tiered_reads)),
         ("expiries", sum(&reports, |c| c.expiries)),

@@ -4,12 +4,11 @@
 //! into the catalogue. Nodes use a store only while it has the mark, which catches a wrong bucket or
 //! a missing mount later on.
 
-use super::probe::remote;
-use super::{check, in_time};
 use crate::api::admin::batch::{Prepared, try_out};
 use crate::api::admin::{COMMAND_TIMEOUT, barrier, execute};
 use crate::auth::Caller;
 use crate::base::random::random_seed;
+use crate::cluster::tier_check::{self, in_time, remote};
 use crate::state::context::NodeContext;
 use bytes::Bytes;
 use dlog_core::error::{ErrorCode, ErrorDetail, Stage};
@@ -19,13 +18,22 @@ use dlog_replication::{Catalogue, CommandBody};
 use dlog_tier::keys;
 use std::sync::Arc;
 
-/// Chooses the store if one of the commands would tier the first topic; a dry run only checks it. If
+/// Chooses the store if one of the commands would tier the first topic; a dry run only checks it.
+/// If uploads are turned on again, as after a move, it checks that no node has another store. If
 /// that fails, each command that turns tiering on is replaced with the error.
 pub async fn prepare(context: &Arc<NodeContext>, caller: &Caller, commands: &mut [Prepared], is_dry_run: bool) {
-    if !commands.iter().any(turns_tiering_on) || context.catalogue().has_tiered_topics() {
-        return;
-    }
-    if let Err(error) = choose(context, caller, commands, is_dry_run).await {
+    let catalogue = context.catalogue();
+    let result = if !commands.iter().any(turns_tiering_on) {
+        Ok(())
+    } else if !catalogue.has_tiered_topics() {
+        choose(context, caller, commands, is_dry_run).await
+    } else if commands.iter().any(|command| resumes_uploads(&catalogue, command)) {
+        let outsider = tier_check::run(context).await.outsider;
+        outsider.and_then(|check| check.error).map_or(Ok(()), |error| Err(refused(&error)))
+    } else {
+        Ok(())
+    };
+    if let Err(error) = result {
         commands
             .iter_mut()
             .filter(|command| turns_tiering_on(command))
@@ -54,6 +62,12 @@ fn turns_tiering_on(command: &Prepared) -> bool {
     settings.as_ref().is_some_and(|settings| settings.remote_storage())
 }
 
+fn resumes_uploads(catalogue: &Catalogue, command: &Prepared) -> bool {
+    let Ok((_, CommandBody::AlterTopic(alter))) = command else { return false };
+    let topic = catalogue.topic_by_name(&alter.name);
+    turns_tiering_on(command) && topic.is_some_and(|info| info.was_tiered && !info.settings.remote_storage())
+}
+
 /// Whether the commands would make the first tiered topic. One that is refused anyway doesn't.
 fn tier_the_first(catalogue: &Catalogue, commands: &[Prepared]) -> bool {
     let mut copy = copy_for(catalogue, commands);
@@ -74,7 +88,7 @@ async fn choose(
     if !tier_the_first(&context.catalogue(), commands) {
         return Ok(());
     }
-    if let Some(error) = check(context).await.nodes.into_iter().find_map(|node| node.error) {
+    if let Some(error) = tier_check::run(context).await.nodes.into_iter().find_map(|node| node.error) {
         return Err(refused(&error));
     }
     if is_dry_run {

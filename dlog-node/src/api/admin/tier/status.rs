@@ -1,9 +1,9 @@
 //! Describes tiered partitions, from the reports of their leaders.
 
-use super::{PEER_TIMEOUT, STORE_TIMEOUT};
 use crate::api::admin::delete::view_of;
 use crate::api::lookup;
 use crate::auth::{Caller, Operation};
+use crate::cluster::tier_check::{PEER_TIMEOUT, STORE_TIMEOUT};
 use crate::shard::replicas::ReplicaHandle;
 use crate::state::context::NodeContext;
 use dlog_core::error::ErrorDetail;

@@ -1,5 +1,6 @@
 //! Finds the clusters and logs in a store, and reads their objects.
 
+use super::history;
 use anyhow::{Context, bail};
 use bytes::Bytes;
 use dlog_core::{LogId, Offset};
@@ -35,6 +36,8 @@ pub struct StoredLog {
     pub chain: Vec<Object>,
     /// The other objects. Most are uploads of leaders that were deposed.
     pub spares: Vec<Object>,
+    /// The offsets of the objects that are left out, because a later history has replaced them.
+    pub abandoned: Option<Range<Offset>>,
 }
 
 /// The id of the wanted cluster, or of the only one.
@@ -75,11 +78,14 @@ pub async fn of_cluster(store: &ObjectStore, cluster: &str) -> anyhow::Result<Ve
 impl StoredLog {
     async fn list(store: ObjectStore, cluster: String, id: LogId) -> anyhow::Result<Option<StoredLog>> {
         let listed = store.list(&format!("{cluster}/{}", keys::log(id)), "").await.context("can't list the store")?;
-        let mut spares = Vec::from_iter(listed.iter().filter_map(Object::of));
-        let Some(end) = spares.iter().map(|object| object.name.last).max() else { return Ok(None) };
-        let chain = Chain::back_from(end, Offset::ZERO, spares.iter().copied()).objects;
-        spares.retain(|spare| chain.binary_search_by_key(&spare.name, |object| object.name).is_err());
-        Ok(Some(StoredLog { store, cluster, id, chain, spares }))
+        let mut objects = Vec::from_iter(listed.iter().filter_map(Object::of));
+        objects.sort_by_key(|object| object.name);
+        let mut log = StoredLog { store, cluster, id, chain: Vec::new(), spares: Vec::new(), abandoned: None };
+        log.abandoned = span(&history::split_off_abandoned(&log, &mut objects).await?);
+        let Some(end) = objects.last().map(|object| object.name.last) else { return Ok(None) };
+        log.chain = Chain::back_from(end, Offset::ZERO, objects.iter().copied()).objects;
+        objects.retain(|spare| log.chain.binary_search_by_key(&spare.name, |object| object.name).is_err());
+        Ok(Some(StoredLog { spares: objects, ..log }))
     }
 
     /// All objects, those of the chain first.
@@ -89,8 +95,7 @@ impl StoredLog {
 
     /// From the first offset that an object has to the end of the last.
     pub fn offsets(&self) -> Range<Offset> {
-        let all = self.objects().map(Object::offsets);
-        all.reduce(|a, b| a.start.min(b.start)..a.end.max(b.end)).unwrap_or_default()
+        span(self.objects()).unwrap_or_default()
     }
 
     /// # Errors
@@ -111,7 +116,7 @@ impl StoredLog {
         let error = loop {
             match (self.store.get(&key, Some(range.clone())).await, pauses.next()) {
                 (Ok(bytes), _) => return Ok(bytes),
-                (Err(StoreError::Failed(_)), Some(pause)) => tokio::time::sleep(pause).await,
+                (Err(StoreError::Failed(_) | StoreError::Busy(_)), Some(pause)) => tokio::time::sleep(pause).await,
                 (Err(error), _) => break error,
             }
         };
@@ -130,4 +135,8 @@ impl StoredLog {
     fn key(&self, object: &Object) -> String {
         format!("{}/{}", self.cluster, keys::object(self.id, &object.name))
     }
+}
+
+fn span<'a>(objects: impl IntoIterator<Item = &'a Object>) -> Option<Range<Offset>> {
+    objects.into_iter().map(Object::offsets).reduce(|a, b| a.start.min(b.start)..a.end.max(b.end))
 }

@@ -11,7 +11,7 @@ use dlog_tier::StoreError;
 const FOLDER: &str = "probes";
 
 /// This node's store. The error continues a sentence that begins with the node.
-pub(super) fn remote(context: &NodeContext) -> Result<&Remote, String> {
+pub fn remote(context: &NodeContext) -> Result<&Remote, String> {
     let remote = context.replicas.tier.remote();
     remote.map(AsRef::as_ref).ok_or_else(|| "has no store: start it with --tier URL".to_owned())
 }

@@ -3,25 +3,51 @@
 //! Every node writes a probe, lists the probes of all, and deletes its own. No node's store counts as
 //! the right one, so the result doesn't depend on which node is asked.
 
-use super::{PEER_TIMEOUT, probe};
+mod probe;
+
+pub use probe::{probe, remote};
+
 use crate::base::random::random_seed;
 use crate::state::context::NodeContext;
 use dlog_core::NodeId;
 use dlog_core::error::ErrorCode;
-use dlog_protocol::v1::{CheckTierResponse, ProbeStep, ProbeTierRequest, TierCheck};
+use dlog_protocol::v1::{ProbeStep, ProbeTierRequest, TierCheck};
+use dlog_tier::StoreError;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
+use std::time::Duration;
 use tokio::task::JoinSet;
 
 /// For each node, the nodes whose probes it has listed.
 type Seen = BTreeMap<NodeId, BTreeSet<NodeId>>;
 
-/// Checks the store on every node. The caller's role is checked by the protocol.
-pub async fn check(context: &Arc<NodeContext>) -> CheckTierResponse {
+/// The longest wait for the store. Clients give up after 10 s, and should learn the cause before.
+pub const STORE_TIMEOUT: Duration = Duration::from_secs(4);
+/// The longest wait for another node that waits for the store.
+pub const PEER_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// Waits at most [`STORE_TIMEOUT`] for requests to the store. The error continues a sentence that
+/// begins with the node.
+pub async fn in_time<T>(requests: impl Future<Output = Result<T, StoreError>>) -> Result<T, String> {
+    match tokio::time::timeout(STORE_TIMEOUT, requests).await {
+        Ok(done) => done.map_err(|error| format!("can't use the store: {error}")),
+        Err(_) => Err(format!("got no answer from the store within {STORE_TIMEOUT:?}")),
+    }
+}
+
+pub struct Checked {
+    /// By name.
+    pub nodes: Vec<TierCheck>,
+    /// A node whose store works, but isn't that of the others.
+    pub outsider: Option<TierCheck>,
+}
+
+/// Checks the store on every node.
+pub async fn run(context: &Arc<NodeContext>) -> Checked {
     let check = Check { context: Arc::clone(context), id: random_seed(), errors: BTreeMap::new() };
     // A task of its own deletes the probes also if the caller goes away.
     match tokio::spawn(check.run()).await {
-        Ok(nodes) => CheckTierResponse { nodes },
+        Ok(checked) => checked,
         // Only a runtime that shuts down cancels a task, and it then drops this one too.
         Err(_) => std::future::pending().await,
     }
@@ -35,12 +61,14 @@ struct Check {
 }
 
 impl Check {
-    async fn run(mut self) -> Vec<TierCheck> {
+    async fn run(mut self) -> Checked {
         let catalogue = self.context.catalogue();
         let writers = self.step(ProbeStep::Write, catalogue.nodes().map(|info| info.node).collect()).await;
         let writers = Vec::from_iter(writers.into_keys());
         let seen = self.step(ProbeStep::List, writers.clone()).await;
-        for (node, unseen) in outsiders(&seen) {
+        let outsiders = outsiders(&seen);
+        let first = outsiders.first().map(|(node, _)| catalogue.node_name(*node));
+        for (node, unseen) in outsiders {
             let unseen = Vec::from_iter(unseen.into_iter().map(|other| catalogue.node_name(other))).join(", ");
             let error = format!(
                 "uses another store: it doesn't find the probes of {unseen}; give all nodes the same bucket and prefix, \
@@ -54,7 +82,7 @@ impl Check {
             error: self.errors.get(&info.node).map(|error| format!("node {} {error}", info.name)),
         }));
         nodes.sort_by(|a, b| a.node.cmp(&b.node));
-        nodes
+        Checked { outsider: nodes.iter().find(|check| Some(&check.node) == first.as_ref()).cloned(), nodes }
     }
 
     /// Runs a step on these nodes at the same time. Returns the nodes on which it succeeded.
