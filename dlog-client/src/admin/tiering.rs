@@ -16,9 +16,21 @@ impl Admin {
     /// # Errors
     /// `permission_denied`, `timeout`; `unsupported` from a node of version 0.2.
     pub async fn check_tier(&self) -> Result<Vec<v1::TierCheck>, Error> {
-        let request = v1::CheckTierRequest {};
-        let answer = ask!(self, "checking the object store", Retry::Patiently, admin_client.check_tier(request));
-        Ok(answer.map_err(|error| explain(error.of_read()))?.nodes)
+        Ok(self.ask_check(v1::CheckTierRequest::default()).await.map_err(Error::of_read)?.nodes)
+    }
+
+    /// Accepts the nodes' present object store in place of one that is lost for good, if all of them
+    /// pass the check. Records that only the lost one had stay unreadable until they are trimmed. It
+    /// needs the role operator, and is safe to repeat.
+    ///
+    /// # Errors
+    /// As [`Admin::check_tier`]; `unsafe_refused` if the node that is asked can't use its store.
+    pub async fn reset_tier(&self, dry_run: bool) -> Result<v1::CheckTierResponse, Error> {
+        self.ask_check(v1::CheckTierRequest { reset: true, dry_run }).await
+    }
+
+    async fn ask_check(&self, request: v1::CheckTierRequest) -> Result<v1::CheckTierResponse, Error> {
+        ask!(self, "checking the object store", Retry::Patiently, admin_client.check_tier(request)).map_err(explain)
     }
 
     /// The partitions that are or were tiered, of one topic or of all that the caller may see, as

@@ -44,7 +44,12 @@ pub struct Checked {
 
 /// Checks the store on every node.
 pub async fn run(context: &Arc<NodeContext>) -> Checked {
-    let check = Check { context: Arc::clone(context), id: random_seed(), errors: BTreeMap::new() };
+    run_for(context, false).await
+}
+
+/// As [`run`]. A new store needn't have the cluster's mark.
+pub async fn run_for(context: &Arc<NodeContext>, is_new_store: bool) -> Checked {
+    let check = Check { context: Arc::clone(context), id: random_seed(), is_new_store, errors: BTreeMap::new() };
     // A task of its own deletes the probes also if the caller goes away.
     match tokio::spawn(check.run()).await {
         Ok(checked) => checked,
@@ -56,6 +61,7 @@ pub async fn run(context: &Arc<NodeContext>) -> Checked {
 struct Check {
     context: Arc<NodeContext>,
     id: u64,
+    is_new_store: bool,
     /// The first error of each node. It continues a sentence that begins with the node.
     errors: BTreeMap<NodeId, String>,
 }
@@ -87,7 +93,12 @@ impl Check {
 
     /// Runs a step on these nodes at the same time. Returns the nodes on which it succeeded.
     async fn step(&mut self, step: ProbeStep, nodes: Vec<NodeId>) -> Seen {
-        let request = ProbeTierRequest { check: self.id, step: step.into(), ..ProbeTierRequest::default() };
+        let request = ProbeTierRequest {
+            check: self.id,
+            step: step.into(),
+            is_new_store: self.is_new_store,
+            ..ProbeTierRequest::default()
+        };
         let mut asked = JoinSet::new();
         for node in nodes {
             let (context, request) = (Arc::clone(&self.context), request.clone());

@@ -63,8 +63,8 @@ struct Known {
     /// When the whole folder was last listed.
     listed_at: Option<Instant>,
     flight: Option<Flight<Result<(), FetchError>>>,
-    /// Since when objects are excluded, and why the last one is.
-    excluded: Option<(Instant, String)>,
+    /// Since when objects are excluded, and the part of the last one that is damaged.
+    excluded: Option<(Instant, Damage)>,
     /// With the offset at which it was met. The other blocks of its object may be intact.
     damage: Option<(Offset, Damage)>,
     /// The ends of the blocks that readers have finished last.
@@ -92,6 +92,7 @@ impl LogObjects {
     /// `unavailable`; `corrupt_data` if no intact object has the offset.
     pub async fn find(&self, tiered: Tiered, offset: Offset, time: TimestampMs) -> Result<Found, ErrorDetail> {
         let parts = self.tier.parts()?;
+        self.include_intact_parts(tiered, offset);
         for _ in 0..ATTEMPTS {
             let chain = self.chain(tiered);
             let Some(&object) = chain.find(offset) else {
@@ -104,18 +105,20 @@ impl LogObjects {
             if object.name.greatest_time < time {
                 return Ok(Found::Nothing(object.offsets().end));
             }
+            let mut part = object.offsets();
             let found = async {
                 let summary = parts.summary(self.log, object).await?;
                 let place = Place { chain, object, number: summary.block_at(offset), summary };
                 if place.block().greatest_time < time {
                     return Ok(Found::Nothing(place.block().last.next_offset));
                 }
+                part = place.block().before.next_offset..place.block().last.next_offset;
                 parts.block(self.log, &place).await.map(|batches| Found::Block(place, batches))
             };
             match found.await {
                 Ok(found) => return Ok(found),
                 Err(FetchError::Unavailable(reason)) => return Err(unavailable(reason)),
-                Err(FetchError::Damaged(reason)) => self.exclude(object.name, &reason),
+                Err(FetchError::Damaged(reason)) => self.exclude(object.name, part, &reason),
             }
         }
         Err(self.note_damage(tiered, offset))
@@ -198,17 +201,31 @@ impl LogObjects {
         known.flight.insert(flight).clone()
     }
 
-    fn exclude(&self, name: ObjectName, reason: &str) {
-        let mut known = self.known();
+    fn exclude(&self, name: ObjectName, offsets: Range<Offset>, reason: &str) {
+        let (mut known, cause) = (self.known(), Some(format!("{} {reason}", keys::object(self.log, &name))));
         known.listing.exclude(name);
-        known.excluded = Some((Instant::now(), format!("{} {reason}", keys::object(self.log, &name))));
+        known.excluded = Some((Instant::now(), Damage { offsets, cause }));
+    }
+
+    /// An object is excluded as a whole, but this offset may be in one of its intact blocks.
+    fn include_intact_parts(&self, tiered: Tiered, offset: Offset) {
+        let is_found = self.chain(tiered).find(offset).is_some();
+        let known = &mut *self.known();
+        if known.excluded.take_if(|(_, damage)| !is_found && !damage.offsets.contains(&offset)).is_some() {
+            known.listing.include_all();
+        }
     }
 
     fn note_damage(&self, tiered: Tiered, offset: Offset) -> ErrorDetail {
         let (chain, one) = (self.chain(tiered), offset..offset.plus(1));
         let mut known = self.known();
-        let cause = known.excluded.as_ref().map(|(_, cause)| cause.clone());
-        let damage = Damage { offsets: chain.gap_in(&one).map_or(one, |gap| gap.offsets.clone()), cause };
+        let gap = chain.gap_in(&one).map_or(one, |gap| gap.offsets.clone());
+        let damage = match known.excluded.clone().filter(|(_, damage)| damage.offsets.contains(&offset)) {
+            Some((_, Damage { offsets, cause })) => {
+                Damage { offsets: offsets.start.max(gap.start)..offsets.end.min(gap.end), cause }
+            }
+            None => Damage { offsets: gap, cause: None },
+        };
         let text = damage.to_string();
         known.damage = Some((offset, damage));
         ErrorDetail::rejected(ErrorCode::CorruptData, Stage::Storage, text)

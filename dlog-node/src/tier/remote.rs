@@ -158,7 +158,8 @@ impl Remote {
                 Ok(Err(StoreError::NotFound(_))) if id.is_none() => Ok(()),
                 Ok(Err(StoreError::NotFound(_))) => Err(StoreError::Failed(format!(
                     "{location} isn't this cluster's store, because it has no {key}; give all nodes the same \
-                     bucket and prefix, or check that the folder is mounted"
+                     bucket and prefix, or check that the folder is mounted; if the store is lost for good, see \
+                     `dlog tier reset --help`"
                 ))),
                 Ok(Err(error)) => Err(error),
                 Err(_) => Err(StoreError::Failed(format!(

@@ -123,8 +123,11 @@ impl Admin for AdminService {
         respond(&self.context, admin::finish_upgrade(&self.context, &caller(&request), request.into_inner()).await)
     }
 
-    async fn check_tier(&self, _: Request<v1::CheckTierRequest>) -> Result<Response<v1::CheckTierResponse>, Status> {
-        Ok(Response::new(admin::tier::check(&self.context).await))
+    async fn check_tier(
+        &self,
+        request: Request<v1::CheckTierRequest>,
+    ) -> Result<Response<v1::CheckTierResponse>, Status> {
+        respond(&self.context, admin::tier::check(&self.context, request.into_inner()).await)
     }
 
     async fn describe_tier(

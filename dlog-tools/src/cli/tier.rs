@@ -1,12 +1,13 @@
-//! `dlog tier check` and `dlog tier status`: the object store, as the nodes see it.
+//! `dlog tier check`, `status` and `reset`: the object store, as the nodes see it.
 
-use super::args::ShowArgs;
-use super::{runtime, similar};
-use crate::format::exit::Exit;
+use super::args::{Confirm, ShowArgs};
+use super::{ClientArgs, confirm, runtime, similar};
+use crate::format::exit::{Exit, ExitError};
 use crate::format::out;
 use crate::format::show::tier::{self as show, CheckJson, TierJson};
 use anyhow::Context;
-use dlog_core::TopicName;
+use dlog_client::v1::PartitionTier;
+use dlog_core::{TopicName, text};
 
 #[derive(clap::Subcommand, Debug)]
 pub enum TierCommand {
@@ -14,6 +15,19 @@ pub enum TierCommand {
     Check(ShowArgs),
     /// Show which records of tiered partitions are local, in the store, or waiting for upload
     Status(StatusArgs),
+    /// Accept the nodes' present object store in place of one that is lost for good
+    Reset(ResetArgs),
+}
+
+#[derive(clap::Args, Debug)]
+pub struct ResetArgs {
+    #[command(flatten)]
+    confirm: Confirm,
+    /// Check the store and show which records are lost, without changing anything
+    #[arg(long)]
+    dry_run: bool,
+    #[command(flatten)]
+    client: ClientArgs,
 }
 
 #[derive(clap::Args, Debug)]
@@ -28,6 +42,12 @@ pub fn run(command: TierCommand) -> anyhow::Result<Exit> {
     match command {
         TierCommand::Check(args) => runtime::run_until_interrupted(check(args)),
         TierCommand::Status(args) => runtime::run_until_interrupted(status(args)),
+        TierCommand::Reset(args) => {
+            if !args.confirm.yes && !args.dry_run {
+                confirm::check_terminal("tier reset", "dlog tier reset --yes")?;
+            }
+            runtime::run_change("`dlog tier check`", reset(args))
+        }
     }
 }
 
@@ -54,6 +74,36 @@ async fn status(StatusArgs { topic, show: args }: StatusArgs) -> anyhow::Result<
             out::note("nothing is tiered; the topic setting remote.storage.enable=true turns tiering on");
         }
         false => out::print(&show::status_text(&partitions))?,
+    }
+    Ok(Exit::Done)
+}
+
+async fn reset(args: ResetArgs) -> anyhow::Result<Exit> {
+    let admin = args.client.connect().await?.admin();
+    if !args.confirm.yes && !args.dry_run {
+        confirm::agreed("Is the old store lost for good? A missing mount or a wrong URL looks the same.").await?;
+    }
+    let answer = admin.reset_tier(args.dry_run).await.context("can't reset the object store")?;
+    if let Some(error) = answer.nodes.into_iter().find_map(|node| node.error) {
+        let message = format!("nothing was changed: {error}\nnext: `dlog tier check` shows the result of every node");
+        return Err(ExitError { exit: Exit::Unsafe, message }.into());
+    }
+    if !answer.is_new_store {
+        out::note("nothing was changed: the nodes have the cluster's store already, or no topic needs one");
+        return Ok(Exit::Done);
+    }
+    out::note(match args.dry_run {
+        true => "nothing was changed; a reset would accept the store",
+        false => "the store is accepted; the leaders upload what they still have",
+    });
+    let partitions = admin.describe_tier(None).await.context("can't get the status of tiered partitions")?;
+    for PartitionTier { topic, partition, log_start, local_start, .. } in partitions {
+        if let Some(last) = (log_start..local_start).next_back() {
+            let trim =
+                text::command("dlog topic trim", &[&topic], &format!("--partition {partition} --to {local_start}"));
+            let lost = format!("offsets {log_start} to {last} were only in the old store");
+            out::line(&format!("{topic}/{partition}: {lost}; give them up with: {trim}"))?;
+        }
     }
     Ok(Exit::Done)
 }

@@ -35,6 +35,7 @@ pub mod producing;
 pub mod proxy;
 pub mod random;
 pub mod realtime;
+pub mod s3;
 pub mod scrape;
 pub mod socket;
 pub mod trace;

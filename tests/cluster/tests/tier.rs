@@ -7,9 +7,11 @@ mod folder;
 mod names;
 mod reading;
 mod recover;
+mod rescue;
 
 pub use folder::Folder;
 
+use dlog_cluster_tests::s3::{self, S3};
 use dlog_cluster_tests::{Cluster, Input, NodeOptions, Turn, wait};
 use serde_json::Value;
 use std::path::Path;
@@ -59,6 +61,15 @@ pub fn nodes(dir: &Path, url: &str) -> Vec<NodeOptions> {
 pub fn start(turn: &Turn) -> (Cluster, Folder) {
     let folder = Folder::new(turn.dir());
     (Cluster::form(nodes(turn.dir(), &folder.url())), folder)
+}
+
+/// One node whose store is an imitation of S3, and the folder behind that.
+#[track_caller]
+pub fn start_on_s3(turn: &Turn) -> (Cluster, S3, Folder) {
+    let folder = Folder::new(turn.dir());
+    let server = S3::start(&folder.path);
+    let node = NodeOptions { env: server.variables(), ..nodes(turn.dir(), s3::URL).remove(0) };
+    (Cluster::form(vec![node]), server, folder)
 }
 
 /// The flags of `topic create` or `topic alter` for a tiered topic that keeps little on disk.

@@ -106,6 +106,11 @@ async fn replica(handle: &ReplicaHandle, deadline: Instant) -> LocalReplica {
         tombstones_below: compacted.tombstones_below.0,
         has_transactions: progress.has_transactions,
         bytes: handle.stored_bytes(),
+        tier_damage: handle.tiering.objects.damage().map(|damage| v1::TierDamage {
+            from: damage.offsets.start.0,
+            to: damage.offsets.end.0,
+            description: damage.to_string(),
+        }),
     }
 }
 

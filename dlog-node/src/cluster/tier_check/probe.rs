@@ -32,7 +32,7 @@ async fn run(context: &NodeContext, remote: &Remote, request: &ProbeTierRequest)
     let mut seen = Vec::new();
     match request.step() {
         ProbeStep::Write => {
-            if context.catalogue().has_tiered_topics() {
+            if context.catalogue().has_tiered_topics() && !request.is_new_store {
                 remote.verify().await?;
             }
             remote.put(&key(own), Bytes::from(key(own))).await?;

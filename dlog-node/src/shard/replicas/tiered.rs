@@ -19,7 +19,7 @@ use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 use tokio::time::Instant;
 
-/// The longest wait for the leader's word that a damaged record isn't a deleted one.
+/// The timeout for asking the leader whether retention has deleted a missing object.
 const CONFIRM_TIMEOUT: Duration = Duration::from_secs(3);
 /// How long the error of a fetch waits for its reader.
 const ERROR_KEPT: Duration = Duration::from_secs(5);
@@ -134,10 +134,14 @@ impl ReplicaHandle {
     /// As [`LogObjects::find`]. A record that is deleted meanwhile gives the new log start.
     pub(super) async fn find_tiered(&self, offset: Offset, time: TimestampMs) -> Result<Found, ErrorDetail> {
         let found = self.tiering.objects.find(self.tiered(), offset, time).await;
-        if found.as_ref().is_err_and(|error| error.code == ErrorCode::CorruptData) {
+        if let Some(damage) = found.as_ref().err().filter(|error| error.code == ErrorCode::CorruptData) {
             // This replica may be cut off, and not know that the log start has passed the object.
             let deadline = Instant::now() + CONFIRM_TIMEOUT;
-            self.readable(self.read_index(deadline).await?, deadline).await?;
+            let confirm = async { self.readable(self.read_index(deadline).await?, deadline).await };
+            confirm.await.map_err(|error| {
+                let text = format!("{}; they may also have expired, which only a leader knows", damage.message);
+                ErrorDetail::rejected(error.code, damage.stage, text)
+            })?;
         }
         let log_start = self.log_start().max(self.progress().log_start);
         if offset < log_start { Ok(Found::Nothing(log_start)) } else { found }

@@ -7,7 +7,7 @@ mod topics;
 
 use anyhow::{bail, ensure};
 use dlog_core::text::quote;
-use dlog_core::{Offset, TopicName};
+use dlog_core::{Offset, TopicId, TopicName};
 use dlog_replication::catalogue::REPLICAS_DEFAULT;
 use dlog_store::{Credentials, Location, ObjectStore};
 use dlog_tools::cli::backup::{Extent, Meter, NewBackup, concurrent, selection};
@@ -33,6 +33,10 @@ pub struct RecoverArgs {
     /// Recover only this topic; can be repeated [default: all topics]
     #[arg(long, value_name = "NAME")]
     topic: Vec<TopicName>,
+    /// Recover the topic with this id, such as a deleted one whose name is in use again; can be
+    /// repeated. A run without it prints the ids of such topics
+    #[arg(long, value_name = "ID")]
+    topic_id: Vec<u64>,
     /// Address of an S3-compatible server or an emulator
     #[arg(long, env = "DLOG_TIER_ENDPOINT", value_name = "URL", hide_env_values = true)]
     tier_endpoint: Option<String>,
@@ -70,9 +74,19 @@ async fn recover(args: &RecoverArgs) -> anyhow::Result<Exit> {
     let location = Location::new(&args.url, args.tier_endpoint.as_deref(), args.tier_credentials);
     let store = ObjectStore::open(&location.map_err(ExitError::usage)?)?;
     let cluster = logs::choose_cluster(&store, args.cluster.as_deref()).await?;
-    let Survey { mut topics, unknown } = Survey::of(logs::of_cluster(&store, &cluster).await?).await?;
+    let logs = logs::of_cluster(&store, &cluster).await?;
+    let refused = Vec::from_iter(logs.iter().map(|log| Arc::clone(&log.refused)));
+    let ids = Vec::from_iter(args.topic_id.iter().copied().map(TopicId));
+    let Survey { mut topics, unknown } = Survey::of(logs, &ids).await?;
     ensure!(!topics.is_empty() || !unknown.is_empty(), "the store has no records of cluster {cluster}");
-    let (chosen, left_out) = selection::choose(topics.keys().cloned().collect(), &args.topic, "the store")?;
+    let mut named = args.topic.clone();
+    for id in ids {
+        let why = || format!("the store has no topic with the id {id}, or another --topic-id has the same name");
+        let same = Vec::from_iter(topics.values().filter(|topic| topic.id == id).map(|topic| topic.name.clone()));
+        ensure!(!same.is_empty(), why());
+        named.extend(same);
+    }
+    let (chosen, left_out) = selection::choose(topics.keys().cloned().collect(), &named, "the store")?;
     selection::print_left_out(&left_out, "because they were not selected with --topic");
     topics.retain(|name, _| chosen.contains(name));
 
@@ -84,7 +98,8 @@ async fn recover(args: &RecoverArgs) -> anyhow::Result<Exit> {
         recovered.push(write_topic(&mut backup, topic, &meter, &mut missing).await?);
     }
     meter.finish();
-    report(args, &recovered, &missing, &abandoned)
+    let refused = Vec::from_iter(refused.iter().flat_map(|keys| keys.lock().expect("no holder panics").clone()));
+    report(args, &recovered, [&missing, &abandoned], &refused)
 }
 
 fn abandoned(topic: &StoredTopic) -> impl Iterator<Item = Missing> {
@@ -120,8 +135,8 @@ async fn write_topic(
 fn report(
     args: &RecoverArgs,
     topics: &[Recovered],
-    missing: &[Missing],
-    abandoned: &[Missing],
+    [missing, abandoned]: [&[Missing]; 2],
+    refused: &[String],
 ) -> anyhow::Result<Exit> {
     for one in abandoned {
         out::note(format!(
@@ -133,7 +148,7 @@ fn report(
     if args.output.is_json() {
         let topics = Value::from_iter(topics.iter().map(Recovered::json));
         let [missing, abandoned] = [missing, abandoned].map(|all| Value::from_iter(all.iter().map(Missing::json)));
-        out::json(&json!({ "topics": topics, "missing": missing, "abandoned": abandoned }))?;
+        out::json(&json!({ "topics": topics, "missing": missing, "abandoned": abandoned, "refused": refused }))?;
     } else {
         let rows = Vec::from_iter(topics.iter().map(Recovered::row));
         table::print(&["TOPIC", "PARTITIONS", "RECORDS", "BYTES"], &rows)?;
@@ -141,7 +156,14 @@ fn report(
     let next = format!("next: dlog cluster restore {}", quote(&args.dir.to_string_lossy()));
     if !missing.is_empty() {
         let lines = String::from_iter(missing.iter().map(|missing| format!("  {}\n", missing.text())));
-        bail!("objects are missing or damaged; the backup has all records but these:\n{lines}{next}");
+        if refused.is_empty() {
+            bail!("objects are missing or damaged; the backup has all records but these:\n{lines}{next}");
+        }
+        bail!(
+            "the store has refused {} objects, which may be intact; the backup has all records but these:\n{lines}next: \
+             keep the store, make the objects that the warnings name readable, and recover into an empty directory",
+            refused.len()
+        );
     }
     out::note(next);
     Ok(Exit::Done)

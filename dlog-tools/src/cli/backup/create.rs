@@ -2,6 +2,7 @@
 //! run copies only new records. It reads from the leaders, or with `--node` from one survivor.
 
 mod copying;
+mod damage;
 mod gaps;
 mod missing;
 mod origin;
@@ -100,7 +101,7 @@ impl Backup {
         }
         ensure!(
             !results.missing.iter().any(Missing::is_failure),
-            "some records can't be read; all others are saved, and can be restored"
+            "some records aren't saved, as the warnings above say; the others can be restored"
         );
         Ok(Exit::Done)
     }

@@ -189,6 +189,16 @@ impl BatchStream {
         BatchStream { survivor: Some(address.to_owned()), ..self }
     }
 
+    /// Gives up at the first error.
+    pub fn without_retries(self) -> BatchStream {
+        BatchStream { retry: Retry::new(Duration::ZERO), ..self }
+    }
+
+    /// The first offset that hasn't been read.
+    pub fn position(&self) -> u64 {
+        self.next
+    }
+
     /// Moves the end to this offset, unless it is later already.
     pub fn extend_to(&mut self, until: u64) {
         if until > self.until {

@@ -56,6 +56,7 @@ const REMOTE: &[&str] = &[
     "tier check",
     "topic alter ME-2 --config remote.storage.enable=true",
     "tier status ME-2",
+    "tier reset --yes",
     "partition list",
     "partition transfer ME/0 --to n1",
     "partition move ME/0 --replicas n1 --dry-run",

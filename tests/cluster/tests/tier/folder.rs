@@ -6,7 +6,7 @@ use std::ops::Range;
 use std::path::{Path, PathBuf};
 
 pub struct Folder {
-    path: PathBuf,
+    pub path: PathBuf,
 }
 
 pub struct Object {

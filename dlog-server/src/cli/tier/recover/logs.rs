@@ -9,12 +9,14 @@ use dlog_tier::{Chain, Object, ObjectError, StoreError, Summary, keys};
 use dlog_tools::cli::backup::concurrent;
 use dlog_tools::format::exit::ExitError;
 use dlog_tools::format::out;
+use std::collections::BTreeSet;
 use std::ops::Range;
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-/// The pauses before a failed request is sent again. A recovery can't be resumed, so it waits out a
+/// The seconds before a failed request is sent again. A recovery can't be resumed, so it waits out a
 /// short outage.
-const PAUSES: [Duration; 3] = [Duration::from_secs(1), Duration::from_secs(4), Duration::from_secs(15)];
+const PAUSES: [u64; 7] = [1, 2, 4, 8, 15, 30, 30];
 
 /// Why a part of an object is of no use. Any other error ends the recovery.
 #[derive(Debug, thiserror::Error)]
@@ -38,11 +40,29 @@ pub struct StoredLog {
     pub spares: Vec<Object>,
     /// The offsets of the objects that are left out, because a later history has replaced them.
     pub abandoned: Option<Range<Offset>>,
+    /// The keys that the store has refused. These objects may be intact.
+    pub refused: Arc<Mutex<BTreeSet<String>>>,
+}
+
+/// Repeats a request while the store is busy. If the store `has_worked`, it does so after any failure.
+async fn patiently<T, F>(has_worked: bool, request: impl Fn() -> F) -> Result<T, StoreError>
+where
+    F: Future<Output = Result<T, StoreError>>,
+{
+    for seconds in PAUSES {
+        match request().await {
+            Err(StoreError::Busy(_)) => {}
+            Err(StoreError::Failed(_)) if has_worked => {}
+            result => return result,
+        }
+        tokio::time::sleep(Duration::from_secs(seconds)).await;
+    }
+    request().await
 }
 
 /// The id of the wanted cluster, or of the only one.
 pub async fn choose_cluster(store: &ObjectStore, wanted: Option<&str>) -> anyhow::Result<String> {
-    let mut clusters = store.folders("").await.context("can't list the store")?;
+    let mut clusters = patiently(false, || store.folders("")).await.context("can't list the store")?;
     clusters.retain(|name| name.len() == 32 && name.bytes().all(|byte| byte.is_ascii_hexdigit()));
     clusters.sort();
     match (wanted, clusters.as_slice()) {
@@ -62,7 +82,8 @@ pub async fn choose_cluster(store: &ObjectStore, wanted: Option<&str>) -> anyhow
 }
 
 async fn log_ids(store: &ObjectStore, cluster: &str) -> anyhow::Result<Vec<LogId>> {
-    let folders = store.folders(&format!("{cluster}/{}", keys::LOGS)).await.context("can't list the store")?;
+    let folder = format!("{cluster}/{}", keys::LOGS);
+    let folders = patiently(true, || store.folders(&folder)).await.context("can't list the store")?;
     Ok(folders.iter().filter_map(|name| name.parse().ok().map(LogId)).collect())
 }
 
@@ -77,10 +98,19 @@ pub async fn of_cluster(store: &ObjectStore, cluster: &str) -> anyhow::Result<Ve
 
 impl StoredLog {
     async fn list(store: ObjectStore, cluster: String, id: LogId) -> anyhow::Result<Option<StoredLog>> {
-        let listed = store.list(&format!("{cluster}/{}", keys::log(id)), "").await.context("can't list the store")?;
+        let folder = format!("{cluster}/{}", keys::log(id));
+        let listed = patiently(true, || store.list(&folder, "")).await.context("can't list the store")?;
         let mut objects = Vec::from_iter(listed.iter().filter_map(Object::of));
         objects.sort_by_key(|object| object.name);
-        let mut log = StoredLog { store, cluster, id, chain: Vec::new(), spares: Vec::new(), abandoned: None };
+        let mut log = StoredLog {
+            store,
+            cluster,
+            id,
+            chain: Vec::new(),
+            spares: Vec::new(),
+            abandoned: None,
+            refused: Arc::default(),
+        };
         log.abandoned = span(&history::split_off_abandoned(&log, &mut objects).await?);
         let Some(end) = objects.last().map(|object| object.name.last) else { return Ok(None) };
         log.chain = Chain::back_from(end, Offset::ZERO, objects.iter().copied()).objects;
@@ -112,16 +142,19 @@ impl StoredLog {
     /// # Errors
     /// [`Unusable`] if the store works but doesn't give this object, or the store's failure.
     pub async fn get(&self, object: &Object, range: Range<u64>) -> anyhow::Result<Bytes> {
-        let (key, mut pauses) = (self.key(object), PAUSES.into_iter());
-        let error = loop {
-            match (self.store.get(&key, Some(range.clone())).await, pauses.next()) {
-                (Ok(bytes), _) => return Ok(bytes),
-                (Err(StoreError::Failed(_) | StoreError::Busy(_)), Some(pause)) => tokio::time::sleep(pause).await,
-                (Err(error), _) => break error,
-            }
+        let key = self.key(object);
+        let error = match patiently(true, || self.store.get(&key, Some(range.clone()))).await {
+            Ok(bytes) => return Ok(bytes),
+            Err(error) => error,
         };
-        if !self.store.folders("").await.is_ok_and(|clusters| clusters.contains(&self.cluster)) {
+        // A missing mount and expired credentials give these answers too.
+        let is_of_object = matches!(error, StoreError::NotFound(_) | StoreError::Refused(_))
+            && patiently(true, || self.store.folders("")).await.is_ok_and(|all| all.contains(&self.cluster));
+        if !is_of_object {
             bail!("the store has failed: {error}\nnext: when it works again, recover into an empty directory");
+        }
+        if matches!(error, StoreError::Refused(_)) {
+            self.refused.lock().expect("no holder panics").insert(key);
         }
         bail!(Unusable(error.to_string()))
     }

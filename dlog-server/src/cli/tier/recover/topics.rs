@@ -26,18 +26,19 @@ impl StoredTopic {
 
 #[derive(Default)]
 pub struct Survey {
-    /// The newest topic of each name.
+    /// Of each name, the topic that was asked for, or else the newest.
     pub topics: BTreeMap<String, StoredTopic>,
     /// The offsets of each log of which no object can be read.
     pub unknown: Vec<Range<Offset>>,
 }
 
 impl Survey {
-    pub async fn of(logs: Vec<StoredLog>) -> anyhow::Result<Survey> {
+    pub async fn of(logs: Vec<StoredLog>, wanted: &[TopicId]) -> anyhow::Result<Survey> {
         let jobs = logs.into_iter().map(|log| async move { Ok((origin(&log).await?, log)) });
         let mut logs = concurrent::run(jobs).await?;
         // A topic that is created again gets a greater id.
-        logs.sort_by_key(|(origin, log)| (Reverse(origin.as_ref().map(|(_, origin)| origin.topic)), log.id));
+        let rank = |origin: &Origin| (wanted.contains(&origin.topic), origin.topic);
+        logs.sort_by_key(|(origin, log)| (Reverse(origin.as_ref().map(|(_, origin)| rank(origin))), log.id));
         let (mut survey, mut replaced) = (Survey::default(), BTreeSet::new());
         for (origin, log) in logs {
             let Some((name, origin)) = origin else {
@@ -50,12 +51,12 @@ impl Survey {
                 topic.partitions = topic.partitions.max(origin.partitions);
                 topic.logs.insert(origin.partition, log);
             } else {
-                replaced.insert(origin.topic_name);
+                replaced.insert(format!("{} (--topic-id {})", origin.topic_name, origin.topic));
             }
         }
         selection::print_left_out(
             &Vec::from_iter(replaced),
-            "because they were deleted and created again, the earlier topics named",
+            "because they were deleted and created again, these topics",
         );
         Ok(survey)
     }

@@ -1,17 +1,19 @@
 //! [`PartitionBackup`]: appends a partition's new batches to its file.
 
+use super::damage::{self, Damage};
 use super::gaps::{self, Progress};
 use super::origin::Origin;
 use crate::cli::backup::archive::batches::{BatchWriter, Extent};
 use crate::cli::backup::archive::gaps::Gap;
 use crate::cli::backup::meter::Meter;
-use crate::cli::backup::missing::Missing;
+use crate::cli::backup::missing::{Missing, Why};
 use crate::cli::backup::replicas::{Answer, Replicas};
 use anyhow::{Context, bail, ensure};
 use dlog_client::{Error, ErrorCode, Stage};
 use dlog_core::{Offset, batch_cut};
 use std::path::PathBuf;
 use std::sync::Arc;
+use tokio::sync::{mpsc, oneshot};
 
 /// A partition that is to be saved.
 pub struct PartitionBackup {
@@ -27,6 +29,10 @@ pub struct PartitionBackup {
     /// What the file is known to lack.
     pub gaps: Vec<Gap>,
     pub meter: Arc<Meter>,
+    /// Takes the gaps that the copy is about to leave, and answers once they are stored.
+    pub skips: mpsc::Sender<(Gap, oneshot::Sender<()>)>,
+    /// The first offset that is neither read nor skipped; 0 at first.
+    pub position: u64,
 }
 
 /// The result for one partition.
@@ -55,19 +61,25 @@ impl PartitionBackup {
         self.meter.add(file.has.bytes);
         let before = file.has.next_offset;
         let (mut missing, mut missed) = (self.origin.missing(file.has), 0);
-        if self.has_news(file.has)?
+        let (mut skipped, mut end) = (Vec::new(), None);
+        while end.is_none()
+            && self.has_news(file.has)?
             && let Err(error) = self.copy_all(&mut file, &mut missed).await
         {
-            // No other replica can help, so a survivor's backup keeps what was readable.
-            match self.origin.held.as_ref().filter(|_| is_unreadable(&error)) {
-                Some(held) => missing.push(held.unreadable(&self.origin.name(), file.has, &error)),
-                None => return Err(error),
+            // No other replica can help, so a survivor's backup keeps all that is readable.
+            let Some(held) = self.origin.held.as_ref().filter(|_| is_unreadable(&error)) else { return Err(error) };
+            if let Some(damage) = damage::at(&self.origin, self.position, &error).await? {
+                skipped.push(damage.offsets.clone());
+                missing.push(self.skip(damage).await?);
+            } else {
+                missing.push(held.unreadable(&self.origin.name(), file.has, &error));
+                end = Some(self.position);
             }
         }
         if file.has != self.known {
             tokio::task::block_in_place(|| file.sync())?;
         }
-        let end = if missing.iter().any(Missing::is_failure) { 0 } else { self.origin.end() };
+        let end = end.unwrap_or(self.origin.end());
         let progress = Progress { before, reached: file.has.next_offset.max(end) };
         let marks = &self.origin.marks;
         Ok(PartitionResult {
@@ -80,8 +92,22 @@ impl PartitionBackup {
             log_start: marks.log_start,
             tombstones_below: self.tombstones_below,
             missing,
-            gaps: gaps::after_copy(self.gaps, &self.origin, progress),
+            gaps: gaps::after_copy(self.gaps, &self.origin, progress, skipped),
         })
+    }
+
+    /// Moves behind damage. The gap is stored first: a run that resumes can't tell what this one skipped.
+    async fn skip(&mut self, Damage { offsets, cause }: Damage) -> anyhow::Result<Missing> {
+        let (partition, why, (done, stored)) = (self.known.partition, Why::Unreadable, oneshot::channel());
+        let _ = self.skips.send((Gap { partition, why, offsets: Some(offsets.clone()) }, done)).await;
+        stored.await.context("can't store a gap")?;
+        self.position = offsets.end;
+        let detail = format!(
+            "offsets {} to {} are left out: {cause}; if they become readable, back up into a new directory",
+            offsets.start,
+            offsets.end - 1
+        );
+        Ok(Missing { subject: self.origin.name(), why, detail })
     }
 
     /// Whether the origin reaches the file's end. A survivor may lag, and the backup of a survivor
@@ -126,7 +152,8 @@ impl PartitionBackup {
 
     /// Saves the records that the file lacks, from the log start on.
     async fn copy(&mut self, file: &mut BatchWriter, log_start: u64, until: u64) -> anyhow::Result<()> {
-        let mut reading = self.origin.read(file.has.next_offset.max(log_start), until);
+        self.position = self.position.max(file.has.next_offset).max(log_start);
+        let mut reading = self.origin.read(self.position, until);
         while let Some(Answer { mut batches, compacted_to, tombstones_below }) = reading.next().await? {
             self.check_tombstones(file.has, tombstones_below)?;
             // A record that is missing may have been replaced by one after the end.
@@ -134,7 +161,7 @@ impl PartitionBackup {
             batches.retain(|(header, _)| !self.origin.is_open(header));
             // A batch may hold the log start. And a replica that hasn't applied a compaction yet has
             // a whole batch where another one had runs of its records.
-            let from = Offset(file.has.next_offset.max(log_start));
+            let from = Offset(self.position);
             if let Some((header, bytes)) = batches.first().filter(|(header, _)| header.base_offset < from) {
                 let rest = tokio::task::block_in_place(|| batch_cut::from_offset(bytes, from)).with_context(|| {
                     let (Replicas { topic, partition, .. }, end) = (&self.origin.replicas, header.next_offset());
@@ -146,6 +173,7 @@ impl PartitionBackup {
                 batches.splice(..1, rest);
             }
             tokio::task::block_in_place(|| file.append(&batches))?;
+            self.position = reading.position();
             self.meter.add(batches.iter().map(|(_, bytes)| bytes.len() as u64).sum());
         }
         Ok(())

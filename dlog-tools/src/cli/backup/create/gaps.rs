@@ -50,17 +50,18 @@ pub fn file_end(archive: &Archive, topic: &str, known: Extent) -> anyhow::Result
     Ok(has.next_offset)
 }
 
-/// The gaps of a partition after a copy from this origin.
-pub fn after_copy(mut gaps: Vec<Gap>, origin: &Origin, progress: Progress) -> Vec<Gap> {
+/// The gaps of a partition after a copy from this origin, which has `skipped` damage.
+pub fn after_copy(mut gaps: Vec<Gap>, origin: &Origin, progress: Progress, skipped: Vec<Range<u64>>) -> Vec<Gap> {
     let Some(held) = &origin.held else {
         // A leader knows the true end, so only skipped records can still be missing.
-        gaps.retain_mut(|gap| gap.why == Why::InStore && shrink(gap, progress));
+        gaps.retain_mut(|gap| is_passed(gap, progress));
         return gaps;
     };
     let Some(replica) = &held.local.replica else { return gaps };
     gaps.retain_mut(|gap| shrink(gap, progress));
     let (partition, reached, end) = (origin.replicas.partition, progress.reached, origin.end());
     add(&mut gaps, partition, Why::InStore, in_store(origin, progress.before));
+    skipped.into_iter().for_each(|offsets| add(&mut gaps, partition, Why::Unreadable, offsets));
     add(&mut gaps, partition, Why::Unreadable, reached.max(origin.start())..end);
     add(&mut gaps, partition, Why::Unconfirmed, reached.max(end)..replica.log_end);
     gaps
@@ -71,11 +72,20 @@ fn in_store(origin: &Origin, saved: u64) -> Range<u64> {
     saved.max(origin.marks.log_start)..origin.start()
 }
 
+/// Whether the file had records behind a gap before this run. Backup files are append-only.
+fn is_passed(gap: &Gap, progress: Progress) -> bool {
+    gap.offsets.as_ref().is_some_and(|offsets| match gap.why {
+        Why::InStore => progress.before > offsets.start,
+        Why::Unreadable => progress.before > offsets.end,
+        _ => false,
+    })
+}
+
 /// Removes from a gap what a copy from a replica has read. Returns whether anything is left.
 fn shrink(gap: &mut Gap, progress: Progress) -> bool {
+    let is_passed = is_passed(gap, progress);
     let Some(offsets) = &mut gap.offsets else { return false };
-    // A file can't get records in its middle.
-    if gap.why != Why::InStore || progress.before <= offsets.start {
+    if !is_passed {
         offsets.start = offsets.start.max(progress.reached);
     }
     offsets.start < offsets.end
@@ -108,6 +118,7 @@ mod tests {
         };
         assert_eq!(left(Why::Unconfirmed, 10, 15), Some(15..20));
         assert_eq!(left(Why::Unreadable, 12, 20), None);
+        assert_eq!(left(Why::Unreadable, 25, 30), Some(10..20));
         assert_eq!(left(Why::InStore, 10, 30), None);
         assert_eq!(left(Why::InStore, 25, 30), Some(10..20));
     }

@@ -41,9 +41,10 @@ impl Held {
     pub fn unreadable(&self, subject: &str, has: Extent, error: &anyhow::Error) -> Missing {
         let (log_start, local_start) = self.local.replica.as_ref().map_or((0, 0), |it| (it.log_start, it.local_start));
         let from = has.next_offset.max(log_start).max(self.skipped_below());
-        let mut detail = format!("the records from offset {from} on can't be read: {error:#}");
+        let mut detail = format!("the records from offset {from} on aren't saved: {error:#}");
         if from < local_start {
-            detail += "; if the object store is lost, --without-store saves those on the node's disk";
+            detail += "; run this again when the object store works, or, if it is lost, with --without-store to save \
+                       those on the node's disk";
         }
         Missing { subject: subject.to_owned(), why: Why::Unreadable, detail }
     }

@@ -119,6 +119,15 @@ impl Survivor {
         offsets.error.take().map_or(Ok(offsets), |error| Err(status::from_message(error).into()))
     }
 
+    /// The present state of the node's replica.
+    pub async fn replica(&self, topic: TopicId, partition: u32) -> anyhow::Result<v1::LocalReplica> {
+        let request = v1::LocalTopicsRequest { after: topic.0 - 1 };
+        let call = |channel, request| async move { services::cluster_client(channel).local_topics(request).await };
+        let found = self.ask("topics", request, call).await?.topics.into_iter().find(|found| found.id == topic.0);
+        let replica = found.and_then(|found| found.partitions.into_iter().nth(partition as usize)?.replica);
+        replica.with_context(|| format!("node {} no longer has the partition", self.name))
+    }
+
     /// Makes a call, and repeats it until the timeout.
     async fn ask<M: Clone, T, F: Future<Output = Result<Response<T>, Status>>>(
         &self,

@@ -14,6 +14,7 @@ use anyhow::bail;
 use dlog_core::TopicId;
 use jiff::Timestamp;
 use std::sync::Arc;
+use tokio::sync::mpsc;
 
 /// The restore of version 0.2 sets every setting in a backup, so it needs the defaults of these,
 /// and its nodes refuse all others.
@@ -55,7 +56,7 @@ impl TopicBackup<'_> {
         topic.open_transactions = transactions::left_out(self.archive, &topic, &origins).await?;
         gaps::foresee(self.archive, &mut topic, &origins)?;
         // From here on the directory says which topic the files belong to, and what they will lack.
-        let begun = known.as_ref().map_or_else(
+        let mut begun = known.as_ref().map_or_else(
             || topic.clone(),
             |known| TopicFile {
                 tombstones_below: topic.tombstones_below.clone(),
@@ -67,16 +68,28 @@ impl TopicBackup<'_> {
         if known.as_ref() != Some(&begun) {
             self.archive.write_topic(&begun)?;
         }
-        let mut jobs = Vec::with_capacity(origins.len());
+        let (mut jobs, (skips, mut skipped)) = (Vec::with_capacity(origins.len()), mpsc::channel(1));
         for ((origin, known), tombstones_below) in
             origins.into_iter().zip(&topic.partitions).zip(&topic.tombstones_below)
         {
             let (path, meter) = (self.archive.partition_path(&topic.name, known.partition), Arc::clone(self.meter));
             let (tombstones_below, read_to) = (*tombstones_below, topic.read_to.get(&known.partition).copied());
             let gaps = Vec::from_iter(topic.gaps.iter().filter(|gap| gap.partition == known.partition).cloned());
-            jobs.push(PartitionBackup { origin, path, known: *known, tombstones_below, read_to, gaps, meter }.run());
+            let (known, skips, position) = (*known, skips.clone(), 0);
+            jobs.push(
+                PartitionBackup { origin, path, known, tombstones_below, read_to, gaps, meter, skips, position }.run(),
+            );
         }
-        let copied = concurrent::partitions(jobs).await?;
+        drop(skips);
+        let store_gaps = async {
+            while let Some((gap, done)) = skipped.recv().await {
+                begun.gaps.push(gap);
+                self.archive.write_topic(&begun)?;
+                let _ = done.send(());
+            }
+            Ok(())
+        };
+        let (copied, ()) = tokio::try_join!(concurrent::partitions(jobs), store_gaps)?;
         let held_back = report_unsaved(&topic.name, &copied);
         topic.read_to = copied.iter().filter_map(|one| Some((one.has.partition, one.read_to?))).collect();
         topic.tombstones_below = copied.iter().map(|one| one.tombstones_below).collect();
