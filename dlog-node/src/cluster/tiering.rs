@@ -25,6 +25,8 @@ use tokio::sync::{Semaphore, oneshot};
 const ROUNDS_AT_ONCE: usize = 4;
 /// The longest pause between two rounds of a log, and between two searches for new logs.
 const PAUSE_MAX: Duration = Duration::from_secs(1);
+/// The pause doubles up to this while the rounds of a log fail and get nothing done.
+const BACK_OFF_MAX: Duration = Duration::from_secs(10);
 /// The longest wait for an entry. After it the next round may upload the same frames again.
 const ENTRY_TIMEOUT: Duration = Duration::from_secs(10);
 /// How often the log's reader is asked whether it shows a committed entry.
@@ -78,6 +80,7 @@ impl Keepers {
     /// Runs until the replica is deleted.
     async fn keep(self: Arc<Self>, handle: Arc<ReplicaHandle>) {
         let (mut keeper, progress) = (Keeper::new(random_seed()), handle.watch());
+        let mut back_off = Duration::ZERO;
         while let Some(settings) = self.settings(handle.log).filter(|_| progress.has_changed().is_ok()) {
             handle.tiering.keeping().uploads = settings.uploads;
             // This also notes since when segments wait.
@@ -91,11 +94,15 @@ impl Keepers {
                 drop(turn);
                 keeper = same;
                 handle.tiering.keeping().gap = keeper.gaps().first().map(|gap| gap.offsets.clone());
+                let is_stuck = round.failure.is_some() && round.entry.is_none();
+                back_off = if is_stuck { (2 * back_off).clamp(self.pause(), BACK_OFF_MAX) } else { Duration::ZERO };
                 if self.carry_out(&handle, round).await {
                     continue;
                 }
+            } else {
+                back_off = Duration::ZERO;
             }
-            tokio::time::sleep(self.pause()).await;
+            tokio::time::sleep(self.pause().max(back_off)).await;
         }
     }
 

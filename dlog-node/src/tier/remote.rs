@@ -209,7 +209,8 @@ impl Remote {
         self.comparison.lock().expect("no holder panics")
     }
 
-    /// The store for threads outside of a runtime. Its requests back off, and go only to the right store.
+    /// The store for threads outside of a runtime. Its requests go only to the right store. They back off only
+    /// while the whole store fails: the failure of one key must not hold up the others.
     pub fn blocking(&self) -> impl Store + '_ {
         Blocking(self)
     }
@@ -221,7 +222,7 @@ impl Remote {
     /// Fails while verifications back off.
     fn is_open(&self) -> Result<bool, StoreError> {
         let gate = self.gate();
-        gate.check_back_off(Request::Verify, Instant::now()).map(|()| gate.is_open())
+        gate.check_back_off(Instant::now()).map(|()| gate.is_open())
     }
 
     async fn pay(&self, rate: &Rate, bytes: u64) -> Result<(), StoreError> {
@@ -245,7 +246,12 @@ impl Remote {
         let began = Instant::now();
         self.metrics.tier.of(kind).sent.add(1);
         let result = self.run(send(self.store.clone(), format!("{}/{key}", self.cluster))).await?;
-        self.note(kind, began, result.as_ref().err().filter(|error| !matches!(error, StoreError::NotFound(_))));
+        match &result {
+            // It says nothing about the store. Its reader verifies that, and reports the object.
+            Err(StoreError::Refused(_)) if kind == Request::Get => self.metrics.tier.of(kind).failed.add(1),
+            Ok(_) | Err(StoreError::NotFound(_)) => self.note(kind, began, None),
+            Err(error) => self.note(kind, began, Some(error)),
+        }
         result
     }
 
@@ -283,8 +289,7 @@ impl Drop for Remote {
 struct Blocking<'a>(&'a Remote);
 
 impl Blocking<'_> {
-    fn wait<T>(&self, kind: Request, request: impl Future<Output = Result<T, StoreError>>) -> Result<T, StoreError> {
-        self.0.gate().check_back_off(kind, Instant::now())?;
+    fn wait<T>(&self, request: impl Future<Output = Result<T, StoreError>>) -> Result<T, StoreError> {
         self.0.handle.block_on(async {
             self.0.usable().await?;
             request.await
@@ -294,28 +299,28 @@ impl Blocking<'_> {
 
 impl Store for Blocking<'_> {
     fn put(&self, key: &str, bytes: Bytes) -> Result<(), StoreError> {
-        self.wait(Request::Put, self.0.put(key, bytes))
+        self.wait(self.0.put(key, bytes))
     }
 
     fn get(&self, key: &str, range: Option<Range<u64>>) -> Result<Bytes, StoreError> {
-        self.wait(Request::Get, self.0.get(key, range))
+        self.wait(self.0.get(key, range))
     }
 
     fn list(&self, folder: &str, after: &str) -> Result<Vec<Listed>, StoreError> {
-        self.wait(Request::List, self.0.list(folder, after))
+        self.wait(self.0.list(folder, after))
     }
 
     fn delete(&self, key: &str) -> Result<(), StoreError> {
-        self.wait(Request::Delete, self.0.delete(key))
+        self.wait(self.0.delete(key))
     }
 
     fn verify(&self) -> Result<(), StoreError> {
-        self.wait(Request::Verify, self.0.verify())
+        self.wait(self.0.verify())
     }
 
     /// A store that changes or loses bytes fails no single request, so the pair counts on its own.
     fn put_verified(&self, key: &str, bytes: &Bytes) -> Result<(), StoreError> {
-        self.wait(Request::Upload, async { Ok(()) })?;
+        self.wait(async { Ok(()) })?;
         self.0.metrics.tier.of(Request::Upload).sent.add(1);
         let result = dlog_tier::put_and_read_back(self, key, bytes);
         // Its start isn't the start of the failure: it may have waited long for the rate.

@@ -26,6 +26,7 @@ const RETRY_AFTER: Duration = Duration::from_millis(100);
 const STALLED_AFTER: Duration = Duration::from_secs(600);
 /// The most bytes of survivors in one log: a little less than a directory can list.
 const SURVIVING_BYTES_MAX: u64 = 256 << 30;
+const BUSY: &str = "the node is busy with the passes of other partitions";
 const TOO_LARGE: &str = "more than 256 GiB would survive in the partition; spread the keys over more partitions";
 
 /// What a node can spare for a pass.
@@ -54,6 +55,9 @@ enum Stage<D: Disk> {
     Idle,
     /// The index of the roll, once it is committed.
     Rolling(Option<LogIndex>),
+    /// The roll at this index is committed, and an open transaction has records before it. That may
+    /// last for an hour, so the pass gives up its turn meanwhile.
+    Held(LogIndex),
     Collecting(Box<Job<D>>, Collecting, Spans),
     Marking(Box<Job<D>>, Option<Collecting>, Marking),
     Copying(Box<Job<D>>, Copying),
@@ -126,17 +130,17 @@ impl<D: Disk> Cleaner<D> {
     /// Asks for a pass over all committed records that are old enough.
     pub fn request(&mut self) {
         self.requested = true;
-        self.requested_late |= matches!(self.stage, Stage::Rolling(_));
+        self.requested_late |= matches!(self.stage, Stage::Rolling(_) | Stage::Held(_));
     }
 
     /// Whether a pass runs, or a request waits.
     pub fn is_running(&self) -> bool {
-        self.requested || self.pass_bytes().is_some()
+        self.requested || !matches!(self.stage, Stage::Idle)
     }
 
-    /// The size of the log, while a pass runs.
+    /// The size of the log, while a pass has its turn.
     pub fn pass_bytes(&self) -> Option<u64> {
-        (!matches!(self.stage, Stage::Idle)).then_some(self.log_bytes)
+        (!matches!(self.stage, Stage::Idle | Stage::Held(_))).then_some(self.log_bytes)
     }
 
     /// How many passes it has finished.
@@ -239,11 +243,20 @@ impl<D: Disk> Cleaner<D> {
                 self.reader.load_clean_part()?;
                 (Stage::Idle, Step::Idle)
             }
-            stage @ Stage::Rolling(Some(index)) if self.reader.last().index.min(leader.commit) >= index => {
+            Stage::Held(index) if self.has_in_segments(index, leader) => match resources.has_turn(self.log_bytes) {
+                true => self.plan(leader, resources, true)?,
+                false => {
+                    self.hinder(leader.now, BUSY.to_owned());
+                    (Stage::Held(index), Step::Waits)
+                }
+            },
+            Stage::Rolling(Some(index)) | Stage::Held(index)
+                if self.reader.last().index.min(leader.commit) >= index =>
+            {
                 self.hinder(leader.now, NOT_STABLE.to_owned());
-                (stage, Step::Waits)
+                (Stage::Held(index), Step::Waits)
             }
-            stage @ (Stage::Rolling(_) | Stage::Finishing(..)) => (stage, Step::Waits),
+            stage @ (Stage::Rolling(_) | Stage::Held(_) | Stage::Finishing(..)) => (stage, Step::Waits),
         })
     }
 
@@ -296,7 +309,7 @@ impl<D: Disk> Cleaner<D> {
                 idle
             }
             _ if !rolled && !resources.has_turn(self.log_bytes) => {
-                self.hinder(leader.now, "the node is busy with the passes of other partitions".to_owned());
+                self.hinder(leader.now, BUSY.to_owned());
                 idle
             }
             Plan::Roll => (Stage::Rolling(None), Step::Propose(Entry::Roll.encode())),
@@ -378,7 +391,7 @@ impl<D: Disk> Cleaner<D> {
 impl<D: Disk> Stage<D> {
     fn job(&self) -> Option<&Job<D>> {
         match self {
-            Stage::Idle | Stage::Rolling(_) => None,
+            Stage::Idle | Stage::Rolling(_) | Stage::Held(_) => None,
             Stage::Collecting(job, ..)
             | Stage::Marking(job, ..)
             | Stage::Copying(job, _)

@@ -40,6 +40,7 @@ mod misuse;
 mod misuse_start;
 mod misuse_wire;
 mod more_partitions;
+mod neighbours;
 mod new_topic;
 mod old_directories;
 mod places;

@@ -81,10 +81,10 @@ impl Gate {
         self.failures.insert(kind, Failures { since, last: now, error });
     }
 
-    /// The last error, while this kind of request backs off. It waits as long as it has failed, so
-    /// the pauses double.
-    pub fn check_back_off(&self, kind: Request, now: Instant) -> Result<(), StoreError> {
-        match self.failures.get(&kind) {
+    /// The last error, while verifications back off. They wait as long as they have failed, so the
+    /// pauses double.
+    pub fn check_back_off(&self, now: Instant) -> Result<(), StoreError> {
+        match self.failures.get(&Request::Verify) {
             Some(failures) if now < failures.last + failures.duration().clamp(BACK_OFF_MIN, BACK_OFF_MAX) => {
                 Err(failures.error.clone())
             }
@@ -135,8 +135,8 @@ mod tests {
         fail(&mut gate, Request::Verify, at(0));
         for (fails, retries) in [(1, 2), (2, 4), (4, 8), (8, 16), (16, 26), (26, 36)] {
             fail(&mut gate, Request::Verify, at(fails));
-            assert!(gate.check_back_off(Request::Verify, at(retries - 1)).is_err());
-            assert!(gate.check_back_off(Request::Verify, at(retries)).is_ok());
+            assert!(gate.check_back_off(at(retries - 1)).is_err());
+            assert!(gate.check_back_off(at(retries)).is_ok());
         }
     }
 
@@ -146,7 +146,7 @@ mod tests {
         for second in [0, 6, 12] {
             fail(&mut gate, Request::Put, at(second));
             gate.succeeded(Request::Verify, at(second));
-            assert!(gate.check_back_off(Request::Verify, at(second)).is_ok());
+            assert!(gate.check_back_off(at(second)).is_ok());
         }
         assert_eq!(gate.trouble(at(13)), Some((Duration::from_secs(12), "refused".into())));
         assert_eq!(gate.trouble(at(12) + FORGOTTEN_AFTER), None, "nobody writes any more");

@@ -47,8 +47,7 @@ fn only_a_good_upload_ends_the_trouble_of_a_bad_one() {
     store.put_verified(&format!("{}/a", keys::store(ID)), &bytes).expect_err("the mark is no folder");
     remote.handle.block_on(remote.put("probe", Bytes::new())).expect("written");
     assert!(remote.trouble().is_some());
-    let backs_off = |_: &u32| store.put_verified("logs/1/a", &bytes).is_err();
-    (0..500).take_while(backs_off).for_each(|_| std::thread::sleep(Duration::from_millis(50)));
+    store.put_verified("logs/1/a", &bytes).expect("the other key does not hold it up");
     assert_eq!(remote.trouble(), None);
 }
 

@@ -73,6 +73,7 @@ fn a_pass_waits_for_an_open_transaction_and_then_drops_what_is_aborted() {
     bench.send(1, &put(1, 2));
     bench.cleaner.request();
     assert!((0..20).all(|_| bench.step(false) != Step::Idle) && bench.state.finished.is_none());
+    assert!(bench.cleaner.is_running() && bench.cleaner.pass_bytes().is_none(), "it leaves its turn to others");
     bench.ms += 600_000;
     assert!(bench.cleaner.stalled(bench.now()).is_some_and(|reason| reason.contains("transaction")));
     bench.end(1, false);
