@@ -49,6 +49,10 @@ macro_rules! numbered {
     };
 }
 
+/// Stands in the message of every failed read from the object store. A reason would serve better,
+/// but it would replace the released `code` in JSON.
+pub const TIERED_STORAGE: &str = "tiered storage";
+
 numbered! {
     /// The kind of error.
     ErrorCode(u16) {

@@ -55,6 +55,8 @@ pub struct Entry {
     pub floor: Point,
     /// The greatest timestamp in these frames.
     pub greatest_time: TimestampMs,
+    /// See [`TierState::floor_time`]. Level 5.
+    pub floor_time: Option<TimestampMs>,
 }
 
 impl Entry {
@@ -64,6 +66,7 @@ impl Entry {
             to: Some(self.to.into()),
             floor: Some(self.floor.into()),
             greatest_time: self.greatest_time.0,
+            floor_time: self.floor_time.map(|time| time.0),
         };
         Bytes::from(proto.encode_to_vec())
     }
@@ -81,6 +84,7 @@ impl Entry {
             to,
             floor: PointProto::checked(proto.floor)?,
             greatest_time: TimestampMs(proto.greatest_time),
+            floor_time: proto.floor_time.map(TimestampMs),
         })
     }
 
@@ -107,6 +111,9 @@ pub struct TierState {
     pub floor: Point,
     /// No tiered record has a greater timestamp.
     pub greatest_time: TimestampMs,
+    /// No record between the log start and the floor has a greater timestamp; `None` if unknown. So a
+    /// search for a later time needs no store.
+    pub floor_time: Option<TimestampMs>,
     /// The index of the last entry.
     pub as_of: LogIndex,
 }
@@ -124,7 +131,10 @@ impl TierState {
             (self.end, self.greatest_time) = (entry.to, self.greatest_time.max(entry.greatest_time));
         }
         let floor = if mutants::is(Mutant::FloorAboveTieredEnd) { entry.floor } else { entry.floor.min(self.end) };
-        (self.floor, self.as_of) = (self.floor.max(floor), frame.index);
+        if floor > self.floor {
+            (self.floor, self.floor_time) = (floor, entry.floor_time);
+        }
+        self.as_of = frame.index;
         Ok(())
     }
 
@@ -143,6 +153,7 @@ impl TierState {
             end: Some(self.end.into()),
             floor: Some(self.floor.into()),
             greatest_time: self.greatest_time.0,
+            floor_time: self.floor_time.map(|time| time.0),
             as_of: self.as_of.0,
         })
     }
@@ -156,7 +167,13 @@ impl TierState {
         if !floor.leads_to(end) || end.index >= as_of {
             return Err(EntryError::Invalid("the floor, the tiered end and their entry are not in order"));
         }
-        Ok(TierState { end, floor, greatest_time: TimestampMs(proto.greatest_time), as_of })
+        Ok(TierState {
+            end,
+            floor,
+            greatest_time: TimestampMs(proto.greatest_time),
+            floor_time: proto.floor_time.map(TimestampMs),
+            as_of,
+        })
     }
 }
 
@@ -197,6 +214,8 @@ struct EntryProto {
     floor: Option<PointProto>,
     #[prost(int64, tag = "4")]
     greatest_time: i64,
+    #[prost(int64, optional, tag = "5")]
+    floor_time: Option<i64>,
 }
 
 /// The stored form of a [`TierState`].
@@ -210,6 +229,8 @@ pub struct TierStateProto {
     greatest_time: i64,
     #[prost(uint64, tag = "4")]
     as_of: u64,
+    #[prost(int64, optional, tag = "5")]
+    floor_time: Option<i64>,
 }
 
 #[cfg(test)]
@@ -224,7 +245,13 @@ mod tests {
     }
 
     fn entry(from: u64, to: u64, floor: u64) -> Entry {
-        Entry { from: point(from), to: point(to), floor: point(floor), greatest_time: TimestampMs(to as i64) }
+        Entry {
+            from: point(from),
+            to: point(to),
+            floor: point(floor),
+            greatest_time: TimestampMs(to as i64),
+            floor_time: None,
+        }
     }
 
     fn apply(state: &mut TierState, entry: Entry, log_start: u64) -> (u64, u64) {
@@ -250,6 +277,16 @@ mod tests {
         assert_eq!(apply(&mut state, entry(20, 30, 0), 200), (30, 8), "retention has overtaken the uploads");
         assert_eq!(state.greatest_time, TimestampMs(30));
         assert_eq!(TierState::from_proto(state.to_proto()), Ok(state));
+    }
+
+    #[test]
+    fn the_time_below_the_floor_moves_with_the_floor() {
+        let (mut state, time) = (TierState::default(), Some(TimestampMs(4)));
+        apply(&mut state, Entry { floor_time: time, ..entry(0, 8, 5) }, 0);
+        apply(&mut state, entry(8, 9, 5), 0);
+        assert_eq!((state.floor_time, TierState::from_proto(state.to_proto())), (time, Ok(state)));
+        apply(&mut state, entry(9, 9, 8), 0);
+        assert_eq!(state.floor_time, None, "that leader didn't know it");
     }
 
     #[test]

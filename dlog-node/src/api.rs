@@ -18,6 +18,7 @@ pub mod security;
 pub mod successor;
 pub mod transactions;
 
+pub use crate::base::concurrent::each_partition;
 pub use crate::cluster::readiness::Readiness;
 pub use crate::shard::replicas::by_time::TimeQuery;
 pub use crate::shard::replicas::reads::EndAsked;

@@ -2,6 +2,7 @@
 
 pub mod certificates;
 pub mod clock;
+pub mod concurrent;
 pub mod config;
 pub mod errors;
 pub mod fatal;

@@ -12,7 +12,7 @@
 //! | 2 | nodes that a new topic avoids ([`CreateTopic::avoid`](crate::command::CreateTopic)); version 0.1.0 |
 //! | 3 | those of the list below; version 0.2.0 |
 //! | 4 | those of the list below; version 0.3.0 |
-//! | 5 | the names of deleted tiered topics in the catalogue; version 0.4.0 |
+//! | 5 | deleted tiered topics in the catalogue, the greatest time below a floor; version 0.4.0 |
 //!
 //! Level 3 allows:
 //! - several listeners: [`RegisterNode::further_client_addresses`](crate::RegisterNode)
@@ -54,6 +54,8 @@ pub const LEVEL_OF_TIERING: u32 = 4;
 pub const LEVEL_OF_RESIZING: u32 = 4;
 /// The level from which the catalogue remembers which deleted topics were tiered.
 pub const LEVEL_OF_DELETED_TOPICS: u32 = 5;
+/// The level from which a tiered log notes the greatest timestamp below its floor.
+pub const LEVEL_OF_FLOOR_TIME: u32 = 5;
 
 impl CommandBody {
     /// The level that the catalogue must have before such a command may be proposed.

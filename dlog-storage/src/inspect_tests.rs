@@ -137,7 +137,7 @@ fn replicas_of_a_tiered_log_have_the_same_digest_wherever_they_begin() {
     let mut frames = frames();
     let mut maker = FrameMaker::new(frames[39].point());
     let [first, floor, end] = [9, 19, 29].map(|at| Point::from(frames[at].point()));
-    let entry = Entry { from: first, to: end, floor, greatest_time: TimestampMs(30) };
+    let entry = Entry { from: first, to: end, floor, greatest_time: TimestampMs(30), floor_time: None };
     frames.push(maker.frame(FrameKind::Tier, 0, entry.encode()));
     let uncommitted = maker.frame(FrameKind::Tier, 0, Entry { floor: end, ..entry }.encode());
     for dropped in [0, 5, 20] {

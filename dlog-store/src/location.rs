@@ -82,6 +82,7 @@ impl Location {
                 let endpoint = endpoint.map(str::to_owned).or_else(|| provider.endpoint(environment));
                 let endpoint = endpoint.as_deref().map(checked_endpoint).transpose()?;
                 let variables = Variables::read(provider, credentials, environment)?;
+                variables.check_combination(&name, endpoint.as_deref())?;
                 let bucket = Bucket { provider, name, prefix, endpoint, credentials, variables };
                 // Only the client can tell whether the keys are well-formed.
                 Cloud::open(&bucket)?;
@@ -110,7 +111,8 @@ impl fmt::Debug for Location {
 fn bucket_and_prefix(path: &str) -> Result<(String, String), String> {
     refuse_secrets("the store's URL", path)?;
     let parts: Vec<&str> = path.trim_end_matches('/').split('/').collect();
-    if !parts.iter().all(|part| is_name(part)) {
+    // A prefix may have `=`, as in `env=prod`.
+    if !is_name(parts[0]) || !parts[1..].iter().all(|part| is_name(&part.replace('=', "_"))) {
         return Err("the store's URL needs a bucket and, optionally, a prefix: names of letters, digits, \
                     `.`, `_` and `-`, separated by `/`"
             .to_owned());
@@ -173,7 +175,9 @@ mod tests {
 
     #[test]
     fn a_url_has_a_bucket_and_a_prefix() {
-        for (url, expected) in [("s3://b", ""), ("s3://b/", ""), ("s3://b/x/y.z/", "x/y.z/"), ("az://b/x", "x/")] {
+        for (url, expected) in
+            [("s3://b", ""), ("s3://b/", ""), ("s3://b/x/y.z/", "x/y.z/"), ("az://b/env=prod", "env=prod/")]
+        {
             let location = parse(url, LOOPBACK).expect(url);
             assert_eq!(format!("{location:?}"), format!("Location({url} at http://127.0.0.1:1)"));
             let Place::Bucket(bucket) = location.place else { panic!("{url} is a bucket") };
@@ -207,6 +211,20 @@ mod tests {
             let error = parse(url, endpoint).expect_err(url);
             assert!(error.contains(says) && !error.contains("hunter2"), "{url}: {error}");
         }
+    }
+
+    #[test]
+    fn settings_that_would_be_dropped_are_refused() {
+        let refusal = |endpoint, pairs: &[(&str, &str)]| {
+            let keys = [("AWS_ACCESS_KEY_ID", "a"), ("AWS_SECRET_ACCESS_KEY", "b")];
+            let value = |name: &str| keys.iter().chain(pairs).find(|pair| pair.0 == name).map(|pair| pair.1.to_owned());
+            Location::with_environment("s3://b/p", endpoint, Credentials::Env, &value).err().unwrap_or_default()
+        };
+        let (key, hosted) = (("AWS_SSE_KMS_KEY_ID", "k"), ("AWS_VIRTUAL_HOSTED_STYLE_REQUEST", "true"));
+        assert!(refusal(LOOPBACK, &[key]).contains("AWS_SERVER_SIDE_ENCRYPTION=aws:kms"));
+        assert!(refusal(LOOPBACK, &[hosted]).contains("must begin with the bucket"));
+        assert_eq!(refusal(LOOPBACK, &[key, ("AWS_SERVER_SIDE_ENCRYPTION", "aws:kms")]), "");
+        assert_eq!(refusal(Some("http://b.localhost:1"), &[hosted, ("AWS_CHECKSUM_ALGORITHM", "sha256")]), "");
     }
 
     #[test]

@@ -46,6 +46,8 @@ pub struct Settings {
     /// How long objects stay after the log start has passed them.
     pub delete_delay: Duration,
     pub object_bytes_max: usize,
+    /// Whether every replica understands [`Entry::floor_time`].
+    pub notes_floor_time: bool,
 }
 
 /// What the leader knows when a round begins.
@@ -207,6 +209,6 @@ impl<S: Store, D: Disk> Work<'_, S, D> {
     /// The round's entry. At first it changes nothing.
     fn entry(&mut self) -> &mut Entry {
         let TierState { end, floor, greatest_time, .. } = self.state;
-        self.round.entry.get_or_insert(Entry { from: end, to: end, floor, greatest_time })
+        self.round.entry.get_or_insert(Entry { from: end, to: end, floor, greatest_time, floor_time: None })
     }
 }

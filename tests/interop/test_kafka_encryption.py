@@ -6,6 +6,7 @@ import sys
 import unittest
 from dataclasses import replace
 from pathlib import Path
+from unittest import mock
 
 import nodes
 
@@ -70,6 +71,13 @@ class Encryption(unittest.TestCase):
         dlog("produce", TOPIC, "--partition", FROM_RUST, "--format", "json", *keys, stdin=lines)
         for reader in ("first", "second"):
             self.assertEqual(list(encrypted.read(CLUSTER.servers, TOPIC, FROM_RUST, decryption(reader))), RECORDS)
+
+    def test_a_sealer_draws_a_new_key_in_another_process(self):
+        sealer = Sealer(TOPIC, 0, [PublicKey(WORDS["first"])], None)
+        before = sealer.envelope
+        with mock.patch("os.getpid", return_value=-1):
+            sealer.seal(RECORDS[0])
+        self.assertNotEqual(sealer.envelope, before)
 
     def test_dlog_reads_what_python_writes(self):
         encrypted.write(CLUSTER.servers, TOPIC, FROM_PYTHON, sealed(FROM_PYTHON))

@@ -229,6 +229,8 @@ impl<C> Active<C> {
     fn end_if_marked(&mut self, now: MonotonicTime) {
         if self.unmarked.is_empty() && self.id.ending.take().is_some() {
             self.store_at.get_or_insert(now.plus(STORE_WITHIN));
+            // The producer couldn't use the next transaction so far, so its timeout starts now.
+            self.deadline = self.deadline.map(|_| now.plus(self.id.timeout));
         }
     }
 

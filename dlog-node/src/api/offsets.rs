@@ -4,7 +4,7 @@
 //! leader, and waits until it can return all these records. For committed readers, an open
 //! transaction ends the log earlier.
 
-use super::lookup;
+use super::{each_partition, lookup};
 use crate::auth::{Caller, Operation};
 use crate::shard::replicas::ReplicaHandle;
 use crate::shard::replicas::reads::EndAsked;
@@ -46,22 +46,18 @@ pub async fn list(
         .into_iter()
         .map(|(partition, log)| (partition, log.and_then(|log| ask(context, log, &request))))
         .collect();
-    let mut partitions = Vec::with_capacity(asked.len());
-    for (partition, asked) in asked {
-        let result = match asked {
-            Ok(asked) => asked.offsets(&request, deadline).await,
-            Err(error) => Err(error),
-        };
-        partitions.push(match result {
+    let request = &request;
+    let visit = |(partition, asked): (PartitionIndex, Result<Asked, ErrorDetail>)| async move {
+        match async { asked?.offsets(request, deadline).await }.await {
             Ok(offsets) => PartitionOffsets { partition: partition.0, ..offsets },
             Err(error) => PartitionOffsets {
                 partition: partition.0,
                 error: Some(context.error_message(error)),
                 ..PartitionOffsets::default()
             },
-        });
-    }
-    Ok(ListOffsetsResponse { partitions })
+        }
+    };
+    Ok(ListOffsetsResponse { partitions: each_partition(asked.into_iter().map(visit).collect()).await })
 }
 
 /// The requested partitions in order, each with its log or an error.

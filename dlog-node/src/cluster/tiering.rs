@@ -13,6 +13,7 @@ use dlog_core::tier::Entry;
 use dlog_core::{LogId, ReplicaId, TimestampMs};
 use dlog_replication::Catalogue;
 use dlog_replication::catalogue::{PartitionInfo, TopicInfo};
+use dlog_replication::level::LEVEL_OF_FLOOR_TIME;
 use dlog_shard::{CommitterMessage, SegmentCommand};
 use dlog_storage::retention::{ClockGuard, ClockVerdict, RetentionLimits};
 use dlog_tier::{Failure, Keeper, Leader, OBJECT_BYTES_MAX, Origin, Round, Settings};
@@ -129,6 +130,7 @@ impl Keepers {
             },
             delete_delay: self.delete_delay,
             object_bytes_max: OBJECT_BYTES_MAX,
+            notes_floor_time: catalogue.level() >= LEVEL_OF_FLOOR_TIME,
         })
     }
 

@@ -4,7 +4,7 @@
 use super::flight::Flight;
 use super::parts::{Batches, FetchError, Parts, Place, landed};
 use super::{Tier, unavailable};
-use dlog_core::error::{ErrorCode, ErrorDetail, Stage};
+use dlog_core::error::{ErrorCode, ErrorDetail, Stage, TIERED_STORAGE};
 use dlog_core::tier::Point;
 use dlog_core::{LogId, Offset, TimestampMs};
 use dlog_tier::{Chain, Listing, ObjectName, keys};
@@ -50,7 +50,7 @@ impl std::fmt::Display for Damage {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         let Range { start, end } = self.offsets;
         let cause = self.cause.as_deref().unwrap_or("their object is missing");
-        write!(f, "offsets {} to {} can't be read from tiered storage: {cause}; ", start.0, end.0 - 1)?;
+        write!(f, "offsets {} to {} can't be read from {TIERED_STORAGE}: {cause}; ", start.0, end.0 - 1)?;
         write!(f, "put the object back, or give the records up with `dlog topic trim`")
     }
 }

@@ -4,7 +4,7 @@
 use super::{Broker, errors, fetch};
 use dlog_core::error::ErrorDetail;
 use dlog_core::{Offset, Term, TimestampMs};
-use dlog_node::api::{EndAsked, ReplicaHandle, TimeQuery};
+use dlog_node::api::{EndAsked, ReplicaHandle, TimeQuery, each_partition};
 use dlog_node::auth::Operation;
 use dlog_protocol::Isolation;
 use kafka_protocol::ResponseError;
@@ -44,20 +44,15 @@ pub async fn answer(broker: &Broker, request: ListOffsetsRequest, version: i16) 
     // All requests start before the first is awaited. So one heartbeat of each Raft group can
     // confirm them together.
     let questions = request.topics.iter().flat_map(|topic| topic.partitions.iter().map(|part| (&topic.name, part)));
-    let asked: Vec<Result<Asked, i16>> =
-        questions.map(|(topic, partition)| ask(broker, topic, partition, version)).collect();
-    let mut asked = asked.into_iter();
+    let visits = questions.map(|(topic, partition)| {
+        let (asked, what) = (ask(broker, topic, partition, version), partition.timestamp);
+        async move { asked?.find(what, isolation, deadline).await.map_err(|error| broker.number_of_read(&error)) }
+    });
+    let mut all_found = each_partition(visits.collect()).await.into_iter();
     let mut topics = Vec::with_capacity(request.topics.len());
     for topic in request.topics {
         let mut partitions = Vec::with_capacity(topic.partitions.len());
-        for (partition, asked) in topic.partitions.iter().zip(&mut asked) {
-            let found = match asked {
-                Ok(asked) => asked
-                    .find(partition.timestamp, isolation, deadline)
-                    .await
-                    .map_err(|error| broker.number_of_read(&error)),
-                Err(error) => Err(error),
-            };
+        for (partition, found) in topic.partitions.iter().zip(&mut all_found) {
             let response = ListOffsetsPartitionResponse::default().with_partition_index(partition.partition_index);
             partitions.push(match found {
                 Ok(Some(Found { offset, time, term })) => {

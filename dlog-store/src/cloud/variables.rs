@@ -34,6 +34,7 @@ const AMAZON: Known = Known {
         "AWS_ROLE_ARN",
         "AWS_ROLE_SESSION_NAME",
         "AWS_WEB_IDENTITY_TOKEN_FILE",
+        "AWS_ENDPOINT_URL_STS",
         "AWS_CONTAINER_CREDENTIALS_RELATIVE_URI",
         "AWS_CONTAINER_CREDENTIALS_FULL_URI",
         "AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE",
@@ -45,6 +46,7 @@ const AMAZON: Known = Known {
         "AWS_VIRTUAL_HOSTED_STYLE_REQUEST",
         "AWS_SERVER_SIDE_ENCRYPTION",
         "AWS_SSE_KMS_KEY_ID",
+        "AWS_CHECKSUM_ALGORITHM",
     ],
 };
 
@@ -118,6 +120,25 @@ impl Variables {
             return Err(format!("{name} has a character that doesn't belong there; check its value"));
         }
         Ok(variables)
+    }
+
+    /// Refuses what `object_store` would silently drop or misread.
+    pub fn check_combination(&self, bucket: &str, endpoint: Option<&str>) -> Result<(), String> {
+        let value = |wanted| self.all().find(|(name, _)| *name == wanted).map(|(_, value)| value);
+        let is_kms = value("AWS_SERVER_SIDE_ENCRYPTION").is_some_and(|kind| kind.starts_with("aws:kms"));
+        if value("AWS_SSE_KMS_KEY_ID").is_some() && !is_kms {
+            return Err("AWS_SSE_KMS_KEY_ID has no effect without AWS_SERVER_SIDE_ENCRYPTION=aws:kms".to_owned());
+        }
+        let is_on = |text: &str| ["1", "true", "on", "yes", "y"].contains(&text.to_ascii_lowercase().as_str());
+        let lacks_bucket = |endpoint: &str| !endpoint.contains(&format!("://{bucket}."));
+        if value("AWS_VIRTUAL_HOSTED_STYLE_REQUEST").is_some_and(is_on) && endpoint.is_some_and(lacks_bucket) {
+            return Err(
+                "with AWS_VIRTUAL_HOSTED_STYLE_REQUEST, the endpoint's host must begin with the bucket's name, \
+                        as in https://BUCKET.HOST"
+                    .to_owned(),
+            );
+        }
+        Ok(())
     }
 
     pub fn all(&self) -> impl Iterator<Item = (&'static str, &str)> {

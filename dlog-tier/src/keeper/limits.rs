@@ -4,6 +4,7 @@
 use super::{Failure, Work};
 use crate::object::Object;
 use crate::store::Store;
+use dlog_core::TimestampMs;
 use dlog_core::mutants::{self, Mutant};
 use dlog_core::tier::Point;
 use dlog_storage::Disk;
@@ -23,9 +24,18 @@ impl<S: Store, D: Disk> Work<'_, S, D> {
             && let Some(floor) = wanted.map(|wanted| self.check_through(wanted))
             && floor > self.state.floor
         {
-            self.entry().floor = floor;
+            let time = self.greatest_time_below(floor).filter(|_| self.settings.notes_floor_time);
+            (self.entry().floor, self.entry().floor_time) = (floor, time);
         }
         Ok(())
+    }
+
+    fn greatest_time_below(&mut self, floor: Point) -> Option<TimestampMs> {
+        let chain = self.chain();
+        // A gap is below the old floor, since the floor passes none.
+        let of_gaps = if chain.gaps.is_empty() { TimestampMs(0) } else { self.state.floor_time? };
+        let below = chain.objects.iter().take_while(|object| object.name.before.index < floor.index);
+        Some(below.map(|object| object.name.greatest_time).fold(of_gaps, Ord::max))
     }
 
     fn wanted_floor(&mut self) -> Option<Point> {
@@ -38,7 +48,10 @@ impl<S: Store, D: Disk> Work<'_, S, D> {
             active_ms: self.active_ms(),
         };
         let plan = plan(&local, self.settings.local, self.leader.wall);
-        self.round.end_segment = plan.end_segment;
+        // Retention ends a segment only for its own sake, and so may wait much longer than `segment.ms`.
+        let is_old = self.settings.local.segment_ms.is_some_and(|ms| local.active_ms >= ms);
+        let has_records = segments.last().is_some_and(|last| !last.ended && last.start < last.end);
+        self.round.end_segment = plan.end_segment || (is_old && has_records);
         let offset = plan.log_start?;
         let last = self.segments.iter().find(|segment| segment.facts.end == offset)?.last;
         Some(end.min(last.into())).filter(|floor| *floor > self.state.floor)

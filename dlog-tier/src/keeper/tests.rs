@@ -81,6 +81,7 @@ impl Bench {
             local: RetentionLimits { bytes: Some(2 * SEGMENT_BYTES), ..RetentionLimits::default() },
             delete_delay: DELAY,
             object_bytes_max: 1000,
+            notes_floor_time: true,
         };
         let (store, frames, now, open_from) = Default::default();
         let mut bench = Bench {
@@ -189,6 +190,8 @@ fn segments_are_uploaded_and_then_dropped() {
     assert!(bench.settle().is_none());
     assert_eq!(bench.stored(), Vec::from_iter(0..bench.tiered_end()));
     assert!(bench.tiered_end() >= 95 && (80..=bench.tiered_end()).contains(&bench.local_start()));
+    let state = bench.log.reader().tier();
+    assert_eq!(state.floor_time, Some(TimestampMs(state.floor.next_offset.0 as i64 - 1)));
     assert!((2 * SEGMENT_BYTES..4 * SEGMENT_BYTES).contains(&bench.log.reader().bytes()));
 }
 

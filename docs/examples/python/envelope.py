@@ -5,6 +5,7 @@ It knows no client: encrypted.py puts it around Kafka's. Its reader stops at the
 
 import base64
 import hashlib
+import os
 import time
 from collections.abc import Sequence
 from dataclasses import dataclass
@@ -116,11 +117,13 @@ class Sealer:
             envelope += self.signer.signing.sign(SIGNATURE_LABEL + envelope)
         self.envelope, self.cipher = envelope, AESGCM(data_key)
         self.next_number, self.expires = 0, time.monotonic() + KEY_SECONDS
+        self.process = os.getpid()
 
     def seal(self, record: Record) -> Record:
         if any(name in (ENVELOPE, SEAL) for name, _ in record.headers):
             raise ValueError(f"the headers {ENVELOPE} and {SEAL} are reserved")
-        if self.next_number == KEY_RECORDS or time.monotonic() >= self.expires:
+        # After a fork, parent and child would use the same nonces.
+        if self.next_number == KEY_RECORDS or time.monotonic() >= self.expires or self.process != os.getpid():
             self.draw_data_key()
         number, self.next_number = self.next_number, self.next_number + 1
         covered = associated(self.envelope, number, record)

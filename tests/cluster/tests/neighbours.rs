@@ -23,6 +23,9 @@ fn open_transactions_do_not_stop_the_compaction_of_other_topics() {
     cluster.dlog(["produce", "other", "--key", "k"]).stdin("1\n2\n3\n").ok();
     run(&cluster, "topic compact other --wait --timeout 30s");
     assert_eq!(run(&cluster, "consume other").text(), "3\n");
+    let held = ["an open transaction", "dlog transaction list"];
+    cluster.dlog("topic compact state --wait --timeout 2s".split(' ')).run().expect_says(&held);
+    run(&cluster, "topic trim state --to latest --dry-run").expect_says(&held);
     open.into_iter().for_each(|transaction| transaction.commit());
     run(&cluster, "topic compact state --wait --timeout 30s");
     cluster.finish();

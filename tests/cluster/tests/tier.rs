@@ -8,6 +8,7 @@ mod names;
 mod reading;
 mod recover;
 mod rescue;
+mod seeking;
 
 pub use folder::Folder;
 

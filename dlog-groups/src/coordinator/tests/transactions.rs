@@ -157,6 +157,21 @@ fn a_new_instance_aborts_and_fences_the_old_one() {
 }
 
 #[test]
+fn the_wait_for_markers_does_not_count_against_the_next_transaction() {
+    let mut world = World::with_producer();
+    assert_eq!(world.ask(check(0, 0, true)), Ok(Said::Open(1)));
+    assert_eq!(world.ended(end(0, true, NEW)), Ok(at(1)));
+    let waiting = world.send(Request::Transaction(check(1, 0, true)));
+    world.pass(2 * TIMEOUT_MS);
+    assert_eq!(world.said(waiting), Err(Ending));
+    world.mark(true);
+    world.pass(TIMEOUT_MS - 1);
+    assert_eq!(world.ask(check(1, 0, true)), Ok(Said::Open(2)));
+    world.pass(1);
+    assert_eq!(world.state(), State::Aborting);
+}
+
+#[test]
 fn after_a_timeout_the_producer_can_go_on_but_not_commit() {
     let mut world = World::with_producer();
     assert_eq!(world.ask(register(0, 0, old(1))), Ok(Said::Open(1)));

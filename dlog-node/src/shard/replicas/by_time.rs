@@ -112,8 +112,10 @@ impl ReplicaHandle {
         self.reader().map(|reader| reader.tier().floor.next_offset).unwrap_or_default()
     }
 
+    /// No record below the floor has a greater timestamp. Read it after the floor, which only rises.
     fn greatest_tiered_time(&self) -> TimestampMs {
-        self.reader().map_or(TimestampMs::NONE, |reader| reader.tier().greatest_time)
+        let tier = self.reader().map(|reader| reader.tier());
+        tier.map_or(TimestampMs::NONE, |tier| tier.floor_time.unwrap_or(tier.greatest_time))
     }
 
     /// The block with an offset if it may have this timestamp or a later one, and where to go on.

@@ -7,7 +7,7 @@ use crate::format::show::compaction;
 use crate::format::{out, units};
 use anyhow::Context;
 use dlog_client::v1::{CompactPartitionResponse, Compaction, PartitionDescription};
-use dlog_client::{Admin, Error, ErrorCode};
+use dlog_client::{Admin, Error, ErrorCode, HeldBack, OffsetsQuery};
 use dlog_core::{TopicName, text};
 use std::collections::BTreeMap;
 
@@ -84,7 +84,15 @@ impl Passes {
         if !lost.is_empty() {
             self.pending.extend(admin.compact(name, &lost, false).await?);
         }
-        Ok(self.remaining())
+        let Some(mut remaining) = self.remaining() else { return Ok(None) };
+        let (partitions, mut open) = (Vec::from_iter(self.pending.keys().copied()), HeldBack::default());
+        for marks in admin.offsets(name, &partitions, OffsetsQuery::default()).await? {
+            open.note(&marks, self.pending.get(&marks.partition).map(|asked| asked.high_watermark));
+        }
+        if !open.is_empty() {
+            remaining.summary += &format!("; {}", open.warning(name));
+        }
+        Ok(Some(remaining))
     }
 
     /// Returns the partitions whose request must be repeated.

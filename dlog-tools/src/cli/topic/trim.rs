@@ -6,7 +6,7 @@ use crate::format::exit::Exit;
 use crate::format::records::range::From;
 use crate::format::{out, units};
 use anyhow::Context;
-use dlog_client::{Client, Offset, OffsetsQuery, TimestampMs};
+use dlog_client::{Client, HeldBack, Offset, OffsetsQuery, TimestampMs};
 use dlog_core::TopicName;
 use dlog_core::error::{ErrorCode, ErrorDetail, Stage};
 use dlog_core::text;
@@ -114,7 +114,17 @@ async fn cuts(client: &Client, args: &TrimArgs) -> anyhow::Result<Vec<Cut>> {
     };
     let admin = client.admin();
     let marks = admin.offsets(args.name.as_str(), &args.partition, query).await;
-    let marks = similar::explain(&admin, args.name.as_str(), marks).await?;
+    let mut marks = similar::explain(&admin, args.name.as_str(), marks).await?;
+    // The markers of a commit that was just acknowledged may still be on their way.
+    let (mut open, until) = (HeldBack::default(), if let From::Offset(offset) = args.to { Some(offset) } else { None });
+    marks.iter().for_each(|marks| open.note(marks, until));
+    if !open.is_empty() {
+        open.wait(&admin, args.name.as_str(), HeldBack::WAIT).await?;
+        marks = admin.offsets(args.name.as_str(), &args.partition, query).await?;
+    }
+    if !open.is_empty() && until.is_none() {
+        out::note(format!("warning: {}", open.warning(args.name.as_str())));
+    }
     let mut cuts = Vec::new();
     for marks in &marks {
         let mut cut = cut(args.name.as_str(), marks, args.to)?;

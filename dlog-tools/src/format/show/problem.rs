@@ -2,7 +2,7 @@
 
 use crate::format::exit::{Exit, ExitError};
 use crate::format::out;
-use dlog_core::error::{ErrorCode, ErrorDetail, ErrorReason};
+use dlog_core::error::{ErrorCode, ErrorDetail, ErrorReason, TIERED_STORAGE};
 use dlog_core::text::escape;
 
 /// Prints an error on standard error and returns the exit code. A closed standard output isn't an
@@ -54,6 +54,10 @@ pub fn next_step(detail: &ErrorDetail) -> Option<&'static str> {
              for retention.ms to delete old records",
         ),
         Some(ErrorReason::ClockWrong) => Some("check the time on the machine of the node that is named"),
+        // The codes of these errors are those of a damaged disk, and of a node that is down.
+        _ if detail.message.contains(TIERED_STORAGE) => {
+            Some("`dlog tier check` tests the store from every node, and `dlog tier status` shows what it should have")
+        }
         _ => next_command(detail.code),
     }
 }

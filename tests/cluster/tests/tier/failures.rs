@@ -12,7 +12,7 @@ use std::fs;
 #[track_caller]
 fn read_fails(cluster: &Cluster, from: u64, code: &str) -> Vec<u64> {
     let read = cluster.dlog(["consume", TOPIC, "-p", "0", "--from", &from.to_string(), "--format", ROW_FORMAT]);
-    let ran = read.args(["--timeout", "3s"]).run().expect_code(1).expect_says(&[code]);
+    let ran = read.args(["--timeout", "3s"]).run().expect_code(1).expect_says(&[code, "next: `dlog tier check`"]);
     parse_rows(&ran.stdout).iter().map(|row| row.offset).collect()
 }
 

@@ -61,7 +61,10 @@ fn encode(frames: &[Frame], aborts: Vec<Abort>) -> (ObjectName, Bytes) {
 
 fn entry_seeds() -> Vec<Vec<u8>> {
     let (from, to, greatest_time) = (end_of(&FRAMES[..2]), end_of(&FRAMES), TimestampMs(2));
-    let entries = [Entry { from, to, floor: from, greatest_time }, Entry { from: to, to, floor: to, greatest_time }];
+    let entries = [
+        Entry { from, to, floor: from, greatest_time, floor_time: None },
+        Entry { from: to, to, floor: to, greatest_time, floor_time: None },
+    ];
     entries.iter().map(|entry| entry.encode().to_vec()).collect()
 }
 

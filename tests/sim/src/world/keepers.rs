@@ -144,7 +144,15 @@ impl World {
         let info = self.directory.catalogue().partition_of_log(log).expect("topics stay");
         let (cluster, topic, partition) = (SHARD.cluster, info.topic, info.index.0);
         let origin = Origin { cluster, log, topic, topic_name: format!("topic-{topic}"), partition, partitions: 2 };
-        let settings = Settings { origin, uploads: !self.tier.is_off, whole, local, delete_delay, object_bytes_max };
+        let settings = Settings {
+            origin,
+            uploads: !self.tier.is_off,
+            whole,
+            local,
+            delete_delay,
+            object_bytes_max,
+            notes_floor_time: true,
+        };
         let aborts = self.nodes[node].process.as_ref().and_then(|process| process.aborts.get(&status.replica).cloned());
         // In the last phase nothing expires by age, so that the log comes to rest.
         let trusts_clock = self.phase != Phase::Quiet && self.random.u8(0..16) > 0;

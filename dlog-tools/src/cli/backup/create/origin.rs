@@ -3,6 +3,7 @@
 use super::missing::Held;
 use super::survivor::Survivor;
 use crate::cli::backup::archive::batches::Extent;
+use crate::cli::backup::concurrent;
 use crate::cli::backup::missing::Missing;
 use crate::cli::backup::replicas::{BatchStream, Replicas};
 use dlog_client::HeldBack;
@@ -21,15 +22,22 @@ pub struct Origin {
 }
 
 impl Origin {
-    /// Asks the leader, and waits a moment for open transactions.
-    pub async fn at_leader(replicas: Replicas) -> anyhow::Result<Origin> {
-        let (mut marks, mut open) = (replicas.offsets().await?, HeldBack::default());
-        open.note(&marks, None);
-        if !open.is_empty() {
-            open.wait(&replicas.client.admin(), &replicas.topic, HeldBack::WAIT).await?;
-            marks = replicas.offsets().await?;
+    /// Asks the leaders of a topic's partitions, and waits one moment for all open transactions.
+    pub async fn at_leaders(partitions: Vec<Replicas>) -> anyhow::Result<Vec<Origin>> {
+        let ask = |replicas: Replicas| async move {
+            Ok(Origin { marks: replicas.offsets().await?, replicas, is_held_back: false, held: None })
+        };
+        let mut all = concurrent::run(Vec::from_iter(partitions.into_iter().map(ask))).await?;
+        let mut open = HeldBack::default();
+        all.iter().for_each(|origin| open.note(&origin.marks, None));
+        let Some(first) = all.first().filter(|_| !open.is_empty()) else { return Ok(all) };
+        open.wait(&first.replicas.client.admin(), &first.replicas.topic, HeldBack::WAIT).await?;
+        let waited = all.iter().filter(|origin| origin.marks.high_watermark < origin.marks.uncommitted_end);
+        for now in concurrent::run(Vec::from_iter(waited.map(|origin| ask(origin.replicas.clone())))).await? {
+            let origin = &mut all[now.replicas.partition as usize];
+            *origin = Origin { is_held_back: now.marks.high_watermark < origin.marks.uncommitted_end, ..now };
         }
-        Ok(Origin { replicas, marks, is_held_back: !open.is_empty(), held: None })
+        Ok(all)
     }
 
     /// A partition of which the survivor has no replica counts as empty.

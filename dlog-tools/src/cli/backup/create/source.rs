@@ -5,7 +5,6 @@ use super::origin::Origin;
 use super::survivor::Survivor;
 use crate::cli::backup::archive::groups::{self, GroupFile};
 use crate::cli::backup::archive::{Archive, users};
-use crate::cli::backup::concurrent;
 use crate::cli::backup::missing::Missing;
 use crate::cli::backup::replicas::Replicas;
 use crate::cli::backup::topics::{self, TopicShape};
@@ -144,8 +143,7 @@ impl Source {
         let replicas =
             |partition| Replicas { client: self.client.clone(), topic: topic.name.clone(), id, partition, timeout };
         let Some(survivor) = &self.survivor else {
-            let jobs = Vec::from_iter((0..count).map(replicas).map(Origin::at_leader));
-            return concurrent::run(jobs).await;
+            return Origin::at_leaders((0..count).map(replicas).collect()).await;
         };
         // The backup may know partitions that the survivor hasn't heard of.
         let local = |partition: u32| topic.local.get(partition as usize).cloned().unwrap_or_default();

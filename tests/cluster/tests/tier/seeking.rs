@@ -1,0 +1,56 @@
+//! Seeks by time: all partitions wait for the store together, and local records need no store.
+
+use super::{Folder, TOPIC};
+use crate::gaps::run;
+use crate::tier;
+use dlog_cluster_tests::{Cluster, Input, Turn, wait};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::time::Duration;
+
+#[test]
+fn many_slow_partitions_reach_the_store_and_are_searched_side_by_side() {
+    const PARTITIONS: usize = 32;
+    let turn = Turn::take("seeking-many");
+    let (cluster, server, _folder) = tier::start_on_s3(&turn);
+    let settings = "remote.storage.enable=true --config segment.ms=1s --config local.retention.bytes=0";
+    run(&cluster, &format!("topic create {TOPIC} --partitions {PARTITIONS} --config {settings}"));
+    tier::produce(&cluster, TOPIC, &Input::sample().first(1_000));
+    // No segment is full, so only `segment.ms` ends them.
+    tier::wait_status(&cluster, TOPIC, "all is only in the store", |status| status.local_start > 0);
+
+    let (waiting, most) = (AtomicUsize::new(0), Arc::new(AtomicUsize::new(0)));
+    let seen = Arc::clone(&most);
+    server.set_rule(move |method, key| {
+        if method == "GET" && key.contains("/logs/") {
+            seen.fetch_max(waiting.fetch_add(1, Ordering::Relaxed) + 1, Ordering::Relaxed);
+            std::thread::sleep(Duration::from_millis(300));
+            waiting.fetch_sub(1, Ordering::Relaxed);
+        }
+        None
+    });
+    let offsets = run(&cluster, &format!("offsets {TOPIC} --at 2013-01-01 -o json")).json();
+    assert!(offsets.as_array().expect("a list").iter().all(|partition| partition["at"] == 0), "{offsets}");
+    assert!(most.load(Ordering::Relaxed) >= PARTITIONS / 4, "{most:?}");
+    cluster.finish();
+}
+
+#[test]
+fn a_local_record_is_found_by_its_time_without_the_store() {
+    let turn = Turn::take("seeking-local");
+    let folder = Folder::new(turn.dir());
+    let cluster = Cluster::start_with(&turn, 1, &tier::flags(&folder.url()));
+    tier::create_topic(&cluster, TOPIC, 1, &[]);
+    run(&cluster, &format!("topic alter {TOPIC} --config local.retention.bytes=400KiB"));
+    tier::produce(&cluster, TOPIC, &Input::sample().first(4_000));
+    let status = wait::until("records are both local and uploaded", wait::LONG, || {
+        Some(tier::wait_tiered(&cluster, TOPIC)[0]).filter(|status| status.tiered_end > 3_500)
+    });
+    let offset = status.tiered_end - 1;
+    let record = run(&cluster, &format!("consume {TOPIC} -p 0 --from {offset} -n 1 --format %T"));
+
+    folder.unmount();
+    let found = run(&cluster, &format!("offsets {TOPIC} --at {} -o json", record.text().trim())).json();
+    assert!(found[0]["at"].as_u64().is_some_and(|at| (status.local_start..=offset).contains(&at)), "{found}");
+    cluster.finish();
+}
