@@ -9,6 +9,8 @@ use super::number::Number;
 use crate::limits::{FILTER_CONDITIONS_MAX, FILTER_POINTER_DEPTH_MAX};
 use std::cmp::Ordering;
 
+const BYTE_ORDER_MARK: char = '\u{feff}';
+
 /// One level of a JSON pointer.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Step {
@@ -82,7 +84,7 @@ impl Step {
 
 /// Whether `value` is JSON and meets all `fields`, which are sorted by path.
 pub(super) fn all_hold(fields: &[Field], value: &[u8]) -> bool {
-    str::from_utf8(value).is_ok_and(|json| hold_inside(fields, 0, json))
+    str::from_utf8(value).is_ok_and(|json| hold_inside(fields, 0, json.strip_prefix(BYTE_ORDER_MARK).unwrap_or(json)))
 }
 
 /// `json` is what the first `depth` steps of all `fields` lead to, and each has more steps.

@@ -162,6 +162,10 @@ impl<'a> Cursor<'a> {
                 b't' => self.word(b"true")?,
                 b'f' => self.word(b"false")?,
                 b'n' => self.word(b"null")?,
+                // Python writes these for floats, though JSON doesn't have them.
+                b'N' => self.word(b"NaN")?,
+                b'I' => self.word(b"Infinity")?,
+                b'-' if self.rest().starts_with(b"-I") => self.word(b"-Infinity")?,
                 b'{' | b'[' => {
                     let closer = self.open()?;
                     if !self.takes(closer) {

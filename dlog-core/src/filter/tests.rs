@@ -83,6 +83,17 @@ fn what_is_not_json_fails_every_comparison() {
 }
 
 #[test]
+fn what_python_and_windows_add_to_json_hides_no_other_field() {
+    for float in ["NaN", "Infinity", "-Infinity"] {
+        let value = format!("{{\"b\":{float},\"c\":[{float}],\"a\":1}}");
+        assert!(holds("/a=1", &value) && holds("/b!=1", &value), "{value}");
+        assert!(!holds("/b>1", &value) && !holds("/b<=1", &value), "{value}");
+    }
+    assert!(holds("/a=1", "\u{feff}{\"a\":1}"));
+    assert!(!holds("/a=1", "{\"b\":Nan,\"a\":1}"));
+}
+
+#[test]
 fn null_counts_as_empty_but_equals_nothing() {
     let nulls = Record::default().with_header("h", None);
     let holds = |text: &str| Filter::parse([text]).expect(text).matches(&nulls);

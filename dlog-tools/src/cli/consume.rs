@@ -1,6 +1,7 @@
 //! `dlog consume`: prints records, up to the end that the topic had at the start, or continuously.
 
 mod decrypt;
+mod doubts;
 pub mod sink;
 mod source;
 
@@ -168,6 +169,9 @@ impl ConsumeArgs {
     /// to notice a gap, and its conditions would tell the nodes of the values.
     fn reading(&self) -> anyhow::Result<(Selection, Option<Decryption>)> {
         let filter = Filter::parse(&self.conditions).map_err(|error| ExitError::usage(format!("--where: {error}")))?;
+        for doubt in filter.conditions().iter().filter_map(doubts::of_spelling) {
+            out::note(format!("warning: {doubt}"));
+        }
         Ok(match self.decrypt.read()? {
             Some(decryption) => (Selection::default(), Some(decryption.filter(filter))),
             None if self.no_values => (Selection::new(filter).without_values(), None),
@@ -206,6 +210,9 @@ pub fn run(args: ConsumeArgs) -> anyhow::Result<Exit> {
                 Transactions::Committed => Isolation::Committed,
                 Transactions::Uncommitted => Isolation::Uncommitted,
             });
+            if let Some(doubt) = doubts::of_encryption(&client, &selection.filter, args.options()).await {
+                out::note(format!("warning: {doubt}"));
+            }
             let client = client.with_selection(selection.clone());
             let consumer = Source::open(&client, args.group.as_deref(), args.options(), decryption).await;
             similar::explain(&client.admin(), topic, consumer)

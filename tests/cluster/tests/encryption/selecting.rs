@@ -40,5 +40,6 @@ pub fn a_reader_that_decrypts_selects(shell: &Shell) {
     write(shell, "secrets", "--encrypt-to ./ada.pub");
     check_conditions(shell, "secrets", "--decrypt-with ./ada.key");
     assert_eq!(shell.text("consume secrets --where /n>=0"), "", "the nodes see no values");
+    shell.dlog("consume secrets --where /n>=0").ok().expect_says(&["/n>=0 can't match encrypted values"]);
     assert_eq!(shell.text("consume secrets --where key=gone -f %o"), "10", "but they see keys");
 }
