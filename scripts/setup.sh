@@ -56,6 +56,12 @@ has_python() {
     python3 -c 'import sys, venv, ensurepip; sys.exit(sys.version_info < (3, 10))' 2>/dev/null
 }
 
+# Kafka 4's broker and the programs of the tests need Java 17.
+has_jdk() {
+    local major
+    major=$(javac -version 2>&1 | sed -n 's/^javac \([0-9]*\).*/\1/p') && [ "${major:-0}" -ge 17 ]
+}
+
 missing=()
 # need COMMAND PACKAGE…: the packages are missing if the command is.
 need() { command -v "$1" >/dev/null || missing+=("${@:2}"); }
@@ -82,7 +88,11 @@ look_for() {
         compgen -G "/usr/lib/*/faketime/libfaketimeMT.so.1" >/dev/null || missing+=(faketime)
         ;;
     java)
-        need javac default-jdk-headless
+        # Ubuntu 22.04's default JDK is 11, and its alternatives prefer the newest one.
+        if ! has_jdk; then
+            apt-cache show openjdk-17-jdk-headless >/dev/null 2>&1 && missing+=(openjdk-17-jdk-headless) \
+                || missing+=(default-jdk-headless)
+        fi
         need mvn maven
         ;;
     debootstrap) need debootstrap debootstrap ;;

@@ -27,11 +27,16 @@ jobs:
 
       - uses: ./.github/actions/rust
 
+      - uses: actions/setup-java@v5
+        with:
+          distribution: temurin
+          java-version: 17
+
       # As root, because it installs packages and creates network namespaces.
       - name: Run the tests and lints
         run: >-
           sudo env "PATH=$PATH" "RUSTUP_HOME=$HOME/.rustup" "CARGO_HOME=$HOME/.cargo"
-          "XDG_CACHE_HOME=$RUNNER_TEMP/cache" bash .ci/run
+          "JAVA_HOME=$JAVA_HOME" "XDG_CACHE_HOME=$RUNNER_TEMP/cache" bash .ci/run
 
       - name: Collect the logs of the steps
         if: failure()
