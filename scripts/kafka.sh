@@ -7,7 +7,7 @@
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
-parts=(clients examples librdkafka go-suites differential tools mirror streams flink)
+parts=(clients examples librdkafka go-suites differential tools mirror streams flink kafkajs)
 folder=$PWD/target/kafka
 logging=org.slf4j:slf4j-simple:1.7.36
 export DLOG_KAFKA_LONG=1
@@ -62,6 +62,10 @@ part_mirror() {
 part_streams() {
     scripts/jars.sh "$folder/streams" org.apache.kafka:kafka-streams:4.3.0 $logging
     DLOG_KAFKA_STREAMS="$folder/streams/*" scripts/interop.sh long_streams.py
+}
+
+part_kafkajs() {
+    DLOG_KAFKA_NODE=$(scripts/kafka-node.sh) scripts/interop.sh long_kafkajs.py
 }
 
 part_flink() {

@@ -24,6 +24,11 @@ impl<K: Ord> Connections<K> {
         Connections { newest: BTreeMap::new(), unknown_before: now }
     }
 
+    /// Without an earlier coordinator, no sender can have repeated a request elsewhere.
+    pub(crate) fn note_first(&mut self) {
+        self.unknown_before = MonotonicTime::default();
+    }
+
     /// Takes a request, unless it is late.
     pub(crate) fn admit(
         &mut self,

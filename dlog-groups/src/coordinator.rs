@@ -51,6 +51,11 @@ impl<C: Caller, const EPOCH_MAX: i16> Machine for Coordinator<C, EPOCH_MAX> {
         Ok(Coordinator { groups, touched: BTreeSet::new(), stepped: now, staging, transactions })
     }
 
+    fn note_first(&mut self) {
+        self.staging.note_first();
+        self.transactions.note_first();
+    }
+
     fn take(&mut self, now: Now, state: &impl StateView, request: Request, caller: C, outcome: &mut Outcome<C>) {
         let at = now.monotonic;
         let answers = &mut outcome.answers;

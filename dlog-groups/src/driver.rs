@@ -30,6 +30,9 @@ const RETRY_PAUSE: Duration = Duration::from_millis(20);
 /// An upper bound of the bytes that the encoding adds to a change.
 const CHANGE_OVERHEAD_BYTES: usize = 16;
 
+/// Only a log's first machine has its empty entry here, since Raft's own entry comes before.
+const FIRST_COMMAND: LogIndex = LogIndex(2);
+
 /// Sizes and intervals. The simulator makes them small, so that a short run reaches them.
 #[derive(Clone, Copy, Debug)]
 pub struct DriverOptions {
@@ -124,6 +127,9 @@ struct Leader<M: Machine> {
     phase: Phase,
     /// `None` until the empty entry is applied.
     machine: Option<M>,
+    /// Whether the log has had no machine before.
+    is_first: bool,
+    loaded_at: MonotonicTime,
     expire_at: MonotonicTime,
     /// The current step's entries that aren't committed yet.
     entries: VecDeque<Bytes>,
@@ -172,6 +178,7 @@ impl<M: Machine> Driver<M> {
         leader.phase = match result {
             Ok(index) => {
                 leader.entries.pop_front();
+                leader.is_first |= index <= FIRST_COMMAND;
                 if leader.entries.is_empty() { Phase::Committed(index) } else { Phase::Proposing }
             }
             Err(error) if error.code == ErrorCode::Overloaded => Phase::Overloaded,
@@ -267,6 +274,12 @@ impl<M: Machine> Driver<M> {
         Some(Action::Redirect { callers, cause: Cause::NotLeader })
     }
 
+    /// When the running machine took over from an earlier one.
+    pub fn took_over_at(&self) -> Option<MonotonicTime> {
+        let leader = self.leader.as_ref().filter(|leader| leader.machine.is_some() && !leader.is_first)?;
+        Some(leader.loaded_at)
+    }
+
     /// The callers whose answers are decided, and wait for a commit or a read index.
     pub fn decided_callers(&self) -> impl Iterator<Item = &M::Caller> {
         self.leader.iter().flat_map(|leader| &leader.answers).map(|(caller, _)| caller)
@@ -285,6 +298,8 @@ impl<M: Machine> Leader<M> {
             term,
             phase: Phase::Proposing,
             machine: None,
+            is_first: false,
+            loaded_at: MonotonicTime::default(),
             expire_at: MonotonicTime::default(),
             entries: VecDeque::from([changes::encode(Vec::new())]),
             answers: Vec::new(),
@@ -302,8 +317,11 @@ impl<M: Machine> Leader<M> {
         node: &impl Environment,
     ) -> Result<(Phase, Option<ActionOf<M>>), Cause> {
         let Some(machine) = &mut self.machine else {
-            self.machine = Some(M::load(now.monotonic, node.state()).map_err(Cause::Unreadable)?);
-            self.expire_at = now.monotonic.plus(options.expire_every);
+            let machine = self.machine.insert(M::load(now.monotonic, node.state()).map_err(Cause::Unreadable)?);
+            if self.is_first {
+                machine.note_first();
+            }
+            (self.loaded_at, self.expire_at) = (now.monotonic, now.monotonic.plus(options.expire_every));
             return Ok((Phase::Idle, None));
         };
         let due = |machine: &M, expire_at| machine.next_step().map_or(expire_at, |next| next.min(expire_at));

@@ -57,6 +57,9 @@ pub trait Machine: Sized {
     /// Names what can't be decoded, since another version of dlog wrote it.
     fn load(now: MonotonicTime, state: &impl StateView) -> Result<Self, String>;
 
+    /// Follows [`Machine::load`] if the log has never had a machine, on any node.
+    fn note_first(&mut self) {}
+
     /// Handles a request. The answer may come with a later request or step.
     fn take(
         &mut self,

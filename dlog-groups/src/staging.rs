@@ -73,6 +73,10 @@ impl<C> Staging<C> {
         Ok(Staging { staged, removed: Vec::new(), held: BTreeMap::new(), next_check, connections })
     }
 
+    pub(crate) fn note_first(&mut self) {
+        self.connections.note_first();
+    }
+
     pub(crate) fn has(&self, group: &str) -> bool {
         self.staged.contains_key(group)
     }

@@ -41,6 +41,10 @@ impl<C> Transactions<C> {
         Ok(Transactions { epoch_max, active, connections: Connections::new(now) })
     }
 
+    pub(crate) fn note_first(&mut self) {
+        self.connections.note_first();
+    }
+
     pub(crate) fn take(
         &mut self,
         now: Now,

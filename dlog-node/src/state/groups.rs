@@ -7,14 +7,14 @@ use crate::state::context::NodeContext;
 use coordinator::{Asked, Task, Waiting};
 use dlog_core::error::{ErrorCode, ErrorDetail, Stage};
 use dlog_core::limits::COORDINATORS;
-use dlog_core::{LogId, PartitionIndex, ReplicaId, Term};
+use dlog_core::{LogId, MonotonicTime, PartitionIndex, ReplicaId, Term};
 use dlog_groups::request::Listed;
 use dlog_groups::transactions::Described;
 use dlog_groups::{Answer, GroupError, Request, coordinator_of};
 use states::{LogState, States};
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
-use tokio::sync::{mpsc, oneshot};
+use tokio::sync::{mpsc, oneshot, watch};
 use tokio::task::JoinSet;
 
 /// The coordinators on this node. Each runs while the node leads its log.
@@ -27,6 +27,7 @@ pub struct Groups {
     pub(crate) caught_up: Mutex<BTreeMap<LogId, Term>>,
     pub(crate) lags: Mutex<Arc<Vec<TopicLag>>>,
     pub(crate) busy: Mutex<Arc<Vec<Described>>>,
+    took_over: watch::Sender<MonotonicTime>,
 }
 
 /// The lag of a group in a topic.
@@ -52,8 +53,8 @@ pub fn log_of(coordinator: u32) -> LogId {
 impl Groups {
     /// Creates the coordinators over the stored states of this node's replicas.
     pub fn new(states: States) -> Groups {
-        let (queues, caught_up, lags, busy) = Default::default();
-        Groups { states, queues, caught_up, lags, busy }
+        let (queues, caught_up, lags, busy, took_over) = Default::default();
+        Groups { states, queues, caught_up, lags, busy, took_over }
     }
 
     /// The lag of the groups that this node coordinates, as last measured.
@@ -139,6 +140,7 @@ impl Groups {
             clock: context.clock,
             replicas: Arc::clone(&context.replicas),
             clock_agreement: Arc::clone(&context.clock_agreement),
+            took_over: self.took_over.clone(),
         };
         tokio::spawn(task.run(queue));
         Ok(sender)
@@ -151,6 +153,12 @@ pub fn partition_of(group: &str) -> PartitionIndex {
 }
 
 impl NodeContext {
+    /// Returns once a coordinator on this node has taken over from another after `time`.
+    pub async fn coordinator_takes_over(&self, time: MonotonicTime) {
+        // The sender lives as long as `self`.
+        let _ = self.groups.took_over.subscribe().wait_for(|at| *at > time).await;
+    }
+
     /// Sends a request to a group's coordinator, if that is on this node.
     ///
     /// # Errors

@@ -5,7 +5,10 @@ use dlog_core::MonotonicTime;
 use dlog_groups::transactions::TransactionError;
 use dlog_node::api::NodeContext;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::time::Instant;
+use std::time::{Duration, Instant};
+
+/// How long a connection must be idle before it is closed, so that this rarely crosses a request.
+const IDLE_BEFORE_CLOSE: Duration = Duration::from_millis(50);
 
 /// The age of one connection.
 #[derive(Debug)]
@@ -22,6 +25,13 @@ impl Age {
     /// When it was accepted, by the clock of the node's coordinators.
     pub fn accepted(&self, context: &NodeContext) -> MonotonicTime {
         context.clock().at(self.accepted)
+    }
+
+    /// Returns a moment after a coordinator has begun that would refuse the connection. A client
+    /// that can't handle the refusal connects again if it finds the connection closed.
+    pub async fn outlived(&self, context: &NodeContext) {
+        context.coordinator_takes_over(self.accepted(context)).await;
+        tokio::time::sleep(IDLE_BEFORE_CLOSE).await;
     }
 
     /// Notes a coordinator's refusal of one of the connection's requests.

@@ -100,6 +100,16 @@ fn the_later_request_wins() {
 }
 
 #[test]
+fn only_the_first_coordinator_takes_offsets_on_a_connection_that_is_older_than_itself() {
+    let mut world = World::new();
+    let refused = world.send(stage(7, 10, Some(MonotonicTime(0))));
+    assert_eq!(world.answer(refused), Err(TransactionError::Late.into()));
+    world.coordinator.note_first();
+    world.send(stage(7, 10, Some(MonotonicTime(0))));
+    assert!(matches!(world.messages[..], [Message::Check { .. }]));
+}
+
+#[test]
 fn offsets_that_are_overtaken_or_late_are_refused() {
     let (mut world, again) = (World::new(), Err(TransactionError::Ending.into()));
     let held = world.hold(7, 10);

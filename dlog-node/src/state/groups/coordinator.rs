@@ -11,7 +11,7 @@ use crate::shard::replicas::{ReplicaHandle, Replicas};
 use bytes::Bytes;
 use dlog_consensus::{ReplicaProgress, Reply, Role};
 use dlog_core::error::ErrorDetail;
-use dlog_core::{LogIndex, Term, TopicId};
+use dlog_core::{LogIndex, MonotonicTime, Term, TopicId};
 use dlog_groups::driver::{Action, Cause, Driver, DriverOptions, Environment, ReplicaStatus, Wake};
 use dlog_groups::{Answer, Caller, Coordinator, GroupError, Now, Request, StateView};
 use dlog_replication::Catalogue;
@@ -48,6 +48,8 @@ pub struct Task {
     pub clock_agreement: Arc<ClockAgreement>,
     /// For its queue of errands.
     pub replicas: Arc<Replicas>,
+    /// The last time that a coordinator on this node took over from another.
+    pub took_over: watch::Sender<MonotonicTime>,
 }
 
 impl Environment for Task {
@@ -75,7 +77,11 @@ impl Task {
             }
             let leads = leading_term(&progress.borrow());
             let now = Now { monotonic: self.clock.now(), wall_ms: wall_clock().0 };
-            match driver.poll(now, ReplicaStatus { leads, applied: self.state.applied() }, &self) {
+            let action = driver.poll(now, ReplicaStatus { leads, applied: self.state.applied() }, &self);
+            if let Some(at) = driver.took_over_at().filter(|at| *at > *self.took_over.borrow()) {
+                self.took_over.send_modify(|last| *last = at.max(*last));
+            }
+            match action {
                 Action::Propose { term, command } => driver.proposed(self.propose(term, command).await),
                 Action::ReadIndex => {
                     driver.confirmed(self.handle.read_index(Instant::now() + CONFIRM_TIMEOUT).await.map(drop));
@@ -165,6 +171,7 @@ mod tests {
         let leads = ReplicaProgress { role: Role::Leader, term: Term(3), ..ReplicaProgress::default() };
         let (progress, seen) = watch::channel(leads);
         let task = Task {
+            took_over: watch::Sender::default(),
             handle: Arc::new(ReplicaHandle::new(LogId::FIRST_STATE, replica, inbox, seen, None)),
             state: States::new(database).of(replica),
             catalogue: watch::channel(Arc::default()).1,
