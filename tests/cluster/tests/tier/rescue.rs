@@ -140,7 +140,8 @@ fn a_store_that_is_lost_for_good_is_replaced() {
     run(&cluster, "tier reset --yes").expect_says(&["nothing was changed"]);
 
     folder.unmount();
-    cluster.dlog(["tier", "check"]).run().expect_code(10).expect_says(&["dlog tier reset"]);
+    let check = cluster.dlog(["tier", "check"]).run().expect_code(10);
+    assert!(check.text().contains("dlog tier reset"), "{check}");
     cluster.dlog(["tier", "reset"]).run().expect_code(2);
     assert_eq!(cluster.nodes[2].terminate(), 0);
     cluster.dlog(["tier", "reset", "--yes"]).run().expect_code(11).expect_says(&["n3"]);

@@ -13,10 +13,12 @@ fn many_slow_partitions_reach_the_store_and_are_searched_side_by_side() {
     const PARTITIONS: usize = 32;
     let turn = Turn::take("seeking-many");
     let (cluster, server, _folder) = tier::start_on_s3(&turn);
-    let settings = "remote.storage.enable=true --config segment.ms=1s --config local.retention.bytes=0";
+    let settings = "remote.storage.enable=true --config segment.ms=1s";
     run(&cluster, &format!("topic create {TOPIC} --partitions {PARTITIONS} --config {settings}"));
     tier::produce(&cluster, TOPIC, &Input::sample().first(1_000));
     // No segment is full, so only `segment.ms` ends them.
+    tier::wait_status(&cluster, TOPIC, "all is uploaded", |status| status.tiered_end == status.high_watermark);
+    run(&cluster, &format!("topic alter {TOPIC} --config local.retention.ms=1"));
     tier::wait_status(&cluster, TOPIC, "all is only in the store", |status| status.local_start > 0);
 
     let (waiting, most) = (AtomicUsize::new(0), Arc::new(AtomicUsize::new(0)));
