@@ -104,9 +104,10 @@ impl<C> Active<C> {
                 after_markers(Answer::Producer(self.next_producer(now, spare)?))
             }
             Request::Register { producer, targets, .. } => after_markers(self.register(now, producer, &targets)?),
-            Request::Check { check, target } => {
+            Request::Check { check, target, replaces } => {
                 self.id.check(check.producer, self.epoch_max)?;
-                if !check.registers && !self.id.open.as_ref().is_some_and(|open| open.targets.contains(&target)) {
+                let has = |target: &Target| self.id.open.as_ref().is_some_and(|open| open.targets.contains(target));
+                if !check.registers && !has(&target) && !replaces.as_ref().is_some_and(has) {
                     return Err(TransactionError::NotRegistered);
                 }
                 after_markers(self.register(now, check.producer, &[target])?)

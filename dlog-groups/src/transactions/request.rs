@@ -42,6 +42,8 @@ pub enum Request {
     Check {
         check: Check,
         target: Target,
+        /// A partition of a deleted topic. If that is registered, `target` counts as registered too.
+        replaces: Option<Target>,
     },
     /// Commits or aborts.
     End {

@@ -32,7 +32,11 @@ fn register(epoch: i16, index: u32, protocol: Protocol) -> Ask {
 }
 
 fn check(epoch: i16, index: u32, registers: bool) -> Ask {
-    Ask::Check { check: Check { transactional_id: "t".into(), producer: at(epoch), registers }, target: target(index) }
+    Ask::Check {
+        check: Check { transactional_id: "t".into(), producer: at(epoch), registers },
+        target: target(index),
+        replaces: None,
+    }
 }
 
 fn end(epoch: i16, commits: bool, protocol: Protocol) -> Ask {

@@ -17,12 +17,31 @@ pub(super) type Checked = Result<u64, TransactionError>;
 /// If the id's coordinator isn't on this node.
 pub(super) async fn check_here(context: &NodeContext, check: Check, target: Target) -> Result<Checked, ErrorDetail> {
     let coordinator = coordinator_of(&check.transactional_id);
-    Ok(match ask_coordinator(context, coordinator, Request::Check { check, target }).await? {
+    let ask = |replaces| {
+        ask_coordinator(context, coordinator, Request::Check { check: check.clone(), target: target.clone(), replaces })
+    };
+    let mut answer = ask(None).await?;
+    if answer == Err(TransactionError::NotRegistered)
+        && let Some(deleted) = deleted_predecessor(context, &check.transactional_id, &target).await?
+    {
+        answer = ask(Some(deleted)).await?;
+    }
+    Ok(match answer {
         Ok(Answer::Open(number)) => Ok(number),
         // The same for a check from any node.
         Err(error) => Err(error_of(refusal_of(&error))),
         Ok(_) => Err(TransactionError::Ending),
     })
+}
+
+/// Finds a registered partition with the target's number whose topic is deleted. A client of the old
+/// protocol registers each name only once, even if the topic is created again.
+async fn deleted_predecessor(context: &NodeContext, id: &str, target: &Target) -> Result<Option<Target>, ErrorDetail> {
+    let Target::Partition((_, number)) = target else { return Ok(None) };
+    let described = ask_coordinator(context, coordinator_of(id), Request::Describe { id: id.to_owned() }).await?;
+    let (Ok(Answer::Described(described)), catalogue) = (described, context.catalogue()) else { return Ok(None) };
+    let mut partitions = described.partitions.into_iter();
+    Ok(partitions.find(|(topic, index)| index == number && catalogue.was_topic_deleted(*topic)).map(Target::Partition))
 }
 
 /// # Errors

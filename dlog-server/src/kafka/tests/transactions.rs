@@ -227,6 +227,26 @@ async fn a_late_commit_does_not_end_the_next_transaction() {
     node.stop().await;
 }
 
+#[tokio::test(flavor = "multi_thread")]
+async fn a_transaction_goes_on_in_a_topic_that_is_created_again() {
+    let node = ClosedNode::start().await;
+    let mut client = logged_in(&node, &[ADMIN]).await;
+    let mut producer = Producer::start(&mut client).await;
+    producer.write(&mut client, OLD, 1).await;
+    let deleted: DeleteTopicsResponse =
+        client.ask(ApiKey::DeleteTopics, 5, &super::delete_a(5).with_timeout_ms(60_000)).await;
+    let topic = create_topics_request::CreatableTopic::default().with_name(topic_a());
+    let topics = vec![topic.with_num_partitions(1).with_replication_factor(1)];
+    let create = CreateTopicsRequest::default().with_topics(topics).with_timeout_ms(60_000);
+    let created: CreateTopicsResponse = client.ask(ApiKey::CreateTopics, 5, &create).await;
+    assert_eq!((deleted.responses[0].error_code, created.topics[0].error_code), (0, 0));
+    let written: ProduceResponse = client.ask(ApiKey::Produce, OLD.0, &producer.produce()).await;
+    assert_eq!(written.responses[0].partition_responses[0].error_code, 0, "{written:?}");
+    producer.finish(&mut client, OLD, true).await;
+    assert_eq!(state(&mut client).await, "CompleteCommit");
+    node.stop().await;
+}
+
 #[tokio::test]
 async fn transactions_wait_for_the_end_of_an_upgrade() {
     async fn is_announced(client: &mut Client) -> bool {

@@ -48,7 +48,7 @@ impl World {
 
     fn send_check(&mut self, from: ReplicaId, purpose: Purpose, check: Check, target: Target) {
         let log = log_of(&check.transactional_id);
-        let request = Request::Transaction(transactions::Request::Check { check, target });
+        let request = Request::Transaction(transactions::Request::Check { check, target, replaces: None });
         self.call(from, log, purpose, |asker| Inbound::Group { log, asker, request: request.clone() });
     }
 
