@@ -27,10 +27,6 @@ use tokio_util::sync::CancellationToken;
 /// The time within which a client that needs a login must log in.
 const LOGIN_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// The version of ApiVersions that KafkaJS sends, which doesn't name itself. Other current clients
-/// send version 0, or 3 and later.
-const KAFKAJS_API_VERSIONS: i16 = 2;
-
 /// Whether a connection's first four bytes can be the length of a Kafka request. The first bytes of
 /// HTTP and TLS would be far too large a length.
 pub fn begins_request(first: [u8; 4]) -> bool {
@@ -48,8 +44,6 @@ pub(super) struct Session {
     /// first.
     pub(super) reads_memory: bool,
     pub(super) order: order::Order,
-    /// Whether the client gives up a transaction when a coordinator refuses a request once.
-    repeats_no_request: bool,
 }
 
 /// A connection that speaks Kafka's protocol.
@@ -145,7 +139,10 @@ impl Connection {
     ) -> Result<(), Fault> {
         let length = match length {
             Some(length) => u32::from_be_bytes(length),
-            None => self.next_length(broker, closing).await?,
+            None => {
+                let length = framing::read_length(&mut self.stream, closing);
+                self.age.wait_idle(|| broker().map(|broker| Arc::clone(broker.context())), length).await?
+            }
         };
         let running = broker();
         // Requests without a login are small and have a short deadline. They must not take the
@@ -155,11 +152,15 @@ impl Connection {
         let memory = counted.map_or_else(own, |broker| broker.context().memory().requests.reservation());
         let caller = if let Login::Done(caller) = &self.login { Some(caller) } else { None };
         let mut received = framing::read_request(&mut self.stream, length, caller, counted.is_some(), memory).await?;
+        // Clients that begin with another ApiVersions may use the same versions later.
+        if self.session.connected.is_none() {
+            self.age.note_request(&received.bytes);
+        }
         if let (Some(caller), Some(broker), true) =
             (caller, &running, framing::begins_with(&received.bytes, ApiKey::Produce))
         {
             let broker = Broker { caller: caller.clone(), ..broker.clone() };
-            let pipeline = Pipeline { broker: &broker, order: &self.session.order, closing };
+            let pipeline = Pipeline { broker: &broker, order: &self.session.order, age: &self.age, closing };
             received = pipeline.run(&mut self.stream, &mut self.is_closed, received).await?;
         }
         let Received { bytes, memory } = received;
@@ -175,21 +176,6 @@ impl Connection {
             return Err(Fault::Later("a newer connection has used its transactional id"));
         }
         if matches!(self.login, Login::Failed) { Err(Fault::NoLogin) } else { Ok(()) }
-    }
-
-    /// Waits for the next request.
-    async fn next_length(
-        &mut self,
-        broker: &impl Fn() -> Option<Broker>,
-        closing: &CancellationToken,
-    ) -> Result<u32, Fault> {
-        let length = framing::read_length(&mut self.stream, closing);
-        let Some(broker) = self.session.repeats_no_request.then(broker).flatten() else { return length.await };
-        tokio::select! {
-            biased;
-            length = length => length,
-            () = self.age.outlived(broker.context()) => Err(Fault::Later("a coordinator has moved to this node")),
-        }
     }
 
     /// Returns the answer to a request, and its reservation. `memory` is that of the request.
@@ -249,7 +235,6 @@ impl Connection {
     fn api_versions(&mut self, mut request: Request, broker: Option<&Broker>) -> Result<EncodedResponse, Fault> {
         let decoded: ApiVersionsRequest = request.decode()?;
         self.session.client = api_versions::client(&decoded, request.client_id());
-        self.session.repeats_no_request = request.version() == KAFKAJS_API_VERSIONS;
         if let Some(broker) = broker {
             let program = Program { name: self.session.client.clone(), address: self.info.address() };
             let stats = &broker.context().metrics().kafka;

@@ -4,6 +4,7 @@
 //! It ends at the first request that can't overlap, once all earlier ones are answered. The
 //! connection then handles that request alone.
 
+use super::age::Age;
 use super::framing::{self, Received};
 use super::order::Order;
 use super::produce::{self, Admitted};
@@ -13,6 +14,7 @@ use bytes::Bytes;
 use dlog_memory::Reservation;
 use dlog_protocol::wire::Wire;
 use kafka_protocol::messages::ApiKey;
+use std::sync::Arc;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::sync::mpsc;
 use tokio_util::sync::CancellationToken;
@@ -25,6 +27,7 @@ pub const REQUESTS_MAX: usize = 64;
 pub struct Pipeline<'a> {
     pub broker: &'a Broker,
     pub order: &'a Order,
+    pub age: &'a Age,
     pub closing: &'a CancellationToken,
 }
 
@@ -66,7 +69,8 @@ impl Pipeline<'_> {
             let admitted = produce::admit(self.broker, self.order, request.decode()?, request.version()).await;
             slot.send(InFlight { request, admitted, memory });
             slot = queue.reserve().await.map_err(ended)?;
-            let length = framing::read_length(&mut stream, self.closing).await?;
+            let length = framing::read_length(&mut stream, self.closing);
+            let length = self.age.wait_idle(|| Some(Arc::clone(context)), length).await?;
             let memory = context.memory().requests.reservation();
             next = framing::read_request(&mut stream, length, Some(&self.broker.caller), true, memory).await?;
         }
