@@ -164,7 +164,7 @@ simulator: setup
 mutants: setup ## check that the tests find deliberate bugs (GATE=--short is faster)
 	$(BUILD) --features dlog-sim/mutants --bin dlog-sim
 	$(TARGET)/debug/dlog-sim mutants $(GATE)
-	$(CARGO) test --locked -p dlog-storage -p dlog-features --features dlog-storage/mutants walk_tests::wrong -- --nocapture
+	$(CARGO) test --locked -p dlog-storage -p dlog-features --features dlog-storage/mutants --tests walk_tests::wrong -- --nocapture
 
 fuzz: setup ## fuzz every decoder (DLOG_FUZZ_SECONDS=600 DLOG_FUZZ_SEED=1)
 	$(BUILD) --bin dlog-fuzz
