@@ -209,9 +209,11 @@ impl LogObjects {
 
     /// An object is excluded as a whole, but this offset may be in one of its intact blocks.
     fn include_intact_parts(&self, tiered: Tiered, offset: Offset) {
-        let is_found = self.chain(tiered).find(offset).is_some();
+        if self.known().excluded.is_none() || self.chain(tiered).find(offset).is_some() {
+            return;
+        }
         let known = &mut *self.known();
-        if known.excluded.take_if(|(_, damage)| !is_found && !damage.offsets.contains(&offset)).is_some() {
+        if known.excluded.take_if(|(_, damage)| !damage.offsets.contains(&offset)).is_some() {
             known.listing.include_all();
         }
     }

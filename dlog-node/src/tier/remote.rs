@@ -209,8 +209,8 @@ impl Remote {
         self.comparison.lock().expect("no holder panics")
     }
 
-    /// The store for threads outside of a runtime. Its requests go only to the right store. They back off only
-    /// while the whole store fails: the failure of one key must not hold up the others.
+    /// The store for threads outside of a runtime. Its requests go only to the right store.
+    /// They back off only while the whole store fails, so one failed key doesn't delay the others.
     pub fn blocking(&self) -> impl Store + '_ {
         Blocking(self)
     }

@@ -1,4 +1,5 @@
-//! [`SimStore`]: an object store that refuses requests, loses answers, changes bytes, and cuts objects short.
+//! [`SimStore`]: an object store that refuses requests, loses answers, changes bytes, and
+//! truncates objects.
 
 use crate::options::StoreFaults;
 use bytes::Bytes;
