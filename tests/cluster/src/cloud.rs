@@ -54,6 +54,8 @@ impl Cloud {
         command.args(["server", "-dir=.", "-filer", "-filer.localSocket=filer.sock", "-s3", "-s3.localSocket=s3.sock"]);
         command.args(["-ip=127.0.0.1", "-ip.bind=127.0.0.1", "-master.telemetry=false", "-s3.port.iceberg=0"]);
         command.args(["-volume.max=100", "-master.volumeSizeLimitMB=1024"]);
+        // With an idle timeout, a connection often hangs for that long after an answer.
+        command.args(["-s3.idleTimeout=0", "-idleTimeout=0"]);
         let mut sockets = Vec::new();
         let [master, _, _, s3] = ["master", "volume", "filer", "s3"].map(|part| {
             let (port, grpc) = (ports::free(), ports::free());
