@@ -15,8 +15,7 @@ concurrency:
 
 jobs:
   ci:
-    # The tests run the binary in Debian 12, which a newer Ubuntu's glibc would rule out.
-    runs-on: ubuntu-22.04
+    runs-on: ubuntu-24.04
     timeout-minutes: 240
     steps:
       - uses: actions/checkout@v5
@@ -25,18 +24,10 @@ jobs:
           fetch-depth: 0
           persist-credentials: false
 
-      - uses: ./.github/actions/rust
-
-      - uses: actions/setup-java@v5
-        with:
-          distribution: temurin
-          java-version: 17
-
-      # As root, because it installs packages and creates network namespaces.
       - name: Run the tests and lints
-        run: >-
-          sudo env "PATH=$PATH" "RUSTUP_HOME=$HOME/.rustup" "CARGO_HOME=$HOME/.cargo"
-          "JAVA_HOME=$JAVA_HOME" "XDG_CACHE_HOME=$RUNNER_TEMP/cache" bash .ci/run
+        uses: ./.github/actions/debian
+        with:
+          run: bash .ci/run
 
       - name: Collect the logs of the steps
         if: failure()

@@ -11,20 +11,20 @@ permissions:
 
 jobs:
   check:
-    runs-on: ubuntu-22.04
+    runs-on: ubuntu-24.04
     timeout-minutes: 120
     steps:
       - uses: actions/checkout@v5
         with:
           persist-credentials: false
-      - uses: ./.github/actions/rust
       - name: Run the checks that CI leaves out
-        run: sudo env "PATH=$PATH" "RUSTUP_HOME=$HOME/.rustup" "CARGO_HOME=$HOME/.cargo" make release-check
+        uses: ./.github/actions/debian
+        with:
+          run: make release-check
 
   publish:
     needs: check
-    # The binary must run on Debian 12, which a newer Ubuntu's glibc would rule out.
-    runs-on: ubuntu-22.04
+    runs-on: ubuntu-24.04
     timeout-minutes: 120
     permissions:
       contents: write
@@ -36,12 +36,15 @@ jobs:
       - uses: actions/checkout@v5
         with:
           persist-credentials: false
-      - uses: ./.github/actions/rust
 
       - name: Build the packages
+        uses: ./.github/actions/debian
+        with:
+          run: make package
+
+      - name: Check the packages
         run: |
           : "${IMAGE:?set the repository variable IMAGE}"
-          make package
           test "$(target/dist/dlog --version)" = "dlog ${GITHUB_REF_NAME#v}"
           DLOG_BIN=target/dist/dlog scripts/demo.sh
           cd target/package && sha256sum dlog* >SHA256SUMS

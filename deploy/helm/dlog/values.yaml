@@ -88,8 +88,9 @@ priorityClassName: ""
 podAnnotations: {}
 podLabels: {}
 
-# RollingUpdate, or OnDelete to restart each pod yourself once the cluster is healthy.
-updateStrategy: RollingUpdate
+# With OnDelete you restart each pod yourself, once the cluster is healthy. RollingUpdate doesn't
+# look at the cluster's health, and can take the majority away.
+updateStrategy: OnDelete
 # The time that a restarted node has to catch up before a rolling update stops the next one.
 minReadySeconds: 30
 # A node needs a few seconds to transfer its leaderships and complete the requests in flight.

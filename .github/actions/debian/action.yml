@@ -1,0 +1,24 @@
+name: Debian
+description: >-
+  Runs a command as root in Debian 12, with the oldest supported Rust. The binary must run there,
+  which the runner's newer glibc would rule out. Debian 12's default JDK is 17.
+inputs:
+  run:
+    description: The command.
+    required: true
+runs:
+  using: composite
+  steps:
+    # The tests install SeaweedFS with it.
+    - uses: mamba-org/setup-micromamba@v2
+    # Privileged, because the tests create network namespaces and start a Docker engine.
+    - shell: bash
+      env:
+        COMMAND: ${{ inputs.run }}
+      run: |
+        version=$(sed -n 's/^rust-version = "\(.*\)"/\1/p' Cargo.toml)
+        trap 'sudo chown -R "$USER" .' EXIT
+        docker run --rm --init --privileged --volume "$PWD:/src" --workdir /src \
+          --volume "$(type -P micromamba):/usr/local/bin/micromamba:ro" \
+          --volume "$RUNNER_TEMP/cache:/cache" --env XDG_CACHE_HOME=/cache "rust:$version-bookworm" \
+          sh -ec "rustup component add clippy rustfmt; git config --global safe.directory /src; $COMMAND"
