@@ -186,7 +186,7 @@ bench-compaction: optimised ## measure a pass of compaction over 2 GB, beside Ka
 bench-transactions: optimised ## measure transactions of Java and librdkafka, beside three Kafka brokers
 	$(WITH_OPTIMISED) scripts/interop.sh --measure transactions $(BENCH)
 
-bench-features: optimised ## measure filters, ids, encryption and backup (needs jq and DLOG_FLIGHTS)
+bench-features: optimised ## measure filters, ids, encryption, erasure and backup (needs jq and DLOG_FLIGHTS)
 	DLOG_TEST_FULL=1 $(WITH_OPTIMISED) \
 		$(CARGO) test --workspace --locked --test cluster ::long:: -- --nocapture --test-threads 1
 

@@ -49,6 +49,9 @@ pub struct CommitterOptions {
     pub removal_every: Duration,
     /// How long after a start the node begins to make ballast. Other work comes first.
     pub ballast_after: Duration,
+    /// How long after a compaction the journal's files are replaced, since they may hold removed
+    /// values. This also bounds how often new files are filled with zeros.
+    pub erase_after: Duration,
 }
 
 impl Default for CommitterOptions {
@@ -58,6 +61,7 @@ impl Default for CommitterOptions {
             slice_bytes: 256 << 10,
             removal_every: Duration::from_secs(5),
             ballast_after: Duration::from_secs(5),
+            erase_after: Duration::from_secs(300),
         }
     }
 }
@@ -196,6 +200,8 @@ pub struct Committer<D: Disk> {
     /// The flusher can't write segments for lack of room.
     flusher_stuck: bool,
     checkpoints: Checkpoints,
+    /// When the journal's files are to be replaced.
+    erase_at: Option<MonotonicTime>,
     /// The next turn comes after a pause, unless there is a message.
     pauses: bool,
     /// A group waits for the flusher.
@@ -229,6 +235,7 @@ impl<D: Disk> Committer<D> {
             dirty: false,
             flusher_stuck: false,
             checkpoints: Checkpoints::default(),
+            erase_at: None,
             pauses: false,
             waits: false,
             closed: false,
@@ -253,6 +260,7 @@ impl<D: Disk> Committer<D> {
             self.idle(now, port)?;
         }
         let group = self.commit_group(port)?;
+        self.erase(now, port)?;
         self.waits = group == Group::Waits;
         if group == Group::NoRoom {
             self.ask_for_checkpoint(now, true, port);
@@ -326,8 +334,11 @@ impl<D: Disk> Committer<D> {
                     SegmentCommand::SegmentBytes(replica, bytes) => self.journal.set_segment_bytes(*replica, *bytes),
                     SegmentCommand::EndSegment(replica) => self.journal.release_segment(*replica),
                     SegmentCommand::CatalogueSynced(index) => self.journal.forget_tombstones(*index),
+                    // Replicas report this after a start too, so a restart doesn't cancel the erasure.
+                    SegmentCommand::Compacted(..) => {
+                        _ = self.erase_at.get_or_insert(now.plus(self.options.erase_after))
+                    }
                     SegmentCommand::Arrivals(_)
-                    | SegmentCommand::Compacted(..)
                     | SegmentCommand::Tiered(..)
                     | SegmentCommand::StatesSynced(_)
                     | SegmentCommand::Repair { .. } => {}
@@ -510,6 +521,20 @@ impl<D: Disk> Committer<D> {
             // Some commit indexes are only in memory. After a checkpoint, every node has the commit
             // index of an idle log on disk, and the next start has nothing to replay.
             self.ask_for_checkpoint(now, true, port);
+        }
+        Ok(())
+    }
+
+    /// Replaces the journal's files if that is due. On a full disk, the old ones are needed.
+    fn erase(&mut self, now: MonotonicTime, port: &mut impl CommitterPort) -> Result<(), StorageError> {
+        if self.room.is_full() {
+            return Ok(());
+        }
+        if self.erase_at.is_some_and(|at| at <= now) {
+            StorageError::or_if_full(self.journal.begin_erasing().map(|()| self.erase_at = None), ())?;
+        }
+        if let Some(group) = self.journal.go_on_erasing()? {
+            self.follow(group, port);
         }
         Ok(())
     }

@@ -1,6 +1,8 @@
 //! The journal files of a shard: the current one, older ones that a checkpoint still needs, the
 //! next one, which is prepared in advance, and spare ones for reuse.
 
+mod erasing;
+
 use super::file::{FIRST_GROUP_AT, Filling, JournalFile, encode_header, file_name};
 use super::format::{GROUP_ALIGN, GroupKind};
 use super::group::{GroupBuilder, GroupContext, GroupPlace};
@@ -86,6 +88,8 @@ pub struct Journal<D: Disk> {
     old: Vec<IdleFile>,
     spare: Vec<IdleFile>,
     next: Next<D::File>,
+    /// Files up to this generation are removed instead of reused (`set/erasing.rs`).
+    erase_through: u64,
     builder: GroupBuilder,
 }
 
@@ -145,6 +149,7 @@ impl<D: Disk> Journal<D> {
             old: start.old,
             spare,
             next: Next::None,
+            erase_through: 0,
             builder: GroupBuilder::default(),
             disk,
         };
@@ -322,11 +327,11 @@ impl<D: Disk> Journal<D> {
     pub fn recycle_before(&mut self, generation: u64) -> Result<(), StorageError> {
         let mut removed = false;
         while let Some(file) = self.old.first().copied().filter(|file| file.generation < generation) {
-            if file.bytes == self.options.file_bytes && self.files() <= self.options.files_max {
+            let is_reusable = file.bytes == self.options.file_bytes && file.generation > self.erase_through;
+            if is_reusable && self.files() <= self.options.files_max {
                 self.spare.push(file);
             } else {
-                let path = format!("{}/{}", self.dir, file_name(file.generation));
-                self.disk.remove_gently(&path).map_err(|error| StorageError::io("remove", &path, error))?;
+                self.remove(file)?;
                 removed = true;
             }
             self.old.remove(0);
@@ -335,6 +340,11 @@ impl<D: Disk> Journal<D> {
             self.disk.sync_dir(&self.dir).map_err(|error| StorageError::sync(&self.dir, error))?;
         }
         Ok(())
+    }
+
+    fn remove(&self, file: IdleFile) -> Result<(), StorageError> {
+        let path = format!("{}/{}", self.dir, file_name(file.generation));
+        self.disk.remove_gently(&path).map_err(|error| StorageError::io("remove", &path, error))
     }
 
     fn context(&self) -> GroupContext {
@@ -363,7 +373,12 @@ impl<D: Disk> Journal<D> {
             let detail = format!("a group of {bytes} bytes fits no journal file: make it smaller");
             return Err(StorageError::Invalid { detail });
         }
-        let Next::Ready(next) = std::mem::replace(&mut self.next, Next::None) else { unreachable!("just seen") };
+        self.use_next()
+    }
+
+    /// Continues in the next file, which must be ready.
+    fn use_next(&mut self) -> Result<(), StorageError> {
+        let Next::Ready(next) = std::mem::replace(&mut self.next, Next::None) else { unreachable!("it is ready") };
         let done = std::mem::replace(&mut self.current, next);
         self.old.push(IdleFile { generation: done.generation, bytes: done.bytes });
         self.position = FIRST_GROUP_AT;

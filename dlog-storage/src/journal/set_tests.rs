@@ -120,3 +120,28 @@ fn a_full_disk_while_a_file_is_made_loses_nothing() {
     journal.append(&vote(1), &[LogIndex(0)]).expect("goes on");
     assert_eq!(journal.position().generation, 2);
 }
+
+#[test]
+fn erasing_leaves_no_file_with_an_old_group() {
+    let disk = SimDisk::with_seed(1);
+    let mut journal = journal_with(&disk, JournalOptions { file_bytes: 32 << 10, files_max: 5, ..OPTIONS });
+    while journal.position().generation < 4 {
+        journal.append(&vote(1), &[LogIndex(0)]).expect("appended");
+    }
+    // One file of each kind: spare, old, current, and a reused one that is ready.
+    journal.recycle_before(3).expect("recycled");
+    assert!(journal.prepare(0).expect("prepared") && !journal.leave_marked_file().expect("nothing to do"));
+
+    journal.begin_erasing().expect("begun");
+    while journal.leave_marked_file().expect("left") {
+        assert!(journal.has_marked_old_file());
+        journal.recycle_before(journal.position().generation).expect("removed");
+        while !journal.prepare(u64::MAX).expect("prepared") {}
+    }
+    let names = disk.list("j").expect("there");
+    assert_eq!(names, [file_name(6), file_name(7)]);
+    for name in names {
+        let bytes = crate::journal::file::read_whole(&disk, &format!("j/{name}")).expect("read");
+        assert!(bytes[FIRST_GROUP_AT as usize..].iter().all(|byte| *byte == 0), "{name}");
+    }
+}

@@ -232,7 +232,27 @@ impl<D: Disk> JournalSide<D> {
         let longest = (files_max.saturating_sub(CHECKPOINT_SPARE_FILES) / 2).max(1);
         let files = (1 + self.appended.len() / CHECKPOINT_LOGS_PER_FILE).min(longest);
         let begun = self.journal.position().generation.saturating_sub(self.need.newest);
-        begun >= files as u64 || (crowded && self.need.from < self.need.newest)
+        begun >= files as u64 || (crowded && self.need.from < self.need.newest) || self.journal.has_marked_old_file()
+    }
+
+    /// Begins to replace all journal files, and so to erase what they hold. It takes calls of
+    /// [`JournalSide::prepare`] and [`JournalSide::go_on_erasing`], and the checkpoints that are due.
+    ///
+    /// # Errors
+    /// The same as for [`JournalSide::prepare`].
+    pub fn begin_erasing(&mut self) -> Result<(), StorageError> {
+        self.usable()?;
+        self.journal.begin_erasing().map_err(|error| self.poison.judge(error))
+    }
+
+    /// Leaves a file that is to be erased. The empty group tells the segments' side the new position.
+    ///
+    /// # Errors
+    /// The disk's errors; the store is unusable then.
+    pub fn go_on_erasing(&mut self) -> Result<Option<DurableGroup>, StorageError> {
+        self.usable()?;
+        let has_left = self.journal.leave_marked_file().map_err(|error| self.poison.set(error))?;
+        Ok(has_left.then(|| DurableGroup { writes: Vec::new(), position: self.journal.position(), direct: Vec::new() }))
     }
 
     /// Writes a seal, which proves that the last sync returned. Call it when the shard is idle

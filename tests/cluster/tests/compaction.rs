@@ -1,6 +1,8 @@
 //! Compaction as an operator sees it: partitions shrink on request and by themselves, and keep the
 //! newest record of each key.
 
+mod long;
+
 use dlog_cluster_tests::http::Http;
 use dlog_cluster_tests::{Cluster, Random, Scrape, Turn, Verb, wait};
 use serde_json::{Value, json};

@@ -16,6 +16,7 @@ const COMMITTER: CommitterOptions = CommitterOptions {
     slice_bytes: 64 << 10,
     removal_every: Duration::ZERO,
     ballast_after: Duration::ZERO,
+    erase_after: Duration::from_secs(1),
 };
 /// Bytes that segments may be behind the journal: some groups.
 const BEHIND_BYTES_MAX: usize = 128 << 10;
