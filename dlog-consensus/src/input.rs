@@ -103,7 +103,7 @@ pub enum Input {
         /// Names the reply.
         request: RequestId,
         /// The new log start.
-        to: Offset,
+        to: crate::LogStart,
     },
     /// Whether a leader counts the bytes that the log holds, for its status. A proposal with a
     /// bound turns this on as well.

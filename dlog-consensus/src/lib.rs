@@ -122,6 +122,7 @@ pub use membership::{Membership, MembershipError, Standing, decode_membership, e
 pub use message::{MessageKind, NUMBER_MAX, PeerMessage, WireEntry, WireSnapshot};
 pub use options::ReplicaOptions;
 pub use output::{Appended, FetchId, Output, ReplicaProgress, Reply, Role, WriteId};
+pub use payload::LogStart;
 pub use repair::FaultStatus;
 pub use replica::Replica;
 pub use replica::held::retry as retry_transactional;

@@ -15,6 +15,22 @@ pub(crate) const EXPIRED_PRODUCERS_MAX: usize = 1024;
 struct LogStartProto {
     #[prost(uint64, tag = "1")]
     offset: u64,
+    #[prost(uint64, tag = "2")]
+    hidden: u64,
+}
+
+/// A new log start.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct LogStart {
+    pub offset: Offset,
+    /// How many offsets right below it are known to have only markers and aborted records.
+    pub hidden: u64,
+}
+
+impl From<Offset> for LogStart {
+    fn from(offset: Offset) -> LogStart {
+        LogStart { offset, hidden: 0 }
+    }
 }
 
 #[derive(Clone, PartialEq, prost::Message)]
@@ -40,17 +56,17 @@ pub(crate) struct Expired {
 }
 
 /// Encodes an entry that moves the log start to `offset`.
-pub(crate) fn encode_log_start(offset: Offset) -> Bytes {
-    Bytes::from(LogStartProto { offset: offset.0 }.encode_to_vec())
+pub(crate) fn encode_log_start(LogStart { offset, hidden }: LogStart) -> Bytes {
+    Bytes::from(LogStartProto { offset: offset.0, hidden }.encode_to_vec())
 }
 
-/// Decodes the offset of a log start entry.
-pub(crate) fn decode_log_start(bytes: &[u8]) -> Result<Offset, EntryError> {
+/// Decodes a log start entry.
+pub(crate) fn decode_log_start(bytes: &[u8]) -> Result<LogStart, EntryError> {
     let proto = LogStartProto::decode(bytes).map_err(|error| EntryError::Encoding(error.to_string()))?;
-    if proto.offset == 0 || proto.offset > Offset::MAX.0 {
+    if proto.offset == 0 || proto.offset > Offset::MAX.0 || proto.hidden > proto.offset {
         return Err(EntryError::Invalid("the log start is out of range"));
     }
-    Ok(Offset(proto.offset))
+    Ok(LogStart { offset: Offset(proto.offset), hidden: proto.hidden })
 }
 
 /// Encodes an entry that forgets producers. They must be in rising order of their ids.
@@ -84,7 +100,8 @@ mod tests {
 
     #[test]
     fn golden_bytes() {
-        assert_eq!(hex(&encode_log_start(Offset(300))), "08ac02");
+        assert_eq!(hex(&encode_log_start(Offset(300).into())), "08ac02");
+        assert_eq!(hex(&encode_log_start(LogStart { offset: Offset(300), hidden: 1 })), "08ac021001");
         let expired = |id, last_index| Expired { id: ProducerId(id), last_index: LogIndex(last_index) };
         assert_eq!(hex(&encode_expiry(&[expired(0, 5), expired(7, 300)])), "0a0210050a05080710ac02");
     }
@@ -92,7 +109,8 @@ mod tests {
     #[test]
     fn what_no_leader_writes_is_refused() {
         assert!(decode_log_start(&[]).is_err(), "offset 0 is no move");
-        assert!(decode_log_start(&encode_log_start(Offset(u64::MAX))).is_err());
+        assert!(decode_log_start(&encode_log_start(Offset(u64::MAX).into())).is_err());
+        assert!(decode_log_start(&encode_log_start(LogStart { offset: Offset(1), hidden: 2 })).is_err());
         assert!(decode_expiry(&[]).is_err());
         let same = Expired { id: ProducerId(1), last_index: LogIndex(1) };
         assert!(decode_expiry(&encode_expiry(&[same, same])).is_err());
@@ -108,7 +126,8 @@ mod tests {
     proptest! {
         #[test]
         fn log_starts_round_trip(offset in 1..Offset::MAX.0) {
-            prop_assert_eq!(decode_log_start(&encode_log_start(Offset(offset))), Ok(Offset(offset)));
+            let start = LogStart { offset: Offset(offset), hidden: offset / 2 };
+            prop_assert_eq!(decode_log_start(&encode_log_start(start)), Ok(start));
         }
 
         #[test]
@@ -120,7 +139,7 @@ mod tests {
 
         #[test]
         fn any_bytes_are_read_or_refused(bytes in proptest::collection::vec(any::<u8>(), 0..64)) {
-            if let Ok(offset) = decode_log_start(&bytes) {
+            if let Ok(LogStart { offset, .. }) = decode_log_start(&bytes) {
                 prop_assert!(offset > Offset(0) && offset <= Offset::MAX);
             }
             if let Ok(expired) = decode_expiry(&bytes) {

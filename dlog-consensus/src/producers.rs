@@ -19,7 +19,7 @@
 mod encoding;
 
 use crate::bound::Bound;
-use crate::payload::Expired;
+use crate::payload::{Expired, LogStart};
 use crate::status::ProducerStatus;
 use crate::transactions::Transactions;
 use dlog_core::batch::{BatchHeader, ProducerSequence};
@@ -189,9 +189,9 @@ impl ProducerTable {
     }
 
     /// Applies a committed move of the log start.
-    pub(crate) fn move_log_start(&mut self, to: Offset) {
-        self.log_start = self.log_start.max(to);
-        self.transactions.forget_below(to);
+    pub(crate) fn move_log_start(&mut self, to: LogStart) {
+        self.log_start = self.log_start.max(to.offset);
+        self.transactions.move_log_start(to);
     }
 
     /// Applies a committed entry of compaction.
@@ -312,7 +312,7 @@ impl Producers {
     }
 
     /// Applies a committed move of the log start.
-    pub(crate) fn move_log_start(&mut self, to: Offset) {
+    pub(crate) fn move_log_start(&mut self, to: LogStart) {
         self.table.move_log_start(to);
     }
 

@@ -1,6 +1,7 @@
 //! The transactions of a partition as of one entry: the open ones, and the aborted ones. They are
 //! part of the producer table, and follow from the committed entries alone.
 
+use crate::payload::LogStart;
 use dlog_core::frame::EntryError;
 use dlog_core::transaction::{Abort, AbortIndex, AbortIndexProto, Entry, Marker, ProducerEpoch};
 use dlog_core::{BatchHeader, Frame, FrameKind, LogIndex, Offset, ProducerId};
@@ -93,6 +94,14 @@ impl Transactions {
         self.firsts.remove(&(first, producer));
         if !Marker::batch_commits(batch) {
             Arc::make_mut(&mut self.aborts).push(Abort { producer, first, marker: header.base_offset });
+        }
+    }
+
+    /// Applies a committed move of the log start.
+    pub(crate) fn move_log_start(&mut self, LogStart { offset, hidden }: LogStart) {
+        self.forget_below(offset);
+        if self.had_any && hidden > 0 {
+            Arc::make_mut(&mut self.aborts).note_deleted_hidden(Offset(offset.0 - hidden)..offset);
         }
     }
 

@@ -100,7 +100,7 @@ impl Shard {
                 let high_watermark = self.at.next_offset;
                 let _ = reply.send(Ok(Reply::ReadIndex { high_watermark, index: self.at.index }));
             }
-            ShardMessage::MoveLogStart { to, reply, .. } => {
+            ShardMessage::MoveLogStart { to: dlog_consensus::LogStart { offset: to, .. }, reply, .. } => {
                 self.log.set_log_start(to);
                 self.change(|p| p.log_start = p.log_start.max(to));
                 let log_start = self.progress.as_ref().expect("not removed").borrow().log_start;

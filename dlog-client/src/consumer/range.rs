@@ -79,14 +79,15 @@ fn range(
     warnings: &mut Vec<String>,
 ) -> Result<Range, Error> {
     let (log_start, high_watermark) = (Offset(marks.log_start), Offset(marks.high_watermark));
+    let lost_below = Offset(marks.log_start.saturating_sub(marks.hidden_below_start));
     // A reader of uncommitted records may have left a group behind an open transaction.
-    let existing = log_start..=high_watermark.max(Offset(marks.uncommitted_end));
+    let existing = lost_below..=high_watermark.max(Offset(marks.uncommitted_end));
     let next = match start {
         Start::Earliest => log_start,
         Start::Latest => high_watermark,
         Start::Last(_) => marks.last_records_offset.map_or(log_start, Offset),
         Start::Time(_) => marks.at_offset.map_or(high_watermark, Offset),
-        Start::Offset(offset) if existing.contains(&offset) => offset,
+        Start::Offset(offset) if existing.contains(&offset) => offset.max(log_start),
         Start::Offset(offset) => {
             let partition = PartitionIndex(marks.partition);
             let next = match options.on_gap {

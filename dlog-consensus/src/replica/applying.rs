@@ -67,7 +67,7 @@ impl Replica {
             }
             FrameKind::LogStart => {
                 let to = payload::decode_log_start(&frame.payload).map_err(|error| error.to_string())?;
-                self.log_start = self.log_start.max(to);
+                self.log_start = self.log_start.max(to.offset);
                 if is_news {
                     self.producers.move_log_start(to);
                 }

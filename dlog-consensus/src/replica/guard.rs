@@ -141,7 +141,7 @@ pub(crate) fn check_entry(log: LogId, entry: &WireEntry, next_offset: Offset) ->
             Ok(next_offset)
         }
         FrameKind::LogStart if !log.has_state() => {
-            let to = payload::decode_log_start(&entry.payload).map_err(|error| wrong(error.to_string()))?;
+            let to = payload::decode_log_start(&entry.payload).map_err(|error| wrong(error.to_string()))?.offset;
             if to > next_offset {
                 return Err(wrong(format!("the log would start at {to}, after its end {next_offset}")));
             }

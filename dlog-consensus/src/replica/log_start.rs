@@ -7,7 +7,7 @@
 
 use super::Replica;
 use crate::output::{Output, Reply};
-use crate::payload::encode_log_start;
+use crate::payload::{LogStart, encode_log_start};
 use crate::proposal::Pending;
 use dlog_core::Acks;
 use dlog_core::error::{ErrorCode, ErrorDetail, Stage};
@@ -22,7 +22,14 @@ pub(crate) struct LogStartMove {
 }
 
 impl Replica {
-    pub(super) fn move_log_start(&mut self, now: MonotonicTime, request: RequestId, to: Offset, out: &mut Vec<Output>) {
+    pub(super) fn move_log_start(
+        &mut self,
+        now: MonotonicTime,
+        request: RequestId,
+        start: LogStart,
+        out: &mut Vec<Output>,
+    ) {
+        let to = start.offset;
         if let Err(error) = self.check_move(to) {
             out.push(Output::Reply { request, result: Err(error) });
             return;
@@ -47,7 +54,7 @@ impl Replica {
         }
         let index = self.driver.storage().view.last().index.next();
         let pending = pending(index, to);
-        match self.propose_entry(now, FrameKind::LogStart, encode_log_start(to), Some(pending), out) {
+        match self.propose_entry(now, FrameKind::LogStart, encode_log_start(start), Some(pending), out) {
             Ok(()) => {
                 // The crate may have dropped the entry, or leadership may have ended in this step.
                 let appended = self.driver.is_leader() && self.driver.storage().view.last().index >= index;

@@ -51,6 +51,8 @@ pub struct AbortIndex {
     lists: Arc<Vec<AbortList>>,
     recent: Vec<Abort>,
     complete_from: Offset,
+    /// The last deleted offsets, as far back as none of them had a record that counts.
+    deleted_hidden: Range<Offset>,
 }
 
 impl AbortIndex {
@@ -93,6 +95,22 @@ impl AbortIndex {
         }
     }
 
+    /// Notes that deleted offsets had only markers and aborted records.
+    pub fn note_deleted_hidden(&mut self, offsets: Range<Offset>) {
+        let known = &mut self.deleted_hidden;
+        if offsets.end > known.end {
+            let start = if offsets.start <= known.end { offsets.start.min(known.start) } else { offsets.start };
+            *known = start..offsets.end;
+        }
+    }
+
+    /// How many offsets right below the log start had no record that counts. A reader whose next
+    /// offset is among them has lost nothing.
+    pub fn hidden_below(&self, log_start: Offset) -> u64 {
+        let known = &self.deleted_hidden;
+        if log_start <= known.end { log_start.0.saturating_sub(known.start.0) } else { 0 }
+    }
+
     pub fn to_proto(&self) -> AbortIndexProto {
         let list = |list: &AbortList| ListProto {
             index: list.index.0,
@@ -103,6 +121,8 @@ impl AbortIndex {
             lists: self.lists.iter().map(list).collect(),
             recent: self.recent.iter().map(AbortProto::of).collect(),
             complete_from: self.complete_from.0,
+            hidden_start: self.deleted_hidden.start.0,
+            hidden_end: self.deleted_hidden.end.0,
         }
     }
 
@@ -120,7 +140,8 @@ impl AbortIndex {
         if !markers.is_sorted_by(|a, b| a < b) || lists.iter().any(|list| list.index >= LogIndex::MAX) {
             return Err(EntryError::Invalid("the lists of aborts are not in order"));
         }
-        Ok(AbortIndex { lists: Arc::new(lists), recent, complete_from: Offset(proto.complete_from) })
+        let deleted_hidden = Offset(proto.hidden_start)..Offset(proto.hidden_end);
+        Ok(AbortIndex { lists: Arc::new(lists), recent, complete_from: Offset(proto.complete_from), deleted_hidden })
     }
 }
 
@@ -133,6 +154,10 @@ pub struct AbortIndexProto {
     recent: Vec<AbortProto>,
     #[prost(uint64, tag = "3")]
     complete_from: u64,
+    #[prost(uint64, tag = "4")]
+    hidden_start: u64,
+    #[prost(uint64, tag = "5")]
+    hidden_end: u64,
 }
 
 #[derive(Clone, PartialEq, prost::Message)]

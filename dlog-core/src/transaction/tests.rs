@@ -85,3 +85,15 @@ proptest! {
         prop_assert_eq!(found, all.iter().filter(|abort| abort.overlaps(&range)).collect::<Vec<_>>());
     }
 }
+
+#[test]
+fn deleted_hidden_offsets_add_up_until_a_record_is_deleted() {
+    let mut index = AbortIndex::default();
+    index.note_deleted_hidden(Offset(3)..Offset(4));
+    index.note_deleted_hidden(Offset(4)..Offset(9));
+    assert_eq!([2, 4, 9, 10].map(|start| index.hidden_below(Offset(start))), [0, 1, 6, 0]);
+    index.note_deleted_hidden(Offset(10)..Offset(12));
+    index.note_deleted_hidden(Offset(3)..Offset(4));
+    assert_eq!(index.hidden_below(Offset(12)), 2);
+    assert_eq!(AbortIndex::from_proto(&index.to_proto()), Ok(index));
+}

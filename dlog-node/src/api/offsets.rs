@@ -120,6 +120,7 @@ impl Asked {
         let compacted = self.handle.compacted();
         Ok(PartitionOffsets {
             log_start: log_start.0,
+            hidden_below_start: self.handle.hidden_below(log_start),
             high_watermark: end.0,
             uncommitted_end: high_watermark.0,
             has_transactions: self.handle.progress().has_transactions,

@@ -39,6 +39,19 @@ pub enum Read {
     BeforeStart(Offset),
 }
 
+impl Read {
+    /// Lets a read from `from` pass deleted offsets that were all hidden.
+    #[must_use]
+    pub fn or_hidden(self, handle: &ReplicaHandle, from: Offset) -> Read {
+        match self {
+            Read::BeforeStart(next) if from < next && !handle.has_lost(from, next) => {
+                Read::Batches(BatchRead { batches: Vec::new(), next, from_cache: false, aborts: Vec::new() })
+            }
+            read => read,
+        }
+    }
+}
+
 impl<'a> Reading<'a> {
     pub fn new(memory: &'a Memory, is_cached: bool) -> Reading<'a> {
         let reservation = memory.answers.reservation();

@@ -25,7 +25,7 @@ impl TopicLag {
         };
         let offset = offset.map_or(found.log_start, |offset| offset.0);
         self.records += found.high_watermark.saturating_sub(offset.max(found.log_start)).saturating_sub(found.removed);
-        self.lost += found.log_start.saturating_sub(offset);
+        self.lost += found.log_start.saturating_sub(offset).saturating_sub(found.hidden_below_start);
         self.since_ms = match (self.since_ms, found.since_ms) {
             (Some(known), Some(new)) => Some(known.min(new)),
             (known, new) => known.or(new),
@@ -112,7 +112,7 @@ mod tests {
             log_start,
             high_watermark,
             since_ms: Some(since_ms),
-            removed: 0,
+            ..UnreadRecords::default()
         };
         let mut lag = TopicLag::default();
         lag.add(Some(Offset(5)), Some(&found(0, 9, 70)));
@@ -123,6 +123,8 @@ mod tests {
         assert_eq!((lag.records, lag.lost, lag.is_partial), (6, 3, true), "a place beyond the end is no lag");
         lag.add(Some(Offset(5)), Some(&UnreadRecords { removed: 90, ..found(0, 100, 80) }));
         assert_eq!((lag.records, lag.lost), (6 + 5, 3), "what compaction removed is neither lag nor lost");
+        lag.add(Some(Offset(5)), Some(&UnreadRecords { hidden_below_start: 4, ..found(8, 8, 80) }));
+        assert_eq!(lag.lost, 3, "nor are deleted markers");
     }
 
     #[test]

@@ -166,6 +166,7 @@ impl Keepers {
                 propose(handle, entry).await?;
             }
             if let Some(to) = round.log_start {
+                let to = handle.measure_log_start(to, ENTRY_TIMEOUT / 2).await;
                 ask(handle, |reply| ShardMessage::MoveLogStart { replica, to, reply }).await?;
             }
             Some(())

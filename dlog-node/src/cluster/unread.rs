@@ -48,6 +48,7 @@ fn behind(handle: &ReplicaHandle, place: LogPlace, passed: Offset) -> UnreadReco
     UnreadRecords {
         place: Some(place),
         log_start: log_start.0,
+        hidden_below_start: handle.hidden_below(log_start),
         high_watermark: high_watermark.0,
         since_ms: since.map(|at| at.0),
         removed: records.map_or(0, |records| offsets.saturating_sub(records)),

@@ -8,11 +8,11 @@
 use super::repair::RepairMessage;
 use crate::shard::heartbeats::Heartbeat;
 use bytes::Bytes;
-use dlog_consensus::{FetchId, PeerMessage, ProducerStatus, Proposal, Reply, Span, StateImage, WriteId};
+use dlog_consensus::{FetchId, LogStart, PeerMessage, ProducerStatus, Proposal, Reply, Span, StateImage, WriteId};
 use dlog_core::error::{ErrorCode, ErrorDetail, Outcome, Stage};
 use dlog_core::transaction::{CheckId, Marker};
 use dlog_core::write::LogPoint;
-use dlog_core::{Frame, LogId, LogIndex, Offset, ReplicaId, Space, Term, TimestampMs, limits};
+use dlog_core::{Frame, LogId, LogIndex, ReplicaId, Space, Term, TimestampMs, limits};
 use dlog_replication::Intent;
 use dlog_storage::retention::RetentionLimits;
 use dlog_storage::{Arrival, GroupNumber, WrittenOut};
@@ -43,7 +43,7 @@ pub enum ShardMessage {
     /// Asks for the end of a log, which a leader confirms with a read index.
     ReadIndex { replica: ReplicaId, reply: oneshot::Sender<ReplyResult> },
     /// Delete the records below `to`. A leader replies once the new log start is committed.
-    MoveLogStart { replica: ReplicaId, to: Offset, reply: oneshot::Sender<ReplyResult> },
+    MoveLogStart { replica: ReplicaId, to: LogStart, reply: oneshot::Sender<ReplyResult> },
     /// Messages from replicas on other nodes. Their bytes are already counted as received.
     Peers(FromPeers),
     /// The committer has checked its disk's free space.

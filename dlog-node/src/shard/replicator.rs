@@ -9,7 +9,7 @@ pub mod shared;
 use super::disk_health::DiskWatch;
 use super::inbox::{AdmissionPermit, FromPeers, Inbox, NewReplica, ReplyResult, ShardMessage};
 use super::read_thread::ReadRequest;
-use super::retention::Retention;
+use super::retention::{Retention, SEARCH_TIMEOUT};
 use crate::base::clock::Clock;
 use crate::base::clock::agreement::ClockAgreement;
 use crate::metrics::Metrics;
@@ -18,11 +18,11 @@ use crate::shard::confirmation::Confirmation;
 use crate::shard::outbox::Outboxes;
 use crate::shard::replicas::{ReplicaHandle, ReplicaProgress, Replicas};
 use dlog_consensus::ProducerStatus;
-use dlog_consensus::{FetchError, FetchId, Host, Input, PeerMessage, ReplicaOptions, Role, Status};
+use dlog_consensus::{FetchError, FetchId, Host, Input, LogStart, PeerMessage, ReplicaOptions, Role, Status};
 use dlog_core::ErrorDetail;
 use dlog_core::transaction::CheckId;
 use dlog_core::write::{Create, LogPoint};
-use dlog_core::{Frame, LogId, LogIndex, MonotonicTime, ReplicaId, RequestId};
+use dlog_core::{Frame, LogId, LogIndex, MonotonicTime, Offset, ReplicaId, RequestId};
 use dlog_shard::{CommitterMessage, MESSAGES_PER_TURN, Next, Replicator, SegmentCommand};
 use dlog_storage::retention::RetentionLimits;
 use outputs::Port;
@@ -61,6 +61,8 @@ pub struct ReplicatorChannels {
     pub metrics: Arc<Metrics>,
     /// Says whether retention by age may use the wall clock.
     pub clock_agreement: Arc<ClockAgreement>,
+    /// For tasks, since a turn may run on a thread outside the runtime.
+    pub runtime: tokio::runtime::Handle,
 }
 
 /// A caller that waits for a reply.
@@ -314,24 +316,43 @@ impl ReplicatorShell {
 
     /// Moves the log start of each log that is led here and exceeds its retention limits.
     fn retain(&mut self, now: MonotonicTime) {
-        for replica in self.retention.due(now, || self.port.channels.clock_agreement.wall_clock()) {
-            let Some(progress) = self.port.progress.get(&replica).map(|progress| *progress.borrow()) else { continue };
-            let reader = self.port.logs.get(&replica).and_then(|log| self.port.replicas.reader(*log));
-            let reader = reader.filter(|_| progress.role == Role::Leader);
-            let Some(segments) = reader.and_then(|reader| reader.segments()) else { continue };
-            let Some(bound) = self.replicator.host().get(replica).map(|found| found.bound()) else { continue };
-            let offsets = (progress.log_start, progress.last_stable());
-            let plan = self.retention.plan(replica, now, offsets, bound.as_of, &segments);
-            if plan.end_segment {
-                self.port.command(SegmentCommand::EndSegment(replica));
-            }
-            if let Some(to) = plan.log_start {
-                tracing::debug!(partition = self.port.name(replica), from = %progress.log_start, %to, "retention moves the log start");
-                let (reply, answer) = oneshot::channel();
-                self.retention.asked(replica, answer);
-                self.ask(replica, reply, |request| Input::MoveLogStart { request, to });
+        for (replica, to) in self.retention.take_searches() {
+            // The limits may have changed during the search.
+            if self.plan_retention(now, replica).is_some_and(|(_, allowed)| allowed >= to.offset) {
+                self.move_log_start(replica, to);
             }
         }
+        for replica in self.retention.due(now, || self.port.channels.clock_agreement.wall_clock()) {
+            let Some((handle, to)) = self.plan_retention(now, replica) else { continue };
+            if handle.progress().has_transactions {
+                let result = self.retention.begin_search(replica);
+                let search = async move { result.send(handle.measure_log_start(to, SEARCH_TIMEOUT).await) };
+                self.port.channels.runtime.spawn(search);
+            } else {
+                self.move_log_start(replica, to.into());
+            }
+        }
+    }
+
+    /// Ends the active segment of a log if it is due, and returns the new log start if there is one.
+    fn plan_retention(&mut self, now: MonotonicTime, replica: ReplicaId) -> Option<(Arc<ReplicaHandle>, Offset)> {
+        let progress = *self.port.progress.get(&replica)?.borrow();
+        let handle = self.port.replicas.get(*self.port.logs.get(&replica)?)?;
+        let segments = handle.reader().filter(|_| progress.role == Role::Leader)?.segments()?;
+        let bound = self.replicator.host().get(replica)?.bound();
+        let offsets = (progress.log_start, progress.last_stable());
+        let plan = self.retention.plan(replica, now, offsets, bound.as_of, &segments);
+        if plan.end_segment {
+            self.port.command(SegmentCommand::EndSegment(replica));
+        }
+        Some((handle, plan.log_start?))
+    }
+
+    fn move_log_start(&mut self, replica: ReplicaId, to: LogStart) {
+        tracing::debug!(partition = self.port.name(replica), to = %to.offset, "retention moves the log start");
+        let (reply, answer) = oneshot::channel();
+        self.retention.asked(replica, answer);
+        self.ask(replica, reply, |request| Input::MoveLogStart { request, to });
     }
 
     fn refresh_status(&mut self, only: Option<Vec<ReplicaId>>, done: oneshot::Sender<()>) {

@@ -3,10 +3,12 @@
 //! entry of the log.
 //!
 //! All its inputs are in memory, so it never waits for the disk. [`dlog_storage::retention`]
-//! decides what is deleted, and whether the wall clock can be trusted.
+//! decides what is deleted, and whether the wall clock can be trusted. In a log with transactions,
+//! a task first counts the hidden offsets below the new log start, and the log is planned again.
 
 use super::inbox::ReplyResult;
 use crate::base::random::random;
+use dlog_consensus::LogStart;
 use dlog_core::{LogIndex, MonotonicTime, Offset, ReplicaId, TimestampMs};
 use dlog_storage::retention::{
     ClockGuard, ClockVerdict, LogFacts, RetentionLimits, RetentionPlan, SETTLE_MS, SegmentFacts, plan,
@@ -19,6 +21,8 @@ use tokio::sync::oneshot;
 const PASS_EVERY: Duration = Duration::from_secs(5);
 /// Logs checked in one tick; each takes some microseconds.
 const LOGS_PER_TICK: usize = 64;
+/// The longest search for hidden offsets below a new log start.
+pub const SEARCH_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The state of a log between two passes.
 #[derive(Default)]
@@ -40,6 +44,8 @@ pub struct Retention {
     next_pass: MonotonicTime,
     /// Logs still to be checked in this pass.
     queue: VecDeque<ReplicaId>,
+    /// The running searches for hidden offsets.
+    searches: BTreeMap<ReplicaId, oneshot::Receiver<LogStart>>,
     /// The wall clock at the start of this pass; `None` if it can't be trusted.
     wall: Option<TimestampMs>,
 }
@@ -97,7 +103,8 @@ impl Retention {
         bound_as_of: LogIndex,
         segments: &[SegmentFacts],
     ) -> RetentionPlan {
-        let Some(watched) = self.logs.get_mut(&replica) else { return RetentionPlan::default() };
+        let watched = self.logs.get_mut(&replica).filter(|_| !self.searches.contains_key(&replica));
+        let Some(watched) = watched else { return RetentionPlan::default() };
         if let Some(asked) = &mut watched.asked
             && matches!(asked.try_recv(), Err(oneshot::error::TryRecvError::Empty))
         {
@@ -113,6 +120,19 @@ impl Retention {
         let limits =
             RetentionLimits { bytes: watched.limits.bytes.filter(|_| self.as_of >= bound_as_of), ..watched.limits };
         plan(&LogFacts { log_start, high_watermark, segments, active_ms }, limits, self.wall)
+    }
+
+    /// Notes that a search for hidden offsets begins, and returns where to send its result.
+    pub fn begin_search(&mut self, replica: ReplicaId) -> oneshot::Sender<LogStart> {
+        let (sender, result) = oneshot::channel();
+        self.searches.insert(replica, result);
+        sender
+    }
+
+    /// The results of the searches that have ended.
+    pub fn take_searches(&mut self) -> Vec<(ReplicaId, LogStart)> {
+        let ended = self.searches.extract_if(.., |_, result| !result.is_empty());
+        ended.filter_map(|(replica, mut result)| Some((replica, result.try_recv().ok()?))).collect()
     }
 
     /// Stores the pending answer to a request to move the log start.

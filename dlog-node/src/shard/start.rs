@@ -273,6 +273,7 @@ fn channels(
         outboxes: Arc::clone(plan.outboxes),
         metrics: Arc::clone(plan.metrics),
         clock_agreement: Arc::clone(plan.clock_agreement),
+        runtime: tokio::runtime::Handle::current(),
     }
 }
 

@@ -306,7 +306,7 @@ impl Consumer {
         }
         let mut reading = Reading::new(self.context.memory(), inline).with_isolation(self.input.isolation);
         loop {
-            match reading.read(&self.handle, from..bound, self.input.max_bytes).await? {
+            match reading.read(&self.handle, from..bound, self.input.max_bytes).await?.or_hidden(&self.handle, from) {
                 Read::Batches(read) => {
                     let (mut read, mut memory) = (trim(read, until), reading.finish());
                     let has_transactions = self.handle.progress().has_transactions;

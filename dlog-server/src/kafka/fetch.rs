@@ -322,6 +322,11 @@ impl Part {
         if self.asked.last_fetched_epoch > errors::epoch(progress.term) {
             return self.refuse(ResponseError::OffsetOutOfRange);
         }
+        // A consumer that has lost nothing must not be reset to the end. Only a batch can move it
+        // past deleted markers, and without one no reset skips a record.
+        if log_start < progress.high_watermark && self.from().is_some_and(|from| !replica.has_lost(from, log_start)) {
+            self.asked.fetch_offset = self.asked.fetch_offset.max(self.answer.log_start);
+        }
         let Some(from) = self.from().filter(|from| *from >= log_start) else {
             return self.refuse(ResponseError::OffsetOutOfRange);
         };

@@ -217,12 +217,13 @@ impl Span {
             });
             // An offset behind an open transaction exists, but has no record yet.
             let true_end = high_watermark(&one);
-            if !(first..=true_end).contains(&start) {
+            if !(first.saturating_sub(one.hidden_below_start)..=true_end).contains(&start) {
                 let text = format!(
                     "offset {start} of {topic}/{partition} can't be read; there are {first} to {true_end}, exclusive"
                 );
                 return Err(Problem::new(StatusCode::RANGE_NOT_SATISFIABLE, ErrorCode::OffsetOutOfRange, text));
             }
+            let start = start.max(first);
             let end = ends.get(&partition).copied().unwrap_or(if self.ends.is_of_all { start } else { last });
             ranges.insert(partition, start..end.min(last).max(start));
         }

@@ -1,6 +1,7 @@
 //! Transactions on real nodes, and [`Writer`], which makes them for tests that aren't async.
 
 mod commands;
+mod deleted_markers;
 mod library;
 mod offsets;
 mod permissions;

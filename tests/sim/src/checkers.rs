@@ -11,6 +11,7 @@ pub mod log_matching;
 pub mod members;
 pub mod progress;
 pub mod promises;
+pub mod size;
 pub mod stamps;
 pub mod states;
 pub mod tables;
@@ -44,6 +45,8 @@ pub struct LogChecks {
     pub compaction: Compaction,
     /// Its tiered end, floor and uploads, if it is tiered.
     pub tier: Tiering,
+    /// What it holds, if it has a bound.
+    pub size: size::Size,
     /// Its append times.
     pub stamps: Stamps,
     /// Its producers as replicas keep them.

@@ -36,6 +36,15 @@ pub enum Asker {
         /// The queue's own number for it.
         attempt: u64,
     },
+    /// A connection with overlapping requests, for one of them.
+    Run {
+        /// The log.
+        log: LogId,
+        /// The number of the run.
+        run: usize,
+        /// The request's place in the run.
+        place: usize,
+    },
     /// Somebody who wants to know where a log ends.
     End {
         /// The log.

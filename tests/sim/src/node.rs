@@ -75,6 +75,8 @@ pub enum Inbound {
         /// The frames.
         result: Result<Vec<Frame>, FetchError>,
     },
+    /// The bytes that a replica's segments hold.
+    Measured(ReplicaId, dlog_consensus::Span, Result<u64, String>),
     /// Frames of a replica can't be read.
     Faulty(ReplicaId, Vec<Fault>),
     /// What became of frames that were put back.

@@ -203,6 +203,10 @@ pub struct Options {
     pub transactions: Option<TransactionOptions>,
     /// `None`: no log is tiered.
     pub tiering: Option<TieringOptions>,
+    /// The size at which a partition refuses records while faults come.
+    pub full_at_bytes: Option<u64>,
+    /// Whether some connections send overlapping requests without sequence numbers.
+    pub overlaps: bool,
     /// The mean time between two changes of the catalogue, in milliseconds; 0: there are only the
     /// first topics.
     pub operate_ms: u64,
@@ -255,6 +259,8 @@ impl Options {
             compaction: None,
             transactions: None,
             tiering: None,
+            full_at_bytes: None,
+            overlaps: false,
             operate_ms: if random.bool() { random.u64(150..=2_000) } else { 0 },
             moving: random.bool(),
             state_sync_ms: [200, 1_000, 10_000][random.usize(0..3)],
@@ -273,6 +279,12 @@ impl Options {
         options.lanes_percent = [0, 50, 50, 100][random.usize(0..4)];
         if random.u8(0..4) == 0 && options.takes_groups() {
             options.groups = random.u32(1..=4);
+        }
+        if matches!(shape, Shape::Mixed | Shape::Compaction | Shape::Transactions | Shape::Tiering) {
+            options.overlaps = random.u8(0..4) == 0;
+            // The catalogue allows no bound with compaction or tiering.
+            let is_bounded = random.u8(0..4) == 0 && options.compaction.is_none() && options.tiering.is_none();
+            options.full_at_bytes = is_bounded.then(|| random.u64(5..60) * options.value_bytes_max as u64);
         }
         options
     }
@@ -451,6 +463,7 @@ impl fmt::Display for Options {
         write!(f, " think_us={} value_bytes_max={}", self.think_us, self.value_bytes_max)?;
         writeln!(f, " safety_ms={} core_first={} retention_ms={}", self.safety_ms, self.core_first, self.retention_ms)?;
         write!(f, "  operate_ms={} moving={}", self.operate_ms, self.moving)?;
+        write!(f, " full_at_bytes={:?} overlaps={}", self.full_at_bytes, self.overlaps)?;
         writeln!(f, " state_sync_ms={}", self.state_sync_ms)?;
         if let Some(compaction) = self.compaction {
             writeln!(f, "  {compaction:?}")?;

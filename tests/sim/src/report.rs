@@ -160,6 +160,10 @@ pub struct Counts {
     pub skips: u64,
     /// Batches that were rejected, each time, until their producer gave up.
     pub rejected: u64,
+    /// Batches that a full topic refused.
+    pub topic_full: u64,
+    /// Refusals that also stopped later requests of their connection.
+    pub runs_stopped: u64,
     /// Commands for the catalogue whose outcome was told.
     pub commands: u64,
     /// Catalogues that nodes published.
@@ -249,6 +253,7 @@ impl fmt::Display for Report {
         write!(f, " uploads={} store_faults={} objects_lost={}", c.uploads, c.store_faults, c.objects_lost)?;
         write!(f, " objects_deleted={} tiered_reads={} expiries={}", c.objects_deleted, c.tiered_reads, c.expiries)?;
         write!(f, " skips={} rejected={}", c.skips, c.rejected)?;
+        write!(f, " topic_full={} runs_stopped={}", c.topic_full, c.runs_stopped)?;
         write!(f, " commands={} catalogues={}", c.commands, c.published)?;
         write!(f, " deletions={} changes={} confirmed={}", c.deletions, c.changes, c.confirmed)?;
         write!(f, " states={} copies={} restored={} wiped={}", c.states_installed, c.copies, c.restored, c.wiped)?;

@@ -11,11 +11,13 @@ mod disks;
 mod ends;
 mod faults;
 mod full_disks;
+mod full_topics;
 mod groups;
 mod keepers;
 mod lost;
 mod metadata;
 mod observing;
+mod overlaps;
 mod peer_check;
 mod phases;
 mod queues;
@@ -69,6 +71,10 @@ pub enum Event {
     Segments { node: usize, life: u64 },
     /// A read thread reads old frames.
     Read { node: usize, life: u64, fetch: Fetch },
+    /// A read thread measures what a log holds.
+    Measure { node: usize, life: u64, replica: ReplicaId, span: dlog_consensus::Span },
+    /// A connection begins a run of overlapping requests.
+    Overlap,
     /// A message arrives.
     Arrive(Box<Bundle>),
     /// A node is started.
@@ -167,6 +173,8 @@ pub struct World {
     pub(crate) producers: Vec<Producer>,
     /// Those that run the client library's queue.
     pub(crate) queues: Vec<QueueProducer>,
+    /// The keys of the batches of each run of overlapping requests.
+    pub(crate) runs: Vec<Vec<u64>>,
     /// The clients of consumer groups.
     pub(crate) groups: Vec<GroupClient>,
     pub(crate) transactions: transactions::Transactions,
@@ -238,6 +246,7 @@ impl World {
             nodes: (0..options.nodes).map(|_| node(&mut seeds)).collect(),
             producers: Vec::new(),
             queues: Vec::new(),
+            runs: Vec::new(),
             groups: Vec::new(),
             transactions: transactions::Transactions::default(),
             operators: Operators::default(),
@@ -290,6 +299,9 @@ impl World {
         if self.options.transactions.is_some() {
             self.schedule.after(MILLISECOND, Event::ReadCommitted);
         }
+        if self.options.overlaps {
+            self.schedule.after(MILLISECOND, Event::Overlap);
+        }
         self.schedule_fault();
         self.schedule.after(MILLISECOND, Event::Watch);
         while self.phase != Phase::Over {
@@ -323,6 +335,8 @@ impl World {
             Event::Disk { node, life, token } => self.on_disk(node, life, token)?,
             Event::Segments { node, life } => self.on_segments(node, life)?,
             Event::Read { node, life, fetch } => self.on_read(node, life, &fetch),
+            Event::Measure { node, life, replica, span } => self.on_measure(node, life, replica, span),
+            Event::Overlap => self.on_overlap(),
             Event::Arrive(bundle) => self.on_arrive(*bundle)?,
             Event::Start { node } => self.on_start(node)?,
             Event::Ask { node, inbound } => self.on_ask(node, *inbound),

@@ -20,13 +20,15 @@ use tokio::time::Instant;
 
 /// Longest wait for a majority: several elections.
 const TIMEOUT: Duration = Duration::from_secs(5);
+/// The longest search for hidden offsets below the new log start.
+const SEARCH_TIMEOUT: Duration = Duration::from_secs(1);
 /// How often to look whether readers have the new log start. Nothing announces that.
 const LOOK_EVERY: Duration = Duration::from_millis(2);
 
 /// Trims the partition that a request names.
 ///
 /// # Errors
-/// If the partition is unknown or isn't led here; those of [`begin`] and [`Trimming::log_start`].
+/// If the partition is unknown or isn't led here; those of [`Trimming::log_start`].
 pub async fn trim_partition(
     context: &NodeContext,
     caller: &Caller,
@@ -38,7 +40,7 @@ pub async fn trim_partition(
         let partition = lookup::partition(&catalogue, topic, PartitionIndex(request.partition))?;
         context.leading_replica(partition.log)?
     };
-    let log_start = begin(context, caller, &replica, request.to.map(Offset))?.log_start().await?;
+    let log_start = begin(context, caller, &replica, request.to.map(Offset)).log_start().await?;
     Ok(TrimPartitionResponse { log_start: log_start.0 })
 }
 
@@ -52,23 +54,17 @@ pub struct Trimming {
 
 /// Asks a leader to delete the records below `to`, without waiting for the result. Without `to`, it
 /// deletes all records below the last stable offset.
-///
-/// # Errors
-/// `shutting_down`.
-pub fn begin(
-    context: &NodeContext,
-    caller: &Caller,
-    replica: &Arc<ReplicaHandle>,
-    to: Option<Offset>,
-) -> Result<Trimming, ErrorDetail> {
+pub fn begin(context: &NodeContext, caller: &Caller, replica: &Arc<ReplicaHandle>, to: Option<Offset>) -> Trimming {
     let to = to.unwrap_or_else(|| replica.progress().last_stable());
     let line =
         audit::Line::begin(caller, format!("trim {} to offset {to}", context.replicas.names.of_log(replica.log)));
     let (reply, answer) = oneshot::channel();
-    match replica.inbox.send(ShardMessage::MoveLogStart { replica: replica.replica, to, reply }) {
-        true => Ok(Trimming { replica: Arc::clone(replica), answer, deadline: Instant::now() + TIMEOUT, line }),
-        false => Err(shutting_down()),
-    }
+    let handle = Arc::clone(replica);
+    tokio::spawn(async move {
+        let to = handle.measure_log_start(to, SEARCH_TIMEOUT).await;
+        handle.inbox.send(ShardMessage::MoveLogStart { replica: handle.replica, to, reply });
+    });
+    Trimming { replica: Arc::clone(replica), answer, deadline: Instant::now() + TIMEOUT, line }
 }
 
 impl Trimming {

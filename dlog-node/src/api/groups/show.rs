@@ -139,6 +139,7 @@ async fn lags(service: &GroupApi, known: Vec<(GroupPosition, Partition, i64)>) -
             high_watermark: unread.map(|unread| unread.high_watermark),
             unread_since_ms: unread.and_then(|unread| unread.since_ms),
             removed: unread.map_or(0, |unread| unread.removed),
+            hidden_below_start: unread.map_or(0, |unread| unread.hidden_below_start),
         }
     };
     let at_log_start = |mut lag: GroupLag| {

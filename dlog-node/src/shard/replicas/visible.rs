@@ -3,6 +3,7 @@
 
 use super::reads::{LogRead, read_with};
 use super::{ReplicaHandle, ReplicaProgress};
+use dlog_consensus::LogStart;
 use dlog_core::error::{ErrorCode, ErrorDetail, Stage};
 use dlog_core::limits::{KIB, MIB};
 use dlog_core::transaction::AbortIndex;
@@ -140,6 +141,33 @@ impl ReplicaHandle {
             }
             end = start;
         }
+    }
+
+    /// Counts the hidden offsets right below a new log start, while they can still be read. If that
+    /// fails or takes longer than `within`, none count: a deletion must not depend on a read.
+    pub(crate) async fn measure_log_start(&self, offset: Offset, within: Duration) -> LogStart {
+        let (progress, deadline) = (self.progress(), Instant::now() + within);
+        if !progress.has_transactions || offset <= self.log_start() || offset > progress.last_stable() {
+            return offset.into();
+        }
+        let search = async {
+            let last = self.last_visible_records(1, offset, Isolation::Committed, deadline).await.ok()?;
+            // Without any visible record, the search has ended at the log start.
+            let (visible, _) = self.read_visible(last..offset, Isolation::Committed, deadline).await.ok()?;
+            Some(visible.last().map_or(last, |offsets| offsets.end).max(self.log_start()))
+        };
+        let hidden_from = tokio::time::timeout_at(deadline, search).await.ok().flatten().unwrap_or(offset);
+        LogStart { offset, hidden: offset.0.saturating_sub(hidden_from.0) }
+    }
+
+    /// See [`AbortIndex::hidden_below`].
+    pub(crate) fn hidden_below(&self, log_start: Offset) -> u64 {
+        self.aborts().hidden_below(log_start)
+    }
+
+    /// Whether a record was deleted that a reader at `next` has yet to read.
+    pub fn has_lost(&self, next: Offset, log_start: Offset) -> bool {
+        next < log_start && log_start.since(next) > self.hidden_below(log_start)
     }
 
     /// Reads the first batches of a range. Returns the offsets that the reader gets of them, and the

@@ -37,7 +37,7 @@ impl Consumer {
     /// in time; the error of a deleted replica.
     pub(super) async fn check_start(&self, watch: &mut Progress, confirmed: Option<Offset>) -> Result<(), ErrorDetail> {
         let log_start = self.handle.log_start();
-        if self.input.from < log_start {
+        if self.handle.has_lost(self.input.from, log_start) {
             return Err(self.out_of_range(self.input.from, log_start, watch.borrow().high_watermark));
         }
         let deadline = Instant::now() + self.input.max_wait;

@@ -186,7 +186,7 @@ fn behind(lag: &GroupLag, at: &GroupPosition, now_ms: i64) -> PartitionLag {
     PartitionLag {
         records: next.and_then(|next| Some(lag.high_watermark?.saturating_sub(next).saturating_sub(lag.removed))),
         age: lag.unread_since_ms.map(age),
-        lost: lag.log_start.map_or(0, |log_start| log_start.saturating_sub(at.offset)),
+        lost: lag.log_start.unwrap_or(0).saturating_sub(at.offset).saturating_sub(lag.hidden_below_start),
     }
 }
 
@@ -267,6 +267,7 @@ mod tests {
             position: Some(at(partition, offset)),
             committed_ms: 1,
             log_start: Some(5),
+            hidden_below_start: 0,
             high_watermark: Some(9),
             unread_since_ms: Some(1000),
             removed: 0,

@@ -85,7 +85,8 @@ fn resume(
     let start = match committed {
         Some(position) if position.offset >= model.log_start => position,
         _ => {
-            let is_refused = committed.is_none_or(|below| client.fetch(name, number, below.offset).is_none());
+            let lost = committed.filter(|below| model.has_lost(below.offset));
+            let is_refused = lost.is_none_or(|below| client.fetch(name, number, below.offset).is_none());
             assert!(is_refused, "{what} can fetch at {committed:?}, below the log start {}", model.log_start);
             client.offset_at(name, number, EARLIEST).expect("a log start")
         }

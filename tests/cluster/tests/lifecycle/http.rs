@@ -47,12 +47,16 @@ fn wanted(topic: &Topic, cursor: Option<&Cursor>) -> Result<Vec<Row>, u16> {
     if cursor.topic != topic.id {
         return Err(410);
     }
-    if topic.partitions.iter().zip(&cursor.ends).any(|(partition, next)| *next < partition.log_start) {
+    if topic.partitions.iter().zip(&cursor.ends).any(|(partition, next)| partition.has_lost(*next)) {
         return Err(416);
     }
     // A partition that was added since is read from its start.
     let next = cursor.ends.iter().copied().chain(std::iter::repeat(0));
     Ok(topic.partitions.iter().zip(next).flat_map(|(partition, next)| partition.from(next)).collect())
+}
+
+fn is_below_start(topic: &Topic, cursor: &Cursor) -> bool {
+    topic.partitions.iter().zip(&cursor.ends).any(|(partition, next)| *next < partition.log_start)
 }
 
 /// Records and the next cursor, or a status.
@@ -74,6 +78,8 @@ fn resume(life: &mut Life, reader: &'static str, read: Read) {
                     life.cursors.insert((reader, topic.name), Cursor { text, topic: topic.id, ends });
                     break;
                 }
+                // A node doesn't always know that the deleted offsets had no records.
+                (Err(416), Ok(_)) if cursor.as_ref().is_some_and(|cursor| is_below_start(&topic, cursor)) => {}
                 (got, wanted) => assert_eq!(got.err(), wanted.err(), "the refusal of {what}"),
             }
             cursor = None;

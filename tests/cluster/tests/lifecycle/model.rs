@@ -117,6 +117,11 @@ impl Partition {
         rows.filter(|row| !self.removed.contains(&row.offset) && !self.hidden.contains(&row.offset)).cloned().collect()
     }
 
+    /// Whether retention or a trim has deleted a record from this offset on.
+    pub fn has_lost(&self, next: u64) -> bool {
+        (next..self.log_start).any(|offset| !self.removed.contains(&offset) && !self.hidden.contains(&offset))
+    }
+
     /// The offset of the first encrypted record that is kept.
     pub fn first_sealed(&self) -> Option<u64> {
         self.from(0).iter().map(|row| row.offset).find(|offset| self.sealed.contains_key(offset))

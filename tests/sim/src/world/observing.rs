@@ -78,12 +78,13 @@ impl World {
     }
 
     pub(super) fn observe_frame(&mut self, log: LogId, frame: &Frame) -> Result<(), String> {
-        let checks = self.checkers.of(log);
+        let (bound, checks) = (self.bound().bytes, self.checkers.of(log));
         if checks.log.observe(frame)? == Seen::Known {
             return Ok(());
         }
         if frame.kind == FrameKind::Records && !BatchHeader::has_control_flag(&frame.payload) {
             checks.acks.committed(key_of(&frame.payload), frame.base_offset, frame.record_count)?;
+            bound.map_or(Ok(()), |bound| checks.size.committed(frame, bound))?;
             self.counts.stamps_back += u64::from(checks.stamps.committed(frame)?);
         }
         let delete_retention_ms = self.options.compaction.map(|options| options.settings.delete_retention_ms);

@@ -91,6 +91,9 @@ impl World {
                 return self.ask_coordinator(node, log, asker, request);
             }
             self.stamp(node, &mut inbound);
+            if let Inbound::Propose { proposal, .. } = &mut inbound {
+                proposal.bound = self.bound();
+            }
             self.push(node, inbound);
         } else if let Some(asker) = asker_of(&inbound) {
             self.answer(asker, Answer::Broken);
@@ -119,7 +122,9 @@ impl World {
         let log = match asker {
             Asker::Producer { producer, .. } => Some(self.producers[producer].log),
             Asker::PartitionQueue { queue, .. } => Some(self.queues[queue].log),
-            Asker::End { log, .. } | Asker::Retention { log } | Asker::Cleaner { log, .. } => Some(log),
+            Asker::Run { log, .. } | Asker::End { log, .. } | Asker::Retention { log } | Asker::Cleaner { log, .. } => {
+                Some(log)
+            }
             Asker::Coordinator { replica, .. } | Asker::Keeper { replica, .. } => self.directory.log_of(replica),
             Asker::Group { client, .. } => Some(self.groups[client].log),
             Asker::Command { .. } => Some(LogId::GROUP_ZERO),
@@ -136,6 +141,7 @@ impl World {
             (Asker::PartitionQueue { queue, link, attempt }, answer) => {
                 self.on_queue_answer(queue, link, attempt, answer)
             }
+            (Asker::Run { log, run, place }, answer) => self.on_run_answer(log, run, place, answer),
             (Asker::End { log, node, known }, Answer::End(end)) => {
                 self.counts.ends_told += 1;
                 self.readers.iter_mut().for_each(|reader| reader.see_end(log, end));
@@ -345,7 +351,7 @@ impl World {
     }
 
     /// A log and the node that leads it; once in `other` draws any node that has it.
-    fn draw_leader(&mut self, other: u8) -> Option<(LogId, usize)> {
+    pub(super) fn draw_leader(&mut self, other: u8) -> Option<(LogId, usize)> {
         let log = self.client_random.choice(self.directory.logs())?;
         let nodes = self.directory.nodes_of(log);
         let leads = |node: &usize| {

@@ -120,12 +120,16 @@ impl World {
             | Inbound::Marker { log, asker, .. } => {
                 if let Some(replica) = self.replica_here(process, log, asker) {
                     take_request(process, (now, self.wall_clock(node)), replica, inbound);
+                } else if let Inbound::Propose { proposal, .. } = inbound {
+                    // In a node, the connection ends a run whose batch doesn't reach a replica.
+                    proposal.chain.inspect(|chain| chain.note(&replica_gone()));
                 }
             }
             Inbound::Trim { log, asker, per_mille } => {
                 let machine = process.by_log.get(&log).and_then(|replica| replicator.host().get(*replica));
                 let to = Offset(machine.map_or(0, |machine| machine.progress().high_watermark.0) * per_mille / 1000);
                 self.checkers.of(log).tier.trimmed(to);
+                self.checkers.of(log).size.trimmed(to);
                 return self.take(node, now, process, Inbound::MoveLogStart { log, asker, to });
             }
             Inbound::Checked(at, check, result) => {
@@ -142,6 +146,7 @@ impl World {
             Inbound::EntriesRead { replica, fetch, result } => {
                 replicator.step(now, replica, Input::EntriesRead { fetch, result });
             }
+            Inbound::Measured(at, span, result) => replicator.step(now, at, Input::Measured { span, result }),
             Inbound::Faulty(replica, faults) => replicator.step(now, replica, Input::Faulty { faults }),
             Inbound::Repaired(replica, told) => self.take_repaired(process, now, replica, *told),
             Inbound::Loaded(replica, loaded) => {
@@ -171,9 +176,7 @@ impl World {
     fn replica_here(&mut self, process: &Process, log: LogId, asker: Asker) -> Option<ReplicaId> {
         let replica = process.by_log.get(&log).copied();
         if replica.is_none() {
-            let text = "the replica has left this node";
-            let gone = ErrorDetail::rejected(ErrorCode::NotLeader, Stage::Admission, text);
-            self.answer(asker, Answer::Refused(Box::new(gone)));
+            self.answer(asker, Answer::Refused(Box::new(replica_gone())));
         }
         replica
     }
@@ -277,7 +280,7 @@ impl World {
                 return Err(Failure::crash(format!("replica {replica}: {reason}")).about(log));
             }
             Output::Apply { frames } => self.queue_for_apply(node, replica, ApplyMessage::Commands(frames)),
-            Output::Measure { .. } => unreachable!("no log has a bound"),
+            Output::Measure { span } => self.measure_later(node, replica, span),
             Output::TakeState => self.queue_for_apply(node, replica, ApplyMessage::TakeState),
             Output::InstallState { index, state, origin } => {
                 self.queue_for_apply(node, replica, ApplyMessage::Install { index, state, origin });
@@ -434,12 +437,17 @@ impl World {
             Ok(Reply::Command { index }) => return self.command_committed(node, index, asker),
             Err(error) => {
                 self.counts.disk_full += u64::from(error.code == ErrorCode::DiskFull);
+                self.counts.topic_full += u64::from(error.code == ErrorCode::UnsafeRefused);
                 Answer::Refused(Box::new(error))
             }
         };
         self.answer(asker, answer);
         Ok(())
     }
+}
+
+fn replica_gone() -> ErrorDetail {
+    ErrorDetail::rejected(ErrorCode::NotLeader, Stage::Admission, "the replica has left this node")
 }
 
 /// Gives a request to the replica that it is for.
@@ -449,7 +457,7 @@ fn take_request(process: &mut Process, (now, at): (MonotonicTime, TimestampMs), 
         Inbound::Propose { asker, proposal, .. } => replicator.propose(now, replica, proposal, asker),
         Inbound::ReadIndex { asker, .. } => replicator.ask(now, replica, asker, |request| Input::ReadIndex { request }),
         Inbound::MoveLogStart { asker, to, .. } => {
-            replicator.ask(now, replica, asker, |request| Input::MoveLogStart { request, to });
+            replicator.ask(now, replica, asker, |request| Input::MoveLogStart { request, to: to.into() });
         }
         Inbound::Command { asker, command, term, .. } => {
             replicator.ask(now, replica, asker, |request| Input::ProposeCommand { request, command, term });

@@ -58,7 +58,7 @@ fn seeds_that_showed_a_bug() {
 #[test]
 fn anything_may_break_and_nothing_acked_is_lost() {
     let reports = run_all(Shape::Mixed, 400, 10_000);
-    let happened: [(&str, u64); 32] = [
+    let happened: [(&str, u64); 34] = [
         ("acks", sum(&reports, |c| c.acked)),
         ("retries that were found", sum(&reports, |c| c.duplicates)),
         ("deaths", sum(&reports, |c| c.deaths)),
@@ -86,6 +86,8 @@ fn anything_may_break_and_nothing_acked_is_lost() {
         ("snapshots installed", sum(&reports, |c| c.installs)),
         ("readers that came too late", sum(&reports, |c| c.skips)),
         ("batches rejected for good", sum(&reports, |c| c.rejected)),
+        ("batches for a full topic", sum(&reports, |c| c.topic_full)),
+        ("overlapping requests stopped", sum(&reports, |c| c.runs_stopped)),
         ("commands answered", sum(&reports, |c| c.commands)),
         ("replicas deleted", sum(&reports, |c| c.deletions)),
         ("changes of members", sum(&reports, |c| c.changes)),

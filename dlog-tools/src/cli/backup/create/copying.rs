@@ -128,7 +128,8 @@ impl PartitionBackup {
         loop {
             let (before, log_start, until) = (file.has, self.origin.marks.log_start, self.origin.end());
             let copied = self.copy(file, self.origin.start(), until).await;
-            let lost = log_start.saturating_sub(before.next_offset.max(self.read_to.unwrap_or(0)));
+            let lost_below = log_start.saturating_sub(self.origin.marks.hidden_below_start);
+            let lost = lost_below.saturating_sub(before.next_offset.max(self.read_to.unwrap_or(0)));
             // Each loss is reported once: by the backup that saves the first record after it.
             let has_saved = file.has.records > before.records;
             if has_saved && before.records > 0 {

@@ -111,6 +111,7 @@ impl Origin {
 /// Takes the start, and perhaps the end, from newer offsets.
 fn update(marks: &mut PartitionOffsets, now: &PartitionOffsets, moves_end: bool) {
     (marks.log_start, marks.compacted_to) = (now.log_start, now.compacted_to);
+    marks.hidden_below_start = now.hidden_below_start;
     if moves_end {
         marks.high_watermark = marks.high_watermark.max(now.high_watermark);
     }

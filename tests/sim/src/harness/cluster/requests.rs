@@ -86,7 +86,7 @@ impl Cluster {
     }
 
     pub fn move_log_start(&mut self, node: ReplicaId, to: Offset) -> RequestId {
-        self.ask(node, "the log start", |request| Input::MoveLogStart { request, to })
+        self.ask(node, "the log start", |request| Input::MoveLogStart { request, to: to.into() })
     }
 
     pub fn take_answer(&mut self, request: RequestId) -> Option<Result<Reply, ErrorDetail>> {
