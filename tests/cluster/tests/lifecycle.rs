@@ -173,9 +173,11 @@ fn live(seed: u64, rounds: usize) {
     }
     let mut order = Random::of_seed(!seed);
     let mut steps = Vec::from_iter((0..rounds).flat_map(|_| round(&mut order)));
-    // Whatever the order was, the last comparison reads from the store.
+    // Whatever the order was, a comparison reads from the store.
     steps.push(("tier-drop", tiering::wait_for_a_drop));
-    for few in steps.chunks(COMPARE_EVERY) {
+    // The loss of the store comes last, because it takes most records along.
+    let last: &[(&str, Action)] = &[("tier-reset", tiering::lose_the_store)];
+    for few in steps.chunks(COMPARE_EVERY).chain([last]) {
         few.iter().for_each(|&(name, action)| act(&mut life, name, action));
         READERS.iter().for_each(|&(name, action)| act(&mut life, name, action));
         life.note("(all readers agree)");

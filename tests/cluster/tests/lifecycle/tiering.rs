@@ -6,12 +6,15 @@ use super::{Action, addresses, encryption, full, nodes, producers, replicas, top
 use crate::tier::{self, Status};
 use dlog_cluster_tests::wait;
 use serde_json::json;
+use std::time::{Duration, Instant};
 
 /// What may happen while the store is away.
 const EVENTS: [Action; 6] =
     [nodes::kill, nodes::restart, nodes::move_leader, nodes::move_replicas, addresses::move_one, replicas::change];
 /// The exit code of a command that is refused as unsafe.
 const UNSAFE: i32 = 11;
+/// After a change of the leader, an idle partition may keep its last segment until the next record.
+const NEXT_RECORD_AFTER: Duration = Duration::from_secs(20);
 
 pub fn turn_on(life: &mut Life) {
     tiered_topic(life);
@@ -47,7 +50,12 @@ pub fn wait_for_a_drop(life: &mut Life) {
         encryption::produce_to(life, name);
     }
     life.note(format!("wait until records of {name} are only in the store"));
+    let mut written = Instant::now();
     wait::until("records leave the disks", wait::LONG, || {
+        if written.elapsed() > NEXT_RECORD_AFTER {
+            encryption::produce_to(life, name);
+            written = Instant::now();
+        }
         has_sealed_in_the_store(&life.topics[name], &tier::status(life.cluster(), name)).then_some(())
     });
 }
@@ -60,6 +68,26 @@ pub fn unmount_for_a_moment(life: &mut Life) {
     life.pick(&EVENTS)(life);
     life.note("mount the store");
     life.store.mount();
+}
+
+/// Replaces the store by an empty one, gives up what it had, and fills the new one.
+pub fn lose_the_store(life: &mut Life) {
+    life.start_all();
+    life.wait_in_sync();
+    life.note("lose the store, and run dlog tier reset");
+    life.store.unmount();
+    wait::until_ok("all nodes accept the new store", wait::LONG, || {
+        let ran = life.admin("tier reset --yes").run();
+        if ran.code == Some(0) { Ok(()) } else { Err(ran.to_string()) }
+    });
+    for Topic { name, .. } in life.available().into_iter().filter(|topic| topic.tiering.is_some()) {
+        for (number, Status { tiered_end, .. }) in (0..).zip(tier::status(life.cluster(), name)) {
+            life.step(format!("topic trim {name} --partition {number} --to {tiered_end} --yes"));
+            life.partition(name, number).log_start = tiered_end;
+        }
+    }
+    wait_for_a_drop(life);
+    wait::until("no object is missed", wait::LONG, || life.cluster().reasons("tier_damaged").is_empty().then_some(()));
 }
 
 /// Whether a reader of the whole topic gets a record that its leader's disk doesn't have.
