@@ -1,12 +1,12 @@
 //! `dlog consume`: prints records, up to the end that the topic had at the start, or continuously.
 
-mod decrypt;
-mod doubts;
+pub mod decrypt;
 pub mod sink;
 mod source;
 
 use super::{ClientArgs, Output, runtime, similar};
 use crate::format::exit::{Exit, ExitError};
+use crate::format::records::doubts;
 use crate::format::records::format::{Format, RecordView};
 use crate::format::records::range::{From, To};
 use crate::format::{out, units};

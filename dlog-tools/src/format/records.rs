@@ -1,6 +1,7 @@
 //! Records as people write and read them, for the command line and HTTP: their formats, which ones
 //! to read, and which input lines were acked.
 
+pub mod doubts;
 pub mod envelope;
 pub mod format;
 mod kcat;

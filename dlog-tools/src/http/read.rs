@@ -7,9 +7,10 @@ use super::response::{BYTES, EVENTS, HttpResponse, HttpResult, JSON, LINES, json
 use super::routes::Call;
 use super::span::{BOOKMARK_PARTITIONS_MAX, Span};
 use super::{accept, follow, search};
+use crate::format::records::doubts;
 use crate::format::records::format::RecordJson;
 use crate::format::records::range::{From, To};
-use dlog_client::{Filter, Selection};
+use dlog_client::{ConsumerOptions, Filter, Selection};
 use dlog_core::error::ErrorCode;
 use jiff::Timestamp;
 use jiff::fmt::rfc2822::DateTimePrinter;
@@ -43,6 +44,9 @@ pub struct PageJson<'a> {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(inline, nullable = false)]
     searched: Option<SearchedJson>,
+    /// If a search has found nothing: why a condition may not match what was meant
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    warnings: Vec<String>,
 }
 
 #[derive(Serialize, ToSchema)]
@@ -84,6 +88,14 @@ pub async fn records(mut call: Call) -> HttpResult {
     let options = Arc::new(ReadOptions { newest_first: newest.is_some(), selects_here, ..options });
     let mut rest = all.clone();
     let page = source.confirm(&call, Page::read(&call, &options, &mut rest, count).await).await?;
+    let mut warnings = Vec::new();
+    if page.records.is_empty() && page.scanned > 0 {
+        let filter = &options.selection.filter;
+        let partitions = all.iter().filter(|(_, range)| !range.is_empty()).map(|(partition, _)| *partition);
+        let reading = ConsumerOptions { partitions: partitions.take(1).collect(), ..ConsumerOptions::new(call.name()) };
+        warnings.extend(filter.conditions().iter().filter_map(doubts::of_spelling));
+        warnings.extend(doubts::of_encryption(&call.caller.client, filter, reading).await);
+    }
     let end_of = |ranges| source.bookmark(&call, ranges, |range| range.end);
     let remaining = left(&rest);
     let frame = json_line(&PageJson {
@@ -97,6 +109,7 @@ pub async fn records(mut call: Call) -> HttpResult {
             until: page.reached,
             complete: remaining == 0,
         }),
+        warnings,
     });
     // The records were encoded while they were read, so their text goes into the empty list.
     let (before, after) = frame.split_at(frame.find(']').expect("the first field is a list"));

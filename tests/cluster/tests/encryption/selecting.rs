@@ -1,6 +1,7 @@
 //! `--where` and `--no-values` together with the other flags of `dlog consume`.
 
 use super::Shell;
+use dlog_cluster_tests::scrape;
 use serde_json::json;
 
 /// Ten records with `{"n":OFFSET}` and the keys `even` and `odd`, then a tombstone.
@@ -41,5 +42,8 @@ pub fn a_reader_that_decrypts_selects(shell: &Shell) {
     check_conditions(shell, "secrets", "--decrypt-with ./ada.key");
     assert_eq!(shell.text("consume secrets --where /n>=0"), "", "the nodes see no values");
     shell.dlog("consume secrets --where /n>=0").ok().expect_says(&["/n>=0 can't match encrypted values"]);
+    let port = shell.servers.rsplit(':').next().and_then(|port| port.parse().ok()).expect("a port");
+    let page = scrape::get(port, "/v1/topics/secrets/records?where=/n=1&where=key==odd", "*/*").expect("a page").body;
+    assert!(page.contains("can't match encrypted values") && page.contains("the operator is a single ="), "{page}");
     assert_eq!(shell.text("consume secrets --where key=gone -f %o"), "10", "but they see keys");
 }

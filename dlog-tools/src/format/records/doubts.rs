@@ -34,7 +34,8 @@ pub async fn of_encryption(client: &Client, filter: &Filter, reading: ConsumerOp
         client.consumer(latest).await.ok()?.next().await?.ok()
     };
     let sample = tokio::time::timeout(SAMPLE_WAIT, sample).await.ok()??;
-    is_sealed(&sample.record).then(|| format!("{condition} can't match encrypted values without --decrypt-with FILE"))
+    is_sealed(&sample.record)
+        .then(|| format!("{condition} can't match encrypted values without `dlog consume --decrypt-with`"))
 }
 
 #[cfg(test)]
