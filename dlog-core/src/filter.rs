@@ -3,7 +3,8 @@
 
 mod condition;
 mod json;
-mod json_text;
+#[doc(hidden)]
+pub mod json_text;
 mod number;
 mod parse;
 pub mod scan;
@@ -14,6 +15,8 @@ mod model_tests;
 mod tests;
 
 pub use condition::{Condition, Test};
+#[doc(hidden)]
+pub use json::Pointer;
 
 use crate::Record;
 use crate::limits::{FILTER_CONDITION_BYTES_MAX, FILTER_CONDITIONS_MAX};

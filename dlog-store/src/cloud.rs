@@ -16,7 +16,7 @@ use object_store::azure::MicrosoftAzureBuilder;
 use object_store::gcp::GoogleCloudStorageBuilder;
 use object_store::list::{PaginatedListOptions, PaginatedListStore};
 use object_store::path::Path;
-use object_store::{ClientOptions, GetOptions, ObjectStoreExt, RetryConfig};
+use object_store::{ClientOptions, GetOptions, ObjectStoreExt, PutMode, RetryConfig};
 use std::ops::Range;
 use std::time::Duration;
 use variables::Provider;
@@ -44,6 +44,15 @@ impl Cloud {
 
     pub async fn put(&self, key: &str, bytes: Bytes) -> Result<(), StoreError> {
         self.request(bytes.len() as u64, self.client.put(&self.path(key), bytes.into())).await.map(drop)
+    }
+
+    pub async fn create(&self, key: &str, bytes: Bytes) -> Result<bool, StoreError> {
+        let (path, size) = (self.path(key), bytes.len() as u64);
+        match within(size, self.client.put_opts(&path, bytes.into(), PutMode::Create.into())).await? {
+            Ok(_) => Ok(true),
+            Err(object_store::Error::AlreadyExists { .. }) => Ok(false),
+            Err(error) => Err(failure::explain(&error, &self.bucket.variables)),
+        }
     }
 
     pub async fn get(&self, key: &str, range: Option<Range<u64>>) -> Result<Bytes, StoreError> {

@@ -31,7 +31,18 @@ pub(crate) struct Folder {
 
 impl Folder {
     pub async fn put(&self, key: &str, bytes: Bytes) -> Result<(), StoreError> {
-        self.run(key, bytes.len() as u64, move |root, key| write(root, key, &bytes)).await
+        self.run(key, bytes.len() as u64, move |root, key| write(root, key, &bytes, |from, to| fs::rename(from, to)))
+            .await
+    }
+
+    pub async fn create(&self, key: &str, bytes: Bytes) -> Result<bool, StoreError> {
+        // Unlike a rename, a link never replaces a file.
+        let link = |from: &Path, to: &Path| fs::hard_link(from, to).map(|()| drop(fs::remove_file(from)));
+        let create = move |root: &Path, key: &Path, bytes: &[u8]| match write(root, key, bytes, link) {
+            Err(error) if error.kind() == ErrorKind::AlreadyExists => Ok(false),
+            written => written.map(|()| true),
+        };
+        self.run(key, bytes.len() as u64, move |root, key| create(root, key, &bytes)).await
     }
 
     pub async fn get(&self, key: &str, range: Option<Range<u64>>) -> Result<Bytes, StoreError> {
@@ -86,8 +97,8 @@ fn explain(root: &Path, error: &io::Error) -> StoreError {
     }
 }
 
-/// Writes a file durably and atomically.
-fn write(root: &Path, key: &Path, bytes: &[u8]) -> io::Result<()> {
+/// Writes a file durably and atomically. `rename` gives the finished file its name.
+fn write(root: &Path, key: &Path, bytes: &[u8], rename: fn(&Path, &Path) -> io::Result<()>) -> io::Result<()> {
     let folder = key.parent().unwrap_or(Path::new(""));
     let unfinished = folder.iter().take(1).collect::<PathBuf>().join(UNFINISHED);
     create_folders(root, &unfinished)?;
@@ -96,7 +107,7 @@ fn write(root: &Path, key: &Path, bytes: &[u8]) -> io::Result<()> {
     // Other machines write here too, so a process id wouldn't be unique.
     let temporary = root.join(unfinished).join(format!("{:016x}", RandomState::new().hash_one(key)));
     let mut file = File::create_new(&temporary)?;
-    let place = || create_folders(root, folder).and_then(|()| fs::rename(&temporary, root.join(key)));
+    let place = || create_folders(root, folder).and_then(|()| rename(&temporary, &root.join(key)));
     // More tries, because deletions may remove the empty folder just before the file arrives.
     let place = || (1..PLACING_TRIES).fold(place(), |placed, _| placed.or_else(|_| place()));
     let placed = file.write_all(bytes).and_then(|()| file.sync_data()).and_then(|()| place());

@@ -52,6 +52,16 @@ impl ObjectStore {
         result.map_err(|error| self.failure("write", key, error))
     }
 
+    /// As [`ObjectStore::put`], but returns `false` and changes nothing if the key exists, or if
+    /// another writer is creating it.
+    pub async fn create(&self, key: &str, bytes: Bytes) -> Result<bool, StoreError> {
+        let result = match &*self.backend {
+            Backend::Folder(folder) => folder.create(key, bytes).await,
+            Backend::Cloud(cloud) => cloud.create(key, bytes).await,
+        };
+        result.map_err(|error| self.failure("create", key, error))
+    }
+
     /// Reads an object, or a range of it. A range beyond the end gives the bytes that are there, so
     /// the caller sees a shortened object as damage, not as a failure of the store.
     pub async fn get(&self, key: &str, range: Option<Range<u64>>) -> Result<Bytes, StoreError> {

@@ -9,7 +9,33 @@ use super::number::Number;
 use crate::limits::{FILTER_CONDITIONS_MAX, FILTER_POINTER_DEPTH_MAX};
 use std::cmp::Ordering;
 
-const BYTE_ORDER_MARK: char = '\u{feff}';
+/// A JSON pointer, such as `/a/0/b`.
+#[derive(Clone, Debug)]
+pub struct Pointer(Vec<Step>);
+
+impl Pointer {
+    /// # Errors
+    /// What is invalid.
+    pub fn new(pointer: &str) -> Result<Pointer, &'static str> {
+        let steps = pointer.strip_prefix('/').ok_or("a JSON pointer begins with /")?;
+        steps.split('/').map(Step::new).collect::<Result<_, _>>().map(Pointer)
+    }
+
+    /// The JSON that the pointer names in `json`, if that is valid and has it.
+    pub fn find<'a>(&self, json: &'a str) -> Option<&'a str> {
+        self.0.iter().try_fold(json, |json, step| {
+            let mut found = None;
+            json_text::members(json, |place, member| match place {
+                Place::Name(name) if json_text::unquote(name).is_some_and(|name| name == step.name) => {
+                    found = Some(member)
+                }
+                Place::Index(index) if step.index == Some(index) => found = Some(member),
+                _ => {}
+            })?;
+            found
+        })
+    }
+}
 
 /// One level of a JSON pointer.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -31,8 +57,7 @@ pub(super) struct Field {
 impl Field {
     /// The error says what is invalid.
     pub(super) fn new(test: Test, pointer: &str, literal: &[u8]) -> Result<Field, &'static str> {
-        let steps = pointer.strip_prefix('/').ok_or("a JSON pointer begins with /")?;
-        let path = steps.split('/').map(Step::new).collect::<Result<Vec<_>, _>>()?;
+        let Pointer(path) = Pointer::new(pointer)?;
         if path.len() > FILTER_POINTER_DEPTH_MAX {
             return Err("its pointer has more than 32 levels");
         }
@@ -84,7 +109,7 @@ impl Step {
 
 /// Whether `value` is JSON and meets all `fields`, which are sorted by path.
 pub(super) fn all_hold(fields: &[Field], value: &[u8]) -> bool {
-    str::from_utf8(value).is_ok_and(|json| hold_inside(fields, 0, json.strip_prefix(BYTE_ORDER_MARK).unwrap_or(json)))
+    str::from_utf8(value).is_ok_and(|json| hold_inside(fields, 0, json_text::of_value(json)))
 }
 
 /// `json` is what the first `depth` steps of all `fields` lead to, and each has more steps.

@@ -7,15 +7,20 @@ use std::borrow::Cow;
 
 /// Where a member stands.
 #[derive(Clone, Copy)]
-pub(super) enum Place<'a> {
+pub enum Place<'a> {
     /// The name, with its quotes and escapes.
     Name(&'a str),
     Index(usize),
 }
 
+/// The JSON of a record's value, which may begin with a byte-order mark.
+pub fn of_value(value: &str) -> &str {
+    value.strip_prefix('\u{feff}').unwrap_or(value)
+}
+
 /// Gives `visit` the place and the text of each member. `None` if `json` is not one valid object
 /// or array; `visit` may have been called even then.
-pub(super) fn members<'a>(json: &'a str, mut visit: impl FnMut(Place<'a>, &'a str)) -> Option<()> {
+pub fn members<'a>(json: &'a str, mut visit: impl FnMut(Place<'a>, &'a str)) -> Option<()> {
     let mut text = Cursor { text: json, at: 0 };
     let closer = text.open()?;
     let mut index = 0;
@@ -38,7 +43,7 @@ pub(super) fn string(json: &str) -> Option<Cow<'_, str>> {
 }
 
 /// The content of a string that [`members`] has checked. `None` if it has half a surrogate pair.
-pub(super) fn unquote(quoted: &str) -> Option<Cow<'_, str>> {
+pub fn unquote(quoted: &str) -> Option<Cow<'_, str>> {
     let mut rest = &quoted[1..quoted.len() - 1];
     if !rest.as_bytes().contains(&b'\\') {
         return Some(Cow::Borrowed(rest));

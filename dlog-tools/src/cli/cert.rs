@@ -23,6 +23,8 @@ pub enum CertCommand {
     New(NewArgs),
     /// Create the directory for an additional node, or renew a node's certificate
     Node(NodeArgs),
+    /// Create or renew a certificate for `dlog sql serve`, which gives no access to the cluster
+    Server(ServerArgs),
     /// Create or renew an admin login, which has full access and is valid for one year
     Admin(AdminArgs),
     /// Show the names and validity period of a certificate, from a file or a running node
@@ -52,6 +54,17 @@ pub struct NodeArgs {
     node: String,
     /// Additional host name or IP address at which Kafka and other third-party clients reach the
     /// node; can be repeated
+    #[arg(long, value_name = "HOST")]
+    host: Vec<String>,
+}
+
+#[derive(clap::Args, Debug)]
+pub struct ServerArgs {
+    /// Directory created by `dlog cert new`; the files are written to DIR/NAME
+    dir: PathBuf,
+    /// Name of the server, such as sql
+    name: String,
+    /// Host name or IP address at which clients reach the server, besides localhost; can be repeated
     #[arg(long, value_name = "HOST")]
     host: Vec<String>,
 }
@@ -92,6 +105,7 @@ pub fn run(command: CertCommand) -> anyhow::Result<Exit> {
     match command {
         CertCommand::New(args) => new(&args),
         CertCommand::Node(args) => node(&args),
+        CertCommand::Server(args) => server(&args),
         CertCommand::Admin(args) => admin(&args),
         CertCommand::Show(args) => runtime::run_until_interrupted(read::show(&args.of, args.output)),
         CertCommand::Revoke(args) => {
@@ -146,6 +160,15 @@ fn node(args: &NodeArgs) -> anyhow::Result<Exit> {
             serve_command(&dir)
         ));
     }
+    Ok(Exit::Done)
+}
+
+fn server(args: &ServerArgs) -> anyhow::Result<Exit> {
+    let dir = args.dir.join(&args.name);
+    let old = read::of_file(&dir.join(CERTIFICATE)).ok();
+    Folder::open(&args.dir)?.write_server(&args.name, old.as_ref(), &args.host)?;
+    let flag = text::flag("--certs", &dir.to_string_lossy());
+    out::note(format!("created a certificate in {}\nnext: dlog sql serve {flag}", dir.display()));
     Ok(Exit::Done)
 }
 

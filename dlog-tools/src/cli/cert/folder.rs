@@ -84,8 +84,14 @@ impl Folder {
 
     /// Writes a new key and certificate for a node, with the hosts of the `old` one and these.
     pub(super) fn renew_node(&self, name: &str, old: Option<&Chain>, hosts: &[String]) -> anyhow::Result<()> {
-        let known = old.map(Fields::of).transpose()?.map(|fields| fields.names).unwrap_or_default();
-        self.write_node(name, &self.authority.issue_node(name, &[&known, hosts].concat())?, None)
+        ensure!(!old.is_some_and(|old| is_server(old, name)), "{name} is no node; `dlog cert server` renews it");
+        self.write_node(name, &self.authority.issue_node(name, &with_known(old, hosts)?)?, None)
+    }
+
+    /// The same for a server that is no node.
+    pub(super) fn write_server(&self, name: &str, old: Option<&Chain>, hosts: &[String]) -> anyhow::Result<()> {
+        ensure!(old.is_none_or(|old| is_server(old, name)), "{name} is a node; give the server another name");
+        self.write_node(name, &self.authority.issue_server(name, &with_known(old, hosts)?)?, None)
     }
 
     /// The addresses for clients: those of the first admin's login, or else of the nodes' settings.
@@ -145,6 +151,16 @@ impl Folder {
         ];
         pair.into_iter().try_for_each(NewFile::keep)
     }
+}
+
+fn is_server(certificate: &Chain, name: &str) -> bool {
+    certificate.covers(name) && !certificate.covers(dlog_protocol::tls::NODE_NAME)
+}
+
+/// The hosts of an old certificate, and further ones.
+fn with_known(old: Option<&Chain>, hosts: &[String]) -> anyhow::Result<Vec<String>> {
+    let known = old.map(Fields::of).transpose()?.map(|fields| fields.names).unwrap_or_default();
+    Ok([&known, hosts].concat())
 }
 
 fn write(path: &Path, text: &str, is_secret: bool) -> anyhow::Result<()> {

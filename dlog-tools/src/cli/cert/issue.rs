@@ -113,6 +113,17 @@ impl Authority {
         self.issue(node, &[&own, hosts].concat(), purposes, CA_LIFE)
     }
 
+    /// Issues the key and certificate of a server that has no rights in the cluster.
+    ///
+    /// # Errors
+    /// If a name isn't valid in a certificate, or would let the server pose as a node.
+    pub fn issue_server(&self, name: &str, hosts: &[String]) -> anyhow::Result<Issued> {
+        let hosts = [&["localhost", name, "127.0.0.1", "::1"].map(str::to_owned), hosts].concat();
+        let is_reserved = |host: &String| host.to_lowercase().trim_end_matches('.').ends_with(".dlog.internal");
+        ensure!(!hosts.iter().any(is_reserved), "names below dlog.internal are reserved for nodes and admins");
+        self.issue(name, &hosts, vec![ExtendedKeyUsagePurpose::ServerAuth], CA_LIFE)
+    }
+
     /// Issues the key and certificate of an admin.
     ///
     /// # Errors

@@ -14,7 +14,7 @@ pub fn print(headings: &[&str], rows: &[Vec<String>]) -> anyhow::Result<()> {
 /// The text of a table, each line ended. Cells are escaped, so a row is one line. Widths are in
 /// terminal columns: a Chinese character takes two, and a combining accent none.
 pub fn render(headings: &[&str], rows: &[Vec<String>]) -> String {
-    let mut widths: Vec<usize> = headings.iter().map(|h| h.width()).collect();
+    let mut widths: Vec<usize> = headings.iter().map(|h| escape(h).width()).collect();
     for row in rows {
         for (width, cell) in widths.iter_mut().zip(row) {
             *width = (*width).max(escape(cell).width());

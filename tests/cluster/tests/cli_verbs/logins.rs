@@ -8,11 +8,12 @@ use std::path::Path;
 use std::process::Stdio;
 
 /// Commands that send no request to a cluster.
-const LOCAL: [&str; 18] = [
+const LOCAL: [&str; 19] = [
     "dev",
     "serve",
     "cert new",
     "cert node",
+    "cert server",
     "cert admin",
     "login show",
     "key new",
@@ -113,7 +114,9 @@ fn every_command_is_listed_here() {
     let all = commands(&[]);
     assert!(all.len() > REMOTE.len(), "{all:?}");
     for command in all {
-        let mut lines = LOCAL.iter().chain(REMOTE).chain(&UNSAFE).chain(&["console", "cluster close"]);
+        // tests/interop/sql_server.py runs SQL with logins.
+        let others = ["console", "cluster close", "sql serve", "sql export"];
+        let mut lines = LOCAL.iter().chain(REMOTE).chain(&UNSAFE).chain(&others);
         assert!(lines.any(|line| format!("{line} ").starts_with(&format!("{command} "))), "add `{command}`");
     }
 }
