@@ -43,6 +43,7 @@ WITH_OPTIMISED = DLOG_BIN=$$(realpath "$(TARGET)/$(PROFILE)/dlog")
 
 .DEFAULT_GOAL := help
 .PHONY: demo test build check lint lint-sources dist package bench docs interop kafka console compose helm crates
+.PHONY: sql sql-dist sql-test bench-sql
 .PHONY: optimised release-check simulator state-store install-test fresh-machine slow full chaos soak lifecycle tiering sim sim-many mutants fuzz fuzz-corpus
 .PHONY: bench-storage bench-compaction bench-transactions bench-features console-load setup map help
 
@@ -51,11 +52,15 @@ WITH_OPTIMISED = DLOG_BIN=$$(realpath "$(TARGET)/$(PROFILE)/dlog")
 demo: build ## run a three-node cluster that loses its leader but no record
 	@scripts/demo.sh
 
-test: build ## run the tests (except the slow ones) and the manual's commands
+test: build sql ## run the tests (except the slow ones) and the manual's commands
 	@scripts/test.sh
 
 build: setup ## build the binary for development, target/debug/dlog
 	$(BUILD) --bin dlog
+
+sql: ## build the program behind `dlog sql`, target/debug/dlog-sql
+	@scripts/setup.sh --tools
+	scripts/sql.sh build
 
 check: setup ## check an edit quickly; one crate with CRATE=dlog-node [TEST=word]
 	@scripts/check.sh $(CRATE) $(if $(CRATE),$(TEST))
@@ -68,18 +73,23 @@ lint-sources: setup
 	$(CARGO) clippy --workspace --all-targets --locked -- -D warnings
 	RUSTDOCFLAGS="-D warnings -A rustdoc::private_intra_doc_links" \
 		$(CARGO) doc --workspace --no-deps --document-private-items --locked
+	scripts/sql.sh lint
 	@scripts/lint-python.sh
 
 dist: ## build the optimised binary, target/dist/dlog (about 15 minutes)
 	@scripts/setup.sh --tools
 	$(WITH_FULL_ROCKSDB) $(CARGO) build --locked --profile dist -p dlog-server --bin dlog
 
-package: build dist ## build a .deb and a tarball in target/package
+sql-dist: ## build the optimised target/dist/dlog-sql (about 20 minutes)
+	@scripts/setup.sh --tools
+	scripts/sql.sh dist
+
+package: build dist sql-dist ## build a .deb and a tarball in target/package
 	@scripts/setup.sh --package
 	$(BUILD) --example man
 	@scripts/package.sh
 
-release-check: build ## test what CI leaves out: packages, Helm, crates, state store (needs root)
+release-check: build sql ## test what CI leaves out: packages, Helm, crates, state store, mutants (needs root)
 	$(BUILD) --example man
 	@scripts/release-check.sh
 
@@ -90,11 +100,15 @@ bench: optimised ## benchmark three nodes and update docs/developers/benchmarks.
 
 ##@ Tests of one area
 
-docs: build ## run the commands in the README and the manual
+docs: build sql ## run the commands in the README and the manual
 	@scripts/docs.sh
 
 interop: build ## test with Python clients, over Kafka's protocol and gRPC
 	@scripts/interop.sh
+
+sql-test: build sql ## test SQL with DuckDB, psql, psycopg and pyarrow (DLOG_FLIGHTS: long form)
+	scripts/sql.sh test
+	@scripts/interop.sh --sql
 
 kafka: build ## run the long Kafka tests with Java clients (downloads them)
 	@scripts/kafka.sh
@@ -102,10 +116,10 @@ kafka: build ## run the long Kafka tests with Java clients (downloads them)
 console: build ## test the web console in a browser, and validate openapi.json
 	@scripts/interop.sh --console
 
-compose: build ## test deploy/docker-compose.yml (skipped without Docker)
+compose: build sql ## test deploy/docker-compose.yml (skipped without Docker)
 	@scripts/compose-test.sh
 
-helm: build ## lint the Helm chart, and run nodes from what it renders
+helm: build sql ## lint the Helm chart, and run nodes from what it renders
 	@scripts/helm-test.sh
 
 crates: ## package the client's crates and compile the packaged sources
@@ -115,7 +129,7 @@ state-store: setup ## test the state store with the optimised RocksDB
 	$(WITH_FULL_ROCKSDB) CARGO_PROFILE_DEV_OPT_LEVEL=0 \
 		$(CARGO) test --locked --target-dir "$(TARGET)/full-rocksdb" -p dlog-storage --features rocksdb --lib state_store
 
-install-test: build ## test each method of installation in a minimal Debian (needs root)
+install-test: build sql ## test each method of installation in a minimal Debian (needs root)
 	$(BUILD) --example man
 	@scripts/install-test.sh
 
@@ -129,7 +143,7 @@ slow: build ## run the slow cluster tests: load, faults and upgrades
 	@scripts/rust-tests.sh build
 	@scripts/rust-tests.sh slow
 
-full: build ## run all Rust tests in their long form
+full: build sql ## run all Rust tests in their long form
 	@scripts/released.sh --all
 	DLOG_TEST_FULL=1 $(CARGO) test --workspace --locked -- $(addprefix --skip ,$(OPTIMISED_TESTS) long::)
 	$(CARGO) build --locked --release -p dlog-server --bin dlog
@@ -143,7 +157,7 @@ chaos: build ## inject crashes, partitions, full disks, wrong clocks (needs root
 soak: build ## restart random nodes under load (DLOG_SOAK_SECONDS=3600)
 	DLOG_TEST_FULL=1 DLOG_SOAK_SECONDS=$(DLOG_SOAK_SECONDS) $(CARGO) test --workspace --locked --test cluster soak -- --nocapture
 
-lifecycle: build ## check random operations against a model (MINUTES=30)
+lifecycle: build sql ## check random operations against a model (MINUTES=30)
 	DLOG_LIFECYCLE_SECONDS=$$(($(MINUTES) * 60)) $(CARGO) test --workspace --locked --test cluster lifecycle::fresh_seeds -- --ignored --nocapture
 
 tiering: setup optimised ## test and measure tiered storage on SeaweedFS and Azurite (PERCENT=100)
@@ -189,6 +203,9 @@ bench-transactions: optimised ## measure transactions of Java and librdkafka, be
 bench-features: optimised ## measure filters, ids, encryption, erasure and backup (needs jq and DLOG_FLIGHTS)
 	DLOG_TEST_FULL=1 $(WITH_OPTIMISED) \
 		$(CARGO) test --workspace --locked --test cluster ::long:: -- --nocapture --test-threads 1
+
+bench-sql: optimised sql-dist ## measure SQL beside DuckDB, and kill exporters on SeaweedFS (needs DLOG_FLIGHTS)
+	PATH=$$(realpath "$(TARGET)/dist"):$$PATH $(WITH_OPTIMISED) scripts/interop.sh --sql measure_sql.py
 
 console-load: optimised ## measure the HTTP API with 10,000 partitions and 1,000 browser tabs
 	DLOG_TEST_FULL=1 $(WITH_OPTIMISED) \

@@ -14,6 +14,8 @@ test_crate() {
     dlog-sim | dlog-fuzz) level= ;;
     dlog-cluster-tests)
         make --no-print-directory build
+        # Only the lifecycle test runs SQL.
+        [[ ${2:-lifecycle} != *lifecycle* ]] || make --no-print-directory sql
         arguments+=(--test-threads 3)
         [ $# -gt 1 ] || arguments+=(--skip slow:: --skip long::)
         ;;
@@ -25,7 +27,9 @@ test_crate() {
     cargo test --locked --quiet "${options[@]}" -p "$crate" -p dlog-features --tests -- "${arguments[@]}"
 }
 
-if [ $# -gt 0 ]; then
+if [ "${1:-}" = dlog-sql ]; then
+    scripts/sql.sh test
+elif [ $# -gt 0 ]; then
     cargo fmt -p "$1" --check
     test_crate "$@"
 else

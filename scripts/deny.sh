@@ -17,10 +17,14 @@ if ! cargo deny --version 2>/dev/null | grep -qx "cargo-deny $version"; then
 fi
 
 cargo deny --locked check --show-stats bans licenses sources
+# DataFusion brings second versions of crates, and the exceptions for the node's crates don't apply.
+of_sql=(--locked --manifest-path sql/Cargo.toml --log-level error check --allow duplicate)
+cargo deny "${of_sql[@]}" --show-stats bans licenses sources
 
 database=https://github.com/RustSec/advisory-db
 if timeout 60 cargo deny fetch db >/dev/null 2>&1; then
     cargo deny --locked check --disable-fetch advisories
+    cargo deny "${of_sql[@]}" --disable-fetch advisories
 else
     echo "*** SKIPPED the check of advisories: $database cannot be reached ***" >&2
 fi

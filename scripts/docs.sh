@@ -47,7 +47,7 @@ die() {
 is_free() { ! (exec 3<>"/dev/tcp/127.0.0.1/$1") 2>/dev/null; }
 all_free() {
     local end
-    for end in 11 12 13 21 22 23 31 32 33 41 42 43; do is_free "$1$end" || return 1; done
+    for end in 11 12 13 14 15 21 22 23 31 32 33 41 42 43; do is_free "$1$end" || return 1; done
 }
 prefix=
 for candidate in ${DLOG_COMPOSE_PORTS:-74 174 184 194 204 214 224 234}; do
@@ -56,7 +56,7 @@ for candidate in ${DLOG_COMPOSE_PORTS:-74 174 184 194 204 214 224 234}; do
         break
     fi
 done
-[ -n "$prefix" ] || die "no twelve free ports were found on 127.0.0.1 (7411 and up)"
+[ -n "$prefix" ] || die "no fourteen free ports were found on 127.0.0.1 (7411 and up)"
 [ "$prefix" = 74 ] || say "some port of 7411 to 7443 is taken: ${prefix}11 to ${prefix}43 stand for them"
 
 # ---- What stands on the PATH -----------------------------------------------------------------------------------------
@@ -78,11 +78,12 @@ for tool in make cargo; do
     path=$(command -v $tool) || continue
     printf '#!/bin/sh\ncd "%s" && exec "%s" "$@"\n' "$repository" "$path" >"$top/bin/$tool"
 done
-# Where there is no kcat, what it would do is left out.
-command -v kcat >/dev/null || {
-    printf '*** SKIPPED the commands of kcat in the documents: it is not installed ***\n' >&2
-    printf '#!/bin/sh\nexit 0\n' >"$top/bin/kcat"
-}
+# Where a client is missing, what it would do is left out.
+for tool in kcat psql; do
+    command -v $tool >/dev/null && continue
+    printf '*** SKIPPED the commands of %s in the documents: it is not installed ***\n' $tool >&2
+    printf '#!/bin/sh\nexit 0\n' >"$top/bin/$tool"
+done
 chmod +x "$top/bin/"*
 
 # ---- From a document to a script -------------------------------------------------------------------------------------
@@ -205,15 +206,16 @@ run() {
         cat "$out/script"
     } >"$out/whole"
     if [ "$prefix" != 74 ]; then
-        sed -i "s/\b74\([1-4][1-3]\)\b/$prefix\1/g; s/:74\([1-4]\)\b/:$prefix\1/g" "$out/whole"
+        sed -i "s/\b74\([1-4][1-5]\)\b/$prefix\1/g; s/:74\([1-4]\)\b/:$prefix\1/g" "$out/whole"
         export DLOG_SERVER=127.0.0.1:${prefix}11 DLOG_LISTEN=127.0.0.1:${prefix}11
         export DLOG_PEER_LISTEN=127.0.0.1:${prefix}12 DLOG_OPS_LISTEN=127.0.0.1:${prefix}13
+        export DLOG_SQL_PG_LISTEN=127.0.0.1:${prefix}14 DLOG_SQL_FLIGHT_LISTEN=127.0.0.1:${prefix}15
     fi
     local failed=
     (cd "$folder" && PATH="$top/bin:$PATH" NO_COLOR=1 timeout "$bounded" bash "$out/whole" </dev/null) || failed="a command of it failed"
     for expected in "$out"/*.expected; do
         [ -z "$failed" ] && [ -e "$expected" ] || continue
-        if [ "$prefix" != 74 ]; then sed -i "s/\b74\([1-4][1-3]\)\b/$prefix\1/g" "$expected"; fi
+        if [ "$prefix" != 74 ]; then sed -i "s/\b74\([1-4][1-5]\)\b/$prefix\1/g" "$expected"; fi
         matches "$expected" "${expected%.expected}.printed" || {
             failed="a block prints something else than the document says"
             diff -u "$expected" "${expected%.expected}.printed" >&2 || true

@@ -4,6 +4,7 @@
 #
 #   scripts/interop.sh [PATTERN [-k WORD]]  all test files, or those of this name; DLOG_BIN names another binary than target/debug/dlog
 #   scripts/interop.sh --console [ARG…] the console in a browser and openapi.json instead; -k WORD chooses tests
+#   scripts/interop.sh --sql [PATTERN [-k WORD]]   the tests of SQL instead
 #   scripts/interop.sh --measure WHAT [ARG…]   measures compaction or transactions instead of testing
 #   scripts/interop.sh --make-golden    writes tests/interop/golden anew
 #
@@ -21,6 +22,9 @@ if [ "${1:-}" = --console ]; then
     venv=$build_dir/python-console
     wanted=tests/interop/requirements-console.txt
     options=(--no-deps)
+elif [ "${1:-}" = --sql ]; then
+    venv=$build_dir/python-sql
+    wanted=tests/interop/requirements-sql.txt
 fi
 # Nothing is written beside the sources.
 export PYTHONDONTWRITEBYTECODE=1
@@ -60,6 +64,11 @@ DLOG_BIN=$(realpath -m "${DLOG_BIN:-$build_dir/debug/dlog}")
     say "there is no dlog binary at $DLOG_BIN: run \`make build\` first (or set DLOG_BIN)"
     exit 1
 }
+
+if [ "${1:-}" = --sql ]; then
+    export DLOG_BIN
+    exec "$venv/bin/python" tests/interop/run.py --jobs 2 "${2:-sql_*.py}" "${@:3}"
+fi
 
 if [ "${1:-}" = --measure ]; then
     export DLOG_BIN

@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
 # `make release-check`: the checks that take long and rarely fail, which .ci/run leaves out. Run it as
-# root before a release, and after a change to deploy/helm, the packages, RocksDB or a manifest.
+# root before a release, and after a change to deploy/helm, the packages, RocksDB, a manifest or the
+# simulator.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 . scripts/steps.sh
@@ -13,6 +14,7 @@ installing() {
 compiling() {
     step "client crates" nice -n 19 scripts/crates-test.sh
     step "state store" nice -n 19 make state-store
+    step mutants nice -n 19 make mutants GATE=--short
 }
 
 for purpose in python package debootstrap; do scripts/setup.sh --$purpose; done

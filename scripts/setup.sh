@@ -4,7 +4,7 @@
 #
 #   scripts/setup.sh             what a build needs, with RocksDB compiled and made known to cargo
 #   scripts/setup.sh --tools     the same without RocksDB
-#   scripts/setup.sh --python    what the tests in Python need instead (Python with venv and pip, curl and kcat)
+#   scripts/setup.sh --python    what the tests in Python need instead (Python with venv and pip, curl, kcat and psql)
 #   scripts/setup.sh --browser   what the console's tests need beside that (Chromium and its driver)
 #   scripts/setup.sh --package   what making a .deb needs instead
 #   scripts/setup.sh --faults    what the tests that break networks, disks and clocks need instead
@@ -78,6 +78,7 @@ look_for() {
         need curl curl
         # A Kafka client as people have it installed. Elsewhere the tests go without it.
         ! command -v apt-get >/dev/null || need kcat kcat
+        ! command -v apt-get >/dev/null || need psql postgresql-client
         ;;
     browser) need chromedriver chromium chromium-driver ;;
     package) need dpkg-shlibdeps dpkg-dev ;;

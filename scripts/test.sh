@@ -7,6 +7,7 @@ cd "$(dirname "$0")/.."
 
 computing() {
     step "unit tests" nice -n 19 scripts/rust-tests.sh unit
+    step "unit tests of sql" nice -n 19 scripts/sql.sh test
 }
 
 waiting() {
@@ -17,6 +18,7 @@ waiting() {
 
 clients() {
     step "other clients" scripts/interop.sh
+    step sql scripts/interop.sh --sql
 }
 
 # One after the other: they use the ports of the manual.

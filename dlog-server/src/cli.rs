@@ -19,7 +19,7 @@ use crate::startup::serve_args::file::Sources;
 use clap::{CommandFactory, FromArgMatches, Parser, Subcommand};
 use dlog_tools::cli::{
     args, audit, bench, cert, cluster, console, consume, group, id, key, login, node, offsets, partition, placement,
-    produce, token, topic, transaction, user,
+    produce, sql, token, topic, transaction, user,
 };
 use dlog_tools::format::show::problem;
 use dlog_tools::format::{exit, out};
@@ -51,6 +51,8 @@ enum Command {
     Produce(produce::ProduceArgs),
     /// Read records from a topic and print them
     Consume(consume::ConsumeArgs),
+    /// Query topics with SQL, serve them to SQL clients, or export them to Parquet
+    Sql(Box<sql::SqlArgs>),
     /// Show the start and end offsets of each partition
     Offsets(offsets::OffsetsArgs),
     /// Show consumer groups and their lag, reset their offsets, or delete them
@@ -119,6 +121,9 @@ impl Cli {
         if let (Command::Serve(serve), Some((_, matches))) = (&mut cli.command, matches.subcommand()) {
             serve.places = Sources(variables::places(matches));
         }
+        if let Command::Sql(sql) = &mut cli.command {
+            sql.words = args[2..].to_vec();
+        }
         Ok(cli)
     }
 }
@@ -134,6 +139,7 @@ pub fn run(cli: Cli) -> ExitCode {
         Command::Topic(command) => topic::run(command),
         Command::Produce(args) => produce::run(args),
         Command::Consume(args) => consume::run(args),
+        Command::Sql(args) => sql::run(&args),
         Command::Offsets(args) => offsets::run(args),
         Command::Group(command) => group::run(command),
         Command::Transaction(command) => transaction::run(command),

@@ -10,8 +10,7 @@ import unittest
 
 import nginx
 from nginx import replaced
-from nodes import until
-from test_kafka_security import SecuredNodes
+from nodes import SecuredNodes, until
 
 MESSAGES = [f'message {number} with "quotes" and ü' for number in range(1200)]
 

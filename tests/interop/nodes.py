@@ -8,6 +8,7 @@ import socket
 import subprocess
 import tempfile
 import time
+import urllib.request
 from pathlib import Path
 
 # The binary under test.
@@ -147,6 +148,50 @@ class Nodes:
                 codes[name] = process.wait()
         shutil.rmtree(self.folder, ignore_errors=True)
         return codes
+
+
+class SecuredNodes(Nodes):
+    """Nodes with a CA. Those that start while `with_certs` is set use it."""
+
+    def __init__(self, count, with_certs):
+        self.with_certs = with_certs
+        super().__init__(count)
+
+    def start(self, name):
+        certs, command = self.folder / "certs", self.commands[name]
+        if not certs.exists():
+            members = command[command.index("--initial-cluster") + 1]
+            subprocess.run([DLOG, "cert", "new", certs, "--initial-cluster", members], check=True, capture_output=True)
+        if self.with_certs and "--certs" not in command:
+            command += ["--certs", certs / name]
+        super().start(name)
+
+    def admin(self, line):
+        return dlog(self.servers, *line.split(), "--login", self.folder / "certs/admin.login").decode()
+
+    def user(self, name, rights):
+        """Makes a user, and returns its settings for librdkafka."""
+        self.admin(f"user create {name} {rights} --save {self.folder}/{name}.login")
+        return self.settings(name, "librdkafka")
+
+    def settings(self, name, library):
+        login = self.folder / f"{name}.login"
+        return json.loads(dlog(self.servers, "login", "show", "--for", library, "-o", "json", "--login", login))
+
+    def stop(self):
+        """Also checks that only the login files have the secrets."""
+        secrets = "\n".join(
+            self.settings(login.stem, "grpc")["authorization"][-49:-6] for login in self.folder.glob("*.login")
+        )
+        for name, command in self.commands.items():
+            if self.processes[name].poll() is None:
+                ops = command[command.index("--ops-listen") + 1]
+                with urllib.request.urlopen(f"http://{ops}/metrics", timeout=60) as page:
+                    (self.folder / f"{name}.metrics").write_bytes(page.read())
+        search = ["grep", "-rlaF", "--exclude=*.login", secrets, self.folder]
+        found = secrets and subprocess.run(search, capture_output=True, check=False).stdout
+        super().stop()
+        assert not found, found
 
 
 def dlog(servers, *arguments, stdin=b""):

@@ -13,8 +13,7 @@ from pathlib import Path
 
 import kafka_transactions
 from kafka_clients import TIMEOUT
-from nodes import Nodes, dlog
-from test_kafka_security import SecuredNodes
+from nodes import Nodes, SecuredNodes, dlog
 
 # The class path of the tools.
 LIBRARIES = os.environ.get("DLOG_KAFKA_TOOLS")

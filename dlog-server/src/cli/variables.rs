@@ -23,11 +23,21 @@ pub fn read(tree: impl Fn() -> Command, args: &[OsString]) -> Result<ArgMatches,
         let shown = error.get(ContextKind::InvalidArg).cloned();
         if let Some(ContextValue::String(flag)) = &shown
             && typed.is_none_or(|typed| typed.get(ContextKind::InvalidArg) != shown.as_ref())
+            && let Some(variable) = declared(&tree(), &args[1..], flag)
         {
-            error.insert(ContextKind::InvalidArg, ContextValue::String(of_flag(flag)));
+            error.insert(ContextKind::InvalidArg, ContextValue::String(variable));
         }
     }
     Err(error)
+}
+
+/// The variable of a flag such as `--data-dir <DIR>`, in the command that `words` name.
+fn declared(command: &Command, words: &[OsString], flag: &str) -> Option<String> {
+    if let Some(deeper) = words.first().and_then(|word| command.find_subcommand(word)) {
+        return declared(deeper, &words[1..], flag);
+    }
+    let arg = command.get_arguments().find(|arg| arg.get_long().is_some_and(|long| of_flag(long) == of_flag(flag)))?;
+    Some(arg.get_env()?.to_string_lossy().into_owned())
 }
 
 /// The tree of commands without these variables.
@@ -64,7 +74,8 @@ mod tests {
     fn check(command: &Command) {
         for arg in command.get_arguments() {
             if let (Some(flag), Some(variable)) = (arg.get_long(), arg.get_env()) {
-                assert_eq!(of_flag(flag), variable.to_string_lossy());
+                // The SQL server may run beside a node, and must not take its certificates.
+                assert_eq!(of_flag(flag), variable.to_string_lossy().replace("DLOG_SQL_", "DLOG_"));
                 // Kubernetes sets those for a service called dlog.
                 assert!(!["DLOG_PORT", "DLOG_SERVICE"].iter().any(|theirs| of_flag(flag).starts_with(theirs)));
             }

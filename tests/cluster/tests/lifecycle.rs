@@ -27,6 +27,7 @@ mod producers;
 mod readers;
 mod replicas;
 mod settings;
+mod sql;
 mod survivor;
 mod tiering;
 mod topics;
@@ -99,6 +100,7 @@ const READERS: &[(&str, Action)] = &[
     ("filter-grpc", filters::by_grpc),
     ("filter-http", filters::by_http),
     ("decrypt", encryption::read),
+    ("sql", sql::read),
     ("restore", backup::restore),
 ];
 

@@ -26,6 +26,7 @@ const MEMORY: &str = "dlog-memory";
 const NODE: &str = "dlog-node";
 const TOOLS: &str = "dlog-tools";
 const SERVER: &str = "dlog-server";
+const SQL: &str = "dlog-sql";
 
 /// The house plan. A new crate gets its line here, and its room in ARCHITECTURE.md.
 const PLACES: &[Place] = &[
@@ -56,6 +57,7 @@ const PLACES: &[Place] = &[
         uses: &[CORE, STORAGE, REPLICATION, CONSENSUS, SHARD, GROUPS, TIER, CLIENT],
         runtime: false,
     },
+    Place { name: SQL, uses: &[CORE, STORE, PROTOCOL, CLIENT, TOOLS], runtime: true },
     Place { name: "dlog-bench", uses: &[CORE, STORAGE, CONSENSUS, SHARD, "dlog-cluster-tests"], runtime: false },
     Place { name: "dlog-cluster-tests", uses: &[CORE, REPLICATION, PROTOCOL, CLIENT], runtime: true },
     Place {
@@ -78,9 +80,10 @@ const KEPT_APART: &[(&str, &[&str], &str)] = &[
     ("raft-proto", &[CONSENSUS], "raft's types do not leave dlog-consensus"),
     ("rocksdb", &[STORAGE], "RocksDB stands behind dlog-storage's StateStore"),
     ("object_store", &[STORE], "the clouds stand behind dlog-store's ObjectStore"),
+    ("datafusion", &[SQL], "only `make sql` compiles the engine of SQL"),
     ("bincode", &[STORAGE], "bincode writes only files that a node can rebuild"),
-    ("clap", &[TOOLS, SERVER, "dlog-bench"], "a node has no command line"),
-    ("anyhow", &[NODE, TOOLS, SERVER, "dlog-cluster-tests"], "a library names its errors (thiserror)"),
+    ("clap", &[TOOLS, SERVER, SQL, "dlog-bench"], "a node has no command line"),
+    ("anyhow", &[NODE, TOOLS, SERVER, SQL, "dlog-cluster-tests"], "a library names its errors (thiserror)"),
 ];
 
 /// Checks every manifest.

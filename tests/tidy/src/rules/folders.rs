@@ -34,7 +34,7 @@ pub fn check_order(files: &[RustFile]) -> Vec<Violation> {
 pub fn check_cycles(files: &[RustFile]) -> Vec<Violation> {
     let modules: Vec<(&str, &str, &RustFile)> = files
         .iter()
-        .filter(|file| file.path.starts_with("dlog-"))
+        .filter(|file| file.path.starts_with("dlog-") || file.path.starts_with("sql/"))
         .filter_map(|file| file.path.split_once("/src/").map(|(name, module)| (name, module, file)))
         .collect();
     let in_folders = modules.iter().filter(|(_, module, _)| module.contains('/'));

@@ -1,0 +1,39 @@
+#!/usr/bin/env bash
+# Builds and checks dlog-sql. It has a workspace of its own, sql/, which is compiled in target/sql.
+#
+#   scripts/sql.sh build    unoptimised, and copied beside target/debug/dlog
+#   scripts/sql.sh dist     optimised, and copied beside target/dist/dlog
+#   scripts/sql.sh test     its unit tests
+#   scripts/sql.sh lint     rustfmt and clippy
+set -euo pipefail
+cd "$(dirname "$0")/.."
+
+target=$(realpath -m "${CARGO_TARGET_DIR:-target}")
+of_sql=(--locked --manifest-path sql/Cargo.toml --target-dir "$target/sql")
+
+# place FROM TO: the rename leaves a running copy of the old program alone.
+place() {
+    install -D "$target/sql/$1/dlog-sql" "$target/$2/dlog-sql.$$"
+    mv "$target/$2/dlog-sql.$$" "$target/$2/dlog-sql"
+}
+
+case ${1:-} in
+build)
+    cargo build "${of_sql[@]}"
+    place debug debug
+    ;;
+dist)
+    cargo build "${of_sql[@]}" --release
+    place release dist
+    ;;
+test) cargo test "${of_sql[@]}" ;;
+lint)
+    cargo fmt --manifest-path sql/Cargo.toml --check
+    # `cargo clippy` would first check all of DataFusion. This way uses what `build` has compiled.
+    RUSTC_WORKSPACE_WRAPPER=clippy-driver cargo rustc "${of_sql[@]}" --bin dlog-sql --profile test -- -D warnings
+    ;;
+*)
+    echo "usage: $0 build|dist|test|lint" >&2
+    exit 2
+    ;;
+esac

@@ -1,0 +1,195 @@
+//! [`Table`]: scans a topic for DataFusion.
+
+use super::bounds;
+use crate::error::{Error, Result};
+use crate::records::columns::{self, Column};
+use crate::records::convert::{Converter, OnMisfit};
+use crate::records::source::{Reader, Source, Topic};
+use crate::records::warnings::Warnings;
+use async_trait::async_trait;
+use datafusion::arrow::datatypes::SchemaRef;
+use datafusion::catalog::{Session, TableProvider};
+use datafusion::common::runtime::SpawnedTask;
+use datafusion::execution::{SendableRecordBatchStream, TaskContext};
+use datafusion::logical_expr::{Expr, TableProviderFilterPushDown, TableType};
+use datafusion::physical_plan::ExecutionPlan;
+use datafusion::physical_plan::stream::RecordBatchStreamAdapter;
+use datafusion::physical_plan::streaming::{PartitionStream, StreamingTableExec};
+use dlog_client::v1::PartitionOffsets;
+use dlog_client::{ConsumedRecord, OffsetsQuery, OnGap, TimestampMs};
+use futures::{Stream, StreamExt, TryStreamExt, stream};
+use std::collections::BTreeMap;
+use std::ops::Range;
+use std::sync::Arc;
+use tokio::sync::Mutex;
+
+/// Partitions that a scan reads at once, so that they wait together for a slow object store.
+const READERS: usize = 8;
+
+/// The topics of one statement. Each is looked up once, so a self-join sees the same records twice.
+#[derive(Debug)]
+pub struct Snapshots {
+    pub source: Source,
+    warnings: Warnings,
+    known: Mutex<BTreeMap<String, Arc<Snapshot>>>,
+}
+
+#[derive(Debug)]
+pub struct Snapshot {
+    pub topic: Topic,
+    pub offsets: Vec<PartitionOffsets>,
+}
+
+impl Snapshots {
+    pub fn new(source: Source, warnings: Warnings) -> Snapshots {
+        Snapshots { source, warnings, known: Mutex::default() }
+    }
+
+    pub async fn get(&self, name: &str) -> Result<Arc<Snapshot>> {
+        let mut known = self.known.lock().await;
+        if !known.contains_key(name) {
+            let topic = self.source.topic(name, &self.warnings).await?;
+            let offsets = topic.stable_offsets(&[]).await?;
+            if let Some(first) = offsets.first() {
+                topic.check_permission(first).await?;
+            }
+            known.insert(name.to_owned(), Arc::new(Snapshot { topic, offsets }));
+        }
+        Ok(Arc::clone(&known[name]))
+    }
+}
+
+impl Snapshot {
+    /// The parts of the topic that can have rows for these conditions.
+    async fn parts(&self, conditions: &[Expr]) -> Result<Vec<Part>> {
+        let [partitions, offsets, times] =
+            [Column::Partition, Column::Offset, Column::Timestamp].map(|column| bounds::of(column.name(), conditions));
+        let (first, limit) = ((*offsets.start()).max(0) as u64, offsets.end().saturating_add(1).max(0) as u64);
+        let part = |marks: &PartitionOffsets| Part {
+            partition: marks.partition,
+            offsets: marks.log_start.max(first)..marks.high_watermark.min(limit),
+            limit,
+        };
+        let mut parts = Vec::from_iter(self.offsets.iter().map(part));
+        parts.retain(|part| partitions.contains(&part.partition.into()) && !part.offsets.is_empty());
+        if *times.start() > 0 && !parts.is_empty() {
+            let query = OffsetsQuery { at: Some(TimestampMs(*times.start())), last_records: None };
+            let found = self.topic.offsets(&Vec::from_iter(parts.iter().map(|part| part.partition)), query).await?;
+            for (part, marks) in parts.iter_mut().zip(found) {
+                part.offsets.start = part.offsets.start.max(marks.at_offset.unwrap_or(u64::MAX));
+            }
+            parts.retain(|part| !part.offsets.is_empty());
+        }
+        Ok(parts)
+    }
+}
+
+#[derive(Debug)]
+pub struct Table {
+    pub snapshots: Arc<Snapshots>,
+    pub name: String,
+    pub columns: Vec<Column>,
+}
+
+#[async_trait]
+impl TableProvider for Table {
+    fn schema(&self) -> SchemaRef {
+        columns::schema(&self.columns)
+    }
+
+    fn table_type(&self) -> TableType {
+        TableType::Base
+    }
+
+    fn supports_filters_pushdown(
+        &self,
+        filters: &[&Expr],
+    ) -> datafusion::common::Result<Vec<TableProviderFilterPushDown>> {
+        Ok(vec![TableProviderFilterPushDown::Inexact; filters.len()])
+    }
+
+    async fn scan(
+        &self,
+        state: &dyn Session,
+        projection: Option<&[usize]>,
+        filters: &[Expr],
+        limit: Option<usize>,
+    ) -> datafusion::common::Result<Arc<dyn ExecutionPlan>> {
+        let snapshot = self.snapshots.get(&self.name).await?;
+        let (topic, parts) = (&snapshot.topic, snapshot.parts(filters).await?);
+        let chosen = |places: &[usize]| places.iter().map(|place| self.columns[*place].clone()).collect();
+        let columns = projection.map_or_else(|| self.columns.clone(), chosen);
+        let converter = Arc::new(Converter::new(&self.name, columns, OnMisfit::Fail, &topic.warnings));
+        let threads = state.config().target_partitions();
+        let count = parts.len().clamp(1, threads);
+        let scan = |number: usize| {
+            let parts = parts.iter().skip(number).step_by(count).cloned().collect();
+            let (readers, threads) = (READERS.div_ceil(count), threads.div_ceil(count));
+            Arc::new(Scan { topic: topic.clone(), converter: Arc::clone(&converter), parts, readers, threads }) as _
+        };
+        let scans = (0..count).map(scan).collect();
+        Ok(Arc::new(StreamingTableExec::try_new(converter.schema.clone(), scans, None, [], false, limit)?))
+    }
+}
+
+/// What a scan reads of one partition.
+#[derive(Clone, Debug)]
+struct Part {
+    partition: u32,
+    offsets: Range<u64>,
+    /// No offset from here on meets the conditions.
+    limit: u64,
+}
+
+impl Part {
+    fn chunks(self, topic: Topic) -> impl Stream<Item = Result<Vec<ConsumedRecord>>> {
+        stream::try_unfold((self, topic, None::<Reader>), |(mut part, topic, mut open)| async move {
+            while !part.offsets.is_empty() {
+                let mut reader = match open.take() {
+                    Some(reader) => reader,
+                    None => topic.read(part.partition, part.offsets.clone(), OnGap::Earliest).await?,
+                };
+                if let Some(chunk) = reader.next_chunk(&mut { u64::MAX }).await? {
+                    return Ok(Some((chunk, (part, topic, Some(reader)))));
+                }
+                // Meanwhile, compaction may have removed a record for a newer one behind the end.
+                let now = topic.offsets(&[part.partition], OffsetsQuery::default()).await?;
+                part.offsets = part.offsets.end..now.first().map_or(0, |marks| marks.compacted_to).min(part.limit);
+            }
+            Ok(None)
+        })
+    }
+}
+
+/// One of the streams of a scan. Each partition's records stay in order.
+#[derive(Debug)]
+struct Scan {
+    topic: Topic,
+    converter: Arc<Converter>,
+    parts: Vec<Part>,
+    /// How many parts are read at once.
+    readers: usize,
+    /// How many chunks are converted at once.
+    threads: usize,
+}
+
+impl PartitionStream for Scan {
+    fn schema(&self) -> &SchemaRef {
+        &self.converter.schema
+    }
+
+    fn execute(&self, _: Arc<TaskContext>) -> SendableRecordBatchStream {
+        let read = |parts: &[Part]| {
+            let topic = self.topic.clone();
+            stream::iter(parts.to_vec()).flat_map(move |part| part.chunks(topic.clone())).boxed()
+        };
+        let chunks = stream::select_all(self.parts.chunks(self.parts.len().div_ceil(self.readers).max(1)).map(read));
+        let converter = Arc::clone(&self.converter);
+        let convert = move |chunk: Vec<ConsumedRecord>| {
+            let converter = Arc::clone(&converter);
+            async move { SpawnedTask::spawn(async move { converter.convert(&chunk) }).await? }
+        };
+        let batches = chunks.map_ok(convert).try_buffered(self.threads).map_err(Error::into);
+        Box::pin(RecordBatchStreamAdapter::new(Arc::clone(self.schema()), batches))
+    }
+}

@@ -1,0 +1,100 @@
+//! `dlog sql [QUERY]`: runs the statements of the argument, of standard input, or of a prompt.
+
+mod cells;
+mod output;
+mod prompt;
+
+use crate::engine::{Engine, Query, Session, script};
+use crate::records::source::Source;
+use crate::records::warnings::Warnings;
+use anyhow::Context;
+use dlog_tools::cli::runtime::interrupted;
+use dlog_tools::cli::sql::{Format, QueryArgs};
+use dlog_tools::format::exit::{Exit, ExitError};
+use dlog_tools::format::out;
+use dlog_tools::format::show::problem;
+use futures::TryStreamExt;
+use output::Output;
+use prompt::Prompt;
+use std::io::{self, IsTerminal};
+use std::time::Duration;
+
+/// A cancelled statement may need a moment to stop, and the next one shouldn't wait for it.
+const STATEMENTS_AT_ONCE: u32 = 4;
+
+pub async fn run(args: QueryArgs) -> anyhow::Result<Exit> {
+    let text = match &args.query {
+        None if io::stdin().is_terminal() => None,
+        None => Some(io::read_to_string(io::stdin()).context("can't read statements from standard input")?),
+        query => query.clone(),
+    };
+    let statements = text.as_deref().map(|text| script::split(text.trim_start_matches('\u{feff}')).statements);
+    check_usage(&args, statements.as_deref())?;
+    let decryption = args.decrypt.read()?;
+    let client = tokio::select! {
+        client = args.client.connect() => client?,
+        () = interrupted() => return Ok(Exit::Interrupted),
+    };
+    let source = Source::new(client, decryption, args.client.timeout());
+    let session = Session { engine: Engine::new(&args.memory, STATEMENTS_AT_ONCE, Duration::MAX)?, source };
+    let result = match statements {
+        Some(statements) => run_all(&session, &args, &statements).await,
+        None => converse(&session, &args).await,
+    };
+    session.engine.close().await;
+    result
+}
+
+fn check_usage(args: &QueryArgs, statements: Option<&[&str]>) -> anyhow::Result<()> {
+    let (is_parquet, count) = (args.output == Format::Parquet, statements.map(<[_]>::len));
+    Err(ExitError::usage(match () {
+        () if is_parquet && io::stdout().is_terminal() => "-o parquet writes a binary file: redirect it with > FILE",
+        () if is_parquet && count != Some(1) => "-o parquet takes exactly one statement",
+        () if args.query.is_some() && count == Some(0) => "the query is empty",
+        () => return Ok(()),
+    }))
+}
+
+/// Errors and Ctrl-C end only the statement.
+async fn converse(session: &Session, args: &QueryArgs) -> anyhow::Result<Exit> {
+    let mut prompt = Prompt::open()?;
+    while let Some(text) = prompt.read()? {
+        match run_all(session, args, &script::split(&text).statements).await {
+            Ok(Exit::Interrupted) => out::note("cancelled"),
+            Ok(_) => {}
+            Err(error) => _ = problem::tell(&error),
+        }
+    }
+    Ok(Exit::Done)
+}
+
+/// Runs statements until one fails.
+async fn run_all(session: &Session, args: &QueryArgs, statements: &[&str]) -> anyhow::Result<Exit> {
+    let (warnings, mut interrupted) = (Warnings::default(), std::pin::pin!(interrupted()));
+    for statement in statements {
+        let result = tokio::select! {
+            biased;
+            () = &mut interrupted => return Ok(Exit::Interrupted),
+            result = print(session, args, statement, &warnings) => result,
+        };
+        warnings.print();
+        result?;
+    }
+    Ok(Exit::Done)
+}
+
+async fn print(session: &Session, args: &QueryArgs, statement: &str, warnings: &Warnings) -> anyhow::Result<()> {
+    let mut rows = session.run(Query::new(statement), Vec::new(), warnings).await?;
+    let mut output = Output::new(&rows.schema, args)?;
+    while let Some(batch) = rows.batches.try_next().await? {
+        write(output.encode(&batch)?).await?;
+    }
+    write(output.finish()?).await
+}
+
+/// Writes on another thread, so that Ctrl-C works while the reader of a pipe pauses.
+async fn write(bytes: Vec<u8>) -> anyhow::Result<()> {
+    use io::Write;
+    let write = move || io::stdout().write_all(&bytes).and_then(|()| io::stdout().flush());
+    out::check(tokio::task::spawn_blocking(write).await?)
+}

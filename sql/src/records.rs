@@ -1,0 +1,10 @@
+//! From a topic's records to Arrow's batches: [`source`] reads them, [`sample`] finds their
+//! [`columns`], and [`convert`] fills those.
+
+pub mod columns;
+pub mod convert;
+pub mod json;
+pub mod parquet;
+pub mod sample;
+pub mod source;
+pub mod warnings;

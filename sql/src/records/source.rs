@@ -1,0 +1,181 @@
+//! [`Source`]: all requests to the cluster.
+
+use super::warnings::Warnings;
+use crate::error::{Kind, Result};
+use datafusion::common::runtime::SpawnedTask;
+use dlog_client::encryption::{Decryption, is_sealed};
+use dlog_client::v1::PartitionOffsets;
+use dlog_client::{
+    Client, ConsumedRecord, Consumer, ConsumerOptions, End, HeldBack, Offset, OffsetsQuery, OnGap, Start,
+};
+use dlog_core::TopicId;
+use dlog_tools::cli::similar;
+use std::fmt;
+use std::ops::Range;
+use std::time::Duration;
+use tokio::runtime::Handle;
+
+/// The most records and bytes that are converted at once.
+const CHUNK_RECORDS: usize = 4_096;
+const CHUNK_BYTES: usize = 1 << 20;
+
+/// One user's access to the cluster.
+#[derive(Clone)]
+pub struct Source {
+    client: Client,
+    decryption: Option<Decryption>,
+    timeout: Duration,
+    /// Connections outlive a statement, and must not wait for its threads. So they run here.
+    runtime: Handle,
+}
+
+/// A topic that the user may read.
+#[derive(Clone, Debug)]
+pub struct Topic {
+    pub name: String,
+    pub id: TopicId,
+    pub partitions: u32,
+    pub warnings: Warnings,
+    source: Source,
+}
+
+/// The records of a range of one partition.
+pub struct Reader {
+    topic: Topic,
+    consumer: Consumer,
+}
+
+impl fmt::Debug for Source {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Source").finish_non_exhaustive()
+    }
+}
+
+impl Source {
+    pub fn new(client: Client, decryption: Option<Decryption>, timeout: Duration) -> Source {
+        Source { client, decryption, timeout, runtime: Handle::current() }
+    }
+
+    async fn call<T, F>(&self, request: impl FnOnce(Client) -> F) -> Result<T>
+    where
+        T: Send + 'static,
+        F: Future<Output = Result<T, dlog_client::Error>> + Send + 'static,
+    {
+        let task = {
+            let _entered = self.runtime.enter();
+            SpawnedTask::spawn(request(self.client.clone()))
+        };
+        Ok(task.await??)
+    }
+
+    /// The topics that the user sees, sorted.
+    pub async fn topic_names(&self) -> Result<Vec<String>> {
+        let topics = self.call(async |client| client.admin().list_topics().await).await?;
+        let mut names = Vec::from_iter(topics.into_iter().map(|topic| topic.name));
+        names.sort_unstable();
+        Ok(names)
+    }
+
+    pub async fn topic(&self, name: &str, warnings: &Warnings) -> Result<Topic> {
+        let (name, warnings, source) = (name.to_owned(), warnings.clone(), self.clone());
+        self.call(|client| async move {
+            let admin = client.admin();
+            let partitions = similar::explain(&admin, &name, admin.refresh_topic(&name, Duration::ZERO).await).await?;
+            Ok(Topic { id: admin.topic_id(&name).await?, name, partitions, warnings, source })
+        })
+        .await
+    }
+}
+
+impl Topic {
+    /// The offsets of these partitions, or of all if there are none.
+    pub async fn offsets(&self, partitions: &[u32], query: OffsetsQuery) -> Result<Vec<PartitionOffsets>> {
+        let (name, partitions) = (self.name.clone(), partitions.to_vec());
+        self.source.call(|client| async move { client.admin().offsets(&name, &partitions, query).await }).await
+    }
+
+    /// The same, after open transactions have had a moment to end.
+    pub async fn stable_offsets(&self, partitions: &[u32]) -> Result<Vec<PartitionOffsets>> {
+        let (all, mut held) = (self.offsets(partitions, OffsetsQuery::default()).await?, HeldBack::default());
+        all.iter().for_each(|marks| held.note(marks, None));
+        if held.is_empty() {
+            return Ok(all);
+        }
+        let name = self.name.clone();
+        let wait =
+            |client: Client| async move { held.wait(&client.admin(), &name, HeldBack::WAIT).await.map(|()| held) };
+        let held = self.source.call(wait).await?;
+        if !held.is_empty() {
+            self.warnings.add(held.warning(&self.name));
+        }
+        self.offsets(partitions, OffsetsQuery::default()).await
+    }
+
+    /// Fails without the permission to read. Offsets need less, so an empty topic wouldn't show it.
+    pub async fn check_permission(&self, marks: &PartitionOffsets) -> Result<()> {
+        let (name, partition, end) = (self.name.clone(), marks.partition, marks.high_watermark);
+        let read = |client: Client| async move { client.admin().read_batches(&name, partition, end..end, 0).await };
+        self.source.call(read).await.map(drop)
+    }
+
+    /// The number of partitions now.
+    pub async fn count_partitions(&self) -> Result<u32> {
+        let now = self.source.topic(&self.name, &self.warnings).await?;
+        self.check_id(now.id).map(|()| now.partitions)
+    }
+
+    fn check_id(&self, id: TopicId) -> Result<()> {
+        let text = || format!("topic {} was deleted and created again during the read", self.name);
+        if id == self.id { Ok(()) } else { Err(Kind::UnknownTopic.error(text())) }
+    }
+
+    pub async fn read(&self, partition: u32, offsets: Range<u64>, on_gap: OnGap) -> Result<Reader> {
+        let options = ConsumerOptions {
+            partitions: vec![partition],
+            from: Start::Offset(Offset(offsets.start)),
+            to: Some(End::Offset(Offset(offsets.end))),
+            on_gap,
+            timeout: self.source.timeout,
+            ..ConsumerOptions::new(&self.name)
+        };
+        let mut consumer = self.source.call(|client| async move { client.consumer(options).await }).await?;
+        self.check_id(consumer.topic_id())?;
+        if let Some(decryption) = &self.source.decryption {
+            consumer = consumer.decrypting(decryption.clone())?;
+        }
+        Ok(Reader { topic: self.clone(), consumer })
+    }
+}
+
+impl Reader {
+    /// The offset below which all records were returned.
+    pub fn position(&self) -> u64 {
+        self.consumer.positions().into_values().next().expect("it reads one partition").0
+    }
+
+    /// The next records, or `None` at the end or once `budget` is used up. Their bytes are taken from it.
+    pub async fn next_chunk(&mut self, budget: &mut u64) -> Result<Option<Vec<ConsumedRecord>>> {
+        let (mut records, mut bytes) = (Vec::new(), 0);
+        while records.len() < CHUNK_RECORDS
+            && bytes < (*budget).min(CHUNK_BYTES as u64)
+            && let Some(found) = self.consumer.next().await.transpose()?
+        {
+            bytes += size(&found);
+            records.push(found);
+        }
+        *budget = budget.saturating_sub(bytes);
+        let Topic { name, warnings, .. } = &self.topic;
+        self.consumer.take_warnings().into_iter().for_each(|text| warnings.add(text));
+        if records.iter().any(|found| is_sealed(&found.record)) {
+            warnings.add(format!("{name} has encrypted values, which stay sealed without `dlog sql --decrypt-with`"));
+        }
+        Ok(Some(records).filter(|records| !records.is_empty()))
+    }
+}
+
+/// The bytes of a record's key, value and headers; at least 1.
+fn size(ConsumedRecord { record, .. }: &ConsumedRecord) -> u64 {
+    let length = |bytes: &Option<bytes::Bytes>| bytes.as_ref().map_or(0, bytes::Bytes::len);
+    let headers: usize = record.headers.iter().map(|header| header.key.len() + length(&header.value)).sum();
+    (length(&record.key) + length(&record.value) + headers).max(1) as u64
+}
