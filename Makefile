@@ -80,7 +80,7 @@ dist: ## build the optimised binary, target/dist/dlog (about 15 minutes)
 	@scripts/setup.sh --tools
 	$(WITH_FULL_ROCKSDB) $(CARGO) build --locked --profile dist -p dlog-server --bin dlog
 
-sql-dist: ## build the optimised target/dist/dlog-sql (about 20 minutes)
+sql-dist: ## build the optimised target/dist/dlog-sql (about 30 minutes)
 	@scripts/setup.sh --tools
 	scripts/sql.sh dist
 

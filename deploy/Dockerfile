@@ -1,4 +1,4 @@
-# The image of dlog: one binary on Debian, run as an unprivileged user. From the repository's root:
+# The image of dlog: its programs on Debian, run as an unprivileged user. From the repository's root:
 #
 #   make build && docker build -f deploy/Dockerfile --target runtime -t dlog .
 #       copies a binary that is already built, and downloads only the base image. `make test` does this.
@@ -19,8 +19,9 @@ RUN [ -z "${PACKAGES}" ] \
 # A fixed id, so that volumes keep their owner. A new volume inherits the owner of the directory.
 RUN groupadd --system --gid 7411 dlog \
     && useradd --system --uid 7411 --gid dlog --home-dir /var/lib/dlog --no-create-home --shell /usr/sbin/nologin dlog \
-    && install -d -m 0700 -o dlog -g dlog /var/lib/dlog /etc/dlog
-COPY ${BINARY} /usr/local/bin/dlog
+    && install -d -m 0700 -o dlog -g dlog /var/lib/dlog /etc/dlog /etc/dlog-sql
+# The pattern takes dlog-sql along if it is built (`make sql`).
+COPY ${BINARY} ${BINARY}-sq[l] /usr/local/bin/
 USER 7411:7411
 ENV DLOG_DATA_DIR=/var/lib/dlog
 VOLUME /var/lib/dlog
@@ -38,15 +39,15 @@ FROM rust:1-bookworm AS build
 RUN apt-get update && apt-get install -y --no-install-recommends libclang-dev && rm -rf /var/lib/apt/lists/*
 WORKDIR /src
 COPY . .
-RUN make dist
+RUN make dist sql-dist
 
 # Repeats `runtime` except for the source of the binary, which a stage can't choose.
 FROM debian:bookworm-slim
 RUN groupadd --system --gid 7411 dlog \
     && useradd --system --uid 7411 --gid dlog --home-dir /var/lib/dlog --no-create-home --shell /usr/sbin/nologin dlog \
-    && install -d -m 0700 -o dlog -g dlog /var/lib/dlog /etc/dlog
+    && install -d -m 0700 -o dlog -g dlog /var/lib/dlog /etc/dlog /etc/dlog-sql
 COPY --from=build /etc/ssl/certs/ca-certificates.crt /etc/ssl/certs/
-COPY --from=build /src/target/dist/dlog /usr/local/bin/dlog
+COPY --from=build /src/target/dist/dlog /src/target/dist/dlog-sql /usr/local/bin/
 USER 7411:7411
 ENV DLOG_DATA_DIR=/var/lib/dlog
 VOLUME /var/lib/dlog

@@ -75,9 +75,12 @@ services:
         done
         dlog cert admin . admin
         cp --update --parents admin.login n?/ca.crt n?/tls.* /etc/dlog
+        dlog cert server . sql --host "$$HOST"
+        cp sql/* /etc/dlog-sql
     volumes:
       - ca:/var/lib/dlog
       - certs:/etc/dlog
+      - sql-certs:/etc/dlog-sql
 
   n1:
     <<: *node
@@ -159,8 +162,30 @@ services:
       - n4:/var/lib/dlog
       - certs:/etc/dlog:ro
 
+  # PostgreSQL's protocol and Arrow Flight. It gets neither a node's key nor a login.
+  sql:
+    <<: *node
+    profiles:
+      - sql
+    command: [sql, serve]
+    environment:
+      <<: *environment
+      DLOG_LOGIN: ""
+      DLOG_SQL_CERTS: /etc/dlog-sql
+      DLOG_SQL_PG_LISTEN: 0.0.0.0:7414
+      DLOG_SQL_FLIGHT_LISTEN: 0.0.0.0:7415
+      DLOG_SQL_TEMP_DIR: /var/lib/dlog
+    healthcheck:
+      test: [CMD, bash, -c, "exec 3<>/dev/tcp/127.0.0.1/7414"]
+    ports:
+      - "${DLOG_COMPOSE_BIND:-127.0.0.1}:${DLOG_COMPOSE_PORTS:-74}14:7414"
+      - "${DLOG_COMPOSE_BIND:-127.0.0.1}:${DLOG_COMPOSE_PORTS:-74}15:7415"
+    volumes:
+      - sql-certs:/etc/dlog-sql:ro
+
 volumes:
   ca:
+  sql-certs:
   certs:
   n1:
   n2:

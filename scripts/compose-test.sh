@@ -82,13 +82,13 @@ binary=$(realpath -m "${CARGO_TARGET_DIR:-target}")/debug/dlog
 mkdir -p "$top/clone/deploy" "$top/clone/target/debug"
 cp deploy/Dockerfile deploy/docker-compose.yml "$top/clone/deploy/"
 cp .dockerignore "$top/clone/"
-cp "$binary" "$top/clone/target/debug/dlog"
+cp "$binary" "$binary-sql" "$top/clone/target/debug/"
 cd "$top/clone"
 
 is_free() { ! (exec 3<>"/dev/tcp/127.0.0.1/$1") 2>/dev/null; }
 for ports in 74 174 184 194 204 214 224 234 none; do
-    [ "$ports" != none ] || skip "no eight free ports on 127.0.0.1"
-    for end in 11 13 21 23 31 33 41 43; do is_free "$ports$end" || continue 2; done
+    [ "$ports" != none ] || skip "no ten free ports on 127.0.0.1"
+    for end in 11 13 14 15 21 23 31 33 41 43; do is_free "$ports$end" || continue 2; done
     break
 done
 export COMPOSE_PROJECT_NAME=$project DLOG_COMPOSE_IMAGE=$image DLOG_COMPOSE_PORTS=$ports COMPOSE_FILE=deploy/docker-compose.yml

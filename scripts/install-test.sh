@@ -33,7 +33,7 @@ root=$top/root
 compiled=$target/install-test
 trap 'rm -rf "$compiled"; [ -n "${KEEP:-}" ] && say "kept: $root" || rm -rf "$top"' EXIT
 make_debian "$root" "$packages"
-cp "$target"/package/dlog* "$root/srv/"
+cp "$target"/package/dlog* tests/data/flights-20k.jsonl.gz "$root/srv/"
 # The same package with a higher version.
 dpkg-deb --raw-extract "$root"/srv/dlog_*.deb "$top/next"
 sed -i 's/^Version: .*/Version: 99.0/' "$top/next/DEBIAN/control"
@@ -60,6 +60,11 @@ main_job() {
     seq 1000 | dlog produce "$1"
     dlog consume "$1" | cmp - <(seq 1000)
 }
+query() {
+    dlog topic create flights
+    zcat /srv/flights-20k.jsonl.gz | dlog produce flights
+    dlog sql "select origin, avg(dep_delay) from flights group by 1" | grep '^EWR *11.9885'
+}
 JOB
 cat >"$root/srv/plain.sh" <<'JOB'
 . /srv/job.sh
@@ -67,6 +72,7 @@ cd /
 dlog --version
 start dlog serve --name n1 --data-dir /tmp/data
 main_job events
+query
 stop
 dlog verify --data-dir /tmp/data
 rm -r /tmp/data
@@ -86,8 +92,8 @@ unit=/usr/lib/systemd/system/dlog.service
 asked() { cat /srv/asked 2>/dev/null || true; }
 
 apt-get install --yes --quiet /srv/dlog_*.deb
-systemd-analyze verify dlog.service 2>&1 | { ! grep .; }
-man --where dlog dlog-topic-create dlog-serve
+systemd-analyze verify dlog.service dlog-sql.service 2>&1 | { ! grep .; }
+man --where dlog dlog-topic-create dlog-serve dlog-sql-serve
 man dlog-serve | grep -q -- --data-dir
 [ "$(stat -c '%U %a' /var/lib/dlog)" = "dlog 700" ]
 systemctl is-enabled dlog.service && exit 1
@@ -103,6 +109,7 @@ install -m 0644 /usr/share/doc/dlog/examples/dlog.toml /etc/dlog/dlog.toml
 read -ra command < <(sed -n 's/^ExecStart=//p' $unit)
 start setpriv --reuid=dlog --regid=dlog --clear-groups --no-new-privs "${command[@]}"
 main_job before
+query
 
 dpkg --install /srv/next.deb | tee /tmp/said
 grep -q 'systemctl restart dlog' /tmp/said
@@ -130,9 +137,9 @@ in_debian "$root" root "unshare --net bash /srv/deb.sh" || die "the .deb"
 say "the tarball"
 in_debian "$root" root '
     tar -xzf /srv/dlog-*.tar.gz --strip-components=1 -C /usr/local
-    systemd-analyze verify dlog.service 2>&1 | { ! grep .; }
+    systemd-analyze verify dlog.service dlog-sql.service 2>&1 | { ! grep .; }
     unshare --net bash /srv/plain.sh
-    rm /usr/local/bin/dlog' || die "the tarball"
+    rm /usr/local/bin/dlog /usr/local/bin/dlog-sql' || die "the tarball"
 
 # ---- cargo -----------------------------------------------------------------------------------------------------------
 
@@ -146,13 +153,17 @@ rocksdb=$(scripts/rocksdb.sh)
 # Cargo knows compiled crates again if they stand at the same paths. Links to them leave the folder of this clone as it is.
 rm -rf "$compiled"
 mkdir -p "$compiled/debug"
-cp -a "$target"/debug/{.fingerprint,build} "$compiled/debug/"
-cp -al "$target/debug/deps" "$compiled/debug/"
+for built in "$target/debug" "${XDG_CACHE_HOME:-$HOME/.cache}/dlog/sql/debug"; do
+    cp -a "$built"/{.fingerprint,build} "$compiled/debug/"
+    cp -alf "$built/deps" "$compiled/debug/"
+done
 rm -rf "$compiled"/debug/{.fingerprint,build,deps}/{,lib}dlog*
 cargo_home=${CARGO_HOME:-$HOME/.cargo}
 [ ! -r "$cargo_home/config.toml" ] || install -D "$cargo_home/config.toml" "$root$cargo_home/config.toml"
 lent=("$rocksdb" "$rocksdb" "$cargo_home/registry" "$cargo_home/registry" "$compiled" /newcomer/compiled)
 passed=(ROCKSDB_LIB_DIR="$rocksdb" ROCKSDB_STATIC=1 CARGO_HOME="$cargo_home" CARGO_TARGET_DIR=/newcomer/compiled CARGO_INCREMENTAL=0)
+say "cargo install of dlog-sql"
+in_debian "$root" root "cd / && cargo install --quiet --locked --debug --git file:///srv/dlog.git dlog-sql" || die "cargo install of dlog-sql"
 for from in "--git file:///srv/dlog.git dlog-server" "--path /newcomer/dlog/dlog-server"; do
     say "cargo install $from"
     started=$SECONDS

@@ -1,16 +1,17 @@
 #!/usr/bin/env bash
-# Prints the licences of everything that is compiled into the binary dlog, each text once, with the crates that it belongs to.
+# Prints the licences of everything that is compiled into dlog and dlog-sql, each text once, with the crates that it belongs to.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
 target=$(rustc -vV | sed -n 's/^host: //p')
 # `cargo tree` knows what is compiled in, `cargo metadata` where it stands.
-used=$(cargo tree --locked --package dlog-server --edges normal --target "$target" --prefix none --format '{p}|{l}' | sed 's/ (\*)$//' | sort -u)
-folders=$(cargo metadata --locked --format-version 1 --filter-platform "$target" | grep -o '"manifest_path":"[^"]*/Cargo.toml"' | cut -d'"' -f4)
+of_both() { cargo "$@" --locked --manifest-path dlog-server/Cargo.toml && cargo "$@" --locked --manifest-path sql/Cargo.toml; }
+used=$(of_both tree --edges normal --target "$target" --prefix none --format '{p}|{l}' | sed 's/ (\*)$//' | sort -u)
+folders=$(of_both metadata --format-version 1 --filter-platform "$target" | grep -o '"manifest_path":"[^"]*/Cargo.toml"' | cut -d'"' -f4 | sort -u)
 
 texts=$(mktemp -d)
 trap 'rm -rf "$texts"' EXIT
-echo "The program dlog has these libraries in it. Their licences follow."
+echo "The programs dlog and dlog-sql have these libraries in them. Their licences follow."
 echo
 while IFS='|' read -r package licence; do
     read -r name version _ <<<"$package"

@@ -2,7 +2,7 @@
 # Packs a built binary with its manual pages, completions, unit, example settings and licences into target/package: a tarball for
 # any Linux, and a .deb where Debian's tools are.
 #
-#   scripts/package.sh [BINARY]      default: the one of `make dist`
+#   scripts/package.sh [BINARY]      default: the one of `make dist`; dlog-sql must be beside it
 #
 # The manual pages come from the example `man` of dlog-server, which must be built too: `make package` builds all.
 # The version is the binary's own, which it has from Cargo. The same commit and tools give the same bytes.
@@ -29,6 +29,7 @@ mkdir -p "$top"/{bin,lib/systemd/system} "$top"/share/{man/man1,bash-completion/
 # Line tables stay, packed: a backtrace names its lines.
 objcopy --compress-debug-sections=zlib "$binary" "$top/bin/dlog"
 chmod 755 "$top/bin/dlog"
+install -m 0755 "$binary-sql" "$top/bin/dlog-sql"
 "$binary" completions bash >"$top/share/bash-completion/completions/dlog"
 "$binary" completions zsh >"$top/share/zsh/site-functions/_dlog"
 "$binary" completions fish >"$top/share/fish/vendor_completions.d/dlog.fish"
@@ -37,6 +38,7 @@ gzip -9n "$top"/share/man/man1/*.1
 # Its first lines say how to install it by hand.
 sed -e '/^# One dlog node/,/^\[Unit\]/{/^#/d}' -e 's|man:systemd.service(5)|man:dlog-serve(1)|' deploy/dlog.service \
     >"$top/lib/systemd/system/dlog.service"
+cp deploy/dlog-sql.service "$top/lib/systemd/system/"
 cp deploy/dlog.toml "$top/share/doc/dlog/examples/"
 scripts/notices.sh | gzip -9n >"$top/share/doc/dlog/THIRD-PARTY.gz"
 cp LICENSE "$top/share/doc/dlog/"
@@ -62,6 +64,7 @@ cp deploy/debian/lintian-overrides "$deb/usr/share/lintian/overrides/dlog"
 # A user of its own that stays, not one for each start: it owns the data for `dlog verify` too.
 sed -i -e 's|/usr/local/bin/dlog|/usr/bin/dlog|' -e 's|^DynamicUser=yes$|User=dlog|' -e '/^# With a dynamic user/d' \
     "$deb/usr/lib/systemd/system/dlog.service"
+sed -i 's|/usr/local/bin/dlog|/usr/bin/dlog|' "$deb/usr/lib/systemd/system/dlog-sql.service"
 
 # Debian writes a version that comes before another with a tilde.
 debian_version=${version/-/\~}
@@ -76,7 +79,7 @@ install -m 0755 deploy/debian/{postinst,prerm,postrm} "$deb/DEBIAN/"
 # dpkg-shlibdeps wants to stand in a source package.
 mkdir -p "$work/source/debian"
 printf 'Source: dlog\n\nPackage: dlog\nArchitecture: any\n' >"$work/source/debian/control"
-depends=$(cd "$work/source" && dpkg-shlibdeps -O "$deb/usr/bin/dlog" 2>/dev/null | sed -n 's/^shlibs:Depends=//p')
+depends=$(cd "$work/source" && dpkg-shlibdeps -O "$deb"/usr/bin/* 2>/dev/null | sed -n 's/^shlibs:Depends=//p')
 cat >"$deb/DEBIAN/control" <<CONTROL
 Package: dlog
 Version: $debian_version
@@ -90,7 +93,7 @@ Priority: optional
 Description: replicated log that acknowledges only what a majority has on disk
  dlog keeps records in order on several machines at once, and serves them from
  each. Raft decides what is agreed. The program is both the server and the
- command line.
+ command line. A second one, dlog-sql, runs the queries of "dlog sql".
  .
  Installing or upgrading this package starts and restarts no node.
 CONTROL

@@ -1,5 +1,6 @@
 #!/usr/bin/env bash
-# Builds and checks dlog-sql. It has a workspace of its own, sql/, which is compiled in target/sql.
+# Builds and checks dlog-sql. It has a workspace of its own, sql/, which is compiled in a cache, so that all clones of
+# this user share DataFusion.
 #
 #   scripts/sql.sh build    unoptimised, and copied beside target/debug/dlog
 #   scripts/sql.sh dist     optimised, and copied beside target/dist/dlog
@@ -9,11 +10,16 @@ set -euo pipefail
 cd "$(dirname "$0")/.."
 
 target=$(realpath -m "${CARGO_TARGET_DIR:-target}")
-of_sql=(--locked --manifest-path sql/Cargo.toml --target-dir "$target/sql")
+cache=${XDG_CACHE_HOME:-$HOME/.cache}/dlog/sql
+of_sql=(--locked --manifest-path sql/Cargo.toml --target-dir "$cache")
+# Another clone must not replace the program between its build and its copy.
+mkdir -p "$cache"
+exec 9>"$cache.lock"
+flock 9
 
 # place FROM TO: the rename leaves a running copy of the old program alone.
 place() {
-    install -D "$target/sql/$1/dlog-sql" "$target/$2/dlog-sql.$$"
+    install -D "$cache/$1/dlog-sql" "$target/$2/dlog-sql.$$"
     mv "$target/$2/dlog-sql.$$" "$target/$2/dlog-sql"
 }
 

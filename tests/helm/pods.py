@@ -61,6 +61,8 @@ class Pods:
         return text
 
     def mount(self, volume: Object, target: Path) -> None:
+        if "emptyDir" in volume:
+            return
         if "configMap" in volume:
             for name, text in self.objects[f"ConfigMap/{volume['configMap']['name']}"]["data"].items():
                 (target / name).write_text(self.resolve(text))
@@ -104,8 +106,8 @@ class Pods:
             environment[variable["name"]] = fields[field] if field else expand(variable["value"])
         return [expand(word) for word in container["command"] + container.get("args", [])], environment
 
-    def start(self, ordinal: int) -> None:
-        command, environment = self.prepare(f"dlog-{ordinal}", self.spec)
+    def start(self, ordinal: int, workload: str = "StatefulSet/dlog") -> None:
+        command, environment = self.prepare(f"dlog-{ordinal}", self.objects[workload]["spec"])
         command = [word.replace("=0.0.0.0:", f"={self.address(ordinal)}:") for word in command]
         assert command[0] == "dlog"
         with open(self.folder / f"dlog-{ordinal}.log", "ab") as log:

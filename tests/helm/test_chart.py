@@ -1,6 +1,7 @@
 """The Helm chart renders consistent objects, and nodes that are started from them form a cluster."""
 
 import json
+import re
 import subprocess
 import tempfile
 import unittest
@@ -13,6 +14,8 @@ from pods import DEADLINE, DLOG, Pods, wait_until
 CUSTOM: Object = {
     "insecure": True,
     "admin.enabled": False,
+    "sql.enabled": True,
+    "sql.args": ["--queries=2"],
     "antiAffinity.required": False,
     "spreadOverZones": False,
     "listenAddress": "[::]",
@@ -69,6 +72,9 @@ class Rendering(unittest.TestCase):
         service = objects[f"Service/{nodes['serviceName']}"]["spec"]
         self.assertEqual(nodes["podManagementPolicy"], "Parallel")
         self.assertEqual((service["clusterIP"], service["publishNotReadyAddresses"]), ("None", True))
+
+    def test_no_update_stops_a_node_by_itself(self) -> None:
+        self.assertEqual(render({})["StatefulSet/dlog"]["spec"]["updateStrategy"], {"type": "OnDelete"})
 
     def test_settings_restart_the_pods_and_the_member_list_does_not(self) -> None:
         default = template({})
@@ -144,6 +150,14 @@ class Running(unittest.TestCase):
         pods.start(3)
         pods.wait_until_ready()
         self.assertIn(f"{pods.address(3)}:7411", self.admin("node", "describe", "dlog-3"))
+
+        dlog("cert", "server", certs, "sql", "--host", pods.address(9))
+        pods.objects, pods.secrets["dlog-sql"] = render({"replicas": 4, "sql.enabled": True}), certs / "sql"
+        pods.start(9, "Deployment/dlog-sql")
+        [token] = re.findall(r"dlog_\w+", self.admin("user", "create", "analyst", "--read", "orders", "--save", "-"))
+        url = f"postgresql://analyst:{token}@{pods.address(9)}:7414?sslmode=verify-full&sslrootcert={certs}/ca.crt"
+        psql = ["psql", "-XAtc", "select _value from orders", url]
+        wait_until("SQL answers", lambda: subprocess.run(psql, capture_output=True).stdout == b"hello\n")
 
     def test_without_certificates_a_cluster_forms_and_replaces_a_lost_volume(self) -> None:
         values = {"insecure": True, "settings.shards": 1, "podSettings.dlog-1.rack": "zone-b"}

@@ -37,7 +37,8 @@ class Speed(Case):
             name = f"flights_{copies}_{partitions}"
             file = self.folder / f"{name}.jsonl"
             file.write_bytes(flights(FLIGHTS) * copies)
-            self.topic(name, create=f"--partitions {partitions}", produce=str(file))
+            self.topic(name, create=f"--partitions {partitions}")
+            subprocess.run(["kcat", "-P", "-b", self.nodes.servers, "-t", name, "-l", file], check=True)
             os.sync()
             rounds = []
             for _ in range(ROUNDS):

@@ -30,6 +30,20 @@ admin:
   # The Secret with the key admin.login. The default is NAME-admin. Not used with `insecure`.
   loginSecret: ""
 
+sql:
+  # Run `dlog sql serve` behind the Service NAME-sql: PostgreSQL's protocol on 7414, Flight on 7415.
+  enabled: false
+  replicas: 1
+  # The Secret with the files of `dlog cert server`. The default is NAME-sql. Not used with `insecure`.
+  tlsSecret: ""
+  # Further flags, for example [--query-timeout=1m].
+  args: []
+  # Statements spill to disk beyond a quarter of the memory limit, up to `tempSize`.
+  resources:
+    requests: {cpu: 250m, memory: 2Gi}
+    limits: {memory: 2Gi}
+  tempSize: 10Gi
+
 # Keys of dlog's configuration file for all nodes, for example {disk_reserve: 2GiB}.
 settings: {}
 # The same for single pods, for example {dlog-0: {rack: zone-a}}.

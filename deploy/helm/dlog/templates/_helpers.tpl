@@ -13,6 +13,15 @@
 {{ include "dlog.headlessService" . }}.{{ .Release.Namespace }}.svc
 {{- end -}}
 
+{{/* Each node by its name, because the Service leads nowhere while none is ready. */}}
+{{- define "dlog.servers" -}}
+{{- $servers := list -}}
+{{- range $i := until (int .Values.replicas) -}}
+{{- $servers = append $servers (printf "%s-%d.%s:7411" (include "dlog.name" $) $i (include "dlog.domain" $)) -}}
+{{- end -}}
+{{ join "," $servers | quote }}
+{{- end -}}
+
 {{- define "dlog.selector" -}}
 app.kubernetes.io/name: dlog
 app.kubernetes.io/instance: {{ .Release.Name | quote }}

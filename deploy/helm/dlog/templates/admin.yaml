@@ -36,12 +36,7 @@ spec:
           imagePullPolicy: {{ .Values.image.pullPolicy }}
           command: [sleep, infinity]
           env:
-            # Each node by its name, because the Service leads nowhere while none is ready.
-            {{- $servers := list }}
-            {{- range $i := until (int .Values.replicas) }}
-            {{- $servers = append $servers (printf "%s-%d.%s:7411" $name $i (include "dlog.domain" $)) }}
-            {{- end }}
-            - {name: DLOG_SERVER, value: {{ join "," $servers | quote }}}
+            - {name: DLOG_SERVER, value: {{ include "dlog.servers" . }}}
             {{- if not .Values.insecure }}
             - {name: DLOG_LOGIN, value: /etc/dlog/login/admin.login}
             {{- end }}
