@@ -101,17 +101,24 @@ impl<'a> Cursor<'a> {
         is_there
     }
 
+    #[inline]
     fn peek(&mut self) -> Option<u8> {
-        self.skip_while(|byte| matches!(byte, b' ' | b'\t' | b'\n' | b'\r'));
-        self.rest().first().copied()
+        loop {
+            match *self.text.as_bytes().get(self.at)? {
+                b' ' | b'\t' | b'\n' | b'\r' => self.at += 1,
+                byte => return Some(byte),
+            }
+        }
     }
 
+    #[inline]
     fn takes(&mut self, byte: u8) -> bool {
         let is_there = self.peek() == Some(byte);
         self.at += usize::from(is_there);
         is_there
     }
 
+    #[inline]
     fn expect(&mut self, byte: u8) -> Option<()> {
         self.takes(byte).then_some(())
     }
@@ -154,9 +161,18 @@ impl<'a> Cursor<'a> {
         self.rest().starts_with(word).then(|| self.at += word.len())
     }
 
-    /// Doesn't recurse, so no depth of nesting overflows the stack.
+    /// Most values are strings or numbers, and take a short way.
     fn value(&mut self) -> Option<&'a str> {
-        self.peek()?;
+        match (self.peek()?, self.at) {
+            (b'"', _) => self.string(),
+            (b'0'..=b'9', start) => self.number().map(|()| &self.text[start..self.at]),
+            _ => self.any_value(),
+        }
+    }
+
+    /// Doesn't recurse, so no depth of nesting overflows the stack.
+    #[inline(never)]
+    fn any_value(&mut self) -> Option<&'a str> {
         let (start, mut closers) = (self.at, Vec::new());
         loop {
             if closers.last() == Some(&b'}') {
