@@ -23,8 +23,8 @@ cargo deny "${of_sql[@]}" --show-stats bans licenses sources
 
 database=https://github.com/RustSec/advisory-db
 if timeout 60 cargo deny fetch db >/dev/null 2>&1; then
-    cargo deny --locked check --disable-fetch advisories
-    cargo deny "${of_sql[@]}" --disable-fetch advisories
+    cargo deny --locked check advisories
+    cargo deny "${of_sql[@]}" advisories
 else
     echo "*** SKIPPED the check of advisories: $database cannot be reached ***" >&2
 fi

@@ -142,7 +142,7 @@ impl Export {
 struct Retry(Duration);
 
 impl Retry {
-    /// Passes on a success, or an error that no retry cures. After any other it pauses, and returns `None`.
+    /// Passes on a success, or an error that no retry cures. Otherwise pauses, and returns `None`.
     async fn after<T>(&mut self, result: anyhow::Result<T>) -> anyhow::Result<Option<T>> {
         let is_final = |error: &anyhow::Error| {
             error.is::<ExitError>() || error.downcast_ref().is_some_and(|error: &Error| error.kind != Kind::Cluster)

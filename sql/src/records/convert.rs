@@ -1,4 +1,4 @@
-//! [`Converter`]: makes a batch of Arrow from records. It converts only the columns that it is given.
+//! [`Converter`]: makes an Arrow batch from records, with only the columns that it is given.
 
 use super::columns::{self, Column, Field, Type, UTC};
 use super::json;
@@ -163,7 +163,7 @@ fn headers_json(record: &Record) -> String {
 /// Finds the wanted members of one value after the other.
 struct Finder<'a> {
     places: &'a HashMap<String, usize>,
-    /// The quoted name that was last seen at each position, and its field. This spares most lookups.
+    /// The quoted name last seen at each position, and its field. This spares most lookups.
     expected: Vec<(&'a str, Option<usize>)>,
     /// The JSON of each field in the last value.
     found: Vec<Option<&'a str>>,

@@ -153,7 +153,7 @@ impl Reader {
         self.consumer.positions().into_values().next().expect("it reads one partition").0
     }
 
-    /// The next records, or `None` at the end or once `budget` is used up. Their bytes are taken from it.
+    /// The next records, whose bytes count against `budget`. `None` at the end of either.
     pub async fn next_chunk(&mut self, budget: &mut u64) -> Result<Option<Vec<ConsumedRecord>>> {
         let (mut records, mut bytes) = (Vec::new(), 0);
         while records.len() < CHUNK_RECORDS

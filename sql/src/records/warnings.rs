@@ -12,7 +12,7 @@ impl Warnings {
         self.replace(text.clone(), || text);
     }
 
-    /// Replaces the warning about a subject. `text` runs under the lock, so a count never goes back.
+    /// Replaces the warning about a subject. `text` runs under the lock, so counts never fall.
     pub fn replace(&self, subject: String, text: impl FnOnce() -> String) {
         self.0.lock().expect("no holder panics").insert(subject, text());
     }

@@ -1,4 +1,4 @@
-//! Flight SQL's lists of catalogues, schemas, tables and table types, and its facts about the server.
+//! Flight SQL's lists of catalogues, schemas, tables and table types, and its server information.
 
 use crate::engine::{CATALOG, PUBLIC, Query, RAW, Session};
 use crate::error::{Error, Kind, Result};

@@ -182,7 +182,7 @@ fn put_binary(array: &dyn Array, formatter: &ArrayFormatter<'_>, row: usize, out
     Ok(())
 }
 
-/// A `numeric` has digits of base 10,000, after their count, the first one's exponent, the sign and the scale.
+/// A `numeric` has digits of base 10,000, after their count, the exponent, the sign and the scale.
 fn put_numeric(decimal: &str, out: &mut BytesMut) {
     let unsigned = decimal.trim_start_matches('-');
     let (whole, fraction) = unsigned.split_once('.').unwrap_or((unsigned, ""));
