@@ -12,10 +12,13 @@ static ALLOCATED: PeakAlloc = PeakAlloc;
 static TURN: Mutex<()> = Mutex::new(());
 
 /// What a check of at most [`crate::mutate::INPUT_BYTES_MAX`] may take. The usual ones take a
-/// hundred thousandth of it, so that only work without a bound gets there; and it must get there
-/// three times, since a busy machine may stop the process once.
+/// hundred thousandth of it, so that only work without a bound gets there.
 const TIME_MAX: Duration = Duration::from_secs(5);
-const SLOW_TRIES: u32 = 3;
+
+/// A check fails only if it costs too much on each try. A busy machine may stop the process, and
+/// the test harness allocates on other threads when a test ends or starts.
+const TRIES: u32 = 3;
+const PAUSE: Duration = Duration::from_millis(50);
 
 /// Waits until no other thread checks.
 pub fn turn() -> MutexGuard<'static, ()> {
@@ -36,10 +39,14 @@ pub fn check(target: &Target, input: &[u8]) -> bool {
         let taken = (target.check)(input);
         let peak = ALLOCATED.peak_usage().saturating_sub(before);
         let may = target.memory + input.len() * MEMORY_PER_BYTE;
-        assert!(peak <= may, "an input of {} bytes had {peak} bytes allocated at once, {may} are allowed", input.len());
-        if begin.elapsed() <= TIME_MAX {
+        if peak <= may && begin.elapsed() <= TIME_MAX {
             return taken;
         }
-        assert!(tries < SLOW_TRIES, "an input of {} bytes takes more than {TIME_MAX:?}", input.len());
+        if tries == TRIES {
+            let bytes = input.len();
+            assert!(peak <= may, "an input of {bytes} bytes had {peak} bytes allocated at once, {may} are allowed");
+            panic!("an input of {bytes} bytes takes more than {TIME_MAX:?}");
+        }
+        std::thread::sleep(PAUSE);
     }
 }
