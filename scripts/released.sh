@@ -27,6 +27,10 @@ esac
 
 cache=${XDG_CACHE_HOME:-$HOME/.cache}/dlog
 folder=$cache/released-$commit
+# Tests that start together wait for one build.
+mkdir -p "$cache"
+exec 9>"$folder.lock"
+flock 9
 # One that another system compiled may not run here.
 if "$folder/dlog" --version >/dev/null 2>&1; then
     echo "$folder/dlog"
@@ -37,7 +41,6 @@ if ! git cat-file -e "$commit^{commit}" 2>/dev/null; then
     exit 0
 fi
 
-mkdir -p "$cache"
 work=$(mktemp -d "$cache/making.XXXXXXXX")
 trap 'rm -rf "$work"' EXIT
 started=$SECONDS
