@@ -100,11 +100,13 @@ impl Asked {
     async fn find(self, what: i64, isolation: Isolation, deadline: Instant) -> Result<Option<Found>, ErrorDetail> {
         let Asked { replica, end, term } = self;
         let mut end = end.answer(deadline).await?;
+        // A new log has no term of its own until the leader's first entry is written.
+        let first_term = (end == Offset(0)).then_some(term);
         if isolation == Isolation::Committed {
             end = replica.stable_end(end, deadline).await?;
         }
         let place = |offset, term| Ok(Some(Found { offset, time: TimestampMs::NONE, term }));
-        let at = |offset| place(offset, replica.term_of(offset));
+        let at = |offset| place(offset, replica.term_of(offset).or(first_term));
         let query = match what {
             LATEST => return place(end, Some(term)),
             TIERED if replica.tiered_offsets().is_empty() => return Ok(None),
