@@ -96,7 +96,7 @@ impl Export {
         Ok(Export { args, topic, destination, converter, last_files, files, report: Mutex::default() })
     }
 
-    /// Each partition has its own task, so one that fails or waits holds up no other.
+    /// Each partition has its own task, so one that fails stops no other. They share `files`.
     async fn run(self: Arc<Self>) -> anyhow::Result<Exit> {
         let exporter = |partition| Exporter::new(Arc::clone(&self), partition);
         if !self.args.follow {

@@ -2,6 +2,7 @@
 
 use super::cells::Cells;
 use crate::engine::rows;
+use crate::records::columns::in_double_quotes;
 use crate::records::parquet;
 use datafusion::arrow::array::RecordBatch;
 use datafusion::arrow::datatypes::{Field, Schema, SchemaRef};
@@ -111,7 +112,7 @@ fn csv_cell(mut text: String, escapes_formulas: bool) -> String {
         text.insert(0, '\'');
     }
     let needs_quotes = text.is_empty() || text.contains([',', '"', '\r', '\n']);
-    if needs_quotes { format!("\"{}\"", text.replace('"', "\"\"")) } else { text }
+    if needs_quotes { in_double_quotes(&text) } else { text }
 }
 
 #[derive(Default)]

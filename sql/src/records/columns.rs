@@ -177,7 +177,12 @@ pub fn show_call(topic: &str, fields: &[Field]) -> String {
 pub fn quote(name: &str) -> String {
     let is_word =
         name.starts_with(|c: char| !c.is_ascii_digit()) && name.chars().all(|c| c.is_ascii_alphanumeric() || c == '_');
-    if is_word { name.to_owned() } else { format!("\"{}\"", name.replace('"', "\"\"")) }
+    if is_word { name.to_owned() } else { in_double_quotes(name) }
+}
+
+/// Quotes a text as SQL's names and CSV's cells need it.
+pub fn in_double_quotes(text: &str) -> String {
+    format!("\"{}\"", text.replace('"', "\"\""))
 }
 
 #[cfg(test)]

@@ -7,6 +7,7 @@ use super::metadata;
 use crate::engine::rows::Rows;
 use crate::engine::{Prepared, Query, Session};
 use crate::error::{Kind, Result};
+use crate::records::columns::in_double_quotes;
 use crate::records::warnings::Warnings;
 use arrow_flight::sql::{ActionCreatePreparedStatementResult, Any, Command, ProstMessageExt, TicketStatementQuery};
 use arrow_flight::{Action, FlightDescriptor, FlightEndpoint, FlightInfo, Ticket};
@@ -47,7 +48,7 @@ fn handle(prepared: &Prepared) -> Result<Bytes> {
 }
 
 fn select_all(path: &[String]) -> String {
-    let quoted = Vec::from_iter(path.iter().map(|name| format!("\"{}\"", name.replace('"', "\"\""))));
+    let quoted = Vec::from_iter(path.iter().map(|name| in_double_quotes(name)));
     format!("SELECT * FROM {}", quoted.join("."))
 }
 
