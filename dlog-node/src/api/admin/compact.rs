@@ -12,6 +12,7 @@ use dlog_protocol::TopicRef;
 use dlog_protocol::v1::{CompactPartitionRequest, CompactPartitionResponse};
 use dlog_replication::catalogue::TopicInfo;
 use dlog_replication::level::LEVEL_OF_COMPACTION;
+use tokio::time::Instant;
 
 /// Requests a pass over the partition that a request names, and doesn't wait for it.
 ///
@@ -36,6 +37,8 @@ pub async fn compact_partition(
     // The term is read before the request, so a caller notices every change that can lose it.
     let (replica, progress) = context.leading_replica(partition.log)?;
     if !request.dry_run {
+        // A pass is planned from the segments, and an ack doesn't wait for them.
+        replica.readable(progress.high_watermark, Instant::now() + COMMAND_TIMEOUT).await?;
         context.replicas.request_compaction(&replica);
         let what = format!("compact {}/{} to offset {}", topic.name, partition.index, progress.high_watermark);
         audit::Line::begin(caller, what).answered(true);
@@ -63,4 +66,33 @@ fn check(level: u32, topic: &TopicInfo) -> Result<(), ErrorDetail> {
         return Err(ErrorDetail::rejected(ErrorCode::Unsupported, Stage::Service, text));
     }
     Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::testing::{PlayedNode, apply, catalogue};
+    use dlog_core::{Offset, TopicId};
+    use dlog_replication::CommandBody;
+    use dlog_replication::command::AlterTopic;
+    use std::sync::Arc;
+    use std::task::{Context, Waker};
+
+    #[tokio::test]
+    async fn a_pass_is_requested_only_when_the_acked_records_are_in_the_segments() {
+        let dir = tempfile::tempdir().expect("a folder");
+        let (node, mut known) = (PlayedNode::start(dir.path()), catalogue());
+        let settings = dlog_replication::TopicSettings::parse(["cleanup.policy=compact"]).ok();
+        apply(&mut known, CommandBody::AlterTopic(AlterTopic { name: "a".into(), settings, ..AlterTopic::default() }));
+        node.catalogue.send_replace(Arc::new(known));
+        node.change(|progress| progress.high_watermark = Offset(10));
+
+        let (caller, topic) = (Caller::anonymous(node.context.auth()), Some((&TopicRef::Id(TopicId(2))).into()));
+        let request = CompactPartitionRequest { topic, ..CompactPartitionRequest::default() };
+        let mut answer = std::pin::pin!(compact_partition(&node.context, &caller, request));
+        assert!(answer.as_mut().poll(&mut Context::from_waker(Waker::noop())).is_pending());
+        assert!(!node.context.replicas.all()[0].cleaning().requested);
+        node.change(|progress| progress.read_bound = Offset(10));
+        assert!(answer.await.expect("requested").compaction.is_some_and(|compaction| compaction.running));
+    }
 }
