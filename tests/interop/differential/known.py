@@ -181,7 +181,9 @@ TOPICS = [
     Known(
         "A topic that DeleteTopics names both by name and by id is deleted.",
         "Kafka refuses the request as a duplicate, but what it asks for is clear.",
-        "topics.delete_by_id/once by each/Responses/(v/ErrorCode: 42 -> 0|<id of v>: absent -> {error 100})",
+        # The two deletions run at once, and the later one finds no topic.
+        "topics.delete_by_id/once by each/Responses/"
+        "(v/ErrorCode: 42 -> 0|<id of v>: absent -> {error 100}|v+: absent -> {error 3})",
     ),
     Known(
         "Only topics have settings that can be changed.",
