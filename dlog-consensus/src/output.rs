@@ -168,6 +168,11 @@ impl ReplicaProgress {
         self.open_from.map_or(self.high_watermark, |first| first.min(self.high_watermark))
     }
 
+    /// Where committed readers, compaction and uploads stop.
+    pub fn stable_bound(&self) -> Offset {
+        self.read_bound.min(self.last_stable())
+    }
+
     /// The leader's node, if the leader is known and isn't on the node `own`. A client can retry
     /// there.
     pub fn other_leader(&self, own: NodeId) -> Option<NodeId> {

@@ -109,6 +109,7 @@ mutants! {
     MarkerIgnoredInCheck "marker-ignored-in-check" "A transaction begins in a partition though its marker came during the check."
     CheckUnconfirmed "check-unconfirmed" "A coordinator answers a check without asking whether it still leads."
     LateRequestTaken "late-request-taken" "A request of the old protocol counts though a newer connection has used its id."
+    AbortedShown "aborted-shown" "A reader of committed records gets those of aborted transactions."
 
     // Tiered storage.
     TierEntryUnverified "tier-entry-unverified" "The tiered end moves though its object wasn't read back."

@@ -4,6 +4,17 @@
 //! *marker*: Kafka's control batch, which takes one offset and says whether the batches count. A
 //! partition begins a transaction only after a [`Check`] with its coordinator, which numbers the
 //! transactions of each id. So a late batch leaves nothing open, and a late marker ends nothing.
+//!
+//! In this log, A has aborted, B has committed, C is open, and `p` is in no transaction:
+//!
+//! ```text
+//! offset     0   1   2      3        4      5   6   7
+//! batch      A   B   p   A:abort  B:commit  C   p
+//!                                           ^       ^
+//!                          last stable offset       high watermark
+//! ```
+//!
+//! A committed reader gets 1 and 2, and waits at 5. An uncommitted one gets 0, 1, 2, 5 and 6.
 
 mod aborts;
 mod entry;

@@ -15,6 +15,7 @@ pub mod inbox;
 pub mod outbox;
 mod queue;
 pub mod rate_limit;
+pub mod read;
 pub mod read_thread;
 pub mod repair;
 pub mod replicas;

@@ -14,7 +14,7 @@ use dlog_core::error::{ErrorCode, ErrorDetail, Stage, TIERED_STORAGE};
 use dlog_core::{ClusterId, LogId};
 use dlog_tier::{Object, Origin, StoreError};
 pub use flight::Flight;
-pub use parts::{Batches, Place};
+pub use parts::Batches;
 use parts::{FetchError, Parts};
 use remote::Remote;
 use std::fmt::Display;

@@ -8,7 +8,8 @@
 //! outputs in order. The server does so with threads and channels, the simulator with a schedule.
 //! No loop waits, starts a thread or reads a clock.
 //!
-//! [`coordinator_state`] has the work of the apply thread that serves the coordinators' logs.
+//! [`coordinator_state`] has the work of the apply thread that serves the coordinators' logs, and
+//! [`read`] the decisions of a read.
 
 pub mod backlog;
 pub mod committer;
@@ -16,6 +17,7 @@ pub mod coordinator_state;
 pub mod fence;
 pub mod flusher;
 pub mod message;
+pub mod read;
 pub mod replicator;
 pub mod restore;
 mod room;

@@ -65,6 +65,11 @@ impl BatchRead {
     pub fn none(from: Offset) -> BatchRead {
         BatchRead { batches: Vec::new(), next: from, from_cache: false, aborts: Vec::new() }
     }
+
+    /// The size of the batches.
+    pub fn bytes(&self) -> usize {
+        self.batches.iter().map(Bytes::len).sum()
+    }
 }
 
 impl<D: Disk> LogReader<D> {

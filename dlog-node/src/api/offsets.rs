@@ -6,8 +6,9 @@
 
 use super::{each_partition, lookup};
 use crate::auth::{Caller, Operation};
+use crate::shard::read::{PartitionReader, TimeQuery};
 use crate::shard::replicas::ReplicaHandle;
-use crate::shard::replicas::reads::EndAsked;
+use crate::shard::replicas::ends::EndAsked;
 use crate::state::context::NodeContext;
 use dlog_core::error::ErrorDetail;
 use dlog_core::{LogId, PartitionIndex};
@@ -104,17 +105,17 @@ impl Asked {
             Isolation::Committed => self.handle.progress().last_stable().min(high_watermark),
             _ => high_watermark,
         };
-        let log_start = self.handle.log_start();
+        let (log_start, reader) = (self.handle.log_start(), PartitionReader::new(&self.handle, isolation));
         let at_offset = match request.at {
-            Some(at) => self.handle.find_visible_time(at, end, isolation, deadline).await?,
+            Some(at) => reader.find_time(TimeQuery::AtOrAfter(at), end, deadline).await?,
             None => None,
         };
         let last_records_offset = match request.last_records {
-            Some(count) => Some(self.handle.last_visible_records(count, end, isolation, deadline).await?.0),
+            Some(count) => Some(reader.last_visible_records(count, end, deadline).await?.0),
             None => None,
         };
         let records_below = match request.count_below {
-            Some(below) => Some(self.handle.count_records(log_start..below.min(high_watermark).max(log_start)).await?),
+            Some(below) => Some(reader.count_records(log_start..below.min(high_watermark).max(log_start)).await?),
             None => None,
         };
         let compacted = self.handle.compacted();

@@ -2,6 +2,7 @@
 
 use dlog_consensus::ReplicaProgress;
 use dlog_core::NodeId;
+use dlog_core::Offset;
 use dlog_core::error::{ErrorCode, ErrorDetail, Stage};
 use dlog_storage::StorageError;
 
@@ -72,6 +73,15 @@ pub fn from_storage(error: &StorageError) -> ErrorDetail {
         _ => ErrorCode::Internal,
     };
     ErrorDetail::rejected(code, Stage::Storage, error.to_string())
+}
+
+/// The error for an offset outside the log.
+pub fn out_of_range(from: Offset, log_start: Offset, end: Offset) -> ErrorDetail {
+    let text = format!(
+        "offset {from} is out of range: the partition begins at {log_start} and ends before {end}; \
+             start at one of these two"
+    );
+    ErrorDetail::rejected(ErrorCode::OffsetOutOfRange, Stage::Service, text)
 }
 
 #[cfg(test)]

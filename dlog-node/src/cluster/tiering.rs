@@ -4,6 +4,7 @@
 use super::tier_watch;
 use crate::base::random::{random, random_seed};
 use crate::shard::inbox::{ReplyResult, ShardMessage};
+use crate::shard::read::PartitionReader;
 use crate::shard::replicas::ReplicaHandle;
 use crate::shard::shard_of;
 use crate::state::context::NodeContext;
@@ -143,7 +144,7 @@ impl Keepers {
             term: progress.term,
             commit: progress.commit,
             log_start: progress.log_start,
-            bound: progress.read_bound.min(progress.last_stable()),
+            bound: progress.stable_bound(),
             aborts: &handle.aborts(),
             may_delete: self.remote.may_delete(),
             may_drop: tier_watch::is_one_store(&self.context, &self.remote),
@@ -152,7 +153,7 @@ impl Keepers {
     }
 
     /// Returns whether the next round should begin at once.
-    async fn carry_out(&self, handle: &ReplicaHandle, round: Round) -> bool {
+    async fn carry_out(&self, handle: &Arc<ReplicaHandle>, round: Round) -> bool {
         let replica = handle.replica;
         if let Some(failure) = &round.failure {
             self.report(handle, failure);
@@ -166,7 +167,7 @@ impl Keepers {
                 propose(handle, entry).await?;
             }
             if let Some(to) = round.log_start {
-                let to = handle.measure_log_start(to, ENTRY_TIMEOUT / 2).await;
+                let to = PartitionReader::committed(handle).measure_log_start(to, ENTRY_TIMEOUT / 2).await;
                 ask(handle, |reply| ShardMessage::MoveLogStart { replica, to, reply }).await?;
             }
             Some(())

@@ -1,7 +1,7 @@
 //! Finds how many records follow given offsets. Only the leaders of the logs know that.
 
 use crate::cluster::report::REPORT_TIMEOUT;
-use crate::shard::replicas::ReplicaHandle;
+use crate::shard::read::PartitionReader;
 use crate::state::context::NodeContext;
 use dlog_core::{LogId, NodeId, Offset};
 use dlog_protocol::v1::{LogPlace, UnreadRecords};
@@ -21,30 +21,31 @@ pub type Place = (LogId, Offset);
 pub async fn here(context: &NodeContext, places: Vec<LogPlace>) -> Vec<UnreadRecords> {
     let deadline = Instant::now() + STORE_WAIT;
     let start = |place: LogPlace| {
-        let (handle, _) = context.leading_replica(LogId(place.log)).ok()?;
-        let passed = handle.pass_hidden_tiered(Offset(place.offset).max(handle.log_start()), deadline);
-        Some((handle, place, passed))
+        let reader = PartitionReader::committed(&context.leading_replica(LogId(place.log)).ok()?.0);
+        let passed = reader.pass_hidden_tiered(Offset(place.offset).max(reader.replica.log_start()), deadline);
+        Some((reader, place, passed))
     };
     let started: Vec<_> = places.into_iter().filter_map(start).collect();
     let mut led = Vec::new();
-    for (handle, place, passed) in started {
-        led.push((handle, place, passed.await));
+    for (reader, place, passed) in started {
+        led.push((reader, place, passed.await));
     }
-    let read = move || led.into_iter().map(|(handle, place, passed)| behind(&handle, place, passed)).collect();
+    let read = move || led.into_iter().map(|(reader, place, passed)| behind(&reader, place, passed)).collect();
     // Reading the time stamps from disk would block the runtime.
     tokio::task::spawn_blocking(read).await.unwrap_or_default()
 }
 
 /// Between the place and `passed`, all offsets are known to be hidden.
-fn behind(handle: &ReplicaHandle, place: LogPlace, passed: Offset) -> UnreadRecords {
+fn behind(reader: &PartitionReader, place: LogPlace, passed: Offset) -> UnreadRecords {
+    let handle = &reader.replica;
     let (log_start, high_watermark) = (handle.log_start(), handle.progress().high_watermark);
     let next = Offset(place.offset).max(log_start);
     // Markers and aborted records behind the first unread record count, since it would take too
     // long to find them.
-    let (first, since) = handle.blocking_first_visible(next.max(passed)..high_watermark);
+    let (first, since) = reader.blocking_first_visible(next.max(passed)..high_watermark);
     let offsets = high_watermark.0.saturating_sub(next.0);
     // If the records can't be counted, every offset counts, so that lag is never too low.
-    let records = if offsets > 0 { handle.blocking_count_records(first..high_watermark) } else { None };
+    let records = handle.reader().filter(|_| offsets > 0).and_then(|log| log.count_records(first..high_watermark).ok());
     UnreadRecords {
         place: Some(place),
         log_start: log_start.0,

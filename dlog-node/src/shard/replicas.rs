@@ -1,13 +1,10 @@
-//! The replicas of this node. Services use a replica's handle to send it messages, to read its log
-//! and to watch its progress.
+//! The replicas of this node. Services use a replica's handle to send it messages and to watch its
+//! progress. [`read`](super::read) reads its log.
 
-pub mod by_time;
 pub mod compaction;
-pub mod reads;
+pub mod ends;
 pub mod tiered;
-mod tiered_lag;
 mod transactions;
-pub mod visible;
 
 use crate::base::names::Names;
 use crate::metrics::Traffic;
@@ -98,6 +95,11 @@ impl ReplicaHandle {
     /// A receiver for every change of the progress.
     pub fn watch(&self) -> watch::Receiver<ReplicaProgress> {
         self.progress.clone()
+    }
+
+    /// Whether the replica has left this node, or the node stops.
+    pub fn is_gone(&self) -> bool {
+        self.progress.has_changed().is_err()
     }
 
     /// Tells the shard that a reader waits for new records, until the result is dropped.

@@ -8,6 +8,7 @@ pub mod shared;
 
 use super::disk_health::DiskWatch;
 use super::inbox::{AdmissionPermit, FromPeers, Inbox, NewReplica, ReplyResult, ShardMessage};
+use super::read::PartitionReader;
 use super::read_thread::ReadRequest;
 use super::retention::{Retention, SEARCH_TIMEOUT};
 use crate::base::clock::Clock;
@@ -325,8 +326,8 @@ impl ReplicatorShell {
         for replica in self.retention.due(now, || self.port.channels.clock_agreement.wall_clock()) {
             let Some((handle, to)) = self.plan_retention(now, replica) else { continue };
             if handle.progress().has_transactions {
-                let result = self.retention.begin_search(replica);
-                let search = async move { result.send(handle.measure_log_start(to, SEARCH_TIMEOUT).await) };
+                let (result, reader) = (self.retention.begin_search(replica), PartitionReader::committed(&handle));
+                let search = async move { result.send(reader.measure_log_start(to, SEARCH_TIMEOUT).await) };
                 self.port.channels.runtime.spawn(search);
             } else {
                 self.move_log_start(replica, to.into());

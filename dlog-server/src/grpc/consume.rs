@@ -8,7 +8,6 @@
 //! permission or leaves a chunk unread for too long, the node stops, or the replica is deleted.
 
 mod encoding;
-mod filling;
 mod outgoing;
 mod start;
 
@@ -16,30 +15,22 @@ use super::log::LogService;
 use super::responses::{STREAM_PATIENCE, Sender};
 use crate::grpc::status::to_status;
 use bytes::Bytes;
-use dlog_core::batch::BATCH_HEADER_BYTES;
 use dlog_core::error::{ErrorCode, ErrorDetail, Stage};
-use dlog_core::{BatchHeader, Offset, TopicName, limits};
-use dlog_node::api::filtering::{Chunk, Filtering};
-use dlog_node::api::reading::{self, Read, Reading};
-use dlog_node::api::{NodeContext, ReplicaHandle, ReplicaProgress, lookup};
+use dlog_core::{Offset, TopicName, limits};
+use dlog_node::api::read::{Answer, Chunk, Filtering, PartitionReader, RecordOptions};
+use dlog_node::api::{NodeContext, ReplicaProgress, lookup};
 use dlog_node::auth::{Caller, Direction, Operation, Permission};
-use dlog_node::base::errors::{no_memory, shutting_down};
+use dlog_node::base::errors::shutting_down;
+use dlog_protocol::ConsumeInput;
 use dlog_protocol::cluster_id::CLUSTER_ID_HEADER;
 use dlog_protocol::v1::{ConsumeRequest, ConsumeResponse};
-use dlog_protocol::{ConsumeInput, gaps};
-use dlog_storage::BatchRead;
 use outgoing::Outgoing;
-use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::watch;
 use tonic::Status;
 use tonic::body::Body;
 use tonic::codegen::http::{HeaderMap, Response};
-
-/// Pause before another read if the bound says that there are more records, but the list of
-/// segments doesn't have them yet. The writer updates the two one after the other.
-const BETWEEN: Duration = Duration::from_millis(2);
 
 /// How long a stream with an end waits for records that were just committed and aren't readable
 /// yet. If the replica lacks records for another reason, the stream ends at its last readable one.
@@ -51,13 +42,11 @@ const SILENCE_MAX: Duration = Duration::from_millis(500);
 /// The request of one stream, and the replica that it reads.
 struct Consumer {
     context: Arc<NodeContext>,
-    handle: Arc<ReplicaHandle>,
     input: ConsumeInput,
     caller: Caller,
     topic: TopicName,
-    /// Whether the client takes a gap for damage.
-    needs_fillers: bool,
-    filtering: Option<Filtering>,
+    reader: PartitionReader,
+    options: RecordOptions,
 }
 
 /// Why a stream ends early.
@@ -137,7 +126,8 @@ fn open(
     let filtering = Filtering::of(&input);
     let needs_fillers = !input.accepts_gaps && filtering.is_none() && headers.contains_key(CLUSTER_ID_HEADER);
     let (context, topic) = (Arc::clone(context), topic.name.clone());
-    Ok(Consumer { context, handle, input, caller, topic, needs_fillers, filtering })
+    let options = RecordOptions { bytes_max: input.max_bytes, needs_fillers, filtering };
+    Ok(Consumer { context, reader: PartitionReader::new(&handle, input.isolation), input, caller, topic, options })
 }
 
 fn next_step(next: Offset, until: Option<Offset>, read_bound: Offset) -> Step {
@@ -158,7 +148,7 @@ impl Consumer {
         if error.code == ErrorCode::CorruptData
             && let Some(times) = self.context.warns(&error.message)
         {
-            let partition = self.context.name_of_log(self.handle.log);
+            let partition = self.context.name_of_log(self.reader.replica.log);
             tracing::error!(partition, error = error.message, times, "refused to serve damaged data");
         }
         to_status(&self.context, error)
@@ -166,8 +156,8 @@ impl Consumer {
 
     /// Sends all requested records.
     async fn serve(&self, answers: &Sender) -> Result<(), Ended> {
-        let _awaiting = self.handle.await_news();
-        let mut watch = self.handle.watch();
+        let _awaiting = self.reader.replica.await_news();
+        let mut watch = self.reader.replica.watch();
         let confirmed = self.confirmed_end().await?;
         self.check_start(&mut watch, confirmed).await?;
         let mut until = self.input.until;
@@ -179,28 +169,23 @@ impl Consumer {
         }
         let mut next = self.input.from;
         let mut outgoing = Outgoing::new(self.input.max_wait);
-        let mut inline = false;
+        let mut is_cached = false;
         loop {
             let progress = *watch.borrow_and_update();
-            if watch.has_changed().is_err() {
+            if self.reader.replica.is_gone() {
                 return Err(self.gone().into());
             }
             let bound = self.bound(&progress);
             match next_step(next, until, bound) {
                 Step::End => return Ok(()),
                 Step::Read => {
-                    let chunk = self.read(next..bound, until, inline, answers).await?;
+                    let chunk = self.read(next, until, is_cached, answers).await?;
                     let Chunk { read, mut memory, is_filtered, scanned_bytes, scanned_timestamp } =
-                        self.throttle(chunk, next..bound, answers).await?;
-                    if read.next <= next {
-                        tokio::time::sleep(BETWEEN).await;
-                        continue;
-                    }
-                    self.count(&read.batches, next);
-                    (next, inline) = (read.next, read.from_cache);
+                        self.throttle(chunk, next, answers).await?;
+                    self.reader.count_sent(&read.batches, next, &self.context.metrics().consumed);
+                    (next, is_cached) = (read.next, read.from_cache);
                     outgoing.note_scan(scanned_bytes, scanned_timestamp);
-                    let answer =
-                        ConsumeResponse { filtered: is_filtered, ..self.answer(read.batches, next, &progress) };
+                    let answer = ConsumeResponse { filtered: is_filtered, ..self.answer(read.batches, next) };
                     if reads_to_the_end {
                         // A record that was missing may have been replaced by one after the end.
                         until = until.max(Some(Offset(answer.compacted_to)));
@@ -219,7 +204,7 @@ impl Consumer {
                     Ok(Ok(())) => {}
                     Ok(Err(_)) => return Err(self.gone().into()),
                     Err(_) if self.input.follow || outgoing.is_holding() => {
-                        self.send_marks(outgoing.complete(self.answer(Vec::new(), next, &progress)), answers).await?;
+                        self.send_marks(outgoing.complete(self.answer(Vec::new(), next)), answers).await?;
                         outgoing.sent();
                     }
                     Err(_) if bound < progress.read_bound => return Err(held_back(bound).into()),
@@ -233,7 +218,7 @@ impl Consumer {
     fn bound(&self, progress: &ReplicaProgress) -> Offset {
         match self.input.past_open_transactions {
             true => progress.read_bound,
-            false => reading::bound(progress, self.input.isolation),
+            false => self.reader.bound(progress),
         }
     }
 
@@ -249,91 +234,60 @@ impl Consumer {
         loop {
             match tokio::time::timeout(SILENCE_MAX, &mut work).await {
                 Ok(done) => return Ok(done),
-                Err(_) => self.send_marks(self.answer(Vec::new(), next, &self.handle.progress()), answers).await?,
+                Err(_) => self.send_marks(self.answer(Vec::new(), next), answers).await?,
             }
         }
     }
 
-    /// Waits until the caller's quota allows a chunk that was read from `range`. If that takes long,
+    /// Waits until the caller's quota allows a chunk that was read at `from`. If that takes long,
     /// the chunk is dropped and read again, so that it takes no memory meanwhile.
-    async fn throttle(&self, chunk: Chunk, range: Range<Offset>, answers: &Sender) -> Result<Chunk, Ended> {
-        let ((_, bytes), end) = (stored(&chunk.read.batches), chunk.read.next);
-        let mut allowed = std::pin::pin!(self.caller.throttle(Direction::Consume, bytes.max(chunk.scanned_bytes)));
+    async fn throttle(&self, chunk: Chunk, from: Offset, answers: &Sender) -> Result<Chunk, Ended> {
+        let (bytes, end) = (chunk.charged_bytes(), chunk.read.next);
+        let mut allowed = std::pin::pin!(self.caller.throttle(Direction::Consume, bytes));
         if tokio::time::timeout(SILENCE_MAX, &mut allowed).await.is_ok() {
             return Ok(chunk);
         }
         drop(chunk);
-        self.send_marks(self.answer(Vec::new(), range.start, &self.handle.progress()), answers).await?;
-        self.alive(allowed, range.start, answers).await?;
-        self.read(range, Some(end), false, answers).await
+        self.send_marks(self.answer(Vec::new(), from), answers).await?;
+        self.alive(allowed, from, answers).await?;
+        self.read(from, Some(end), false, answers).await
     }
 
-    /// Counts batches before they are sent, and their records from `from` on.
-    fn count(&self, batches: &[Bytes], from: Offset) {
-        let ((count, bytes), records) = (stored(batches), gaps::records_from(batches, from));
-        for traffic in [&self.context.metrics().consumed, &self.handle.reads] {
-            traffic.add(count, records, bytes as u64);
-        }
-    }
-
-    fn answer(&self, batches: Vec<Bytes>, next: Offset, progress: &ReplicaProgress) -> ConsumeResponse {
+    fn answer(&self, batches: Vec<Bytes>, next: Offset) -> ConsumeResponse {
         // Taken after the read, so that it covers every gap in the batches.
-        let compacted = self.handle.compacted();
+        let (compacted, progress) = (self.reader.replica.compacted(), self.reader.replica.progress());
         ConsumeResponse {
             batches,
             next_offset: next.0,
-            high_watermark: reading::end(progress, self.input.isolation).0,
-            log_start: self.handle.log_start().0,
+            high_watermark: self.reader.end(&progress).0,
+            log_start: self.reader.replica.log_start().0,
             compacted_to: compacted.to.0,
             tombstones_below: compacted.tombstones_below.0,
             uncommitted_end: progress.high_watermark.0,
-            filtered: self.filtering.is_some(),
+            filtered: self.options.filtering.is_some(),
             ..ConsumeResponse::default()
         }
     }
 
-    /// The next chunk below `bound`, without the batches from `until` on. It ends at `from` if they
-    /// aren't readable yet. `inline` says that the last chunk came from memory.
+    /// The next chunk, without the batches from `until` on. `is_cached` says that the last one came from
+    /// memory.
     async fn read(
         &self,
-        Range { start: from, end: bound }: Range<Offset>,
+        from: Offset,
         until: Option<Offset>,
-        inline: bool,
+        is_cached: bool,
         answers: &Sender,
     ) -> Result<Chunk, Ended> {
-        if self.input.selection.is_offsets_only {
-            return Ok(Chunk::passing(until.map_or(bound, |until| until.min(bound)), self.context.memory()));
-        }
-        let mut reading = Reading::new(self.context.memory(), inline).with_isolation(self.input.isolation);
-        loop {
-            match reading.read(&self.handle, from..bound, self.input.max_bytes).await?.or_hidden(&self.handle, from) {
-                Read::Batches(read) => {
-                    let (mut read, mut memory) = (trim(read, until), reading.finish());
-                    let has_transactions = self.handle.progress().has_transactions;
-                    if has_transactions {
-                        reading::drop_hidden(&mut read);
-                    }
-                    if self.needs_fillers && (has_transactions || from < self.handle.compacted().to) {
-                        read = filling::fill(read, from, self.input.max_bytes, &mut memory);
-                    }
-                    let chunk = Chunk::stored(read, memory);
-                    let Some(filtering) = &self.filtering else { return Ok(chunk) };
-                    return Ok(self.alive(filtering.apply(chunk, from), from, answers).await??);
-                }
-                Read::Lacks(bytes) if reading.wait_for(bytes).await => {}
-                Read::Lacks(_) => return Err(no_memory().into()),
-                Read::Fetching(fetching) => self.alive(fetching.wait(), from, answers).await?,
-                Read::BeforeStart(log_start) => return Err(self.out_of_range(from, log_start, bound).into()),
+        while !self.reader.replica.is_gone() {
+            let (answer, bound) =
+                (Answer::new(self.context.memory(), is_cached), self.bound(&self.reader.replica.progress()));
+            let rest = self.reader.records(answer, from..bound, until, &self.options).await?;
+            let chunk = self.alive(rest, from, answers).await??;
+            if chunk.read.next > from {
+                return Ok(chunk);
             }
         }
-    }
-
-    fn out_of_range(&self, from: Offset, log_start: Offset, end: Offset) -> ErrorDetail {
-        let text = format!(
-            "offset {from} is out of range: the partition begins at {log_start} and ends before {end}; \
-             start at one of these two"
-        );
-        ErrorDetail::rejected(ErrorCode::OffsetOutOfRange, Stage::Service, text)
+        Err(self.gone().into())
     }
 
     fn not_yet(&self, next: Offset, read_bound: Offset) -> ErrorDetail {
@@ -341,7 +295,7 @@ impl Consumer {
             "offset {next} is not readable at this replica yet (it has {read_bound}); try again, or ask the \
              partition's leader"
         );
-        let leader = self.handle.progress().leader.map(dlog_core::ReplicaId::node);
+        let leader = self.reader.replica.progress().leader.map(dlog_core::ReplicaId::node);
         ErrorDetail::rejected(ErrorCode::NotYetAvailable, Stage::Service, text)
             .with_leader(leader.filter(|node| *node != self.context.node_id()), None)
     }
@@ -351,7 +305,7 @@ impl Consumer {
         if self.context.is_stopping() {
             return shutting_down();
         }
-        if self.context.catalogue().was_deleted(self.handle.log) {
+        if self.context.catalogue().was_deleted(self.reader.replica.log) {
             return ErrorDetail::rejected(ErrorCode::UnknownTopic, Stage::Service, "the topic was deleted");
         }
         let text = "the replica has moved off this node; continue at another node";
@@ -368,23 +322,21 @@ fn held_back(last_stable: Offset) -> ErrorDetail {
     ErrorDetail::rejected(ErrorCode::NotYetAvailable, Stage::Service, text)
 }
 
-/// Drops the batches that begin at or after `until`. If that offset is in a gap, the read ends there.
-fn trim(mut read: BatchRead, until: Option<Offset>) -> BatchRead {
-    let Some(until) = until.filter(|until| read.next > *until) else { return read };
-    let header = |batch: &Bytes| BatchHeader::decode(batch).ok();
-    while read.batches.pop_if(|last| header(last).is_some_and(|last| last.base_offset >= until)).is_some() {}
-    read.next = read.batches.last().and_then(header).map_or(until, |last| last.next_offset().max(until));
-    read
-}
-
-/// The number and the bytes of the batches that come from the log, and are no fillers.
-fn stored(batches: &[Bytes]) -> (u64, usize) {
-    let lengths = batches.iter().map(Bytes::len).filter(|bytes| *bytes > BATCH_HEADER_BYTES);
-    lengths.fold((0, 0), |(count, sum), bytes| (count + 1, sum + bytes))
-}
-
 /// A receiver of one replica's progress.
 type Progress = watch::Receiver<ReplicaProgress>;
 
 #[cfg(test)]
-mod tests;
+mod tests {
+    use super::*;
+
+    #[test]
+    fn it_reads_until_the_bound_and_waits_there() {
+        assert_eq!(next_step(Offset(3), None, Offset(5)), Step::Read);
+        assert_eq!(next_step(Offset(5), None, Offset(5)), Step::Wait);
+        // A replica that this client moved to may be behind the client.
+        assert_eq!(next_step(Offset(7), None, Offset(5)), Step::Wait);
+        assert_eq!(next_step(Offset(5), Some(Offset(5)), Offset(9)), Step::End);
+        assert_eq!(next_step(Offset(4), Some(Offset(5)), Offset(4)), Step::Wait);
+        assert_eq!(next_step(Offset(4), Some(Offset(5)), Offset(5)), Step::Read);
+    }
+}

@@ -2,7 +2,9 @@
 //! transactions begin.
 
 use super::Broker;
+use dlog_node::api::read::PartitionReader;
 use dlog_node::auth::Operation;
+use dlog_protocol::Isolation;
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::describe_producers_response::{PartitionResponse, ProducerState, TopicResponse};
 use kafka_protocol::messages::{ApiKey, DescribeProducersRequest, DescribeProducersResponse, TopicName};
@@ -31,13 +33,13 @@ pub async fn answer(broker: &Broker, request: DescribeProducersRequest) -> Descr
 
 async fn producers(broker: &Broker, topic: &TopicName, index: i32) -> Result<Vec<ProducerState>, i16> {
     let (replica, _) = broker.leading(Operation::Read, topic, index, -1)?;
-    let known = replica.producers().await;
+    let (known, reader) = (replica.producers().await, PartitionReader::new(&replica, Isolation::Uncommitted));
     broker.budget.add(known.len() * PRODUCER_BYTES).await.map_err(|_| ResponseError::RequestTimedOut.code())?;
     let mut states = Vec::with_capacity(known.len());
     for status in known {
         // The time takes a read of the log. Tools need it only to find transactions that hang.
         let stamps = match status.open_from {
-            Some(_) => replica.stamps_of(status.last_offset, status.last_offset.plus(1)).await,
+            Some(_) => reader.stamps_of(status.last_offset, status.last_offset.plus(1)).await,
             None => Ok(None),
         };
         let time = stamps.map_err(|error| broker.number(&error))?.map_or(-1, |(time, _)| time.0);

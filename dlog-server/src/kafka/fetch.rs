@@ -12,10 +12,10 @@ use dlog_consensus::Role;
 use dlog_core::error::ErrorCode;
 use dlog_core::{LogId, NodeId, Offset, PartitionIndex, Term, limits};
 use dlog_memory::Reservation;
-use dlog_node::api::reading::{self, Fetching, Read, Reading};
+use dlog_node::api::read::{Answer, PartitionReader, Read, Wait};
 use dlog_node::api::{ReplicaHandle, ReplicaProgress, lookup};
 use dlog_node::auth::{Direction, Operation};
-use dlog_protocol::{Isolation, TopicRef, gaps};
+use dlog_protocol::{Isolation, TopicRef};
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::fetch_request::FetchPartition;
 use kafka_protocol::messages::fetch_response::NodeEndpoint;
@@ -24,7 +24,6 @@ use kafka_protocol::protocol::StrBytes;
 use std::collections::BTreeSet;
 use std::future::Future;
 use std::pin::Pin;
-use std::sync::Arc;
 use std::task::Poll;
 use std::time::Duration;
 use tokio::sync::watch;
@@ -32,8 +31,6 @@ use tokio::time::Instant;
 
 /// The longest wait for records, even if the client allows more.
 const WAIT_MAX: Duration = Duration::from_secs(300);
-/// The pause before committed records are read again that weren't in their segment yet.
-const BETWEEN: Duration = Duration::from_millis(2);
 /// The longest wait until a majority confirms where a log ends.
 const END_TIMEOUT: Duration = Duration::from_secs(5);
 /// That wait if the client allows less. Without it, such a client would not learn that its offset is
@@ -53,7 +50,7 @@ const LEADERS_SINCE: i16 = 16;
 /// A partition in the request.
 struct Part {
     asked: FetchPartition,
-    replica: Option<(Arc<ReplicaHandle>, watch::Receiver<ReplicaProgress>)>,
+    reader: Option<(PartitionReader, watch::Receiver<ReplicaProgress>)>,
     needs_leader: bool,
     /// Whether a majority has confirmed that the log doesn't end before the offset.
     end_checked: bool,
@@ -62,8 +59,8 @@ struct Part {
     read_bound: Offset,
     /// The leader and its term, for a client that has to go there.
     leader: Option<(NodeId, Term)>,
-    /// Set if the last read has found its batches only in the object store.
-    fetching: Option<Fetching>,
+    /// What the last read has to wait for.
+    wait: Option<Wait>,
     answer: PartitionAnswer,
 }
 
@@ -126,7 +123,6 @@ async fn collect(
     parts: &mut [Part],
 ) -> Option<Reservation> {
     let mut deadline = Instant::now() + Duration::from_millis(asked.max_wait_ms.max(0) as u64).min(WAIT_MAX);
-    let isolation = isolation(asked.isolation_level);
     let confirm_by = Instant::now() + END_WAIT_MIN;
     let bytes_min = usize::try_from(asked.min_bytes).unwrap_or_default();
     let bytes_max = usize::try_from(asked.max_bytes).unwrap_or_default().min(limits::KAFKA_ANSWER_BYTES_MAX);
@@ -134,33 +130,30 @@ async fn collect(
     let bytes_max = broker.caller.quota(Direction::Consume).map_or(bytes_max, |rate| bytes_max.min(rate as usize));
     let mut permissions_changed = std::pin::pin!(broker.context().auth().changed());
     let mut memory_needed = std::pin::pin!(broker.budget.needed_by_others());
-    let _awaiting: Vec<_> = parts.iter().filter_map(|part| Some(part.replica.as_ref()?.0.await_news())).collect();
+    let _awaiting: Vec<_> =
+        parts.iter().filter_map(|part| Some(part.reader.as_ref()?.0.replica.await_news())).collect();
     if bytes_min == 0 || asked.max_wait_ms <= 0 {
         until_readable(parts).await;
     }
     loop {
         let (mut is_refused, mut has_more) = (false, false);
         for part in parts.iter_mut() {
-            part.refresh(broker, isolation, deadline.max(confirm_by)).await;
+            part.refresh(broker, deadline.max(confirm_by)).await;
             is_refused |= part.answer.error != 0 || part.answer.diverging.is_some();
             has_more |= part.has_more();
         }
         let is_late = Instant::now() >= deadline;
         if has_more {
-            let mut reading = Reading::new(broker.context().memory(), session.reads_memory).with_isolation(isolation);
+            let mut reading = Answer::new(broker.context().memory(), session.reads_memory);
+            reading.memory_timeout = MEMORY_TIMEOUT;
             let is_cut = read(broker, &mut reading, parts, bytes_max).await;
             session.reads_memory = reading.is_cached;
             is_refused |= parts.iter().any(|part| part.answer.error != 0);
-            let is_fetching = parts.iter().any(|part| part.fetching.is_some());
+            let is_fetching = parts.iter().any(|part| matches!(part.wait, Some(Wait::Store(_))));
             // What is ready doesn't wait for the object store.
             let enough = if is_fetching { 1 } else { bytes_min.max(1) };
             if is_cut || is_refused || is_late || reading.bytes() >= enough {
                 break Some(reading.finish());
-            }
-            if reading.bytes() == 0 && !is_fetching {
-                // The records are committed, but not written to their segment yet.
-                tokio::time::sleep(BETWEEN).await;
-                continue;
             }
             // The batches may stay only as long as their memory is reserved.
             for part in parts.iter_mut() {
@@ -187,7 +180,7 @@ async fn collect(
 /// acknowledgement expects them.
 async fn until_readable(parts: &[Part]) {
     let deadline = Instant::now() + READABLE_TIMEOUT;
-    for (replica, _) in parts.iter().filter_map(|part| part.replica.as_ref()) {
+    for replica in parts.iter().filter_map(|part| Some(&part.reader.as_ref()?.0.replica)) {
         let progress = replica.progress();
         if progress.role == Role::Leader && progress.read_bound < progress.high_watermark {
             // After the deadline, the client gets what is readable.
@@ -234,30 +227,33 @@ fn find(broker: &Broker, version: i16, asked: &FetchRequest) -> Vec<Part> {
             let log = info.and_then(|info| {
                 lookup::partition(&catalogue, info, index).map(|found| found.log).map_err(|e| errors::number(&e))
             });
-            parts.push(Part::new(broker, partition.clone(), log, needs_leader));
+            parts.push(Part::new(broker, partition.clone(), log, isolation(asked.isolation_level), needs_leader));
         }
     }
     parts
 }
 
 impl Part {
-    fn new(broker: &Broker, asked: FetchPartition, log: Result<LogId, i16>, needs_leader: bool) -> Part {
+    fn new(
+        broker: &Broker,
+        asked: FetchPartition,
+        log: Result<LogId, i16>,
+        isolation: Isolation,
+        needs_leader: bool,
+    ) -> Part {
         let answer = PartitionAnswer { index: asked.partition, ..PartitionAnswer::default() };
         let mut part = Part {
             asked,
-            replica: None,
+            reader: None,
             needs_leader,
             end_checked: false,
             read_bound: Offset::ZERO,
             leader: None,
-            fetching: None,
+            wait: None,
             answer,
         };
         match log.map(|log| (log, broker.context().find_replica(log))) {
-            Ok((_, Some(replica))) => {
-                let progress = replica.watch();
-                part.replica = Some((replica, progress));
-            }
+            Ok((_, Some(replica))) => part.reader = Some((PartitionReader::new(&replica, isolation), replica.watch())),
             Ok((log, None)) => {
                 part.refuse(ResponseError::NotLeaderOrFollower);
                 part.leader = other_leader(broker, log);
@@ -270,14 +266,8 @@ impl Part {
     /// Adds the answer to the statistics.
     fn count(&self, broker: &Broker) {
         broker.count_error(ApiKey::Fetch, self.answer.error);
-        let (Some((replica, _)), Some(from)) = (&self.replica, self.from()) else { return };
-        let batches = &self.answer.batches;
-        if !batches.is_empty() {
-            let bytes = batches.iter().map(Bytes::len).sum::<usize>() as u64;
-            let records = gaps::records_from(batches, from);
-            for traffic in [&broker.context().metrics().consumed, &replica.reads] {
-                traffic.add(batches.len() as u64, records, bytes);
-            }
+        if let (Some((reader, _)), Some(from), false) = (&self.reader, self.from(), self.answer.batches.is_empty()) {
+            reader.count_sent(&self.answer.batches, from, &broker.context().metrics().consumed);
         }
     }
 
@@ -296,21 +286,20 @@ impl Part {
     }
 
     /// Updates the partition's high watermark, and checks that the client may read at its offset.
-    async fn refresh(&mut self, broker: &Broker, isolation: Isolation, deadline: Instant) {
+    async fn refresh(&mut self, broker: &Broker, deadline: Instant) {
         if self.answer.error != 0 || self.answer.diverging.is_some() {
             return;
         }
-        let Some((replica, watch)) = &mut self.replica else { return };
-        let progress = *watch.borrow_and_update();
+        let Some((reader, watch)) = &mut self.reader else { return };
+        let (replica, progress) = (reader.replica.clone(), *watch.borrow_and_update());
         let log_start = replica.log_start();
         self.answer.log_start = log_start.0 as i64;
         // Clients that stop at the end of a partition compare their position with this. So it
         // includes committed records that can't be read yet.
         self.answer.high_watermark = progress.high_watermark.0 as i64;
         self.answer.last_stable = progress.last_stable().0 as i64;
-        self.read_bound = reading::bound(&progress, isolation);
-        let (replica, is_gone) = (Arc::clone(replica), watch.has_changed().is_err());
-        if is_gone || (self.needs_leader && progress.role != Role::Leader) {
+        self.read_bound = reader.bound(&progress);
+        if replica.is_gone() || (self.needs_leader && progress.role != Role::Leader) {
             self.leader = other_leader(broker, replica.log);
             return self.refuse(ResponseError::NotLeaderOrFollower);
         }
@@ -380,31 +369,24 @@ pub fn other_leader(broker: &Broker, log: LogId) -> Option<(NodeId, Term)> {
 
 /// Reads the partitions in the order of the request. Returns whether a limit has cut the answer, so
 /// that waiting for more records would not make it longer.
-async fn read(broker: &Broker, reading: &mut Reading<'_>, parts: &mut [Part], bytes_max: usize) -> bool {
+async fn read(broker: &Broker, reading: &mut Answer<'_>, parts: &mut [Part], bytes_max: usize) -> bool {
     let mut is_cut = false;
     for part in parts.iter_mut().filter(|part| part.has_more()) {
-        let (Some((replica, _)), Some(from)) = (&part.replica, part.from()) else { continue };
+        let (Some((reader, _)), Some(from)) = (&part.reader, part.from()) else { continue };
         let (before, end) = (reading.bytes(), part.read_bound);
         if before >= bytes_max.max(1) {
             return true;
         }
         let wanted = usize::try_from(part.asked.partition_max_bytes).unwrap_or_default().min(bytes_max - before);
-        let mut read = reading.read(replica, from..end, wanted).await;
-        if let (Ok(Read::Lacks(bytes)), 0) = (&read, before)
-            && tokio::time::timeout(MEMORY_TIMEOUT, reading.wait_for(*bytes)).await == Ok(true)
-        {
-            read = reading.read(replica, from..end, wanted).await;
-        }
-        part.fetching = None;
+        let Some(read) = reading.read(reader, from..end, wanted).await.transpose() else { return true };
         match read {
             // Only the first batch of the answer may exceed the limit, so that the client can go on.
             Ok(Read::Batches(_)) if before > 0 && reading.bytes() > bytes_max => return true,
             Ok(Read::Batches(read)) => {
-                is_cut |= !read.batches.is_empty() && read.next < end;
+                is_cut |= read.next < end;
                 (part.answer.batches, part.answer.aborts) = (read.batches, read.aborts);
             }
-            Ok(Read::Lacks(_)) => return true,
-            Ok(Read::Fetching(fetching)) => part.fetching = Some(fetching),
+            Ok(Read::Wait(wait)) => part.wait = Some(wait),
             Ok(Read::BeforeStart(_)) => part.refuse(ResponseError::OffsetOutOfRange),
             Err(error) => part.answer.error = broker.number_of_read(&error),
         }
@@ -412,12 +394,12 @@ async fn read(broker: &Broker, reading: &mut Reading<'_>, parts: &mut [Part], by
     is_cut
 }
 
-/// Waits until one of the partitions has changed, or its batches are fetched.
+/// Waits until one of the partitions has changed, or its read can be repeated.
 async fn any_change(parts: &mut [Part]) {
     let mut changes: Vec<Pin<Box<dyn Future<Output = ()> + Send + '_>>> = Vec::new();
     for part in parts {
-        match (part.fetching.take(), &mut part.replica) {
-            (Some(fetching), _) => changes.push(Box::pin(fetching.wait())),
+        match (part.wait.take(), &mut part.reader) {
+            (Some(wait), _) => changes.push(Box::pin(wait.over())),
             (None, Some((_, watch))) => changes.push(Box::pin(async { drop(watch.changed().await) })),
             (None, None) => {}
         }

@@ -4,7 +4,8 @@
 use super::{Broker, errors, fetch};
 use dlog_core::error::ErrorDetail;
 use dlog_core::{Offset, Term, TimestampMs};
-use dlog_node::api::{EndAsked, ReplicaHandle, TimeQuery, each_partition};
+use dlog_node::api::read::{PartitionReader, TimeQuery};
+use dlog_node::api::{EndAsked, ReplicaHandle, each_partition};
 use dlog_node::auth::Operation;
 use dlog_protocol::Isolation;
 use kafka_protocol::ResponseError;
@@ -116,8 +117,10 @@ impl Asked {
             GREATEST_TIME => TimeQuery::Greatest,
             time => TimeQuery::AtOrAfter(TimestampMs(time)),
         };
-        let Some(offset) = replica.find_time(query, end, deadline).await? else { return Ok(None) };
-        let (time, term) = replica.stamps_of(offset, end).await?.unzip();
+        // As in Kafka, a search may find an aborted record.
+        let reader = PartitionReader::new(&replica, Isolation::Uncommitted);
+        let Some(offset) = reader.find_time(query, end, deadline).await? else { return Ok(None) };
+        let (time, term) = reader.stamps_of(offset, end).await?.unzip();
         Ok(Some(Found { offset, time: time.unwrap_or(TimestampMs::NONE), term }))
     }
 }

@@ -6,6 +6,7 @@ use crate::auth::{Caller, Operation};
 use crate::base::errors::shutting_down;
 use crate::cluster::audit;
 use crate::shard::inbox::{ReplyResult, ShardMessage};
+use crate::shard::read::PartitionReader;
 use crate::shard::replicas::ReplicaHandle;
 use crate::state::context::NodeContext;
 use dlog_consensus::Reply;
@@ -61,7 +62,7 @@ pub fn begin(context: &NodeContext, caller: &Caller, replica: &Arc<ReplicaHandle
     let (reply, answer) = oneshot::channel();
     let handle = Arc::clone(replica);
     tokio::spawn(async move {
-        let to = handle.measure_log_start(to, SEARCH_TIMEOUT).await;
+        let to = PartitionReader::committed(&handle).measure_log_start(to, SEARCH_TIMEOUT).await;
         handle.inbox.send(ShardMessage::MoveLogStart { replica: handle.replica, to, reply });
     });
     Trimming { replica: Arc::clone(replica), answer, deadline: Instant::now() + TIMEOUT, line }

@@ -81,7 +81,7 @@ async fn replica(handle: &ReplicaHandle, deadline: Instant) -> LocalReplica {
     let _ = handle.readable(handle.progress().high_watermark, deadline).await;
     let (progress, end, open_transactions) = loop {
         let progress = handle.progress();
-        let stable = progress.last_stable().min(progress.read_bound);
+        let stable = progress.stable_bound();
         if stable == progress.read_bound {
             break (progress, stable, Vec::new());
         }

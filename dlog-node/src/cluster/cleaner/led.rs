@@ -109,7 +109,7 @@ impl Led {
             wall: turn.wall,
             term: self.term,
             commit: progress.commit,
-            bound: progress.read_bound.min(progress.last_stable()),
+            bound: progress.stable_bound(),
             aborts: handle.aborts(),
             lagging: peers.iter().filter(is_lagging).map(|peer| peer.matched).min(),
             all_in_sync: peers.iter().all(|peer| peer.in_sync || peer.replica == handle.replica),

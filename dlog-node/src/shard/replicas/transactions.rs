@@ -5,6 +5,7 @@ use crate::base::clock::wall_clock;
 use crate::base::errors::shutting_down;
 use crate::shard::inbox::ShardMessage;
 use dlog_consensus::ProducerStatus;
+use dlog_core::Offset;
 use dlog_core::error::ErrorDetail;
 use dlog_core::transaction::{AbortIndex, CheckId, Marker};
 use std::sync::Arc;
@@ -19,6 +20,16 @@ impl ReplicaHandle {
 
     pub(crate) fn set_aborts(&self, aborts: Arc<AbortIndex>) {
         *self.aborts.lock().expect("no holder panics") = aborts;
+    }
+
+    /// See [`AbortIndex::hidden_below`].
+    pub(crate) fn hidden_below(&self, log_start: Offset) -> u64 {
+        self.aborts().hidden_below(log_start)
+    }
+
+    /// Whether a record was deleted that a reader at `next` has yet to read.
+    pub fn has_lost(&self, next: Offset, log_start: Offset) -> bool {
+        next < log_start && log_start.since(next) > self.hidden_below(log_start)
     }
 
     /// The producers that the partition remembers, by their ids.

@@ -5,6 +5,7 @@ use super::{Consumer, Progress};
 use dlog_consensus::Role;
 use dlog_core::Offset;
 use dlog_core::error::{ErrorCode, ErrorDetail, Outcome};
+use dlog_node::base::errors::out_of_range;
 use tokio::time::Instant;
 
 impl Consumer {
@@ -20,12 +21,12 @@ impl Consumer {
             return Ok(None);
         }
         let deadline = Instant::now() + self.input.max_wait;
-        let end = self.handle.read_index(deadline).await.map_err(|error| match error.code {
+        let end = self.reader.replica.read_index(deadline).await.map_err(|error| match error.code {
             // A read changes nothing, so its outcome is always rejected.
             ErrorCode::NotLeader | ErrorCode::Timeout => ErrorDetail { outcome: Outcome::Rejected, ..error },
             _ => error,
         })?;
-        self.handle.readable(end, deadline).await?;
+        self.reader.replica.readable(end, deadline).await?;
         Ok(Some(end))
     }
 
@@ -36,9 +37,9 @@ impl Consumer {
     /// leader's own), above the end; `not_yet_available` if this replica doesn't have these records
     /// in time; the error of a deleted replica.
     pub(super) async fn check_start(&self, watch: &mut Progress, confirmed: Option<Offset>) -> Result<(), ErrorDetail> {
-        let log_start = self.handle.log_start();
-        if self.handle.has_lost(self.input.from, log_start) {
-            return Err(self.out_of_range(self.input.from, log_start, watch.borrow().high_watermark));
+        let log_start = self.reader.replica.log_start();
+        if self.reader.replica.has_lost(self.input.from, log_start) {
+            return Err(out_of_range(self.input.from, log_start, watch.borrow().high_watermark));
         }
         let deadline = Instant::now() + self.input.max_wait;
         let mut end: Option<Offset> = None;
@@ -48,15 +49,15 @@ impl Consumer {
                 return Ok(());
             }
             if let Some(end) = confirmed.filter(|end| self.input.from > (*end).max(progress.high_watermark)) {
-                return Err(self.out_of_range(self.input.from, log_start, end));
+                return Err(out_of_range(self.input.from, log_start, end));
             }
             if self.input.from > progress.high_watermark && progress.role == Role::Leader && end.is_none() {
                 // After an error this replica no longer leads, or can't confirm it. It then waits
                 // like any other replica.
-                end = self.handle.read_index(deadline).await.ok();
+                end = self.reader.replica.read_index(deadline).await.ok();
                 match end {
                     Some(end) if self.input.from > end => {
-                        return Err(self.out_of_range(self.input.from, log_start, end));
+                        return Err(out_of_range(self.input.from, log_start, end));
                     }
                     _ => {}
                 }

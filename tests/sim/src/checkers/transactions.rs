@@ -188,11 +188,14 @@ impl Transactions {
     /// If one is open, or if the aborts hide other batches than the aborted ones.
     pub fn read(&mut self, log: LogId, read: &BatchRead, as_of: LogIndex) -> Result<u64, String> {
         let (mut kafka, mut aborted) = (KafkaFilter::new(&read.aborts), 0);
+        let mut shown = read.clone();
+        dlog_shard::read::drop_hidden(&mut shown);
+        let mut shown = shown.batches.iter().peekable();
         for batch in &read.batches {
             let header = BatchHeader::decode(batch).map_err(|error| error.to_string())?;
-            let (at, is_hidden) = (header.base_offset, read.aborts.iter().any(|abort| abort.covers(&header)));
-            if kafka.hides(&header, batch) != (is_hidden || header.is_control()) {
-                return Err(format!("Kafka's clients would misjudge the transaction at {at}: {:?}", read.aborts));
+            let (at, is_hidden) = (header.base_offset, shown.next_if_eq(&batch).is_none());
+            if kafka.hides(&header, batch) != is_hidden {
+                return Err(format!("Kafka's clients and dlog's differ on the transaction at {at}: {:?}", read.aborts));
             }
             let known = self.logs.entry(log).or_default();
             if known.is_blind || header.is_control() {

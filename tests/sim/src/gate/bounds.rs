@@ -54,6 +54,7 @@ fn bound_of_mutant(mutant: Mutant) -> (Place, u64) {
         Mutant::DroppedBeforeFinish | Mutant::SnapshotWithoutFinish => (Place::Cluster(Shape::Compaction), 40),
         Mutant::TombstoneInFirstPass => (Place::Cluster(Shape::Compaction), 10),
         Mutant::MarkerBeforeDecision | Mutant::MarkerOfAnyNumber => (Place::Cluster(Shape::Transactions), 30),
+        Mutant::AbortedShown => (Place::Cluster(Shape::Transactions), 10),
         Mutant::LateRequestTaken => (Place::Cluster(Shape::Transactions), 100),
         Mutant::MarkerIgnoredInCheck | Mutant::CheckUnconfirmed => (Place::Cluster(Shape::Transactions), 300),
         Mutant::TierEntryUnverified | Mutant::FloorAboveTieredEnd | Mutant::FloorByOffset => (tiering, 80),

@@ -125,7 +125,7 @@ impl World {
             wall: (self.random.u8(0..16) > 0).then(|| self.wall_clock(node)),
             term: status.term,
             commit: status.progress.commit,
-            bound: status.progress.read_bound.min(status.progress.last_stable()),
+            bound: status.progress.stable_bound(),
             aborts: aborts.unwrap_or_default(),
             lagging: behind().filter(is_reachable).map(|peer| peer.matched).min(),
             all_in_sync: behind().next().is_none(),

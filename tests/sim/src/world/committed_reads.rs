@@ -32,7 +32,7 @@ impl World {
     fn stable_range(&self, node: usize, log: LogId) -> Option<(Offset, Offset)> {
         let process = self.nodes[node].process.as_ref().filter(|_| !self.is_lost(node))?;
         let progress = process.progress.get(process.by_log.get(&log)?)?;
-        Some((progress.log_start, progress.read_bound.min(progress.last_stable())))
+        Some((progress.log_start, progress.stable_bound()))
     }
 
     /// One read. Returns where the next begins; `from` if the replica has nothing yet.
@@ -47,8 +47,7 @@ impl World {
         let text = |what: String| Failure::correctness(format!("a reader of replica {replica}: {what}")).about(log);
         let (aborts, status) = (process.aborts.get(&replica).cloned().unwrap_or_default(), machine.status());
         let (bytes, clean_to) = (self.client_random.usize(1..READ_BYTES_MAX), segments.compaction().to());
-        let read = match self.or_tiered(segments.read_with_aborts(from, bound, bytes, &aborts), &segments, from..bound)
-        {
+        let read = match self.read_replica(&segments, from..bound, bytes, Some(&aborts)) {
             Ok(read) if read.batches.is_empty() => return Ok(from),
             Ok(read) => read,
             Err(error) if self.is_not_yet_available(&error) => return Ok(from),

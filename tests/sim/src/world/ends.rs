@@ -49,8 +49,8 @@ impl World {
         let text = |what: String| Failure::correctness(format!("a reader of replica {replica}: {what}")).about(log);
         let (mut reads, clean_to) = (Vec::new(), segments.compaction().to());
         while at < known {
-            let local = segments.read_batches(at, bound, self.client_random.usize(1..READ_BYTES_MAX));
-            match self.or_tiered(local, &segments, at..bound) {
+            let bytes = self.client_random.usize(1..READ_BYTES_MAX);
+            match self.read_replica(&segments, at..bound, bytes, None) {
                 Ok(read) if read.next <= at && bound < clean_to => return Ok(()),
                 Err(error) if self.is_not_yet_available(&error) => return Ok(()),
                 Ok(read) if read.next <= at => {

@@ -162,7 +162,7 @@ impl World {
             term: status.term,
             commit: status.progress.commit,
             log_start: status.progress.log_start,
-            bound: status.progress.read_bound.min(status.progress.last_stable()),
+            bound: status.progress.stable_bound(),
             aborts: &aborts.unwrap_or_default(),
             may_delete: true,
             may_drop: true,

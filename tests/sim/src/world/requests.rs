@@ -274,7 +274,7 @@ impl World {
         }
         let bytes = self.client_random.usize(1..READ_BYTES_MAX);
         let clean_to = segments.compaction().to();
-        let read = match self.or_tiered(segments.read_batches(from, bound, bytes), &segments, from..bound) {
+        let read = match self.read_replica(&segments, from..bound, bytes, None) {
             // After a snapshot, the next record may be above what is known to be committed.
             Ok(read) if read.batches.is_empty() && bound < clean_to => return Ok(()),
             Ok(read) => read,

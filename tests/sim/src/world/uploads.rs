@@ -4,11 +4,13 @@
 use super::World;
 use crate::object_store::{SimStore, Stored};
 use crate::report::Failure;
+use bytes::Bytes;
 use dlog_consensus::Status;
-use dlog_core::transaction::Abort;
+use dlog_core::transaction::AbortIndex;
 use dlog_core::{Frame, FrameKind, LogId, LogIndex, Offset, ReplicaId};
+use dlog_shard::read::{Local, from_object, from_segments};
 use dlog_storage::{BatchRead, LogReader, SimDisk, StorageError};
-use dlog_tier::{Chain, Object, Round, read_whole};
+use dlog_tier::{Chain, Object, Round, Summary, read_whole};
 use std::ops::Range;
 
 /// An object that is checked as soon as the checkers have seen its frames in the log.
@@ -91,7 +93,7 @@ impl World {
             (Err(error), true) => return Err(error.to_string()),
         };
         frames.iter().try_for_each(|frame| self.observe_frame(log, frame))?;
-        let read = batches_of(&frames, summary.aborts, stored.object.offsets());
+        let read = from_object(batches_of(&frames), stored.object.offsets(), usize::MAX, &summary.aborts);
         self.checkers.transactions.read(log, &read, as_of).map(drop)
     }
 
@@ -102,22 +104,23 @@ impl World {
         Err(Failure::correctness(format!("the object {} was never committed", stored.object.name)).about(*log))
     }
 
-    /// Reads the store, if a replica's read has failed at a record that the store should have.
-    /// The error stays if it hasn't.
-    pub(super) fn or_tiered(
+    /// Reads as a node does. If the store lacks the batch too, the error is that of the segments.
+    pub(super) fn read_replica(
         &mut self,
-        local: Result<BatchRead, StorageError>,
         segments: &LogReader<SimDisk>,
         range: Range<Offset>,
+        bytes_max: usize,
+        aborts: Option<&AbortIndex>,
     ) -> Result<BatchRead, StorageError> {
-        let is_tiered = match &local {
-            Err(StorageError::Incomplete) => self.options.tiering.is_some(),
-            Err(StorageError::Corrupt { .. }) => range.start < segments.tier().floor.next_offset,
-            _ => false,
-        };
-        let tiered = is_tiered.then(|| read_chain(&self.tier.store, segments, range)).flatten();
-        self.counts.tiered_reads += u64::from(tiered.is_some());
-        tiered.map_or(local, Ok)
+        match from_segments(segments, range.clone(), bytes_max, aborts)? {
+            Local::Batches(read) => Ok(read),
+            Local::BeforeStart(log_start) => Err(StorageError::OutOfRange { log_start, end: segments.log_end() }),
+            Local::InStore(error) => {
+                let (summary, frames) = object_with(&self.tier.store, segments, range.start).ok_or(error)?;
+                self.counts.tiered_reads += 1;
+                Ok(from_object(batches_of(&frames), range, bytes_max, aborts.map_or(&[], |_| &summary.aborts)))
+            }
+        }
     }
 
     /// Whether a replica can't answer a read yet, because it is behind the log.
@@ -131,25 +134,17 @@ fn intact(objects: &[Stored]) -> impl Iterator<Item = Object> {
     objects.iter().filter(|stored| stored.is_intact).map(|stored| stored.object)
 }
 
-/// Reads from the object that has the first offset of `range`, in the chain that a replica knows.
-fn read_chain(store: &SimStore, segments: &LogReader<SimDisk>, range: Range<Offset>) -> Option<BatchRead> {
+/// The object that has an offset, in the chain that a replica knows.
+fn object_with(store: &SimStore, segments: &LogReader<SimDisk>, offset: Offset) -> Option<(Summary, Vec<Frame>)> {
     let objects = store.objects(segments.identity().log);
     let chain = Chain::back_from(segments.tier().end, segments.log_start(), intact(&objects));
-    let object = chain.find(range.start)?;
+    let object = chain.find(offset)?;
     let stored = objects.iter().find(|stored| stored.object.name == object.name)?;
-    let (summary, frames) = read_whole(&stored.bytes, object).expect("an intact object can be read");
-    Some(batches_of(&frames, summary.aborts, range))
+    Some(read_whole(&stored.bytes, object).expect("an intact object can be read"))
 }
 
-/// The batches that end within `range`, with their aborts.
-fn batches_of(frames: &[Frame], mut aborts: Vec<Abort>, range: Range<Offset>) -> BatchRead {
-    let mut read = BatchRead::none(range.start);
-    for frame in frames.iter().filter(|frame| frame.kind == FrameKind::Records) {
-        if range.start < frame.next_offset() && frame.next_offset() <= range.end {
-            read.batches.push(frame.payload.clone());
-            read.next = frame.next_offset();
-        }
-    }
-    aborts.retain(|abort| abort.overlaps(&(range.start..read.next)));
-    BatchRead { aborts, ..read }
+/// Each batch, with the offset after it.
+fn batches_of(frames: &[Frame]) -> impl Iterator<Item = (Bytes, Offset)> {
+    let records = frames.iter().filter(|frame| frame.kind == FrameKind::Records);
+    records.map(|frame| (frame.payload.clone(), frame.next_offset()))
 }

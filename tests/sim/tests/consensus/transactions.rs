@@ -70,7 +70,7 @@ fn visible(cluster: &Cluster, id: ReplicaId) -> Vec<String> {
     let node = cluster.node(id);
     let reader = &node.shard.as_ref().expect("it runs").store.readers[&id];
     let (mut at, mut values) = (node.progress.log_start, Vec::new());
-    let bound = node.progress.read_bound.min(node.progress.last_stable());
+    let bound = node.progress.stable_bound();
     while at < bound {
         let read = reader.read_with_aborts(at, bound, 1, &node.aborts).expect("readable");
         assert!(read.next > at, "nothing at {at}");

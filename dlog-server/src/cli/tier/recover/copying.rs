@@ -3,7 +3,7 @@
 use super::logs::{StoredLog, Unusable};
 use bytes::Bytes;
 use dlog_core::{BatchHeader, FrameKind, Offset};
-use dlog_node::api::reading::drop_hidden;
+use dlog_node::api::read::drop_hidden;
 use dlog_storage::BatchRead;
 use dlog_tier::{Block, Object, Summary};
 use dlog_tools::cli::backup::{BatchWriter, Extent, Meter};

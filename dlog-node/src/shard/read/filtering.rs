@@ -3,6 +3,7 @@
 //! Few scans run at once, which bounds both the cores that they take and the memory of their
 //! decompressed records. Admission has its own lanes, so no producer waits for a scan.
 
+use super::Chunk;
 use crate::base::errors::{no_memory, shutting_down};
 use bytes::Bytes;
 use dlog_core::error::ErrorDetail;
@@ -10,9 +11,7 @@ use dlog_core::filter::Selection;
 use dlog_core::filter::scan::{Scan, Scanned, Unscannable};
 use dlog_core::limits::{CONSUME_ANSWER_BYTES_MAX, DECOMPRESSED_BYTES_MAX, DECOMPRESSION_FREE_BYTES};
 use dlog_core::{BatchHeader, Offset, TimestampMs};
-use dlog_memory::{Memory, Reservation};
 use dlog_protocol::ConsumeInput;
-use dlog_storage::BatchRead;
 use std::sync::{Arc, LazyLock};
 use tokio::sync::Semaphore;
 use tokio::task::JoinSet;
@@ -31,34 +30,8 @@ const RESULT_BYTES_MAX: usize = CONSUME_ANSWER_BYTES_MAX;
 /// What one stream selects.
 #[derive(Clone, Debug)]
 pub struct Filtering {
-    selection: Arc<Selection>,
+    pub(super) selection: Arc<Selection>,
     stop_at: Option<TimestampMs>,
-}
-
-/// The batches for one answer.
-#[derive(Debug)]
-pub struct Chunk {
-    pub read: BatchRead,
-    pub memory: Reservation,
-    /// Whether a selection was applied. If not, these are the stored batches.
-    pub is_filtered: bool,
-    /// The stored bytes that were scanned for it.
-    pub scanned_bytes: usize,
-    /// The time stamp of the last record that the scan has passed.
-    pub scanned_timestamp: Option<TimestampMs>,
-}
-
-impl Chunk {
-    /// Stored batches, which `memory` counts.
-    pub fn stored(read: BatchRead, memory: Reservation) -> Chunk {
-        Chunk { read, memory, is_filtered: false, scanned_bytes: 0, scanned_timestamp: None }
-    }
-
-    /// Passes all records before `next` without reading them.
-    pub fn passing(next: Offset, memory: &Memory) -> Chunk {
-        let read = BatchRead { batches: Vec::new(), next, from_cache: false, aborts: Vec::new() };
-        Chunk { is_filtered: true, ..Chunk::stored(read, memory.answers.reservation()) }
-    }
 }
 
 impl Filtering {
@@ -76,7 +49,7 @@ impl Filtering {
     ///
     /// # Errors
     /// If there is no memory for the result in time, or the node stops.
-    pub async fn apply(&self, chunk: Chunk, from: Offset) -> Result<Chunk, ErrorDetail> {
+    pub(super) async fn apply(&self, chunk: Chunk, from: Offset) -> Result<Chunk, ErrorDetail> {
         if chunk.read.batches.is_empty() {
             return Ok(Chunk { is_filtered: true, ..chunk });
         }
@@ -140,6 +113,7 @@ mod tests {
     use dlog_core::limits::MIB;
     use dlog_core::{BatchBuilder, Codec, Record, Term};
     use dlog_memory::Pool;
+    use dlog_storage::BatchRead;
 
     /// Four records from `base` on, of which the second matches.
     fn batch(base: u64, value_bytes: usize) -> Bytes {

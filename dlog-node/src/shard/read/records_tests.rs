@@ -1,10 +1,15 @@
-//! The pure parts of a consume stream; whole streams are tested against real replicas elsewhere.
+//! The pure steps from a read to a chunk; whole streams are tested against real replicas elsewhere.
 
-use super::*;
+use super::filling;
+use super::records::stored;
+use bytes::Bytes;
 use dlog_core::limits::MIB;
 use dlog_core::transaction::{Abort, Marker, ProducerEpoch};
-use dlog_core::{BatchBuilder, BatchLimits, Codec, ProducerId, Record, Term, TimestampMs, batch};
+use dlog_core::{BatchBuilder, BatchHeader, BatchLimits, Codec, Offset, ProducerId, Record, Term, TimestampMs, batch};
 use dlog_memory::Pool;
+use dlog_protocol::gaps;
+use dlog_shard::read::{drop_hidden, trim};
+use dlog_storage::BatchRead;
 
 fn batch_at(base: u64, records: u32) -> Bytes {
     let mut builder = BatchBuilder::new(Codec::None);
@@ -12,17 +17,6 @@ fn batch_at(base: u64, records: u32) -> Bytes {
         builder.push(&Record::new(TimestampMs(1), &b"v"[..])).expect("fits");
     }
     batch::stamp(&builder.build().expect("records"), Offset(base), Term(1), None)
-}
-
-#[test]
-fn it_reads_until_the_bound_and_waits_there() {
-    assert_eq!(next_step(Offset(3), None, Offset(5)), Step::Read);
-    assert_eq!(next_step(Offset(5), None, Offset(5)), Step::Wait);
-    // A replica that this client moved to may be behind the client.
-    assert_eq!(next_step(Offset(7), None, Offset(5)), Step::Wait);
-    assert_eq!(next_step(Offset(5), Some(Offset(5)), Offset(9)), Step::End);
-    assert_eq!(next_step(Offset(4), Some(Offset(5)), Offset(4)), Step::Wait);
-    assert_eq!(next_step(Offset(4), Some(Offset(5)), Offset(5)), Step::Read);
 }
 
 #[test]
@@ -136,7 +130,7 @@ fn a_released_client_gets_neither_markers_nor_aborted_records() {
             while position.next < until {
                 let (at, aborts) = (position.next, [(0, 3), (7, 9)].map(abort).into());
                 let mut read = trim(BatchRead { aborts, ..read_at(&log, at) }, Some(Offset(until)));
-                reading::drop_hidden(&mut read);
+                drop_hidden(&mut read);
                 let read = filling::fill(read, Offset(at), bytes_max, &mut pool.reservation());
                 position.take(&read.batches, &mut offsets);
                 assert!(position.next > at, "{from}..{until} at {at}");

@@ -1,12 +1,12 @@
 //! Searches a replica by timestamps: its tiered records first, and then those on the disk.
 
-use super::ReplicaHandle;
+use super::{PartitionReader, Read};
 use crate::base::errors::shutting_down;
 use crate::tier::objects::Found;
 use crate::tier::{Batches, unavailable};
 use bytes::Bytes;
 use dlog_core::error::ErrorDetail;
-use dlog_core::{BatchHeader, Offset, TimestampMs};
+use dlog_core::{BatchHeader, Offset, Term, TimestampMs, batch};
 use dlog_storage::reader::{first_at, greatest_in};
 use std::cmp::Reverse;
 use std::ops::Range;
@@ -22,33 +22,56 @@ pub enum TimeQuery {
     Greatest,
 }
 
-impl ReplicaHandle {
-    /// Finds a record below `end` by its timestamp, once all of them are readable here. It may be
-    /// an aborted one, but no marker.
+impl PartitionReader {
+    /// Finds a record below `end` by its timestamp, once all of them are readable here. It is no marker.
+    /// The one with the greatest timestamp may be aborted, whatever the isolation.
     ///
     /// # Errors
-    /// Those of [`ReplicaHandle::readable`], and if the log can't be read.
+    /// If the log can't be read, or isn't readable up to `end` at the deadline.
     pub async fn find_time(
         &self,
         query: TimeQuery,
         end: Offset,
         deadline: Instant,
     ) -> Result<Option<Offset>, ErrorDetail> {
-        self.readable(end, deadline).await?;
-        match query {
-            TimeQuery::AtOrAfter(at) => self.offset_for_time(at, Offset::ZERO..end, deadline).await,
-            TimeQuery::Greatest => self.offset_of_greatest_time(end, deadline).await,
+        self.replica.readable(end, deadline).await?;
+        let TimeQuery::AtOrAfter(at) = query else { return self.offset_of_greatest_time(end, deadline).await };
+        let mut from = Offset::ZERO;
+        while from < end {
+            let found = self.offset_for_time(at, from..end, deadline).await?;
+            // The search itself skips markers.
+            let Some(offset) = found.filter(|_| self.aborts().is_some()) else { return Ok(found) };
+            let (visible, next) = self.read_visible(offset..end, deadline).await?;
+            from = visible.first().map_or(next, |offsets| offsets.start);
+            if from == offset {
+                return Ok(found);
+            }
         }
+        Ok(None)
+    }
+
+    /// The timestamp of a readable record below `end`, and the term in which it was appended.
+    /// `None` if the record is gone.
+    ///
+    /// # Errors
+    /// If the log can't be read.
+    pub async fn stamps_of(&self, offset: Offset, end: Offset) -> Result<Option<(TimestampMs, Term)>, ErrorDetail> {
+        let Read::Batches(read) = self.fetch(offset..end, 1).await? else { return Ok(None) };
+        Ok(read.batches.first().and_then(|first: &Bytes| {
+            let header = BatchHeader::decode(first).ok()?;
+            let found = batch::timestamps(&header, first).find(|(at, _)| *at == offset);
+            Some((found.map_or(TimestampMs::NONE, |(_, time)| time), header.term()?))
+        }))
     }
 
     /// The first record of a range whose timestamp is `at` or later.
-    pub(super) async fn offset_for_time(
+    async fn offset_for_time(
         &self,
         at: TimestampMs,
         Range { start, end }: Range<Offset>,
         deadline: Instant,
     ) -> Result<Option<Offset>, ErrorDetail> {
-        let (local, mut from) = (self.first_to_search(), start.max(self.log_start()));
+        let (local, mut from) = (self.first_to_search(), start.max(self.replica.log_start()));
         while from < local.min(end) && at <= self.greatest_tiered_time() {
             let (batches, next) = self.block_with_time(from, at, deadline).await?;
             let search = move |batches: Arc<Batches>| {
@@ -59,13 +82,17 @@ impl ReplicaHandle {
             }
             from = next;
         }
-        Ok(self.read(false, move |reader| reader.offset_for_time_in(at, start.max(local)..end)).await?.flatten())
+        Ok(self
+            .with_segments(false, move |reader| reader.offset_for_time_in(at, start.max(local)..end))
+            .await?
+            .flatten())
     }
 
     async fn offset_of_greatest_time(&self, end: Offset, deadline: Instant) -> Result<Option<Offset>, ErrorDetail> {
         let local = self.first_to_search();
-        let found = self.read(false, move |reader| reader.offset_of_greatest_time(local..end)).await?.flatten();
-        let tiered = self.log_start()..local.min(end);
+        let found =
+            self.with_segments(false, move |reader| reader.offset_of_greatest_time(local..end)).await?.flatten();
+        let tiered = self.replica.log_start()..local.min(end);
         if tiered.is_empty() {
             return Ok(found);
         }
@@ -75,7 +102,7 @@ impl ReplicaHandle {
         };
         let mut greatest = stamps.map_or(TimestampMs::NONE, |(time, _)| time);
         if greatest < self.greatest_tiered_time() {
-            let chain = timeout_at(deadline, self.tiering.objects.fresh_chain(self.tiered())).await;
+            let chain = timeout_at(deadline, self.replica.tiering.objects.fresh_chain(self.replica.tiered())).await;
             let mut objects = chain.map_err(|_| too_slow())??.objects.clone();
             objects.sort_by_key(|object| Reverse(object.name.greatest_time));
             for object in objects {
@@ -109,12 +136,12 @@ impl ReplicaHandle {
     /// Where the search on the disk begins. For a tiered log that is the floor, since segments
     /// below it may go at any moment.
     fn first_to_search(&self) -> Offset {
-        self.reader().map(|reader| reader.tier().floor.next_offset).unwrap_or_default()
+        self.replica.reader().map(|reader| reader.tier().floor.next_offset).unwrap_or_default()
     }
 
     /// No record below the floor has a greater timestamp. Read it after the floor, which only rises.
     fn greatest_tiered_time(&self) -> TimestampMs {
-        let tier = self.reader().map(|reader| reader.tier());
+        let tier = self.replica.reader().map(|reader| reader.tier());
         tier.map_or(TimestampMs::NONE, |tier| tier.floor_time.unwrap_or(tier.greatest_time))
     }
 

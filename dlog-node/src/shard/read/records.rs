@@ -1,0 +1,104 @@
+//! What dlog's own readers get of a read: it is cut at their end, loses its hidden batches, and is
+//! then filled or filtered.
+
+use super::{Answer, Filtering, PartitionReader, Read, filling};
+use crate::base::errors::{no_memory, out_of_range};
+use crate::metrics::Traffic;
+use bytes::Bytes;
+use dlog_core::batch::BATCH_HEADER_BYTES;
+use dlog_core::error::ErrorDetail;
+use dlog_core::{Offset, TimestampMs};
+use dlog_memory::Reservation;
+use dlog_protocol::gaps;
+use dlog_shard::read::{drop_hidden, trim};
+use dlog_storage::BatchRead;
+use std::ops::Range;
+
+/// How a reader wants its records.
+#[derive(Debug)]
+pub struct RecordOptions {
+    pub bytes_max: usize,
+    /// Whether the client takes a gap for damage.
+    pub needs_fillers: bool,
+    pub filtering: Option<Filtering>,
+}
+
+/// The batches for one answer.
+#[derive(Debug)]
+pub struct Chunk {
+    pub read: BatchRead,
+    pub memory: Reservation,
+    /// Whether a selection was applied. If not, these are the stored batches.
+    pub is_filtered: bool,
+    /// The stored bytes that were scanned for it.
+    pub scanned_bytes: usize,
+    /// The time stamp of the last record that the scan has passed.
+    pub scanned_timestamp: Option<TimestampMs>,
+}
+
+impl Chunk {
+    /// Stored batches, which `memory` counts.
+    pub(super) fn stored(read: BatchRead, memory: Reservation) -> Chunk {
+        Chunk { read, memory, is_filtered: false, scanned_bytes: 0, scanned_timestamp: None }
+    }
+
+    /// The bytes that count against a quota.
+    pub fn charged_bytes(&self) -> usize {
+        stored(&self.read.batches).1.max(self.scanned_bytes)
+    }
+}
+
+impl PartitionReader {
+    /// Reads the next chunk of a range that ends at the bound, without the batches from `until` on. A
+    /// chunk that ends at the range's start means: read again.
+    ///
+    /// The returned future does what may take long on a healthy node: a scan, or a [`Wait`](super::Wait).
+    ///
+    /// # Errors
+    /// `offset_out_of_range` if records are deleted; if the log can't be read, or memory is short.
+    pub async fn records<'a>(
+        &self,
+        mut answer: Answer<'_>,
+        Range { start: from, end: bound }: Range<Offset>,
+        until: Option<Offset>,
+        RecordOptions { bytes_max, needs_fillers, filtering }: &'a RecordOptions,
+    ) -> Result<impl Future<Output = Result<Chunk, ErrorDetail>> + use<'a>, ErrorDetail> {
+        let (read, wait) = match filtering.as_ref().is_some_and(|filtering| filtering.selection.is_offsets_only) {
+            true => (BatchRead::none(bound), None),
+            false => match answer.read(self, from..bound, *bytes_max).await?.ok_or_else(no_memory)? {
+                Read::Batches(read) => (read, None),
+                Read::Wait(wait) => (BatchRead::none(from), Some(wait)),
+                Read::BeforeStart(start) if !self.replica.has_lost(from, start) => (BatchRead::none(start), None),
+                Read::BeforeStart(start) => return Err(out_of_range(from, start, bound)),
+            },
+        };
+        let (mut read, mut memory) = (trim(read, until), answer.finish());
+        let has_transactions = self.replica.progress().has_transactions;
+        if has_transactions {
+            drop_hidden(&mut read);
+        }
+        if *needs_fillers && (has_transactions || from < self.replica.compacted().to) {
+            read = filling::fill(read, from, *bytes_max, &mut memory);
+        }
+        let chunk = Chunk::stored(read, memory);
+        Ok(async move {
+            if let Some(wait) = wait {
+                wait.over().await;
+            }
+            let Some(filtering) = filtering else { return Ok(chunk) };
+            filtering.apply(chunk, from).await
+        })
+    }
+
+    /// Counts batches that are sent, and their records from `from` on, for the replica and in `total`.
+    pub fn count_sent(&self, batches: &[Bytes], from: Offset, total: &Traffic) {
+        let ((count, bytes), records) = (stored(batches), gaps::records_from(batches, from));
+        [total, &self.replica.reads].iter().for_each(|traffic| traffic.add(count, records, bytes as u64));
+    }
+}
+
+/// The number and the bytes of the batches that come from the log, and are no fillers.
+pub(super) fn stored(batches: &[Bytes]) -> (u64, usize) {
+    let lengths = batches.iter().map(Bytes::len).filter(|bytes| *bytes > BATCH_HEADER_BYTES);
+    lengths.fold((0, 0), |(count, sum), bytes| (count + 1, sum + bytes))
+}

@@ -1,0 +1,110 @@
+//! Where a replica's log and its terms end, and how far it is readable.
+
+use super::ReplicaHandle;
+use crate::base::errors::shutting_down;
+use crate::shard::inbox::{ReplyResult, ShardMessage};
+use dlog_consensus::Reply;
+use dlog_core::error::{ErrorCode, ErrorDetail, Stage};
+use dlog_core::{Offset, Term};
+use dlog_storage::LogReader;
+use tokio::sync::oneshot;
+use tokio::time::Instant;
+
+/// A pending request for the end of a log.
+pub struct EndAsked(oneshot::Receiver<ReplyResult>);
+
+impl EndAsked {
+    /// Waits for the answer. It is the same as that of [`ReplicaHandle::read_index`].
+    ///
+    /// # Errors
+    /// As [`ReplicaHandle::read_index`].
+    pub async fn answer(self, deadline: Instant) -> Result<Offset, ErrorDetail> {
+        match tokio::time::timeout_at(deadline, self.0).await {
+            Ok(Ok(Ok(Reply::ReadIndex { high_watermark, .. }))) => Ok(high_watermark),
+            Ok(Ok(Ok(other))) => {
+                let text = format!("unexpected reply from the shard to a read index: {other:?}; this is a bug in dlog");
+                Err(ErrorDetail::rejected(ErrorCode::Internal, Stage::Replication, text))
+            }
+            Ok(Ok(Err(error))) => Err(error),
+            Ok(Err(_)) => Err(shutting_down()),
+            Err(_) => {
+                let text = "no majority confirmed the leader in time; `dlog cluster health` shows which replicas are \
+                     missing";
+                Err(ErrorDetail::rejected(ErrorCode::Timeout, Stage::Replication, text))
+            }
+        }
+    }
+}
+
+impl ReplicaHandle {
+    /// Requests the end of the log, without waiting for the answer.
+    ///
+    /// # Errors
+    /// `shutting_down`.
+    pub fn ask_for_end(&self) -> Result<EndAsked, ErrorDetail> {
+        let (reply, answer) = oneshot::channel();
+        match self.inbox.send(ShardMessage::ReadIndex { replica: self.replica, reply }) {
+            true => Ok(EndAsked(answer)),
+            false => Err(shutting_down()),
+        }
+    }
+
+    /// The end of the log, confirmed by a majority. All records acked before the call are below it.
+    /// A follower asks the leader, so the result may be greater than the end of the readable
+    /// records on this replica.
+    ///
+    /// # Errors
+    /// `not_leader` and other answers of the replica; `timeout` at the deadline.
+    pub async fn read_index(&self, deadline: Instant) -> Result<Offset, ErrorDetail> {
+        self.ask_for_end()?.answer(deadline).await
+    }
+
+    /// Waits until all records below `end` are readable on this replica.
+    ///
+    /// # Errors
+    /// `not_yet_available` at the deadline, or if the replica is deleted.
+    pub async fn readable(&self, end: Offset, deadline: Instant) -> Result<(), ErrorDetail> {
+        let _awaiting = self.await_news();
+        let mut watch = self.watch();
+        let readable = watch.wait_for(|progress| progress.read_bound >= end);
+        if matches!(tokio::time::timeout_at(deadline, readable).await, Ok(Ok(_))) {
+            return Ok(());
+        }
+        let has = self.progress().read_bound;
+        let text = format!(
+            "the partition ends at {end}, but this replica has only reached {has}; try again in a moment, or ask the \
+             partition's leader"
+        );
+        Err(ErrorDetail::rejected(ErrorCode::NotYetAvailable, Stage::Storage, text))
+    }
+
+    /// The last stable offset, given a high watermark from a read index. It is behind every
+    /// transaction that had ended before that.
+    ///
+    /// # Errors
+    /// Those of [`ReplicaHandle::readable`].
+    pub async fn stable_end(&self, high_watermark: Offset, deadline: Instant) -> Result<Offset, ErrorDetail> {
+        let open_from = || self.progress().open_from.filter(|open_from| *open_from < high_watermark);
+        if open_from().is_some() {
+            // A committed marker counts only once it is readable.
+            self.readable(high_watermark, deadline).await?;
+        }
+        Ok(open_from().unwrap_or(high_watermark))
+    }
+
+    /// The term in which a readable record was appended. `None` in the clean part.
+    pub fn term_of(&self, offset: Offset) -> Option<Term> {
+        self.reader()?.term_of(offset)
+    }
+
+    /// The greatest term of the log up to `term`, and the first offset of the next one if that has
+    /// begun.
+    pub fn term_end(&self, term: Term) -> Option<(Term, Option<Offset>)> {
+        self.reader()?.term_end(term)
+    }
+
+    /// The bytes of the log's segments.
+    pub fn stored_bytes(&self) -> u64 {
+        self.reader().map_or(0, LogReader::bytes)
+    }
+}
