@@ -6,11 +6,11 @@
 
 mod added;
 mod advancing;
+mod ahead;
 mod decrypting;
 pub(crate) mod position;
 mod range;
 mod reader;
-pub(crate) mod turns;
 
 use crate::admin::topic_name;
 use crate::client::Client;
@@ -235,7 +235,7 @@ impl Consumer {
         };
         let mut warnings = Vec::new();
         warnings.extend(options.prefer_rack.as_ref().and_then(|rack| empty_rack(&client, rack, &topic, &partitions)));
-        let wanted = range::Wanted { partitions: &partitions, starts, options: &options };
+        let wanted = range::Wanted { partitions: &partitions, starts, ends: None, options: &options };
         let ranges = range::find(&client, &topic, wanted, node.as_ref(), deadline, &mut warnings).await?;
         let (sender, chunks) = mpsc::channel(CHUNKS_AHEAD);
         let (options, ahead) = (Arc::new(options), Arc::new(Semaphore::new(PARTITIONS_AHEAD)));

@@ -44,6 +44,7 @@
 #[macro_use]
 mod admin;
 mod backoff;
+mod batch_stream;
 mod client;
 mod clock;
 mod connection;
@@ -67,6 +68,7 @@ mod retry;
 mod security;
 mod selection;
 mod stream_permits;
+mod turns;
 
 /// The state machines of this crate, without sockets, tasks and clocks, so that the simulator runs
 /// the same code. The module is hidden because it isn't part of the stable interface: it changes
@@ -74,16 +76,18 @@ mod stream_permits;
 #[doc(hidden)]
 pub mod machines {
     pub use crate::consumer::position::Position;
-    pub use crate::consumer::turns::{Choice, Turns};
     pub use crate::producer::queue::{
         Find, Found, NewId, Output, PartitionQueue, PartitionQueueOptions, Placed, QueuedRecord, Refused, Send,
     };
     pub use crate::retry::{Next, Retry, Tries};
+    pub use crate::turns::{Choice, Turns};
 }
 
 #[doc(hidden)]
 pub use admin::batches::StoredBatches;
 pub use admin::{Admin, NewTopic};
+#[doc(hidden)]
+pub use batch_stream::{BatchStream, CheckedBatches};
 pub use client::Client;
 pub use consumer::{ConsumedRecord, Consumer, ConsumerOptions, End, OnGap, ReadLevel, Start};
 pub use dlog_core::filter::{Condition, Filter, FilterError, Selection, Test};

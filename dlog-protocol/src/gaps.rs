@@ -12,6 +12,13 @@ use dlog_core::limits::RECORDS_PER_BATCH_MAX;
 use dlog_core::{BatchHeader, Codec, Offset, TimestampMs};
 use std::ops::Range;
 
+impl crate::v1::PartitionOffsets {
+    /// A reader before this offset has lost records. From it to the log start, all offsets were hidden.
+    pub fn lost_below(&self) -> u64 {
+        self.log_start.saturating_sub(self.hidden_below_start)
+    }
+}
+
 /// The fillers that cover a gap, each with the offset after it.
 pub fn fillers(Range { start, end }: Range<Offset>) -> impl Iterator<Item = (Bytes, Offset)> {
     (start.0..end.0).step_by(RECORDS_PER_BATCH_MAX as usize).map(move |base| {

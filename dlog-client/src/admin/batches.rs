@@ -1,17 +1,17 @@
 //! Single reads and writes of encoded batches, for gateways that keep no state between requests.
 
 use super::{Admin, topic_name};
+use crate::batch_stream::{BatchStream, CheckedBatches};
 use crate::connection::Connection;
 use crate::error::Error;
 use bytes::Bytes;
-use dlog_core::batch::{BatchHeader, BatchLimits, validate};
+use dlog_core::batch::BatchHeader;
 use dlog_core::filter::Selection;
 use dlog_core::{ErrorCode, Offset, PartitionIndex, TimestampMs, batch_cut};
 use dlog_protocol::{TopicRef, services, v1};
 use std::ops::Range;
 use std::time::Duration;
 use tokio::time::Instant;
-use tonic::Response;
 
 /// The result of [`Admin::read_stored_batches`]. It isn't part of the stable interface.
 #[doc(hidden)]
@@ -35,8 +35,8 @@ impl StoredBatches {
         self.batches.iter().map(|(batch, _)| batch.len()).sum()
     }
 
-    fn add(&mut self, answer: v1::ConsumeResponse) {
-        self.batches.extend(answer.batches.into_iter().map(|batch| (batch, answer.filtered)));
+    fn add(&mut self, CheckedBatches { batches, marks: answer }: CheckedBatches) {
+        self.batches.extend(batches.into_iter().map(|(_, batch)| (batch, answer.filtered)));
         (self.next, self.log_start) = (Offset(answer.next_offset), Offset(answer.log_start));
         self.scanned_until = answer.scanned_timestamp_ms.map(TimestampMs).or(self.scanned_until);
     }
@@ -74,7 +74,7 @@ impl Admin {
         client.ask_leader(&topic, PartitionIndex(partition), "appending to", deadline, call).await
     }
 
-    /// Reads the batches that hold these committed offsets from the leader, neither checked nor
+    /// Reads the batches that hold these committed offsets from any replica, checked but not
     /// decompressed. It stops early once it has received `enough_bytes`; each response adds up to
     /// 1 MiB, or one larger batch. A batch that begins below the log start is encoded again without
     /// its deleted records, and without its producer id. Offsets without a record for this reader,
@@ -98,9 +98,7 @@ impl Admin {
         if let Some(first) = batches.first()
             && BatchHeader::decode(first).is_ok_and(|header| header.base_offset < start)
         {
-            // A new checksum must not cover damaged bytes.
-            let cut = validate(first, BatchLimits::HARD).and_then(|_| batch_cut::from_offset(first, start));
-            let cut = cut.map_err(|error| {
+            let cut = batch_cut::from_offset(first, start).map_err(|error| {
                 let message = format!("the batch at offset {start} of {name}/{partition} can't be read: {error}");
                 Error::rejected(ErrorCode::CorruptData, message)
             })?;
@@ -109,7 +107,7 @@ impl Admin {
         Ok(batches)
     }
 
-    /// As [`Admin::read_batches`], but the first batch is not cut at the log start, and the leader
+    /// As [`Admin::read_batches`], but the first batch is not cut at the log start, and the node
     /// is asked to apply `selection`. If it does, gaps have no control batches. This is for dlog's own
     /// gateway, which skips records itself and limits how many batches are decompressed at once.
     #[doc(hidden)]
@@ -123,31 +121,19 @@ impl Admin {
     ) -> Result<StoredBatches, Error> {
         let (client, deadline) = (&self.client, self.client.deadline());
         let topic = client.topic(&topic_name(name)?, false, deadline).await?;
-        let mut request = v1::ConsumeRequest {
-            topic: Some((&TopicRef::Id(topic.id)).into()),
-            partition,
-            from: offsets.start,
-            until: Some(offsets.end),
-            isolation: client.isolation().to_message(),
-            ..v1::ConsumeRequest::default()
-        };
-        request.select(selection);
-        let (from, is_search) = (Offset(offsets.start), !selection.filter.is_empty());
-        let call = |connection: Connection, within: Duration| {
-            let request = client.timed_request(request.clone(), within);
-            async move {
-                let mut answers = services::log_client(connection.channel).consume(request).await?.into_inner();
-                let (mut read, begun) = (StoredBatches::default(), Instant::now());
-                while let Some(answer) = answers.message().await? {
-                    read.add(answer);
-                    let is_late = is_search && read.next > from && begun.elapsed() >= StoredBatches::SCAN_TIME;
-                    if is_late || read.bytes() >= enough_bytes {
-                        break;
-                    }
-                }
-                Ok(Response::new(read))
+        let mut stream =
+            BatchStream::new(client, topic.name.clone(), topic.id, partition, deadline.remaining(Duration::MAX));
+        stream.seek(offsets.start, Some(offsets.end));
+        stream.request.accepts_gaps = false;
+        stream.request.select(selection);
+        let (mut read, begun) = (StoredBatches::default(), Instant::now());
+        while let Some(answer) = stream.ask().await? {
+            read.add(answer);
+            let is_late = !selection.filter.is_empty() && begun.elapsed() >= StoredBatches::SCAN_TIME;
+            if read.next.0 > offsets.start && (is_late || read.bytes() >= enough_bytes) {
+                break;
             }
-        };
-        client.ask_leader(&topic, PartitionIndex(partition), "reading", deadline, call).await.map_err(Error::of_read)
+        }
+        Ok(read)
     }
 }

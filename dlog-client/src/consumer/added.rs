@@ -75,7 +75,7 @@ impl Added {
         // them.
         let from = if let Start::Time(at) = self.options.from { Start::Time(at) } else { Start::Earliest };
         let options = ConsumerOptions { from, ..ConsumerOptions::clone(&self.options) };
-        let wanted = Wanted { partitions: &new, starts: &BTreeMap::new(), options: &options };
+        let wanted = Wanted { partitions: &new, starts: &BTreeMap::new(), ends: None, options: &options };
         let ranges = range::find(&self.client, &topic, wanted, self.node.as_ref(), deadline, warnings).await?;
         self.topic = topic;
         Ok(new.into_iter().zip(ranges).collect())

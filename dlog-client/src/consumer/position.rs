@@ -2,8 +2,9 @@
 //!
 //! This module does no I/O, so that the simulator's readers can use it too.
 
+use crate::batch_stream::check_batch;
 use bytes::Bytes;
-use dlog_core::batch::{BatchError, BatchLimits, OffsetRecord, Undecodable, decode_records, validate};
+use dlog_core::batch::{BatchError, BatchHeader, OffsetRecord, Undecodable, decode_records};
 use dlog_core::{Offset, TimestampMs};
 
 /// The range of one partition that is still to be read.
@@ -26,34 +27,32 @@ impl Position {
         self.until.is_some_and(|until| self.next >= until)
     }
 
-    /// Checks a response's batches and moves the position past them. Adds their records, from the
-    /// next offset on, to `records`. Gaps before batches are passed. On an error, the position is at
-    /// the first record that can't be read, and `records` has those before it.
+    /// Checks batches as a [`BatchStream`](crate::BatchStream) does, and takes each of them.
     ///
     /// # Errors
-    /// The reason why the records can't be taken.
-    pub fn take(&mut self, batches: &[Bytes], records: &mut Vec<OffsetRecord>) -> Result<(), Unreadable> {
-        for batch in batches {
-            if self.is_at_end() {
-                break;
-            }
-            let header = validate(batch, BatchLimits::HARD).map_err(|error| Unreadable::Damaged(error.to_string()))?;
-            let (first, end) = (header.base_offset, header.next_offset());
-            if end <= self.next {
-                return Err(Unreadable::Damaged(format!("a batch has offsets {first} to {end}, exclusive")));
-            }
-            self.skip_to(first);
-            if self.is_at_end() {
-                break;
-            }
-            // A control batch has no records for consumers.
-            if header.is_control() {
-                self.next = end;
-            } else if let Err(error) = self.take_records(batch, records) {
-                return Err(Unreadable::Undecodable(Undecodable { offset: self.next, next: end, error }));
-            }
+    /// Why a batch or a record can't be read.
+    pub fn take(&mut self, batches: &[Bytes], records: &mut Vec<OffsetRecord>) -> Result<(), String> {
+        batches.iter().enumerate().try_for_each(|(at, batch)| {
+            let header = check_batch(batch, self.next, Offset::MAX, at == 0)?;
+            self.take_checked(&header, batch, records).map_err(|record| record.to_string())
+        })
+    }
+
+    /// Moves past a batch and the gap before it, and adds its new records to `records`. On an error, the
+    /// position is at the first record that can't be decoded.
+    pub(crate) fn take_checked(
+        &mut self,
+        header: &BatchHeader,
+        batch: &Bytes,
+        records: &mut Vec<OffsetRecord>,
+    ) -> Result<(), Undecodable> {
+        let next = header.next_offset();
+        // A control batch has no records for consumers.
+        self.skip_to(if header.is_control() { next } else { header.base_offset });
+        if self.is_at_end() || header.is_control() {
+            return Ok(());
         }
-        Ok(())
+        self.take_records(batch, records).map_err(|error| Undecodable { offset: self.next, next, error })
     }
 
     /// Passes offsets that have no records, but not the end.
@@ -78,15 +77,6 @@ impl Position {
     }
 }
 
-/// Why a batch of a response can't be read.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Unreadable {
-    /// It is damaged, or repeats the last response. Another replica may have it intact.
-    Damaged(String),
-    /// It is as its producer sent it, so another attempt can't help.
-    Undecodable(Undecodable),
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -105,7 +95,7 @@ mod tests {
         (0..count).map(batch).collect()
     }
 
-    fn taken(position: &mut Position, batches: &[Bytes]) -> Result<Vec<u64>, Unreadable> {
+    fn taken(position: &mut Position, batches: &[Bytes]) -> Result<Vec<u64>, String> {
         let mut records = Vec::new();
         position.take(batches, &mut records)?;
         Ok(records.iter().map(|found| found.offset.0).collect())

@@ -2,6 +2,7 @@
 
 use super::position::Position;
 use super::{ConsumerOptions, End, OnGap, ReadLevel, Start, jumped, out_of_range};
+use crate::admin::{Admin, topic_name};
 use crate::client::Client;
 use crate::deadline::Deadline;
 use crate::error::Error;
@@ -14,8 +15,10 @@ use std::collections::BTreeMap;
 
 /// The range of a partition to read.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Range {
-    pub(crate) position: Position,
+pub struct Range {
+    pub position: Position,
+    /// The offset from which the log has no gaps.
+    pub dense_from: u64,
     /// Whether the log already has records to read.
     pub(crate) is_behind: bool,
 }
@@ -26,6 +29,8 @@ pub(crate) struct Wanted<'a> {
     pub(crate) partitions: &'a [PartitionIndex],
     /// The start offsets of partitions that don't begin where the options say.
     pub(crate) starts: &'a BTreeMap<u32, Offset>,
+    /// The end offsets of a page. Only a linearizable page waits for open transactions.
+    pub(crate) ends: Option<&'a BTreeMap<u32, Offset>>,
     pub(crate) options: &'a ConsumerOptions,
 }
 
@@ -38,57 +43,83 @@ pub(crate) async fn find(
     deadline: Deadline,
     warnings: &mut Vec<String>,
 ) -> Result<Vec<Range>, Error> {
-    let Wanted { partitions, starts, options } = wanted;
+    let Wanted { partitions, starts, ends: named_ends, options } = wanted;
     let mut ask = Asking { client, topic, partitions, node, options, deadline, local: false, warnings };
-    let query = match options.from {
-        Start::Time(at) => OffsetsQuery { at: Some(at), last_records: None },
-        Start::Last(count) => OffsetsQuery { at: None, last_records: Some(count) },
-        Start::Earliest | Start::Latest | Start::Offset(_) => OffsetsQuery::default(),
-    };
-    let (mut marks, mut ends) = (ask.offsets(query).await?, ask.ends().await?);
+    let query = options.from.query();
+    let (mut marks, mut ends) = (ask.offsets(query).await?, ask.ends(named_ends).await?);
     let mut held = HeldBack::default();
-    for (at, marks) in marks.iter().enumerate() {
-        let reads_nothing = options.from == Start::Latest && !starts.contains_key(&marks.partition);
-        if !options.follow && !reads_nothing {
-            held.note(marks, asked_end(options, ends.as_ref().map(|ends| &ends[at])).map(|end| end.0));
+    for marks in &marks {
+        let reads = !options.follow && (options.from != Start::Latest || starts.contains_key(&marks.partition));
+        if named_ends.map_or(reads, |_| options.read == ReadLevel::Linearizable) {
+            held.note(marks, ends.get(&marks.partition).map(|end| end.0));
         }
     }
     if !held.is_empty() {
         ask.wait_for_transactions(held).await?;
-        (marks, ends) = (ask.offsets(query).await?, ask.ends().await?);
+        (marks, ends) = (ask.offsets(query).await?, ask.ends(named_ends).await?);
     }
-    let pairs = marks.iter().enumerate().map(|(at, marks)| (marks, ends.as_ref().map(|ends| &ends[at])));
-    let start = |marks: &PartitionOffsets| starts.get(&marks.partition).map_or(options.from, |at| Start::Offset(*at));
-    pairs.map(|(marks, end)| range(topic, marks, end, start(marks), options, warnings)).collect()
+    let of_partition = |marks: &PartitionOffsets| {
+        let start = starts.get(&marks.partition).map_or(options.from, |at| Start::Offset(*at));
+        range(topic, marks, ends.get(&marks.partition).copied(), start, options, warnings)
+    };
+    marks.iter().map(of_partition).collect()
 }
 
-/// The end that the options name. `end` is the answer to the search for their time.
-fn asked_end(options: &ConsumerOptions, end: Option<&PartitionOffsets>) -> Option<Offset> {
-    match options.to? {
-        End::Offset(offset) => Some(offset),
-        End::Time(_) => end?.at_offset.map(Offset),
+impl Admin {
+    /// The ranges of a page, in the order of [`ConsumerOptions::partitions`], which must be sorted. `starts`
+    /// and `ends` count instead of the options. This is for dlog's own gateway.
+    #[doc(hidden)]
+    pub async fn ranges(
+        &self,
+        options: &ConsumerOptions,
+        starts: &BTreeMap<u32, Offset>,
+        ends: &BTreeMap<u32, Offset>,
+    ) -> Result<Vec<Range>, Error> {
+        let (client, deadline) = (&self.client, self.client.deadline());
+        let topic = client.topic(&topic_name(&options.topic)?, false, deadline).await?;
+        let partitions = Vec::from_iter(options.partitions.iter().copied().map(PartitionIndex));
+        let wanted = Wanted { partitions: &partitions, starts, ends: Some(ends), options };
+        find(client, &topic, wanted, None, deadline, &mut Vec::new()).await
+    }
+}
+
+impl Start {
+    /// What to ask a partition for, so that [`Start::offset_in`] can find this start.
+    #[doc(hidden)]
+    pub fn query(self) -> OffsetsQuery {
+        match self {
+            Start::Time(at) => OffsetsQuery { at: Some(at), last_records: None },
+            Start::Last(count) => OffsetsQuery { at: None, last_records: Some(count) },
+            Start::Earliest | Start::Latest | Start::Offset(_) => OffsetsQuery::default(),
+        }
+    }
+
+    /// This start as an offset, which may be outside the log.
+    #[doc(hidden)]
+    pub fn offset_in(self, marks: &PartitionOffsets) -> u64 {
+        match self {
+            Start::Earliest => marks.log_start,
+            Start::Latest => marks.high_watermark,
+            Start::Offset(offset) => offset.0,
+            Start::Last(_) => marks.last_records_offset.unwrap_or(marks.log_start),
+            Start::Time(_) => marks.at_offset.unwrap_or(marks.high_watermark),
+        }
     }
 }
 
 fn range(
     topic: &Topic,
     marks: &PartitionOffsets,
-    end: Option<&PartitionOffsets>,
+    asked: Option<Offset>,
     start: Start,
     options: &ConsumerOptions,
     warnings: &mut Vec<String>,
 ) -> Result<Range, Error> {
     let (log_start, high_watermark) = (Offset(marks.log_start), Offset(marks.high_watermark));
-    let lost_below = Offset(marks.log_start.saturating_sub(marks.hidden_below_start));
     // A reader of uncommitted records may have left a group behind an open transaction.
-    let existing = lost_below..=high_watermark.max(Offset(marks.uncommitted_end));
+    let existing = Offset(marks.lost_below())..=high_watermark.max(Offset(marks.uncommitted_end));
     let next = match start {
-        Start::Earliest => log_start,
-        Start::Latest => high_watermark,
-        Start::Last(_) => marks.last_records_offset.map_or(log_start, Offset),
-        Start::Time(_) => marks.at_offset.map_or(high_watermark, Offset),
-        Start::Offset(offset) if existing.contains(&offset) => offset.max(log_start),
-        Start::Offset(offset) => {
+        Start::Offset(offset) if !existing.contains(&offset) => {
             let partition = PartitionIndex(marks.partition);
             let next = match options.on_gap {
                 OnGap::Earliest => log_start,
@@ -100,14 +131,15 @@ fn range(
             warnings.push(jumped(topic.name.as_str(), partition, offset, next));
             next
         }
+        _ => Offset(start.offset_in(marks)).max(log_start),
     };
-    let asked = asked_end(options, end);
     let until = if options.follow { asked } else { Some(asked.unwrap_or(high_watermark).min(high_watermark)) };
     let until_time = match options.to {
         Some(End::Time(at)) if until.is_none() => Some(at),
         _ => None,
     };
-    Ok(Range { position: Position { next, until, until_time }, is_behind: next < high_watermark })
+    let dense_from = if marks.has_transactions { u64::MAX } else { marks.compacted_to };
+    Ok(Range { position: Position { next, until, until_time }, is_behind: next < high_watermark, dense_from })
 }
 
 /// Asks for the log starts and high watermarks. It asks the leaders; if no leader answers and the
@@ -152,10 +184,16 @@ impl Asking<'_> {
         self.of_node(node, Marks::Local, query).await
     }
 
-    /// Searches for the time at which the read ends, if it has one.
-    async fn ends(&mut self) -> Result<Option<Vec<PartitionOffsets>>, Error> {
-        let Some(End::Time(at)) = self.options.to else { return Ok(None) };
-        self.offsets(OffsetsQuery { at: Some(at), last_records: None }).await.map(Some)
+    /// The end of each partition for which the options or `named` have one.
+    async fn ends(&mut self, named: Option<&BTreeMap<u32, Offset>>) -> Result<BTreeMap<u32, Offset>, Error> {
+        Ok(match self.options.to {
+            None => named.cloned().unwrap_or_default(),
+            Some(End::Offset(end)) => self.partitions.iter().map(|partition| (partition.0, end)).collect(),
+            Some(End::Time(at)) => {
+                let found = self.offsets(Start::Time(at).query()).await?;
+                found.iter().filter_map(|marks| Some((marks.partition, Offset(marks.at_offset?)))).collect()
+            }
+        })
     }
 
     /// Gives open transactions time to end. If one doesn't, a linearizable read fails, and others
@@ -211,9 +249,9 @@ mod tests {
             last_records_offset: Some(45),
             ..PartitionOffsets::default()
         };
-        let end = PartitionOffsets { at_offset: end_at, ..marks.clone() };
+        let end = if let Some(End::Offset(end)) = options.to { Some(end) } else { end_at.map(Offset) };
         let mut warnings = Vec::new();
-        match range(&topic(), &marks, Some(&end), options.from, options, &mut warnings) {
+        match range(&topic(), &marks, end, options.from, options, &mut warnings) {
             Ok(Range { position: range, .. }) => {
                 let gap = matches!(options.from, Start::Offset(offset) if offset != range.next);
                 assert_eq!(warnings.len(), usize::from(gap), "a jump is told: {warnings:?}");

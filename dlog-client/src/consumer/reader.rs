@@ -1,34 +1,25 @@
-//! [`Reader`]: reads one partition to its end, and changes to another replica after a failure.
+//! [`Reader`]: turns one partition's batches into records for the consumer.
 
-mod stream;
-
-use super::position::{Position, Unreadable};
+use super::ahead::Ahead;
+use super::position::Position;
 use super::range::Range;
-use super::turns::{Choice, Turns};
-use super::{ConsumedRecord, ConsumerOptions, OnGap, jumped};
-use crate::backoff::random_seed;
-use crate::client::{Client, Retry};
-use crate::clock::Clock;
+use super::{ConsumedRecord, ConsumerOptions, OnGap, ReadLevel, jumped};
+use crate::batch_stream::{BatchStream, CheckedBatches};
+use crate::client::Client;
 use crate::deadline::Deadline;
 use crate::error::Error;
 use crate::metadata::{NodeInfo, Topic};
 use crate::offsets::{Marks, OffsetsQuery};
-use crate::retry::{Next, Tries};
 use bytes::Bytes;
-use dlog_core::batch::OffsetRecord;
+use dlog_core::batch::{OffsetRecord, Undecodable};
 use dlog_core::limits::{CONSUME_ANSWER_BYTES_MAX, MIB};
 use dlog_core::{BatchHeader, ErrorCode, Header, Offset, PartitionIndex, Record};
-use dlog_protocol::v1;
 use std::collections::VecDeque;
 use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
-use stream::{Ahead, RecordStream};
 use tokio::sync::{Semaphore, mpsc};
-use tokio::time::Instant;
 
-/// The longest search for the leader. After it the known replicas are asked.
-const FINDING: Duration = Duration::from_secs(3);
 /// How long records may wait for the caller before the reader considers ending their stream.
 const UNREAD: Duration = Duration::from_secs(1);
 /// Bytes of decoded records after which they are passed on before the next batch is decoded. A
@@ -56,25 +47,13 @@ pub(crate) struct Reader {
     topic: Arc<Topic>,
     partition: PartitionIndex,
     position: Position,
-    node: Option<NodeInfo>,
     options: Arc<ConsumerOptions>,
-    clock: Clock,
-    turns: Turns,
-    deadline: Deadline,
-    tries: Tries,
-    stale_since: Option<Instant>,
+    stream: BatchStream,
     /// Whether more records were left than fit into one response, as of the last response.
     is_behind: bool,
 }
 
-/// How a try ended.
-enum Ended {
-    /// Everything was read, or the consumer is gone.
-    Done,
-    Failed(Error),
-    /// No error: the reader continues on another stream.
-    Again,
-}
+type Chunks = mpsc::Sender<Result<Chunk, Error>>;
 
 impl Reader {
     pub(crate) fn new(
@@ -85,62 +64,36 @@ impl Reader {
         node: Option<NodeInfo>,
         options: Arc<ConsumerOptions>,
     ) -> Reader {
-        let deadline = Deadline::after(options.timeout);
-        let mut tries = Tries::new(Retry::Always, random_seed());
-        // Another replica may have an intact copy of a damaged batch.
-        tries.set_elsewhere(node.is_none());
-        Reader {
-            client,
-            topic,
-            partition,
-            position: range.position,
-            node,
-            options,
-            clock: Clock::new(),
-            turns: Turns::default(),
-            deadline,
-            tries,
-            stale_since: None,
-            is_behind: range.is_behind,
-        }
+        let Range { position, is_behind, .. } = range;
+        let mut stream = BatchStream::new(&client, topic.name.clone(), topic.id, partition.0, options.timeout);
+        (stream.node, stream.rack) = (node, options.prefer_rack.clone());
+        stream.request.follow = options.follow;
+        stream.request.max_bytes = u32::try_from(options.max_bytes).unwrap_or(u32::MAX);
+        // A read without `follow` already knows its end, so the replica needn't ask its leader.
+        stream.request.linearizable = options.follow && options.read == ReadLevel::Linearizable;
+        stream.request.stop_timestamp_ms = position.until_time.map(|at| at.0);
+        stream.request.select(client.selection());
+        Reader { client, topic, partition, position, options, stream, is_behind }
     }
 
     /// Reads until the end, until an error that a retry can't help, or until the consumer is gone.
     /// `ahead` has a permit for each partition whose backlog may be read at the same time.
-    pub(crate) async fn run(mut self, ahead: Arc<Semaphore>, chunks: mpsc::Sender<Result<Chunk, Error>>) {
-        loop {
-            let error = match self.try_one(&ahead, &chunks).await {
-                Ended::Done => return,
-                Ended::Again => continue,
-                Ended::Failed(error) => error,
+    pub(crate) async fn run(mut self, ahead: Arc<Semaphore>, chunks: Chunks) {
+        while !self.position.is_at_end() && !chunks.is_closed() {
+            let recovered = match self.read_call(&ahead, &chunks).await {
+                Err(error) if error.code() == ErrorCode::OffsetOutOfRange => self.jump(error, &chunks).await,
+                Err(error) => self.stream.recover(error).await,
+                Ok(()) => Ok(()),
             };
-            if let Err(error) = self.recover(error, &chunks).await {
+            if let Err(error) = recovered {
                 // If the consumer is gone, no caller needs the error.
-                chunks.send(Err(error.of_read())).await.unwrap_or(());
-                return;
+                return chunks.send(Err(error.of_read())).await.unwrap_or(());
             }
         }
     }
 
-    /// Decides whether to continue after an error, and waits before the next attempt.
-    async fn recover(&mut self, error: Error, chunks: &mpsc::Sender<Result<Chunk, Error>>) -> Result<(), Error> {
-        let failed_at = Instant::now();
-        let error = match error.code() {
-            ErrorCode::OffsetOutOfRange => self.jump(error, chunks).await?,
-            _ => self.tries.judge(error)?,
-        };
-        let hinted = self.client.take_hint(&self.topic.name, self.partition, &error);
-        let what = format!("reading {}/{} from offset {}", self.topic.name, self.partition, self.position.next);
-        let next = self.tries.pause(error, hinted, &what, self.deadline).await?;
-        if next == Next::Ask {
-            self.stale_since = Some(failed_at);
-        }
-        self.turns.failed();
-        Ok(())
-    }
-
     /// Handles a next offset that can't be read: continues where [`OnGap`] says, with a warning.
-    async fn jump(&mut self, error: Error, chunks: &mpsc::Sender<Result<Chunk, Error>>) -> Result<Error, Error> {
+    async fn jump(&mut self, error: Error, chunks: &Chunks) -> Result<(), Error> {
         if self.options.on_gap == OnGap::Fail {
             return Err(error);
         }
@@ -148,7 +101,7 @@ impl Reader {
         let deadline = Deadline::after(self.options.timeout);
         let query = OffsetsQuery::default();
         let (client, topic) = (&self.client, &self.topic);
-        let marks = match &self.node {
+        let marks = match &self.stream.node {
             Some(node) => client.replica_offsets(node, Marks::Local, topic, &partitions, query, deadline).await?,
             None => client.leader_offsets(topic, &partitions, query, deadline).await?,
         };
@@ -158,189 +111,73 @@ impl Reader {
             let warning = jumped(self.topic.name.as_str(), self.partition, self.position.next, next);
             self.position.next = next;
             let chunk = Chunk { warning: Some(warning), moved: Some((self.partition.0, next)), ..Chunk::default() };
-            // If the consumer is gone, sending the next chunk fails and ends the reader.
             chunks.send(Ok(chunk)).await.unwrap_or(());
         }
-        Ok(error)
+        self.stream.pause(error).await
     }
 
-    /// The replica to ask now: the chosen one, otherwise the next in turn.
-    async fn replica(&mut self) -> Result<NodeInfo, Error> {
-        let (topic, partition) = (&self.topic, self.partition);
-        let within = Deadline::after(self.deadline.remaining(FINDING.min(self.options.timeout)));
-        if let Some(node) = &mut self.node {
-            // The node may have moved. If no other can say so, it is tried where it was.
-            if let Some(since) = self.stale_since.take()
-                && self.client.refresh(&topic.name, false, since, within).await.is_ok()
-                && let Some(known) = self.client.node_by_id(node.id)
-            {
-                *node = known;
-            }
-            return Ok(node.clone());
-        }
-        let leader = self.client.leader(&topic.name, topic.id, partition, self.stale_since.take(), within).await;
-        let leader = match leader {
-            Err(error) if !error.is_retryable() => return Err(error),
-            leader => leader,
-        };
-        let current = self.client.topic(&topic.name, false, within).await?;
-        let replicas: Vec<NodeInfo> =
-            current.route(partition)?.replicas.iter().filter_map(|id| self.client.node_by_id(*id)).collect();
-        let in_rack = |node: &NodeInfo| self.options.prefer_rack.as_ref().is_some_and(|rack| node.rack == *rack);
-        let choices: Vec<Choice> =
-            replicas.iter().map(|node| Choice { node: node.id, in_rack: in_rack(node) }).collect();
-        let leads = leader.as_ref().ok().map(|leader| leader.id);
-        let chosen = self.turns.choose(self.clock.now(), &choices, leads);
-        let chosen = chosen.and_then(|id| replicas.into_iter().find(|node| node.id == id));
-        // If no replica's address is known, use the leader that an error named, or return the error
-        // of the search for the leader.
-        chosen.map_or(leader, Ok)
-    }
-
-    async fn try_one(&mut self, ahead: &Arc<Semaphore>, chunks: &mpsc::Sender<Result<Chunk, Error>>) -> Ended {
-        if self.position.is_at_end() {
-            return Ended::Done;
-        }
+    /// Passes on the responses of one call to one replica.
+    async fn read_call(&mut self, ahead: &Arc<Semaphore>, chunks: &Chunks) -> Result<(), Error> {
+        self.stream.seek(self.position.next.0, self.position.until.map(|until| until.0));
         let mut ahead = Ahead::new(ahead);
         if self.is_behind {
-            let asked_at = Instant::now();
             ahead.wait().await;
-            self.deadline = self.deadline.later_by(asked_at.elapsed());
         }
-        let stream_end = self.position.until;
-        let mut stream = match self.open().await {
-            Ok(stream) => Some(stream),
-            Err(error) => return Ended::Failed(error),
-        };
-        while let Some(open) = &mut stream {
-            let answer = match open.next(self.deadline).await {
-                Ok(answer) => answer,
-                Err(error) => return Ended::Failed(error),
-            };
-            if let Err(error) = self.begin(&answer) {
-                return Ended::Failed(error);
+        while let Some(answer) = self.stream.attempt().await? {
+            self.is_behind = self.has_more(&answer);
+            if !self.options.follow && self.options.to.is_none() {
+                // A record that is missing may have been replaced by one after the end.
+                self.position.until = self.position.until.max(Some(Offset(answer.marks.compacted_to)));
             }
-            if let Some(ended) = self.take_answer(&answer, &ahead, &mut stream, chunks).await {
-                return ended;
+            self.take_answer(&answer, &ahead, chunks).await?;
+            let is_over = self.position.is_at_end() || self.stream.is_at_end() || chunks.is_closed();
+            let moves = self.stream.returns_to_rack(self.options.rack_recheck) || self.stream.should_yield();
+            if is_over || moves || !ahead.goes_on(self.is_behind) {
+                break;
             }
-            // The reader's own end may have moved further.
-            if stream_end.is_some_and(|end| self.position.next >= end) {
-                return Ended::Again;
-            }
-            if self.turns.goes_back(self.clock.now(), self.options.rack_recheck) {
-                return Ended::Again;
-            }
-            if !ahead.goes_on(self.is_behind) || stream.as_ref().is_some_and(RecordStream::is_wanted) {
-                return Ended::Again;
-            }
-        }
-        Ended::Again
-    }
-
-    /// Passes on the records of a response, and the gap after them. `None` if there is more to read.
-    async fn take_answer(
-        &mut self,
-        answer: &v1::ConsumeResponse,
-        ahead: &Ahead,
-        stream: &mut Option<RecordStream>,
-        chunks: &mpsc::Sender<Result<Chunk, Error>>,
-    ) -> Option<Ended> {
-        let (mut batches, mut handed_on) = (&answer.batches[..], self.position.next);
-        let advances = answer.next_offset > handed_on.0;
-        loop {
-            let mut chunk = Chunk::default();
-            let taken = self.take(&mut batches, answer.filtered, &mut chunk.records);
-            let end = chunk.records.back().map(|last| last.offset.plus(1));
-            // Intact records are passed on even if damaged ones follow. The next attempt begins
-            // after them.
-            if end.is_some() && !self.hand_on(chunk, ahead, stream, chunks).await {
-                return Some(Ended::Done);
-            }
-            handed_on = end.unwrap_or(handed_on);
-            if end.is_some() || taken.is_ok() {
-                self.progress(advances);
-            }
-            match taken {
-                Err(error) => return Some(Ended::Failed(error)),
-                Ok(()) if batches.is_empty() || self.position.is_at_end() => break,
-                Ok(()) => {}
-            }
-        }
-        self.position.skip_to(Offset(answer.next_offset));
-        if self.position.next > handed_on {
-            // A group commits this offset, since retention may delete those before it.
-            let chunk = Chunk { passed: Some((self.partition.0, self.position.next)), ..Chunk::default() };
-            if !self.hand_on(chunk, ahead, stream, chunks).await {
-                return Some(Ended::Done);
-            }
-            self.progress(advances);
-        }
-        self.position.is_at_end().then_some(Ended::Done)
-    }
-
-    /// Takes what a response says besides its records.
-    fn begin(&mut self, answer: &v1::ConsumeResponse) -> Result<(), Error> {
-        // No CRC covers a batch's offset, and one that is too great would look like a gap.
-        let end = answer.batches.last().and_then(|last| BatchHeader::decode(last).ok()).map(|last| last.next_offset());
-        if let Some(end) = end.filter(|end| end.0 > answer.next_offset) {
-            let text = format!("a batch ends at offset {end}, but its response at {}", answer.next_offset);
-            return Err(self.unreadable(Unreadable::Damaged(text)));
-        }
-        self.is_behind = self.has_more(answer);
-        if !self.options.follow && self.options.to.is_none() {
-            // A record that is missing may have been replaced by one after the end.
-            self.position.until = self.position.until.max(Some(Offset(answer.compacted_to)));
         }
         Ok(())
     }
 
-    /// Passes a chunk to the consumer, and waits as long as it takes. `false` if the consumer is
-    /// gone. If the wait is long, the stream ends when another reader needs its permit, or when
-    /// there is no room for further records.
-    async fn hand_on(
-        &mut self,
-        chunk: Chunk,
-        ahead: &Ahead,
-        stream: &mut Option<RecordStream>,
-        chunks: &mpsc::Sender<Result<Chunk, Error>>,
-    ) -> bool {
-        let mut room = pin!(chunks.reserve());
-        loop {
-            match tokio::time::timeout(UNREAD, &mut room).await {
-                Ok(Ok(room)) => {
-                    room.send(Ok(chunk));
-                    return true;
-                }
-                Ok(Err(_)) => return false,
-                Err(_) if !ahead.is_held() || stream.as_ref().is_some_and(RecordStream::is_wanted) => {
-                    *stream = None;
-                    self.is_behind = true;
-                }
-                Err(_) => {}
+    /// Passes on the records of a response, and the gap after them.
+    async fn take_answer(&mut self, answer: &CheckedBatches, ahead: &Ahead, chunks: &Chunks) -> Result<(), Error> {
+        let (mut batches, mut handed_on) = (&answer.batches[..], self.position.next);
+        while !batches.is_empty() {
+            let mut chunk = Chunk::default();
+            let taken = self.take(&mut batches, answer.marks.filtered, &mut chunk.records);
+            if let Some(last) = chunk.records.back() {
+                handed_on = last.offset.plus(1);
+                self.hand_on(chunk, ahead, chunks).await;
+            }
+            taken.map_err(|record| self.undecodable(&record))?;
+        }
+        self.position.skip_to(Offset(answer.marks.next_offset));
+        if self.position.next > handed_on {
+            // A group commits this offset, since retention may delete those before it.
+            let chunk = Chunk { passed: Some((self.partition.0, self.position.next)), ..Chunk::default() };
+            self.hand_on(chunk, ahead, chunks).await;
+        }
+        Ok(())
+    }
+
+    /// Passes a chunk to the consumer, and waits as long as it takes. If the wait is long, the call ends
+    /// when another reader needs its permit, or when there is no room for further records.
+    async fn hand_on(&mut self, chunk: Chunk, ahead: &Ahead, chunks: &Chunks) {
+        let mut sent = pin!(chunks.send(Ok(chunk)));
+        while tokio::time::timeout(UNREAD, &mut sent).await.is_err() {
+            if !ahead.is_held() || self.stream.should_yield() {
+                self.stream.close();
+                self.is_behind = true;
             }
         }
     }
 
     /// Whether there was more to read than the answer holds.
-    fn has_more(&self, answer: &v1::ConsumeResponse) -> bool {
-        let bytes = answer.batches.iter().map(Bytes::len).sum::<usize>().max(answer.scanned_bytes as usize);
+    fn has_more(&self, CheckedBatches { batches, marks }: &CheckedBatches) -> bool {
+        let bytes = batches.iter().map(|(_, batch)| batch.len()).sum::<usize>().max(marks.scanned_bytes as usize);
         // The next batch, which didn't fit into the answer, may be as large as this one.
-        answer.next_offset < answer.high_watermark
+        marks.next_offset < marks.high_watermark
             && bytes >= self.options.max_bytes.min(CONSUME_ANSWER_BYTES_MAX).div_ceil(2)
-    }
-
-    /// A response was passed on, so the wait for the next one begins. With `follow`, that wait is
-    /// unbounded. `advances` is false if the response only showed that the stream is alive.
-    fn progress(&mut self, advances: bool) {
-        if self.options.follow {
-            self.deadline = Deadline::never();
-        } else if advances {
-            self.deadline = Deadline::after(self.options.timeout);
-        }
-        if self.options.follow || advances {
-            self.tries.reset();
-            self.turns.succeeded();
-        }
     }
 
     /// Takes the new records of the first batches, about [`CHUNK_BYTES`] at most, and removes those
@@ -348,16 +185,16 @@ impl Reader {
     /// unless the node has.
     fn take(
         &mut self,
-        batches: &mut &[Bytes],
+        batches: &mut &[(BatchHeader, Bytes)],
         is_filtered: bool,
         records: &mut VecDeque<ConsumedRecord>,
-    ) -> Result<(), Error> {
+    ) -> Result<(), Undecodable> {
         let (partition, mut found, mut bytes) = (self.partition.0, Vec::new(), 0);
         let selection = Some(self.client.selection()).filter(|selection| !is_filtered && !selection.is_everything());
         while bytes < CHUNK_BYTES
-            && let Some(batch) = batches.split_off(..1)
+            && let Some((header, batch)) = batches.split_off_first()
         {
-            let taken = self.position.take(batch, &mut found);
+            let taken = self.position.take_checked(header, batch, &mut found);
             for OffsetRecord { offset, record } in found.drain(..) {
                 // Records that are left out count too: they share a buffer with the others.
                 bytes += decoded_bytes(&record);
@@ -367,27 +204,19 @@ impl Reader {
                 };
                 records.extend(record.map(|record| ConsumedRecord { partition, offset, record }));
             }
-            taken.map_err(|error| self.unreadable(error))?;
+            taken?;
         }
         Ok(())
     }
 
-    fn unreadable(&self, error: Unreadable) -> Error {
-        let (topic, partition, at) = (&self.topic.name, self.partition, self.position.next);
-        match error {
-            Unreadable::Damaged(text) => {
-                let message = format!("what was read of {topic}/{partition} at offset {at} is damaged: {text}");
-                Error::rejected(ErrorCode::CorruptData, message)
-            }
-            Unreadable::Undecodable(record) => {
-                let next = record.next;
-                let message = format!(
-                    "{topic}/{partition}: {record}. Go on there with `dlog consume {topic} -p {partition} --from {next}`, \
-                     or move a group there with `dlog group seek GROUP --topic {topic}:{partition} --to {next}`"
-                );
-                Error::rejected(ErrorCode::InvalidBatch, message)
-            }
-        }
+    /// The record is as its producer sent it, so another attempt can't help.
+    fn undecodable(&self, record: &Undecodable) -> Error {
+        let (topic, partition, next) = (&self.topic.name, self.partition, record.next);
+        let message = format!(
+            "{topic}/{partition}: {record}. Go on there with `dlog consume {topic} -p {partition} --from {next}`, \
+             or move a group there with `dlog group seek GROUP --topic {topic}:{partition} --to {next}`"
+        );
+        Error::rejected(ErrorCode::InvalidBatch, message)
     }
 }
 

@@ -12,9 +12,9 @@ use crate::format::records::range::{From, To};
 use crate::format::{out, units};
 use anyhow::Context as _;
 use decrypt::DecryptArgs;
+use dlog_client::Selection;
 use dlog_client::encryption::{Decryption, is_sealed};
-use dlog_client::{ConsumedRecord, ConsumerOptions, End, Error, Filter, Isolation, Offset, OnGap, ReadLevel};
-use dlog_client::{Selection, Start, TimestampMs};
+use dlog_client::{ConsumedRecord, ConsumerOptions, Error, Filter, Isolation, OnGap, ReadLevel};
 use dlog_core::TopicName;
 use sink::Sink;
 use source::Source;
@@ -133,21 +133,10 @@ fn to(text: &str) -> Result<To, String> {
 
 impl ConsumeArgs {
     fn options(&self) -> ConsumerOptions {
-        let from = match self.from {
-            From::Earliest => Start::Earliest,
-            From::Latest => Start::Latest,
-            From::Offset(offset) => Start::Offset(Offset(offset)),
-            From::Last(count) => Start::Last(count),
-            From::At(ms) => Start::Time(TimestampMs(ms)),
-        };
-        let to = self.to.map(|to| match to {
-            To::Offset(offset) => End::Offset(Offset(offset)),
-            To::At(ms) => End::Time(TimestampMs(ms)),
-        });
         ConsumerOptions {
             partitions: self.partition.into_iter().collect(),
-            from,
-            to,
+            from: self.from.start(),
+            to: self.to.map(To::end),
             follow: self.follow,
             node: self.node.clone(),
             prefer_rack: self.prefer_rack.clone(),
@@ -324,6 +313,7 @@ impl<W: Write> Printer<'_, W> {
 mod tests {
     use super::*;
     use clap::Parser;
+    use dlog_client::{End, Offset, Start};
 
     #[derive(Parser)]
     struct Line {

@@ -7,7 +7,7 @@ use crate::format::records::format::{RecordJson, RecordView};
 use bytes::Bytes;
 use dlog_client::{Admin, Record, Selection, StoredBatches};
 use dlog_core::Offset;
-use dlog_core::batch::{BatchError, BatchHeader, BatchLimits, OffsetRecord, Undecodable, decode_records, validate};
+use dlog_core::batch::{BatchError, BatchHeader, OffsetRecord, Undecodable, decode_records};
 use dlog_core::error::ErrorCode;
 use dlog_core::limits::MIB;
 use std::collections::VecDeque;
@@ -156,7 +156,7 @@ impl Cursor {
     ) -> Result<usize, Unreadable> {
         let mut looked_at = 0;
         for (batch, is_selected) in &fetched.batches {
-            let header = validate(batch, BatchLimits::HARD).map_err(corrupt)?;
+            let header = BatchHeader::decode(batch).map_err(corrupt)?;
             self.skip_to(options, if options.newest_first { header.next_offset() } else { header.base_offset }.0);
             let (mut records, most) = (Vec::new(), (*is_selected || !options.is_search()).then_some(count));
             let decoded = if header.is_control() { Ok(()) } else { self.decode(batch, options, most, &mut records) };

@@ -10,10 +10,8 @@ use super::problem::Problem;
 use super::query::Query;
 use super::routes::{Call, TOPIC_AGE};
 use crate::format::records::range::{From, To};
-use crate::format::show::topic::high_watermark;
 use crate::format::units;
-use dlog_client::v1::PartitionOffsets;
-use dlog_client::{HeldBack, OffsetsQuery, TimestampMs};
+use dlog_client::{ConsumerOptions, Offset, ReadLevel};
 use dlog_core::TopicId;
 use dlog_core::error::ErrorCode;
 use dlog_core::limits::PARTITIONS_PER_TOPIC_MAX;
@@ -165,67 +163,25 @@ impl Span {
         self.to.is_some() || !self.ends.offsets.is_empty()
     }
 
-    /// The offsets of the partitions, and the ends that the request names.
-    async fn offsets(
-        &self,
-        call: &Call,
-        partitions: &[u32],
-    ) -> Result<(Vec<PartitionOffsets>, BTreeMap<u32, u64>), Problem> {
-        let (admin, topic) = (call.admin(), call.name());
-        let ask = |query| admin.offsets(topic, partitions, query);
-        let at = |ms| OffsetsQuery { at: Some(TimestampMs(ms)), last_records: None };
-        let query = match self.from {
-            From::At(ms) => at(ms),
-            From::Last(count) => OffsetsQuery { at: None, last_records: Some(count) },
-            _ => OffsetsQuery::default(),
-        };
-        let all = ask(query).await?;
-        let mut ends = self.ends.offsets.clone();
-        match self.to {
-            Some(To::At(ms)) => {
-                ends.extend(ask(at(ms)).await?.iter().filter_map(|one| Some((one.partition, one.at_offset?))))
-            }
-            Some(To::Offset(offset)) => ends.extend(all.iter().map(|one| (one.partition, offset))),
-            None => {}
-        }
-        Ok((all, ends))
-    }
-
     async fn ranges(&self, call: &Call, partitions: &[u32], source: &mut Source) -> Result<Ranges, Problem> {
         let (admin, topic) = (call.admin(), call.name());
-        let ((mut all, mut ends), mut held) = (self.offsets(call, partitions).await?, HeldBack::default());
-        for one in all.iter().filter(|_| self.is_linearizable) {
-            held.note(one, ends.get(&one.partition).copied());
-        }
-        if !held.is_empty() {
-            held.wait(&admin, topic, TIMEOUT).await?;
-            if !held.is_empty() {
-                return Err(held.error(topic).into());
-            }
-            (all, ends) = self.offsets(call, partitions).await?;
-        }
+        let options = ConsumerOptions {
+            partitions: partitions.to_vec(),
+            from: self.from.start(),
+            to: self.to.map(To::end),
+            read: if self.is_linearizable { ReadLevel::Linearizable } else { ReadLevel::Committed },
+            timeout: TIMEOUT,
+            ..ConsumerOptions::new(topic)
+        };
+        let offsets = |of: &Bookmark| of.offsets.iter().map(|(partition, at)| (*partition, Offset(*at))).collect();
+        let found = admin.ranges(&options, &offsets(&self.starts), &offsets(&self.ends)).await?;
         let mut ranges = Ranges::new();
-        for one in all {
-            source.dense_from.insert(one.partition, if one.has_transactions { u64::MAX } else { one.compacted_to });
-            let (partition, first, last) = (one.partition, one.log_start, one.high_watermark);
-            let start = self.starts.offsets.get(&partition).copied().unwrap_or(match self.from {
-                From::Earliest => first,
-                From::Latest => last,
-                From::Offset(offset) => offset,
-                From::Last(_) => one.last_records_offset.unwrap_or(first),
-                From::At(_) => one.at_offset.unwrap_or(last),
-            });
-            // An offset behind an open transaction exists, but has no record yet.
-            let true_end = high_watermark(&one);
-            if !(first.saturating_sub(one.hidden_below_start)..=true_end).contains(&start) {
-                let text = format!(
-                    "offset {start} of {topic}/{partition} can't be read; there are {first} to {true_end}, exclusive"
-                );
-                return Err(Problem::new(StatusCode::RANGE_NOT_SATISFIABLE, ErrorCode::OffsetOutOfRange, text));
-            }
-            let start = start.max(first);
-            let end = ends.get(&partition).copied().unwrap_or(if self.ends.is_of_all { start } else { last });
-            ranges.insert(partition, start..end.min(last).max(start));
+        for (partition, range) in partitions.iter().zip(found) {
+            // All records of an added partition came after the bookmark.
+            let is_added = self.ends.is_of_all && !self.ends.offsets.contains_key(partition);
+            let (start, end) = (range.position.next, range.position.until.filter(|_| !is_added));
+            ranges.insert(*partition, start.0..end.unwrap_or(start).max(start).0);
+            source.dense_from.insert(*partition, range.dense_from);
         }
         // Offsets need less permission than records. A caller without permission to read must get an
         // error, not an empty page.

@@ -115,7 +115,7 @@ impl Exporter {
             let message = "the export is ahead of the log, so it has another history\nnext: export to another DEST";
             bail!(ExitError { exit: Exit::Unsafe, message: message.into() });
         }
-        let lost_below = marks.log_start.saturating_sub(marks.hidden_below_start);
+        let lost_below = marks.lost_below();
         if self.position < lost_below {
             self.catch_up().await?;
         }

@@ -1,20 +1,18 @@
-//! [`Replicas`]: reads and writes the raw batches of one partition. The client library only handles
-//! records, and a backup must keep batches byte for byte.
+//! [`Replicas`]: reads and writes the raw batches of one partition. A backup keeps them byte for byte.
 
 use bytes::Bytes;
-use dlog_client::{Client, Error, ErrorCode, OffsetsQuery, Stage};
-use dlog_core::TopicId;
-use dlog_core::batch::{BatchHeader, BatchLimits, validate};
+use dlog_client::{BatchStream, Client, Error, ErrorCode, OffsetsQuery, Stage};
+use dlog_core::batch::BatchHeader;
 use dlog_core::error::ErrorDetail;
-use dlog_core::limits::CONSUME_ANSWER_BYTES_MAX;
+use dlog_core::{TopicId, TopicName};
 use dlog_protocol::v1::log_client::LogClient;
 use dlog_protocol::{Acks, TopicRef, services, status, v1};
 use std::collections::BTreeMap;
 use std::ops::Range;
 use std::time::Duration;
 use tokio::time::Instant;
+use tonic::Request;
 use tonic::transport::Channel;
-use tonic::{Request, Streaming};
 
 /// The timeout of one attempt.
 const ATTEMPT: Duration = Duration::from_secs(5);
@@ -24,7 +22,7 @@ const PAUSE: Duration = Duration::from_millis(50);
 #[derive(Clone, Debug)]
 pub struct Replicas {
     pub client: Client,
-    pub topic: String,
+    pub topic: TopicName,
     /// Distinguishes the topic from a later one with the same name.
     pub id: TopicId,
     pub partition: u32,
@@ -46,9 +44,8 @@ impl Retry {
     /// Waits before the next attempt, or returns the error if there is none.
     pub async fn wait(&mut self, error: Error) -> Result<(), Error> {
         let since = *self.failing_since.get_or_insert_with(Instant::now);
-        // Another replica may have an intact copy, and a node may not know an added partition yet.
-        let is_transient =
-            error.is_retryable() || matches!(error.code(), ErrorCode::CorruptData | ErrorCode::UnknownPartition);
+        // A node may not know an added partition yet.
+        let is_transient = error.is_retryable() || error.code() == ErrorCode::UnknownPartition;
         if !is_transient || since.elapsed() >= self.timeout {
             return Err(error);
         }
@@ -60,8 +57,9 @@ impl Retry {
 impl Replicas {
     /// The batches that have records from the offset `next` on, up to the offset `until`.
     pub fn read(&self, next: u64, until: u64) -> BatchStream {
-        let retry = Retry::new(self.timeout);
-        BatchStream { replicas: self.clone(), next, until, survivor: None, turn: 0, stream: None, retry }
+        let mut stream = BatchStream::new(&self.client, self.topic.clone(), self.id, self.partition, self.timeout);
+        stream.seek(next, Some(until));
+        stream.patient(self.timeout)
     }
 
     /// The first batch that has a record in this range of offsets.
@@ -93,8 +91,8 @@ impl Replicas {
         let admin = self.client.admin();
         loop {
             // The client finds topics by name in its cache, which may be older or newer than `id`.
-            let answer = admin.offsets(&self.topic, &[self.partition], OffsetsQuery::default()).await;
-            if admin.topic_id(&self.topic).await? == self.id {
+            let answer = admin.offsets(self.topic.as_str(), &[self.partition], OffsetsQuery::default()).await;
+            if admin.topic_id(self.topic.as_str()).await? == self.id {
                 match answer.map(|mut offsets| offsets.pop()) {
                     Ok(Some(offsets)) => return Ok(offsets),
                     Err(error) if error.code() != ErrorCode::UnknownPartition => return Err(error),
@@ -126,14 +124,10 @@ impl Replicas {
         }
     }
 
-    /// Connects to the leader at turn 0, and then to one replica after the other.
-    async fn connect(&self, turn: usize) -> Result<Channel, Error> {
+    /// Connects to the leader.
+    async fn connect(&self) -> Result<Channel, Error> {
         let (partition, nodes) = self.locate().await?;
-        let node = match turn.checked_sub(1) {
-            None => partition.leader,
-            Some(turn) => partition.replicas.get(turn % partition.replicas.len().max(1)).copied(),
-        };
-        let Some(node) = nodes.into_iter().find(|known| Some(known.id) == node) else {
+        let Some(node) = nodes.into_iter().find(|known| Some(known.id) == partition.leader) else {
             let text = format!("{}/{} currently has no leader", self.topic, self.partition);
             return Err(rejected(ErrorCode::NoLeader, text));
         };
@@ -160,123 +154,6 @@ pub async fn with_timeout<T>(call: impl Future<Output = Result<T, tonic::Status>
         Err(_) => {
             Err(ErrorDetail::unknown(ErrorCode::Timeout, Stage::Connection, "the node didn't respond in time").into())
         }
-    }
-}
-
-/// Checked batches in order, perhaps with gaps, and what their replica said about compaction.
-pub struct Answer {
-    pub batches: Vec<(BatchHeader, Bytes)>,
-    pub compacted_to: u64,
-    pub tombstones_below: u64,
-}
-
-/// Streams a partition's batches from its replicas.
-pub struct BatchStream {
-    replicas: Replicas,
-    next: u64,
-    until: u64,
-    /// The address of the only node to read from.
-    survivor: Option<String>,
-    turn: usize,
-    stream: Option<Streaming<v1::ConsumeResponse>>,
-    retry: Retry,
-}
-
-impl BatchStream {
-    /// Reads only from the node at this address, and doesn't stop at open transactions: the answers
-    /// have their batches too.
-    pub fn at_survivor(self, address: &str) -> BatchStream {
-        BatchStream { survivor: Some(address.to_owned()), ..self }
-    }
-
-    /// Gives up at the first error.
-    pub fn without_retries(self) -> BatchStream {
-        BatchStream { retry: Retry::new(Duration::ZERO), ..self }
-    }
-
-    /// The first offset that hasn't been read.
-    pub fn position(&self) -> u64 {
-        self.next
-    }
-
-    /// Moves the end to this offset, unless it is later already.
-    pub fn extend_to(&mut self, until: u64) {
-        if until > self.until {
-            (self.until, self.stream) = (until, None);
-        }
-    }
-
-    /// The next answer; `None` at the end.
-    ///
-    /// # Errors
-    /// `offset_out_of_range` if retention has deleted them, or any error that outlasts the timeout.
-    pub async fn next(&mut self) -> Result<Option<Answer>, Error> {
-        while self.next < self.until {
-            let from = self.next;
-            match self.answer().await {
-                Ok(answer) => {
-                    // A node sends empty answers while it waits for an object store, which may hang.
-                    if self.next > from {
-                        self.retry.failing_since = None;
-                    }
-                    return Ok(Some(answer));
-                }
-                Err(error) => {
-                    self.stream = None;
-                    self.turn += 1;
-                    self.retry.wait(error).await?;
-                }
-            }
-        }
-        Ok(None)
-    }
-
-    async fn answer(&mut self) -> Result<Answer, Error> {
-        let stream = match self.stream.take() {
-            Some(stream) => stream,
-            None => self.open().await?,
-        };
-        let stream = self.stream.insert(stream);
-        let Some(answer) = with_timeout(stream.message()).await? else {
-            let text = "the node ended the stream too early";
-            return Err(ErrorDetail::rejected(ErrorCode::Unavailable, Stage::Connection, text).into());
-        };
-        let (mut next, mut batches) = (self.next, Vec::with_capacity(answer.batches.len()));
-        for bytes in answer.batches {
-            let damaged = |text| Error::from(ErrorDetail::rejected(ErrorCode::CorruptData, Stage::Client, text));
-            let header = validate(&bytes, BatchLimits::HARD).map_err(|error| damaged(error.to_string()))?;
-            let (first, end) = (header.base_offset.0, header.next_offset().0);
-            // Only the first batch may begin early. No CRC covers the offsets.
-            if end <= next || end > answer.next_offset || (first < next && !batches.is_empty()) {
-                return Err(damaged(format!(
-                    "expected offset {next}, but received a batch with offsets {first} to {end}, exclusive"
-                )));
-            }
-            next = end;
-            batches.push((header, bytes));
-        }
-        self.next = next.max(answer.next_offset);
-        Ok(Answer { batches, compacted_to: answer.compacted_to, tombstones_below: answer.tombstones_below })
-    }
-
-    async fn open(&mut self) -> Result<Streaming<v1::ConsumeResponse>, Error> {
-        let replicas = &self.replicas;
-        let channel = match &self.survivor {
-            Some(address) => replicas.client.direct().connect(address).await?,
-            None => replicas.connect(self.turn).await?,
-        };
-        let request = v1::ConsumeRequest {
-            topic: replicas.selector(),
-            partition: replicas.partition,
-            from: self.next,
-            until: Some(self.until),
-            max_bytes: CONSUME_ANSWER_BYTES_MAX as u32,
-            accepts_gaps: true,
-            isolation: replicas.client.isolation().to_message(),
-            past_open_transactions: self.survivor.is_some(),
-            ..v1::ConsumeRequest::default()
-        };
-        Ok(with_timeout(services::log_client(channel).consume(replicas.request(request))).await?.into_inner())
     }
 }
 
@@ -328,7 +205,7 @@ async fn leader_with_settings(
     replicas: &Replicas,
     config: &BTreeMap<String, String>,
 ) -> Result<LogClient<Channel>, Error> {
-    let channel = replicas.connect(0).await?;
+    let channel = replicas.connect().await?;
     if config.is_empty() {
         return Ok(services::log_client(channel));
     }

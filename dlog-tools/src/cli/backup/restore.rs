@@ -208,10 +208,11 @@ impl Restore {
         };
         // A leader that knows a new topic knows the settings that it was created with.
         let config = if plan.there.is_some() { plan.restore_settings() } else { BTreeMap::new() };
+        let name = TopicName::new(&plan.name)?;
         let lacking = topic.partitions.iter().zip(&plan.missing).filter(|(_, missing)| **missing > 0);
         let jobs = lacking.map(|(has, _)| {
             let (client, timeout) = (self.client.clone(), self.args.client.timeout());
-            let replicas = Replicas { client, topic: plan.name.clone(), id, partition: has.partition, timeout };
+            let replicas = Replicas { client, topic: name.clone(), id, partition: has.partition, timeout };
             let path = self.archive.partition_path(&topic.name, has.partition);
             PartitionRestore { replicas, config: config.clone(), path, has: *has, meter: Arc::clone(meter) }.run()
         });

@@ -5,8 +5,8 @@ use crate::format::exit::Exit;
 use crate::format::records::range::From;
 use crate::format::{out, units};
 use anyhow::{Context, bail};
+use dlog_client::ErrorCode;
 use dlog_client::v1::{GroupPosition, PartitionOffsets};
-use dlog_client::{ErrorCode, OffsetsQuery, TimestampMs};
 use dlog_core::TopicName;
 use dlog_core::text::escape;
 use std::collections::BTreeMap;
@@ -48,24 +48,14 @@ fn place(text: &str) -> Result<From, String> {
 
 /// The group's new offset in a partition, limited to the existing records.
 fn offset(to: From, marks: &PartitionOffsets) -> u64 {
-    match to {
-        From::Earliest => marks.log_start,
-        From::Latest => marks.high_watermark,
-        From::Offset(offset) => offset.clamp(marks.log_start, marks.high_watermark),
-        From::Last(_) => marks.last_records_offset.unwrap_or(marks.log_start),
-        From::At(_) => marks.at_offset.unwrap_or(marks.high_watermark),
-    }
+    to.start().offset_in(marks).clamp(marks.log_start, marks.high_watermark.max(marks.log_start))
 }
 
 pub async fn seek(args: SeekArgs) -> anyhow::Result<Exit> {
     let (group, (topic, partition)) = (escape(&args.group), &args.topic);
     let client = args.client.connect().await?;
     let admin = client.admin();
-    let query = match args.to {
-        From::At(ms) => OffsetsQuery { at: Some(TimestampMs(ms)), last_records: None },
-        From::Last(count) => OffsetsQuery { at: None, last_records: Some(count) },
-        From::Earliest | From::Latest | From::Offset(_) => OffsetsQuery::default(),
-    };
+    let query = args.to.start().query();
     let partitions: Vec<u32> = partition.iter().copied().collect();
     let marks = admin.offsets(topic.as_str(), &partitions, query).await;
     let marks = similar::explain(&admin, topic.as_str(), marks).await;

@@ -6,7 +6,7 @@ use crate::format::exit::Exit;
 use crate::format::records::range::From;
 use crate::format::{out, units};
 use anyhow::Context;
-use dlog_client::{Client, HeldBack, Offset, OffsetsQuery, TimestampMs};
+use dlog_client::{Client, HeldBack, Offset};
 use dlog_core::TopicName;
 use dlog_core::error::{ErrorCode, ErrorDetail, Stage};
 use dlog_core::text;
@@ -108,10 +108,7 @@ fn show_count(records: u64, is_upper_bound: bool) -> String {
 
 /// The records to delete, for each partition that has any.
 async fn cuts(client: &Client, args: &TrimArgs) -> anyhow::Result<Vec<Cut>> {
-    let query = OffsetsQuery {
-        at: if let From::At(ms) = args.to { Some(TimestampMs(ms)) } else { None },
-        last_records: if let From::Last(count) = args.to { Some(count) } else { None },
-    };
+    let query = args.to.start().query();
     let admin = client.admin();
     let marks = admin.offsets(args.name.as_str(), &args.partition, query).await;
     let mut marks = similar::explain(&admin, args.name.as_str(), marks).await?;
@@ -140,10 +137,6 @@ async fn cuts(client: &Client, args: &TrimArgs) -> anyhow::Result<Vec<Cut>> {
 fn cut(name: &str, marks: &PartitionOffsets, to: From) -> Result<Cut, ErrorDetail> {
     let (partition, log_start, end) = (marks.partition, marks.log_start, marks.high_watermark);
     let to = match to {
-        From::Earliest => log_start,
-        From::Latest => end,
-        From::Last(_) => marks.last_records_offset.unwrap_or(log_start),
-        From::At(_) => marks.at_offset.unwrap_or(end),
         From::Offset(offset) if offset > end => {
             let text = match end < marks.uncommitted_end {
                 true => format!(
@@ -154,7 +147,7 @@ fn cut(name: &str, marks: &PartitionOffsets, to: From) -> Result<Cut, ErrorDetai
             };
             return Err(ErrorDetail::rejected(ErrorCode::OffsetOutOfRange, Stage::Client, text));
         }
-        From::Offset(offset) => offset,
+        _ => to.start().offset_in(marks),
     };
     Ok(Cut {
         partition,

@@ -1,6 +1,7 @@
 //! Where to begin and where to end, as written on the command line.
 
 use crate::format::units;
+use dlog_client::{End, Offset, Start, TimestampMs};
 
 /// `--from`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -25,6 +26,16 @@ pub enum To {
 }
 
 impl From {
+    pub fn start(self) -> Start {
+        match self {
+            From::Earliest => Start::Earliest,
+            From::Latest => Start::Latest,
+            From::Offset(offset) => Start::Offset(Offset(offset)),
+            From::Last(count) => Start::Last(count),
+            From::At(ms) => Start::Time(TimestampMs(ms)),
+        }
+    }
+
     /// Reads `--from`; `now_ms` is what `@-1h` counts from.
     ///
     /// # Errors
@@ -51,6 +62,13 @@ impl From {
 }
 
 impl To {
+    pub fn end(self) -> End {
+        match self {
+            To::Offset(offset) => End::Offset(Offset(offset)),
+            To::At(ms) => End::Time(TimestampMs(ms)),
+        }
+    }
+
     /// Reads `--to`; `now_ms` is what `@-1h` counts from.
     ///
     /// # Errors

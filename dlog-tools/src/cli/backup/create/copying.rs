@@ -7,9 +7,9 @@ use crate::cli::backup::archive::batches::{BatchWriter, Extent};
 use crate::cli::backup::archive::gaps::Gap;
 use crate::cli::backup::meter::Meter;
 use crate::cli::backup::missing::{Missing, Why};
-use crate::cli::backup::replicas::{Answer, Replicas};
+use crate::cli::backup::replicas::Replicas;
 use anyhow::{Context, bail, ensure};
-use dlog_client::{Error, ErrorCode, Stage};
+use dlog_client::{CheckedBatches, Error, ErrorCode, Stage};
 use dlog_core::{Offset, batch_cut};
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -128,7 +128,7 @@ impl PartitionBackup {
         loop {
             let (before, log_start, until) = (file.has, self.origin.marks.log_start, self.origin.end());
             let copied = self.copy(file, self.origin.start(), until).await;
-            let lost_below = log_start.saturating_sub(self.origin.marks.hidden_below_start);
+            let lost_below = self.origin.marks.lost_below();
             let lost = lost_below.saturating_sub(before.next_offset.max(self.read_to.unwrap_or(0)));
             // Each loss is reported once: by the backup that saves the first record after it.
             let has_saved = file.has.records > before.records;
@@ -155,10 +155,12 @@ impl PartitionBackup {
     async fn copy(&mut self, file: &mut BatchWriter, log_start: u64, until: u64) -> anyhow::Result<()> {
         self.position = self.position.max(file.has.next_offset).max(log_start);
         let mut reading = self.origin.read(self.position, until);
-        while let Some(Answer { mut batches, compacted_to, tombstones_below }) = reading.next().await? {
-            self.check_tombstones(file.has, tombstones_below)?;
+        while let Some(CheckedBatches { mut batches, marks }) = reading.next().await? {
+            self.check_tombstones(file.has, marks.tombstones_below)?;
             // A record that is missing may have been replaced by one after the end.
-            reading.extend_to(compacted_to);
+            if Some(marks.compacted_to) > reading.request.until {
+                reading.seek(reading.request.from, Some(marks.compacted_to));
+            }
             batches.retain(|(header, _)| !self.origin.is_open(header));
             // A batch may hold the log start. And a replica that hasn't applied a compaction yet has
             // a whole batch where another one had runs of its records.
@@ -174,7 +176,7 @@ impl PartitionBackup {
                 batches.splice(..1, rest);
             }
             tokio::task::block_in_place(|| file.append(&batches))?;
-            self.position = reading.position();
+            self.position = reading.request.from;
             self.meter.add(batches.iter().map(|(_, bytes)| bytes.len() as u64).sum());
         }
         Ok(())

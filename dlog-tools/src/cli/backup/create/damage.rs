@@ -3,6 +3,7 @@
 use super::origin::Origin;
 use dlog_client::{Error, ErrorCode};
 use std::ops::Range;
+use std::time::Duration;
 
 /// Offsets that can't be read, and why.
 pub struct Damage {
@@ -30,7 +31,7 @@ pub async fn at(origin: &Origin, offset: u64, error: &anyhow::Error) -> anyhow::
 /// The disk doesn't know how far its damage goes, so this tries later offsets.
 async fn first_readable(origin: &Origin, damaged: u64) -> u64 {
     let end = origin.end();
-    let is_readable = async |offset| origin.read(offset, end).without_retries().next().await.is_ok();
+    let is_readable = async |offset| origin.read(offset, end).patient(Duration::ZERO).next().await.is_ok();
     let (mut bad, mut good) = (damaged, damaged + 1);
     while good < end && !is_readable(good).await {
         (bad, good) = (good, end.min(2 * good - damaged));

@@ -5,7 +5,8 @@ use super::survivor::Survivor;
 use crate::cli::backup::archive::batches::Extent;
 use crate::cli::backup::concurrent;
 use crate::cli::backup::missing::Missing;
-use crate::cli::backup::replicas::{BatchStream, Replicas};
+use crate::cli::backup::replicas::Replicas;
+use dlog_client::BatchStream;
 use dlog_client::HeldBack;
 use dlog_client::v1::{LocalPartition, OpenTransaction, PartitionOffsets};
 use dlog_core::batch::BatchHeader;
@@ -31,7 +32,7 @@ impl Origin {
         let mut open = HeldBack::default();
         all.iter().for_each(|origin| open.note(&origin.marks, None));
         let Some(first) = all.first().filter(|_| !open.is_empty()) else { return Ok(all) };
-        open.wait(&first.replicas.client.admin(), &first.replicas.topic, HeldBack::WAIT).await?;
+        open.wait(&first.replicas.client.admin(), first.replicas.topic.as_str(), HeldBack::WAIT).await?;
         let waited = all.iter().filter(|origin| origin.marks.high_watermark < origin.marks.uncommitted_end);
         for now in concurrent::run(Vec::from_iter(waited.map(|origin| ask(origin.replicas.clone())))).await? {
             let origin = &mut all[now.replicas.partition as usize];
@@ -86,7 +87,7 @@ impl Origin {
     pub fn read(&self, next: u64, until: u64) -> BatchStream {
         let stream = self.replicas.read(next, until);
         match &self.held {
-            Some(held) => stream.at_survivor(&held.survivor.address),
+            Some(held) => stream.at_survivor(&held.survivor.name, &held.survivor.address),
             None => stream,
         }
     }

@@ -13,6 +13,7 @@ use dlog_client::Client;
 use dlog_client::v1::{
     DescribeAccessResponse, ListPartitionsRequest, LocalPartition, MetadataRequest, TopicDescription,
 };
+use dlog_core::TopicName;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
@@ -139,9 +140,9 @@ impl Source {
 
     /// Where the first `count` partitions of a topic are read, and how far.
     pub async fn origins(&self, topic: &SourceTopic, count: u32) -> anyhow::Result<Vec<Origin>> {
-        let (id, timeout) = (topic.shape.id, self.timeout);
+        let (name, id, timeout) = (TopicName::new(&topic.name)?, topic.shape.id, self.timeout);
         let replicas =
-            |partition| Replicas { client: self.client.clone(), topic: topic.name.clone(), id, partition, timeout };
+            |partition| Replicas { client: self.client.clone(), topic: name.clone(), id, partition, timeout };
         let Some(survivor) = &self.survivor else {
             return Origin::at_leaders((0..count).map(replicas).collect()).await;
         };

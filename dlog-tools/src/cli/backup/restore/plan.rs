@@ -186,7 +186,7 @@ impl Planner {
         let mut has_match = false;
         for (has, marks) in partitions.iter().zip(marks) {
             let path = self.archive.partition_path(&plan.topic.name, has.partition);
-            match compare(&self.replicas(name, id, has.partition), &path, *has, marks).await? {
+            match compare(&self.replicas(name, id, has.partition)?, &path, *has, marks).await? {
                 Comparison::NoRecords => {}
                 Comparison::Same => has_match = true,
                 Comparison::Differs(why) => return Ok(Some(format!("partition {} {why}", has.partition))),
@@ -206,7 +206,7 @@ impl Planner {
             if would_write && (!has_match || plan.new_partitions > 0) {
                 return Ok(Some(format!("partition {partition} has records that the backup lacks")));
             }
-            let first = self.replicas(name, id, partition).first_batch(extra..marks.high_watermark).await?;
+            let first = self.replicas(name, id, partition)?.first_batch(extra..marks.high_watermark).await?;
             if first.is_some_and(|(header, _)| filling::after(&header).is_some()) {
                 return Ok(Some(format!(
                     "partition {partition} was restored from an earlier topic of this name, or from another backup"
@@ -216,8 +216,8 @@ impl Planner {
         Ok(None)
     }
 
-    fn replicas(&self, name: &str, id: TopicId, partition: u32) -> Replicas {
-        Replicas { client: self.client.clone(), topic: name.to_owned(), id, partition, timeout: self.timeout }
+    fn replicas(&self, name: &str, id: TopicId, partition: u32) -> anyhow::Result<Replicas> {
+        Ok(Replicas { client: self.client.clone(), topic: name.parse()?, id, partition, timeout: self.timeout })
     }
 }
 
