@@ -1,4 +1,4 @@
-//! [`Bound`]: the size at which a log refuses records, and [`Tally`]: how much it holds.
+//! [`SizeLimit`]: the size at which a log refuses records, and [`Tally`]: how much it holds.
 
 use bytes::Bytes;
 use dlog_core::frame::EntryError;
@@ -10,7 +10,7 @@ use prost::Message as _;
 /// A node's catalogue may be out of date. So a leader writes the bound into the log before it
 /// appends records under it, and a later leader goes by the newer of the log's bound and its own.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Bound {
+pub struct SizeLimit {
     /// The last entry of group 0 that the catalogue had applied.
     pub as_of: LogIndex,
     /// `None`: no records are refused.
@@ -18,39 +18,39 @@ pub struct Bound {
 }
 
 #[derive(Clone, Copy, PartialEq, prost::Message)]
-pub(crate) struct BoundProto {
+pub(crate) struct SizeLimitProto {
     #[prost(uint64, tag = "1")]
     as_of: u64,
     #[prost(uint64, optional, tag = "2")]
     bytes: Option<u64>,
 }
 
-impl Bound {
+impl SizeLimit {
     /// The most bytes of its entry's payload.
     pub(crate) const BYTES_MAX: usize = 22;
 
     /// The bound of the later catalogue.
-    pub(crate) fn or_newer(self, other: Bound) -> Bound {
+    pub(crate) fn or_newer(self, other: SizeLimit) -> SizeLimit {
         if other.as_of > self.as_of { other } else { self }
     }
 
     /// Whether this bound must be written to a log that has `logged`. Equal sizes are written too,
     /// because the settings may have been others in between. A log that never had a bound gets no
     /// entry.
-    pub(crate) fn replaces(self, logged: Bound) -> bool {
+    pub(crate) fn replaces(self, logged: SizeLimit) -> bool {
         self.as_of > logged.as_of && (self.bytes.is_some() || logged.bytes.is_some())
     }
 
     /// `None` for a log that never had a bound.
-    pub(crate) fn to_proto(self) -> Option<BoundProto> {
-        (self.as_of > LogIndex::ZERO).then_some(BoundProto { as_of: self.as_of.0, bytes: self.bytes })
+    pub(crate) fn to_proto(self) -> Option<SizeLimitProto> {
+        (self.as_of > LogIndex::ZERO).then_some(SizeLimitProto { as_of: self.as_of.0, bytes: self.bytes })
     }
 
-    pub(crate) fn from_proto(BoundProto { as_of, bytes }: BoundProto) -> Result<Bound, EntryError> {
+    pub(crate) fn from_proto(SizeLimitProto { as_of, bytes }: SizeLimitProto) -> Result<SizeLimit, EntryError> {
         if as_of == 0 || bytes == Some(0) {
             return Err(EntryError::Invalid("a bound has no version, or no room"));
         }
-        Ok(Bound { as_of: LogIndex(as_of), bytes })
+        Ok(SizeLimit { as_of: LogIndex(as_of), bytes })
     }
 
     /// The payload of its entry.
@@ -58,8 +58,8 @@ impl Bound {
         Bytes::from(self.to_proto().unwrap_or_default().encode_to_vec())
     }
 
-    pub(crate) fn decode(bytes: &[u8]) -> Result<Bound, EntryError> {
-        Bound::from_proto(BoundProto::decode(bytes).map_err(|error| EntryError::Encoding(error.to_string()))?)
+    pub(crate) fn decode(bytes: &[u8]) -> Result<SizeLimit, EntryError> {
+        SizeLimit::from_proto(SizeLimitProto::decode(bytes).map_err(|error| EntryError::Encoding(error.to_string()))?)
     }
 }
 
@@ -118,9 +118,9 @@ mod tests {
     #[test]
     fn golden_bytes() {
         for (bytes, encoded) in [(Some(1024), &[0x08, 7, 0x10, 0x80, 0x08][..]), (None, &[0x08, 7])] {
-            let bound = Bound { as_of: LogIndex(7), bytes };
-            assert_eq!((&bound.encode()[..], Bound::decode(encoded)), (encoded, Ok(bound)));
+            let bound = SizeLimit { as_of: LogIndex(7), bytes };
+            assert_eq!((&bound.encode()[..], SizeLimit::decode(encoded)), (encoded, Ok(bound)));
         }
-        assert!(Bound::decode(&[]).is_err() && Bound::decode(&[0x08, 7, 0x10, 0]).is_err());
+        assert!(SizeLimit::decode(&[]).is_err() && SizeLimit::decode(&[0x08, 7, 0x10, 0]).is_err());
     }
 }

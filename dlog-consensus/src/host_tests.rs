@@ -97,7 +97,7 @@ impl Hosts {
             any_first_sequence: false,
             chain: None,
             transaction: None,
-            bound: crate::Bound::default(),
+            bound: crate::SizeLimit::default(),
             acks: Acks::Quorum,
         };
         self.step(0, Input::Propose(proposal));

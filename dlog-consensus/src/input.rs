@@ -1,6 +1,6 @@
 //! The events that a replica handles.
 
-use crate::bound::{Bound, Span};
+use crate::bound::{SizeLimit, Span};
 use crate::chain::Chain;
 use crate::message::PeerMessage;
 use crate::output::{FetchId, Output, WriteId};
@@ -215,7 +215,7 @@ pub struct Proposal {
     /// The request's transactional id. A transactional batch needs one.
     pub transaction: Option<InTransaction>,
     /// The bound of the log, according to the catalogue of this node.
-    pub bound: Bound,
+    pub bound: SizeLimit,
     /// When to reply.
     pub acks: Acks,
 }

@@ -110,7 +110,7 @@ pub mod state_image;
 pub mod status;
 mod transactions;
 
-pub use bound::{Bound, Span};
+pub use bound::{SizeLimit, Span};
 pub use chain::Chain;
 pub use damaged::{DamagedReplica, Intact};
 pub use dlog_core::Acks;

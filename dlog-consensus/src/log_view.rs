@@ -5,7 +5,7 @@
 //! segment. The raft crate must get unapplied entries at once, and a truncation needs the CRC of
 //! the frame before it. Both are above the applied index, so both are always in memory.
 
-use crate::bound::{Bound, Tally};
+use crate::bound::{SizeLimit, Tally};
 use crate::transactions::Boundary;
 use dlog_core::write::{LogPoint, RestoredReplica, TermStart};
 use dlog_core::{Frame, FrameKind, LogIndex, Offset, Term};
@@ -26,7 +26,7 @@ pub(crate) struct LogView {
     /// The frames above the applied index that begin or end a transaction.
     boundaries: VecDeque<Boundary>,
     /// The bounds above the applied index.
-    bounds: Vec<(LogIndex, Bound)>,
+    bounds: Vec<(LogIndex, SizeLimit)>,
     pub(crate) tally: Option<Tally>,
     applied: LogIndex,
     written: LogPoint,
@@ -80,7 +80,7 @@ impl LogView {
     }
 
     /// The last bound that isn't applied.
-    pub(crate) fn bound(&self) -> Option<Bound> {
+    pub(crate) fn bound(&self) -> Option<SizeLimit> {
         self.bounds.last().map(|(_, bound)| *bound)
     }
 
@@ -127,7 +127,7 @@ impl LogView {
     pub(crate) fn pin(&mut self, frame: Frame) {
         self.boundaries.extend(Boundary::of(&frame));
         if frame.kind == FrameKind::Bound {
-            self.bounds.extend(Bound::decode(&frame.payload).map(|bound| (frame.index, bound)));
+            self.bounds.extend(SizeLimit::decode(&frame.payload).map(|bound| (frame.index, bound)));
         }
         self.pinned_bytes += frame.encoded_bytes();
         self.pinned.push_back(frame);

@@ -18,7 +18,7 @@
 
 mod encoding;
 
-use crate::bound::Bound;
+use crate::bound::SizeLimit;
 use crate::payload::{Expired, LogStart};
 use crate::status::ProducerStatus;
 use crate::transactions::Transactions;
@@ -160,7 +160,7 @@ pub(crate) struct ProducerTable {
     pub(crate) compaction: CompactionState,
     pub(crate) transactions: Transactions,
     pub(crate) tier: TierState,
-    pub(crate) bound: Bound,
+    pub(crate) bound: SizeLimit,
     /// The highest last index of all producers that were removed because the table was full; 0 if
     /// there is none.
     pushed_out: LogIndex,
@@ -176,7 +176,7 @@ impl ProducerTable {
             compaction: CompactionState::default(),
             transactions: Transactions::default(),
             tier: TierState::default(),
-            bound: Bound::default(),
+            bound: SizeLimit::default(),
             pushed_out: LogIndex::ZERO,
             producers: BTreeMap::new(),
             by_age: BTreeMap::new(),
@@ -208,7 +208,7 @@ impl ProducerTable {
 
     /// Applies a committed bound.
     pub(crate) fn move_bound(&mut self, frame: &Frame) -> Result<(), EntryError> {
-        Bound::decode(&frame.payload).map(|bound| self.bound = bound)
+        SizeLimit::decode(&frame.payload).map(|bound| self.bound = bound)
     }
 
     /// Whether the records up to a point can be read without their frames: from the clean part, or

@@ -128,7 +128,7 @@ impl Target {
                     any_first_sequence: false,
                     chain: None,
                     transaction: None,
-                    bound: dlog_consensus::Bound::default(),
+                    bound: dlog_consensus::SizeLimit::default(),
                     acks,
                 }));
             }

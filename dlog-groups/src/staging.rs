@@ -68,7 +68,7 @@ impl<C> Staging<C> {
             let (group, place, offset) = state::decode_staged(&key, &value).ok_or("an offset in a transaction")?;
             staged.entry(group.to_owned()).or_default().insert(place, offset);
         }
-        // The nanoseconds outrun the checks, so no answer to an earlier coordinator here is taken.
+        // Check ids start at the clock, above those of any earlier coordinator here.
         let (next_check, connections) = (now.0, Connections::new(now));
         Ok(Staging { staged, removed: Vec::new(), held: BTreeMap::new(), next_check, connections })
     }

@@ -83,7 +83,7 @@ impl<C> Transactions<C> {
         }
     }
 
-    /// The id of a request. It is read from the state, or made, if it isn't in memory.
+    /// Loads or creates the state of a request's transactional id.
     fn activate(
         &mut self,
         now: Now,

@@ -63,7 +63,7 @@ impl Cipher {
 
     /// The seal of the record's value. The caller must never give a number twice.
     pub(super) fn seal(&mut self, number: u32, record: &Record) -> Result<Bytes, Error> {
-        self.associate(number, record);
+        self.build_aad(number, record);
         let value = record.value.as_deref().unwrap_or_default();
         let mut seal = Vec::with_capacity(SEAL_BYTES + value.len());
         seal.extend_from_slice(&number.to_be_bytes());
@@ -79,7 +79,7 @@ impl Cipher {
         let (number, rest) = seal.split_first_chunk::<NUMBER_BYTES>()?;
         let (ciphertext, tag) = rest.split_last_chunk::<TAG_BYTES>()?;
         let number = u32::from_be_bytes(*number);
-        self.associate(number, record);
+        self.build_aad(number, record);
         if buffer.capacity() < ciphertext.len() {
             *buffer = BytesMut::with_capacity(ciphertext.len().max(OPENED_BYTES));
         }
@@ -89,7 +89,7 @@ impl Cipher {
         opened.ok().map(|()| (number, text.freeze()))
     }
 
-    fn associate(&mut self, number: u32, record: &Record) {
+    fn build_aad(&mut self, number: u32, record: &Record) {
         let out = &mut self.associated;
         out.truncate(PREFIX_BYTES);
         // One record with large headers must not keep its memory for an hour.

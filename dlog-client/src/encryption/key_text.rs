@@ -11,7 +11,7 @@ use zeroize::Zeroizing;
 
 /// The X25519 half and the Ed25519 half.
 pub(super) const HALVES_BYTES: usize = 64;
-/// With the halves a multiple of 3, so that every bit of the word counts.
+/// 64 + 5 bytes leave no unused bits in base64.
 const CHECKSUM_BYTES: usize = 5;
 const WORD_BYTES: usize = 100;
 const FILE_BYTES_MAX: usize = 256 * KIB;

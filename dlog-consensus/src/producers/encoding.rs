@@ -1,7 +1,7 @@
 //! The producer table as protobuf, for checkpoints and snapshots.
 
 use super::{KnownBatch, Producer, ProducerTable, last_sequence};
-use crate::bound::{Bound, BoundProto};
+use crate::bound::{SizeLimit, SizeLimitProto};
 use crate::transactions::{Transactions, TransactionsProto};
 use bytes::Bytes;
 use dlog_core::compaction::{CompactionState, CopiesProto};
@@ -33,7 +33,7 @@ pub(crate) enum TableError {
     #[error("the state of tiering is not valid: {0}")]
     Tier(#[source] EntryError),
     #[error("the bound is not valid: {0}")]
-    Bound(#[source] EntryError),
+    SizeLimit(#[source] EntryError),
 }
 
 #[derive(Clone, PartialEq, prost::Message)]
@@ -55,7 +55,7 @@ struct TableProto {
     #[prost(message, optional, tag = "8")]
     tier: Option<TierStateProto>,
     #[prost(message, optional, tag = "9")]
-    bound: Option<BoundProto>,
+    bound: Option<SizeLimitProto>,
 }
 
 #[derive(Clone, PartialEq, prost::Message)]
@@ -123,7 +123,8 @@ impl ProducerTable {
         table.compaction = CompactionState::from_protos(proto.finished_pass, proto.open_pass)?;
         table.transactions = Transactions::from_proto(proto.transactions).map_err(TableError::Transactions)?;
         table.tier = TierState::from_proto(proto.tier).map_err(TableError::Tier)?;
-        table.bound = proto.bound.map(Bound::from_proto).transpose().map_err(TableError::Bound)?.unwrap_or_default();
+        table.bound =
+            proto.bound.map(SizeLimit::from_proto).transpose().map_err(TableError::SizeLimit)?.unwrap_or_default();
         for encoded in proto.producers {
             let id = encoded.id;
             let producer = decode_producer(encoded).ok_or(TableError::Producer(id))?;

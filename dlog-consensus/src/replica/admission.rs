@@ -3,7 +3,7 @@
 //! without an answer.
 
 use super::Replica;
-use crate::bound::Bound;
+use crate::bound::SizeLimit;
 use crate::chain::Chain;
 use crate::input::Proposal;
 use crate::message::raft_entry;
@@ -36,7 +36,7 @@ struct Step {
     next_index: LogIndex,
     next_offset: Offset,
     /// The last bound in the log or in these entries.
-    bound: Bound,
+    bound: SizeLimit,
 }
 
 impl Step {
@@ -45,7 +45,7 @@ impl Step {
     }
 
     /// Adds the entry of a proposal's bound, if the log needs it.
-    fn note_bound(&mut self, bound: Bound, term: Term) {
+    fn note_bound(&mut self, bound: SizeLimit, term: Term) {
         if bound.replaces(self.bound) {
             let payload = bound.encode();
             self.bytes += payload.len();
@@ -73,7 +73,7 @@ impl Replica {
         let proposals = self.keep_early(proposals, out);
         let mut step = self.begin_step();
         for proposal in proposals {
-            if step.bytes > 0 && step.bytes + proposal.batch.len() + Bound::BYTES_MAX > STEP_BYTES_MAX {
+            if step.bytes > 0 && step.bytes + proposal.batch.len() + SizeLimit::BYTES_MAX > STEP_BYTES_MAX {
                 self.take_step(now, step, out);
                 step = self.begin_step();
             }
@@ -181,7 +181,7 @@ impl Replica {
         let Proposal { request, ref batch, append_time, any_first_sequence, ref chain, acks, .. } = *proposal;
         self.check_leading()?;
         chain.as_ref().map_or(Ok(()), |chain| self.check_chain(chain))?;
-        let bound_bytes = if proposal.bound.replaces(step.bound) { Bound::BYTES_MAX } else { 0 };
+        let bound_bytes = if proposal.bound.replaces(step.bound) { SizeLimit::BYTES_MAX } else { 0 };
         self.check_room(batch.len() + bound_bytes, step)?;
         if self.log.has_state() {
             let text = "the topic is internal to dlog and accepts no records";

@@ -6,7 +6,7 @@
 //! The batches for a log with a bound also wait until the leader knows whether it is full (`room.rs`).
 
 use super::Replica;
-use crate::bound::Bound;
+use crate::bound::SizeLimit;
 use crate::input::Proposal;
 use crate::options::PENDING_REQUESTS_MAX;
 use crate::output::Output;
@@ -74,7 +74,7 @@ impl Replica {
         let Some(bound) = bounds.min().filter(|_| self.check_leading().is_ok()) else { return false };
         self.counts_bytes = true;
         self.count_bytes(out);
-        let beside = 2 * FRAME_HEADER_BYTES + Bound::BYTES_MAX;
+        let beside = 2 * FRAME_HEADER_BYTES + SizeLimit::BYTES_MAX;
         let bytes = proposals.iter().map(|proposal| (proposal.batch.len() + beside) as u64);
         let may_fill = self.held_bytes().is_none_or(|held| held + bytes.sum::<u64>() >= bound);
         self.is_early() || (self.is_measuring() && may_fill)

@@ -3,7 +3,7 @@
 //! message changes nothing.
 
 use super::Replica;
-use crate::bound::Bound;
+use crate::bound::SizeLimit;
 use crate::configuration::ChangeEntry;
 use crate::error::Refusal;
 use crate::message::{MessageKind, PeerMessage, WireEntry};
@@ -163,7 +163,7 @@ pub(crate) fn check_entry(log: LogId, entry: &WireEntry, next_offset: Offset) ->
             transaction::Entry::decode(&entry.payload).map(|_| next_offset).map_err(|error| wrong(error.to_string()))
         }
         FrameKind::Bound if !log.has_state() => {
-            Bound::decode(&entry.payload).map(|_| next_offset).map_err(|error| wrong(error.to_string()))
+            SizeLimit::decode(&entry.payload).map(|_| next_offset).map_err(|error| wrong(error.to_string()))
         }
         kind => Err(wrong(format!("{kind:?} is not valid in this log, or is malformed"))),
     }

@@ -1,11 +1,11 @@
-//! Refuses records while a log holds as many bytes as its [`Bound`] allows.
+//! Refuses records while a log holds as many bytes as its [`SizeLimit`] allows.
 //!
 //! The leader counts all frames from the batch that has the log start to its last one, committed
 //! or not. It asks storage for those that are no longer in memory: once, and again after each move
 //! of the log start. Batches that depend on the answer wait for it in `early.rs`.
 
 use super::Replica;
-use crate::bound::{Bound, Measured, Span, Tally};
+use crate::bound::{Measured, SizeLimit, Span, Tally};
 use crate::output::Output;
 use dlog_core::error::{ErrorCode, ErrorDetail, ErrorReason, Stage};
 
@@ -17,7 +17,7 @@ const RETRY_MS: u32 = 50;
 impl Replica {
     /// The newest bound in the log, committed or not. Retention by size must not go by an older
     /// catalogue: records may have been accepted with the promise that it doesn't delete them.
-    pub fn bound(&self) -> Bound {
+    pub fn bound(&self) -> SizeLimit {
         let applied = self.producers.table().bound;
         self.driver.storage().view.bound().map_or(applied, |unapplied| applied.or_newer(unapplied))
     }
@@ -66,7 +66,7 @@ impl Replica {
 
     /// Checks that the log, with the `admitted` bytes that aren't in it yet, is below its bound.
     /// The size of the next batch doesn't matter, so no small batch overtakes a refused one.
-    pub(super) fn check_bound(&self, bound: Bound, admitted: u64) -> Result<(), ErrorDetail> {
+    pub(super) fn check_bound(&self, bound: SizeLimit, admitted: u64) -> Result<(), ErrorDetail> {
         let Some(bound) = bound.bytes else { return Ok(()) };
         let text = match (self.held_bytes().map(|held| held + admitted), self.measured()) {
             (Some(held), _) if held < bound => return Ok(()),

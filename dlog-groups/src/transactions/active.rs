@@ -21,7 +21,7 @@ const WAIT_MAX: Duration = Duration::from_secs(1);
 const REPEAT_AFTER: Duration = Duration::from_secs(1);
 /// The shortest pause after a refused marker. It grows with the time since the decision.
 const RETRY_MIN: Duration = Duration::from_millis(10);
-/// How long the store may lack that a transaction has ended. A busy producer's next change has it.
+/// The longest delay before a transaction's end is stored. A producer's next change stores it too.
 const STORE_WITHIN: Duration = Duration::from_secs(1);
 
 pub(super) struct Active<C> {
@@ -43,7 +43,7 @@ enum Wait {
     Answer(Answer),
     /// The id's description.
     Description,
-    /// The request is handled, which has to end the next transaction.
+    /// A deferred request that ends the next transaction.
     Request(Request),
 }
 

@@ -11,7 +11,7 @@ use crate::shard::inbox::{ReplyResult, ShardMessage};
 use crate::shard::replicas::ReplicaHandle;
 use crate::state::context::NodeContext;
 use bytes::Bytes;
-use dlog_consensus::{Appended, Bound, Proposal, Reply};
+use dlog_consensus::{Appended, Proposal, Reply, SizeLimit};
 use dlog_core::batch::{BatchHeader, TimestampType};
 use dlog_core::error::{ErrorCode, ErrorDetail, Stage};
 use dlog_core::transaction::InTransaction;
@@ -74,7 +74,7 @@ pub struct Checked {
     /// sets it to `false`, because dlog's own clients need the error.
     pub any_first_sequence: bool,
     origin: Origin,
-    bound: Bound,
+    bound: SizeLimit,
     append_time: Option<TimestampMs>,
 }
 
@@ -145,7 +145,7 @@ pub fn check(context: &NodeContext, caller: &Caller, submission: &Submission) ->
     check_transaction(context, caller, submission).map_err(refused)?;
     caller.charge(Direction::Produce, submission.batch.len());
     let append_time = (topic.settings.timestamp_type() == TimestampType::Append).then(wall_clock);
-    let bound = Bound { as_of: catalogue.applied(), bytes: topic.settings.bound_bytes() };
+    let bound = SizeLimit { as_of: catalogue.applied(), bytes: topic.settings.bound_bytes() };
     Ok(Checked { log, any_first_sequence: false, origin, bound, append_time })
 }
 

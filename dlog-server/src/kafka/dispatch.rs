@@ -1,14 +1,13 @@
 //! Passes a request to its handler, and reserves memory for the answer.
 
+use super::Broker;
 use super::connection::Session;
-use super::groups::membership::Client;
-use super::repeats::Distinct;
+use super::handlers::handle;
 use super::request::{EncodedResponse, Fault, Request};
-use super::{Broker, fetch, groups, produce, questions, transactions};
 use dlog_core::limits::BATCH_BYTES_MAX;
 use dlog_memory::{ELEMENT_BYTES, NoMemory, RESERVATION_BYTES_MAX, Reservation, heavy};
 use dlog_node::api::cluster::metadata;
-use kafka_protocol::messages::{ApiKey, FetchRequest};
+use kafka_protocol::messages::ApiKey;
 use std::net::IpAddr;
 
 /// Whether handling a request would keep a thread busy for long.
@@ -79,35 +78,4 @@ pub async fn answer(
         }
         return Ok(Some((answer, memory)));
     }
-}
-
-/// Calls the handler. A Fetch replaces `memory` with the reservation for its batches.
-async fn handle(
-    broker: &Broker,
-    session: &mut Session,
-    address: Option<IpAddr>,
-    mut request: Request,
-    memory: &mut Reservation,
-) -> Result<Option<EncodedResponse>, Fault> {
-    let key = request.key();
-    if key == ApiKey::Produce {
-        let sent = request.decode()?;
-        let answer = produce::answer(broker, session, sent, request.version()).await?;
-        return answer.map(|answer| request.answer(&answer)).transpose();
-    }
-    if key == ApiKey::Fetch {
-        let asked = request.decode::<FetchRequest>()?.distinct();
-        let answer;
-        (answer, *memory) = fetch::answer(broker, session, &request, asked).await?;
-        return Ok(Some(answer));
-    }
-    if let Some(answer) = questions::answer(broker, &mut request).await? {
-        return Ok(Some(answer));
-    }
-    if let Some(answer) = transactions::answer(broker, &mut request).await? {
-        return Ok(Some(answer));
-    }
-    let name = request.client_id().unwrap_or_default().to_owned();
-    let answer = groups::answer(broker, Client { name: &name, address }, &mut request).await?;
-    answer.map(Some).ok_or_else(|| Fault::Refused(format!("{key:?}, which dlog failed to answer; please report it")))
 }

@@ -6,8 +6,6 @@ pub mod find_coordinator;
 pub mod listing;
 pub mod membership;
 
-use super::repeats::Distinct;
-use super::request::{EncodedResponse, Fault, Request};
 use super::{Broker, transactions};
 use dlog_core::error::{ErrorCode, ErrorDetail};
 use dlog_groups::request::{CommittedOffset, Partition};
@@ -16,74 +14,9 @@ use dlog_memory::ELEMENT_BYTES;
 use dlog_node::auth::{Operation, Permission};
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::ApiKey;
-use membership::Client;
 
 /// The memory of one committed offset in an answer, without its metadata.
 const OFFSET_BYTES: usize = 128;
-
-/// Answers a request about groups. Returns `None` for other requests.
-///
-/// # Errors
-/// If the connection has to end.
-pub async fn answer(
-    broker: &Broker,
-    client: Client<'_>,
-    request: &mut Request,
-) -> Result<Option<EncodedResponse>, Fault> {
-    let version = request.version();
-    let reply = match request.key() {
-        ApiKey::FindCoordinator => {
-            let asked = request.decode()?;
-            request.answer(&find_coordinator::answer(broker, asked, version).await)
-        }
-        ApiKey::JoinGroup => {
-            let asked = request.decode()?;
-            request.answer(&membership::join(broker, client, asked, version).await)
-        }
-        ApiKey::SyncGroup => {
-            let asked = request.decode()?;
-            request.answer(&membership::sync(broker, asked, version).await)
-        }
-        ApiKey::Heartbeat => {
-            let asked = request.decode()?;
-            request.answer(&membership::heartbeat(broker, asked).await)
-        }
-        ApiKey::LeaveGroup => {
-            let asked = request.decode()?;
-            request.answer(&membership::leave(broker, asked, version).await)
-        }
-        ApiKey::OffsetCommit => {
-            let asked = request.decode()?;
-            request.answer(&commits::commit(broker, asked).await)
-        }
-        ApiKey::TxnOffsetCommit => {
-            let asked = request.decode()?;
-            request.answer(&commits::stage(broker, asked, version).await)
-        }
-        ApiKey::OffsetFetch => {
-            let asked = request.decode()?;
-            request.answer(&committed_offsets::fetch(broker, Distinct::distinct(asked), version).await)
-        }
-        ApiKey::OffsetDelete => {
-            let asked = request.decode()?;
-            request.answer(&committed_offsets::delete(broker, asked).await)
-        }
-        ApiKey::ListGroups => {
-            let asked = request.decode()?;
-            request.answer(&listing::list(broker, asked).await)
-        }
-        ApiKey::DescribeGroups => {
-            let asked = request.decode()?;
-            request.answer(&listing::describe(broker, Distinct::distinct(asked), version).await)
-        }
-        ApiKey::DeleteGroups => {
-            let asked = request.decode()?;
-            request.answer(&listing::delete(broker, Distinct::distinct(asked)).await)
-        }
-        _ => return Ok(None),
-    };
-    reply.map(Some)
-}
 
 /// Checks the permission on a group that a kind of request needs, and that members name a group.
 fn check_permission(broker: &Broker, key: ApiKey, group: &str) -> Result<(), ResponseError> {

@@ -1,11 +1,9 @@
 //! Requests about transactional ids. This node must be the id's coordinator.
 
-mod listing;
-mod steps;
+pub mod listing;
+pub mod steps;
 
-use super::repeats::Distinct;
-use super::request::{EncodedResponse, Fault, Request};
-use super::{Broker, producer_id};
+use super::Broker;
 use dlog_core::error::{ErrorCode, ErrorDetail};
 use dlog_core::transaction::ProducerEpoch;
 use dlog_core::{MonotonicTime, ProducerId};
@@ -13,55 +11,16 @@ use dlog_groups::transactions::{self, Answer, TransactionError};
 use dlog_node::api;
 use dlog_node::auth::{Operation, Permission};
 use kafka_protocol::ResponseError;
-use kafka_protocol::messages::{self, ApiKey, InitProducerIdRequest};
+use kafka_protocol::messages::{self, ApiKey};
 
 /// Tells a client why the cluster has no transactions.
 pub const NOT_ENABLED: &str = "transactions need a finished upgrade: run `dlog cluster finish-upgrade`";
 
-/// Answers a request about producer ids or transactional ids. Returns `None` for other requests.
-///
-/// # Errors
-/// If the connection has to end.
-pub async fn answer(broker: &Broker, request: &mut Request) -> Result<Option<EncodedResponse>, Fault> {
-    let call = Call { broker, key: request.key(), version: request.version() };
-    let reply = match request.key() {
-        ApiKey::InitProducerId => {
-            let asked: InitProducerIdRequest = request.decode()?;
-            request.answer(&match &asked.transactional_id {
-                Some(id) => steps::init(&call, id, &asked).await,
-                None => producer_id::answer(broker, &asked).await,
-            })
-        }
-        ApiKey::AddPartitionsToTxn => {
-            let asked = request.decode()?;
-            request.answer(&steps::add_partitions(&call, Distinct::distinct(asked)).await)
-        }
-        ApiKey::AddOffsetsToTxn => {
-            let asked = request.decode()?;
-            request.answer(&steps::add_group(&call, asked).await)
-        }
-        ApiKey::EndTxn => {
-            let asked = request.decode()?;
-            request.answer(&steps::end(&call, asked).await)
-        }
-        ApiKey::DescribeTransactions => {
-            let asked = request.decode()?;
-            request.answer(&listing::describe(&call, Distinct::distinct(asked)).await)
-        }
-        ApiKey::ListTransactions => {
-            let asked = request.decode()?;
-            request.answer(&listing::list(broker, asked).await)
-        }
-        _ => return Ok(None),
-    };
-    reply.map(Some)
-}
-
 /// A request that is being handled.
-struct Call<'a> {
-    broker: &'a Broker,
-    key: ApiKey,
-    version: i16,
+pub struct Call<'a> {
+    pub broker: &'a Broker,
+    pub key: ApiKey,
+    pub version: i16,
 }
 
 impl Call<'_> {

@@ -23,7 +23,10 @@ use std::time::Duration;
 /// From this version of EndTxn on, each transaction has an epoch of its own.
 const NEW_PROTOCOL_SINCE: i16 = 5;
 
-pub async fn init(call: &Call<'_>, id: &str, request: &InitProducerIdRequest) -> InitProducerIdResponse {
+pub async fn init(call: &Call<'_>, request: &InitProducerIdRequest) -> InitProducerIdResponse {
+    let Some(id) = request.transactional_id.as_ref().map(|id| id.as_str()) else {
+        return producer_id::answer(call.broker, request).await;
+    };
     let result = next_epoch(call, id, request).await;
     let (id, epoch) = result.map_or((-1, -1), |next| (next.id.0, next.epoch));
     let response = InitProducerIdResponse::default().with_error_code(call.code(&result));

@@ -102,12 +102,12 @@ impl Interrupts {
     /// Whether there was one since the last call. Ctrl-C also ends the program that writes the
     /// input, and the end of the input may be noticed first. The timer makes the runtime look for
     /// signals.
-    async fn has_come(&mut self) -> bool {
-        let mut has_come = false;
+    async fn was_interrupted(&mut self) -> bool {
+        let mut was_interrupted = false;
         while tokio::time::timeout(Duration::from_millis(1), self.0.recv()).await == Ok(Some(())) {
-            has_come = true;
+            was_interrupted = true;
         }
-        has_come
+        was_interrupted
     }
 }
 
@@ -118,7 +118,7 @@ pub async fn end(
     mut interrupts: Interrupts,
     (run, asked): (&mut RunResult, &Ranges),
 ) -> Ended {
-    run.interrupted |= interrupts.has_come().await;
+    run.interrupted |= interrupts.was_interrupted().await;
     let state = match run.exit() {
         Exit::Done => commit(transaction, interrupts, run).await,
         _ => abort(&id, transaction, interrupts).await,

@@ -3,16 +3,16 @@
 use super::{Event, Phase, World};
 use crate::node::Inbound;
 use crate::schedule::MICROSECOND;
-use dlog_consensus::{Bound, Span};
+use dlog_consensus::{SizeLimit, Span};
 use dlog_core::{LogIndex, ReplicaId};
 
 impl World {
     /// The bound that a node gives each proposal now.
-    pub(super) fn bound(&self) -> Bound {
+    pub(super) fn bound(&self) -> SizeLimit {
         match self.options.full_at_bytes {
-            None => Bound::default(),
-            bytes if self.phase == Phase::Safety => Bound { as_of: LogIndex(1), bytes },
-            _ => Bound { as_of: LogIndex(2), bytes: None },
+            None => SizeLimit::default(),
+            bytes if self.phase == Phase::Safety => SizeLimit { as_of: LogIndex(1), bytes },
+            _ => SizeLimit { as_of: LogIndex(2), bytes: None },
         }
     }
 

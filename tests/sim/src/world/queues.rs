@@ -130,7 +130,7 @@ impl World {
             any_first_sequence: false,
             chain: None,
             transaction: None,
-            bound: dlog_consensus::Bound::default(),
+            bound: dlog_consensus::SizeLimit::default(),
             acks,
         };
         if safety && self.client_random.u8(0..100) == 0 {

@@ -63,7 +63,7 @@ impl World {
             any_first_sequence: false,
             chain: None,
             transaction: None,
-            bound: dlog_consensus::Bound::default(),
+            bound: dlog_consensus::SizeLimit::default(),
             acks: request.acks,
         };
         let asker = Asker::Producer { producer, number, attempt };

@@ -3,20 +3,20 @@
 use crate::chaos::{fault, options, weather};
 use crate::cluster::{others, start_long, three_at_rest};
 use crate::retention::{drop_segments, move_log_start};
-use dlog_consensus::{Acks, Bound, Input, Proposal, Reply};
+use dlog_consensus::{Acks, Input, Proposal, Reply, SizeLimit};
 use dlog_core::{ErrorCode, ErrorReason, Frame, FrameKind, LogId, LogIndex, Offset, Outcome, ReplicaId, RequestId};
 use dlog_sim::harness::cluster::{Cluster, batch_of, named, proposal, words};
 
 /// Seeds of the last test. Each takes some milliseconds.
 const SEEDS: u64 = 40;
 
-fn bound(as_of: u64, bytes: Option<u64>) -> Bound {
-    Bound { as_of: LogIndex(as_of), bytes }
+fn bound(as_of: u64, bytes: Option<u64>) -> SizeLimit {
+    SizeLimit { as_of: LogIndex(as_of), bytes }
 }
 
 /// The batches of producer 9 with these sequence numbers arrive in one turn. Each takes about 400
 /// bytes.
-fn send(cluster: &mut Cluster, leader: ReplicaId, bound: Bound, sequences: std::ops::Range<i32>) -> Vec<RequestId> {
+fn send(cluster: &mut Cluster, leader: ReplicaId, bound: SizeLimit, sequences: std::ops::Range<i32>) -> Vec<RequestId> {
     let batch = |sequence| named(&format!("{sequence:300}"), Some((9, 0, sequence)));
     cluster.propose_all(leader, sequences.map(|at| Proposal { bound, ..proposal(batch(at), Acks::Quorum) }).collect())
 }
@@ -33,7 +33,12 @@ fn offsets(cluster: &mut Cluster, requests: Vec<RequestId>) -> Vec<Option<u64>> 
 }
 
 #[track_caller]
-fn write(cluster: &mut Cluster, leader: ReplicaId, bound: Bound, sequences: std::ops::Range<i32>) -> Vec<Option<u64>> {
+fn write(
+    cluster: &mut Cluster,
+    leader: ReplicaId,
+    bound: SizeLimit,
+    sequences: std::ops::Range<i32>,
+) -> Vec<Option<u64>> {
     let requests = send(cluster, leader, bound, sequences);
     offsets(cluster, requests)
 }
@@ -64,7 +69,7 @@ fn a_full_log_answers_retries_and_goes_on_after_a_trim() {
 #[test]
 fn batches_wait_in_order_while_storage_measures() {
     let ((mut cluster, leader), bound) = (three_at_rest(2), bound(3, Some(1500)));
-    write(&mut cluster, leader, Bound::default(), 0..2);
+    write(&mut cluster, leader, SizeLimit::default(), 0..2);
     cluster.settle();
     let mut requests = send(&mut cluster, leader, bound, 2..3);
     requests.push(cluster.propose(leader, named("plain", None), Acks::Quorum));
@@ -76,7 +81,7 @@ fn batches_wait_in_order_while_storage_measures() {
 #[test]
 fn a_failed_measurement_refuses_for_now_and_is_repeated() {
     let ((mut cluster, leader), bound) = (three_at_rest(3), bound(3, Some(1024)));
-    write(&mut cluster, leader, Bound::default(), 0..1);
+    write(&mut cluster, leader, SizeLimit::default(), 0..1);
     cluster.settle();
     let request = send(&mut cluster, leader, bound, 1..2)[0];
     let span = cluster.node_mut(leader).measures.pop_front().expect("storage is asked");
@@ -110,7 +115,7 @@ fn a_leader_with_an_older_catalogue_goes_by_the_bound_in_the_log() {
 }
 
 /// The bound of a version of the catalogue. Every fourth has none.
-fn bound_of(as_of: u64) -> Bound {
+fn bound_of(as_of: u64) -> SizeLimit {
     bound(as_of, (as_of % 4 != 3).then_some(2000 + as_of % 3 * 1500))
 }
 

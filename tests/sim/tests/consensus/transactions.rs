@@ -2,7 +2,7 @@
 
 use crate::cluster::{others, three, three_at_rest};
 use crate::retention::{drop_segments, move_log_start};
-use dlog_consensus::{Acks, Bound, Chain, Input, Proposal, ReplicaOptions, Reply, retry_transactional};
+use dlog_consensus::{Acks, Chain, Input, Proposal, ReplicaOptions, Reply, SizeLimit, retry_transactional};
 use dlog_core::error::{ErrorCode, ErrorReason, Outcome};
 use dlog_core::transaction::{CheckId, Entry, InTransaction, Marker, ProducerEpoch};
 use dlog_core::{BatchBuilder, BatchHeader, Codec, DiskState, FrameKind, LogIndex, Offset, ProducerId, Record};
@@ -378,7 +378,7 @@ fn full_disks_take_a_marker() {
 
 #[test]
 fn a_full_log_takes_markers_and_begins_no_transaction() {
-    let ((mut cluster, leader), bound) = (three_at_rest(1), Bound { as_of: LogIndex(3), bytes: Some(1024) });
+    let ((mut cluster, leader), bound) = (three_at_rest(1), SizeLimit { as_of: LogIndex(3), bytes: Some(1024) });
     begin(&mut cluster, leader, &"a".repeat(1024), (1, 0, 0), 1);
     for sequence in [(1, 0, 1), (2, 0, 0)] {
         let request = cluster.propose_all(leader, vec![Proposal { bound, ..transactional("b", sequence) }])[0];

@@ -1,5 +1,5 @@
 //! The open transactions that the backup of a survivor has passed. If the majority comes back, one
-//! of them may still commit. A file can't get records in its middle, so later backups must notice.
+//! of them may still commit. Backup files are append-only, so later backups must notice.
 
 use super::gaps::file_end;
 use super::origin::{Origin, is_of_transaction};

@@ -2,7 +2,7 @@
 
 use super::Cluster;
 use bytes::Bytes;
-use dlog_consensus::{Acks, Appended, Bound, Input, Proposal, Reply};
+use dlog_consensus::{Acks, Appended, Input, Proposal, Reply, SizeLimit};
 use dlog_core::batch::BATCH_CRC_START;
 use dlog_core::error::{ErrorDetail, Outcome};
 use dlog_core::{BatchBuilder, Codec, FrameKind, Offset, ProducerId, Record, ReplicaId, RequestId, TimestampMs};
@@ -46,7 +46,7 @@ pub fn batch_of(producer: Option<(i64, i16, i32)>, values: impl IntoIterator<Ite
 
 /// An ordinary proposal. The replicator gives it its request id.
 pub fn proposal(batch: Bytes, acks: Acks) -> Proposal {
-    let (request, any_first_sequence, bound) = (RequestId(0), false, Bound::default());
+    let (request, any_first_sequence, bound) = (RequestId(0), false, SizeLimit::default());
     Proposal { request, batch, append_time: None, any_first_sequence, chain: None, transaction: None, bound, acks }
 }
 
