@@ -12,6 +12,7 @@ pub mod lookup;
 pub mod metrics_page;
 pub mod offsets;
 pub mod peers;
+pub mod racks;
 pub mod security;
 pub mod successor;
 pub mod transactions;

@@ -56,6 +56,8 @@ pub const LEVEL_OF_RESIZING: u32 = 4;
 pub const LEVEL_OF_DELETED_TOPICS: u32 = 5;
 /// The level from which a tiered log notes the greatest timestamp below its floor.
 pub const LEVEL_OF_FLOOR_TIME: u32 = 5;
+/// The level from which every follower serves the Kafka consumers of its rack.
+pub const LEVEL_OF_FOLLOWER_FETCHING: u32 = 5;
 
 impl CommandBody {
     /// The level that the catalogue must have before such a command may be proposed.

@@ -47,6 +47,7 @@ pub struct ReplicaHandle {
     reader: OnceLock<LogReader<OsDisk>>,
     difference: Mutex<Option<Difference>>,
     cleaning: Mutex<Cleaning>,
+    lag_check: Mutex<ends::LagCheck>,
     aborts: Mutex<Arc<AbortIndex>>,
     pub(crate) tiering: Tiering,
     progress: watch::Receiver<ReplicaProgress>,
@@ -67,9 +68,21 @@ impl ReplicaHandle {
             // The cell is new, so this can't fail.
             let _ = cell.set(reader);
         }
-        let (reads, difference, cleaning, aborts) = Default::default();
+        let (reads, difference, cleaning, lag_check, aborts) = Default::default();
         let tiering = Tiering::new(Arc::default(), log);
-        ReplicaHandle { log, replica, inbox, reads, reader: cell, difference, cleaning, aborts, tiering, progress }
+        ReplicaHandle {
+            log,
+            replica,
+            inbox,
+            reads,
+            reader: cell,
+            difference,
+            cleaning,
+            lag_check,
+            aborts,
+            tiering,
+            progress,
+        }
     }
 
     /// The same handle, which reads tiered records from this store.

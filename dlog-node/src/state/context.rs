@@ -9,16 +9,16 @@ use crate::base::grouped_log::GroupedLog;
 use crate::metrics::Metrics;
 use crate::peer::pool::PeerPool;
 use crate::peer::presence::Presence;
-use crate::shard::ShardHandle;
 use crate::shard::replicas::{ReplicaHandle, ReplicaProgress, Replicas};
+use crate::shard::{ShardHandle, shard_of};
 use crate::state::group_zero::GroupZero;
 use crate::state::groups::Groups;
 use crate::state::ids::Ids;
 use crate::state::producer_ids::ProducerIds;
 use crate::state::snapshot::SharedSnapshot;
-use dlog_consensus::Role;
+use dlog_consensus::{PeerStatus, Role};
 use dlog_core::error::{ErrorCode, ErrorDetail, Stage};
-use dlog_core::{LogId, NodeId};
+use dlog_core::{LogId, NodeId, Term};
 use dlog_memory::Memory;
 use dlog_protocol::{status, v1};
 use dlog_replication::Catalogue;
@@ -156,6 +156,14 @@ impl NodeContext {
     /// The replica of `log` on this node, if there is one.
     pub fn find_replica(&self, log: LogId) -> Option<Arc<ReplicaHandle>> {
         self.replicas.get(log)
+    }
+
+    /// The members as the leader of this term saw them within the last second.
+    pub(crate) fn peers_of(&self, handle: &ReplicaHandle, term: Term) -> Option<Vec<PeerStatus>> {
+        let statuses =
+            self.shards[shard_of(handle.replica, self.shards.len())].status.lock().expect("no holder panics");
+        let status = statuses.get(&handle.replica).filter(|status| status.term == term && !status.peers.is_empty());
+        status.map(|status| status.peers.clone())
     }
 
     /// All replicas on this node.

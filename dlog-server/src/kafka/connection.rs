@@ -43,6 +43,7 @@ pub(super) struct Session {
     /// Whether the last records were read from memory. The next ones are then looked for there
     /// first.
     pub(super) reads_memory: bool,
+    pub(super) redirects: super::fetch::Redirects,
     pub(super) order: order::Order,
 }
 

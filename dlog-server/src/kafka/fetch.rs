@@ -2,67 +2,55 @@
 //! records, the answer waits for some. Clients skip aborted transactions themselves, by a list in
 //! the answer.
 
+mod part;
+mod redirects;
+
+pub use part::{other_leader, wrong_epoch};
+pub use redirects::Redirects;
+
 use super::connection::Session;
-use super::fetch_answer::{self, PartitionAnswer, TopicAnswer};
+use super::fetch_answer::{self, TopicAnswer};
 use super::metadata::{broker_id, endpoint};
 use super::request::{EncodedResponse, Fault, Request};
 use super::{Broker, errors, topic_ids};
 use bytes::Bytes;
 use dlog_consensus::Role;
 use dlog_core::error::ErrorCode;
-use dlog_core::{LogId, NodeId, Offset, PartitionIndex, Term, limits};
+use dlog_core::{NodeId, PartitionIndex, limits};
 use dlog_memory::Reservation;
-use dlog_node::api::read::{Answer, PartitionReader, Read, Wait};
-use dlog_node::api::{ReplicaHandle, ReplicaProgress, lookup};
+use dlog_node::api::lookup;
+use dlog_node::api::read::{Answer, Read, Wait};
 use dlog_node::auth::{Direction, Operation};
 use dlog_protocol::{Isolation, TopicRef};
 use kafka_protocol::ResponseError;
-use kafka_protocol::messages::fetch_request::FetchPartition;
 use kafka_protocol::messages::fetch_response::NodeEndpoint;
 use kafka_protocol::messages::{ApiKey, FetchRequest, FetchResponse};
 use kafka_protocol::protocol::StrBytes;
+use part::{Part, Replicas};
 use std::collections::BTreeSet;
 use std::future::Future;
 use std::pin::Pin;
 use std::task::Poll;
 use std::time::Duration;
-use tokio::sync::watch;
 use tokio::time::Instant;
 
 /// The longest wait for records, even if the client allows more.
 const WAIT_MAX: Duration = Duration::from_secs(300);
-/// The longest wait until a majority confirms where a log ends.
-const END_TIMEOUT: Duration = Duration::from_secs(5);
-/// That wait if the client allows less. Without it, such a client would not learn that its offset is
-/// beyond the end.
+/// The shortest wait until a majority confirms where a log ends. Without it, a client that allows no wait
+/// would not learn that its offset is beyond the end.
 const END_WAIT_MIN: Duration = Duration::from_millis(500);
 /// The longest wait for the memory of a first batch. Clients give up on a request after 30 seconds.
 const MEMORY_TIMEOUT: Duration = Duration::from_secs(10);
 /// How long a client that wants no wait still waits for committed records to become readable.
 const READABLE_TIMEOUT: Duration = Duration::from_secs(2);
+/// How often a follower at which a request waits checks that it keeps up.
+const FOLLOWER_CHECK_EVERY: Duration = Duration::from_millis(500);
 /// The replica id of tools that compare replicas.
 const ANY_REPLICA: i32 = -2;
 /// From this version on, followers answer those tools too.
 const FOLLOWERS_SINCE: i16 = 11;
 /// From this version on, a client that asks the wrong leader is told the right one.
 const LEADERS_SINCE: i16 = 16;
-
-/// A partition in the request.
-struct Part {
-    asked: FetchPartition,
-    reader: Option<(PartitionReader, watch::Receiver<ReplicaProgress>)>,
-    needs_leader: bool,
-    /// Whether a majority has confirmed that the log doesn't end before the offset.
-    end_checked: bool,
-    /// The end of what the client can read here. It closely follows the high watermark, or the last
-    /// stable offset.
-    read_bound: Offset,
-    /// The leader and its term, for a client that has to go there.
-    leader: Option<(NodeId, Term)>,
-    /// What the last read has to wait for.
-    wait: Option<Wait>,
-    answer: PartitionAnswer,
-}
 
 /// Answers once there are as many bytes as the client wants, a limit has cut the answer, or its time
 /// is up. Also returns the reservation for the batches.
@@ -86,7 +74,11 @@ pub async fn answer(
         return Ok((request.answer(&FetchResponse::default().with_error_code(error))?, no_memory()));
     }
     let mut parts = find(broker, request.version(), &asked);
-    let memory = collect(broker, session, &asked, &mut parts).await;
+    let replicas = replicas(broker, request.version(), &asked);
+    let memory = collect(broker, session, &asked, replicas, &mut parts).await;
+    if matches!(replicas, Replicas::Near(_)) {
+        parts.iter_mut().for_each(|part| session.redirects.send_to_leader(broker, part));
+    }
     parts.iter().for_each(|part| part.count(broker));
     let bytes = parts.iter().flat_map(|part| &part.answer.batches).map(Bytes::len).sum();
     let throttle_ms = broker.throttle_ms(Direction::Consume, bytes);
@@ -115,11 +107,22 @@ fn replica_id(version: i16, asked: &FetchRequest) -> i32 {
     if version >= 15 { asked.replica_state.replica_id.0 } else { asked.replica_id.0 }
 }
 
+fn replicas<'a>(broker: &Broker, version: i16, asked: &'a FetchRequest) -> Replicas<'a> {
+    if version >= FOLLOWERS_SINCE && replica_id(version, asked) == ANY_REPLICA {
+        return Replicas::Any;
+    }
+    let rack = asked.rack_id.as_str();
+    let exists =
+        !rack.is_empty() && broker.context().catalogue().nodes().any(|node| node.rack.as_deref() == Some(rack));
+    if exists { Replicas::Near(rack) } else { Replicas::Leader }
+}
+
 /// Fills the parts with batches or errors. Returns the reservation for the batches, if it read any.
 async fn collect(
     broker: &Broker,
     session: &mut Session,
     asked: &FetchRequest,
+    replicas: Replicas<'_>,
     parts: &mut [Part],
 ) -> Option<Reservation> {
     let mut deadline = Instant::now() + Duration::from_millis(asked.max_wait_ms.max(0) as u64).min(WAIT_MAX);
@@ -136,10 +139,13 @@ async fn collect(
         until_readable(parts).await;
     }
     loop {
-        let (mut is_refused, mut has_more) = (false, false);
+        let (mut is_settled, mut has_more) = (false, false);
         for part in parts.iter_mut() {
-            part.refresh(broker, deadline.max(confirm_by)).await;
-            is_refused |= part.answer.error != 0 || part.answer.diverging.is_some();
+            part.refresh(broker, replicas, deadline.max(confirm_by)).await;
+            if let Replicas::Near(rack) = replicas {
+                session.redirects.send_to_follower(broker, part, rack);
+            }
+            is_settled |= part.is_settled();
             has_more |= part.has_more();
         }
         let is_late = Instant::now() >= deadline;
@@ -148,11 +154,11 @@ async fn collect(
             reading.memory_timeout = MEMORY_TIMEOUT;
             let is_cut = read(broker, &mut reading, parts, bytes_max).await;
             session.reads_memory = reading.is_cached;
-            is_refused |= parts.iter().any(|part| part.answer.error != 0);
+            is_settled |= parts.iter().any(Part::is_settled);
             let is_fetching = parts.iter().any(|part| matches!(part.wait, Some(Wait::Store(_))));
             // What is ready doesn't wait for the object store.
             let enough = if is_fetching { 1 } else { bytes_min.max(1) };
-            if is_cut || is_refused || is_late || reading.bytes() >= enough {
+            if is_cut || is_settled || is_late || reading.bytes() >= enough {
                 break Some(reading.finish());
             }
             // The batches may stay only as long as their memory is reserved.
@@ -160,16 +166,18 @@ async fn collect(
                 (part.answer.batches, part.answer.aborts) = (Vec::new(), Vec::new());
             }
         }
-        if is_refused || is_late || (bytes_min == 0 && !has_more) || parts.is_empty() {
+        if is_settled || is_late || (bytes_min == 0 && !has_more) || parts.is_empty() {
             break None;
         }
+        let follows = parts.iter().any(|part| part.follows);
+        let wake_at = if follows { deadline.min(Instant::now() + FOLLOWER_CHECK_EVERY) } else { deadline };
         tokio::select! {
             biased;
             // The client repeats the request, and its permissions are checked again.
             () = &mut permissions_changed => break None,
             () = &mut memory_needed => deadline = Instant::now(),
             () = any_change(parts) => {}
-            () = tokio::time::sleep_until(deadline) => {}
+            () = tokio::time::sleep_until(wake_at) => {}
             // When the node stops, the client continues at another one.
             () = broker.closing.cancelled() => break None,
         }
@@ -207,7 +215,6 @@ fn name_leaders(broker: &Broker, parts: &mut [Part]) -> Vec<NodeEndpoint> {
 fn find(broker: &Broker, version: i16, asked: &FetchRequest) -> Vec<Part> {
     let context = broker.context();
     let catalogue = context.catalogue();
-    let needs_leader = version < FOLLOWERS_SINCE || replica_id(version, asked) != ANY_REPLICA;
     let mut parts = Vec::new();
     for topic in &asked.topics {
         let named = match version {
@@ -227,144 +234,10 @@ fn find(broker: &Broker, version: i16, asked: &FetchRequest) -> Vec<Part> {
             let log = info.and_then(|info| {
                 lookup::partition(&catalogue, info, index).map(|found| found.log).map_err(|e| errors::number(&e))
             });
-            parts.push(Part::new(broker, partition.clone(), log, isolation(asked.isolation_level), needs_leader));
+            parts.push(Part::new(broker, partition.clone(), log, isolation(asked.isolation_level)));
         }
     }
     parts
-}
-
-impl Part {
-    fn new(
-        broker: &Broker,
-        asked: FetchPartition,
-        log: Result<LogId, i16>,
-        isolation: Isolation,
-        needs_leader: bool,
-    ) -> Part {
-        let answer = PartitionAnswer { index: asked.partition, ..PartitionAnswer::default() };
-        let mut part = Part {
-            asked,
-            reader: None,
-            needs_leader,
-            end_checked: false,
-            read_bound: Offset::ZERO,
-            leader: None,
-            wait: None,
-            answer,
-        };
-        match log.map(|log| (log, broker.context().find_replica(log))) {
-            Ok((_, Some(replica))) => part.reader = Some((PartitionReader::new(&replica, isolation), replica.watch())),
-            Ok((log, None)) => {
-                part.refuse(ResponseError::NotLeaderOrFollower);
-                part.leader = other_leader(broker, log);
-            }
-            Err(error) => part.answer.error = error,
-        }
-        part
-    }
-
-    /// Adds the answer to the statistics.
-    fn count(&self, broker: &Broker) {
-        broker.count_error(ApiKey::Fetch, self.answer.error);
-        if let (Some((reader, _)), Some(from), false) = (&self.reader, self.from(), self.answer.batches.is_empty()) {
-            reader.count_sent(&self.answer.batches, from, &broker.context().metrics().consumed);
-        }
-    }
-
-    fn refuse(&mut self, error: ResponseError) {
-        self.answer.error = error.code();
-    }
-
-    fn from(&self) -> Option<Offset> {
-        u64::try_from(self.asked.fetch_offset).ok().map(Offset)
-    }
-
-    /// Whether there are records that the client may read.
-    fn has_more(&self) -> bool {
-        let is_behind = self.from().is_some_and(|from| from < self.read_bound);
-        self.answer.error == 0 && self.answer.diverging.is_none() && is_behind
-    }
-
-    /// Updates the partition's high watermark, and checks that the client may read at its offset.
-    async fn refresh(&mut self, broker: &Broker, deadline: Instant) {
-        if self.answer.error != 0 || self.answer.diverging.is_some() {
-            return;
-        }
-        let Some((reader, watch)) = &mut self.reader else { return };
-        let (replica, progress) = (reader.replica.clone(), *watch.borrow_and_update());
-        let log_start = replica.log_start();
-        self.answer.log_start = log_start.0 as i64;
-        // Clients that stop at the end of a partition compare their position with this. So it
-        // includes committed records that can't be read yet.
-        self.answer.high_watermark = progress.high_watermark.0 as i64;
-        self.answer.last_stable = progress.last_stable().0 as i64;
-        self.read_bound = reader.bound(&progress);
-        if replica.is_gone() || (self.needs_leader && progress.role != Role::Leader) {
-            self.leader = other_leader(broker, replica.log);
-            return self.refuse(ResponseError::NotLeaderOrFollower);
-        }
-        if let Some(error) = wrong_epoch(self.asked.current_leader_epoch, progress.term) {
-            let is_fenced = error == ResponseError::FencedLeaderEpoch && progress.role == Role::Leader;
-            self.leader = is_fenced.then(|| (broker.context().node_id(), progress.term));
-            return self.refuse(error);
-        }
-        if self.asked.last_fetched_epoch > errors::epoch(progress.term) {
-            return self.refuse(ResponseError::OffsetOutOfRange);
-        }
-        // A consumer that has lost nothing must not be reset to the end. Only a batch can move it
-        // past deleted markers, and without one no reset skips a record.
-        if log_start < progress.high_watermark && self.from().is_some_and(|from| !replica.has_lost(from, log_start)) {
-            self.asked.fetch_offset = self.asked.fetch_offset.max(self.answer.log_start);
-        }
-        let Some(from) = self.from().filter(|from| *from >= log_start) else {
-            return self.refuse(ResponseError::OffsetOutOfRange);
-        };
-        if from > progress.high_watermark && !self.end_checked {
-            // A new leader may not know yet up to where the log is committed.
-            let deadline = deadline.min(Instant::now() + END_TIMEOUT);
-            if let Ok(end) = replica.read_index(deadline).await {
-                self.end_checked = true;
-                if from > end {
-                    self.answer.diverging = diverging(&replica, self.asked.last_fetched_epoch, from, Some(end));
-                    if self.answer.diverging.is_none() {
-                        self.refuse(ResponseError::OffsetOutOfRange);
-                    }
-                    return;
-                }
-            }
-        }
-        if from <= progress.read_bound {
-            self.answer.diverging = diverging(&replica, self.asked.last_fetched_epoch, from, None);
-        }
-    }
-}
-
-/// The error for a client that knows an older or newer leader than this one.
-pub fn wrong_epoch(known: i32, term: Term) -> Option<ResponseError> {
-    match known.cmp(&errors::epoch(term)) {
-        _ if known < 0 => None,
-        std::cmp::Ordering::Less => Some(ResponseError::FencedLeaderEpoch),
-        std::cmp::Ordering::Equal => None,
-        std::cmp::Ordering::Greater => Some(ResponseError::UnknownLeaderEpoch),
-    }
-}
-
-/// Returns the epoch and offset where the client's log and this one diverge. Clients read only
-/// committed records, so this happens only if data was lost or a topic was created again.
-/// Everything below `from` must be readable here, unless the log ends before it, at `log_end`.
-fn diverging(replica: &ReplicaHandle, last_epoch: i32, from: Offset, log_end: Option<Offset>) -> Option<(i32, i64)> {
-    let last = Term(u64::try_from(last_epoch).ok()?);
-    let (term, next) = replica.term_end(last)?;
-    let end = next.or(log_end).filter(|next| *next < from);
-    match end {
-        Some(end) => Some((errors::epoch(term), end.0 as i64)),
-        None if term < last => Some((errors::epoch(term), next.unwrap_or(from).0 as i64)),
-        None => None,
-    }
-}
-
-pub fn other_leader(broker: &Broker, log: LogId) -> Option<(NodeId, Term)> {
-    broker.metadata.own_hint(log).filter(|(node, _)| *node != broker.context().node_id())
 }
 
 /// Reads the partitions in the order of the request. Returns whether a limit has cut the answer, so

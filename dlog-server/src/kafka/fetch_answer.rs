@@ -30,6 +30,8 @@ pub struct PartitionAnswer {
     pub diverging: Option<(i32, i64)>,
     /// The leader's node id and its epoch.
     pub leader: Option<(i32, i32)>,
+    /// The preferred read replica: the node at which the client is to read instead.
+    pub read_at: Option<i32>,
     pub batches: Vec<Bytes>,
     /// The aborted transactions that overlap the batches, sorted by their first offsets.
     pub aborts: Vec<Abort>,
@@ -172,8 +174,7 @@ impl Writer {
             (false, false) => self.open.put_i32(-1),
         }
         if self.version >= 11 {
-            // The preferred read replica. There is none, because only the leader answers.
-            self.open.put_i32(-1);
+            self.open.put_i32(partition.read_at.unwrap_or(-1));
         }
         self.count(partition.batches.iter().map(Bytes::len).sum());
         if !partition.batches.is_empty() {

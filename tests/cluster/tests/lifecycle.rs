@@ -92,6 +92,7 @@ const READERS: &[(&str, Action)] = &[
     ("last", readers::last_records),
     ("time", readers::seeks_by_time),
     ("kafka", groups::kafka_resumes),
+    ("kafka-rack", groups::kafka_resumes_in_a_rack),
     ("lag", groups::lag),
     ("pages", http::pages),
     ("events", http::events),
@@ -124,6 +125,7 @@ const BEFORE_UPGRADE: &[(&str, Action)] = &[
 /// What every life must have seen, unless something was left out.
 const CASES: &[&str] = &[
     "a read from the store",
+    "a Fetch at a follower",
     "a filter by gRPC with values",
     "a filter by gRPC without values",
     "a filter in a group with values",

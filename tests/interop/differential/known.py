@@ -123,8 +123,8 @@ RECORDS = [
         "fetch.limits/(0|1) for each partition/*/Partitions/0/Records/0: absent -> *",
     ),
     Known(
-        "Followers send Kafka consumers to the leader.",
-        "A follower that is cut off would otherwise keep its consumers waiting without an error.",
+        "Followers serve only the Kafka consumers whose `client.rack` is theirs.",
+        "Any other consumer is there because of old metadata, and gets new records sooner at the leader.",
         "replicas.wrong_node/follower, Fetch/*/ErrorCode: 0 -> 6",
         "replicas.wrong_node/follower, Fetch/*/(HighWatermark|LastStableOffset|LogStartOffset): 0 -> -1",
         "replicas.wrong_node/follower, Fetch/*/(AbortedTransactions: null -> absent|CurrentLeader/*: -1 -> *)",

@@ -62,7 +62,16 @@ func (f franz) offsetAt(topic string, milliseconds int64) int64 {
 
 func (f franz) read(topic string, offset int64) iter.Seq[record] {
 	return func(yield func(record) bool) {
-		client := f.connect(kgo.ConsumePartitions(map[string]map[int32]kgo.Offset{topic: {0: kgo.NewOffset().At(offset)}}))
+		isolation := kgo.ReadUncommitted()
+		if f.settings["isolation.level"] == "read_committed" {
+			isolation = kgo.ReadCommitted()
+		}
+		client := f.connect(
+			kgo.ConsumePartitions(map[string]map[int32]kgo.Offset{topic: {0: kgo.NewOffset().At(offset)}}),
+			kgo.Rack(f.settings["client.rack"]), kgo.FetchIsolationLevel(isolation),
+			// By default it stays at a dead follower for up to 30 minutes.
+			kgo.RecheckPreferredReplicaInterval(10*time.Second),
+		)
 		defer client.Close()
 		for {
 			fetches := client.PollFetches(context.Background())

@@ -149,11 +149,11 @@ func read(client library, topic, start string, count int64) {
 			fmt.Fprintf(out, "\t%s=%s", header.name, header.value)
 		}
 		fmt.Fprintln(out)
+		check(out.Flush())
 		if count--; count == 0 {
 			break
 		}
 	}
-	check(out.Flush())
 }
 
 func number(text string) int64 { return must(strconv.ParseInt(text, 10, 64)) }

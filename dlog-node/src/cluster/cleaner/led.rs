@@ -6,7 +6,6 @@ use crate::cluster::report;
 use crate::shard::inbox::{ReplyResult, ShardMessage};
 use crate::shard::replicas::ReplicaHandle;
 use crate::shard::replicas::compaction::Cleaning;
-use crate::shard::shard_of;
 use crate::state::context::NodeContext;
 use bytes::Bytes;
 use dlog_consensus::{PeerStatus, Reply, Role};
@@ -101,7 +100,7 @@ impl Led {
         let (context, now) = (turn.context, turn.context.clock.now());
         self.take_request(handle);
         self.take_answers(now, turn);
-        let Some(peers) = peers_of(context, handle, self.term) else { return Step::Waits };
+        let Some(peers) = context.peers_of(handle, self.term) else { return Step::Waits };
         let (progress, was_idle) = (handle.progress(), self.pass_bytes().is_none());
         let is_lagging = |peer: &&PeerStatus| !peer.in_sync && is_reachable(peer) && peer.replica != handle.replica;
         let leader = Leader {
@@ -183,14 +182,6 @@ fn settings_of(context: &NodeContext, handle: &ReplicaHandle) -> Option<Compacti
         max_lag_ms: settings.max_compaction_lag_ms(),
         delete_retention_ms: settings.delete_retention_ms(),
     })
-}
-
-/// The members as the leader of this term saw them within the last second.
-fn peers_of(context: &NodeContext, handle: &ReplicaHandle, term: Term) -> Option<Vec<PeerStatus>> {
-    let statuses =
-        context.shards[shard_of(handle.replica, context.shards.len())].status.lock().expect("no holder panics");
-    let status = statuses.get(&handle.replica).filter(|status| status.term == term && !status.peers.is_empty());
-    status.map(|status| status.peers.clone())
 }
 
 fn is_reachable(peer: &PeerStatus) -> bool {

@@ -31,9 +31,7 @@ impl PartitionReader {
         let found = self.replica.tiering.objects.find(self.replica.tiered(), offset, time).await;
         if let Some(damage) = found.as_ref().err().filter(|error| error.code == ErrorCode::CorruptData) {
             // This replica may be cut off, and not know that the log start has passed the object.
-            let deadline = Instant::now() + CONFIRM_TIMEOUT;
-            let confirm = async { self.replica.readable(self.replica.read_index(deadline).await?, deadline).await };
-            confirm.await.map_err(|error| {
+            self.replica.catch_up(Instant::now() + CONFIRM_TIMEOUT).await.map_err(|error| {
                 let text = format!("{}; they may also have expired, which only a leader knows", damage.message);
                 ErrorDetail::rejected(error.code, damage.stage, text)
             })?;

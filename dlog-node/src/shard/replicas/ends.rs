@@ -7,8 +7,20 @@ use dlog_consensus::Reply;
 use dlog_core::error::{ErrorCode, ErrorDetail, Stage};
 use dlog_core::{Offset, Term};
 use dlog_storage::LogReader;
+use std::sync::Arc;
+use std::time::Duration;
 use tokio::sync::oneshot;
 use tokio::time::Instant;
+
+/// How far a follower may be behind and still keep up, and the time between two checks of that.
+const LAG_MAX: Duration = Duration::from_secs(2);
+
+/// The checks of [`ReplicaHandle::keeps_up`].
+#[derive(Debug, Default)]
+pub(super) struct LagCheck {
+    begun_at: Option<Instant>,
+    failed_at: Option<Instant>,
+}
 
 /// A pending request for the end of a log.
 pub struct EndAsked(oneshot::Receiver<ReplyResult>);
@@ -76,6 +88,27 @@ impl ReplicaHandle {
              partition's leader"
         );
         Err(ErrorDetail::rejected(ErrorCode::NotYetAvailable, Stage::Storage, text))
+    }
+
+    /// Waits until all records that were acked before the call are readable here, and returns their end.
+    pub(crate) async fn catch_up(&self, deadline: Instant) -> Result<Offset, ErrorDetail> {
+        let end = self.read_index(deadline).await?;
+        self.readable(end, deadline).await.map(|()| end)
+    }
+
+    /// Whether no recent check has found this replica behind its leader. A follower hears only of commits
+    /// that it has itself, so calls start a check in the background that asks the leader.
+    pub(crate) fn keeps_up(self: &Arc<Self>) -> bool {
+        let (now, mut check) = (Instant::now(), self.lag_check.lock().expect("no holder panics"));
+        if check.begun_at.is_none_or(|at| now >= at + LAG_MAX) {
+            check.begun_at = Some(now);
+            let replica = Arc::clone(self);
+            tokio::spawn(async move {
+                let has_failed = replica.catch_up(now + LAG_MAX).await.is_err();
+                replica.lag_check.lock().expect("no holder panics").failed_at = has_failed.then(Instant::now);
+            });
+        }
+        check.failed_at.is_none_or(|at| now >= at + 2 * LAG_MAX)
     }
 
     /// The last stable offset, given a high watermark from a read index. It is behind every

@@ -116,6 +116,19 @@ pub fn kafka_resumes(life: &mut Life) {
     }
 }
 
+/// The same with `client.rack`, for one group.
+pub fn kafka_resumes_in_a_rack(life: &mut Life) {
+    let (topics, group, node) = (life.available(), life.pick(&GROUPS), life.some_node());
+    let mut client = Client::new(life);
+    client.near = Some(node);
+    for topic in &topics {
+        topic.numbered().for_each(|(number, partition)| drop(resume(&mut client, group, topic, number, partition)));
+    }
+    if client.has_read_a_follower {
+        life.saw("a Fetch at a follower");
+    }
+}
+
 /// A group's committed offsets, by topic and partition.
 pub fn committed(cluster: &Cluster, group: &str) -> BTreeMap<(String, u32), u64> {
     let ran = cluster.dlog(["group", "describe", group, "-o", "json"]).run();

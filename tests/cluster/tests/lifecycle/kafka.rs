@@ -54,6 +54,9 @@ pub struct Client<'a> {
     bootstrap: i32,
     /// By port.
     connections: BTreeMap<i32, Kafka>,
+    /// The index of the node in whose rack the client is.
+    pub near: Option<usize>,
+    pub has_read_a_follower: bool,
 }
 
 /// `Err` for an error after which clients try again. Panics at any other.
@@ -71,7 +74,13 @@ fn check(code: i16) -> Result<(), String> {
 impl Client<'_> {
     pub fn new(life: &mut Life) -> Client<'_> {
         let node = life.some_node();
-        Client { bootstrap: life.cluster().nodes[node].options().client.into(), life, connections: BTreeMap::new() }
+        Client {
+            bootstrap: life.cluster().nodes[node].options().client.into(),
+            life,
+            connections: BTreeMap::new(),
+            near: None,
+            has_read_a_follower: false,
+        }
     }
 
     fn connection(&mut self, port: i32) -> Result<&mut Kafka, String> {
@@ -185,16 +194,27 @@ impl Client<'_> {
     /// One Fetch. `None`: out of range.
     pub fn fetch(&mut self, topic: &str, partition: u32, from: u64) -> Option<Fetched> {
         let one = FetchPartition::default().with_partition(partition as i32).with_fetch_offset(from as i64);
-        let answer = self.at_leader(topic, partition, |kafka, epoch| {
+        let near = self.near.map(|node| self.life.cluster().nodes[node].options());
+        let ask = |kafka: &mut Kafka, epoch| {
             let partitions = vec![one.clone().with_partition_max_bytes(100_000).with_current_leader_epoch(epoch)];
             let of = FetchTopic::default().with_topic(text(topic).into()).with_partitions(partitions);
             let request = FetchRequest::default().with_isolation_level(1).with_max_bytes(1 << 20).with_topics(vec![of]);
+            let request = request.with_rack_id(text(near.map_or("", |node| &node.name)));
             let answer = kafka.ask(12, &request).responses.remove(0).partitions.remove(0);
             if answer.error_code == ResponseError::OffsetOutOfRange.code() {
                 return Ok(None);
             }
             check(answer.error_code).map(|()| Some(answer))
-        })?;
+        };
+        let mut answer = self.at_leader(topic, partition, ask)?;
+        if answer.preferred_read_replica.0 >= 0 {
+            let follower = self.connection(near.expect("only a client with a rack is sent on").client.into());
+            // After an error or an answer without records, the next Fetch goes to the leader.
+            if let Ok(there) = follower.and_then(|follower| ask(follower, -1)) {
+                answer = there.expect("a follower never resets an offset");
+                self.has_read_a_follower |= answer.records.as_ref().is_some_and(|batches| !batches.is_empty());
+            }
+        }
         let aborts = answer.aborted_transactions.unwrap_or_default();
         let (mut rows, next) = rows_of(partition, answer.records.unwrap_or_default(), &aborts);
         rows.retain(|(row, _)| row.offset >= from);

@@ -234,12 +234,13 @@ impl Drop for Life {
     }
 }
 
-/// A cluster with a store of its own.
+/// A cluster with a store of its own. Each node is in the rack of its name.
 pub fn start_cluster(dir: &Path, nodes: usize, is_closed: bool, released: Option<&Path>) -> (Cluster, Folder) {
     let store = Folder::new(dir);
     let options = Vec::from_iter((1..=nodes).map(|number| NodeOptions {
         binary: released.map_or_else(binary::dlog, Path::to_owned),
         env: tier::variables(&store.url()),
+        flags: vec!["--rack".to_owned(), format!("n{number}")],
         ..NodeOptions::new(dir, &format!("n{number}"))
     }));
     (if is_closed { Cluster::form_closed(dir, options) } else { Cluster::form(options) }, store)
