@@ -60,7 +60,7 @@ pub(crate) mod batches;
 pub(crate) mod changes;
 mod compacting;
 mod groups;
-mod leader;
+pub(crate) mod leader;
 mod partitions;
 mod placing;
 mod tiering;

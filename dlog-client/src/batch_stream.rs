@@ -9,7 +9,7 @@ use crate::error::Error;
 use crate::metadata::NodeInfo;
 use crate::retry::{Next, Tries};
 use crate::stream_permits::StreamPermit;
-use crate::turns::{Choice, Turns};
+use crate::turns::Turns;
 use bytes::Bytes;
 use dlog_core::batch::{BatchLimits, validate};
 use dlog_core::{BatchHeader, ErrorCode, ErrorDetail, NodeId, Offset, PartitionIndex, Stage, TopicId, TopicName};
@@ -217,22 +217,8 @@ impl BatchStream {
             return Ok(node.clone());
         }
         let leader = self.client.leader(name, self.id, partition, self.stale_since.take(), within).await;
-        let leader = match leader {
-            Err(error) if !error.is_retryable() => return Err(error),
-            leader => leader,
-        };
-        let current = self.client.topic(name, false, within).await?;
-        let replicas: Vec<NodeInfo> =
-            current.route(partition)?.replicas.iter().filter_map(|id| self.client.node_by_id(*id)).collect();
-        let in_rack = |node: &NodeInfo| self.rack.as_ref().is_some_and(|rack| node.rack == *rack);
-        let choices: Vec<Choice> =
-            replicas.iter().map(|node| Choice { node: node.id, in_rack: in_rack(node) }).collect();
-        let leads = leader.as_ref().ok().map(|leader| leader.id);
-        let chosen = self.turns.choose(self.clock.now(), &choices, leads);
-        let chosen = chosen.and_then(|id| replicas.into_iter().find(|node| node.id == id));
-        // If no replica's address is known, use the leader that an error named, or return the error
-        // of the search for the leader.
-        chosen.map_or(leader, Ok)
+        let choose = |replicas: &_, leader| self.turns.choose(self.clock.now(), replicas, leader);
+        self.client.replica_in_turn((name, partition), leader, self.rack.as_deref(), choose)
     }
 
     async fn call(&mut self) -> Result<(NodeInfo, Streaming<v1::ConsumeResponse>, StreamPermit), Error> {

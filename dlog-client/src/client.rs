@@ -15,6 +15,7 @@ use crate::producer::{Producer, ProducerOptions};
 pub(crate) use crate::retry::Retry;
 use crate::retry::Tries;
 use crate::security::Security;
+use crate::table::Sequences;
 use dlog_core::{ErrorCode, ErrorDetail, NodeId, Offset, Outcome, PartitionIndex, Stage, TopicId, TopicName};
 use dlog_protocol::token::Token;
 use dlog_protocol::{ClusterId, Isolation, TopicRef, services, status, v1};
@@ -59,6 +60,7 @@ struct Inner {
     turn: AtomicUsize,
     /// Whether a background task is refreshing a topic's metadata.
     renewing: AtomicBool,
+    sequences: Sequences,
 }
 
 impl Client {
@@ -122,6 +124,7 @@ impl Client {
             refreshing: tokio::sync::Mutex::default(),
             turn: AtomicUsize::new(0),
             renewing: AtomicBool::new(false),
+            sequences: Sequences::default(),
         };
         Client { inner: Arc::new(inner), isolation: Isolation::Committed, selection: Arc::default() }
     }
@@ -218,6 +221,14 @@ impl Client {
 
     pub(crate) fn deadline(&self) -> Deadline {
         Deadline::after(self.inner.options.timeout)
+    }
+
+    pub(crate) fn timeout(&self) -> Duration {
+        self.inner.options.timeout
+    }
+
+    pub(crate) fn sequences(&self) -> &Sequences {
+        &self.inner.sequences
     }
 
     pub(crate) fn view(&self) -> MutexGuard<'_, View> {

@@ -45,6 +45,7 @@
 mod admin;
 mod backoff;
 mod batch_stream;
+mod bookmark;
 mod client;
 mod clock;
 mod connection;
@@ -68,6 +69,7 @@ mod retry;
 mod security;
 mod selection;
 mod stream_permits;
+pub mod table;
 mod turns;
 
 /// The state machines of this crate, without sockets, tasks and clocks, so that the simulator runs
@@ -88,6 +90,8 @@ pub use admin::batches::StoredBatches;
 pub use admin::{Admin, NewTopic};
 #[doc(hidden)]
 pub use batch_stream::{BatchStream, CheckedBatches};
+#[doc(hidden)]
+pub use bookmark::Bookmark;
 pub use client::Client;
 pub use consumer::{ConsumedRecord, Consumer, ConsumerOptions, End, OnGap, ReadLevel, Start};
 pub use dlog_core::filter::{Condition, Filter, FilterError, Selection, Test};

@@ -3,6 +3,7 @@
 //! client.
 
 use crate::error::Error;
+use dlog_core::partitioner::Partitioner;
 use dlog_core::{ErrorCode, NodeId, PartitionIndex, TopicId, TopicName};
 use dlog_protocol::{ClusterId, v1};
 use std::collections::BTreeMap;
@@ -28,6 +29,8 @@ pub(crate) struct Topic {
     pub(crate) name: TopicName,
     pub(crate) partitions: Vec<Route>,
     pub(crate) max_batch_bytes: usize,
+    /// Only a table has one.
+    pub(crate) partitioner: Option<Partitioner>,
     /// When the request for this metadata was sent.
     pub(crate) asked_at: Instant,
 }
@@ -78,6 +81,7 @@ impl Topic {
             name: TopicName::new(&message.name).map_err(|error| invalid(&error.to_string()))?,
             partitions: routes.collect(),
             max_batch_bytes: message.max_batch_bytes as usize,
+            partitioner: Partitioner::named(&message.partitioner),
             asked_at,
         })
     }
@@ -149,7 +153,13 @@ mod tests {
         let partition = v1::PartitionMetadata { partition: 0, leader, term, replicas: vec![1, 2] };
         v1::MetadataResponse {
             cluster_id: vec![7; 16].into(),
-            topics: vec![v1::TopicMetadata { name: "t".into(), id, partitions: vec![partition], max_batch_bytes: 1 }],
+            topics: vec![v1::TopicMetadata {
+                partitioner: String::new(),
+                name: "t".into(),
+                id,
+                partitions: vec![partition],
+                max_batch_bytes: 1,
+            }],
             ..v1::MetadataResponse::default()
         }
     }

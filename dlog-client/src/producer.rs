@@ -22,7 +22,7 @@ use crate::deadline::Deadline;
 use crate::encryption::Encryption;
 use crate::error::Error;
 use crate::metadata::Topic;
-use crate::partitioner::{Sticky, partition_for_key};
+use crate::partitioner::Sticky;
 use dlog_core::TopicId;
 use dlog_core::limits::{BATCH_BYTES_MAX, BATCH_BYTES_MIN, KIB, MIB};
 use dlog_core::{
@@ -250,6 +250,21 @@ impl Producer {
         Ok(delivery)
     }
 
+    /// As [`Producer::send`], to this topic and no later one with its name.
+    pub(crate) async fn send_to(&self, topic: &Arc<Topic>, mut record: Record) -> Result<Delivery, Error> {
+        let shared = &self.inner.shared;
+        let (cost, deadline) =
+            (shared.ready(&topic.name, &mut record)?, shared.clock.now().plus(shared.options.timeout));
+        let room = self.room(cost.min(shared.options.in_flight_bytes), deadline).await?;
+        let (partition, (reply, answer)) = (self.choose(topic, None, &record, cost)?, oneshot::channel());
+        self.to_queue(
+            topic,
+            partition,
+            Command::Record(Pending { record, deadline, reply: Reply::Alone(reply), room }),
+        );
+        Ok(Delivery { answer })
+    }
+
     /// Checks a record, takes its capacity and chooses its partition.
     async fn prepare(
         &self,
@@ -384,7 +399,7 @@ impl Producer {
         let count = topic.partitions.len() as u32;
         let chosen = match (partition, &record.key) {
             (Some(partition), _) => partition,
-            (None, Some(key)) => partition_for_key(key, count),
+            (None, Some(key)) => topic.partitioner.unwrap_or_default().partition(key, count),
             (None, None) => {
                 let led = |index: u32| topic.partitions[index as usize].leader.is_some();
                 let mut sticky = self.inner.sticky.lock().unwrap_or_else(PoisonError::into_inner);
@@ -478,7 +493,7 @@ fn cost(record: &Record) -> usize {
     RECORD_COST_BYTES + bytes(&record.key) + bytes(&record.value) + headers
 }
 
-fn now() -> TimestampMs {
+pub(crate) fn now() -> TimestampMs {
     // With a system clock before 1970, records get timestamp 0.
     TimestampMs(SystemTime::now().duration_since(UNIX_EPOCH).map_or(0, |since| since.as_millis() as i64))
 }

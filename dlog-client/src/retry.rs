@@ -67,6 +67,11 @@ impl Tries {
         self.elsewhere = elsewhere;
     }
 
+    /// Whether an attempt since the last success may have been applied.
+    pub(crate) fn outcome(&self) -> Outcome {
+        self.outcome
+    }
+
     /// Resets the state after a success.
     pub fn reset(&mut self) {
         self.backoff.reset();

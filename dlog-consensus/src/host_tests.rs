@@ -95,6 +95,8 @@ impl Hosts {
             batch: batch.build().expect("a batch"),
             append_time: None,
             any_first_sequence: false,
+            keys: None,
+            guard: None,
             chain: None,
             transaction: None,
             bound: crate::SizeLimit::default(),

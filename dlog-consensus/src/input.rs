@@ -216,6 +216,10 @@ pub struct Proposal {
     pub transaction: Option<InTransaction>,
     /// The bound of the log, according to the catalogue of this node.
     pub bound: SizeLimit,
+    /// For a table: the hash of each record's key.
+    pub keys: Option<std::sync::Arc<[u32]>>,
+    /// For a write with a condition.
+    pub guard: Option<dlog_core::table::Guard>,
     /// When to reply.
     pub acks: Acks,
 }

@@ -185,6 +185,9 @@ impl ReplicaProgress {
 pub enum Reply {
     /// The batch is as durable as the requested acks demand.
     Appended(Appended),
+    /// The batch's guard has kept it out of the log. If its condition held, a write below `look_to` may
+    /// have changed that.
+    NotAppended { look_to: Offset },
     /// The log's end at the time of the request, or a later one. A follower answers as soon as it
     /// knows that these entries are committed. They are readable there once
     /// [`ReplicaProgress::read_bound`] has reached `high_watermark`.

@@ -10,6 +10,7 @@ pub(crate) mod applying;
 pub(crate) mod change_step;
 pub(crate) mod changes;
 mod compacting;
+mod conditions;
 pub(crate) mod disk;
 pub(crate) mod early;
 pub(crate) mod expiry;
@@ -121,6 +122,7 @@ pub struct Replica {
     restart: Option<Box<Snapshot>>,
     pending: PendingQueue,
     early: Early,
+    recent_keys: Option<conditions::RecentKeys>,
     held: Held,
     /// Whether it counts the bytes of the log while it leads.
     counts_bytes: bool,
@@ -215,6 +217,7 @@ impl Replica {
             restart,
             pending: PendingQueue::default(),
             early: Early::default(),
+            recent_keys: None,
             reads: Reads::new(restored.state.replica, random.u64(..)),
             held: Held::new(random.u64(..)),
             counts_bytes: false,
@@ -359,6 +362,7 @@ impl Replica {
             self.begin_handover(Some(to));
         }
         self.expire_producers(now, out);
+        self.expire_recent_keys(now);
         self.driver.note_commit(out);
     }
 
@@ -428,6 +432,7 @@ impl Replica {
                 if !mutants::is(Mutant::OverlayKept) {
                     self.producers.drop_overlay();
                 }
+                self.recent_keys.take_if(|_| !mutants::is(Mutant::RecentKeysKept));
                 self.handover = None;
                 self.moving = None;
                 self.sending.clear();

@@ -126,6 +126,8 @@ impl Target {
                     batch,
                     append_time: None,
                     any_first_sequence: false,
+                    keys: None,
+                    guard: None,
                     chain: None,
                     transaction: None,
                     bound: dlog_consensus::SizeLimit::default(),

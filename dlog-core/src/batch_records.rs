@@ -77,6 +77,16 @@ pub fn validate_records(bytes: &[u8]) -> Result<BatchHeader, BatchError> {
 /// [`BatchError`] says what is wrong, and in which record. [`CodecError::TooLarge`] names the lower
 /// of the two limits.
 pub fn check_records(header: &BatchHeader, batch: &[u8], memory_max: usize) -> Result<TimestampMs, BatchError> {
+    check_each(header, batch, memory_max, |_| {})
+}
+
+/// As [`check_records`], and shows each record's key to `on_key`.
+pub(crate) fn check_each(
+    header: &BatchHeader,
+    batch: &[u8],
+    memory_max: usize,
+    mut on_key: impl FnMut(Option<&[u8]>),
+) -> Result<TimestampMs, BatchError> {
     let body = &batch[BATCH_HEADER_BYTES..];
     let decompressed;
     let records = match header.codec() {
@@ -88,7 +98,8 @@ pub fn check_records(header: &BatchHeader, batch: &[u8], memory_max: usize) -> R
     };
     let (mut at, mut greatest) = (0, TimestampMs(i64::MIN));
     for number in 0..header.record_count {
-        let (_, timestamp) = next_span(header, records, &mut at, number, Rules::Admission)?;
+        let (span, timestamp) = next_span(header, records, &mut at, number, Rules::Admission)?;
+        on_key(span.key().and_then(|key| records.get(key)));
         greatest = greatest.max(timestamp);
     }
     expect_end(records, at)?;

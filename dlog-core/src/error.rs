@@ -139,6 +139,12 @@ numbered! {
         ClockWrong = 3, "clock_wrong";
         /// The node's id doesn't fit into a unique id. The code is `unsupported`.
         NodeIdTooHigh = 4, "node_id_too_high";
+        /// The topic lacks the setting `kv.partitioner`. The code is `invalid_argument`.
+        NotATable = 5, "not_a_table";
+        /// A table doesn't have the key. The code is `invalid_argument`. Only HTTP sends it.
+        KeyNotFound = 6, "key_not_found";
+        /// A write's condition doesn't hold. The code is `unsafe_refused`. Only HTTP sends it.
+        ConditionFailed = 7, "condition_failed";
     }
 }
 

@@ -120,6 +120,13 @@ mutants! {
     EmptySegmentExpiresTier "empty-segment-expires-tier" "A first local segment without records expires, and the tier with it."
     UploadAboveStable "upload-above-stable" "Records of open transactions are uploaded."
 
+    // Tables.
+    KeysInFlightIgnored "keys-in-flight-ignored" "A condition counts though its key was written after the index's end."
+    RecentKeysKept "recent-keys-kept" "A leader goes by the recent keys of its earlier term."
+    ConflictUnconfirmed "conflict-unconfirmed" "A condition fails without a read index."
+    ConditionBeforeDuplicate "condition-before-duplicate" "A repeated write is a conflict with its own first attempt."
+    AnswerInCleanPart "answer-in-clean-part" "An index answers though compaction has left keys out of it."
+
     // Storage.
     GroupUnsynced "group-unsynced" "A group is written, but not synced, whatever is in it."
     PlacedUnsynced "placed-unsynced" "The journal says that frames stand in a segment before that is synced."

@@ -8,6 +8,7 @@ pub mod cluster;
 pub mod diagnostics;
 pub mod groups;
 pub mod ids;
+pub mod kv;
 pub mod lookup;
 pub mod metrics_page;
 pub mod offsets;

@@ -10,6 +10,7 @@ pub mod clocks;
 pub mod compare;
 pub mod confirmations;
 pub mod health_issues;
+pub mod indexing;
 pub mod joining;
 pub mod lag;
 pub mod leaders;

@@ -16,8 +16,8 @@ use crate::cluster::cleaner::CleanerThread;
 use crate::cluster::readiness::{Readiness, Running};
 use crate::cluster::reconciler::Reconciler;
 use crate::cluster::{
-    auth_rules, clocks, compare, confirmations, joining, lag, leaders, leadership, planner, registration, sampling,
-    tier_watch, tiering, transactions, upgrade, voters,
+    auth_rules, clocks, compare, confirmations, indexing, joining, lag, leaders, leadership, planner, registration,
+    sampling, tier_watch, tiering, transactions, upgrade, voters,
 };
 use crate::metrics::Metrics;
 use crate::peer::address_book::AddressBook;
@@ -145,6 +145,7 @@ impl Starting {
             presence: Arc::default(),
             auth,
             producer_ids: Arc::default(),
+            tables: Arc::default(),
             ids: Arc::new(Ids::new(identity.node, disk.clone(), clock)),
             groups: Arc::new(Groups::new(coordinators)),
             metrics,
@@ -217,9 +218,10 @@ impl Node {
         close_listeners.await;
         self.context.replicas.tier.remote().inspect(|remote| remote.stop());
         self.outboxes.close();
-        let (threads, cleaner, hello) = (self.threads, self.cleaner, self.hello);
+        let (threads, cleaner, hello, tables) = (self.threads, self.cleaner, self.hello, self.context.tables.clone());
         tokio::task::spawn_blocking(move || {
             cleaner.stop();
+            tables.set(None);
             hello.save_reports();
             threads.stop()
         })
@@ -251,7 +253,7 @@ impl Node {
 }
 
 /// Starts the background tasks for leaders, voters, replicas, the clock and the log.
-fn background_tasks(context: &Arc<NodeContext>) -> [JoinHandle<()>; 15] {
+fn background_tasks(context: &Arc<NodeContext>) -> [JoinHandle<()>; 16] {
     [
         tokio::spawn(auth_rules::follow_catalogue(Arc::clone(context))),
         tokio::spawn(auth_rules::follow_folder(Arc::clone(context))),
@@ -267,6 +269,7 @@ fn background_tasks(context: &Arc<NodeContext>) -> [JoinHandle<()>; 15] {
         tokio::spawn(courier::run(Arc::clone(context))),
         tokio::spawn(transactions::keep_watching(Arc::clone(context))),
         tokio::spawn(tier_watch::run(Arc::clone(context))),
+        tokio::spawn(indexing::run(Arc::clone(context))),
         tokio::spawn(tiering::run(Arc::clone(context))),
     ]
 }

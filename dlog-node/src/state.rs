@@ -8,4 +8,5 @@ pub mod ids;
 pub mod machine;
 pub mod producer_ids;
 pub mod snapshot;
+pub mod tables;
 pub mod view;

@@ -220,6 +220,7 @@ impl PlayedNode {
             auth: Auth::new(None),
             groups: groups_in(dir),
             producer_ids: Arc::default(),
+            tables: Arc::default(),
             ids: Arc::new(Ids::new(NodeId(1), OsDisk::new(dir).expect("a folder"), Clock::start())),
             memory: Arc::new(Memory::new(1)),
             metrics: Arc::default(),

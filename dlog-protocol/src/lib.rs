@@ -17,6 +17,7 @@ mod grant;
 pub mod peer_stream;
 pub mod services;
 pub mod status;
+mod table;
 pub mod tls;
 pub mod token;
 mod transaction;

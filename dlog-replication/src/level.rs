@@ -12,7 +12,7 @@
 //! | 2 | nodes that a new topic avoids ([`CreateTopic::avoid`](crate::command::CreateTopic)); version 0.1.0 |
 //! | 3 | those of the list below; version 0.2.0 |
 //! | 4 | those of the list below; version 0.3.0 |
-//! | 5 | deleted tiered topics in the catalogue, the greatest time below a floor; version 0.4.0 |
+//! | 5 | deleted tiered topics in the catalogue, the greatest time below a floor, tables; version 0.4.0 |
 //!
 //! Level 3 allows:
 //! - several listeners: [`RegisterNode::further_client_addresses`](crate::RegisterNode)
@@ -58,6 +58,8 @@ pub const LEVEL_OF_DELETED_TOPICS: u32 = 5;
 pub const LEVEL_OF_FLOOR_TIME: u32 = 5;
 /// The level from which every follower serves the Kafka consumers of its rack.
 pub const LEVEL_OF_FOLLOWER_FETCHING: u32 = 5;
+/// The level from which a topic may be a table.
+pub const LEVEL_OF_TABLES: u32 = 5;
 
 impl CommandBody {
     /// The level that the catalogue must have before such a command may be proposed.

@@ -18,8 +18,8 @@ use crate::startup::serve_args::ServeArgs;
 use crate::startup::serve_args::file::Sources;
 use clap::{CommandFactory, FromArgMatches, Parser, Subcommand};
 use dlog_tools::cli::{
-    args, audit, bench, cert, cluster, console, consume, group, id, key, login, node, offsets, partition, placement,
-    produce, sql, token, topic, transaction, user,
+    args, audit, bench, cert, cluster, console, consume, group, id, key, kv, login, node, offsets, partition,
+    placement, produce, sql, token, topic, transaction, user,
 };
 use dlog_tools::format::show::problem;
 use dlog_tools::format::{exit, out};
@@ -61,6 +61,9 @@ enum Command {
     /// List, describe and abort transactions
     #[command(subcommand)]
     Transaction(transaction::TransactionCommand),
+    /// Use a topic as a key-value table: put, get, compare-and-swap, list and watch
+    #[command(subcommand)]
+    Kv(kv::KvCommand),
     /// Get unique, time-sorted 64-bit ids from any node, even without a majority
     Id(id::IdArgs),
     /// Create, show and revoke TLS certificates for nodes and admins
@@ -143,6 +146,7 @@ pub fn run(cli: Cli) -> ExitCode {
         Command::Offsets(args) => offsets::run(args),
         Command::Group(command) => group::run(command),
         Command::Transaction(command) => transaction::run(command),
+        Command::Kv(command) => kv::run(command),
         Command::Id(args) => id::run(args),
         Command::Cert(command) => cert::run(command),
         Command::User(command) => user::run(command),

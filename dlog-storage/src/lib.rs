@@ -22,6 +22,8 @@ pub mod identity;
 pub mod index;
 pub mod inspect;
 pub mod journal;
+#[cfg(feature = "rocksdb")]
+pub mod key_index;
 pub mod log;
 pub mod log_state;
 pub mod manifest;

@@ -23,11 +23,11 @@ export function pageQuery() {
   return { ...Object.fromEntries(all), where: all.getAll("where") };
 }
 
-export async function request(path, { method = "GET", body, headers = {} } = {}) {
+export async function request(path, { method = "GET", body, raw, headers = {} } = {}) {
   const json = body && { body: JSON.stringify(body), headers: { "content-type": "application/json" } };
   let answer;
   try {
-    answer = await fetch(`v1/${path}`, { method, headers, ...json, signal: AbortSignal.timeout(15000) });
+    answer = await fetch(`v1/${path}`, { method, headers, body: raw, ...json, signal: AbortSignal.timeout(15000) });
   } catch {
     const doubt = method === "GET" ? "" : " What you asked for may or may not have been done.";
     throw new Problem({ detail: `${location.host} does not answer.${doubt}` });

@@ -7,6 +7,7 @@ import { ask, hasRole, known, may, pageQuery, refreshNodes } from "./api.js";
 import { h, patch } from "./dom.js";
 import { age, visible } from "./format.js";
 import { group, groups, topicGroups } from "./groups.js";
+import { keys } from "./keys.js";
 import { login, logout, useLink } from "./login.js";
 import { node, nodes } from "./nodes.js";
 import { overview } from "./overview.js";
@@ -20,6 +21,7 @@ const PAGES = [
   [/^topics$/, topics],
   [/^topics\/([^/]+)$/, (query, name) => (may("read", name) ? records : partitions)(query, name)],
   [/^topics\/([^/]+)\/records$/, records],
+  [/^topics\/([^/]+)\/keys$/, keys],
   [/^topics\/([^/]+)\/partitions$/, partitions],
   [/^topics\/([^/]+)\/groups$/, topicGroups],
   [/^topics\/([^/]+)\/settings$/, settings],

@@ -50,9 +50,24 @@ export function topics(query) {
   };
 }
 
+// The topic whose pages are shown. Its settings are asked for once, beside the page's own data.
+let opened = {};
+
+function isTable(name) {
+  if (opened.name !== name) {
+    const topic = (opened = { name });
+    ask(`topics/${segment(name)}`).then(({ config }) => {
+      topic.isTable = (config["kv.partitioner"] ?? "none") !== "none";
+      if (topic.isTable) redraw();
+    }, () => {});
+  }
+  return opened.isTable;
+}
+
 // The header of each of a topic's pages.
 export function topicHead(name, current) {
-  const tabs = [may("read", name) && "Records", "Partitions", "Groups", "Settings"].filter(Boolean);
+  const hasKeys = may("read", name) && (isTable(name) || current === "Keys");
+  const tabs = [may("read", name) && "Records", hasKeys && "Keys", "Partitions", "Groups", "Settings"].filter(Boolean);
   const link = (tab) => h("a", { href: `#/topics/${segment(name)}/${tab.toLowerCase()}`, "aria-current": tab === current && "page" }, tab);
   return [
     heading(name, may("write", name) && button("Send a record", () => send(name), "main")),

@@ -15,6 +15,7 @@ pub mod each;
 pub mod group;
 pub mod id;
 pub mod key;
+pub mod kv;
 pub mod login;
 pub mod new_file;
 pub mod node;

@@ -16,6 +16,7 @@ mod follow;
 mod guard;
 mod ids;
 mod input;
+mod keys;
 mod lines;
 mod openapi;
 mod page;
@@ -104,6 +105,10 @@ pub struct Gateway {
     followers: Arc<Semaphore>,
     /// A permit for each partition that a consumer watches for event streams.
     watched: Semaphore,
+    /// Pages of keys have their own permits, since they may wait for a transaction.
+    key_lists: Arc<Semaphore>,
+    /// A permit for each partition of each watch of a table.
+    key_watches: Arc<Semaphore>,
     readers: Arc<Semaphore>,
     light_readers: Arc<Semaphore>,
     searches: Arc<Semaphore>,
@@ -144,6 +149,8 @@ impl Gateway {
             memory: Arc::new(Memory::new(1)),
             followers: limit(FOLLOWERS_MAX),
             watched: Semaphore::new(ends::PARTITIONS_MAX),
+            key_lists: limit(READERS_MAX),
+            key_watches: limit(keys::WATCHED_PARTITIONS_MAX as usize),
             readers: limit(READERS_MAX),
             light_readers: limit(LIGHT_READERS_MAX),
             searches: limit(SEARCHES_MAX),

@@ -121,8 +121,7 @@ impl Admin {
     ) -> Result<StoredBatches, Error> {
         let (client, deadline) = (&self.client, self.client.deadline());
         let topic = client.topic(&topic_name(name)?, false, deadline).await?;
-        let mut stream =
-            BatchStream::new(client, topic.name.clone(), topic.id, partition, deadline.remaining(Duration::MAX));
+        let mut stream = BatchStream::new(client, topic.name.clone(), topic.id, partition, client.timeout());
         stream.seek(offsets.start, Some(offsets.end));
         stream.request.accepts_gaps = false;
         stream.request.select(selection);

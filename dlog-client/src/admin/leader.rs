@@ -1,13 +1,14 @@
-//! Calls that only a partition's leader answers.
+//! Calls to a partition's leader, or to any of its replicas.
 
 use crate::backoff::random_seed;
 use crate::client::{Client, Retry};
 use crate::connection::Connection;
 use crate::deadline::Deadline;
 use crate::error::Error;
-use crate::metadata::Topic;
+use crate::metadata::{NodeInfo, Topic};
 use crate::retry::{Next, Tries};
-use dlog_core::PartitionIndex;
+use crate::turns::{Choice, Turns};
+use dlog_core::{MonotonicTime, NodeId, Outcome, PartitionIndex, TopicName};
 use std::collections::BTreeMap;
 use std::time::Duration;
 use tokio::task::JoinSet;
@@ -16,6 +17,18 @@ use tonic::{Response, Status};
 
 /// The longest wait for one leader's answer before the client looks for the leader again.
 const ATTEMPT: Duration = Duration::from_secs(6);
+/// The shortest wait of an attempt whose outcome must not become unknown for lack of time.
+const DECISION: Duration = Duration::from_secs(1);
+
+/// Who answers a call.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Target {
+    Leader,
+    /// The leader, which is given [`DECISION`] even just before the deadline.
+    Decider,
+    /// The leader, and after each of its failures another replica.
+    Any,
+}
 /// Number of partitions whose leaders are asked at the same time.
 const TOGETHER: usize = 32;
 
@@ -65,14 +78,39 @@ impl Client {
         T: Send + 'static,
         F: Future<Output = Result<Response<T>, Status>> + Send + 'static,
     {
+        let call = |connection, within, _| call(connection, within);
+        self.ask_partition(topic, (partition, Target::Leader), doing, deadline, call).await
+    }
+
+    /// As [`Client::ask_leader`]. `call` also gets the outcome of the earlier attempts.
+    pub(crate) async fn ask_partition<T, F>(
+        &self,
+        topic: &Topic,
+        (partition, target): (PartitionIndex, Target),
+        doing: &str,
+        deadline: Deadline,
+        call: impl Fn(Connection, Duration, Outcome) -> F,
+    ) -> Result<T, Error>
+    where
+        T: Send + 'static,
+        F: Future<Output = Result<Response<T>, Status>> + Send + 'static,
+    {
         let mut tries = Tries::new(Retry::Always, random_seed());
-        let mut stale_since = None;
+        let (mut stale_since, mut turns) = (None, Turns::default());
         let what = format!("{doing} {}/{partition}", topic.name);
         loop {
             let tried = async {
-                let node = self.leader(&topic.name, topic.id, partition, stale_since, deadline).await?;
-                let within = deadline.remaining(ATTEMPT);
-                self.call(&node.address, within, |connection| call(connection, within)).await
+                let mut node = self.leader(&topic.name, topic.id, partition, stale_since, deadline).await;
+                if target == Target::Any {
+                    let choose = |replicas: &_, leader| turns.choose(MonotonicTime::default(), replicas, leader);
+                    node = self.replica_in_turn((&topic.name, partition), node, None, choose);
+                }
+                let within = match target {
+                    Target::Leader => deadline.remaining(ATTEMPT),
+                    Target::Decider => deadline.remaining(ATTEMPT).max(DECISION),
+                    Target::Any => deadline.remaining(ATTEMPT / 2),
+                };
+                self.call(&node?.address, within, |connection| call(connection, within, tries.outcome())).await
             };
             let error = match tried.await {
                 Ok(answer) => return Ok(answer),
@@ -83,6 +121,24 @@ impl Client {
             let error = tries.judge(error)?;
             let next = tries.pause(error, hinted, &what, deadline).await?;
             stale_since = (next == Next::Ask).then_some(failed_at);
+            turns.failed();
         }
+    }
+
+    /// The replica that `choose` picks, given the result of the search for the leader. If no replica's
+    /// address is known, it is that result.
+    pub(crate) fn replica_in_turn(
+        &self,
+        (topic, partition): (&TopicName, PartitionIndex),
+        leader: Result<NodeInfo, Error>,
+        rack: Option<&str>,
+        choose: impl FnOnce(&[Choice], Option<NodeId>) -> Option<NodeId>,
+    ) -> Result<NodeInfo, Error> {
+        let (view, may_go_on) = (self.view(), leader.as_ref().err().is_none_or(Error::is_retryable));
+        let Some(topic) = view.topics.get(topic).filter(|_| may_go_on) else { return leader };
+        let replicas = topic.route(partition)?.replicas.iter().filter_map(|id| view.nodes.get(id));
+        let choices = Vec::from_iter(replicas.map(|node| Choice { node: node.id, in_rack: rack == Some(&node.rack) }));
+        let chosen = choose(&choices, leader.as_ref().ok().map(|leader| leader.id));
+        chosen.and_then(|id| view.nodes.get(&id).cloned()).map_or(leader, Ok)
     }
 }

@@ -237,6 +237,7 @@ mod tests {
             name: TopicName::new("t").expect("valid"),
             partitions: Vec::new(),
             max_batch_bytes: 1,
+            partitioner: None,
             asked_at: Instant::now(),
         }
     }

@@ -60,6 +60,10 @@ enum Admitted {
     Now,
     /// Once the coordinator has confirmed this producer's transaction.
     AfterCheck(ProducerEpoch),
+    /// See [`Reply::NotAppended`].
+    Never {
+        look_to: Offset,
+    },
 }
 
 impl Replica {
@@ -80,6 +84,10 @@ impl Replica {
             let (request, chain) = (proposal.request, proposal.chain.clone());
             let result = self.admit(now, &proposal, &mut step).and_then(|admitted| match admitted {
                 Admitted::Now => Ok(()),
+                Admitted::Never { look_to } => {
+                    out.push(Output::Reply { request, result: Ok(Reply::NotAppended { look_to }) });
+                    Ok(())
+                }
                 Admitted::AfterCheck(producer) => self.hold(now, (proposal, producer), out),
             });
             match result {
@@ -156,6 +164,7 @@ impl Replica {
             message.set_entries(step.entries.into());
             if let Err(error) = self.driver.call(|raw| raw.step(message)) {
                 self.producers.undo();
+                self.recent_keys = None;
                 let text = format!("the proposal was dropped ({error}); send it again");
                 let error = ErrorDetail::rejected(ErrorCode::Unavailable, Stage::Replication, text);
                 let replies = step.waiting.into_iter();
@@ -201,7 +210,14 @@ impl Replica {
         let acks = if header.is_transactional() && acks == Acks::Leader { Acks::Quorum } else { acks };
         let term = self.term();
         let below_bound = self.check_bound(step.bound.or_newer(proposal.bound), step.frame_bytes());
-        if let Some(original) = self.find_original(now, &header, any_first_sequence, &below_bound)? {
+        let original = self.find_original(now, &header, any_first_sequence, &below_bound)?;
+        if let Some(guard) =
+            proposal.guard.filter(|_| original.is_none() || mutants::is(Mutant::ConditionBeforeDuplicate))
+            && let Some(look_to) = self.check_guard(now, guard, step.next_offset)?
+        {
+            return Ok(Admitted::Never { look_to });
+        }
+        if let Some(original) = original {
             let (base_offset, last_offset) = (original.base_offset, original.last_offset);
             let reply = Reply::Appended(Appended { base_offset, last_offset, duplicate: true });
             let at_once = mutants::is(Mutant::DuplicateAckedAtOnce);
@@ -226,6 +242,7 @@ impl Replica {
         step.entries.push(raft_entry(FrameKind::Records, term, index, payload));
         step.bytes += batch.len();
         (step.next_index, step.next_offset) = (index.next(), last_offset.plus(1));
+        self.note_keys(proposal.keys.as_deref(), step.next_offset);
         Ok(Admitted::Now)
     }
 

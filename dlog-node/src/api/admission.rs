@@ -5,8 +5,10 @@ mod lanes;
 
 use crate::base::config::NodeConfig;
 use bytes::Bytes;
+use dlog_core::TimestampMs;
 use dlog_core::batch::{self, BatchError, BatchHeader, BatchLimits, TimestampType};
 use dlog_core::error::{ErrorCode, ErrorDetail, Stage};
+use dlog_core::table::KeyRule;
 use dlog_replication::catalogue::TopicInfo;
 use lanes::LANES;
 use tokio::time::Instant;
@@ -25,6 +27,8 @@ pub enum Origin {
 pub enum NotAdmitted {
     /// The records are malformed or above a limit.
     Invalid(BatchError),
+    /// A table doesn't take the key of a record.
+    Key(String),
     /// They weren't checked; the batch may be sent again.
     Unchecked(ErrorDetail),
 }
@@ -33,6 +37,7 @@ impl From<NotAdmitted> for ErrorDetail {
     fn from(error: NotAdmitted) -> ErrorDetail {
         match error {
             NotAdmitted::Invalid(error) => error.to_detail(Stage::Admission),
+            NotAdmitted::Key(why) => ErrorDetail::rejected(ErrorCode::InvalidBatch, Stage::Admission, why),
             NotAdmitted::Unchecked(error) => error,
         }
     }
@@ -66,11 +71,26 @@ pub fn check_batch(bytes: &[u8], topic: &TopicInfo, may_restore: impl FnOnce() -
 pub async fn check_records(batch: Bytes, origin: Origin, deadline: Instant) -> Result<Bytes, NotAdmitted> {
     let header = BatchHeader::decode(&batch).map_err(NotAdmitted::Invalid)?;
     match LANES.check(header, &batch, deadline).await {
-        Ok(greatest) if greatest == header.max_timestamp => Ok(batch),
-        Ok(greatest) => Ok(batch::stamp_max_timestamp(&batch, greatest)),
+        Ok(greatest) => Ok(with_greatest(&header, batch, greatest)),
         Err(NotAdmitted::Invalid(_)) if origin == Origin::Backup => Ok(batch),
         Err(error) => Err(error),
     }
+}
+
+/// As [`check_records`] for a table. Also returns the hashes of the keys.
+pub(super) async fn check_table_records(
+    batch: Bytes,
+    rule: KeyRule,
+    deadline: Instant,
+) -> Result<(Bytes, Vec<u32>), NotAdmitted> {
+    let header = BatchHeader::decode(&batch).map_err(NotAdmitted::Invalid)?;
+    let check = move |header: &BatchHeader, batch: &[u8], memory_max| rule.check_records(header, batch, memory_max);
+    let (greatest, keys) = LANES.check_with(check, header, &batch, deadline).await?;
+    Ok((with_greatest(&header, batch, greatest), keys.map_err(NotAdmitted::Key)?))
+}
+
+fn with_greatest(header: &BatchHeader, batch: Bytes, greatest: TimestampMs) -> Bytes {
+    if greatest == header.max_timestamp { batch } else { batch::stamp_max_timestamp(&batch, greatest) }
 }
 
 /// A single node that others can reach accepts records only with `--single`. It may have been

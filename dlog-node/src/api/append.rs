@@ -1,7 +1,7 @@
 //! Appends a producer's batch, for every protocol: [`check`] finds its log, [`hand_over`] passes it
 //! to the shard, and [`Submitted::acked`] waits for the result. [`submit`] does the first two.
 
-use super::admission::{self, Origin};
+use super::admission::{self, NotAdmitted, Origin};
 use super::{lookup, transactions};
 use crate::auth::{Caller, Direction, Operation, Permission};
 use crate::base::clock::wall_clock;
@@ -14,6 +14,7 @@ use bytes::Bytes;
 use dlog_consensus::{Appended, Proposal, Reply, SizeLimit};
 use dlog_core::batch::{BatchHeader, TimestampType};
 use dlog_core::error::{ErrorCode, ErrorDetail, Stage};
+use dlog_core::table::{Guard, KeyRule};
 use dlog_core::transaction::InTransaction;
 use dlog_core::{LogId, Offset, PartitionIndex, RequestId, TimestampMs};
 use dlog_protocol::{Acks, TopicRef};
@@ -67,15 +68,34 @@ pub struct Submitted {
 }
 
 /// The target of a batch that passed all checks.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Debug)]
 pub struct Checked {
     pub log: LogId,
     /// Whether a producer that the log doesn't know may begin with any sequence number. [`check`]
     /// sets it to `false`, because dlog's own clients need the error.
     pub any_first_sequence: bool,
-    origin: Origin,
+    pub origin: Origin,
     bound: SizeLimit,
     append_time: Option<TimestampMs>,
+    /// For a table: which keys the partition takes, and the hashes of the batch's.
+    rule: Option<KeyRule>,
+    keys: Option<Arc<[u32]>>,
+    pub(super) guard: Option<Guard>,
+}
+
+impl Checked {
+    /// Runs [`admission::check_records`]. For a table, it also checks the keys.
+    ///
+    /// # Errors
+    /// Why the records are refused.
+    pub async fn check_records(&mut self, batch: Bytes, deadline: Instant) -> Result<Bytes, NotAdmitted> {
+        let Some(rule) = self.rule.filter(|_| self.origin == Origin::Producer) else {
+            return admission::check_records(batch, self.origin, deadline).await;
+        };
+        let (batch, keys) = admission::check_table_records(batch, rule, deadline).await?;
+        self.keys = Some(keys.into());
+        Ok(batch)
+    }
 }
 
 /// The result of an acked batch.
@@ -114,17 +134,18 @@ pub async fn submit(
     caller: &Caller,
     mut submission: Submission,
 ) -> Result<Submitted, AppendError> {
-    let checked = check(context, caller, &submission)?;
-    let refused = |error| AppendError { log: Some(checked.log), error };
+    let mut checked = check(context, caller, &submission)?;
+    let log = Some(checked.log);
+    let refused = |error| AppendError { log, error };
     let bytes = submission.batch.len().max(REQUEST_BYTES_MIN);
     let in_flight = reserve_in_flight(connection, bytes, submission.deadline).await.map_err(refused)?;
-    let admitted = admission::check_records(submission.batch, checked.origin, submission.deadline).await;
+    let admitted = checked.check_records(submission.batch, submission.deadline).await;
     submission.batch = admitted.map_err(|error| refused(error.into()))?;
     hand_over(context, submission, checked, Some(in_flight), None).map_err(refused)
 }
 
 /// Checks the caller's permission and the batch's header, and finds its log. The batch then counts
-/// against the caller's quota. [`admission::check_records`] must follow.
+/// against the caller's quota. [`Checked::check_records`] must follow.
 ///
 /// # Errors
 /// The reason for the refusal, with outcome rejected.
@@ -146,7 +167,8 @@ pub fn check(context: &NodeContext, caller: &Caller, submission: &Submission) ->
     caller.charge(Direction::Produce, submission.batch.len());
     let append_time = (topic.settings.timestamp_type() == TimestampType::Append).then(wall_clock);
     let bound = SizeLimit { as_of: catalogue.applied(), bytes: topic.settings.bound_bytes() };
-    Ok(Checked { log, any_first_sequence: false, origin, bound, append_time })
+    let rule = lookup::key_rule(topic, submission.partition);
+    Ok(Checked { log, any_first_sequence: false, origin, bound, append_time, rule, keys: None, guard: None })
 }
 
 /// Checks that a transactional batch names an id that the caller may use.
@@ -171,12 +193,14 @@ fn check_transaction(context: &NodeContext, caller: &Caller, submission: &Submis
 pub fn hand_over(
     context: &NodeContext,
     submission: Submission,
-    Checked { log, any_first_sequence, bound, append_time, .. }: Checked,
+    Checked { log, any_first_sequence, bound, append_time, rule, keys, guard, .. }: Checked,
     in_flight: Option<OwnedSemaphorePermit>,
     chain: Option<Chain>,
 ) -> Result<Submitted, ErrorDetail> {
     let arrived = Instant::now();
-    let acks = submission.acks;
+    // A read of a table must find every write that was acknowledged, and a condition must stay decided.
+    let needs_majority = (rule.is_some() || guard.is_some()) && submission.acks == Acks::Leader;
+    let acks = if needs_majority { Acks::Quorum } else { submission.acks };
     // Look up the leader again, since the batch may have waited for capacity after the check.
     let (handle, _) = context.leading_replica(log)?;
     let permit = handle.inbox.admit(submission.batch.len().max(REQUEST_BYTES_MIN))?;
@@ -184,8 +208,18 @@ pub fn hand_over(
     let sent = submission.batch.len();
     // The replicator numbers the request.
     let Submission { batch, transaction, .. } = submission;
-    let proposal =
-        Proposal { request: RequestId(0), batch, append_time, any_first_sequence, chain, transaction, bound, acks };
+    let proposal = Proposal {
+        request: RequestId(0),
+        batch,
+        append_time,
+        any_first_sequence,
+        chain,
+        transaction,
+        bound,
+        keys,
+        guard,
+        acks,
+    };
     if !handle.inbox.send(ShardMessage::Propose { replica: handle.replica, proposal, permit, reply }) {
         return Err(shutting_down());
     }
@@ -195,7 +229,7 @@ pub fn hand_over(
         append_time,
         deadline: submission.deadline,
         arrived,
-        acks: submission.acks,
+        acks,
         bytes: sent,
         metrics: Arc::clone(&context.metrics),
         _in_flight: in_flight,
@@ -237,6 +271,11 @@ impl Submitted {
     /// # Errors
     /// The shard's error; `timeout` with outcome unknown when the deadline passes first.
     pub async fn acked(self) -> Result<Acked, ErrorDetail> {
+        self.decided().await?.map_err(|look_to| unexpected(Reply::NotAppended { look_to }))
+    }
+
+    /// The same for a batch with a guard. The offset is that of [`Reply::NotAppended`].
+    pub(super) async fn decided(self) -> Result<Result<Acked, Offset>, ErrorDetail> {
         let reply = match tokio::time::timeout_at(self.deadline, self.reply).await {
             Ok(Ok(reply)) => reply?,
             Ok(Err(_)) => {
@@ -253,22 +292,23 @@ impl Submitted {
             Reply::Appended(Appended { base_offset, last_offset, duplicate }) => {
                 let records = last_offset.0.saturating_sub(base_offset.0) + 1;
                 self.metrics.acked(self.acks, self.arrived.elapsed(), records, self.bytes as u64, duplicate);
-                Ok(Acked {
+                Ok(Ok(Acked {
                     base_offset,
                     last_offset,
                     duplicate,
                     high_watermark: self.handle.progress().high_watermark,
                     // A duplicate keeps the time of its first append, which isn't known here.
                     append_time: self.append_time.filter(|_| !duplicate),
-                })
+                }))
             }
-            other => {
-                let text = format!(
-                    "unexpected reply from the shard to a batch: {other:?}; this is a bug in dlog, please report \
-                         it"
-                );
-                Err(ErrorDetail::unknown(ErrorCode::Internal, Stage::Replication, text))
-            }
+            Reply::NotAppended { look_to } => Ok(Err(look_to)),
+            other => Err(unexpected(other)),
         }
     }
+}
+
+fn unexpected(reply: Reply) -> ErrorDetail {
+    let text =
+        format!("unexpected reply from the shard to a batch: {reply:?}; this is a bug in dlog, please report it");
+    ErrorDetail::unknown(ErrorCode::Internal, Stage::Replication, text)
 }

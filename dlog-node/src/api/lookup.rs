@@ -1,8 +1,9 @@
 //! Finds the topics, partitions and replicas that a request names.
 
 use crate::auth::{Caller, Operation, Permission};
-use dlog_core::PartitionIndex;
 use dlog_core::error::{ErrorCode, ErrorDetail, Stage};
+use dlog_core::table::KeyRule;
+use dlog_core::{LogId, PartitionIndex};
 use dlog_protocol::TopicRef;
 use dlog_replication::Catalogue;
 use dlog_replication::catalogue::{NodeInfo, PartitionInfo, TopicInfo};
@@ -89,6 +90,16 @@ pub fn partition<'a>(
         );
         ErrorDetail::rejected(ErrorCode::UnknownPartition, Stage::Service, text)
     })
+}
+
+/// The topic of a log, if it is a table.
+pub fn table_of(catalogue: &Catalogue, log: LogId) -> Option<&TopicInfo> {
+    catalogue.topic(catalogue.partition_of_log(log)?.topic).filter(|topic| topic.settings.partitioner().is_some())
+}
+
+/// Which keys a partition takes; `None` if the topic is no table.
+pub fn key_rule(topic: &TopicInfo, partition: PartitionIndex) -> Option<KeyRule> {
+    Some(KeyRule { partitioner: topic.settings.partitioner()?, partitions: topic.partitions, partition: partition.0 })
 }
 
 /// The node of this name.

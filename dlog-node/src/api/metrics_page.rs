@@ -1,5 +1,6 @@
 //! The page `/metrics`: the node's counters, and its present state.
 
+use super::lookup;
 use crate::auth::Auth;
 use crate::base::clock::agreement::Verdict;
 use crate::base::clock::{Clock, wall_clock};
@@ -225,6 +226,14 @@ fn partition(samples: &mut Samples, catalogue: &Catalogue, handle: &ReplicaHandl
     ];
     for (family, value) in whole {
         samples.add(family, labels.clone(), Value::Whole(value));
+    }
+    if lookup::table_of(catalogue, handle.log).is_some() {
+        let indexed_to = handle.indexed.borrow().map_or(log_start, |coverage| coverage.indexed_to);
+        samples.add(
+            families::INDEX_LAG,
+            labels.clone(),
+            Value::Whole(progress.high_watermark.0.saturating_sub(indexed_to.0)),
+        );
     }
     let Some(status) = leads else { return };
     let (voters, in_sync) = members(status);

@@ -210,6 +210,20 @@ impl Caller {
         }
     }
 
+    /// Refuses a unary call of a user that is over its quota, since waiting calls would hold memory.
+    ///
+    /// # Errors
+    /// `overloaded`, with the time to wait.
+    pub fn check_quota(&self, direction: Direction) -> Result<(), ErrorDetail> {
+        match u32::try_from(self.charge(direction, 0).as_millis()).unwrap_or(u32::MAX) {
+            0 => Ok(()),
+            wait_ms => {
+                let text = format!("{} has used up its quota; retry in {wait_ms} ms", self.name());
+                Err(ErrorDetail::rejected(ErrorCode::Overloaded, Stage::Admission, text).with_retry_after_ms(wait_ms))
+            }
+        }
+    }
+
     /// The user's quota in bytes a second.
     pub fn quota(&self, direction: Direction) -> Option<u64> {
         self.rate(&self.auth.rules.borrow(), direction)

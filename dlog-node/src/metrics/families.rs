@@ -149,6 +149,7 @@ families! {
     MEMBERS = Gauge "dlog_partition_replicas", "Voting replicas; reported only by the leader.";
     IN_SYNC = Gauge "dlog_partition_in_sync_replicas", "In-sync voting replicas, including the leader; reported only by the leader.";
     HELD = Gauge "dlog_partition_held_bytes", "Bytes that count against retention.bytes with retention.discard=new; reported only by the leader.";
+    INDEX_LAG = Gauge "dlog_partition_index_lag_records", "Committed offsets of a table that the index of this replica lacks.";
     FOLLOWER_LAG = Gauge "dlog_partition_follower_lag_entries", "Entries that another node's replica has not confirmed; reported only by the leader.";
 }
 

@@ -100,7 +100,12 @@ impl PartitionReader {
 
     /// Reads at least one batch of a range, and at most about `bytes_max` bytes. With `is_cached` they
     /// are expected in memory, and are read on the caller's thread.
-    async fn read(&self, range: Range<Offset>, bytes_max: usize, is_cached: bool) -> Result<Read, ErrorDetail> {
+    pub(crate) async fn read(
+        &self,
+        range: Range<Offset>,
+        bytes_max: usize,
+        is_cached: bool,
+    ) -> Result<Read, ErrorDetail> {
         if !self.is_only_in_store(range.start) {
             let (range, aborts) = (range.clone(), self.aborts());
             let read = move |segments: &_| from_segments(segments, range, bytes_max, aborts.as_deref());

@@ -15,12 +15,13 @@ use crate::tier::Tier;
 use compaction::Cleaning;
 pub use compaction::CompactionStatus;
 pub use dlog_consensus::ReplicaProgress;
+use dlog_core::table::Coverage;
 use dlog_core::transaction::AbortIndex;
 use dlog_core::{LogId, LogIndex, NodeId, Offset, ReplicaId};
 use dlog_storage::{LogReader, OsDisk, StorageError, WrittenOut};
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Arc, Mutex, OnceLock, RwLock};
+use std::sync::{Arc, LazyLock, Mutex, OnceLock, RwLock};
 use std::thread::Thread;
 use tiered::Tiering;
 use tokio::sync::watch;
@@ -49,6 +50,8 @@ pub struct ReplicaHandle {
     cleaning: Mutex<Cleaning>,
     lag_check: Mutex<ends::LagCheck>,
     aborts: Mutex<Arc<AbortIndex>>,
+    /// For a table: how far its index goes.
+    pub(crate) indexed: LazyLock<watch::Sender<Option<Coverage>>>,
     pub(crate) tiering: Tiering,
     progress: watch::Receiver<ReplicaProgress>,
 }
@@ -68,7 +71,7 @@ impl ReplicaHandle {
             // The cell is new, so this can't fail.
             let _ = cell.set(reader);
         }
-        let (reads, difference, cleaning, lag_check, aborts) = Default::default();
+        let (reads, difference, cleaning, lag_check, aborts, indexed) = Default::default();
         let tiering = Tiering::new(Arc::default(), log);
         ReplicaHandle {
             log,
@@ -80,6 +83,7 @@ impl ReplicaHandle {
             cleaning,
             lag_check,
             aborts,
+            indexed,
             tiering,
             progress,
         }

@@ -16,6 +16,7 @@ use crate::state::groups::Groups;
 use crate::state::ids::Ids;
 use crate::state::producer_ids::ProducerIds;
 use crate::state::snapshot::SharedSnapshot;
+use crate::state::tables::Tables;
 use dlog_consensus::{PeerStatus, Role};
 use dlog_core::error::{ErrorCode, ErrorDetail, Stage};
 use dlog_core::{LogId, NodeId, Term};
@@ -55,6 +56,7 @@ pub struct NodeContext {
     pub(crate) producer_ids: Arc<ProducerIds>,
     /// The unique ids that the node gives to clients.
     pub(crate) ids: Arc<Ids>,
+    pub(crate) tables: Arc<Tables>,
     /// Unary calls to other nodes.
     pub(crate) peers: Arc<PeerPool>,
     /// The peers that have a stream open to this node.

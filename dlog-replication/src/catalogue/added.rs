@@ -44,6 +44,13 @@ impl Catalogue {
             );
             return Err(Rejection::new(RejectionCode::InvalidArgument, message));
         };
+        if new > 0 && info.settings.partitioner().is_some() {
+            let message = format!(
+                "{} is a table, and would lose its keys with more partitions; copy it to a new table",
+                info.name
+            );
+            return Err(Rejection::new(RejectionCode::Unsafe, message));
+        }
         if new > 0 {
             check_partitions(add.partitions, new, &self.topics)?;
             self.ids.check_topic(new)?;

@@ -86,6 +86,9 @@ impl TopicInfo {
         if settings.remote_storage() && self.first_log.kind() == LogKind::Coordinator {
             return refuse(format!("{REMOTE_STORAGE} can't be true: topic {name} keeps consumer groups"));
         }
+        if settings.partitioner().is_some() && self.first_log.kind() == LogKind::Coordinator {
+            return refuse(format!("topic {name} keeps consumer groups, and can't be a table"));
+        }
         if settings.discards_new() && (self.was_tiered || left_compaction) {
             return refuse(format!(
                 "{DISCARD} can't be new: topic {name} once was tiered or compacted; copy its records to a new topic"
@@ -102,6 +105,11 @@ pub(super) fn check_policy(settings: &TopicSettings) -> Result<(), Rejection> {
     if settings.remote_storage() && policy.compacts() {
         return refuse(format!(
             "{REMOTE_STORAGE} can't be true with cleanup.policy={policy}: a compacted topic can't be tiered"
+        ));
+    }
+    if settings.partitioner().is_some() && (policy.deletes() || !policy.compacts()) {
+        return refuse(format!(
+            "a table needs cleanup.policy=compact, not {policy}; kv.partitioner=none ends the table"
         ));
     }
     let why = if !settings.discards_new() {

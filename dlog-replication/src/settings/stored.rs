@@ -6,7 +6,10 @@
 use super::table::{SETTINGS, SYNCED, Setting};
 use super::values::{Number, UNLIMITED, Values};
 use super::{CleanupPolicy, DISCARD, MIN_IN_SYNC, SettingError};
+use crate::level::LEVEL_OF_TABLES;
 use dlog_core::batch::TimestampType;
+use dlog_core::partitioner::Partitioner;
+use dlog_core::table::PARTITIONER;
 use prost::Message;
 use std::collections::BTreeMap;
 
@@ -52,6 +55,7 @@ impl Setting {
         match self.field {
             Some(..=5) => 0,
             Some(_) => 3,
+            None if self.name == PARTITIONER => LEVEL_OF_TABLES,
             None => LEVEL_OF_TEXTS,
         }
     }
@@ -143,6 +147,11 @@ impl TopicSettings {
         self.further.get(DISCARD).is_some_and(|value| value == "new")
     }
 
+    /// How keys find their partitions; `None` if the topic is no table.
+    pub fn partitioner(&self) -> Option<Partitioner> {
+        Partitioner::named(self.further.get(PARTITIONER)?)
+    }
+
     /// Checks decoded settings, since the bytes of a command may have any values.
     ///
     /// # Errors
@@ -162,7 +171,7 @@ impl TopicSettings {
     }
 
     fn level_needed(&self, setting: &Setting) -> u32 {
-        if self.further.contains_key(setting.name) { LEVEL_OF_TEXTS } else { setting.level() }
+        if self.further.contains_key(setting.name) { LEVEL_OF_TEXTS.max(setting.level()) } else { setting.level() }
     }
 
     /// Replaces a value that a cluster of this level can't store with one that means the same, or

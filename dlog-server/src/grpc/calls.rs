@@ -22,7 +22,7 @@ use dlog_node::api::cluster::metadata::{self, Metadata};
 use dlog_node::api::diagnostics::Diagnostics;
 use dlog_node::api::groups::GroupApi;
 use dlog_node::api::transactions::service::TransactionApi;
-use dlog_node::api::{NodeContext, offsets};
+use dlog_node::api::{NodeContext, kv, offsets};
 use dlog_node::auth::Caller;
 use dlog_node::base::errors::{invalid_argument, no_memory};
 use dlog_protocol::services;
@@ -30,6 +30,7 @@ use dlog_protocol::v1::admin_server::AdminServer;
 use dlog_protocol::v1::cluster_server::ClusterServer;
 use dlog_protocol::v1::groups_server::GroupsServer;
 use dlog_protocol::v1::ids_server::IdsServer;
+use dlog_protocol::v1::kv_server::SERVICE_NAME as KV;
 use dlog_protocol::v1::security_server::SecurityServer;
 use dlog_protocol::v1::transactions_server::TransactionsServer;
 use http_body_util::StreamBody;
@@ -68,7 +69,7 @@ fn method_of(head: &Parts) -> &str {
 fn only_reads(head: &Parts) -> bool {
     let method = method_of(head);
     service_of(head.uri.path()) == <ClusterServer<ClusterService> as NamedService>::NAME
-        || ["List", "Describe", "Audit", "WhoAmI"].iter().any(|beginning| method.starts_with(beginning))
+        || ["Get", "List", "Describe", "Audit", "WhoAmI"].iter().any(|beginning| method.starts_with(beginning))
 }
 
 impl Services {
@@ -191,14 +192,18 @@ impl Services {
                 let connection = ConnectionInfo::of(&head.extensions);
                 return Ok(Unary::of(&produce::once(&self.log, &connection, caller, decode(message)?).await?));
             }
-            (_, "ListOffsets") => {
-                let listed = offsets::list(self.context(), caller, decode(message)?).await;
-                return Ok(Unary::of(&listed.map_err(|error| self.status(error))?));
-            }
+            (_, "ListOffsets") => return self.encode(offsets::list(self.context(), caller, decode(message)?).await),
+            (KV, "Get") => return self.encode(kv::get(self.context(), caller, decode(message)?).await),
+            (KV, "List") => return self.encode(kv::list(self.context(), caller, decode(message)?).await),
+            (KV, "AppendIf") => return self.encode(produce::append_if(&self.log, caller, decode(message)?).await),
             _ => self.cluster.clone().call(request(message)),
         }
         .await;
         Unary::collect(response).await
+    }
+
+    fn encode(&self, answer: Result<impl prost::Message, ErrorDetail>) -> Result<Unary, Status> {
+        answer.map(|answer| Unary::of(&answer)).map_err(|error| self.status(error))
     }
 
     fn status(&self, error: ErrorDetail) -> Status {

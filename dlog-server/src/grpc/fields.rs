@@ -54,6 +54,7 @@ fn count(method: &str, message: &[u8], bytes_max: usize) -> usize {
             let inner = fields(field.content).take(bytes_max / RECORD_BYTES + 3).count();
             (1 + inner.saturating_sub(3)) * RECORD_BYTES
         }
+        ("AppendIf", 1) => count("ProduceOnce", field.content, bytes_max),
         // `partitions`, of at least one byte each.
         ("ListOffsets", 2) => field.content.len().max(1) * ELEMENT_BYTES,
         _ => ELEMENT_BYTES,
@@ -110,6 +111,6 @@ mod tests {
         let services = set.file.iter().flat_map(|file| &file.service).filter(|service| service.name() != "Peer");
         let methods = services.flat_map(|service| &service.method);
         let found: Vec<_> = methods.flat_map(|call| hidden_lists(&all, call.input_type(), call.name(), 0)).collect();
-        assert_eq!(found, ["ProduceOnce.4.4", "ListOffsets.2"]);
+        assert_eq!(found, ["ProduceOnce.4.4", "ListOffsets.2", "AppendIf.1.4", "AppendIf.1.4.4"]);
     }
 }

@@ -7,6 +7,7 @@ use dlog_client::{ErrorCode, Token, v1};
 use dlog_core::TopicId;
 use dlog_node::auth::Operation::{Alter, AlterConfigs, Create, Delete, Describe, Read, Write};
 use dlog_node::testing::batch_of;
+use dlog_protocol::v1::append_if_request::Condition;
 use dlog_protocol::{FILE_DESCRIPTOR_SET, TopicRef, services, status, tls};
 use dlog_replication::access::Resource;
 use http_body_util::{BodyExt, StreamBody};
@@ -45,6 +46,7 @@ fn table() -> Vec<(&'static str, Vec<Right>, Vec<u8>)> {
     let (a, reads) = (|| named("a"), [group(Read), topic(Read)]);
     let position = v1::GroupPosition { topic: "a".into(), ..Default::default() };
     let (id, t) = (|operation| (operation, Resource::TransactionalId, "t"), || "t".to_owned());
+    let write = v1::ProduceOnceRequest { topic: a(), partition: Some(0), batch: Some(batch_of(1, 1)), ..Default::default() };
     vec![
         ("Log/Produce", vec![topic(Write)], produce("a").encode_to_vec()),
         row!("Log/ProduceOnce", [topic(Write)], ProduceOnceRequest { topic: a(), partition: 0, batch: batch_of(1, 1) }),
@@ -94,6 +96,10 @@ fn table() -> Vec<(&'static str, Vec<Right>, Vec<u8>)> {
         row!("Transactions/List", [], ListTransactionsRequest { all: true }),
         row!("Transactions/Describe", [id(Describe)], DescribeTransactionRequest { transactional_id: t() }),
         row!("Transactions/Abort", [id(Write)], AbortTransactionRequest { transactional_id: t() }),
+        row!("Kv/Get", [topic(Read)], GetKeyRequest { topic: a() }),
+        row!("Kv/List", [topic(Read)], ListKeysRequest { topic: a() }),
+        row!("Kv/AppendIf", [topic(Write)], AppendIfRequest { write: write.clone(), condition: Condition::End(0) }),
+        row!("Kv/AppendIf", [topic(Write), topic(Read)], AppendIfRequest { write: write, condition: Condition::Exists(true) }),
         row!("Ids/Next", [], NextIdsRequest { count: 1u32 }),
         row!("Security/WhoAmI", []),
         row!("Security/DescribeAccess", [ADMIN]),

@@ -12,7 +12,7 @@ mod once;
 mod receiving;
 
 use dlog_node::api::successor;
-pub use once::once;
+pub use once::{append_if, once};
 
 use super::log::LogService;
 use super::messages::Messages;

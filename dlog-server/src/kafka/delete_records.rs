@@ -65,5 +65,5 @@ async fn begin(
     let ended = watch.wait_for(|progress| progress.open_from.is_none_or(|first| first >= end));
     // After the deadline, the trim stops at the open transaction, or is refused.
     drop(tokio::time::timeout_at(deadline, ended).await);
-    Ok(trim::begin(broker.context(), &broker.caller, &replica, to))
+    trim::begin(broker.context(), &broker.caller, &replica, to).map_err(|error| broker.number(&error))
 }

@@ -12,7 +12,7 @@ use dlog_core::error::{ErrorCode, ErrorDetail, Outcome, Stage};
 use dlog_core::limits::RECORD_VALUE_BYTES_MAX;
 use dlog_core::transaction::InTransaction;
 use dlog_core::{Codec, LogId, NodeId, Offset, PartitionIndex, RecordError, Term};
-use dlog_node::api::admission::{self, NotAdmitted, Origin};
+use dlog_node::api::admission::{NotAdmitted, Origin};
 use dlog_node::api::append::{Acked, AppendError, Checked, Submission, Submitted, check, hand_over};
 use dlog_node::api::successor;
 use dlog_node::auth::{Direction, Operation};
@@ -63,6 +63,7 @@ struct Part {
     state: State,
 }
 
+#[expect(clippy::large_enum_variant, reason = "nearly every batch is sent, and a box would cost each an allocation")]
 enum State {
     Refused(Refusal),
     /// The batch, and whether its shard accepted it.
@@ -212,7 +213,8 @@ async fn send(broker: &Broker, order: &Order, version: i16, mut submission: Subm
         }
     };
     let (log, deadline) = (checked.log, submission.deadline.max(Instant::now() + CHECK_WAIT_MIN));
-    submission.batch = match admission::check_records(submission.batch, Origin::Producer, deadline).await {
+    checked.origin = Origin::Producer;
+    submission.batch = match checked.check_records(submission.batch, deadline).await {
         Ok(batch) => batch,
         Err(error) => {
             let (is_invalid, error) = (is_invalid_record(&error), ErrorDetail::from(error));
@@ -228,7 +230,7 @@ async fn send(broker: &Broker, order: &Order, version: i16, mut submission: Subm
     // error would end the producer. In the new protocol, every transaction begins with 0.
     checked.any_first_sequence = waits.is_none() && !registers(&submission);
     let sent = order.join(log).and_then(|chain| {
-        let sent = hand_over(broker.context(), submission.clone(), checked, None, Some(chain));
+        let sent = hand_over(broker.context(), submission.clone(), checked.clone(), None, Some(chain));
         sent.inspect_err(|error| order.stop(log, error))
     });
     Part { log: Some(log), producer, waits, state: State::Sent(submission, checked, sent) }
@@ -277,6 +279,7 @@ fn is_invalid_record(error: &NotAdmitted) -> bool {
         NotAdmitted::Invalid(BatchError::Record { error: RecordError::TooLarge { size, .. }, .. }) => {
             *size <= RECORD_VALUE_BYTES_MAX
         }
+        NotAdmitted::Key(_) => true,
         _ => false,
     }
 }
@@ -362,7 +365,7 @@ async fn acked(
         }
         order.interrupt();
         tokio::time::sleep(OVERLOAD_PAUSE).await;
-        sent = hand_over(context, submission.clone(), checked, None, None);
+        sent = hand_over(context, submission.clone(), checked.clone(), None, None);
     }
 }
 

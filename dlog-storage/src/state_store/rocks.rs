@@ -190,7 +190,7 @@ fn synced() -> WriteOptions {
     options
 }
 
-fn told(op: &'static str, path: &str, error: rocksdb::Error) -> StorageError {
+pub(crate) fn told(op: &'static str, path: &str, error: rocksdb::Error) -> StorageError {
     if error.kind() == rocksdb::ErrorKind::Corruption {
         return StorageError::corrupt(path, 0, error.into_string());
     }

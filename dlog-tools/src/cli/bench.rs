@@ -1,8 +1,10 @@
 //! `dlog bench`: benchmarks. The cluster's results are printed with the sync times of each node's
 //! disk.
 
+mod closed_loop;
 pub mod disk;
 pub mod figures;
+pub mod kv;
 pub mod load;
 pub mod reading;
 pub mod sending;
@@ -43,6 +45,8 @@ pub enum BenchCommand {
     Latency(LatencyArgs),
     /// Measure transactions per second, and the time from begin to commit
     Transaction(TransactionArgs),
+    /// Measure a table's puts, swaps or gets per second, and their latency
+    Kv(kv::KvArgs),
     /// Measure the fdatasync latency and write throughput of a local disk
     Disk(disk::DiskArgs),
 }
@@ -186,6 +190,7 @@ pub fn run(command: BenchCommand) -> anyhow::Result<Exit> {
         }
         BenchCommand::Consume(args) => run_reading(args),
         BenchCommand::Transaction(args) => run_transactions(args),
+        BenchCommand::Kv(args) => kv::run(args),
         BenchCommand::Disk(args) => disk::run(args),
     }
 }

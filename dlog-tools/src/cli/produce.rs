@@ -3,6 +3,7 @@
 pub mod advice;
 mod encrypt;
 pub mod files;
+mod if_end;
 pub mod input;
 pub mod limit;
 pub mod line;
@@ -115,6 +116,11 @@ pub struct ProduceArgs {
     /// Print `partition offset line-number` for each acknowledged record
     #[arg(short, long)]
     verbose: bool,
+    /// Send all input as one batch, and only if the partition ends at this offset; otherwise exit with
+    /// code 5
+    #[arg(long, value_name = "OFFSET", requires = "partition")]
+    #[arg(conflicts_with_all = ["acks", "compression", "encrypt_to", "transaction", "transactional_id", "transaction_timeout"])]
+    if_end: Option<u64>,
     #[command(flatten)]
     encrypt: EncryptArgs,
     #[command(flatten)]
@@ -309,6 +315,9 @@ pub fn run(args: ProduceArgs) -> anyhow::Result<Exit> {
         Ok(opened) => opened,
         Err(error) => return args.nothing_sent(Some(error)),
     };
+    if let Some(place) = args.partition.zip(args.if_end) {
+        return runtime::run_change("`dlog consume`", if_end::produce(&args, place, input));
+    }
     runtime::run(async move {
         let connected = tokio::select! {
             connected = args.connect(encryption.clone()) => connected,

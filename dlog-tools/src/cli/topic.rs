@@ -52,7 +52,7 @@ pub struct CreateArgs {
     replicas: Option<u32>,
     /// Topic setting; can be repeated. Keys: retention.bytes, retention.ms (counted from when a
     /// record was appended), retention.discard, segment.bytes, segment.ms, max.batch.bytes,
-    /// timestamp.type, cleanup.policy, and all topic settings of Kafka
+    /// timestamp.type, cleanup.policy, kv.partitioner, and all topic settings of Kafka
     #[arg(long, value_name = "KEY=VALUE", value_parser = setting)]
     config: Vec<(String, String)>,
     /// Succeed without changing anything if the topic already exists
@@ -88,6 +88,18 @@ pub struct DeleteArgs {
     dry_run: bool,
     #[command(flatten)]
     client: ClientArgs,
+}
+
+impl CreateArgs {
+    /// Adds settings that the command line doesn't have.
+    pub(super) fn with_defaults(mut self, settings: &[(&str, &str)]) -> CreateArgs {
+        for (key, value) in settings {
+            if self.config.iter().all(|(given, _)| given != key) {
+                self.config.push(((*key).to_owned(), (*value).to_owned()));
+            }
+        }
+        self
+    }
 }
 
 pub fn run(command: TopicCommand) -> anyhow::Result<Exit> {

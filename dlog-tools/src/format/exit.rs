@@ -14,6 +14,10 @@ pub enum Exit {
     Usage = 2,
     /// Something may have been applied.
     OutcomeUnknown = 3,
+    /// A table doesn't have the key.
+    KeyNotFound = 4,
+    /// A write's condition doesn't hold, and nothing was written.
+    ConditionFailed = 5,
     /// The cluster is unhealthy.
     Unhealthy = 10,
     /// Refused as unsafe.

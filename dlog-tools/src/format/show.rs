@@ -8,6 +8,7 @@ pub mod cluster;
 pub mod compaction;
 pub mod group;
 pub mod id;
+pub mod kv;
 pub mod log;
 pub mod node;
 pub mod problem;

@@ -28,7 +28,7 @@ const READ_INTERVAL: Duration = Duration::from_millis(50);
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(1);
 /// The longest pause between two messages. Without messages, neither side would notice a broken
 /// connection.
-const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(15);
+pub const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(15);
 /// The header that announces the number of records in an export.
 const RECORDS: &str = "dlog-records";
 /// The last bytes of a record's line.

@@ -115,9 +115,10 @@ impl Guard {
     /// The answer to a browser that asks whether an allowed page may send a request.
     pub fn preflight(&self, request: &Parts) -> Option<HttpResponse> {
         self.allowed_origin(request).filter(|_| request.method == Method::OPTIONS)?;
-        let answer = HttpResponse::empty()
-            .with("access-control-allow-methods", "GET, POST, PATCH, DELETE")
-            .with("access-control-allow-headers", "authorization, content-encoding, content-type, last-event-id");
+        let answer = HttpResponse::empty().with("access-control-allow-methods", "GET, POST, PUT, PATCH, DELETE").with(
+            "access-control-allow-headers",
+            "authorization, content-encoding, content-type, if-match, if-none-match, last-event-id",
+        );
         Some(answer.with("access-control-max-age", 600))
     }
 

@@ -73,8 +73,12 @@ impl Operation {
     }
 
     fn body(self, description: Option<&str>, schema: impl Into<RefOr<Schema>>) -> Self {
+        self.body_of(JSON, description, schema)
+    }
+
+    fn body_of(self, media_type: &str, description: Option<&str>, schema: impl Into<RefOr<Schema>>) -> Self {
         let body = RequestBodyBuilder::new().description(description).required(Some(Required::True));
-        Operation { body: Some(body.content(JSON, Content::new(Some(schema))).build()), ..self }
+        Operation { body: Some(body.content(media_type, Content::new(Some(schema))).build()), ..self }
     }
 
     fn accepts<T: ToSchema>(mut self) -> Self {
@@ -104,7 +108,8 @@ impl Operation {
     /// Adds a header with an integer value to the last response.
     fn header(mut self, name: &'static str, required: Required, description: &str) -> Self {
         let (status, response) = self.responses.last_mut().expect("a header follows its response");
-        let header = HeaderBuilder::new().schema(Object::with_type(Type::Integer)).description(Some(description));
+        let kind = if name == "ETag" { Type::String } else { Type::Integer };
+        let header = HeaderBuilder::new().schema(Object::with_type(kind)).description(Some(description));
         response.headers.insert(name.to_owned(), header.build());
         self.required_headers.extend((required == Required::True).then_some((*status, name)));
         self
@@ -189,7 +194,8 @@ mod tests {
     /// Generated clients name their classes after the schemas.
     #[test]
     fn the_names_of_schemas_are_the_contract() {
-        let expected = "Binary Bytes Compaction Group GroupSummary Header Health Moves NewRecord NewSettings NewTopic \
+        let expected = "Binary Bytes Compaction Entry Group GroupSummary Header Health KeyWritten Keys Moves \
+                        NewRecord NewSettings NewTopic \
                         Node NodeChange Offsets Outcome Page Partition PartitionCounts Problem Recent Record Report \
                         Result Series Session Settings Status Tier Topic TopicChange TopicSummary Written";
         let document = document();

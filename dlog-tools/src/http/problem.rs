@@ -3,7 +3,7 @@
 use super::response::{HttpResponse, PROBLEM, json_line};
 use crate::format::records::report::Report;
 use crate::format::show::problem::next_step;
-use dlog_client::{Delivered, Error, Outcome};
+use dlog_client::{Delivered, Error, Offset, Outcome};
 use dlog_core::error::{ErrorCode, ErrorDetail, ErrorReason, Stage};
 use serde::Serialize;
 use std::error::Error as _;
@@ -32,6 +32,9 @@ pub enum Extension {
     Report(Report),
     /// The methods that the path supports.
     Allow(String),
+    /// After a failed condition: the key's revision, or the partition's end.
+    Revision(Option<Offset>),
+    End(Offset),
 }
 
 #[derive(Serialize, ToSchema)]
@@ -57,6 +60,14 @@ pub struct ProblemJson<'a> {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     allow: Option<&'a str>,
+    /// With status 412 for a key: its revision, or null if it doesn't exist
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(value_type = Option<u64>)]
+    revision: Option<Option<u64>>,
+    /// With status 412 for if_end: where the partition ends
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    end: Option<u64>,
 }
 
 /// unknown: some of the request was or may have been applied; partial: the same, and the request
@@ -156,6 +167,9 @@ impl From<Error> for Problem {
         }
         let status = match (error.reason(), error.outcome()) {
             (Some(ErrorReason::TopicFull), Outcome::Rejected) => StatusCode::INSUFFICIENT_STORAGE,
+            (Some(ErrorReason::NotATable), Outcome::Rejected) => StatusCode::CONFLICT,
+            (Some(ErrorReason::KeyNotFound), _) => StatusCode::NOT_FOUND,
+            (Some(ErrorReason::ConditionFailed), _) => StatusCode::PRECONDITION_FAILED,
             (_, outcome) => status(error.code(), outcome),
         };
         Problem::with_detail(status, detail)
@@ -173,6 +187,14 @@ impl Problem {
 
     fn with_detail(status: StatusCode, detail: Box<ErrorDetail>) -> Problem {
         Problem { status, next: next_step(&detail), detail, is_partial: false, extension: None }
+    }
+
+    pub fn of_reason(code: ErrorCode, reason: ErrorReason, text: String) -> Problem {
+        Error::new(ErrorDetail::rejected(code, Stage::Service, text).with_reason(reason)).into()
+    }
+
+    pub fn condition_failed(text: String, found: Extension) -> Problem {
+        Problem::of_reason(ErrorCode::UnsafeRefused, ErrorReason::ConditionFailed, text).with(found)
     }
 
     /// The error at a limit of the gateway, which no setting of a topic raises.
@@ -253,11 +275,15 @@ impl Problem {
             results: None,
             report: None,
             allow: None,
+            revision: None,
+            end: None,
         };
         match self.extension.as_deref() {
             Some(Extension::Results(results)) => json.results = Some(results),
             Some(Extension::Report(report)) => json.report = Some(report),
             Some(Extension::Allow(methods)) => json.allow = Some(methods),
+            Some(Extension::Revision(revision)) => json.revision = Some(revision.map(|revision| revision.0)),
+            Some(Extension::End(end)) => json.end = Some(end.0),
             None => {}
         }
         json

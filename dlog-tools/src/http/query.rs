@@ -10,13 +10,20 @@ use std::str::FromStr;
 
 /// Names and values. A name may occur several times.
 #[derive(Debug, Default)]
-pub struct Query(BTreeMap<String, Vec<String>>);
+pub struct Query(BTreeMap<String, Vec<Vec<u8>>>);
+
+/// The parameters that may name keys of a table, and so needn't be UTF-8.
+const OF_BYTES: [&str; 2] = ["prefix", "after"];
 
 /// Decodes `%XX`. Returns `None` if the result isn't UTF-8 or an escape is malformed.
 fn percent_decoded(text: &str) -> Option<String> {
-    let decoded = percent_decode_str(text).decode_utf8().ok()?;
+    String::from_utf8(percent_decoded_bytes(text)?).ok()
+}
+
+pub fn percent_decoded_bytes(text: &str) -> Option<Vec<u8>> {
+    let decoded = Vec::from_iter(percent_decode_str(text));
     // The library leaves a malformed escape as it is. Each valid one turns three bytes into one.
-    (decoded.len() + 2 * text.matches('%').count() == text.len()).then(|| decoded.into_owned())
+    (decoded.len() + 2 * text.matches('%').count() == text.len()).then_some(decoded)
 }
 
 /// Decodes a name or a value of the query, where `+` is a space.
@@ -35,11 +42,14 @@ impl Query {
     /// # Errors
     /// If it isn't valid UTF-8 after decoding.
     pub fn parse(query: Option<&str>) -> Result<Query, Problem> {
-        let mut all: BTreeMap<String, Vec<String>> = BTreeMap::new();
+        let mut all: BTreeMap<String, Vec<Vec<u8>>> = BTreeMap::new();
         for pair in query.unwrap_or_default().split('&').filter(|pair| !pair.is_empty()) {
             let (name, value) = pair.split_once('=').unwrap_or((pair, ""));
             let wrong = || Problem::invalid(format!("{pair:?} isn't valid URL encoding"));
-            let (name, value) = decoded(name).zip(decoded(value)).ok_or_else(wrong)?;
+            let (name, value) = decoded(name).zip(percent_decoded_bytes(&value.replace('+', " "))).ok_or_else(wrong)?;
+            if !OF_BYTES.contains(&name.as_str()) {
+                str::from_utf8(&value).map_err(|_| wrong())?;
+            }
             all.entry(name).or_default().push(value);
         }
         Ok(Query(all))
@@ -47,7 +57,7 @@ impl Query {
 
     /// Takes all values of a name.
     pub fn all(&mut self, name: &str) -> Vec<String> {
-        self.0.remove(name).unwrap_or_default()
+        self.0.remove(name).iter().flatten().map(|value| String::from_utf8_lossy(value).into_owned()).collect()
     }
 
     /// Takes the value of a name.
@@ -55,7 +65,13 @@ impl Query {
     /// # Errors
     /// If there are several.
     pub fn one(&mut self, name: &str) -> Result<Option<String>, Problem> {
-        let mut all = self.all(name);
+        let text = self.bytes(name)?.map(String::from_utf8).transpose();
+        text.map_err(|_| Problem::invalid(format!("{name} isn't UTF-8")))
+    }
+
+    /// As [`Query::one`], for a parameter of [`OF_BYTES`].
+    pub fn bytes(&mut self, name: &str) -> Result<Option<Vec<u8>>, Problem> {
+        let mut all = self.0.remove(name).unwrap_or_default();
         match all.len() {
             0 | 1 => Ok(all.pop()),
             _ => Err(Problem::invalid(format!("{name} is given twice"))),

@@ -26,7 +26,7 @@ fn wants_events(request: &Parts) -> bool {
     request.method == Method::GET
         && accept::preferred(&request.headers) == EVENTS
         && routes::find(&request.method, request.uri.path())
-            .is_ok_and(|(route, _)| route.operation_id == "read_records")
+            .is_ok_and(|(route, _)| ["read_records", "list_keys"].contains(&route.operation_id))
 }
 
 #[cfg(test)]

@@ -6,7 +6,7 @@ use super::openapi::{self, Operation, operations};
 use super::problem::{Extension, Problem};
 use super::query::{Query, segment};
 use super::response::{HttpResponse, HttpResult};
-use super::{Gateway, cluster, ids, read, recent, session, topics, write};
+use super::{Gateway, cluster, ids, keys, read, recent, session, topics, write};
 use crate::format::units;
 use dlog_client::{Admin, Error, Outcome};
 use dlog_core::error::ErrorCode;
@@ -25,6 +25,9 @@ const RESPONSE_AGE: Duration = Duration::from_secs(1);
 const TIMEOUT_DEFAULT: Duration = Duration::from_secs(30);
 /// The maximum age of a topic's cached metadata. The client lives as long as the node.
 pub const TOPIC_AGE: Duration = Duration::from_secs(5);
+
+/// The path parameter that may have any bytes, and so stays percent-encoded.
+const KEY: &str = "{key}";
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Kind {
@@ -96,6 +99,10 @@ routes! {
     POST   "topics/{topic}/records"                            Write  write::records,     write_records;
     GET    "topics/{topic}/records/{partition}/{offset}"       Read   read::record,       read_record;
     GET    "topics/{topic}/records/{partition}/{offset}/value" Read   read::value,        read_value;
+    GET    "topics/{topic}/keys"                               Read   keys::list,         list_keys;
+    GET    "topics/{topic}/keys/{key}"                         Read   keys::get,          get_key;
+    PUT    "topics/{topic}/keys/{key}"                         Write  keys::put,          put_key;
+    DELETE "topics/{topic}/keys/{key}"                         Write  keys::delete,       delete_key;
 }
 
 /// One request of a known caller.
@@ -214,17 +221,21 @@ pub async fn within<T, E: Into<Problem>>(
 /// # Errors
 /// 404 if the path is unknown, 405 if it has other methods only.
 pub fn find(method: &Method, path: &str) -> Result<(&'static Route, Vec<String>), Problem> {
-    let parts: Vec<&str> = path.strip_prefix("/v1/").unwrap_or_default().split('/').collect();
+    let rest = path.strip_prefix("/v1/").unwrap_or_default();
+    // A key is the rest of the path, with its slashes.
+    let parts = Vec::from_iter(rest.splitn(if rest.split('/').nth(2) == Some("keys") { 4 } else { usize::MAX }, '/'));
     let method = if method == Method::HEAD { "GET" } else { method.as_str() };
     let mut allowed = Vec::new();
     for route in ROUTES {
         let pairs = route.path.split('/').zip(&parts);
-        let fits = |(own, given): (&str, &&str)| own == *given || (own.starts_with('{') && !given.is_empty());
+        let fits =
+            |(own, given): (&str, &&str)| own == *given || own == KEY || (own.starts_with('{') && !given.is_empty());
         if !pairs.clone().all(fits) || route.path.split('/').count() != parts.len() {
             continue;
         }
         if route.method == method {
-            let names = pairs.filter(|(own, _)| own.starts_with('{')).map(|(_, given)| segment(given));
+            let names = pairs.filter(|(own, _)| own.starts_with('{'));
+            let names = names.map(|(own, given)| if own == KEY { Ok((*given).to_owned()) } else { segment(given) });
             return Ok((route, names.collect::<Result<_, _>>()?));
         }
         allowed.push(if route.method == "GET" { "GET, HEAD" } else { route.method });

@@ -1,8 +1,6 @@
 //! [`Span`]: the part of a topic that a request names, in the words of `dlog consume`.
 
-mod bookmark;
-
-pub use bookmark::Bookmark;
+pub use dlog_client::Bookmark;
 
 use super::TIMEOUT;
 use super::page::Ranges;

@@ -7,6 +7,7 @@ use super::lines;
 use super::problem::{Extension, Problem, ResultJson};
 use super::response::{HttpResponse, HttpResult};
 use super::routes::{Call, is_outdated, within};
+use crate::format::show::kv::end_conflict_text;
 use crate::format::units;
 use bytes::Bytes;
 use dlog_client::{Codec, Delivered, Error, Offset, Outcome, Record, Stage, TimestampMs};
@@ -56,9 +57,14 @@ pub async fn records(mut call: Call) -> HttpResult {
             ));
         }
     };
+    let if_end = call.query.number("if_end", 0..=Offset::MAX.0)?.map(Offset);
+    let if_end = if_end.map(|end| partition.zip(Some(end)).ok_or_else(|| Problem::invalid("if_end needs partition")));
+    let if_end = if_end.transpose()?;
     call.query.end()?;
     let (body, decoded) = match layout {
-        Layout::Lines(format) if sequence.is_none() => return lines::records(call, format, partition).await,
+        Layout::Lines(format) if sequence.is_none() && if_end.is_none() => {
+            return lines::records(call, format, partition).await;
+        }
         Layout::Lines(ref format) => {
             let text = lines::whole(&mut call.body).await?;
             let decoded = format.decoded_bytes(&text);
@@ -75,7 +81,7 @@ pub async fn records(mut call: Call) -> HttpResult {
     let is_heavy = !matches!(layout, Layout::Value(_)) && heavy::is_heavy(decoded);
     // An error has a result for each record as well, so it is encoded there too.
     let work = async move {
-        let answered = append_body(&call, body, layout, partition, sequence).await;
+        let answered = append_body(&call, body, layout, partition, sequence, if_end).await;
         // The call's reservation covers the results until they have their own.
         answered.unwrap_or_else(Problem::into_response).counted(&call.gateway.memory.answers).await
     };
@@ -89,6 +95,7 @@ async fn append_body(
     layout: Layout,
     partition: Option<u32>,
     sequence: Option<(u32, ProducerSequence)>,
+    if_end: Option<(u32, Offset)>,
 ) -> HttpResult {
     let mut given = match layout {
         Layout::Value(template) => vec![(None, Record { value: Some(body), ..template })],
@@ -96,6 +103,9 @@ async fn append_body(
         Layout::Lines(format) => format.records(&body)?,
     };
     given.iter_mut().for_each(|(own, _)| *own = partition.or(*own));
+    if let Some(place) = if_end {
+        return answer(&append_if(call, given, place, sequence.map(|(_, sequence)| sequence)).await?);
+    }
     answer(&match sequence {
         Some((partition, sequence)) if !given.is_empty() => {
             let count = given.len() as u64;
@@ -143,6 +153,37 @@ async fn append_once(
     partition: u32,
     sequence: ProducerSequence,
 ) -> Result<u64, Problem> {
+    let (batch, admin) = (batch_of(given, sequence)?, call.admin());
+    let append = call.with_topic(|| admin.append_batch(call.name(), partition, batch.clone()));
+    Ok(within(call.timeout, Outcome::Unknown, append).await?.base_offset)
+}
+
+/// Appends the records as one batch, if the partition ends at this offset.
+async fn append_if(
+    call: &Call,
+    given: Vec<NewRecord>,
+    (partition, end): (u32, Offset),
+    sequence: Option<ProducerSequence>,
+) -> Result<Results, Problem> {
+    if given.is_empty() {
+        return Err(Problem::invalid("if_end needs at least one record"));
+    }
+    let (admin, records) = (call.admin(), || given.iter().map(|(_, record)| record.clone()).collect());
+    let append = call.with_topic(|| async {
+        match sequence {
+            Some(own) => admin.append_batch_if(call.name(), partition, end, batch_of(given.clone(), own)?).await,
+            None => admin.append_if(call.name(), partition, end, records()).await,
+        }
+    });
+    match within(call.timeout, Outcome::Unknown, append).await? {
+        Ok(first) => {
+            Ok((0..given.len() as u64).map(|at| Ok(Delivered { partition, offset: first.plus(at) })).collect())
+        }
+        Err(conflict) => Err(Problem::condition_failed(end_conflict_text(conflict.end), Extension::End(conflict.end))),
+    }
+}
+
+fn batch_of(given: Vec<NewRecord>, sequence: ProducerSequence) -> Result<Bytes, Error> {
     let refused = |error: BatchError| Error::new(error.to_detail(Stage::Service));
     let (mut builder, now) = (BatchBuilder::new(Codec::None), TimestampMs(units::now_ms()));
     builder.set_producer(Some(sequence));
@@ -152,9 +193,7 @@ async fn append_once(
         }
         builder.push(&record).map_err(refused)?;
     }
-    let (batch, admin) = (builder.build().map_err(refused)?, call.admin());
-    let append = call.with_topic(|| admin.append_batch(call.name(), partition, batch.clone()));
-    Ok(within(call.timeout, Outcome::Unknown, append).await?.base_offset)
+    builder.build().map_err(refused)
 }
 
 /// Whether a record is in the log, or may be.

@@ -82,6 +82,16 @@ impl Hosts {
         &self.hosts[host].address
     }
 
+    /// A node on a host, with its directory below `dir`.
+    pub fn node_options(&self, dir: &Path, host: usize) -> crate::NodeOptions {
+        crate::NodeOptions {
+            host: self.address(host).to_owned(),
+            prefix: self.prefix(host),
+            flags: vec!["--insecure".to_owned()],
+            ..crate::NodeOptions::new(dir, &format!("n{}", host + 1))
+        }
+    }
+
     /// What a command line begins with to run on a host; the process keeps its id.
     pub fn prefix(&self, host: usize) -> Vec<String> {
         self.hosts[host].prefix()

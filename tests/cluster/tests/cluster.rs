@@ -60,6 +60,7 @@ mod starting;
 mod stopped_minority;
 mod stored_batches;
 mod sync_before_ack;
+mod tables;
 mod tampering;
 mod tier;
 mod tier_long;

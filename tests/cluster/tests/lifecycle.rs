@@ -29,6 +29,7 @@ mod replicas;
 mod settings;
 mod sql;
 mod survivor;
+mod table;
 mod tiering;
 mod topics;
 mod transactions;
@@ -70,6 +71,8 @@ const OPERATIONS: &[(&str, usize, Action)] = &[
     ("commit-filtered", 1, filters::read_in_a_group),
     ("commit-decrypting", 1, encryption::read_in_a_group),
     ("commit-kafka", 3, groups::read_by_kafka),
+    ("table-write", 2, table::write),
+    ("table-replica", 1, table::replace_a_replica),
     ("seek", 1, groups::seek),
     ("move-replicas", 1, nodes::move_replicas),
     ("move-leader", 1, nodes::move_leader),
@@ -101,6 +104,7 @@ const READERS: &[(&str, Action)] = &[
     ("filter-grpc", filters::by_grpc),
     ("filter-http", filters::by_http),
     ("decrypt", encryption::read),
+    ("table", table::read),
     ("sql", sql::read),
     ("restore", backup::restore),
 ];

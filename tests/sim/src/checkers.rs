@@ -7,6 +7,7 @@ pub mod catalogues;
 pub mod committed_offsets;
 pub mod compaction;
 pub mod leaders;
+pub mod linearizable;
 pub mod log_matching;
 pub mod members;
 pub mod progress;

@@ -18,6 +18,8 @@ use dlog_replication::CommandOutcome;
 /// Who waits for an answer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Asker {
+    /// A call of a table's client, at the node that runs it.
+    Table { log: LogId, call: u64 },
     /// A producer, for the attempt to send one of its requests.
     Producer {
         /// Which one.
@@ -119,6 +121,8 @@ pub enum Asker {
 /// What it is told.
 #[derive(Clone, Debug)]
 pub enum Answer {
+    /// A guard has kept the batch out; the offset is what a new look must cover.
+    NotAppended(Offset),
     /// Where its batch stands.
     Appended(Appended),
     /// Where the log ended.

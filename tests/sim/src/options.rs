@@ -48,11 +48,13 @@ pub enum Shape {
     Transactions,
     /// Leaders move old records to an object store that fails, under most faults.
     Tiering,
+    /// As compaction, and clients get and swap the same keys.
+    Tables,
 }
 
 impl Shape {
     /// All of them.
-    pub const ALL: [Shape; 12] = [
+    pub const ALL: [Shape; 13] = [
         Shape::Mixed,
         Shape::PowerLoss,
         Shape::Splits,
@@ -65,6 +67,7 @@ impl Shape {
         Shape::Compaction,
         Shape::Transactions,
         Shape::Tiering,
+        Shape::Tables,
     ];
 
     /// The name on the command line.
@@ -82,6 +85,7 @@ impl Shape {
             Shape::Compaction => "compaction",
             Shape::Transactions => "transactions",
             Shape::Tiering => "tiering",
+            Shape::Tables => "tables",
         }
     }
 
@@ -345,6 +349,7 @@ impl Options {
             }
             Shape::Groups => self.change_coordinators(random),
             Shape::Compaction => self.compact(random),
+            Shape::Tables => self.swap_keys(random),
             Shape::Transactions => self.transact(random),
             Shape::Tiering => self.tier(random),
             Shape::Moves => self.move_replicas(random),
@@ -390,6 +395,14 @@ impl Options {
         self.value_bytes_max = 200;
         self.store.log.segment_bytes = [4 << 10, 64 << 10][random.usize(0..2)];
         self.retention_ms = if random.u8(0..3) == 0 { random.u64(500..=4_000) } else { 0 };
+    }
+
+    /// Leaders change often, and come back while their indexes lag.
+    fn swap_keys(&mut self, random: &mut fastrand::Rng) {
+        self.compact(random);
+        self.faults.push((Fault::Transfer, 30));
+        self.network.latency_us_max = self.network.latency_us_max.min(2_000);
+        (self.retention_ms, self.sync_us_max, self.fault_ms) = (0, self.sync_us_max.min(2_000), random.u64(100..=600));
     }
 
     /// Network and disks are fast, since a transaction waits for them a dozen times.

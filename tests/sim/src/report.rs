@@ -194,6 +194,13 @@ pub struct Counts {
     pub abort_lists: u64,
     /// Aborted batches that committed readers have left out.
     pub aborted_reads: u64,
+    /// Writes whose condition held, and those whose condition failed.
+    pub swaps: u64,
+    pub conflicts: u64,
+    /// Operations on keys that were checked for linearizability.
+    pub operations_judged: u64,
+    /// Indexes that began again because they may have missed a deletion.
+    pub indexes_restarted: u64,
     /// Entries that changed a log's members.
     pub changes: u64,
     /// Intents that a log's leader confirmed.

@@ -14,6 +14,8 @@ mod full_disks;
 mod full_topics;
 mod groups;
 mod keepers;
+mod key_clients;
+mod key_indexes;
 mod lost;
 mod metadata;
 mod observing;
@@ -75,6 +77,8 @@ pub enum Event {
     Measure { node: usize, life: u64, replica: ReplicaId, span: dlog_consensus::Span },
     /// A connection begins a run of overlapping requests.
     Overlap,
+    /// Indexes and clients of tables take a step.
+    Tables,
     /// A message arrives.
     Arrive(Box<Bundle>),
     /// A node is started.
@@ -188,6 +192,7 @@ pub struct World {
     pub(crate) readers: Vec<Reader>,
     pub(crate) cleaners: cleaners::Cleaners,
     pub(crate) tier: keepers::Tier,
+    pub(crate) tables: key_clients::Tables,
     pub(crate) checkers: Checkers,
     pub(crate) counts: Counts,
     pub(crate) trace: Trace,
@@ -256,6 +261,7 @@ impl World {
             readers: (0..options.readers).map(|_| Reader::default()).collect(),
             cleaners: cleaners::Cleaners::default(),
             tier: keepers::Tier::new(seeds.fork()),
+            tables: key_clients::Tables::default(),
             checkers: Checkers::default(),
             counts: Counts::default(),
             trace: Trace::new(options.trace, options.focus),
@@ -299,6 +305,9 @@ impl World {
         if self.options.transactions.is_some() {
             self.schedule.after(MILLISECOND, Event::ReadCommitted);
         }
+        if self.options.shape == Shape::Tables {
+            self.schedule.after(MILLISECOND, Event::Tables);
+        }
         if self.options.overlaps {
             self.schedule.after(MILLISECOND, Event::Overlap);
         }
@@ -336,6 +345,7 @@ impl World {
             Event::Segments { node, life } => self.on_segments(node, life)?,
             Event::Read { node, life, fetch } => self.on_read(node, life, &fetch),
             Event::Measure { node, life, replica, span } => self.on_measure(node, life, replica, span),
+            Event::Tables => self.on_tables(),
             Event::Overlap => self.on_overlap(),
             Event::Arrive(bundle) => self.on_arrive(*bundle)?,
             Event::Start { node } => self.on_start(node)?,

@@ -31,6 +31,7 @@ impl Cluster for Node {
             replicas: state.replicas.clone().unwrap_or_else(|| state.addresses.keys().copied().collect()),
         };
         let topic = v1::TopicMetadata {
+            partitioner: String::new(),
             name: TOPIC.into(),
             id: TOPIC_ID,
             partitions: (0..state.logs.len()).map(partition).collect(),

@@ -41,7 +41,7 @@ pub async fn trim_partition(
         let partition = lookup::partition(&catalogue, topic, PartitionIndex(request.partition))?;
         context.leading_replica(partition.log)?
     };
-    let log_start = begin(context, caller, &replica, request.to.map(Offset)).log_start().await?;
+    let log_start = begin(context, caller, &replica, request.to.map(Offset))?.log_start().await?;
     Ok(TrimPartitionResponse { log_start: log_start.0 })
 }
 
@@ -55,7 +55,20 @@ pub struct Trimming {
 
 /// Asks a leader to delete the records below `to`, without waiting for the result. Without `to`, it
 /// deletes all records below the last stable offset.
-pub fn begin(context: &NodeContext, caller: &Caller, replica: &Arc<ReplicaHandle>, to: Option<Offset>) -> Trimming {
+///
+/// # Errors
+/// `unsafe_refused` for a table.
+pub fn begin(
+    context: &NodeContext,
+    caller: &Caller,
+    replica: &Arc<ReplicaHandle>,
+    to: Option<Offset>,
+) -> Result<Trimming, ErrorDetail> {
+    if let Some(table) = lookup::table_of(&context.catalogue(), replica.log) {
+        let text =
+            format!("{} is a table, and its watchers would not notice a trim; delete its keys instead", table.name);
+        return Err(ErrorDetail::rejected(ErrorCode::UnsafeRefused, Stage::Service, text));
+    }
     let to = to.unwrap_or_else(|| replica.progress().last_stable());
     let line =
         audit::Line::begin(caller, format!("trim {} to offset {to}", context.replicas.names.of_log(replica.log)));
@@ -65,7 +78,7 @@ pub fn begin(context: &NodeContext, caller: &Caller, replica: &Arc<ReplicaHandle
         let to = PartitionReader::committed(&handle).measure_log_start(to, SEARCH_TIMEOUT).await;
         handle.inbox.send(ShardMessage::MoveLogStart { replica: handle.replica, to, reply });
     });
-    Trimming { replica: Arc::clone(replica), answer, deadline: Instant::now() + TIMEOUT, line }
+    Ok(Trimming { replica: Arc::clone(replica), answer, deadline: Instant::now() + TIMEOUT, line })
 }
 
 impl Trimming {

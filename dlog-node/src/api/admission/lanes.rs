@@ -30,6 +30,11 @@ pub static LANES: LazyLock<Lanes> =
 /// on eight or more.
 pub struct Lanes([Lane; 3]);
 
+/// A function like [`check_records`].
+pub trait Check<T>: Fn(&BatchHeader, &[u8], usize) -> Result<T, BatchError> + Copy + Send + 'static {}
+
+impl<T, F: Fn(&BatchHeader, &[u8], usize) -> Result<T, BatchError> + Copy + Send + 'static> Check<T> for F {}
+
 struct Lane {
     bytes_max: usize,
     running: Arc<Semaphore>,
@@ -52,9 +57,20 @@ impl Lanes {
         batch: &Bytes,
         deadline: Instant,
     ) -> Result<TimestampMs, NotAdmitted> {
+        self.check_with(check_records, header, batch, deadline).await
+    }
+
+    /// The same with another check.
+    pub async fn check_with<T: Send + 'static>(
+        &self,
+        check: impl Check<T>,
+        header: BatchHeader,
+        batch: &Bytes,
+        deadline: Instant,
+    ) -> Result<T, NotAdmitted> {
         let expected = match (header.codec(), check_compressed(&header, batch).map_err(NotAdmitted::Invalid)?) {
             (Codec::None, bytes) if bytes <= SMALL_BYTES => {
-                return check_records(&header, batch, bytes).map_err(NotAdmitted::Invalid);
+                return check(&header, batch, bytes).map_err(NotAdmitted::Invalid);
             }
             (_, 0) => batch.len() * USUAL_RATIO,
             (_, declared) => declared,
@@ -62,17 +78,23 @@ impl Lanes {
         let [smaller @ .., largest] = &self.0;
         let allowed = decompressed_bytes_max(batch.len() - BATCH_HEADER_BYTES);
         for lane in smaller.iter().filter(|lane| lane.bytes_max >= expected) {
-            match lane.check(header, batch.clone(), deadline).await {
+            match lane.check(check, header, batch.clone(), deadline).await {
                 Err(NotAdmitted::Invalid(BatchError::Codec(CodecError::TooLarge { max, .. }))) if max < allowed => {}
                 done => return done,
             }
         }
-        largest.check(header, batch.clone(), deadline).await
+        largest.check(check, header, batch.clone(), deadline).await
     }
 }
 
 impl Lane {
-    async fn check(&self, header: BatchHeader, batch: Bytes, deadline: Instant) -> Result<TimestampMs, NotAdmitted> {
+    async fn check<T: Send + 'static>(
+        &self,
+        check: impl Check<T>,
+        header: BatchHeader,
+        batch: Bytes,
+        deadline: Instant,
+    ) -> Result<T, NotAdmitted> {
         let Ok(permit) = tokio::time::timeout_at(deadline, Arc::clone(&self.running).acquire_owned()).await else {
             let text =
                 "the node was busy with other compressed batches until the deadline; retry, or send smaller batches";
@@ -82,7 +104,7 @@ impl Lane {
         let checked = tokio::task::spawn_blocking(move || {
             // The thread holds the permit, since it goes on if the request is cancelled.
             let _permit = permit;
-            check_records(&header, &batch, bytes_max)
+            check(&header, &batch, bytes_max)
         });
         checked.await.map_err(|_| NotAdmitted::Unchecked(shutting_down()))?.map_err(NotAdmitted::Invalid)
     }

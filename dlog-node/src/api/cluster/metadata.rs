@@ -203,6 +203,7 @@ fn topic_message(catalogue: &Catalogue, info: &TopicInfo, leaders: &Leaders<'_>)
         id: info.topic.0,
         partitions: catalogue.partitions_of(info.topic).map(partition).collect(),
         max_batch_bytes: u32::try_from(info.settings.max_batch_bytes()).unwrap_or(u32::MAX),
+        partitioner: info.settings.partitioner().map_or("", |partitioner| partitioner.name()).to_owned(),
     }
 }
 

@@ -4,12 +4,12 @@ use crate::grpc::log::LogService;
 use crate::grpc::status::to_status;
 use crate::net::incoming::ConnectionInfo;
 use bytes::Bytes;
-use dlog_client::partitioner::partition_for_key;
 use dlog_consensus::Role;
-use dlog_core::error::{ErrorCode, ErrorDetail, Stage};
+use dlog_core::error::{ErrorDetail, Stage};
+use dlog_core::partitioner::Partitioner;
 use dlog_core::{BatchBuilder, Codec, PartitionIndex, Record};
-use dlog_node::api::append::{AppendError, Submission, submit};
-use dlog_node::api::{NodeContext, lookup, successor};
+use dlog_node::api::append::{Acked, AppendError, Submission, submit};
+use dlog_node::api::{NodeContext, kv, lookup, successor};
 use dlog_node::auth::{Caller, Direction, Operation};
 use dlog_node::base::clock::wall_clock;
 use dlog_node::base::errors::invalid_argument;
@@ -36,17 +36,39 @@ pub async fn once(
     produce(service, connection, caller, request).await.map_err(|error| to_status(&service.context, error))
 }
 
-async fn produce(
+/// Appends one batch if its condition holds.
+///
+/// # Errors
+/// Those of [`kv::append_if`].
+pub async fn append_if(
     service: &LogService,
-    connection: &ConnectionInfo,
+    caller: &Caller,
+    request: v1::AppendIfRequest,
+) -> Result<v1::AppendIfResponse, ErrorDetail> {
+    let (Some(write), Some(condition)) = (request.write, request.condition) else {
+        return Err(invalid_argument("the request needs a write and a condition"));
+    };
+    if !write.transactional_id.is_empty() {
+        return Err(invalid_argument("a write with a condition can't be part of a transaction"));
+    }
+    let (submission, decide_by) = (submission(service, caller, write)?, kv::deadline(request.timeout_ms));
+    let (partition, condition) = (submission.partition, (condition.into(), request.is_retry));
+    Ok(match kv::append_if(&service.context, caller, submission, condition, decide_by).await? {
+        Ok(acked) => v1::AppendIfResponse { appended: Some(response(partition, acked)), ..Default::default() },
+        Err(seen) => v1::AppendIfResponse { appended: None, revision: seen.revision.map(|at| at.0), end: seen.end.0 },
+    })
+}
+
+fn submission(
+    service: &LogService,
     caller: &Caller,
     mut request: v1::ProduceOnceRequest,
-) -> Result<v1::ProduceOnceResponse, ErrorDetail> {
+) -> Result<Submission, ErrorDetail> {
     let transactional_id = std::mem::take(&mut request.transactional_id);
     let deadline = Instant::now() + ONCE_TIMEOUT;
     let ProduceOnceInput { topic, partition, body, acks } = ProduceOnceInput::from_request(request, wall_clock())?;
     lookup::check_permission(caller, Operation::Write, &service.context.catalogue(), &topic)?;
-    check_quota(caller)?;
+    caller.check_quota(Direction::Produce)?;
     let (partition, batch) = match body {
         OnceBody::Batch(batch) => {
             let partition = partition.ok_or_else(|| invalid_argument("a batch needs a partition number"))?;
@@ -61,33 +83,35 @@ async fn produce(
         }
     };
     let transaction = super::transaction(&transactional_id, &batch)?;
-    let submission = Submission { topic, partition, batch, acks, transaction, deadline };
+    Ok(Submission { topic, partition, batch, acks, transaction, deadline })
+}
+
+async fn produce(
+    service: &LogService,
+    connection: &ConnectionInfo,
+    caller: &Caller,
+    request: v1::ProduceOnceRequest,
+) -> Result<v1::ProduceOnceResponse, ErrorDetail> {
+    let submission = submission(service, caller, request)?;
+    let partition = submission.partition;
     let submitted = match submit(&service.context, &connection.in_flight, caller, submission).await {
         Ok(submitted) => submitted,
         Err(AppendError { log: Some(log), error }) => return Err(successor::named(&service.context, log, error).await),
         Err(AppendError { log: None, error }) => return Err(error),
     };
     let log = submitted.log();
-    let acked = match submitted.acked().await {
-        Ok(acked) => acked,
-        Err(error) => return Err(successor::named(&service.context, log, error).await),
-    };
-    Ok(v1::ProduceOnceResponse {
+    match submitted.acked().await {
+        Ok(acked) => Ok(response(partition, acked)),
+        Err(error) => Err(successor::named(&service.context, log, error).await),
+    }
+}
+
+fn response(partition: PartitionIndex, acked: Acked) -> v1::ProduceOnceResponse {
+    v1::ProduceOnceResponse {
         partition: partition.0,
         base_offset: acked.base_offset.0,
         last_offset: acked.last_offset.0,
         duplicate: acked.duplicate,
-    })
-}
-
-/// A user that is over its quota is refused, since waiting calls would hold their batches.
-fn check_quota(caller: &Caller) -> Result<(), ErrorDetail> {
-    match u32::try_from(caller.charge(Direction::Produce, 0).as_millis()).unwrap_or(u32::MAX) {
-        0 => Ok(()),
-        wait_ms => {
-            let text = format!("{} has used up its quota; retry in {wait_ms} ms", caller.name());
-            Err(ErrorDetail::rejected(ErrorCode::Overloaded, Stage::Admission, text).with_retry_after_ms(wait_ms))
-        }
     }
 }
 
@@ -95,7 +119,7 @@ fn check_quota(caller: &Caller) -> Result<(), ErrorDetail> {
 fn choose(context: &NodeContext, topic: &TopicRef, records: &[Record]) -> Result<PartitionIndex, ErrorDetail> {
     let catalogue = context.catalogue();
     let topic = lookup::topic(&catalogue, topic)?;
-    let chosen = match partition_of_keys(records, topic.partitions)? {
+    let chosen = match partition_of_keys(topic.settings.partitioner().unwrap_or_default(), records, topic.partitions)? {
         Some(partition) => partition,
         None => any_partition(context, &catalogue, topic),
     };
@@ -103,11 +127,15 @@ fn choose(context: &NodeContext, topic: &TopicRef, records: &[Record]) -> Result
 }
 
 /// The partition to which all keys belong; `None` if no record has a key.
-fn partition_of_keys(records: &[Record], partitions: u32) -> Result<Option<u32>, ErrorDetail> {
+fn partition_of_keys(
+    partitioner: Partitioner,
+    records: &[Record],
+    partitions: u32,
+) -> Result<Option<u32>, ErrorDetail> {
     let mut found = None;
     for (number, record) in records.iter().enumerate() {
         let Some(key) = &record.key else { continue };
-        let partition = partition_for_key(key, partitions);
+        let partition = partitioner.partition(key, partitions);
         match found {
             None => found = Some(partition),
             Some(first) if first != partition => {
@@ -144,8 +172,10 @@ fn encode(records: &[Record], codec: Codec) -> Result<Bytes, ErrorDetail> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use dlog_core::ErrorCode;
     use dlog_core::TimestampMs;
     use dlog_core::batch::decode_records;
+    use dlog_core::partitioner::partition_for_key;
 
     fn keyed(key: Option<&'static str>) -> Record {
         let record = Record::new(TimestampMs(5), &b"value"[..]);
@@ -157,14 +187,20 @@ mod tests {
 
     #[test]
     fn keys_choose_one_partition() {
-        assert_eq!(partition_of_keys(&[keyed(None), keyed(None)], 8), Ok(None));
-        let alone = partition_of_keys(&[keyed(Some("a"))], 8).expect("one key");
+        assert_eq!(partition_of_keys(Partitioner::Murmur2, &[keyed(None), keyed(None)], 8), Ok(None));
+        let alone = partition_of_keys(Partitioner::Murmur2, &[keyed(Some("a"))], 8).expect("one key");
         assert_eq!(alone, Some(partition_for_key(b"a", 8)));
-        assert_eq!(partition_of_keys(&[keyed(Some("a")), keyed(None), keyed(Some("a"))], 8), Ok(alone));
+        assert_eq!(
+            partition_of_keys(Partitioner::Murmur2, &[keyed(Some("a")), keyed(None), keyed(Some("a"))], 8),
+            Ok(alone)
+        );
         let names: &[&'static str] = &["a", "b", "c", "d", "e", "f", "g", "h"];
         let all: Vec<Record> = names.iter().map(|n| keyed(Some(n))).collect();
-        assert_eq!(partition_of_keys(&all, 8).expect_err("spread").code, ErrorCode::InvalidArgument);
-        assert_eq!(partition_of_keys(&all, 1), Ok(Some(0)));
+        assert_eq!(
+            partition_of_keys(Partitioner::Murmur2, &all, 8).expect_err("spread").code,
+            ErrorCode::InvalidArgument
+        );
+        assert_eq!(partition_of_keys(Partitioner::Murmur2, &all, 1), Ok(Some(0)));
     }
 
     #[test]

@@ -69,6 +69,11 @@ pub struct Target {
     pub limit: Limit,
 }
 
+/// The bytes of a record that the report counts.
+pub fn payload_bytes(record: &Record) -> u64 {
+    record.key.iter().chain(&record.value).map(Bytes::len).sum::<usize>() as u64
+}
+
 impl Target {
     fn partition_by_crc32(&self, record: &Record) -> Option<u32> {
         let key = record.key.as_ref().filter(|key| !key.is_empty())?;
@@ -370,8 +375,7 @@ impl SendTask {
         let mut waiting = Vec::with_capacity(chunk.len());
         let mut unsent = None;
         for (line, Line { partition, record }) in chunk {
-            let field = |field: &Option<Bytes>| field.as_ref().map_or(0, Bytes::len);
-            let bytes = (field(&record.key) + field(&record.value)) as u64;
+            let bytes = payload_bytes(&record);
             let to = &mut self.to;
             let sending = async {
                 to.limit.check(&record).await?;

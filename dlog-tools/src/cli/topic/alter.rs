@@ -18,8 +18,8 @@ pub struct AlterArgs {
     names: Vec<TopicName>,
     /// Topic setting to change; can be repeated. An empty value (KEY=) restores the default. Keys:
     /// retention.bytes, retention.ms (counted from when a record was appended), retention.discard,
-    /// segment.bytes, segment.ms, max.batch.bytes, timestamp.type, cleanup.policy, and all topic
-    /// settings of Kafka
+    /// segment.bytes, segment.ms, max.batch.bytes, timestamp.type, cleanup.policy, kv.partitioner,
+    /// and all topic settings of Kafka
     #[arg(long, value_name = "KEY=VALUE", value_parser = setting)]
     #[arg(required_unless_present_any = ["partitions", "replicas"])]
     config: Vec<(String, String)>,

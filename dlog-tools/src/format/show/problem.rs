@@ -54,6 +54,7 @@ pub fn next_step(detail: &ErrorDetail) -> Option<&'static str> {
              for retention.ms to delete old records",
         ),
         Some(ErrorReason::ClockWrong) => Some("check the time on the machine of the node that is named"),
+        Some(ErrorReason::NotATable | ErrorReason::KeyNotFound | ErrorReason::ConditionFailed) => None,
         // The codes of these errors are those of a damaged disk, and of a node that is down.
         _ if detail.message.contains(TIERED_STORAGE) => {
             Some("`dlog tier check` tests the store from every node, and `dlog tier status` shows what it should have")

@@ -2,8 +2,8 @@
 //! their names are the operation ids, which generated clients depend on.
 
 use super::parameters::{
-    choice, contains, dry_run, listing, no_values, number, partition_listing, query, required_text, string, switch,
-    text, value_max,
+    choice, contains, dry_run, in_header, listing, no_values, number, partition_listing, query, required_text, string,
+    switch, text, value_max,
 };
 use super::{Operation, success};
 use crate::format::records::format::RecordJson;
@@ -11,11 +11,13 @@ use crate::format::records::report::Report;
 use crate::format::show::cluster::{HealthJson, StatusJson};
 use crate::format::show::group::{GroupJson, GroupSummaryJson};
 use crate::format::show::id::IdsJson;
+use crate::format::show::kv::KeyWrittenJson;
 use crate::format::show::node::NodeJson;
 use crate::format::show::tier::TierJson;
 use crate::format::show::topic::{OffsetsJson, PartitionJson, TopicJson, TopicSummaryJson};
 use crate::http::cluster::{GROUP_ORDERS, MovesJson, NodeChangeJson};
 use crate::http::input::{NewRecordJson, RECORDS_MAX};
+use crate::http::keys::{self, KeysJson};
 use crate::http::read::{COUNT_MAX, PageJson};
 use crate::http::recent::RecentJson;
 use crate::http::response::{BYTES, EVENTS, JSON, LINES};
@@ -25,8 +27,10 @@ use crate::http::topics::{AlteredTopicJson, NewSettingsJson, NewTopicJson, TOPIC
 use crate::http::write::{ProducerJson, WrittenJson};
 use dlog_core::filter::FORMS;
 use dlog_core::limits::FILTER_CONDITIONS_MAX;
+use dlog_core::table::PAGE_ENTRIES_MAX;
 use utoipa::openapi::{
-    Array, ArrayBuilder, Content, KnownFormat, Object, OneOfBuilder, Required, ResponseBuilder, SchemaFormat,
+    Array, ArrayBuilder, Content, KnownFormat, Object, ObjectBuilder, OneOfBuilder, Required, ResponseBuilder,
+    SchemaFormat,
 };
 
 pub fn get_openapi(call: Operation) -> Operation {
@@ -215,6 +219,7 @@ pub fn write_records(mut call: Operation) -> Operation {
             &["s", "ms", "us", "ns"],
             "By default ms, and what looks like another unit is refused",
         ),
+        number("if_end", 0, None, "Append one batch only if the partition ends here, else 412; requires partition"),
     ];
     call.summary("Append records; 200 only if a majority has all of them on disk")
         .parameters(parameters)
@@ -228,6 +233,50 @@ pub fn read_record(call: Operation) -> Operation {
 
 pub fn read_value(call: Operation) -> Operation {
     call.summary("The raw value of one record; HEAD returns its size and timestamp")
-        .response("200", success(BYTES, string().format(Some(SchemaFormat::KnownFormat(KnownFormat::Binary)))))
+        .response("200", success(BYTES, binary()))
         .header("Dlog-Timestamp", Required::True, "Milliseconds since 1970")
+}
+
+fn binary() -> ObjectBuilder {
+    string().format(Some(SchemaFormat::KnownFormat(KnownFormat::Binary)))
+}
+
+const KEY_READ: &str = "committed may miss the newest writes, but works without a majority";
+const IF_MATCH: &str = "Write only if the key has this ETag or revision in quotes, or with * if it exists; else 412";
+
+pub fn list_keys(mut call: Operation) -> Operation {
+    let page = success(JSON, call.reference::<KeysJson>());
+    let parameters = [
+        text("prefix", "Only keys with this prefix"),
+        text("after", "`next` of the previous page"),
+        number("limit", 1, Some(PAGE_ENTRIES_MAX), "The maximum number of entries; 100 by default"),
+        switch("values", "Include values and headers"),
+        choice("read", keys::READ_LEVELS, KEY_READ),
+        text("from", "Events only: snapshot, latest, or the cursor of an event"),
+    ];
+    call.summary("A page of a table's keys; as events its entries, and then all changes")
+        .parameters(parameters)
+        .response("200", page.content(EVENTS, Content::default()))
+}
+
+pub fn get_key(call: Operation) -> Operation {
+    call.summary("The value of a table's key")
+        .parameters([choice("read", keys::READ_LEVELS, KEY_READ), in_header("If-None-Match", "304 for this ETag")])
+        .response("200", success(BYTES, binary()))
+        .header("ETag", Required::True, "The key's revision and the table's id")
+        .header("Dlog-Partition", Required::True, "The key's partition")
+        .header("Dlog-Timestamp", Required::True, "Milliseconds since 1970")
+        .response("304", ResponseBuilder::new().description("The value has not changed"))
+}
+
+pub fn put_key(call: Operation) -> Operation {
+    call.summary("Set the value of a table's key; only after 504 is the outcome unknown")
+        .parameters([in_header("If-Match", IF_MATCH), in_header("If-None-Match", "With *, only if the key is absent")])
+        .body_of(BYTES, Some("The value, whatever the type"), binary())
+        .returns::<KeyWrittenJson>()
+        .header("ETag", Required::True, "The key's new revision and the table's id")
+}
+
+pub fn delete_key(call: Operation) -> Operation {
+    call.summary("Delete a table's key").parameters([in_header("If-Match", IF_MATCH)]).returns::<KeyWrittenJson>()
 }

@@ -44,11 +44,16 @@ pub fn in_path(name: &str) -> Parameter {
         "node" => (string(), "n1".into()),
         "group" => (string(), "billing".into()),
         "partition" => (integer(0, Some(u32::MAX)), 0.into()),
+        "key" => (string(), "color".into()),
         "offset" => (integer(0, None), 0.into()),
         other => unreachable!("the path parameter {other} has no schema"),
     };
     let parameter = ParameterBuilder::new().name(name).parameter_in(ParameterIn::Path).required(Required::True);
     parameter.schema(Some(schema)).example(Some(example)).build()
+}
+
+pub fn in_header(name: &str, description: &str) -> Parameter {
+    ParameterBuilder::from(text(name, description)).parameter_in(ParameterIn::Header).build()
 }
 
 pub fn timeout() -> Parameter {

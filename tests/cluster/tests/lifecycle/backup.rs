@@ -18,6 +18,7 @@ pub struct Backup {
     /// What the folder must hold. Its partitions have only the saved records, with their old
     /// offsets, and the committed offsets that a restore must give.
     topics: BTreeMap<&'static str, Topic>,
+    table: Option<super::table::Entries>,
     is_restored: bool,
     pub second: Option<Cluster>,
     /// The id in the first cluster of each topic that the second one has.
@@ -59,7 +60,7 @@ pub fn back_up(life: &mut Life) {
         saved.partitions.resize_with(topic.partitions.len(), Partition::default);
         saved.partitions.iter_mut().zip(&topic.partitions).for_each(|(saved, partition)| save(saved, partition));
     }
-    life.backup.is_restored = false;
+    (life.backup.table, life.backup.is_restored) = (life.table.clone(), false);
 }
 
 /// What was saved stays, even if the cluster has deleted it since.
@@ -112,6 +113,7 @@ pub fn restore(life: &mut Life) {
             }
         }
     }
+    backup.table.iter().for_each(|saved| super::table::assert_restored(second, saved));
     backup.is_restored = true;
     for topic in Vec::from_iter(life.backup.topics.values().map(as_restored)) {
         let consume = self::second(life).dlog(["consume", topic.name]);

@@ -4,7 +4,7 @@ use super::backup::Backup;
 use super::encryption::Keys;
 use super::http::Cursors;
 use super::model::{Partition, Row, Topic};
-use super::topics;
+use super::{table, topics};
 use crate::tier::{self, Folder};
 use dlog_client::Login;
 use dlog_cluster_tests::{Cluster, Node, NodeOptions, Random, Verb, binary};
@@ -27,6 +27,8 @@ pub struct Life {
     /// The login file of [`USER`]; `None` on an open cluster.
     pub login: Option<PathBuf>,
     pub topics: BTreeMap<&'static str, Topic>,
+    /// `None` until the table is created.
+    pub table: Option<table::Entries>,
     pub backup: Backup,
     pub cursors: Cursors,
     pub kafka_producer: Option<i64>,
@@ -59,6 +61,7 @@ impl Life {
             dir: dir.to_owned(),
             login,
             topics: BTreeMap::new(),
+            table: None,
             backup: Backup::default(),
             cursors: Cursors::default(),
             kafka_producer: None,
@@ -151,7 +154,8 @@ impl Life {
     }
 
     pub fn wait_in_sync(&self) {
-        self.topics.keys().for_each(|name| self.cluster().wait_in_sync(name));
+        let table = self.table.as_ref().map(|_| &table::NAME);
+        self.topics.keys().chain(table).for_each(|name| self.cluster().wait_in_sync(name));
     }
 
     /// Copies of the topics that must work now: with a node down, those with three replicas.

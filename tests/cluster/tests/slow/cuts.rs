@@ -5,7 +5,7 @@
 use super::linearizable;
 use super::linearizable::load::{Load, TOPIC};
 use crate::wire;
-use dlog_cluster_tests::{Cluster, Hosts, NodeOptions, Turn, Verb, hosts, short_or_full, wait};
+use dlog_cluster_tests::{Cluster, Hosts, Turn, Verb, hosts, short_or_full, wait};
 use dlog_protocol::status;
 use std::time::{Duration, Instant};
 
@@ -30,12 +30,7 @@ enum Cut {
 
 fn start(turn: &Turn) -> (Hosts, Cluster) {
     let hosts = Hosts::new(turn.dir(), u8::try_from(NODES).expect("few"));
-    let options = (0..NODES).map(|host| NodeOptions {
-        host: hosts.address(host).to_owned(),
-        prefix: hosts.prefix(host),
-        flags: vec!["--insecure".to_owned()],
-        ..NodeOptions::new(turn.dir(), &format!("n{}", host + 1))
-    });
+    let options = (0..NODES).map(|host| hosts.node_options(turn.dir(), host));
     let cluster = Cluster::form(options.collect());
     cluster.create_topic(TOPIC, 1, &["--replicas", "3"]);
     (hosts, cluster)

@@ -85,6 +85,9 @@ impl World {
         if frame.kind == FrameKind::Records && !BatchHeader::has_control_flag(&frame.payload) {
             checks.acks.committed(key_of(&frame.payload), frame.base_offset, frame.record_count)?;
             bound.map_or(Ok(()), |bound| checks.size.committed(frame, bound))?;
+            if self.options.shape == crate::Shape::Tables {
+                self.tables.committed(log, frame);
+            }
             self.counts.stamps_back += u64::from(checks.stamps.committed(frame)?);
         }
         let delete_retention_ms = self.options.compaction.map(|options| options.settings.delete_retention_ms);

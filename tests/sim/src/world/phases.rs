@@ -303,6 +303,7 @@ impl World {
         self.counts.elections = self.checkers.leaders.elections();
         self.finish_uploads()?;
         self.read_to_the_end()?;
+        self.finish_tables()?;
         if self.options.transactions.is_some() {
             self.checkers.transactions.finish().map_err(Failure::correctness)?;
             self.read_all_committed()?;

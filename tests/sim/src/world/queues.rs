@@ -128,6 +128,8 @@ impl World {
             batch: send.batch,
             append_time: wants_append_time(log),
             any_first_sequence: false,
+            keys: None,
+            guard: None,
             chain: None,
             transaction: None,
             bound: dlog_consensus::SizeLimit::default(),

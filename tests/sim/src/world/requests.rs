@@ -12,6 +12,7 @@ use crate::report::Failure;
 use crate::schedule::{MICROSECOND, MILLISECOND};
 use dlog_consensus::{Acks, Appended, Proposal};
 use dlog_core::error::Outcome;
+use dlog_core::table::{changes, key_hash};
 use dlog_core::{LogId, Offset, RequestId};
 
 /// How long a producer waits for an attempt, at most.
@@ -61,6 +62,8 @@ impl World {
             // The node that takes it reads its clock.
             append_time: wants_append_time(log),
             any_first_sequence: false,
+            keys: None,
+            guard: None,
             chain: None,
             transaction: None,
             bound: dlog_consensus::SizeLimit::default(),
@@ -93,6 +96,8 @@ impl World {
             self.stamp(node, &mut inbound);
             if let Inbound::Propose { proposal, .. } = &mut inbound {
                 proposal.bound = self.bound();
+                let hashes = || changes(&proposal.batch, Offset::ZERO).map(|(key, _)| key_hash(&key)).collect();
+                proposal.keys = (self.options.shape == Shape::Tables).then(hashes);
             }
             self.push(node, inbound);
         } else if let Some(asker) = asker_of(&inbound) {
@@ -102,7 +107,10 @@ impl World {
 
     /// An answer leaves a node; sometimes the connection breaks first.
     pub(crate) fn answer(&mut self, asker: Asker, answer: Answer) {
-        if matches!(asker, Asker::Coordinator { .. } | Asker::Cleaner { .. } | Asker::Keeper { .. }) {
+        if matches!(
+            asker,
+            Asker::Coordinator { .. } | Asker::Cleaner { .. } | Asker::Keeper { .. } | Asker::Table { .. }
+        ) {
             // It is on the same node.
             return self.schedule.after(MICROSECOND, Event::Answer { asker, answer });
         }
@@ -127,6 +135,7 @@ impl World {
             }
             Asker::Coordinator { replica, .. } | Asker::Keeper { replica, .. } => self.directory.log_of(replica),
             Asker::Group { client, .. } => Some(self.groups[client].log),
+            Asker::Table { log, .. } => Some(log),
             Asker::Command { .. } => Some(LogId::GROUP_ZERO),
             Asker::Instance { .. } | Asker::Node { .. } => None,
         };
@@ -176,6 +185,10 @@ impl World {
             }
             (Asker::Keeper { replica, life }, _) => {
                 self.on_keeper_answer(replica, life);
+                Ok(())
+            }
+            (Asker::Table { call, .. }, answer) => {
+                self.on_table_answer(call, answer);
                 Ok(())
             }
             (Asker::End { .. } | Asker::Retention { .. }, _) => Ok(()),
@@ -353,6 +366,10 @@ impl World {
     /// A log and the node that leads it; once in `other` draws any node that has it.
     pub(super) fn draw_leader(&mut self, other: u8) -> Option<(LogId, usize)> {
         let log = self.client_random.choice(self.directory.logs())?;
+        Some((log, self.draw_leader_of(log, other)?))
+    }
+
+    pub(super) fn draw_leader_of(&mut self, log: LogId, other: u8) -> Option<usize> {
         let nodes = self.directory.nodes_of(log);
         let leads = |node: &usize| {
             let process = self.nodes[*node].process.as_ref().filter(|_| self.nodes[*node].lost.is_none())?;
@@ -361,7 +378,7 @@ impl World {
         let first = self.client_random.usize(0..nodes.len().max(1));
         let leader = nodes.iter().cycle().skip(first).take(nodes.len()).copied().find(|node| leads(node) == Some(true));
         let any = self.client_random.choice(nodes)?;
-        Some((log, leader.filter(|_| self.client_random.u8(0..other) > 0).unwrap_or(any)))
+        Some(leader.filter(|_| self.client_random.u8(0..other) > 0).unwrap_or(any))
     }
 
     /// Somebody asks a node where a log ends: the leader or another, and sometimes any node, many

@@ -432,6 +432,7 @@ impl World {
             }
             Ok(Reply::Appended(appended)) => Answer::Appended(appended),
             Ok(Reply::ReadIndex { high_watermark, .. }) => Answer::End(high_watermark),
+            Ok(Reply::NotAppended { look_to }) => Answer::NotAppended(look_to),
             Ok(Reply::LogStart { log_start }) => Answer::Start(log_start),
             Ok(Reply::Command { index }) if !matches!(asker, Asker::Command { .. }) => Answer::Committed(index),
             Ok(Reply::Command { index }) => return self.command_committed(node, index, asker),

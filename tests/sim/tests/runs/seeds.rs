@@ -143,6 +143,18 @@ fn compaction_keeps_the_newest_record_of_each_key() {
 }
 
 #[test]
+fn operations_on_a_key_are_linearizable() {
+    let reports = run_all(Shape::Tables, 20, 2_000);
+    let happened = [
+        ("swaps", sum(&reports, |c| c.swaps)),
+        ("conflicts", sum(&reports, |c| c.conflicts)),
+        ("operations judged", sum(&reports, |c| c.operations_judged)),
+        ("passes", sum(&reports, |c| c.passes)),
+    ];
+    assert_happened("tables", &reports, &happened);
+}
+
+#[test]
 fn transactions_are_whole_and_only_committed_ones_are_read() {
     let reports = run_all(Shape::Transactions, 20, 2_000);
     let happened = [

@@ -284,14 +284,16 @@ impl TopicPlan {
         own
     }
 
-    /// The topic's settings during the restore: no retention, no bound, no compaction, original
+    /// The topic's settings during the restore: no retention, no bound, no compaction, no table, original
     /// timestamps, and the largest batch size.
     pub fn restore_settings(&self) -> BTreeMap<String, String> {
         let max_batch_bytes = BATCH_BYTES_MAX.to_string();
         let mut config = self.own_settings();
-        // It is named only if needed, because nodes of version 0.2 don't know it.
-        if config.contains_key(DISCARD) || self.settings_there.iter().any(|key| key == DISCARD) {
-            config.insert(DISCARD.to_owned(), "old".to_owned());
+        // These are named only if needed, because nodes of earlier versions don't know them.
+        for (key, value) in [(DISCARD, "old"), (dlog_core::table::PARTITIONER, "none")] {
+            if config.contains_key(key) || self.settings_there.iter().any(|there| there == key) {
+                config.insert(key.to_owned(), value.to_owned());
+            }
         }
         for (key, value) in [
             ("retention.ms", UNFINISHED_MS),

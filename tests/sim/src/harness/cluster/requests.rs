@@ -47,7 +47,18 @@ pub fn batch_of(producer: Option<(i64, i16, i32)>, values: impl IntoIterator<Ite
 /// An ordinary proposal. The replicator gives it its request id.
 pub fn proposal(batch: Bytes, acks: Acks) -> Proposal {
     let (request, any_first_sequence, bound) = (RequestId(0), false, SizeLimit::default());
-    Proposal { request, batch, append_time: None, any_first_sequence, chain: None, transaction: None, bound, acks }
+    Proposal {
+        request,
+        batch,
+        append_time: None,
+        any_first_sequence,
+        keys: None,
+        guard: None,
+        chain: None,
+        transaction: None,
+        bound,
+        acks,
+    }
 }
 
 impl Cluster {

@@ -191,6 +191,7 @@ pub fn answer(answer: &Answer) -> String {
         Ok(Reply::ReadIndex { high_watermark, index }) => {
             format!("{node} answers {name}: the log ends at {} (index {})", high_watermark.0, index.0)
         }
+        Ok(Reply::NotAppended { .. }) => format!("{node} keeps {name} out by its guard"),
         Ok(Reply::LogStart { log_start }) => format!("{node} says that the log starts at {}", log_start.0),
         Err(error) => {
             let leader = error.leader.map_or(String::new(), |leader| format!(", {} leads", leader.0));

@@ -7,8 +7,10 @@ use dlog_core::{Offset, TopicId};
 use std::collections::BTreeMap;
 use std::fmt;
 
-#[derive(Debug, Default, PartialEq, Eq)]
+/// It isn't part of the stable interface.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Bookmark {
+    /// The next offset of each partition.
     pub offsets: BTreeMap<u32, u64>,
     /// Whether it covers the whole topic. Partitions that it lacks were added later.
     pub is_of_all: bool,
@@ -17,6 +19,7 @@ pub struct Bookmark {
 }
 
 impl Bookmark {
+    /// `None` if the text is no bookmark.
     pub fn parse(text: &str) -> Option<Bookmark> {
         let (text, topic) = match text.split_once('@') {
             Some((text, id)) => (text, Some(TopicId(id.parse().ok()?))),

@@ -1,0 +1,123 @@
+//! [`Follower`]: lists one partition for a watch, and then follows its log.
+
+use super::Event;
+use crate::table::{Entry, ListOptions, Table};
+use crate::{BatchStream, CheckedBatches, Condition, Error, Filter, Selection};
+use bytes::Bytes;
+use dlog_core::limits::KIB;
+use dlog_core::table::{Coverage, LogMarks, changes};
+use dlog_core::{ErrorCode, Offset};
+use dlog_protocol::v1::KeyEntry;
+use std::convert::Infallible;
+use std::time::Duration;
+use tokio::sync::mpsc;
+use tokio::time::Instant;
+
+/// How long one call lasts that brings nothing. The next one makes its replica ask the leader, so a
+/// replica that is cut off can't keep the watch.
+const IDLE_MAX: Duration = Duration::from_secs(5);
+const ANSWER_BYTES: u32 = 256 * KIB as u32;
+
+/// An event of one partition, and the offset at which a watch would go on after it.
+#[derive(Debug)]
+pub(super) struct Update {
+    pub event: Option<Event>,
+    pub next: Offset,
+}
+
+pub(super) struct Follower {
+    pub table: Table,
+    pub partition: u32,
+    pub prefix: Bytes,
+    pub updates: mpsc::Sender<(u32, Result<Update, Error>)>,
+}
+
+impl Follower {
+    pub async fn run(self, start: Option<Coverage>) {
+        let Err(error) = self.watch(start).await;
+        let _ = self.updates.send((self.partition, Err(error))).await;
+    }
+
+    async fn watch(&self, mut start: Option<Coverage>) -> Result<Infallible, Error> {
+        loop {
+            let coverage = match start.take() {
+                Some(coverage) => coverage,
+                None => self.list().await?,
+            };
+            match self.follow(coverage).await {
+                Err(error) if error.code() != ErrorCode::OffsetOutOfRange => return Err(error),
+                _ => self.send(Some(Event::Reset(self.partition)), Offset::ZERO).await,
+            }
+        }
+    }
+
+    async fn send(&self, event: Option<Event>, next: Offset) {
+        // The watch ends its tasks when it is dropped.
+        let _ = self.updates.send((self.partition, Ok(Update { event, next }))).await;
+    }
+
+    /// Sends the entries that haven't changed since the first page. The log has the others.
+    async fn list(&self) -> Result<Coverage, Error> {
+        let options = ListOptions { prefix: self.prefix.clone(), values: true, ..ListOptions::default() };
+        let (mut after, mut first) = (Bytes::new(), None);
+        loop {
+            let page = match self.table.page(self.partition, &options, after.clone()).await {
+                Err(error) if error.is_retryable() => continue,
+                page => page?,
+            };
+            let indexed_to = *first.get_or_insert(Offset(page.indexed_to));
+            for entry in page.entries.into_iter().filter(|entry| entry.revision < indexed_to.0) {
+                self.send(Some(Event::Put(Entry::new(self.partition, entry))), indexed_to).await;
+            }
+            match page.next {
+                Some(next) => after = next,
+                None => {
+                    return Ok(Coverage { indexed_to, complete_at: Offset(page.indexed_to), ..Coverage::default() });
+                }
+            }
+        }
+    }
+
+    /// Sends changes until a deletion may have been missed.
+    async fn follow(&self, mut coverage: Coverage) -> Result<(), Error> {
+        let (mut stream, mut advanced_at) = (self.stream(coverage.indexed_to), Instant::now());
+        loop {
+            let from = coverage.indexed_to;
+            self.send(coverage.covers(from).then_some(Event::Synced), from).await;
+            let Some(CheckedBatches { batches, marks }) = stream.next().await? else { return Ok(()) };
+            let (compacted_to, tombstones_below) = (Offset(marks.compacted_to), Offset(marks.tombstones_below));
+            let removed = LogMarks { compacted_to, tombstones_below, ..LogMarks::default() };
+            let Some(after) = coverage.after_read(Offset(stream.request.from), removed) else { return Ok(()) };
+            for (_, batch) in batches {
+                self.send_changes(&batch, from).await;
+            }
+            coverage = after;
+            if after.indexed_to > from {
+                advanced_at = Instant::now();
+            } else if advanced_at.elapsed() >= IDLE_MAX {
+                stream.close();
+                advanced_at = Instant::now();
+            }
+        }
+    }
+
+    async fn send_changes(&self, batch: &Bytes, from: Offset) {
+        for (key, record) in changes(batch, from) {
+            if key.starts_with(&self.prefix) && self.table.partition_of(&key) == self.partition {
+                let (event, next) =
+                    (if record.record.value.is_some() { Event::Put } else { Event::Delete }, record.offset.plus(1));
+                self.send(Some(event(Entry::new(self.partition, KeyEntry::of_record(key, record)))), next).await;
+            }
+        }
+    }
+
+    fn stream(&self, from: Offset) -> BatchStream {
+        let Table { client, topic, .. } = &self.table;
+        let mut stream = BatchStream::new(client, topic.name.clone(), topic.id, self.partition, Duration::MAX);
+        stream.seek(from.0, None);
+        (stream.request.follow, stream.request.linearizable, stream.request.max_bytes) = (true, true, ANSWER_BYTES);
+        let by_prefix = (!self.prefix.is_empty()).then(|| Condition::key_prefix(&self.prefix[..]));
+        stream.request.select(&Selection::new(Filter::new(by_prefix).unwrap_or_default()));
+        stream
+    }
+}

@@ -1,0 +1,34 @@
+//! [`Tables`]: the node's index of keys, while it is open.
+
+use dlog_storage::StorageError;
+use dlog_storage::key_index::KeyIndex;
+use std::sync::{Arc, RwLock};
+use tokio::sync::watch;
+
+#[derive(Default)]
+pub struct Tables {
+    index: RwLock<Option<KeyIndex>>,
+    /// The open index's error. The node then builds a new index.
+    pub failure: watch::Sender<Option<String>>,
+}
+
+impl Tables {
+    /// Closes the index when nobody uses it, and takes another one. This blocks.
+    pub fn set(&self, index: Option<KeyIndex>) {
+        *self.index.write().expect("no holder panics") = index;
+        self.failure.send_replace(None);
+    }
+
+    /// Uses the index on a thread that may block. `None` if there is no index, or it has failed.
+    pub async fn with<T: Send + 'static>(
+        self: &Arc<Self>,
+        work: impl FnOnce(&KeyIndex) -> Result<T, StorageError> + Send + 'static,
+    ) -> Option<T> {
+        let tables = Arc::clone(self);
+        let done = tokio::task::spawn_blocking(move || {
+            let index = tables.index.read().expect("no holder panics");
+            work(index.as_ref()?).map_err(|error| tables.failure.send_replace(Some(error.to_string()))).ok()
+        });
+        done.await.ok()?
+    }
+}
