@@ -45,7 +45,7 @@ WITH_OPTIMISED = DLOG_BIN=$$(realpath "$(TARGET)/$(PROFILE)/dlog")
 .PHONY: demo test build check lint lint-sources dist package bench docs interop kafka console compose helm crates
 .PHONY: sql sql-dist sql-test bench-sql
 .PHONY: optimised release-check simulator state-store install-test fresh-machine slow full chaos soak lifecycle tiering sim sim-many mutants fuzz fuzz-corpus
-.PHONY: bench-storage bench-compaction bench-transactions bench-features console-load setup map help
+.PHONY: bench-storage bench-compaction bench-transactions bench-kv histories bench-features console-load setup map help
 
 ##@ Main commands
 
@@ -160,6 +160,12 @@ soak: build ## restart random nodes under load (DLOG_SOAK_SECONDS=3600)
 lifecycle: build sql ## check random operations against a model (MINUTES=30)
 	DLOG_LIFECYCLE_SECONDS=$$(($(MINUTES) * 60)) $(CARGO) test --workspace --locked --test cluster lifecycle::fresh_seeds -- --ignored --nocapture
 
+histories: build ## check that tables are linearizable under faults (MINUTES=30; needs root and Go)
+	@scripts/setup.sh --faults
+	DLOG_HISTORY_SECONDS=$$(($(MINUTES) * 60)) DLOG_HISTORY_FILE=$$(realpath "$(TARGET)")/history.jsonl \
+		$(CARGO) test --workspace --locked --test cluster tables::slow -- --nocapture
+	go run -C tests/interop/tables ./histories <"$(TARGET)/history.jsonl"
+
 tiering: setup optimised ## test and measure tiered storage on SeaweedFS and Azurite (PERCENT=100)
 	DLOG_TEST_FULL=1 DLOG_TIERING_PERCENT=$(PERCENT) $(WITH_OPTIMISED) \
 		$(CARGO) test --workspace --locked --test cluster tier_long::$(TIERING) -- --nocapture --test-threads 1
@@ -199,6 +205,9 @@ bench-compaction: optimised ## measure a pass of compaction over 2 GB, beside Ka
 
 bench-transactions: optimised ## measure transactions of Java and librdkafka, beside three Kafka brokers
 	$(WITH_OPTIMISED) scripts/interop.sh --measure transactions $(BENCH)
+
+bench-kv: optimised ## measure tables beside etcd and NATS KV (needs both, and Go), and an index's rebuild
+	$(WITH_OPTIMISED) scripts/interop.sh --measure tables $(BENCH)
 
 bench-features: optimised ## measure filters, ids, encryption, erasure and backup (needs jq and DLOG_FLIGHTS)
 	DLOG_TEST_FULL=1 $(WITH_OPTIMISED) \

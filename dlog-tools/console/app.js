@@ -160,7 +160,7 @@ async function watchLogin() {
   setTimeout(watchLogin, 800);
 }
 
-function keys() {
+function showShortcuts() {
   const all = [["/", "Find"], ...parts().map(([, name], at) => [at + 1, name]), ["Esc", "Close a dialog"], ["?", "This list"]];
   dialog("Keys", h("dl.pairs", {}, all.map(([key, does]) => [h("dt", {}, h("kbd", {}, key)), h("dd", {}, does)])));
 }
@@ -170,7 +170,7 @@ addEventListener("keydown", (event) => {
   const part = parts()[event.key - 1];
   if (part) location.hash = `#/${part[0]}`;
   else if (event.key === "/") main.querySelector("[type=search]")?.focus();
-  else if (event.key === "?") keys();
+  else if (event.key === "?") showShortcuts();
   else return;
   event.preventDefault();
 });

@@ -78,6 +78,42 @@ class Tour(InBrowser):
         self.see(f"{page}#/topics/old/partitions", "tiered", "Tiered storage", "0 – ", " – 999", "none")
         self.assertEqual(self.browser.log(), [])
 
+    def test_keys_are_listed_live_and_an_edit_overwrites_nothing_unseen(self):
+        browser, nodes = self.browser, Nodes(1)
+        self.addCleanup(nodes.stop)
+
+        def kv(verb, *arguments):
+            return dlog(nodes.servers, "kv", verb, "flags", *arguments).decode()
+
+        kv("create", "--partitions", "2")
+        browser.open(f"http://{nodes.servers}/#/topics/flags/records")
+        browser.press("Keys")
+        browser.expect("This table has no keys")
+        browser.press("Add a key")
+        browser.type("input[name=key]", "shop/theme")
+        browser.type("textarea", "dark")
+        browser.press("Save")
+        kv("put", "mail/footer", HOSTILE[1])
+        browser.expect("shop/theme", "dark", HOSTILE[1])
+        browser.look("keys")
+        browser.type("input[name=prefix]", "shop/")
+        browser.wait(lambda: [row[0] for row in self.rows()] == ["shop/theme"], "one key has the prefix")
+        self.assertEqual(browser.log(), [])
+
+        browser.press("Edit")
+        kv("put", "shop/theme", "light")
+        browser.press("Save")
+        browser.expect("has revision", "light")
+        browser.look("keys-conflict")
+        self.assertEqual(kv("get", "shop/theme"), "light")
+        browser.keys(ESCAPE)
+        browser.press("Delete")
+        browser.expect("Delete this key?")
+        browser.press("Delete")
+        browser.expect("No key has this prefix")
+        self.assertEqual(kv("list"), "mail/footer\n")
+        self.assertEqual([line for line in browser.log() if "412" not in line], [])
+
     def shop(self):
         """Three nodes with orders that keep coming, and a group that has stopped reading them."""
         nodes = Nodes(3)

@@ -10,7 +10,9 @@ from grpc_health.v1 import health_pb2, health_pb2_grpc
 from grpc_reflection.v1alpha import reflection_pb2
 from grpc_reflection.v1alpha.proto_reflection_descriptor_database import ProtoReflectionDescriptorDatabase
 
-SERVICES = {f"dlog.v1.{name}" for name in ("Log", "Admin", "Cluster", "Groups", "Transactions", "Ids", "Kv", "Security")}
+SERVICES = {
+    f"dlog.v1.{name}" for name in ("Log", "Admin", "Cluster", "Groups", "Transactions", "Ids", "Kv", "Security")
+}
 TIMEOUT = 60
 
 

@@ -4,7 +4,7 @@ use super::connection::Session;
 use super::groups::{self, commits, committed_offsets, find_coordinator, membership};
 use super::repeats::Distinct;
 use super::request::{EncodedResponse, Fault, Request};
-use super::transactions::{self, Call, steps};
+use super::transactions::{Call, listing, steps};
 use super::{
     Broker, acls, alter_configs, api_versions, create_partitions, create_topics, delete_records, delete_topics,
     describe_cluster, describe_configs, describe_log_dirs, describe_producers, describe_quorum,
@@ -14,6 +14,15 @@ use super::{
 use dlog_memory::Reservation;
 use kafka_protocol::messages::ApiKey;
 use std::net::IpAddr;
+
+/// Decodes a request, with `distinct` without repeated names, and encodes the expression's result.
+macro_rules! reply {
+    ($request:ident, $asked:ident $(.$distinct:ident)? => $answer:expr) => {{
+        let $asked = $request.decode()$(.map(Distinct::$distinct))??;
+        let answer = $answer;
+        $request.answer(&answer).map(Some)
+    }};
+}
 
 /// Calls the handler. Returns `None` if the client wants no answer. A Fetch replaces `memory` with the
 /// reservation for its batches.
@@ -26,14 +35,6 @@ pub async fn handle(
 ) -> Result<Option<EncodedResponse>, Fault> {
     let (key, version) = (request.key(), request.version());
     let call = Call { broker, key, version };
-    /// Decodes the request, with `distinct` without repeated names, and encodes the expression's result.
-    macro_rules! reply {
-        ($asked:ident $(.$distinct:ident)? => $answer:expr) => {{
-            let $asked = request.decode()$(.map(Distinct::$distinct))??;
-            let answer = $answer;
-            request.answer(&answer).map(Some)
-        }};
-    }
     match key {
         ApiKey::Produce => {
             let answer = produce::answer(broker, session, request.decode()?, version).await?;
@@ -47,51 +48,51 @@ pub async fn handle(
         }
         ApiKey::Metadata => {
             let client = api_versions::printable(request.client_id().unwrap_or_default());
-            reply!(it.distinct => metadata::answer(broker, it, version, &client).await)
+            reply!(request, it.distinct => metadata::answer(broker, it, version, &client).await)
         }
         ApiKey::JoinGroup => {
             let name = &request.client_id().unwrap_or_default().to_owned();
-            reply!(it => membership::join(broker, membership::Client { name, address }, it, version).await)
+            reply!(request, it => membership::join(broker, membership::Client { name, address }, it, version).await)
         }
-        ApiKey::SyncGroup => reply!(it => membership::sync(broker, it, version).await),
-        ApiKey::Heartbeat => reply!(it => membership::heartbeat(broker, it).await),
-        ApiKey::LeaveGroup => reply!(it => membership::leave(broker, it, version).await),
-        ApiKey::FindCoordinator => reply!(it => find_coordinator::answer(broker, it, version).await),
-        ApiKey::OffsetCommit => reply!(it => commits::commit(broker, it).await),
-        ApiKey::TxnOffsetCommit => reply!(it => commits::stage(broker, it, version).await),
-        ApiKey::OffsetFetch => reply!(it.distinct => committed_offsets::fetch(broker, it, version).await),
-        ApiKey::OffsetDelete => reply!(it => committed_offsets::delete(broker, it).await),
-        ApiKey::ListGroups => reply!(it => groups::listing::list(broker, it).await),
-        ApiKey::DescribeGroups => reply!(it.distinct => groups::listing::describe(broker, it, version).await),
-        ApiKey::DeleteGroups => reply!(it.distinct => groups::listing::delete(broker, it).await),
-        ApiKey::InitProducerId => reply!(it => steps::init(&call, &it).await),
-        ApiKey::AddPartitionsToTxn => reply!(it.distinct => steps::add_partitions(&call, it).await),
-        ApiKey::AddOffsetsToTxn => reply!(it => steps::add_group(&call, it).await),
-        ApiKey::EndTxn => reply!(it => steps::end(&call, it).await),
-        ApiKey::DescribeTransactions => reply!(it.distinct => transactions::listing::describe(&call, it).await),
-        ApiKey::ListTransactions => reply!(it => transactions::listing::list(broker, it).await),
-        ApiKey::ListOffsets => reply!(it.distinct => list_offsets::answer(broker, it, version).await),
-        ApiKey::OffsetForLeaderEpoch => reply!(it => leader_epochs::answer(broker, it).await),
-        ApiKey::DescribeProducers => reply!(it.distinct => describe_producers::answer(broker, it).await),
-        ApiKey::CreateTopics => reply!(it => create_topics::answer(broker, it, version).await),
-        ApiKey::CreatePartitions => reply!(it => create_partitions::answer(broker, it).await),
-        ApiKey::DeleteRecords => reply!(it => delete_records::answer(broker, it).await),
-        ApiKey::DeleteTopics => reply!(it => delete_topics::answer(broker, it, version).await),
-        ApiKey::DescribeConfigs => reply!(it.distinct => describe_configs::answer(broker, it, version).await),
-        ApiKey::AlterConfigs => reply!(it => alter_configs::answer(broker, it).await),
-        ApiKey::IncrementalAlterConfigs => reply!(it => incremental_alter_configs::answer(broker, it).await),
-        ApiKey::DescribeLogDirs => reply!(it => describe_log_dirs::answer(broker, it)),
-        ApiKey::DescribeCluster => reply!(it => describe_cluster::answer(broker, &it)),
-        ApiKey::DescribeTopicPartitions => reply!(it => describe_topic_partitions::answer(broker, it).await),
-        ApiKey::DescribeAcls => reply!(it => acls::describe(broker, it)),
-        ApiKey::CreateAcls => reply!(it => acls::create(broker, it).await),
-        ApiKey::DeleteAcls => reply!(it => acls::delete(broker, it).await),
-        ApiKey::AlterPartitionReassignments => reply!(it.distinct => reassignments::alter(broker, it).await),
-        ApiKey::ListPartitionReassignments => reply!(it.distinct => reassignments::list(broker, it)),
-        ApiKey::ElectLeaders => reply!(it.distinct => elect_leaders::answer(broker, it, version).await),
-        ApiKey::DescribeQuorum => reply!(it => describe_quorum::answer(broker, it, version).await),
-        ApiKey::DescribeClientQuotas => reply!(it => quotas::describe(broker, &it)),
-        ApiKey::AlterClientQuotas => reply!(it => quotas::alter(broker, it).await),
+        ApiKey::SyncGroup => reply!(request, it => membership::sync(broker, it, version).await),
+        ApiKey::Heartbeat => reply!(request, it => membership::heartbeat(broker, it).await),
+        ApiKey::LeaveGroup => reply!(request, it => membership::leave(broker, it, version).await),
+        ApiKey::FindCoordinator => reply!(request, it => find_coordinator::answer(broker, it, version).await),
+        ApiKey::OffsetCommit => reply!(request, it => commits::commit(broker, it).await),
+        ApiKey::TxnOffsetCommit => reply!(request, it => commits::stage(broker, it, version).await),
+        ApiKey::OffsetFetch => reply!(request, it.distinct => committed_offsets::fetch(broker, it, version).await),
+        ApiKey::OffsetDelete => reply!(request, it => committed_offsets::delete(broker, it).await),
+        ApiKey::ListGroups => reply!(request, it => groups::listing::list(broker, it).await),
+        ApiKey::DescribeGroups => reply!(request, it.distinct => groups::listing::describe(broker, it, version).await),
+        ApiKey::DeleteGroups => reply!(request, it.distinct => groups::listing::delete(broker, it).await),
+        ApiKey::InitProducerId => reply!(request, it => steps::init(&call, &it).await),
+        ApiKey::AddPartitionsToTxn => reply!(request, it.distinct => steps::add_partitions(&call, it).await),
+        ApiKey::AddOffsetsToTxn => reply!(request, it => steps::add_group(&call, it).await),
+        ApiKey::EndTxn => reply!(request, it => steps::end(&call, it).await),
+        ApiKey::DescribeTransactions => reply!(request, it.distinct => listing::describe(&call, it).await),
+        ApiKey::ListTransactions => reply!(request, it => listing::list(broker, it).await),
+        ApiKey::ListOffsets => reply!(request, it.distinct => list_offsets::answer(broker, it, version).await),
+        ApiKey::OffsetForLeaderEpoch => reply!(request, it => leader_epochs::answer(broker, it).await),
+        ApiKey::DescribeProducers => reply!(request, it.distinct => describe_producers::answer(broker, it).await),
+        ApiKey::CreateTopics => reply!(request, it => create_topics::answer(broker, it, version).await),
+        ApiKey::CreatePartitions => reply!(request, it => create_partitions::answer(broker, it).await),
+        ApiKey::DeleteRecords => reply!(request, it => delete_records::answer(broker, it).await),
+        ApiKey::DeleteTopics => reply!(request, it => delete_topics::answer(broker, it, version).await),
+        ApiKey::DescribeConfigs => reply!(request, it.distinct => describe_configs::answer(broker, it, version).await),
+        ApiKey::AlterConfigs => reply!(request, it => alter_configs::answer(broker, it).await),
+        ApiKey::IncrementalAlterConfigs => reply!(request, it => incremental_alter_configs::answer(broker, it).await),
+        ApiKey::DescribeLogDirs => reply!(request, it => describe_log_dirs::answer(broker, it)),
+        ApiKey::DescribeCluster => reply!(request, it => describe_cluster::answer(broker, &it)),
+        ApiKey::DescribeTopicPartitions => reply!(request, it => describe_topic_partitions::answer(broker, it).await),
+        ApiKey::DescribeAcls => reply!(request, it => acls::describe(broker, it)),
+        ApiKey::CreateAcls => reply!(request, it => acls::create(broker, it).await),
+        ApiKey::DeleteAcls => reply!(request, it => acls::delete(broker, it).await),
+        ApiKey::AlterPartitionReassignments => reply!(request, it.distinct => reassignments::alter(broker, it).await),
+        ApiKey::ListPartitionReassignments => reply!(request, it.distinct => reassignments::list(broker, it)),
+        ApiKey::ElectLeaders => reply!(request, it.distinct => elect_leaders::answer(broker, it, version).await),
+        ApiKey::DescribeQuorum => reply!(request, it => describe_quorum::answer(broker, it, version).await),
+        ApiKey::DescribeClientQuotas => reply!(request, it => quotas::describe(broker, &it)),
+        ApiKey::AlterClientQuotas => reply!(request, it => quotas::alter(broker, it).await),
         _ => Err(Fault::Refused(format!("{key:?}, which dlog failed to answer; please report it"))),
     }
 }

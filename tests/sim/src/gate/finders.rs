@@ -5,6 +5,8 @@ use crate::report::{Failure, Kind};
 /// A part of a failure's text, and whose it is. The first that fits counts.
 const FINDERS: &[(&str, &str)] = &[
     ("scenario ", "its checks"),
+    ("Operation {", "linearizability"),
+    ("an index had", "key index"),
     ("compaction ", "compaction"),
     ("the object ", "tiering: uploads"),
     ("no intact object", "tiering: the chain"),

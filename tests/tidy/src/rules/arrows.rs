@@ -59,7 +59,7 @@ const PLACES: &[Place] = &[
     },
     Place { name: SQL, uses: &[CORE, STORE, PROTOCOL, CLIENT, TOOLS], runtime: true },
     Place { name: "dlog-bench", uses: &[CORE, STORAGE, CONSENSUS, SHARD, "dlog-cluster-tests"], runtime: false },
-    Place { name: "dlog-cluster-tests", uses: &[CORE, REPLICATION, PROTOCOL, CLIENT], runtime: true },
+    Place { name: "dlog-cluster-tests", uses: &[CORE, REPLICATION, PROTOCOL, CLIENT, "dlog-sim"], runtime: true },
     Place {
         name: "dlog-fuzz",
         uses: &[CORE, STORAGE, REPLICATION, CONSENSUS, TIER, PROTOCOL, CLIENT, SERVER],
