@@ -44,7 +44,7 @@ const isEditable = ({ value, headers }) => isText(value) && !value.includes("\r"
 const row = (name) => (entry) => [
   shown(entry.key), shown(entry.value), offsetText(entry.revision), moment(entry.timestamp),
   may("write", name) && [
-    isEditable(entry) && button("Edit", () => edit(name, entry), "plain"),
+    isEditable(entry) && [button("Edit", () => edit(name, entry), "plain"), " · "],
     button("Delete", () => remove(name, entry), "plain"),
   ],
 ];

@@ -52,6 +52,8 @@ pub struct ReplicaHandle {
     aborts: Mutex<Arc<AbortIndex>>,
     /// For a table: how far its index goes.
     pub(crate) indexed: LazyLock<watch::Sender<Option<Coverage>>>,
+    /// When the last shared read index was asked for, and its answer. Locked while the next is under way.
+    shared_end: tokio::sync::Mutex<Option<(tokio::time::Instant, Offset)>>,
     pub(crate) tiering: Tiering,
     progress: watch::Receiver<ReplicaProgress>,
 }
@@ -71,7 +73,7 @@ impl ReplicaHandle {
             // The cell is new, so this can't fail.
             let _ = cell.set(reader);
         }
-        let (reads, difference, cleaning, lag_check, aborts, indexed) = Default::default();
+        let (reads, difference, cleaning, lag_check, aborts, indexed, shared_end) = Default::default();
         let tiering = Tiering::new(Arc::default(), log);
         ReplicaHandle {
             log,
@@ -84,6 +86,7 @@ impl ReplicaHandle {
             lag_check,
             aborts,
             indexed,
+            shared_end,
             tiering,
             progress,
         }
@@ -122,6 +125,18 @@ impl ReplicaHandle {
     /// Tells the shard that a reader waits for new records, until the result is dropped.
     pub fn await_news(&self) -> impl Send + Sync + use<> {
         self.inbox.await_news()
+    }
+
+    /// As [`Self::await_news`] for a while. The shard holds back what it has synced while nobody waited, so a
+    /// reader that comes after each write would otherwise wait some milliseconds each time.
+    pub(crate) fn expect_readers(&self, during: std::time::Duration) {
+        if !self.inbox.is_awaited() {
+            let awaiting = self.await_news();
+            tokio::spawn(async move {
+                tokio::time::sleep(during).await;
+                drop(awaiting);
+            });
+        }
     }
 
     /// The first readable offset. Records below it may still be on the disk, but are never

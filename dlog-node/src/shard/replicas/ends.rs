@@ -39,13 +39,14 @@ impl EndAsked {
             }
             Ok(Ok(Err(error))) => Err(error),
             Ok(Err(_)) => Err(shutting_down()),
-            Err(_) => {
-                let text = "no majority confirmed the leader in time; `dlog cluster health` shows which replicas are \
-                     missing";
-                Err(ErrorDetail::rejected(ErrorCode::Timeout, Stage::Replication, text))
-            }
+            Err(_) => Err(unconfirmed()),
         }
     }
+}
+
+fn unconfirmed() -> ErrorDetail {
+    let text = "no majority confirmed the leader in time; `dlog cluster health` shows which replicas are missing";
+    ErrorDetail::rejected(ErrorCode::Timeout, Stage::Replication, text)
 }
 
 impl ReplicaHandle {
@@ -69,6 +70,20 @@ impl ReplicaHandle {
     /// `not_leader` and other answers of the replica; `timeout` at the deadline.
     pub async fn read_index(&self, deadline: Instant) -> Result<Offset, ErrorDetail> {
         self.ask_for_end()?.answer(deadline).await
+    }
+
+    /// As [`Self::read_index`], but calls that wait together share one round of heartbeats.
+    pub(crate) async fn shared_read_index(&self, deadline: Instant) -> Result<Offset, ErrorDetail> {
+        let began = Instant::now();
+        let mut last = tokio::time::timeout_at(deadline, self.shared_end.lock()).await.map_err(|_| unconfirmed())?;
+        match *last {
+            // An earlier question may miss a write that was acknowledged before this call.
+            Some((asked, end)) if asked > began => Ok(end),
+            _ => {
+                let asked = Instant::now();
+                self.read_index(deadline).await.inspect(|end| *last = Some((asked, *end)))
+            }
+        }
     }
 
     /// Waits until all records below `end` are readable on this replica.

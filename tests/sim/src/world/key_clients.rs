@@ -135,7 +135,6 @@ impl World {
         let write = condition.map(|condition| ConditionalWrite::new(condition, Some(&client.key.1), is_retry));
         let Some(node) = self.draw_leader_of(log, if write.is_some() { 20 } else { 2 }) else { return };
         let arrives = now + if self.client_random.u8(0..30) == 0 { self.client_random.u64(0..3 * PATIENCE) } else { 0 };
-        // A node first waits for its high watermark. That only saves time, so a write here doesn't.
         let end = write.map(|_| Offset::ZERO);
         self.tables
             .calls
