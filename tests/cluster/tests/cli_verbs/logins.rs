@@ -54,6 +54,12 @@ const REMOTE: &[&str] = &[
     "transaction list",
     "transaction describe ME",
     "id",
+    "kv create ME-3",
+    "kv put ME-3 key --if-absent",
+    "kv get ME-3 key",
+    "kv list ME-3",
+    "kv watch ME-3 -n 1",
+    "kv delete ME-3 key",
     "tier check",
     "topic alter ME-2 --config remote.storage.enable=true",
     "tier status ME-2",
@@ -87,6 +93,7 @@ const REMOTE: &[&str] = &[
     "bench produce --duration 100ms --warm-up 0s",
     "bench latency --duration 100ms --warm-up 0s",
     "bench transaction --duration 100ms --warm-up 0s --topic ME-2",
+    "bench kv --duration 2s --warm-up 0s --operation swap --clients 2 --keys 10",
     "bench consume --duration 2s --topic ME",
 ];
 

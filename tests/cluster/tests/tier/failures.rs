@@ -1,7 +1,7 @@
 //! A store that is damaged or away: readers get errors and never a jump, and all heals by itself.
 
 use super::TOPIC;
-use super::reading::{EACH, TRANSACTIONS, write_transactions};
+use super::reading::{EACH, TRANSACTIONS, wait_small_disks, write_transactions};
 use crate::gaps::run;
 use crate::tier;
 use dlog_cluster_tests::flights::{ROW_FORMAT, parse_rows};
@@ -30,6 +30,7 @@ fn a_removed_or_changed_object_is_reported_until_it_is_put_back() {
     tier::create_topic(&cluster, TOPIC, 1, &[]);
     tier::produce(&cluster, TOPIC, &input);
     tier::wait_status(&cluster, TOPIC, "most records are only in the store", |status| status.local_start > 1_800);
+    wait_small_disks(&cluster);
 
     let remove: fn(Vec<u8>) -> Option<Vec<u8>> = |_| None;
     let change = |mut bytes: Vec<u8>| {
@@ -66,6 +67,7 @@ fn without_its_mount_only_old_reads_fail_and_uploads_catch_up_later() {
     tier::create_topic(&cluster, TOPIC, 1, &[]);
     tier::produce(&cluster, TOPIC, &old);
     tier::wait_tiered(&cluster, TOPIC);
+    wait_small_disks(&cluster);
 
     folder.unmount();
     tier::produce(&cluster, TOPIC, &new);
