@@ -26,7 +26,7 @@ pub type Fetch = Flight<Option<(ErrorDetail, Instant)>>;
 pub type Fetches = BTreeMap<Offset, Fetch>;
 
 impl PartitionReader {
-    /// As [`LogObjects::find`]. A record that is deleted meanwhile gives the new log start.
+    /// As `LogObjects::find`. A record that is deleted meanwhile gives the new log start.
     pub(super) async fn find_tiered(&self, offset: Offset, time: TimestampMs) -> Result<Found, ErrorDetail> {
         let found = self.replica.tiering.objects.find(self.replica.tiered(), offset, time).await;
         if let Some(damage) = found.as_ref().err().filter(|error| error.code == ErrorCode::CorruptData) {
