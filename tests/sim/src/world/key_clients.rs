@@ -90,9 +90,7 @@ impl World {
         for log in self.directory.logs() {
             self.directory.nodes_of(log).into_iter().for_each(|node| _ = self.step_index(node, log));
         }
-        // The simulated cleaner is tiny: under this load it wouldn't finish the pass that the healed phase waits for.
-        let has_room = self.phase == Phase::Safety && self.tables.clients.len() < CLIENTS;
-        if has_room && self.client_random.u8(0..3) == 0 {
+        if self.tables.clients.len() < CLIENTS && self.client_random.u8(0..3) == 0 {
             self.begin_operation();
         }
         let now = self.schedule.now();
