@@ -1,4 +1,4 @@
-//! [`Coverage`]: whether a copy of a table is right, though compaction changes the log from which it is read.
+//! [`Coverage`]: how far a copy of a table is complete. Compaction may remove records that it lacks.
 
 use crate::Offset;
 use crate::mutants::{self, Mutant};

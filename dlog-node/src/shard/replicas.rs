@@ -127,8 +127,8 @@ impl ReplicaHandle {
         self.inbox.await_news()
     }
 
-    /// As [`Self::await_news`] for a while. The shard holds back what it has synced while nobody waited, so a
-    /// reader that comes after each write would otherwise wait some milliseconds each time.
+    /// Holds [`Self::await_news`] for this long. Without a waiting reader, the shard writes its
+    /// segments some milliseconds late, which delays a read that follows a write.
     pub(crate) fn expect_readers(&self, during: std::time::Duration) {
         if !self.inbox.is_awaited() {
             let awaiting = self.await_news();

@@ -35,7 +35,8 @@ pub async fn append_if(
     let key = is_on_key.then(|| only_key(&submission.batch)).transpose()?;
     let mut write = ConditionalWrite::new(condition, key.as_deref(), is_retry);
     let (replica, progress) = context.leading_replica(checked.log)?;
-    // The replica notices if the index lacks a write of this key, so the first look needn't wait for other keys.
+    // The first lookup may use an index that lags: the replica refuses the write if this key has
+    // changed since. Only an open transaction makes it wait.
     let looks_at_once = is_on_key && progress.open_from.is_none();
     let (mut end, mut changes) = (if looks_at_once { Offset::ZERO } else { progress.high_watermark }, replica.watch());
     loop {

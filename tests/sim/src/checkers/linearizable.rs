@@ -1,7 +1,8 @@
 //! The operations on one key of a table are linearizable. Tests with real processes use this too.
 //!
-//! The log orders the writes, so no search is needed. Write `i` has the place `2i`, from 1, and a read of its
-//! result has `2i + 1`. No operation may have a place before that of one that ended before it began.
+//! The log orders the writes, so no search is needed. Write number `i` (from 1) has the place `2i`.
+//! A read that sees this write has the place `2i + 1`. If operation A ends before B begins, B's
+//! place must not be lower than A's.
 
 use dlog_core::Offset;
 use dlog_core::table::{Condition, Seen};
