@@ -5,6 +5,8 @@
 #   scripts/released.sh [VERSION]     default: the last release
 #   scripts/released.sh --all         compiles each release that a test runs, and prints nothing
 #
+# With RELEASED_PROFILE=perf it is optimised, for `dlog-bench cluster --against`.
+#
 # Where the clone doesn't have that commit it says so and prints nothing: then those tests are skipped.
 set -euo pipefail
 cd "$(dirname "$0")/.."
@@ -26,7 +28,9 @@ case $version in
 esac
 
 cache=${XDG_CACHE_HOME:-$HOME/.cache}/dlog
-folder=$cache/released-$commit
+profile=${RELEASED_PROFILE:-dev}
+built=${RELEASED_PROFILE:-debug}
+folder=$cache/released-$commit${RELEASED_PROFILE:+-$profile}
 # Tests that start together wait for one build.
 mkdir -p "$cache"
 exec 9>"$folder.lock"
@@ -55,8 +59,10 @@ fi
 sed -n '/^\[profile\.dev/,/^\[profile\.dist\]/p' Cargo.toml | sed '$d' >"$work/profile.toml"
 quick=()
 for crate in "$work"/dlog-*; do quick+=(--config "profile.dev.package.${crate##*/}.opt-level=0"); done
-compiled=${CARGO_TARGET_DIR:-target}/debug
-into=$work/target/debug
+# The packages decide the features of dependencies, so they are those of the Makefile.
+if [ "$profile" = dev ]; then packages=(--workspace); else packages=(-p dlog-server -p dlog-bench); fi
+compiled=${CARGO_TARGET_DIR:-target}/$built
+into=$work/target/$built
 if [ -d "$compiled/.fingerprint" ]; then
     mkdir -p "$into"
     cp -a "$compiled/.fingerprint" "$compiled/build" "$into/"
@@ -64,9 +70,9 @@ if [ -d "$compiled/.fingerprint" ]; then
     rm -rf "$into"/{.fingerprint,build,deps}/{,lib}dlog*
 fi
 (cd "$work" && CARGO_TARGET_DIR=$work/target CARGO_INCREMENTAL=0 \
-    cargo build --config profile.toml "${quick[@]}" --quiet --workspace --locked --bin dlog >&2)
+    cargo build --config profile.toml "${quick[@]}" --quiet --profile "$profile" "${packages[@]}" --locked --bin dlog >&2)
 
 mkdir -p "$folder"
-mv "$work/target/debug/dlog" "$folder/dlog"
+mv "$into/dlog" "$folder/dlog"
 say "done after $((SECONDS - started)) s"
 echo "$folder/dlog"

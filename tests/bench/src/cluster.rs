@@ -1,12 +1,16 @@
 //! The suite `cluster`: three real nodes on this machine, under loads from `dlog bench`.
 
+mod brokers;
 mod events;
+mod growth;
 mod loads;
 mod pairs;
 mod peers;
+mod programs;
 mod rows;
+mod versus;
 
-pub use rows::tables;
+pub use rows::{chart, tables};
 
 use crate::disk::{Layout, Writers};
 use crate::samples::Samples;
@@ -15,11 +19,30 @@ use crate::scratch::Scratch;
 use crate::{Bench, Part, Result};
 use dlog_cluster_tests::{Cluster, usage};
 use serde_json::Value;
+use std::path::Path;
 
 /// The part that other systems are compared with.
 pub const LOADS: &str = "loads";
 
 pub const PARTS: &[Part] = &[
+    Part {
+        name: "versus",
+        about: "dlog against three Kafka brokers; needs librdkafka-dev, Java and Maven",
+        rounds: 3,
+        run: versus::kafka,
+    },
+    Part {
+        name: "variants",
+        about: "the same when syncs take 2 ms longer, and with Kafka's Java tools",
+        rounds: 3,
+        run: versus::variants,
+    },
+    Part {
+        name: "growth",
+        about: "ten times the data, the partitions and the connections",
+        rounds: 1,
+        run: |bench, samples| each_round(bench, samples, growth::measure),
+    },
     Part {
         name: "events",
         about: "latency during restarts, deletions and other events",
@@ -48,17 +71,24 @@ pub const PARTS: &[Part] = &[
     Part { name: LOADS, about: "latency and throughput against the raw disk and --peers", rounds: 3, run: with_peers },
 ];
 
-/// Replaces all other parts if `--against` is given.
-pub const AGAINST: Part = Part {
-    name: "against",
-    about: "this version against another binary",
-    rounds: 5,
-    run: |bench, samples| {
-        let other = bench.options.against.as_ref().filter(|other| other.is_file());
-        let other = other.ok_or("--against must name a dlog binary")?;
-        each_round(bench, samples, |scratch, scale, samples| pairs::versions(scratch, scale, other, samples))
+/// The parts that replace all others if `--against` is given.
+pub const AGAINST: &[Part] = &[
+    Part {
+        name: "versus",
+        about: "this version against another binary, with librdkafka",
+        rounds: 4,
+        run: |bench, samples| versus::versions(bench, other_binary(bench)?, samples),
     },
-};
+    Part {
+        name: "against",
+        about: "the same with dlog's own client",
+        rounds: 5,
+        run: |bench, samples| {
+            let other = other_binary(bench)?;
+            each_round(bench, samples, |scratch, scale, samples| pairs::versions(scratch, scale, other, samples))
+        },
+    },
+];
 
 const NODES: [&str; 3] = ["n1", "n2", "n3"];
 /// Flags of `dlog bench produce` for the highest throughput in bytes.
@@ -79,6 +109,10 @@ fn each_round(
         measure(&scratch, bench.scale, samples)?;
     }
     Ok(())
+}
+
+fn other_binary<'a>(bench: &Bench<'a>) -> Result<&'a Path> {
+    Ok(bench.options.against.as_deref().filter(|other| other.is_file()).ok_or("--against must name a dlog binary")?)
 }
 
 fn with_peers(bench: &Bench, samples: &mut Samples) -> Result<()> {

@@ -1,6 +1,7 @@
 //! The benchmark harness. Each *part* of a suite adds samples for some rounds, and the suite's rows
 //! turn the samples into the tables of a page. Loads on a cluster come from `dlog bench`.
 
+mod chart;
 mod cluster;
 mod disk;
 mod machine;
@@ -31,7 +32,7 @@ struct Options {
     #[arg(long, value_name = "PARTS", value_delimiter = ',')]
     only: Vec<String>,
     /// Only compare the cluster's speed and CPU time with those of another dlog binary
-    #[arg(long, value_name = "DLOG", conflicts_with_all = ["only", "peers"])]
+    #[arg(long, value_name = "DLOG", conflicts_with = "peers")]
     against: Option<PathBuf>,
     /// A shell command that measures other systems, as described in docs/developers/benchmarks.md
     #[arg(long, value_name = "COMMAND")]
@@ -48,7 +49,7 @@ struct Options {
     /// A folder on the disk to measure [default: next to this program]
     #[arg(long, value_name = "FOLDER", env = "DLOG_BENCH_DIR")]
     dir: Option<PathBuf>,
-    /// Replace the section "Results" of this page instead of printing it
+    /// Replace the section "Results" of this page instead of printing it, and draw the chart beside it
     #[arg(long, value_name = "FILE")]
     out: Option<PathBuf>,
 }
@@ -88,7 +89,7 @@ impl Bench<'_> {
 impl Options {
     fn parts(&self) -> Result<Vec<&'static Part>> {
         let all = match self.suite {
-            Suite::Cluster if self.against.is_some() => return Ok(vec![&cluster::AGAINST]),
+            Suite::Cluster if self.against.is_some() => cluster::AGAINST,
             Suite::Cluster => cluster::PARTS,
             Suite::Storage if self.against.is_none() && self.peers.is_none() => storage::PARTS,
             Suite::Storage => return Err("--against and --peers apply only to the suite `cluster`".into()),
@@ -122,8 +123,9 @@ impl Options {
 
 fn list_parts() -> String {
     let line = |part: &Part| format!("  {:<10}{} ({} rounds)\n", part.name, part.about, part.rounds);
-    let [cluster, storage] = [cluster::PARTS, storage::PARTS].map(|parts| String::from_iter(parts.iter().map(line)));
-    format!("Parts of `cluster`:\n{cluster}\nParts of `storage`:\n{storage}")
+    let [cluster, against, storage] =
+        [cluster::PARTS, cluster::AGAINST, storage::PARTS].map(|parts| String::from_iter(parts.iter().map(line)));
+    format!("Parts of `cluster`:\n{cluster}\nWith --against:\n{against}\nParts of `storage`:\n{storage}")
 }
 
 fn main() -> ExitCode {
@@ -151,6 +153,9 @@ fn run(options: &Options, parts: &[&Part]) -> Result<()> {
         // Written after each part, so that a later failure doesn't lose the earlier results.
         if let Some(page) = &options.out {
             report::update_page(page, &results)?;
+            if let Some(chart) = chart::draw(&cluster::chart(), &samples) {
+                std::fs::write(page.with_extension("svg"), chart)?;
+            }
         }
     }
     if options.out.is_none() {
@@ -172,7 +177,7 @@ mod tests {
     fn options_select_parts() {
         assert_eq!(parts("cluster").expect("valid").len(), cluster::PARTS.len());
         assert_eq!(parts("cluster --only tls,events").expect("valid"), ["events", "tls"]);
-        assert_eq!(parts("cluster --against old").expect("valid"), ["against"]);
+        assert_eq!(parts("cluster --against old").expect("valid"), ["versus", "against"]);
         assert_eq!(parts("storage --long --only recovery").expect("valid"), ["recovery"]);
     }
 

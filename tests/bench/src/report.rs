@@ -23,8 +23,8 @@ pub struct Table {
 }
 
 pub struct Row {
-    label: String,
-    unit: &'static str,
+    pub label: String,
+    pub unit: &'static str,
     sample: String,
     /// What the sample is divided by: its label, and the name of its sample.
     reference: Option<(String, String)>,
@@ -38,6 +38,11 @@ impl Row {
 
     pub fn against(self, label: impl Into<String>, sample: impl Into<String>) -> Row {
         Row { reference: Some((label.into(), sample.into())), ..self }
+    }
+
+    /// The row's own values, and those that it is compared with.
+    pub fn both<'a>(&self, samples: &'a Samples) -> Option<[&'a [f64]; 2]> {
+        Some([samples.get(&self.sample)?, samples.get(&self.reference.as_ref()?.1)?])
     }
 
     /// Returns `None` if the run didn't measure the row's samples.
@@ -72,7 +77,7 @@ fn range(values: &[f64], show: fn(f64) -> String) -> String {
     if low == high { String::new() } else { format!(" ({low} to {high})") }
 }
 
-fn number(value: f64) -> String {
+pub fn number(value: f64) -> String {
     let decimals = usize::from(value < 100.0) + usize::from(value < 1.0);
     let mut text = format!("{value:.decimals$}");
     if decimals == 0 {

@@ -36,12 +36,23 @@ fn ticks_long(ticks: u64) -> Duration {
 /// What the process with this id has computed so far, all threads together.
 #[track_caller]
 pub fn cpu_time(pid: u32) -> Duration {
+    user_and_system_time(pid, 14)
+}
+
+/// The CPU time of this process's children that have ended.
+#[track_caller]
+pub fn children_cpu_time() -> Duration {
+    user_and_system_time(std::process::id(), 16)
+}
+
+/// The sum of this field of `/proc/PID/stat` and the next.
+#[track_caller]
+fn user_and_system_time(pid: u32, field: usize) -> Duration {
     let text = read(&format!("/proc/{pid}/stat"));
-    // The name may hold anything, and ends with the last bracket; the user's and the system's ticks
-    // are fields 14 and 15.
+    // The name may hold anything, and ends with the last bracket.
     let fields: Vec<&str> = text.rsplit(')').next().unwrap_or_default().split_whitespace().collect();
     let ticks = |field: usize| fields.get(field - 3).and_then(|text| text.parse::<u64>().ok());
-    let both = ticks(14).zip(ticks(15)).unwrap_or_else(|| panic!("no ticks in {text}"));
+    let both = ticks(field).zip(ticks(field + 1)).unwrap_or_else(|| panic!("no ticks in {text}"));
     ticks_long(both.0 + both.1)
 }
 

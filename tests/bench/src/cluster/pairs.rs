@@ -1,5 +1,6 @@
 //! Runs the same loads on two sides in turn: two clients, with and without TLS, or two versions.
 
+use super::programs::{SYNC_DELAY_MS, librdkafka, slow_syncs};
 use super::{BULK, FULL, NODES, cpu_seconds, field};
 use crate::Result;
 use crate::samples::Samples;
@@ -7,8 +8,7 @@ use crate::scale::Scale;
 use crate::scratch::Scratch;
 use dlog_cluster_tests::{Cluster, NodeOptions, Verb, binary};
 use dlog_core::limits::KIB;
-use std::path::{Path, PathBuf};
-use std::process::Command;
+use std::path::Path;
 
 /// The order in which the sides run. The earlier side is faster, because the page cache reuses
 /// memory; this order cancels that drift.
@@ -96,20 +96,6 @@ impl<'a> Side<'a> {
     }
 }
 
-/// Compiles a C file of this folder. Returns the path of the result.
-fn compile(scratch: &Scratch, name: &str, text: &str, flags: &[&str]) -> Result<PathBuf> {
-    let (source, program) = (scratch.path(&format!("{name}.c")), std::path::absolute(scratch.path(name))?);
-    std::fs::write(&source, text)?;
-    if !Command::new("cc").args(["-O2", "-o"]).args([&program, &source]).args(flags).status()?.success() {
-        return Err("this part needs librdkafka (librdkafka-dev on Debian); --only can leave it out".into());
-    }
-    Ok(program)
-}
-
-fn librdkafka(scratch: &Scratch) -> Result<PathBuf> {
-    compile(scratch, "librdkafka", include_str!("librdkafka.c"), &["-lrdkafka"])
-}
-
 /// Both clients use the same nodes, and read the same batches.
 pub fn kafka(scratch: &Scratch, scale: Scale, samples: &mut Samples) -> Result<()> {
     let program = librdkafka(scratch)?;
@@ -138,11 +124,8 @@ pub fn kafka(scratch: &Scratch, scale: Scale, samples: &mut Samples) -> Result<(
 pub fn overlap(scratch: &Scratch, scale: Scale, samples: &mut Samples) -> Result<()> {
     /// The records of 1 KiB that fit into a batch.
     const RECORDS: usize = 15;
-    /// The delay in `slow_sync.c`.
-    const DELAY_SECONDS: f64 = 0.002;
     let program = librdkafka(scratch)?;
-    let library = compile(scratch, "slow_sync", include_str!("slow_sync.c"), &["-shared", "-fPIC"])?;
-    let env = vec![("LD_PRELOAD".to_owned(), library.display().to_string())];
+    let env = slow_syncs(scratch, &scratch.path(""))?;
     let options = |name| NodeOptions { env: env.clone(), ..NodeOptions::new(&scratch.path("nodes"), name) };
     let mut side = Side::new(Cluster::form(NODES.map(options).into()), scratch, scale);
     side.use_new_topic("overlap");
@@ -165,7 +148,7 @@ pub fn overlap(scratch: &Scratch, scale: Scale, samples: &mut Samples) -> Result
         side.measure(&format!("overlap.{name}"), load, &mut turns)?;
     }
     side.cluster.finish();
-    let possible = (RECORDS * KIB) as f64 / 1e6 / DELAY_SECONDS;
+    let possible = (RECORDS * KIB) as f64 / 1e3 / SYNC_DELAY_MS;
     if turns.get("overlap.one.mb_per_s").unwrap_or_default().iter().any(|rate| *rate > possible) {
         return Err("the syncs were not delayed; the part `overlap` needs a dynamically linked dlog".into());
     }

@@ -1,22 +1,90 @@
 //! The rows of the cluster's page: which samples are compared, and their targets.
 
 use super::events::EVENTS;
+use super::versus::loads::{BULK, FAILOVER, JAVA, Load, SLOW_DISK, STEADY};
 use crate::report::Target::{self, AtLeast, AtMost};
 use crate::report::{Row, Table};
 
 const NONE: Target = Target::None;
 const DISK: &str = "raw disk";
+/// The systems of the part `versus`: their names in samples, and their labels.
+const KAFKA: [&str; 2] = ["kafka", "Kafka"];
+const SYNCED: [&str; 2] = ["synced", "Kafka, synced"];
+const OTHER: [&str; 2] = ["other", "other binary"];
 
 pub fn tables() -> Vec<Table> {
     vec![
-        Table { title: "Overview", rows: overview() },
+        Table { title: "Against Kafka, which doesn't sync", rows: chart().into_iter().chain(limits()).collect() },
+        Table { title: "Against Kafka with `flush.messages=1`", rows: versus(STEADY, &[SYNCED]) },
+        Table { title: "librdkafka's share of the CPU", rows: STEADY.iter().map(client_share).collect() },
+        Table { title: "Against Kafka, with syncs delayed by 2 ms", rows: versus(SLOW_DISK, &[KAFKA, SYNCED]) },
+        Table { title: "Against Kafka, with its Java tools", rows: versus(JAVA, &[KAFKA]) },
+        Table { title: "The Java tools' share of the CPU", rows: JAVA.iter().map(client_share).collect() },
+        Table { title: "Growth", rows: growth() },
+        Table { title: "With dlog's own client", rows: overview() },
         Table { title: "Other systems", rows: peers() },
         Table { title: "p99 latency at 500 records/s during events", rows: events() },
         Table { title: "librdkafka as the client", rows: kafka() },
         Table { title: "With syncs delayed by 2 ms", rows: overlap() },
         Table { title: "With TLS", rows: pair("tls", "plain", "plain text") },
+        Table { title: "Against another binary, with librdkafka", rows: whole(OTHER) },
         Table { title: "Against another binary", rows: pair("this", "other", "other binary") },
     ]
+}
+
+/// The rows that the chart shows.
+pub fn chart() -> Vec<Row> {
+    whole(KAFKA)
+}
+
+fn whole(system @ [name, label]: [&str; 2]) -> Vec<Row> {
+    let mut rows = versus(&[STEADY, &[FAILOVER]].concat(), &[system]);
+    rows.push(Row::new("Peak memory of a node", "MiB", "dlog.memory", NONE).against(label, format!("{name}.memory")));
+    rows
+}
+
+fn versus(loads: &[Load], systems: &[[&str; 2]]) -> Vec<Row> {
+    let row = |load: &Load, system @ [name, label]: [&str; 2]| {
+        let goal = if system == KAFKA { load.goal } else { NONE };
+        Row::new(load.label, load.figure.1, format!("dlog.{}", load.name), goal)
+            .against(label, format!("{name}.{}", load.name))
+    };
+    loads.iter().flat_map(|load| systems.iter().map(move |system| row(load, *system))).collect()
+}
+
+/// The goals of the part `versus` that don't refer to Kafka.
+fn limits() -> [Row; 2] {
+    [
+        Row::new(BULK.label, BULK.figure.1, "dlog.bulk", AtLeast(0.9)).against(DISK, "disk.bulk"),
+        Row::new(FAILOVER.label, FAILOVER.figure.1, "dlog.failover", AtMost(0.5)),
+    ]
+}
+
+fn client_share(load: &Load) -> Row {
+    Row::new(load.label, "%", format!("dlog.{}.client", load.name), NONE)
+        .against("Kafka", format!("kafka.{}.client", load.name))
+}
+
+fn growth() -> Vec<Row> {
+    let sizes = [
+        ("data", "3 GB", "300 MB", "writing them"),
+        ("partitions", "10,000 partitions", "1,000", "until all have leaders"),
+        ("connections", "1,000 connections a node", "100", "opening them"),
+    ];
+    let rows = |(what, large, small, setup): (&str, &str, &str, &str)| {
+        let figures = [
+            ("setup", setup, "s"),
+            ("restart", "from `kill -9` and restart until healthy", "s"),
+            ("memory", "peak memory of a node", "MiB"),
+            ("idle", "an idle node's share of a core", "%"),
+            ("p50_ms", "one record at a time, p50", "ms"),
+        ];
+        figures.map(|(figure, label, unit)| {
+            Row::new(format!("{large}, {label}"), unit, format!("growth.{what}.10.{figure}"), NONE)
+                .against(small, format!("growth.{what}.1.{figure}"))
+        })
+    };
+    sizes.into_iter().flat_map(rows).collect()
 }
 
 fn overview() -> Vec<Row> {
@@ -53,8 +121,6 @@ fn peers() -> Vec<Row> {
     ];
     // Each system has a target for each of the loads above.
     let systems = [
-        ("kafka", "Kafka, not synced", [NONE; 4]),
-        ("kafka_synced", "Kafka, synced", [NONE; 4]),
         ("etcd", "etcd", [AtMost(0.5), AtMost(0.4), AtLeast(20.0), NONE]),
         ("nats", "NATS JetStream, not synced", [AtMost(1.5), AtMost(0.8), AtLeast(5.0), AtMost(0.2)]),
         ("nats_synced", "NATS JetStream, synced", [NONE; 4]),
