@@ -20,12 +20,14 @@ use std::convert::Infallible;
 use std::io;
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::net::TcpStream;
+use tokio::io::BufReader;
 use tokio::time::{Instant, timeout_at};
 use tokio_util::sync::CancellationToken;
 
 /// The time within which a client that needs a login must log in.
 const LOGIN_TIMEOUT: Duration = Duration::from_secs(5);
+/// A request that fits into this buffer takes one system call instead of four.
+const READ_AHEAD_BYTES: usize = 2 * limits::KIB;
 
 /// Whether a connection's first four bytes can be the length of a Kafka request. The first bytes of
 /// HTTP and TLS would be far too large a length.
@@ -49,7 +51,7 @@ pub(super) struct Session {
 
 /// A connection that speaks Kafka's protocol.
 pub struct Connection {
-    stream: Wire,
+    stream: BufReader<Wire>,
     info: ConnectionInfo,
     slot: ConnectionSlot,
     session: Session,
@@ -64,6 +66,7 @@ impl Connection {
     /// Creates a connection whose first four bytes were read already.
     pub fn new(stream: Wire, info: ConnectionInfo, slot: ConnectionSlot) -> Connection {
         let age = Arc::new(Age::new(info.accepted));
+        let stream = BufReader::with_capacity(READ_AHEAD_BYTES, stream);
         Connection { stream, info, slot, age, session: Session::default(), login: Login::default(), is_closed: false }
     }
 
@@ -258,7 +261,7 @@ impl Connection {
             return tokio::select! {
                 biased;
                 answer = dispatch::answer(&broker, &mut self.session, address, request) => answer,
-                () = gone(self.stream.tcp()) => Err(Fault::Gone(io::ErrorKind::UnexpectedEof.into())),
+                () = gone(&self.stream) => Err(Fault::Gone(io::ErrorKind::UnexpectedEof.into())),
                 () = broker.budget.needed_by_others() => Err(Fault::Later("other requests need the memory")),
             };
         }
@@ -272,8 +275,8 @@ impl Connection {
 
 /// Returns once the client has closed its end. If the client has sent its next request already,
 /// that is noticed only after the answer.
-async fn gone(stream: &TcpStream) {
-    if let Ok(1..) = stream.peek(&mut [0]).await {
+async fn gone(stream: &BufReader<Wire>) {
+    if !stream.buffer().is_empty() || matches!(stream.get_ref().tcp().peek(&mut [0]).await, Ok(1..)) {
         std::future::pending().await
     }
 }

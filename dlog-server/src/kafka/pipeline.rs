@@ -12,7 +12,6 @@ use super::request::{Fault, Parsed, Request};
 use super::{Broker, dispatch, stats};
 use bytes::Bytes;
 use dlog_memory::Reservation;
-use dlog_protocol::wire::Wire;
 use kafka_protocol::messages::ApiKey;
 use std::sync::Arc;
 use tokio::io::{AsyncRead, AsyncWrite};
@@ -43,7 +42,12 @@ impl Pipeline<'_> {
     /// # Errors
     /// If the connection has to end. If the reason is in a later request, or the node stops, the
     /// requests in flight are answered first.
-    pub async fn run(&self, stream: &mut Wire, is_closed: &mut bool, first: Received) -> Result<Received, Fault> {
+    pub async fn run(
+        &self,
+        stream: impl AsyncRead + AsyncWrite,
+        is_closed: &mut bool,
+        first: Received,
+    ) -> Result<Received, Fault> {
         let (reader, writer) = tokio::io::split(stream);
         // The request whose answer is next has left the queue.
         let (queue, queued) = mpsc::channel(REQUESTS_MAX - 1);

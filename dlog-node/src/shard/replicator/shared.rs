@@ -6,7 +6,11 @@
 use super::ReplicatorShell;
 use dlog_shard::Next;
 use std::sync::{Arc, Mutex, MutexGuard};
+use std::task::Poll;
 use tokio::sync::Notify;
+
+/// How often the sockets are polled for more messages before a turn.
+const GATHER_POLLS_MAX: usize = 4;
 
 /// A replicator behind a lock. A holder of the lock must never wait for a disk, a peer or a client.
 pub struct SharedReplicator {
@@ -49,8 +53,37 @@ impl SharedReplicator {
                 Next::After(wait) => {
                     // The next turn runs in both cases, after a notification or a timeout.
                     let _ = tokio::time::timeout(wait, self.woken.notified()).await;
+                    self.gather().await;
                 }
             }
         }
     }
+
+    /// Lets the other ready tasks run while they bring more messages. tokio runs a woken task first, so
+    /// each request would otherwise get its own turn, its own messages to peers, and often its own sync.
+    async fn gather(&self) {
+        let mut queued = self.lock().queue.len();
+        go_to_back().await;
+        for _ in 0..GATHER_POLLS_MAX {
+            let before = std::mem::replace(&mut queued, self.lock().queue.len());
+            if queued <= before {
+                return;
+            }
+            tokio::task::yield_now().await;
+        }
+    }
+}
+
+/// Puts this task behind those that are ready. Unlike `yield_now`, this doesn't poll the sockets, so a
+/// lone request pays no system call for it.
+async fn go_to_back() {
+    let mut is_back = false;
+    std::future::poll_fn(|context| {
+        if std::mem::replace(&mut is_back, true) {
+            return Poll::Ready(());
+        }
+        context.waker().wake_by_ref();
+        Poll::Pending
+    })
+    .await;
 }
