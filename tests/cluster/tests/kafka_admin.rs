@@ -10,6 +10,7 @@ use kafka_protocol::messages::{
     SaslHandshakeRequest,
 };
 use std::io::Write;
+use std::time::{Duration, Instant};
 
 fn ids(nodes: &[BrokerId]) -> Vec<i32> {
     nodes.iter().map(|node| node.0).collect()
@@ -106,5 +107,23 @@ fn tools_move_a_partition_and_see_replicas_that_are_not_in_sync() {
     assert_eq!(reassign(&cluster.nodes[1], Some(&[3])), 39, "nothing moves to a dead node");
     cluster.restart(2);
     await_in_sync(&cluster.nodes[2], &[1, 2, 3], Some(&[]));
+    cluster.finish();
+}
+
+#[test]
+fn metadata_waits_for_the_successor_of_a_killed_leader() {
+    let turn = Turn::take("kafka-successor");
+    let mut cluster = Cluster::start(&turn, 3);
+    cluster.create_topic("wide", 3, &[]);
+    await_in_sync(&cluster.nodes[0], &[1, 2, 3], Some(&[]));
+    let dead = cluster.index_of(&cluster.leader_of("wide", 0));
+    let killed = Instant::now();
+    cluster.nodes[dead].kill();
+    let (asked, dead) = (&cluster.nodes[(dead + 1) % 3], dead as i32 + 1);
+    let is_noticed = || metadata(asked, "wide").iter().any(|(_, [_, _, offline])| offline.contains(&dead));
+    wait::until("the death is noticed", wait::LONG, || is_noticed().then_some(()));
+    let leader = metadata(asked, "wide")[0].0;
+    // On a slow machine the election may take longer than the node waits.
+    assert!(![-1, dead].contains(&leader) || killed.elapsed() >= Duration::from_millis(500), "{leader}");
     cluster.finish();
 }

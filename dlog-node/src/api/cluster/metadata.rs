@@ -28,6 +28,10 @@ use tokio::time::Instant;
 const REPORTS_AGE_MAX: Duration = Duration::from_millis(200);
 /// The longest wait for group 0 if the request needs fresh metadata.
 const FRESH_TIMEOUT: Duration = Duration::from_secs(5);
+/// For this long after a node was lost, an answer waits for its successors. Two voters campaign in
+/// that time.
+const FAILOVER_WAIT: Duration = Duration::from_millis(500);
+const FAILOVER_CHECK_EVERY: Duration = Duration::from_millis(10);
 /// The most topics in a request that is sure to be small.
 const FEW_TOPICS: usize = 16;
 
@@ -114,9 +118,30 @@ impl Metadata {
         Leaders { metadata: self, view }
     }
 
-    /// As [`Metadata::leaders`], with the replicas that are in sync.
+    /// As [`Metadata::leaders`], but waits for the elections after a node was just lost. A Kafka client
+    /// that is told the dead leader, or none, asks again only up to a second later.
+    async fn leaders_after_failover(&self, catalogue: &Catalogue, topics: &[&TopicInfo]) -> Leaders<'_> {
+        let was_just_lost =
+            |node: &NodeId| self.context.presence.absent_for(*node).is_some_and(|time| time < FAILOVER_WAIT);
+        let lost: Vec<NodeId> = catalogue.nodes().map(|info| info.node).filter(was_just_lost).collect();
+        let deadline = Instant::now() + FAILOVER_WAIT;
+        loop {
+            let leaders = self.leaders(catalogue, topics).await;
+            let has_led = |node: &NodeId| {
+                let partitions = topics.iter().flat_map(|info| catalogue.partitions_of(info.topic));
+                let mut held = partitions.filter(|partition| partition.replica_on(*node).is_some());
+                held.any(|partition| leaders.of(partition.log).is_none_or(|(leader, _)| leader == *node))
+            };
+            if Instant::now() >= deadline || !lost.iter().any(|node| was_just_lost(node) && has_led(node)) {
+                return leaders;
+            }
+            tokio::time::sleep(FAILOVER_CHECK_EVERY).await;
+        }
+    }
+
+    /// The leaders for a Kafka client, with the replicas that are in sync.
     pub async fn replication(&self, catalogue: &Catalogue, topics: &[&TopicInfo]) -> Replication<'_> {
-        let leaders = self.leaders(catalogue, topics).await;
+        let leaders = self.leaders_after_failover(catalogue, topics).await;
         let partitions = topics.iter().flat_map(|info| catalogue.partitions_of(info.topic));
         let leading = partitions.filter_map(|partition| Some(leaders.of(partition.log)?.0)).collect();
         Replication::gather(&self.context, &self.in_sync, leaders, leading).await
