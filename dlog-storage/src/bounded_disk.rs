@@ -9,7 +9,7 @@ use crate::error::lacks_handles;
 use dlog_core::TimestampMs;
 use std::collections::BTreeMap;
 use std::io::{self, ErrorKind};
-use std::ops::Bound;
+use std::ops::{Bound, Range};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 /// A disk on top of another one. Clones share the disk and the bound.
@@ -324,6 +324,12 @@ impl<D: Disk> DiskFile for BoundedFile<D> {
         file.sync_data().inspect_err(|error| {
             lock(&self.slot.state).failed = Some((error.kind(), error.to_string()));
         })
+    }
+
+    fn evict(&self, bytes: Range<u64>) {
+        if let Ok(file) = self.to_read() {
+            file.evict(bytes);
+        }
     }
 
     fn set_len(&self, bytes: u64) -> io::Result<()> {

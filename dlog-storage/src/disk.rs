@@ -15,6 +15,7 @@
 
 use dlog_core::TimestampMs;
 use std::io;
+use std::ops::Range;
 
 /// A disk with files and folders. Clones share it.
 pub trait Disk: Clone + Send + Sync + 'static {
@@ -69,6 +70,8 @@ pub trait DiskFile: Send + Sync + 'static {
     fn write_at(&self, parts: &[&[u8]], position: u64) -> io::Result<()>;
     /// Makes the file's bytes and length durable (fdatasync).
     fn sync_data(&self) -> io::Result<()>;
+    /// Advises the system to drop these synced bytes from its page cache. They stay readable.
+    fn evict(&self, _bytes: Range<u64>) {}
     /// Truncates the file to `bytes`, or extends it with zeros.
     fn set_len(&self, bytes: u64) -> io::Result<()>;
     /// The length in bytes.

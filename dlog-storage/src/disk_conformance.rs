@@ -51,6 +51,7 @@ fn positions_and_lengths<D: Disk>(disk: &D) {
         assert_eq!(file.read_vec(bytes, position).expect("read"), read(&file, position, found), "into its own buffer");
     }
     file.write_at(&[b"yy"], 4999).expect("overwritten");
+    [0..0, 0..8192].into_iter().for_each(|bytes| file.evict(bytes));
     assert_eq!(read(&file, 4998, 10), [0, b'y', b'y']);
     file.set_len(5000).expect("cut");
     file.set_len(5002).expect("grown");

@@ -206,6 +206,15 @@ impl DiskFile for OsFile {
         self.file.sync_data()
     }
 
+    #[cfg(target_os = "linux")]
+    fn evict(&self, bytes: std::ops::Range<u64>) {
+        // To the system, a length of 0 means the rest of the file.
+        if let length @ Some(_) = std::num::NonZero::new(bytes.end.saturating_sub(bytes.start)) {
+            // It is only advice, which a file system may refuse.
+            let _ = rustix::fs::fadvise(&self.file, bytes.start, length, rustix::fs::Advice::DontNeed);
+        }
+    }
+
     fn set_len(&self, bytes: u64) -> io::Result<()> {
         self.file.set_len(bytes)
     }

@@ -25,6 +25,7 @@ use dlog_core::transaction::Abort;
 use dlog_core::write::LogPoint;
 use dlog_core::{Frame, LogIndex, Offset, Term};
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 
 /// Extra bytes of a disk read, beyond the requested ones and those between an index entry and the
 /// wanted frame. They contain the rest of a normal batch that begins within the read.
@@ -116,6 +117,7 @@ impl<D: Disk> LogReader<D> {
     /// [`StorageError::Corrupt`] if the first batch is damaged (later damage is reported by the
     /// read that begins there); [`StorageError::Incomplete`]; [`StorageError::Io`].
     pub fn read_batches(&self, from: Offset, bound: Offset, bytes_max: usize) -> Result<BatchRead, StorageError> {
+        self.shared.was_read.store(true, Ordering::Relaxed);
         self.shared.with_view(|view| self.batches_of(view, from, bound, bytes_max))
     }
 

@@ -66,6 +66,8 @@ pub struct SimDiskStats {
     pub reads: u64,
     /// Bytes that these calls requested.
     pub read_bytes: u64,
+    /// Calls of `evict`.
+    pub evictions: u64,
     /// Calls of `modified`.
     pub time_reads: u64,
     /// Calls of `sync_data`.
@@ -478,6 +480,10 @@ impl DiskFile for SimFile {
         inode.set_len(bytes);
         inode.modified = now;
         if powered { Ok(()) } else { Err(power_is_out()) }
+    }
+
+    fn evict(&self, _bytes: std::ops::Range<u64>) {
+        lock(&self.shared).stats.evictions += 1;
     }
 
     fn len(&self) -> io::Result<u64> {

@@ -13,6 +13,7 @@ use dlog_core::write::{LogPoint, TermStart};
 use dlog_core::{LogIndex, Offset, TimestampMs};
 use std::collections::VecDeque;
 use std::io;
+use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, Mutex};
 
 /// Ended segments that a log keeps open after a read: a file handle and an index (about 64 KiB)
@@ -29,6 +30,8 @@ pub(crate) struct Shared<D: Disk> {
     pub(crate) identity: LogIdentity,
     pub(crate) index_interval: u64,
     pub(crate) cache: TailCache,
+    /// Whether records were read since the log was opened.
+    pub(crate) was_read: AtomicBool,
     view: Mutex<Arc<View<D>>>,
     recent: Mutex<VecDeque<Arc<OpenSegment<D>>>>,
     clean_part: Mutex<Option<Arc<CleanPart>>>,
@@ -97,6 +100,7 @@ impl<D: Disk> Shared<D> {
     ) -> Shared<D> {
         let (view, recent) = (Mutex::new(Arc::new(view)), Mutex::default());
         Shared {
+            was_read: AtomicBool::new(false),
             disk,
             dir: Arc::from(dir),
             identity,

@@ -3,11 +3,15 @@
 
 use super::opening::{check_length, open_or_end};
 use super::{Live, Log};
-use crate::disk::Disk;
+use crate::disk::{Disk, DiskFile};
 use crate::error::StorageError;
 use crate::index::direct;
 use dlog_core::Frame;
 use dlog_core::write::DirectFrame;
+use std::sync::atomic::Ordering;
+
+/// The page cache holds a file in aligned pieces of up to this size, and drops only whole ones.
+const PIECE_BYTES_MAX: u64 = 2 << 20;
 
 impl<D: Disk> Log<D> {
     /// Adopts frames that are in the segment of this generation from `position` on. This must be
@@ -44,6 +48,17 @@ impl<D: Disk> Log<D> {
         self.adopt(generation, position, &frames.iter().map(direct).collect::<Vec<DirectFrame>>())?;
         self.shared.cache.push(self.shared.identity.replica, frames);
         Ok(())
+    }
+
+    /// Drops the frames that were just adopted at `position` from the page cache, unless the log has
+    /// had a reader.
+    pub fn evict_if_unread(&self, position: u64) {
+        if let Some(Live { open: Some(open), at, .. }) = self.segments.last()
+            && !self.shared.was_read.load(Ordering::Relaxed)
+        {
+            // The last page stays: the next write would have to read it from the disk.
+            open.file.evict(position - position % PIECE_BYTES_MAX..at.end - 1);
+        }
     }
 
     /// Notes that the journal's side has stopped writing to the segments.

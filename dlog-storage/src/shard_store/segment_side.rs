@@ -289,8 +289,14 @@ impl<D: Disk> SegmentSide<D> {
     }
 
     fn adopt(&mut self, replica: ReplicaId, placement: &Placement, frames: &[Frame]) -> Result<(), StorageError> {
-        let log = self.replicas.get_mut(&replica).and_then(|known| known.log.as_mut());
-        log.ok_or_else(|| unknown(replica))?.adopt_frames(placement.generation, placement.position, frames)
+        let known = self.replicas.get_mut(&replica).ok_or_else(|| unknown(replica))?;
+        let log = known.log.as_mut().ok_or_else(|| unknown(replica))?;
+        log.adopt_frames(placement.generation, placement.position, frames)?;
+        // Readers go to leaders, so the page cache is left to them. A leader has voted for itself.
+        if known.meta.state.vote != Some(replica) {
+            log.evict_if_unread(placement.position);
+        }
+        Ok(())
     }
 
     /// Applies one operation to the segments. After an error the operation can be repeated.
