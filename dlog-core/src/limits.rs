@@ -305,9 +305,10 @@ pub const SHARD_UNSYNCED_BYTES_STOP: u64 = 240 * MIB as u64;
 /// only a reference in the journal. Each byte is then written once and not twice, but the ack needs
 /// a second sync. For fewer bytes, that sync costs more than the write that it saves.
 pub const DIRECT_WRITE_BYTES: usize = 512 * KIB;
-/// Bytes of consecutive large writes of a log after which its writes go directly to the segment.
-/// Every change between direct and other writes begins a new segment, so a log with a mix of large
-/// and small writes should not be written directly.
+/// Bytes of large writes of a log after which its writes go directly to the segment.
+pub const DIRECT_FIRST_BYTES: u64 = 1536 * KIB as u64;
+/// The same for a log whose direct writes have ended before. Each beginning makes a new segment, so
+/// short bursts would leave many small files.
 pub const DIRECT_AFTER_BYTES: u64 = 8 * MIB as u64;
 /// Bytes of durable frames that wait to be written to their segments. At this limit, the next group
 /// waits, which slows the producers down. On a full disk, the length of the journal is the limit
@@ -379,7 +380,7 @@ const _: () =
     assert!(JOURNAL_GROUP_BYTES_MAX >= 2 * FRAME_PAYLOAD_BYTES_MAX as u64, "any frame fits with its descriptions");
 const _: () =
     assert!(JOURNAL_FIRST_FILE_BYTES >= JOURNAL_GROUP_BYTES_MAX + JOURNAL_RESERVE_BYTES + 2 * JOURNAL_GROUP_ALIGN);
-const _: () = assert!(DIRECT_AFTER_BYTES >= 2 * DIRECT_WRITE_BYTES as u64, "one large write is no stream");
+const _: () = assert!(DIRECT_FIRST_BYTES >= 2 * DIRECT_WRITE_BYTES as u64, "one large write is no stream");
 const _: () = assert!(JOURNAL_FILE_BYTES >= JOURNAL_FIRST_FILE_BYTES);
 const _: () = assert!(JOURNAL_FILE_BYTES.is_multiple_of(JOURNAL_GROUP_ALIGN));
 const _: () = assert!(SEGMENT_UNSYNCED_BYTES_MAX < SHARD_UNSYNCED_BYTES_MAX);

@@ -36,7 +36,7 @@ pub(super) fn options() -> StoreOptions {
         // "as of 9" stands in the checkpoint, "as of 10" in a file.
         checkpoint_table_bytes: 7,
         // Three frames at once are large.
-        direct_write: DirectWriteOptions { write_bytes: 900, after_bytes: 900 },
+        direct_write: DirectWriteOptions { write_bytes: 900, first_bytes: 900, after_bytes: 900 },
         state_logs: {
             let options = StateLogOptions { segment_bytes: 1024, kept_entries: 2, kept_bytes: 4096 };
             StateLogs { group_zero: options, coordinators: options }
@@ -415,7 +415,7 @@ pub(super) fn streams() -> Vec<Step> {
     s.then([Step::Slice(100), Step::EndSegment(id(1))]);
     s.frames(1, 4, 300, 20);
     s.commit(vec![(1, 20, vec![WriteOp::LogStart(Offset(20))])]).then([checkpoint(&[(1, 20)]), checkpoint(&[])]);
-    s.frames(1, 4, 300, 24).then([Step::Die]);
+    s.frames(1, 4, 300, 24).frames(1, 1, 20, 24).then([Step::Die]);
     s.frames(1, 4, 300, 26);
     s.steps
 }

@@ -6,14 +6,18 @@ use crate::disk::DiskFile;
 use crate::sim_disk::{LoseUnsynced, SimDisk};
 use crate::testing::FrameMaker;
 use dlog_core::write::WriteOp;
-use dlog_core::{Frame, LogId};
+use dlog_core::{Frame, LogId, Term};
 
 const LARGE: usize = 20_000;
 
 fn options() -> StoreOptions {
     StoreOptions {
         log: LogOptions { segment_bytes: 1 << 20, index_interval_bytes: 512 },
-        direct_write: DirectWriteOptions { write_bytes: LARGE, after_bytes: 2 * LARGE as u64 },
+        direct_write: DirectWriteOptions {
+            write_bytes: LARGE,
+            first_bytes: 2 * LARGE as u64,
+            after_bytes: 4 * LARGE as u64,
+        },
         tail_cache_bytes: 0,
         ..super::tests::options()
     }
@@ -46,6 +50,19 @@ impl Stream {
     fn commit(&mut self, op: WriteOp) {
         let commit = self.frames.len() as u64 - 1;
         self.store.commit(vec![write(id(1), commit, vec![op])]).expect("committed");
+    }
+
+    /// Appends a large frame for each `L` and a small one for each `s`. Returns a `D` for each direct
+    /// write, and a `j` for each that went through the journal.
+    fn routes(&mut self, sizes: &str) -> String {
+        let route = |size| {
+            self.store.write_out().expect("written out");
+            while !self.store.prepare(u64::MAX).expect("prepared") {}
+            let before = self.disk.stats().syncs;
+            self.append(if size == 'L' { LARGE } else { 100 });
+            if self.disk.stats().syncs - before > 1 { 'D' } else { 'j' }
+        };
+        sizes.chars().map(route).collect()
     }
 
     /// Past what goes through the journal first.
@@ -93,6 +110,44 @@ fn large_writes_in_a_row_are_written_once() {
     stream.store.write_out().expect("written out");
     stream.has_all(&stream.store, 0);
     stream.has_all_after_a_power_loss(0);
+}
+
+#[test]
+fn a_stream_lasts_while_most_writes_are_large() {
+    for (sizes, routes) in [
+        ("LsLsLsLs", "jjjjDDDD"),
+        ("LssLssLss", "jjjjjjjjj"),
+        // No more than four small writes are direct, and the second stream begins later than the first.
+        ("LLLLLLsssssLLLLL", "jjDDDDDDDDjjjjjD"),
+    ] {
+        let mut stream = Stream::new();
+        assert_eq!(stream.routes(sizes), routes, "{sizes}");
+        stream.has_all_after_a_power_loss(0);
+    }
+}
+
+#[test]
+fn a_small_write_begins_no_segment() {
+    let mut stream = Stream::under_way();
+    stream.store.checkpoint(Vec::new()).expect("made");
+    assert_eq!(stream.routes("sLs"), "jDD");
+    stream.has_all_after_a_power_loss(0);
+}
+
+#[test]
+fn only_a_follower_without_readers_leaves_the_page_cache() {
+    for (vote, is_read, evictions) in [(id(2), false, 1), (id(2), true, 0), (id(1), false, 0)] {
+        let mut stream = Stream::new();
+        stream.routes("LL");
+        stream.commit(WriteOp::HardState { term: Term(9), vote: Some(vote) });
+        if is_read {
+            let reader = stream.store.reader(id(1)).expect("there");
+            reader.read_batches(reader.log_start(), reader.log_end(), 1).expect("readable");
+        }
+        assert_eq!(stream.routes("L"), "D");
+        stream.store.write_out().expect("written out");
+        assert_eq!(stream.disk.stats().evictions, evictions, "{vote:?}, read: {is_read}");
+    }
 }
 
 #[test]

@@ -3,9 +3,9 @@
 //! disk is the bottleneck.
 //!
 //! But each ack then waits for a second sync, that of a growing file. So a log is written this way
-//! only after several large writes in a row, and only until its next small write. This side begins
-//! such a segment and is its only writer, until the log's next ordinary append, truncation or
-//! reset, or until a checkpoint begins. The next large write then begins another segment.
+//! only while most of its writes are large. This side begins such a segment and is its only writer,
+//! until the log's next ordinary append, truncation or reset, or until a checkpoint begins. The next
+//! large write then begins another segment.
 
 use super::ShardIdentity;
 use crate::disk::{Disk, DiskFile};
@@ -18,12 +18,16 @@ use crate::recovery::ShardPaths;
 use crate::replica_meta::ReplicaMeta;
 use crate::segment::{SEGMENT_HEADER_BYTES, SegmentHeader, write_frames};
 use dlog_core::compaction::entry::is_roll;
-use dlog_core::limits::{DIRECT_AFTER_BYTES, DIRECT_WRITE_BYTES};
+use dlog_core::limits::{DIRECT_AFTER_BYTES, DIRECT_FIRST_BYTES, DIRECT_WRITE_BYTES};
 use dlog_core::mutants::{self, Mutant};
 use dlog_core::write::{LogPoint, ReplicaWrite, WriteOp};
 use dlog_core::{Frame, LogId, ReplicaId};
 use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
+
+/// The most small writes in a row that don't end a stream. A producer's full batches are often followed
+/// by one with the rest.
+const SMALL_WRITES_MAX: u8 = 4;
 
 /// Decides which writes are large.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -31,13 +35,19 @@ pub struct DirectWriteOptions {
     /// A write is large if one log has at least this many bytes of frames in a group. For a log
     /// that is already written directly, a quarter of this is enough.
     pub write_bytes: usize,
-    /// A log is written directly after this many bytes of large writes in a row.
+    /// A log is written directly after this many bytes of large writes.
+    pub first_bytes: u64,
+    /// The same for a log whose direct writes have ended before.
     pub after_bytes: u64,
 }
 
 impl Default for DirectWriteOptions {
     fn default() -> DirectWriteOptions {
-        DirectWriteOptions { write_bytes: DIRECT_WRITE_BYTES, after_bytes: DIRECT_AFTER_BYTES }
+        DirectWriteOptions {
+            write_bytes: DIRECT_WRITE_BYTES,
+            first_bytes: DIRECT_FIRST_BYTES,
+            after_bytes: DIRECT_AFTER_BYTES,
+        }
     }
 }
 
@@ -54,8 +64,10 @@ pub(super) struct Placement {
 
 /// A log with large writes.
 struct Stream<F> {
-    /// Bytes of them in a row.
-    bytes: u64,
+    /// The bytes of large writes that still go through the journal.
+    bytes_left: u64,
+    /// How many small writes the stream may still have. Each large write adds one.
+    small_left: u8,
     open: Option<Open<F>>,
 }
 
@@ -90,6 +102,8 @@ pub(super) struct DirectWriter<D: Disk> {
     identity: ShardIdentity,
     options: DirectWriteOptions,
     streams: BTreeMap<ReplicaId, Stream<D::File>>,
+    /// Replicas whose direct writes have ended before.
+    ended: BTreeSet<ReplicaId>,
     /// Replicas that are newer than the last checkpoint that was made: their folders may not exist
     /// yet. First those created since a checkpoint was begun, then those created before.
     young: [BTreeSet<ReplicaId>; 2],
@@ -105,9 +119,8 @@ impl<D: Disk> DirectWriter<D> {
         options: DirectWriteOptions,
         segment_bytes: u64,
     ) -> DirectWriter<D> {
-        let (streams, young, segment_bytes_of) =
-            (BTreeMap::new(), <[BTreeSet<ReplicaId>; 2]>::default(), BTreeMap::new());
-        DirectWriter { disk, paths, identity, options, streams, young, segment_bytes, segment_bytes_of }
+        let (streams, ended, young, segment_bytes_of) = Default::default();
+        DirectWriter { disk, paths, identity, options, streams, ended, young, segment_bytes, segment_bytes_of }
     }
 
     /// Writes the frames of large writes durably to their segments. Returns their positions in the
@@ -145,15 +158,24 @@ impl<D: Disk> DirectWriter<D> {
         if share.bytes == 0 && !share.ends {
             return false;
         }
-        let before = self.streams.get(&replica).map_or(0, |stream| stream.bytes);
-        let under_way = before >= self.options.after_bytes;
+        let stream = self.streams.get_mut(&replica);
+        let under_way = stream.as_ref().is_some_and(|stream| stream.bytes_left == 0);
         let least = if under_way { self.options.write_bytes / 4 } else { self.options.write_bytes };
         if share.ends || share.bytes < least {
+            if let Some(stream) = stream.filter(|stream| !share.ends && stream.small_left > 0) {
+                stream.small_left -= 1;
+                // An open segment has no other writer, and a small write isn't worth a new one.
+                return stream.open.is_some();
+            }
             self.streams.remove(&replica);
+            self.ended.extend(under_way.then_some(replica));
             return false;
         }
-        let stream = self.streams.entry(replica).or_insert(Stream { bytes: 0, open: None });
-        stream.bytes = before.saturating_add(share.bytes as u64);
+        let bytes_left =
+            if self.ended.contains(&replica) { self.options.after_bytes } else { self.options.first_bytes };
+        let stream = self.streams.entry(replica).or_insert(Stream { bytes_left, small_left: 0, open: None });
+        stream.bytes_left = stream.bytes_left.saturating_sub(share.bytes as u64);
+        stream.small_left = SMALL_WRITES_MAX.min(stream.small_left + 1);
         under_way && !self.young.iter().any(|young| young.contains(&replica))
     }
 
@@ -237,6 +259,7 @@ impl<D: Disk> DirectWriter<D> {
     /// Forgets a deleted replica.
     pub(super) fn forget(&mut self, replica: ReplicaId) {
         self.segment_bytes_of.remove(&replica);
+        self.ended.remove(&replica);
         for young in &mut self.young {
             young.remove(&replica);
         }
