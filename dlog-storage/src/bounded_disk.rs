@@ -12,6 +12,10 @@ use std::io::{self, ErrorKind};
 use std::ops::{Bound, Range};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
+/// How many files are tried before one is synced in order to close it. Thousands may be unsynced, and a
+/// search through all of them for each new file would cost more than the sync.
+const SEARCH_MAX: usize = 128;
+
 /// A disk on top of another one. Clones share the disk and the bound.
 pub struct BoundedDisk<D: Disk> {
     shared: Arc<Shared<D>>,
@@ -144,10 +148,11 @@ impl<D: Disk> Shared<D> {
     /// `false` if no file can be closed.
     fn close_one(&self) -> bool {
         let open = lock(&self.files).open.len();
-        // In the first round all files may have been used lately. Only the third round syncs files.
-        for question in 0..3 * open {
+        // Each phase needs two rounds, since in the first all files may have been used lately.
+        let without_sync = (2 * open).min(SEARCH_MAX);
+        for question in 0..without_sync + 2 * open {
             let Some(slot) = lock(&self.files).ask_next() else { return false };
-            if self.close(&slot, question >= 2 * open) {
+            if self.close(&slot, question >= without_sync) {
                 return true;
             }
         }

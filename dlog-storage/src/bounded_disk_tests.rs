@@ -34,6 +34,15 @@ fn the_file_that_was_not_used_lately_is_closed() {
     assert_eq!(sim.handles(), 3);
 }
 
+#[test]
+fn the_search_for_a_synced_file_is_short() {
+    let (sim, disk) = few(1000, 1000);
+    let files = Vec::from_iter((0..1000).map(|name| disk.create(&name.to_string()).expect("created")));
+    files[..999].iter().for_each(|file| file.write_at(&[b"x"], 0).expect("written"));
+    disk.create("next").expect("created");
+    assert_eq!(sim.stats().syncs, 1, "an unsynced file was closed, though the last one needs no sync");
+}
+
 /// Draws what users of files do, and knows what each file must hold.
 #[test]
 fn random_users_find_their_bytes() {
