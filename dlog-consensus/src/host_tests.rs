@@ -4,7 +4,7 @@ use crate::host::HostOutputs;
 use crate::{Acks, Host, Input, Membership, MessageKind, Output, PeerMessage, Proposal, ReplicaOptions};
 use dlog_core::batch::BatchBuilder;
 use dlog_core::write::{Create, LogPoint};
-use dlog_core::{Codec, LogId, LogIndex, MonotonicTime, NodeId, Record, ReplicaId, RequestId};
+use dlog_core::{Codec, LogId, LogIndex, MonotonicTime, NodeId, Record, ReplicaId, RequestId, Term};
 use std::collections::BTreeMap;
 use std::time::Duration;
 
@@ -88,22 +88,26 @@ impl Hosts {
     }
 
     fn append(&mut self) {
-        let mut batch = BatchBuilder::new(Codec::None);
-        batch.push(&Record::default()).expect("fits");
-        let proposal = Proposal {
-            request: RequestId(1),
-            batch: batch.build().expect("a batch"),
-            append_time: None,
-            any_first_sequence: false,
-            keys: None,
-            guard: None,
-            chain: None,
-            transaction: None,
-            bound: crate::SizeLimit::default(),
-            acks: Acks::Quorum,
-        };
-        self.step(0, Input::Propose(proposal));
+        self.step(0, proposal());
     }
+}
+
+fn proposal() -> Input {
+    let mut batch = BatchBuilder::new(Codec::None);
+    batch.push(&Record::default()).expect("fits");
+    let proposal = Proposal {
+        request: RequestId(1),
+        batch: batch.build().expect("a batch"),
+        append_time: None,
+        any_first_sequence: false,
+        keys: None,
+        guard: None,
+        chain: None,
+        transaction: None,
+        bound: crate::SizeLimit::default(),
+        acks: Acks::Quorum,
+    };
+    Input::Propose(proposal)
 }
 
 /// A record costs an append and an answer for each follower; the next one tells them that it is
@@ -197,5 +201,18 @@ fn a_follower_at_rest_is_heard_without_a_step_after_a_broken_connection() {
         let parties = (status.log, from, to);
         let answer = PeerMessage::blank(MessageKind::HeartbeatResponse, parties, status.term, LogIndex::ZERO);
         assert!(replica.receive_quiescent_answer(&answer, 0), "the connection broke: {is_broken}");
+    }
+}
+
+/// Logs that are created after a topic was deleted have a first term above 0.
+#[test]
+fn a_leader_sends_entries_before_its_own_sync_whatever_its_first_term() {
+    for first_term in [Term::ZERO, Term(70)] {
+        let (mut hosts, mut out) =
+            (Hosts::new(&ReplicaOptions { first_term, ..ReplicaOptions::default() }), Vec::new());
+        hosts.step(0, Input::Campaign);
+        hosts.hosts[0].step(hosts.now, replica_id(0), proposal(), &mut out);
+        let sent = out.iter().filter(|(_, it)| matches!(it, Output::Send { message } if !message.entries.is_empty()));
+        assert_eq!(sent.count(), 2, "first term {first_term}");
     }
 }

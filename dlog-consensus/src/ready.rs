@@ -306,10 +306,6 @@ impl Driver {
             ops.push(WriteOp::HardState { term, vote: None });
         }
         self.write(now, 0, ops, None, out);
-        if let Some(write) = self.outstanding.back_mut() {
-            write.hard_state = true;
-            self.hard_states += 1;
-        }
     }
 
     /// Makes the last write of a replica, which deletes it.
@@ -348,6 +344,10 @@ impl Driver {
                 self.installed = done.snapshot.or(self.installed.take());
             }
         }
+        debug_assert!(
+            !self.outstanding.is_empty() || self.hard_states + self.memberships + self.cuts == 0,
+            "the counters count only outstanding writes"
+        );
         // The crate takes a durable entry for the one it has now if index and term are the same.
         // While a truncation isn't durable, it may be another entry that was appended, truncated
         // and appended again. The crate then learns of it together with the truncation.
@@ -493,7 +493,7 @@ impl Driver {
         snapshot: Option<Box<Snapshot>>,
         out: &mut Vec<Output>,
     ) {
-        let hard_state = ops.iter().any(|op| matches!(op, WriteOp::HardState { .. }));
+        let hard_state = ops.iter().any(|op| matches!(op, WriteOp::HardState { .. } | WriteOp::Create(_)));
         let cut = ops.iter().find_map(|op| match op {
             WriteOp::Truncate { from } => Some(*from),
             WriteOp::Reset(at) => Some(at.index.next()),
