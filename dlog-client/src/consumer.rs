@@ -9,8 +9,8 @@ mod advancing;
 mod ahead;
 mod decrypting;
 pub(crate) mod position;
-mod range;
-mod reader;
+pub(crate) mod range;
+pub(crate) mod reader;
 
 use crate::admin::topic_name;
 use crate::client::Client;
@@ -20,6 +20,7 @@ use crate::encryption::Opener;
 use crate::error::Error;
 use crate::metadata::{NodeInfo, Topic};
 use added::Added;
+pub(crate) use decrypting::check_decryption;
 use dlog_core::limits::{CONSUME_ANSWER_BYTES_MAX, PARTITIONS_PER_TOPIC_MAX};
 use dlog_core::{ErrorCode, NodeId, Offset, PartitionIndex, TimestampMs, TopicId, TopicName};
 use reader::{Chunk, Reader};
@@ -35,12 +36,12 @@ use tokio_stream::Stream;
 
 /// Number of responses that are read ahead of the caller, for all partitions together. The records
 /// of each are held decompressed.
-const CHUNKS_AHEAD: usize = 4;
+pub(crate) const CHUNKS_AHEAD: usize = 4;
 
 /// Number of partitions whose backlogs are read at the same time. Each has a stream that buffers up
 /// to one flow control window of records. Further partitions wait for their turn, so that the
 /// memory stays bounded while the caller pauses.
-const PARTITIONS_AHEAD: usize = 16;
+pub(crate) const PARTITIONS_AHEAD: usize = 16;
 
 /// Where a consumer begins to read. While a transaction is open, the last stable offset takes the
 /// place of the high watermark; see [`Client::with_isolation`].

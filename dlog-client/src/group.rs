@@ -1,7 +1,7 @@
 //! [`GroupConsumer`]: a consumer that stores its progress as the committed offsets of a consumer
 //! group.
 
-mod reader;
+pub(crate) mod reader;
 
 use crate::client::Client;
 use crate::consumer::{ConsumedRecord, Consumer, ConsumerOptions, Start};
@@ -19,7 +19,7 @@ use tokio_stream::Stream;
 
 /// A stream of a topic's records that begins at the group's committed offsets. So a program can
 /// continue after a restart or a crash, or on another machine. A group has one reader at a time: a
-/// second one is refused.
+/// second one is refused. For several, use a [`SharedConsumer`](crate::SharedConsumer).
 ///
 /// A record counts as done when the next one is requested. Offsets of done records are committed
 /// within a second, in the background; with [`GroupConsumer::by_hand`] the program says when

@@ -35,7 +35,7 @@
 //! TLS and authentication, connect with [`Client::connect_with`] and a [`Login`]. To write several
 //! records atomically, use [`Client::transactional_producer`]. The crate's `examples` folder has a
 //! program for each, and its file `GUIDE.md` is the full guide. To hide values from the cluster, see
-//! [`encryption`].
+//! [`encryption`]. To divide a topic among the instances of a program, use [`Client::shared_consumer`].
 
 #![deny(missing_docs)]
 // Users read these pages without private items.
@@ -68,6 +68,7 @@ mod producer;
 mod retry;
 mod security;
 mod selection;
+mod shared;
 mod stream_permits;
 pub mod table;
 mod turns;
@@ -109,6 +110,7 @@ pub use options::ClientOptions;
 pub use producer::transactional::{Sent, Transaction, TransactionOptions, TransactionalProducer};
 pub use producer::{Delivered, Deliveries, Delivery, Producer, ProducerOptions};
 pub use security::Security;
+pub use shared::{Event, SharedConsumer, SharedOptions, TopicPartition};
 
 /// Includes the guide, so that the documentation tests compile its code. In the repository the file
 /// is a link to `docs/client.md`, which `cargo package` replaces with a copy.

@@ -1,12 +1,16 @@
 //! [`Coordinator`]: all groups and transactional ids of one log.
 
 mod offsets;
+mod sharing;
 
 use crate::changes::Change;
 use crate::error::GroupError;
 use crate::group::{Answers, Caller, Group, SOLE_READER};
 use crate::machine::{Machine, Now, StateView};
-use crate::request::{Answer, Join, Listed, Membership, NAME_BYTES_MAX, Outcome, Partition, PhaseName, Request};
+use crate::request::{
+    Answer, CONSUMER, Join, Leaver, Listed, Membership, NAME_BYTES_MAX, Outcome, Partition, PhaseName, Request,
+};
+use crate::shared::SharedGroup;
 use crate::staging::Staging;
 use crate::state::{GROUPS, GroupValue, group_key, offset_key, offsets_prefix};
 use crate::subscription;
@@ -16,8 +20,6 @@ use prost::Message as _;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-/// The protocol type of Kafka's consumers.
-const CONSUMER: &str = "consumer";
 /// A step that is this much later than asked for shows that the process was paused. Heartbeats may
 /// have waited meanwhile, so sessions are extended.
 const PAUSE_MIN: Duration = Duration::from_secs(1);
@@ -27,7 +29,10 @@ const STEP_EVERY: Duration = Duration::from_millis(500);
 /// The groups and transactional ids of one log, while this node leads it. The simulator makes
 /// `EPOCH_MAX` small, so that a short run reaches it.
 pub struct Coordinator<C, const EPOCH_MAX: i16 = { transactions::EPOCH_MAX }> {
+    /// The classic groups. No name is in `shared` too.
     groups: BTreeMap<String, Group<C>>,
+    shared: BTreeMap<String, SharedGroup>,
+    heard: Vec<sharing::Heard<C>>,
     /// Groups that may have changed since the last step.
     touched: BTreeSet<String>,
     stepped: MonotonicTime,
@@ -48,7 +53,10 @@ impl<C: Caller, const EPOCH_MAX: i16> Machine for Coordinator<C, EPOCH_MAX> {
             groups.insert(name, Group::load(value, now));
         }
         let (staging, transactions) = (Staging::load(now, state)?, Transactions::load(now, state, EPOCH_MAX)?);
-        Ok(Coordinator { groups, touched: BTreeSet::new(), stepped: now, staging, transactions })
+        let (shared, heard, touched) = Default::default();
+        let mut coordinator = Coordinator { groups, shared, heard, touched, stepped: now, staging, transactions };
+        coordinator.load_members(now, state)?;
+        Ok(coordinator)
     }
 
     fn note_first(&mut self) {
@@ -70,12 +78,10 @@ impl<C: Caller, const EPOCH_MAX: i16> Machine for Coordinator<C, EPOCH_MAX> {
                 let result = group.map_or(Err(GroupError::UnknownMember), |group| group.heartbeat(at, &from));
                 answers.push((caller, result.map(|()| Answer::Done)));
             }
+            Request::Beat(beat) => self.beat(now, *beat, caller, outcome),
             Request::Leave { group, members } => {
-                let answer = match self.touch(&group) {
-                    Some(group) => members.iter().map(|leaver| group.leave(at, leaver, answers)).collect(),
-                    None => vec![Err(GroupError::UnknownMember); members.len()],
-                };
-                answers.push((caller, Ok(Answer::Left(answer))));
+                let results = members.iter().map(|leaver| self.leave(now, &group, leaver, outcome)).collect();
+                outcome.answers.push((caller, Ok(Answer::Left(results))));
             }
             Request::Commit(commit) => {
                 let answer = self.commit(now, commit, &mut outcome.changes);
@@ -107,8 +113,9 @@ impl<C: Caller, const EPOCH_MAX: i16> Machine for Coordinator<C, EPOCH_MAX> {
             Request::Transaction(request) => self.transactions.take(now, state, request, caller, outcome),
             Request::List => answers.push((caller, Ok(self.list()))),
             Request::Describe { group } => {
-                let described = self.groups.get(&group).map(|group| Answer::Described(group.describe()));
-                answers.push((caller, described.ok_or(GroupError::UnknownGroup)));
+                let described = self.groups.get(&group).map(Group::describe);
+                let described = described.or_else(|| self.shared.get(&group).map(SharedGroup::describe));
+                answers.push((caller, described.map(Answer::Described).ok_or(GroupError::UnknownGroup)));
             }
             Request::Delete { group } => {
                 let deleted = self.delete(state, &group, &mut outcome.changes);
@@ -129,10 +136,11 @@ impl<C: Caller, const EPOCH_MAX: i16> Machine for Coordinator<C, EPOCH_MAX> {
         let at = now.monotonic;
         self.transactions.finish(now, outcome);
         self.staging.finish(at, outcome);
-        let pause = at.since(self.stepped);
+        let pause = Some(at.since(self.stepped)).filter(|pause| *pause >= STEP_EVERY + PAUSE_MIN);
         self.stepped = at;
+        self.finish_shared(now, pause, outcome);
         for (name, group) in &mut self.groups {
-            if pause >= STEP_EVERY + PAUSE_MIN {
+            if let Some(pause) = pause {
                 group.forgive(pause);
             }
             if group.next_tick().is_some_and(|due| due <= at) {
@@ -147,8 +155,8 @@ impl<C: Caller, const EPOCH_MAX: i16> Machine for Coordinator<C, EPOCH_MAX> {
     }
 
     fn expire(&mut self, now: Now, state: &impl StateView, exists: impl Fn(TopicId) -> bool, outcome: &mut Outcome<C>) {
-        let groups: Vec<(String, Option<i64>)> =
-            self.groups.iter().map(|(name, group)| (name.clone(), group.empty_since_ms())).collect();
+        let classic = self.groups.iter().map(|(name, group)| (name.clone(), group.empty_since_ms()));
+        let groups = Vec::from_iter(classic.chain(self.shared.keys().map(|name| (name.clone(), None))));
         for (name, empty_since_ms) in groups {
             // The state lacks what this step has committed, so a new commit would look old.
             if empty_since_ms.is_some() && (self.touched.contains(&name) || self.staging.has(&name)) {
@@ -164,13 +172,15 @@ impl<C: Caller, const EPOCH_MAX: i16> Machine for Coordinator<C, EPOCH_MAX> {
     }
 
     fn next_step(&self) -> Option<MonotonicTime> {
-        let of_groups = self.groups.values().filter_map(Group::next_tick).min();
+        let of_shared = self.shared.values().map(SharedGroup::next_tick);
+        let of_groups = self.groups.values().filter_map(Group::next_tick).chain(of_shared).min();
         let of_groups = of_groups.map(|due| due.min(self.stepped.plus(STEP_EVERY)));
         [of_groups, self.staging.next_step(), self.transactions.next_step()].into_iter().flatten().min()
     }
 
     fn into_callers(self) -> impl Iterator<Item = C> {
         let of_groups = self.groups.into_values().flat_map(Group::into_callers);
+        let of_groups = of_groups.chain(self.heard.into_iter().map(|heard| heard.caller));
         of_groups.chain(self.staging.into_callers()).chain(self.transactions.into_callers())
     }
 }
@@ -187,6 +197,7 @@ impl<C: Caller, const EPOCH_MAX: i16> Coordinator<C, EPOCH_MAX> {
         let name = join.group.clone();
         let error = match () {
             () if !is_name(&name) => GroupError::InvalidName,
+            () if self.shared.contains_key(&name) => GroupError::Shared,
             () if !join.member.is_empty() && !self.groups.contains_key(&name) => GroupError::UnknownMember,
             () => {
                 self.groups.entry(name.clone()).or_insert_with(Group::new);
@@ -199,19 +210,35 @@ impl<C: Caller, const EPOCH_MAX: i16> Coordinator<C, EPOCH_MAX> {
         answers.push((caller, Err(error)));
     }
 
+    fn leave(&mut self, now: Now, name: &str, leaver: &Leaver, outcome: &mut Outcome<C>) -> Result<(), GroupError> {
+        match self.touch(name) {
+            Some(group) => group.leave(now.monotonic, leaver, &mut outcome.answers),
+            None => self.remove_member(now, name, &leaver.member, &mut outcome.changes),
+        }
+    }
+
     fn list(&self) -> Answer {
         let listed = |(name, group): (&String, &Group<C>)| Listed {
             group: name.clone(),
             kind: group.kind().to_owned(),
             phase: group.phase(),
             members: group.len(),
+            is_shared: false,
         };
-        Answer::Groups(self.groups.iter().map(listed).collect())
+        let shared = |(name, group): (&String, &SharedGroup)| Listed {
+            group: name.clone(),
+            kind: CONSUMER.to_owned(),
+            phase: group.phase(),
+            members: group.len(),
+            is_shared: true,
+        };
+        Answer::Groups(self.groups.iter().map(listed).chain(self.shared.iter().map(shared)).collect())
     }
 
     fn delete(&mut self, state: &impl StateView, name: &str, changes: &mut Vec<Change>) -> Result<(), GroupError> {
-        let group = self.groups.get(name).ok_or(GroupError::UnknownGroup)?;
-        if group.phase() != PhaseName::Empty {
+        if self.shared.contains_key(name)
+            || self.groups.get(name).ok_or(GroupError::UnknownGroup)?.phase() != PhaseName::Empty
+        {
             return Err(GroupError::HasMembers);
         }
         if self.staging.has(name) {
@@ -238,7 +265,7 @@ impl<C: Caller, const EPOCH_MAX: i16> Coordinator<C, EPOCH_MAX> {
         topics: &[String],
         changes: &mut Vec<Change>,
     ) -> Result<(), GroupError> {
-        let read = topics_read(self.groups.get(name).ok_or(GroupError::UnknownGroup)?);
+        let read = self.topics_read(name)?;
         if topics.iter().any(|topic| read.contains(topic)) {
             return Err(GroupError::Subscribed);
         }
@@ -252,12 +279,12 @@ impl<C: Caller, const EPOCH_MAX: i16> Coordinator<C, EPOCH_MAX> {
         topics: &[(String, Vec<Partition>)],
         changes: &mut Vec<Change>,
     ) -> Result<Answer, GroupError> {
-        let group = self.groups.get(name).ok_or(GroupError::UnknownGroup)?;
         // What the members of other programs read can't be known.
-        if group.phase() != PhaseName::Empty && ![CONSUMER, SOLE_READER].contains(&group.kind()) {
+        let is_foreign = |group: &Group<C>| ![CONSUMER, SOLE_READER].contains(&group.kind());
+        if self.groups.get(name).is_some_and(|group| group.phase() != PhaseName::Empty && is_foreign(group)) {
             return Err(GroupError::HasMembers);
         }
-        let read = topics_read(group);
+        let read = self.topics_read(name)?;
         let unused = topics.iter().filter(|(topic, _)| !read.contains(topic));
         self.delete_each(name, unused.flat_map(|(_, partitions)| partitions), changes);
         let result = |topic| if read.contains(topic) { Err(GroupError::Subscribed) } else { Ok(()) };
@@ -276,10 +303,15 @@ impl<C: Caller, const EPOCH_MAX: i16> Coordinator<C, EPOCH_MAX> {
             self.staging.remove(group, *partition, |_, _| true, changes);
         }
     }
-}
 
-fn topics_read<C: Caller>(group: &Group<C>) -> BTreeSet<String> {
-    group.subscriptions().filter_map(|metadata| subscription::topics(metadata)).flatten().collect()
+    fn topics_read(&self, name: &str) -> Result<BTreeSet<String>, GroupError> {
+        match self.groups.get(name) {
+            Some(group) => {
+                Ok(group.subscriptions().filter_map(|bytes| subscription::topics(bytes)).flatten().collect())
+            }
+            None => self.shared.get(name).map(SharedGroup::topics).ok_or(GroupError::UnknownGroup),
+        }
+    }
 }
 
 fn is_name(group: &str) -> bool {

@@ -29,7 +29,10 @@ pub enum GroupError {
     #[error("a session timeout is {} to {} seconds", crate::request::SESSION_MIN.as_secs(), crate::request::SESSION_MAX.as_secs())]
     Session,
     /// The ids, protocols and assignments of the group's members take too many bytes.
-    #[error("the group is full: its members' ids and metadata may take 1.5 MiB, and less than 2 MiB with assignments")]
+    #[error(
+        "the group is full: its members' ids and metadata may take 1.5 MiB, and less than 2 MiB with assignments; \
+         in a shared group 512 KiB and 100,000 partitions each, and 8 MiB together"
+    )]
     Full,
     /// The group has members, so it can't be deleted.
     #[error("the group has members; stop them first")]
@@ -40,6 +43,10 @@ pub enum GroupError {
     /// The group belongs to a reader that takes all partitions itself.
     #[error("{0} reads as this group; stop it first, or choose another name")]
     InUse(String),
+    #[error("the group's members share its partitions; join them with --share or a SharedConsumer, or stop them first")]
+    Shared,
+    #[error("the group has a reader without --share, or members of Kafka's classic protocol; stop them first")]
+    NotShared,
     #[error("the metadata of a position has at most {} bytes", crate::request::METADATA_BYTES_MAX)]
     Metadata,
     /// The group can't be deleted yet.

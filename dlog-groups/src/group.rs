@@ -165,6 +165,10 @@ impl<C: Caller> Group<C> {
         self.members.len()
     }
 
+    pub(crate) fn generation(&self) -> i32 {
+        self.generation
+    }
+
     pub(crate) fn kind(&self) -> &str {
         &self.kind
     }
@@ -191,6 +195,7 @@ impl<C: Caller> Group<C> {
             host: member.host.clone(),
             metadata: member.metadata(&self.protocol).cloned().unwrap_or_default(),
             assignment: member.assignment.clone(),
+            shared: None,
         };
         let chosen = matches!(self.phase, Phase::Completing { .. } | Phase::Stable);
         Described {
@@ -487,13 +492,9 @@ impl<C: Caller> Group<C> {
         if matches!(self.phase, Phase::Completing { .. }) { Err(GroupError::Rebalancing) } else { Ok(()) }
     }
 
-    /// Checks the sender of offsets in a transaction. The phase doesn't matter, and older clients
-    /// name no member.
+    /// Checks the sender of offsets in a transaction. The phase doesn't matter.
     pub(crate) fn check_stage(&mut self, now: MonotonicTime, from: &Membership) -> Result<(), GroupError> {
-        if from.generation < 0 && from.member.is_empty() && from.instance.is_none() {
-            return Ok(());
-        }
-        self.check(now, from).map(drop)
+        if from.is_anonymous() { Ok(()) } else { self.check(now, from) }
     }
 
     /// Removes a member that leaves, or an invited client that no longer wants to join.

@@ -27,6 +27,7 @@ pub mod group;
 pub mod machine;
 pub mod message;
 pub mod request;
+pub mod shared;
 mod staging;
 mod state;
 mod subscription;

@@ -1,12 +1,15 @@
 //! The requests to a coordinator, and its answers.
 
 use crate::error::GroupError;
+use crate::shared::{Assignment, Beat, MemberState};
 use crate::transactions::{self, TransactionError};
 use bytes::Bytes;
 use dlog_core::transaction::{CheckId, InTransaction, Marker, ProducerEpoch};
 use dlog_core::{MonotonicTime, Offset, PartitionIndex, TopicId};
 use std::time::Duration;
 
+/// The protocol type of Kafka's consumers, and of shared groups.
+pub const CONSUMER: &str = "consumer";
 /// The most bytes of a group's name.
 pub const NAME_BYTES_MAX: usize = 1024;
 /// The most bytes of metadata that a client may store with a committed offset.
@@ -26,6 +29,8 @@ pub enum Request {
     Sync(Sync),
     /// A member extends its session.
     Heartbeat(Membership),
+    /// A member of a shared group joins, asks for its partitions, or leaves.
+    Beat(Box<Beat>),
     /// Removes members from the group.
     Leave { group: String, members: Vec<Leaver> },
     /// Commits offsets.
@@ -117,6 +122,13 @@ pub struct Membership {
     pub instance: Option<String>,
 }
 
+impl Membership {
+    /// Older clients name no member when they add offsets to a transaction.
+    pub(crate) fn is_anonymous(&self) -> bool {
+        self.generation < 0 && self.member.is_empty() && self.instance.is_none()
+    }
+}
+
 /// A member's request for its assignment.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Sync {
@@ -181,6 +193,8 @@ pub enum Answer {
         /// The member's assignment, in the protocol's own format.
         assignment: Bytes,
     },
+    /// To [`Request::Beat`]. A member that leaves gets [`Answer::Done`].
+    Shared(Assignment),
     /// To [`Request::Heartbeat`], [`Request::Delete`], [`Request::DeleteOffsets`] and [`Request::Marker`].
     Done,
     /// To [`Request::Leave`]: a result for each member.
@@ -237,6 +251,7 @@ pub struct Listed {
     pub kind: String,
     pub phase: PhaseName,
     pub members: usize,
+    pub is_shared: bool,
 }
 
 /// The phase of a group, which Kafka calls its state.
@@ -244,7 +259,7 @@ pub struct Listed {
 pub enum PhaseName {
     /// It has no members.
     Empty,
-    /// Members join, in a new group or a rebalance.
+    /// Members join, in a new group or a rebalance. In a shared group, partitions move.
     Preparing,
     /// The leader assigns the partitions.
     Completing,
@@ -276,6 +291,12 @@ pub struct Described {
     pub members: Vec<DescribedMember>,
 }
 
+impl Described {
+    pub fn is_shared(&self) -> bool {
+        self.members.iter().any(|member| member.shared.is_some())
+    }
+}
+
 #[derive(Clone, Debug, PartialEq)]
 pub struct DescribedMember {
     /// Its id.
@@ -290,4 +311,6 @@ pub struct DescribedMember {
     pub metadata: Bytes,
     /// Its assignment, in the protocol's own format.
     pub assignment: Bytes,
+    /// In a shared group, this takes the place of `metadata` and `assignment`.
+    pub shared: Option<MemberState>,
 }

@@ -5,6 +5,7 @@
 //! | `group/` and the group's name | the group: [`GroupValue`] |
 //! | `position/`, the name's length (u16 BE), the name, topic id (u64 BE), partition (u32 BE) | [`OffsetValue`] |
 //! | `staged/`, the same with a producer id (i64 BE) before the topic id | [`StagedValue`] |
+//! | `member/`, the name's length, the name, the member's id | a shared group's member: `shared/member.rs` |
 //!
 //! `transactions/stored.rs` has the keys of transactional ids.
 
@@ -14,6 +15,7 @@ use dlog_core::{PartitionIndex, ProducerId, TopicId};
 use prost::Message as _;
 
 pub(crate) const GROUPS: &[u8] = b"group/";
+pub(crate) const MEMBERS: &[u8] = b"member/";
 pub(crate) const OFFSETS: &[u8] = b"position/";
 pub(crate) const STAGED: &[u8] = b"staged/";
 /// Bytes of the topic id and partition at the end of a committed offset's key.
@@ -107,6 +109,16 @@ pub(crate) fn offset_key(group: &str, partition: Partition) -> Vec<u8> {
 
 pub(crate) fn staged_key(group: &str, producer: ProducerId, partition: Partition) -> Vec<u8> {
     with_partition([STAGED, &offsets_prefix(group)[OFFSETS.len()..], &producer.0.to_be_bytes()].concat(), partition)
+}
+
+pub(crate) fn member_key(group: &str, member: &str) -> Vec<u8> {
+    [MEMBERS, &offsets_prefix(group)[OFFSETS.len()..], member.as_bytes()].concat()
+}
+
+/// The group and the member's id in a member's key.
+pub(crate) fn member_of(key: &[u8]) -> Option<(&str, &str)> {
+    let (group, member) = split_name(key.strip_prefix(MEMBERS)?)?;
+    Some((group, str::from_utf8(member).ok()?))
 }
 
 fn with_partition(mut key: Vec<u8>, partition: Partition) -> Vec<u8> {

@@ -12,7 +12,7 @@
 //! | 2 | nodes that a new topic avoids ([`CreateTopic::avoid`](crate::command::CreateTopic)); version 0.1.0 |
 //! | 3 | those of the list below; version 0.2.0 |
 //! | 4 | those of the list below; version 0.3.0 |
-//! | 5 | deleted tiered topics in the catalogue, the greatest time below a floor, tables; version 0.4.0 |
+//! | 5 | deleted tiered topics in the catalogue, the greatest time below a floor, tables, shared groups; version 0.4.0 |
 //!
 //! Level 3 allows:
 //! - several listeners: [`RegisterNode::further_client_addresses`](crate::RegisterNode)
@@ -60,6 +60,8 @@ pub const LEVEL_OF_FLOOR_TIME: u32 = 5;
 pub const LEVEL_OF_FOLLOWER_FETCHING: u32 = 5;
 /// The level from which a topic may be a table.
 pub const LEVEL_OF_TABLES: u32 = 5;
+/// The level from which groups may be shared. An older coordinator would ignore their members.
+pub const LEVEL_OF_SHARED_GROUPS: u32 = 5;
 
 impl CommandBody {
     /// The level that the catalogue must have before such a command may be proposed.

@@ -3,7 +3,7 @@
 
 use super::range::{self, Range, Wanted};
 use super::reader::{Chunk, Reader};
-use super::{ConsumerOptions, Start, chosen};
+use super::{ConsumerOptions, chosen};
 use crate::client::{Client, TOPIC_AGE};
 use crate::deadline::Deadline;
 use crate::error::Error;
@@ -71,9 +71,7 @@ impl Added {
         if let Some(node) = &self.node {
             chosen(&self.client, &node.name, &topic, &new, deadline).await?;
         }
-        // All records of a new partition came after the consumer began, so `Start::Latest` includes
-        // them.
-        let from = if let Start::Time(at) = self.options.from { Start::Time(at) } else { Start::Earliest };
+        let from = self.options.from.in_added_partition();
         let options = ConsumerOptions { from, ..ConsumerOptions::clone(&self.options) };
         let wanted = Wanted { partitions: &new, starts: &BTreeMap::new(), ends: None, options: &options };
         let ranges = range::find(&self.client, &topic, wanted, self.node.as_ref(), deadline, warnings).await?;

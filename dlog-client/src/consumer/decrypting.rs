@@ -6,6 +6,18 @@ use crate::encryption::{Decryption, Opener};
 use crate::error::Error;
 use dlog_core::{ErrorCode, Offset};
 
+/// Checks that a consumer may begin to decrypt.
+pub(crate) fn check_decryption(decrypts: bool, is_selective: bool) -> Result<(), Error> {
+    let refuse = |message: &str| Err(Error::rejected(ErrorCode::InvalidArgument, message));
+    if decrypts {
+        return refuse("the consumer decrypts already; give all keys in one Decryption");
+    }
+    if is_selective {
+        return refuse("a consumer that decrypts must get all records and values; use Decryption::filter");
+    }
+    Ok(())
+}
+
 impl Consumer {
     /// Verifies and decrypts all records from now on; see [`encryption`](crate::encryption). Call it
     /// before the first record. Records then come as their producer gave them.
@@ -17,13 +29,7 @@ impl Consumer {
     /// `invalid_argument` if the consumer decrypts already, or its client has a
     /// [`Selection`](crate::Selection); use [`Decryption::filter`] instead.
     pub fn decrypting(mut self, decryption: Decryption) -> Result<Consumer, Error> {
-        let refuse = |message: &str| Err(Error::rejected(ErrorCode::InvalidArgument, message));
-        if self.opener.is_some() {
-            return refuse("the consumer decrypts already; give all keys in one Decryption");
-        }
-        if self.is_selective {
-            return refuse("a consumer that decrypts must get all records and values; use Decryption::filter");
-        }
+        check_decryption(self.opener.is_some(), self.is_selective)?;
         let mut opener = Opener::new(decryption, self.name.as_str());
         for (partition, _) in self.positions().into_iter().filter(|(_, next)| *next == Offset::ZERO) {
             opener.begins_at_zero(partition);
@@ -34,10 +40,8 @@ impl Consumer {
 
     /// Notes that a reader begins or goes on at an offset that doesn't follow its last record.
     pub(super) fn note_move(&mut self, moved: Option<(u32, Offset)>) {
-        match (&mut self.opener, moved) {
-            (Some(opener), Some((partition, Offset::ZERO))) => opener.begins_at_zero(partition),
-            (Some(opener), Some((partition, _))) => opener.moved(partition),
-            _ => {}
+        if let (Some(opener), Some((partition, next))) = (&mut self.opener, moved) {
+            opener.goes_on_at(partition, next);
         }
     }
 

@@ -84,6 +84,11 @@ impl Admin {
 }
 
 impl Start {
+    /// All records of a partition that is added came after the consumer began, so `Latest` includes them.
+    pub(crate) fn in_added_partition(self) -> Start {
+        if let Start::Time(_) = self { self } else { Start::Earliest }
+    }
+
     /// What to ask a partition for, so that [`Start::offset_in`] can find this start.
     #[doc(hidden)]
     pub fn query(self) -> OffsetsQuery {

@@ -36,6 +36,10 @@ pub(crate) struct Chunk {
     pub(crate) passed: Option<(u32, Offset)>,
     /// A partition, and the offset at which it is read from now on: after a jump, or once it is added.
     pub(crate) moved: Option<(u32, Offset)>,
+    /// The [`Reader::number`] of its reader.
+    pub(crate) reader: u64,
+    /// For a shared consumer, and only without records: how that reader has ended.
+    pub(crate) end: Option<Result<(), Error>>,
 }
 
 /// One partition's reading.
@@ -46,7 +50,9 @@ pub(crate) struct Reader {
     client: Client,
     topic: Arc<Topic>,
     partition: PartitionIndex,
-    position: Position,
+    pub(crate) position: Position,
+    /// A shared consumer tells its readers' chunks apart by this.
+    pub(crate) number: u64,
     options: Arc<ConsumerOptions>,
     stream: BatchStream,
     /// Whether more records were left than fit into one response, as of the last response.
@@ -73,23 +79,29 @@ impl Reader {
         stream.request.linearizable = options.follow && options.read == ReadLevel::Linearizable;
         stream.request.stop_timestamp_ms = position.until_time.map(|at| at.0);
         stream.request.select(client.selection());
-        Reader { client, topic, partition, position, options, stream, is_behind }
+        Reader { client, topic, partition, position, number: 0, options, stream, is_behind }
     }
 
     /// Reads until the end, until an error that a retry can't help, or until the consumer is gone.
     /// `ahead` has a permit for each partition whose backlog may be read at the same time.
     pub(crate) async fn run(mut self, ahead: Arc<Semaphore>, chunks: Chunks) {
+        if let Err(error) = self.read(&ahead, &chunks).await {
+            // If the consumer is gone, no caller needs the error.
+            chunks.send(Err(error)).await.unwrap_or(());
+        }
+    }
+
+    /// As [`Reader::run`], and returns the error.
+    pub(crate) async fn read(&mut self, ahead: &Arc<Semaphore>, chunks: &Chunks) -> Result<(), Error> {
         while !self.position.is_at_end() && !chunks.is_closed() {
-            let recovered = match self.read_call(&ahead, &chunks).await {
-                Err(error) if error.code() == ErrorCode::OffsetOutOfRange => self.jump(error, &chunks).await,
+            let recovered = match self.read_call(ahead, chunks).await {
+                Err(error) if error.code() == ErrorCode::OffsetOutOfRange => self.jump(error, chunks).await,
                 Err(error) => self.stream.recover(error).await,
                 Ok(()) => Ok(()),
             };
-            if let Err(error) = recovered {
-                // If the consumer is gone, no caller needs the error.
-                return chunks.send(Err(error.of_read())).await.unwrap_or(());
-            }
+            recovered.map_err(Error::of_read)?;
         }
+        Ok(())
     }
 
     /// Handles a next offset that can't be read: continues where [`OnGap`] says, with a warning.
@@ -111,7 +123,7 @@ impl Reader {
             let warning = jumped(self.topic.name.as_str(), self.partition, self.position.next, next);
             self.position.next = next;
             let chunk = Chunk { warning: Some(warning), moved: Some((self.partition.0, next)), ..Chunk::default() };
-            chunks.send(Ok(chunk)).await.unwrap_or(());
+            chunks.send(Ok(Chunk { reader: self.number, ..chunk })).await.unwrap_or(());
         }
         self.stream.pause(error).await
     }
@@ -163,7 +175,7 @@ impl Reader {
     /// Passes a chunk to the consumer, and waits as long as it takes. If the wait is long, the call ends
     /// when another reader needs its permit, or when there is no room for further records.
     async fn hand_on(&mut self, chunk: Chunk, ahead: &Ahead, chunks: &Chunks) {
-        let mut sent = pin!(chunks.send(Ok(chunk)));
+        let mut sent = pin!(chunks.send(Ok(Chunk { reader: self.number, ..chunk })));
         while tokio::time::timeout(UNREAD, &mut sent).await.is_err() {
             if !ahead.is_held() || self.stream.should_yield() {
                 self.stream.close();

@@ -6,7 +6,7 @@ use super::known::{Known, KnownKeys};
 use super::{Cause, Decryption, ENVELOPE_HEADER, SEAL_HEADER, Unverified, is_own_header, sha256};
 use crate::consumed::ConsumedRecord;
 use bytes::BytesMut;
-use dlog_core::Record;
+use dlog_core::{Offset, Record};
 use std::fmt;
 
 /// Verifies and decrypts a topic's records, for programs that read them by other means than
@@ -57,6 +57,11 @@ impl Opener {
     pub fn moved(&mut self, partition: u32) {
         let history = self.others.histories.entry(partition).or_default();
         (history.is_complete, history.moves) = (false, history.moves.wrapping_add(1));
+    }
+
+    /// Says that the partition begins or goes on at an offset that doesn't follow its last record.
+    pub(crate) fn goes_on_at(&mut self, partition: u32, next: Offset) {
+        if next == Offset::ZERO { self.begins_at_zero(partition) } else { self.moved(partition) }
     }
 
     /// The record as its producer gave it. `None` if it doesn't match the

@@ -18,7 +18,7 @@ use tonic::Streaming;
 
 /// Interval at which new offsets are committed. After a crash, the records of this interval may
 /// come again.
-const COMMIT_EVERY: Duration = Duration::from_secs(1);
+pub(crate) const COMMIT_EVERY: Duration = Duration::from_secs(1);
 /// Time before another attempt to join the group again.
 const REJOIN_EVERY: Duration = Duration::from_millis(200);
 
@@ -53,12 +53,12 @@ pub(super) struct Reader {
 }
 
 /// The error if another reader has the group, or may have had it.
-pub(super) fn lost(message: &str) -> Error {
+pub(crate) fn lost(message: &str) -> Error {
     Error::rejected(ErrorCode::GroupInUse, message)
 }
 
 /// The name by which an operator recognizes the reader: its program and process id.
-fn own_name() -> String {
+pub(crate) fn own_name() -> String {
     let program = std::env::current_exe().ok().and_then(|path| Some(path.file_name()?.to_string_lossy().into_owned()));
     format!("{} (process {})", program.as_deref().unwrap_or("a program"), std::process::id())
 }

@@ -13,8 +13,11 @@ use std::collections::BTreeMap;
 
 impl<C: Caller, const EPOCH_MAX: i16> Coordinator<C, EPOCH_MAX> {
     pub(super) fn commit(&mut self, now: Now, commit: Commit, changes: &mut Vec<Change>) -> Result<Answer, GroupError> {
+        match self.shared.get(&commit.from.group) {
+            Some(group) => group.check_commit(&commit)?,
+            None => self.group_of(&commit.from)?.check_commit(now.monotonic, &commit.from)?,
+        }
         let Commit { from, positions } = commit;
-        self.group_of(&from)?.check_commit(now.monotonic, &from)?;
         let (offsets, answer) = accept(positions, now.wall_ms);
         for (partition, offset) in offsets {
             changes.push((offset_key(&from.group, partition), Some(encode_offset(&offset))));
@@ -37,9 +40,14 @@ impl<C: Caller, const EPOCH_MAX: i16> Coordinator<C, EPOCH_MAX> {
             true => Err(TransactionError::Ending),
             false => Ok(number),
         });
-        let Commit { from, positions } = held.commit;
+        let commit = held.commit;
         let answer = number.map_err(GroupError::from).and_then(|number| {
-            self.group_of(&from)?.check_stage(now.monotonic, &from)?;
+            match self.shared.get(&commit.from.group) {
+                Some(_) if commit.from.is_anonymous() => {}
+                Some(group) => group.check_commit(&commit)?,
+                None => self.group_of(&commit.from)?.check_stage(now.monotonic, &commit.from)?,
+            }
+            let Commit { from, positions } = commit;
             let (offsets, answer) = accept(positions, now.wall_ms);
             self.staging.stage(&from.group, (held.producer, number), offsets, &mut outcome.changes);
             Ok(answer)

@@ -2,6 +2,7 @@
 
 mod deletion;
 mod identities;
+mod sharing;
 mod sizes;
 mod staging;
 mod timeouts;

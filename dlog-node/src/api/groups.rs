@@ -5,10 +5,12 @@ mod assignment;
 mod committed_offsets;
 pub mod finding;
 pub(crate) mod gathering;
+mod members;
 mod reader;
 mod show;
 
 pub use crate::state::groups::partition_of;
+pub use assignment::add_classic_format;
 use dlog_core::NodeId;
 use dlog_core::error::{ErrorCode, ErrorDetail, Stage};
 use dlog_core::limits::COORDINATOR_TOPIC;
@@ -133,6 +135,8 @@ fn refusal(error: &GroupError) -> ErrorDetail {
         | GroupError::HasMembers
         | GroupError::Subscribed
         | GroupError::InTransaction
+        | GroupError::Shared
+        | GroupError::NotShared
         | GroupError::InUse(_) => ErrorCode::GroupInUse,
     };
     ErrorDetail::rejected(code, Stage::Service, error.to_string())

@@ -9,6 +9,7 @@ use dlog_protocol::services;
 use dlog_protocol::status::from_status;
 use dlog_protocol::tls::{self, TlsClient};
 use dlog_protocol::v1::groups_client::GroupsClient;
+use dlog_protocol::v1::members_client::MembersClient;
 use dlog_protocol::v1::peer_client::PeerClient;
 use dlog_protocol::v1::transactions_client::TransactionsClient;
 use dlog_protocol::v1::{
@@ -86,6 +87,14 @@ impl PeerPool {
     /// `unavailable` if its address is unknown.
     pub fn groups(&self, node: NodeId) -> Result<GroupsClient<Channel>, ErrorDetail> {
         self.channel(node).map(services::groups_client)
+    }
+
+    /// The coordinators of shared groups at `node`.
+    ///
+    /// # Errors
+    /// `unavailable` if its address is unknown.
+    pub fn members(&self, node: NodeId) -> Result<MembersClient<Channel>, ErrorDetail> {
+        self.channel(node).map(services::members_client)
     }
 
     /// The coordinators of transactions at `node`.

@@ -31,6 +31,7 @@ use dlog_protocol::v1::cluster_server::ClusterServer;
 use dlog_protocol::v1::groups_server::GroupsServer;
 use dlog_protocol::v1::ids_server::IdsServer;
 use dlog_protocol::v1::kv_server::SERVICE_NAME as KV;
+use dlog_protocol::v1::members_server::{MembersServer, SERVICE_NAME as MEMBERS};
 use dlog_protocol::v1::security_server::SecurityServer;
 use dlog_protocol::v1::transactions_server::TransactionsServer;
 use http_body_util::StreamBody;
@@ -55,6 +56,7 @@ pub(crate) struct Services {
     admin: AdminServer<AdminService>,
     cluster: ClusterServer<ClusterService>,
     groups: GroupsServer<GroupsService>,
+    members: MembersServer<GroupsService>,
     transactions: TransactionsServer<TransactionsService>,
     ids: IdsServer<IdsService>,
     security: SecurityServer<SecurityService>,
@@ -69,7 +71,7 @@ fn method_of(head: &Parts) -> &str {
 fn only_reads(head: &Parts) -> bool {
     let method = method_of(head);
     service_of(head.uri.path()) == <ClusterServer<ClusterService> as NamedService>::NAME
-        || ["Get", "List", "Describe", "Audit", "WhoAmI"].iter().any(|beginning| method.starts_with(beginning))
+        || ["Get", "Fetch", "List", "Describe", "Audit", "WhoAmI"].iter().any(|beginning| method.starts_with(beginning))
 }
 
 impl Services {
@@ -80,6 +82,7 @@ impl Services {
             admin: services::admin_server(AdminService::new(context())),
             cluster: services::cluster_server(ClusterService::new(context(), metadata, diagnostics)),
             groups: services::groups_server(GroupsService(groups.clone())),
+            members: services::members_server(GroupsService(groups.clone())),
             transactions: services::transactions_server(TransactionsService(TransactionApi::new(groups))),
             ids: services::ids_server(IdsService(context())),
             security: services::security_server(SecurityService::new(context())),
@@ -180,6 +183,7 @@ impl Services {
         let request = |message| Request::from_parts(head.clone(), StreamBody::new(frames(message)));
         let Ok(response) = match (service_of(head.uri.path()), method_of(head)) {
             (<AdminServer<AdminService> as NamedService>::NAME, _) => self.admin.clone().call(request(message)),
+            (MEMBERS, _) => self.members.clone().call(request(message)),
             (<GroupsServer<GroupsService> as NamedService>::NAME, _) => self.groups.clone().call(request(message)),
             (<TransactionsServer<TransactionsService> as NamedService>::NAME, _) => {
                 self.transactions.clone().call(request(message))

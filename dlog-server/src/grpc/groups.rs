@@ -1,4 +1,4 @@
-//! The service `dlog.v1.Groups`, for clients and for nodes that forward their requests.
+//! The services `Groups` and `Members`, for clients and for nodes that forward their requests.
 
 use super::callers::caller;
 use super::status::{respond, to_status};
@@ -6,6 +6,7 @@ use dlog_node::api::groups::GroupApi;
 use dlog_node::base::errors::invalid_argument;
 use dlog_protocol::v1;
 use dlog_protocol::v1::groups_server::Groups;
+use dlog_protocol::v1::members_server::Members;
 use std::sync::Arc;
 use tokio_stream::StreamExt;
 use tonic::codegen::BoxStream;
@@ -58,5 +59,22 @@ impl Groups for GroupsService {
         request: Request<v1::DeleteGroupRequest>,
     ) -> Result<Response<v1::DeleteGroupResponse>, Status> {
         respond(self.0.context(), self.0.delete(&caller(&request), request.into_inner()).await)
+    }
+}
+
+#[tonic::async_trait]
+impl Members for GroupsService {
+    async fn heartbeat(
+        &self,
+        request: Request<v1::HeartbeatRequest>,
+    ) -> Result<Response<v1::HeartbeatResponse>, Status> {
+        respond(self.0.context(), self.0.heartbeat(&caller(&request), request.into_inner()).await)
+    }
+
+    async fn fetch_positions(
+        &self,
+        request: Request<v1::FetchPositionsRequest>,
+    ) -> Result<Response<v1::FetchPositionsResponse>, Status> {
+        respond(self.0.context(), self.0.fetch_positions(&caller(&request), request.into_inner()).await)
     }
 }

@@ -12,7 +12,7 @@ use dlog_node::api::transactions::service::TransactionApi;
 use dlog_node::auth::Caller;
 use dlog_protocol::services;
 use dlog_protocol::v1::peer_server::PeerServer;
-use dlog_protocol::v1::{groups_server, transactions_server};
+use dlog_protocol::v1::{groups_server, members_server, transactions_server};
 use std::convert::Infallible;
 use std::sync::Arc;
 use std::task::{Context, Poll};
@@ -34,6 +34,9 @@ impl PeerRoutes {
 
     fn route(&mut self, request: Request<Body>) -> BoxFuture<Response<Body>, Infallible> {
         let forwarded = match service_of(request.uri().path()) {
+            members_server::SERVICE_NAME => {
+                self.api.groups().map(|groups| services::members_server(GroupsService(groups)).call(request))
+            }
             groups_server::SERVICE_NAME => {
                 self.api.groups().map(|groups| services::groups_server(GroupsService(groups)).call(request))
             }

@@ -11,6 +11,7 @@ use dlog_core::error::{ErrorCode, ErrorDetail};
 use dlog_groups::request::{CommittedOffset, Partition};
 use dlog_groups::{Answer, GroupError};
 use dlog_memory::ELEMENT_BYTES;
+use dlog_node::api::groups::add_classic_format;
 use dlog_node::auth::{Operation, Permission};
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::ApiKey;
@@ -43,10 +44,15 @@ async fn ask(
     check_permission(broker, key, group).inspect_err(|error| broker.count_error(key, error.code()))?;
     let context = broker.context();
     let answer = match context.ask_group(group, request).await {
-        Ok(Ok(answer)) => match broker.budget.add(description_bytes(&answer)).await {
-            Ok(()) => return Ok(answer),
-            Err(_) => ResponseError::CoordinatorNotAvailable,
-        },
+        Ok(Ok(mut answer)) => {
+            if let Answer::Described(group) = &mut answer {
+                add_classic_format(&context.catalogue(), group);
+            }
+            match broker.budget.add(description_bytes(&answer)).await {
+                Ok(()) => return Ok(answer),
+                Err(_) => ResponseError::CoordinatorNotAvailable,
+            }
+        }
         Ok(Err(GroupError::Transaction(error))) => {
             broker.age.note(&error);
             transactions::number(&error)
@@ -91,13 +97,13 @@ fn not_here(error: &ErrorDetail) -> ResponseError {
 fn number(error: &GroupError) -> ResponseError {
     match error {
         GroupError::InvalidName => ResponseError::InvalidGroupId,
-        GroupError::UnknownGroup => ResponseError::GroupIdNotFound,
+        GroupError::UnknownGroup | GroupError::NotShared => ResponseError::GroupIdNotFound,
         GroupError::UnknownMember => ResponseError::UnknownMemberId,
         GroupError::IdRequired(_) => ResponseError::MemberIdRequired,
         GroupError::Fenced => ResponseError::FencedInstanceId,
         GroupError::OldGeneration => ResponseError::IllegalGeneration,
         GroupError::Rebalancing => ResponseError::RebalanceInProgress,
-        GroupError::Protocol | GroupError::InUse(_) => ResponseError::InconsistentGroupProtocol,
+        GroupError::Protocol | GroupError::InUse(_) | GroupError::Shared => ResponseError::InconsistentGroupProtocol,
         GroupError::Session => ResponseError::InvalidSessionTimeout,
         GroupError::Full => ResponseError::GroupMaxSizeReached,
         GroupError::HasMembers | GroupError::InTransaction => ResponseError::NonEmptyGroup,

@@ -17,11 +17,11 @@ use dlog_client::encryption::{Decryption, is_sealed};
 use dlog_client::{ConsumedRecord, ConsumerOptions, Error, Filter, Isolation, OnGap, ReadLevel};
 use dlog_core::TopicName;
 use sink::Sink;
-use source::Source;
+use source::{Source, Step};
 use std::io::Write;
 use std::pin::Pin;
 use std::task::{Context, Poll, Waker};
-use tokio_stream::Stream;
+use tokio_stream::{Stream, StreamExt};
 use tokio_util::sync::CancellationToken;
 
 #[derive(clap::Args, Debug)]
@@ -32,10 +32,14 @@ pub struct ConsumeArgs {
     #[arg(short, long, value_name = "N")]
     partition: Option<u32>,
     /// Read as this consumer group: resume at its committed offsets, and commit the records that
-    /// are printed. No other consumer can use the group at the same time. --from applies only to
-    /// partitions without a committed offset
+    /// are printed. Without --share, no other consumer can use the group at the same time. --from
+    /// applies only to partitions without a committed offset
     #[arg(short, long, value_name = "NAME")]
     group: Option<String>,
+    /// Share the group with other consumers: each reads some of the partitions, and takes over from
+    /// those that stop
+    #[arg(long, requires = "group", conflicts_with_all = ["partition", "to", "node"])]
+    share: bool,
     /// Where to start: earliest, latest, an offset, -N (the last N records of each partition), or
     /// @TIME (the first record with a timestamp at or after TIME). TIME is an RFC 3339 time, a date
     /// (UTC), milliseconds since 1970 as printed by %T, or a relative time like -1h30m
@@ -203,7 +207,8 @@ pub fn run(args: ConsumeArgs) -> anyhow::Result<Exit> {
                 out::note(format!("warning: {doubt}"));
             }
             let client = client.with_selection(selection.clone());
-            let consumer = Source::open(&client, args.group.as_deref(), args.options(), decryption).await;
+            let consumer = Source::open(&client, args.group.as_deref(), args.share, args.options()).await;
+            let consumer = consumer.and_then(|consumer| consumer.decrypting(decryption));
             similar::explain(&client.admin(), topic, consumer)
                 .await
                 .with_context(|| format!("can't consume topic {topic}"))
@@ -272,7 +277,8 @@ impl<W: Write> Printer<'_, W> {
             warn(consumer);
             match next {
                 None => break,
-                Some(record) => self.print(record)?,
+                Some(Step::Record(record)) => self.print(record)?,
+                Some(Step::Flush) => out::check(self.sink.flush())?,
             }
             if !self.sink.is_dirty() {
                 consumer.mark_printed();
@@ -344,6 +350,14 @@ mod tests {
     fn contradictions_and_nonsense_are_refused() {
         for bad in [&["--node", "n1", "--prefer-rack", "r"][..], &["--read", "dirty"], &["--on-gap", "skip"]] {
             assert!(Line::try_parse_from([&["consume", "t"], bad].concat()).is_err(), "{bad:?}");
+        }
+    }
+
+    #[test]
+    fn a_member_needs_a_group_and_chooses_no_partition_end_or_node() {
+        assert!(args(&["--share", "-g", "g"]).share);
+        for bad in ["-F", "-g g -p 0", "-g g --to 5", "-g g --node n1"] {
+            assert!(Line::try_parse_from(format!("consume t --share {bad}").split(' ')).is_err(), "{bad}");
         }
     }
 

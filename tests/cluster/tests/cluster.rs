@@ -54,6 +54,7 @@ mod security;
 mod seed;
 mod segments;
 mod shards;
+mod shared_groups;
 mod signals;
 mod slow;
 mod starting;

@@ -2,6 +2,7 @@
 //! nodes and readers, and has one reader at a time.
 
 use dlog_cluster_tests::{Cluster, Input, Producing, Random, Turn, acks, short_or_full, verb, wait};
+use rustix::process::{Pid, Signal, kill_process};
 use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::File;
@@ -9,19 +10,23 @@ use std::path::{Path, PathBuf};
 use std::process::{Child, Stdio};
 use std::time::{Duration, Instant};
 
-const TOPIC: &str = "flights";
-const GROUP: &str = "board";
+pub const TOPIC: &str = "flights";
+pub const GROUP: &str = "board";
 
 /// A running `dlog consume --group --follow`. It is killed when this is dropped.
-struct Follower {
+pub struct Follower {
     child: Child,
     printed: PathBuf,
 }
 
 impl Follower {
     fn start(cluster: &Cluster, printed: &Path) -> Follower {
+        Follower::start_with(cluster, printed, &[])
+    }
+
+    pub fn start_with(cluster: &Cluster, printed: &Path, flags: &[&str]) -> Follower {
         let mut command = verb::command(&cluster.servers());
-        command.args(["consume", TOPIC, "--group", GROUP, "-F"]);
+        command.args(["consume", TOPIC, "--group", GROUP, "-F"]).args(flags);
         let out = File::create(printed).expect("our own folder");
         let errors = File::create(printed.with_extension("stderr")).expect("our own folder");
         let child = command.stdin(Stdio::null()).stdout(out).stderr(errors).spawn().expect("dlog starts");
@@ -29,13 +34,25 @@ impl Follower {
     }
 
     /// The complete lines so far. A kill can cut the last write, and with it a line.
-    fn lines(&self) -> Vec<String> {
+    pub fn lines(&self) -> Vec<String> {
         let mut printed = std::fs::read(&self.printed).expect("our own file");
         printed.truncate(printed.iter().rposition(|byte| *byte == b'\n').map_or(0, |at| at + 1));
         String::from_utf8(printed).expect("text").lines().map(str::to_owned).collect()
     }
 
-    fn kill(mut self) -> Vec<String> {
+    pub fn signal(&self, signal: Signal) {
+        kill_process(Pid::from_child(&self.child), signal).expect("it is ours");
+    }
+
+    /// Ends it with Ctrl-C.
+    pub fn interrupt(mut self) -> Vec<String> {
+        self.signal(Signal::INT);
+        let status = wait::until("the consumer ends", wait::LONG, || self.child.try_wait().expect("it is ours"));
+        assert_eq!(status.code(), Some(130), "{:?}", std::fs::read_to_string(self.printed.with_extension("stderr")));
+        self.lines()
+    }
+
+    pub fn kill(mut self) -> Vec<String> {
         self.child.kill().expect("it is ours");
         self.child.wait().expect("it was killed");
         self.lines()
@@ -50,7 +67,7 @@ impl Drop for Follower {
 }
 
 /// `None` if the group is unknown, or no coordinator answers.
-fn describe(cluster: &Cluster) -> Option<Value> {
+pub fn describe(cluster: &Cluster) -> Option<Value> {
     let described = cluster.dlog(["group", "describe", GROUP, "-o", "json"]).run();
     (described.code == Some(0)).then(|| described.json())
 }
@@ -157,7 +174,7 @@ fn a_group_has_one_reader_and_whoever_comes_second_is_told_of_it() {
     let listed = dlog("group ls -o json").ok().json();
     assert_eq!(
         listed,
-        serde_json::json!([{"group": "board", "kind": "dlog", "state": "empty", "members": 0, "lag": 0}])
+        serde_json::json!([{"group": "board", "kind": "dlog", "protocol": "classic", "state": "empty", "members": 0, "lag": 0}])
     );
     dlog("group rm board").run().expect_code(2).expect_says(&["dlog group delete board --yes"]);
     dlog("group rm board --yes").ok().expect_says(&["deleted group board"]);

@@ -1,7 +1,9 @@
 //! Encodes and decodes subscriptions and assignments in the format of Kafka's consumers.
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
-use dlog_protocol::v1::GroupAssignment;
+use dlog_groups::request::{Described, Partition};
+use dlog_protocol::v1::{GroupAssignment, TopicPartitions};
+use dlog_replication::Catalogue;
 use kafka_protocol::messages::consumer_protocol_assignment::TopicPartition;
 use kafka_protocol::messages::{ConsumerProtocolAssignment, ConsumerProtocolSubscription};
 use kafka_protocol::protocol::{Encodable, StrBytes};
@@ -30,6 +32,32 @@ pub(super) fn assignment(assignments: &[GroupAssignment]) -> Bytes {
         TopicPartition::default().with_topic(name.into()).with_partitions(partitions(of))
     };
     encode(&ConsumerProtocolAssignment::default().with_assigned_partitions(assignments.iter().map(topic).collect()))
+}
+
+/// Groups sorted partitions by topic. Those of deleted topics are left out.
+pub(super) fn by_topic(catalogue: &Catalogue, partitions: &[Partition]) -> Vec<TopicPartitions> {
+    let of_topic = |partitions: &[Partition]| {
+        let info = catalogue.topic(partitions[0].0)?;
+        let partitions = partitions.iter().map(|(_, index)| index.0).collect();
+        Some(TopicPartitions { topic: info.name.to_string(), topic_id: info.topic.0, partitions })
+    };
+    partitions.chunk_by(|one, next| one.0 == next.0).filter_map(of_topic).collect()
+}
+
+/// As [`by_topic`], without the ids.
+pub(super) fn by_name(catalogue: &Catalogue, partitions: &[Partition]) -> Vec<GroupAssignment> {
+    let named = |TopicPartitions { topic, partitions, .. }| GroupAssignment { topic, partitions };
+    by_topic(catalogue, partitions).into_iter().map(named).collect()
+}
+
+/// Gives the members of a shared group the metadata and assignments that Kafka's monitors read.
+pub fn add_classic_format(catalogue: &Catalogue, group: &mut Described) {
+    for member in &mut group.members {
+        if let Some(shared) = &member.shared {
+            member.metadata = subscription(&shared.names);
+            member.assignment = assignment(&by_name(catalogue, &shared.owned));
+        }
+    }
 }
 
 /// Decodes an assignment. Returns no partitions if the bytes have another format, since clients may

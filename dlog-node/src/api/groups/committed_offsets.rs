@@ -7,14 +7,14 @@ use crate::api::lookup;
 use crate::base::errors;
 use dlog_core::error::{ErrorCode, ErrorDetail, Stage};
 use dlog_core::transaction::{InTransaction, ProducerEpoch};
-use dlog_core::{PartitionIndex, TopicName};
+use dlog_core::{PartitionIndex, TopicId, TopicName};
 use dlog_groups::coordinator::outside;
 use dlog_groups::request::{Commit, CommittedOffset, METADATA_BYTES_MAX, Membership, Partition};
 use dlog_groups::{Answer, GroupError, Request};
 use dlog_protocol::TopicRef;
 use dlog_protocol::v1::{self, GroupPosition};
 use dlog_replication::Catalogue;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 /// The ids that a client expects topics to have, by name.
@@ -170,6 +170,27 @@ pub(super) async fn stable(
     }
     let offsets = offsets.into_iter().filter(|(partition, _)| is_read(partition)).collect();
     Ok(named(&catalogue, offsets).into_iter().map(|(position, ..)| position).collect())
+}
+
+/// The committed offsets in some partitions, and which of them a transaction may still change. Unlike
+/// [`stable`] it refuses nothing: other members of a shared group may always have a transaction open.
+pub(super) async fn fetch(
+    service: &GroupApi,
+    group: &str,
+    wanted: v1::TopicPartitions,
+) -> Result<v1::FetchPositionsResponse, ErrorDetail> {
+    confirm_ids(service, group, &[(wanted.topic, wanted.topic_id)].into()).await?;
+    let catalogue = service.context.catalogue();
+    // A repeated partition would repeat its metadata in the answer.
+    let indexes = BTreeSet::from_iter(wanted.partitions).into_iter();
+    let partitions = Some(indexes.map(|index| (TopicId(wanted.topic_id), PartitionIndex(index))).collect());
+    match service.ask(group, Request::StableOffsets { group: group.to_owned(), partitions }).await? {
+        Answer::StableOffsets { offsets, unstable } => Ok(v1::FetchPositionsResponse {
+            positions: named(&catalogue, offsets).into_iter().map(|(position, ..)| position).collect(),
+            unstable: unstable.into_iter().map(|(_, index)| index.0).collect(),
+        }),
+        _ => Err(unexpected()),
+    }
 }
 
 /// Deletes a group, or its committed offsets in some topics.

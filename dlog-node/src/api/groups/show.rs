@@ -11,6 +11,7 @@ use dlog_core::{Offset, TopicId};
 use dlog_groups::request::{DescribedMember, Listed, Partition, PhaseName};
 use dlog_groups::{Answer, Request};
 use dlog_protocol::v1::{self, GroupLag, GroupMember, GroupPosition, GroupState, GroupSummary};
+use dlog_replication::Catalogue;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
@@ -45,6 +46,7 @@ pub(super) async fn list_here(service: &GroupApi, topic: &str) -> v1::ListGroups
         members: group.members as u32,
         group: group.group,
         topic: topic.to_owned(),
+        shared: group.is_shared,
     };
     v1::ListGroupsResponse { groups: groups.into_iter().map(summary).collect(), coordinators }
 }
@@ -71,14 +73,19 @@ pub(super) async fn list_all(service: &GroupApi, topic: &str) -> Result<v1::List
     Ok(v1::ListGroupsResponse { groups: by_name.into_values().collect(), coordinators: (0..COORDINATORS).collect() })
 }
 
-fn member(member: DescribedMember) -> GroupMember {
+fn member(catalogue: &Catalogue, member: DescribedMember) -> GroupMember {
+    let [assignments, target] = match member.shared {
+        Some(shared) => [shared.owned, shared.target].map(|partitions| assignment::by_name(catalogue, &partitions)),
+        None => [assignment::assigned(member.assignment), Vec::new()],
+    };
     GroupMember {
         member: member.member,
         instance: member.instance.unwrap_or_default(),
         client: member.client,
         // Kafka's clients expect a slash before the address.
         host: member.host.trim_start_matches('/').to_owned(),
-        assignments: assignment::assigned(member.assignment),
+        assignments,
+        target,
     }
 }
 
@@ -102,13 +109,15 @@ pub(super) async fn describe(
     };
     let summary = GroupSummary {
         group,
+        shared: described.is_shared(),
         kind: described.kind,
         state: state(described.phase).into(),
         members: described.members.len() as u32,
         lag_records: positions.iter().chain(&unstarted).map(lag).sum(),
         topic: String::new(),
     };
-    let members = described.members.into_iter().map(member).collect();
+    let catalogue = service.context.catalogue();
+    let members = described.members.into_iter().map(|one| member(&catalogue, one)).collect();
     Ok(v1::DescribeGroupResponse { summary: Some(summary), members, positions, unstarted })
 }
 

@@ -17,6 +17,9 @@ use utoipa::ToSchema;
 pub struct GroupSummaryJson<'a> {
     group: &'a str,
     kind: &'a str,
+    /// consumer for a shared group, otherwise classic
+    #[schema(required = false)]
+    protocol: &'static str,
     state: &'static str,
     members: u32,
     #[schema(required)]
@@ -31,6 +34,9 @@ pub struct GroupSummaryJson<'a> {
 pub struct GroupJson {
     group: String,
     kind: String,
+    /// consumer for a shared group, otherwise classic
+    #[schema(required = false)]
+    protocol: &'static str,
     state: &'static str,
     #[schema(inline)]
     members: Vec<MemberJson>,
@@ -54,6 +60,9 @@ struct MemberJson {
     host: String,
     #[schema(inline)]
     assignments: Vec<AssignmentJson>,
+    /// The partitions that it will have once none is moving
+    #[schema(inline, required = false)]
+    target: Vec<AssignmentJson>,
 }
 
 #[derive(Serialize, ToSchema)]
@@ -85,6 +94,7 @@ impl<'a> GroupSummaryJson<'a> {
         GroupSummaryJson {
             group: &group.group,
             kind: &group.kind,
+            protocol: protocol(group),
             state: state(group),
             members: group.members,
             lag: group.lag_records,
@@ -98,9 +108,10 @@ impl GroupJson {
         let summary = group.summary.clone().unwrap_or_default();
         GroupJson {
             state: state(&summary),
+            protocol: protocol(&summary),
             group: summary.group,
             kind: summary.kind,
-            members: group.members.iter().cloned().map(MemberJson::new).collect(),
+            members: group.members.iter().map(|member| MemberJson::new(member.clone(), summary.shared)).collect(),
             lag: summary.lag_records,
             positions: group
                 .positions
@@ -113,10 +124,11 @@ impl GroupJson {
 }
 
 impl MemberJson {
-    fn new(GroupMember { member, instance, client, host, assignments }: GroupMember) -> Self {
+    fn new(GroupMember { member, instance, client, host, assignments, target }: GroupMember, is_shared: bool) -> Self {
         let assignment = |GroupAssignment { topic, partitions }| AssignmentJson { topic, partitions };
-        let assignments = assignments.into_iter().map(assignment).collect();
-        MemberJson { member, instance: Some(instance).filter(|id| !id.is_empty()), client, host, assignments }
+        let target = if is_shared { target } else { assignments.clone() };
+        let [assignments, target] = [assignments, target].map(|list| list.into_iter().map(assignment).collect());
+        MemberJson { member, instance: Some(instance).filter(|id| !id.is_empty()), client, host, assignments, target }
     }
 }
 
@@ -136,6 +148,11 @@ impl<Offset> PositionJson<Offset> {
             lost: behind.lost,
         }
     }
+}
+
+/// As Kafka's setting `group.protocol` names it.
+fn protocol(group: &GroupSummary) -> &'static str {
+    if group.shared { "consumer" } else { "classic" }
 }
 
 fn state(group: &GroupSummary) -> &'static str {
@@ -279,6 +296,7 @@ mod tests {
             members: 1,
             lag_records: Some(5),
             topic: String::new(),
+            shared: false,
         };
         let unheard = GroupLag { position: Some(at(2, 1)), ..GroupLag::default() };
         DescribeGroupResponse {
@@ -294,11 +312,12 @@ mod tests {
         let group = group();
         assert_eq!(
             list_json(&[group.summary.clone().expect("set")]).to_string(),
-            "[{\"group\":\"g\",\"kind\":\"consumer\",\"state\":\"stable\",\"members\":1,\"lag\":5}]"
+            "[{\"group\":\"g\",\"kind\":\"consumer\",\"protocol\":\"classic\",\
+             \"state\":\"stable\",\"members\":1,\"lag\":5}]"
         );
         let json = describe_json(&group, 4000);
         let keys = Vec::from_iter(json.as_object().expect("an object").keys());
-        assert_eq!(keys, ["group", "kind", "state", "members", "lag", "positions", "unstarted"]);
+        assert_eq!(keys, ["group", "kind", "protocol", "state", "members", "lag", "positions", "unstarted"]);
         assert_eq!(
             json["positions"][0].to_string(),
             "{\"topic\":\"t\",\"partition\":0,\"committed\":8,\"log_start\":5,\"high_watermark\":9,\"lag\":1,\
@@ -307,7 +326,8 @@ mod tests {
         assert_eq!(
             json["members"].to_string(),
             "[{\"member\":\"m\",\"instance\":null,\"client\":\"c\",\"host\":\"h\",\
-             \"assignments\":[{\"topic\":\"t\",\"partitions\":[0]}]}]"
+             \"assignments\":[{\"topic\":\"t\",\"partitions\":[0]}],\
+             \"target\":[{\"topic\":\"t\",\"partitions\":[0]}]}]"
         );
     }
 

@@ -176,14 +176,15 @@ pub fn read_over_gaps(life: &mut Life, name: &str) {
     }
 }
 
-/// A group reads to the end, and filters what it has opened.
+/// A group reads to the end, and filters what it has opened. The first group is shared for this.
 pub fn read_in_a_group(life: &mut Life) {
     let (name, group, allows_gaps) = (life.some_topic().name, life.pick(&GROUPS), life.pick(&[false, true]));
     produce_to(life, name);
     let partitions = life.topics[name].partitions.iter();
     let all = Vec::from_iter(partitions.flat_map(|partition| opened(partition, partition.next_of(group), allows_gaps)));
     let selection = Selection::draw(life, &all, true);
-    let line = format!("consume {name} --group {group} --on-gap earliest");
+    let share = if group == GROUPS[0] { " --share" } else { "" };
+    let line = format!("consume {name} --group {group}{share} --on-gap earliest");
     life.note(format!("dlog {line} {:?}, decrypting; allows gaps: {allows_gaps}", selection.flags()));
     let consume = life.keys.decrypting(life.user(&line).args(selection.flags()), allows_gaps);
     assert_rows(&line, rows_of(consume), selection.of(all));

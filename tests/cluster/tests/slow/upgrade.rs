@@ -148,6 +148,7 @@ fn the_old_version_can_come_back_until_the_upgrade_is_finished() {
         }
     });
     assert_eq!(warnings(&cluster), ["upgrade_unfinished"]);
+    cluster.dlog(["consume", TOPIC, "-g", "g", "--share"]).run().expect_code(1).expect_says(&["finish-upgrade"]);
     administer(&cluster, "upgraded");
     tier_more(&cluster, &input, 1, &old);
     let plan = cluster.dlog(["cluster", "finish-upgrade", "--dry-run", "-o", "json"]).ok().json();

@@ -1,0 +1,89 @@
+//! The requests of shared groups. A group is shared while it has shared members, and classic otherwise.
+
+use super::{Coordinator, Outcome, is_name};
+use crate::changes::Change;
+use crate::error::GroupError;
+use crate::group::{Caller, Group};
+use crate::machine::{Now, StateView};
+use crate::request::Answer;
+use crate::shared::{Beat, LEAVES, SharedGroup};
+use crate::state::{MEMBERS, member_of};
+use dlog_core::MonotonicTime;
+use std::time::Duration;
+
+/// A heartbeat that is answered at the end of its step, so that many joins share one new target.
+pub(super) struct Heard<C> {
+    group: String,
+    member: String,
+    pub(super) caller: C,
+}
+
+impl<C: Caller, const EPOCH_MAX: i16> Coordinator<C, EPOCH_MAX> {
+    pub(super) fn load_members(&mut self, now: MonotonicTime, state: &impl StateView) -> Result<(), String> {
+        for (key, value) in state.scan(MEMBERS) {
+            let (name, member) = member_of(&key).ok_or("the key of a group's member is invalid")?;
+            let new = || SharedGroup::new(name, self.groups.remove(name).map_or(0, |group| group.generation()));
+            self.shared.entry(name.to_owned()).or_insert_with(new).load_member(now, member, &value)?;
+        }
+        Ok(())
+    }
+
+    pub(super) fn beat(&mut self, now: Now, beat: Beat, caller: C, outcome: &mut Outcome<C>) {
+        // An answer lets the member read for another session, which a deposed leader can't promise.
+        outcome.reads = true;
+        let (group, member) = (beat.group.clone(), beat.member.clone());
+        if beat.epoch == LEAVES {
+            let left = self.remove_member(now, &group, &member, &mut outcome.changes);
+            return outcome.answers.push((caller, left.map(|()| Answer::Done)));
+        }
+        match self.hear(now.monotonic, beat, &mut outcome.changes) {
+            Ok(()) => self.heard.push(Heard { group, member, caller }),
+            Err(error) => outcome.answers.push((caller, Err(error))),
+        }
+    }
+
+    fn hear(&mut self, now: MonotonicTime, beat: Beat, changes: &mut Vec<Change>) -> Result<(), GroupError> {
+        if let Some(group) = self.shared.get_mut(&beat.group) {
+            return group.hear(now, beat, changes);
+        }
+        let (name, classic) = (beat.group.clone(), self.groups.get(&beat.group));
+        if !is_name(&name) {
+            return Err(GroupError::InvalidName);
+        }
+        if classic.is_some_and(|group| !group.is_empty()) {
+            return Err(GroupError::NotShared);
+        }
+        let mut group = SharedGroup::new(&name, classic.map_or(0, Group::generation));
+        group.hear(now, beat, changes)?;
+        self.groups.remove(&name);
+        self.shared.insert(name, group);
+        Ok(())
+    }
+
+    pub(super) fn remove_member(
+        &mut self,
+        now: Now,
+        group: &str,
+        member: &str,
+        changes: &mut Vec<Change>,
+    ) -> Result<(), GroupError> {
+        self.shared.get_mut(group).ok_or(GroupError::UnknownMember)?.remove(now.wall_ms, member, changes)
+    }
+
+    /// Applies the timeouts, which a `pause` of the process extends, and answers the step's heartbeats.
+    pub(super) fn finish_shared(&mut self, now: Now, pause: Option<Duration>, outcome: &mut Outcome<C>) {
+        self.shared.retain(|name, group| {
+            pause.into_iter().for_each(|pause| group.forgive(pause));
+            group.tick(now.monotonic, now.wall_ms, &mut outcome.changes);
+            if group.len() == 0 {
+                self.groups.insert(name.clone(), Group::load(group.value(now.wall_ms), now.monotonic));
+            }
+            group.len() > 0
+        });
+        for Heard { group, member, caller } in self.heard.drain(..) {
+            let group = self.shared.get_mut(&group).ok_or(GroupError::UnknownMember);
+            let assignment = group.and_then(|group| group.assign(now.monotonic, &member, &mut outcome.changes));
+            outcome.answers.push((caller, assignment.map(Answer::Shared)));
+        }
+    }
+}

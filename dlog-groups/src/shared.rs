@@ -1,0 +1,179 @@
+//! A shared group: the coordinator assigns the partitions, and only those that move pause.
+//!
+//! When members or their topics change, the group's *epoch* rises, and it gets a new *target*: who
+//! should own what. Each member then comes closer to its target with its own heartbeats:
+//!
+//! 1. If it owns partitions that aren't in its target, it is told to release them, and keeps its epoch.
+//! 2. Otherwise it gets the group's epoch, and those partitions of its target that nobody owns.
+//!
+//! A release is written before the grant that follows it. So a partition has at most one owner after
+//! any prefix of the changes, which the driver may split into several entries.
+
+mod assignor;
+mod member;
+mod request;
+
+pub use request::{Assignment, Beat, JOINS, LEAVES, MemberState, Subscription};
+
+use crate::changes::Change;
+use crate::error::GroupError;
+use crate::request::{CONSUMER, Commit, Described, Partition, PhaseName};
+use crate::state::{GroupValue, group_key, member_key};
+use dlog_core::MonotonicTime;
+use dlog_core::limits::MIB;
+use member::Member;
+use prost::Message as _;
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+/// The most bytes of all members' ids and subscriptions.
+const GROUP_BYTES_MAX: usize = 8 * MIB;
+
+/// Invariants: `owned` has exactly the members' partitions, and `bytes` is the sum of their sizes.
+pub(crate) struct SharedGroup {
+    name: String,
+    epoch: i32,
+    members: BTreeMap<String, Member>,
+    owned: BTreeSet<Partition>,
+    bytes: usize,
+    /// Whether members or topics have changed since the target was computed.
+    is_stale: bool,
+    /// No member's time is up before this, so that a step needn't visit them all.
+    earliest_deadline: MonotonicTime,
+}
+
+impl SharedGroup {
+    /// A group without members, which continues after this epoch or generation.
+    pub(crate) fn new(name: &str, epoch: i32) -> SharedGroup {
+        let (members, owned, bytes, earliest_deadline) = Default::default();
+        SharedGroup { name: name.to_owned(), epoch, members, owned, bytes, is_stale: true, earliest_deadline }
+    }
+
+    /// Adds a stored member, whose session starts again.
+    pub(crate) fn load_member(&mut self, now: MonotonicTime, id: &str, value: &[u8]) -> Result<(), String> {
+        let member = Member::decode(now, value).map_err(|error| format!("{id} of {}: {error}", self.name))?;
+        self.owned.extend(member.owned.keys());
+        self.bytes += member.bytes(id);
+        self.members.insert(id.to_owned(), member);
+        Ok(())
+    }
+
+    /// The group as it is stored: a classic one without members. It is one as soon as its last member's
+    /// key is gone, so it has the time from which its offsets then expire.
+    pub(crate) fn value(&self, wall_ms: i64) -> GroupValue {
+        GroupValue { generation: self.epoch, kind: CONSUMER.into(), empty_since_ms: wall_ms, ..GroupValue::default() }
+    }
+
+    fn save(&self, wall_ms: i64, changes: &mut Vec<Change>) {
+        changes.push((group_key(&self.name), Some(self.value(wall_ms).encode_to_vec())));
+    }
+
+    /// Takes what a heartbeat says. [`SharedGroup::assign`] answers it at the end of the step.
+    pub(crate) fn hear(&mut self, now: MonotonicTime, beat: Beat, changes: &mut Vec<Change>) -> Result<(), GroupError> {
+        let known = self.members.get(&beat.member);
+        match known {
+            None if beat.epoch != JOINS => return Err(GroupError::UnknownMember),
+            Some(member) => member.check_epoch(&beat)?,
+            None => {}
+        }
+        let others = self.bytes - known.map_or(0, |member| member.bytes(&beat.member));
+        if others + Member::bytes_after(&beat)? > GROUP_BYTES_MAX {
+            return Err(GroupError::Full);
+        }
+        let id = beat.member.clone();
+        let member = self.members.entry(id.clone()).or_default();
+        let heard = member.hear(now, beat);
+        self.bytes = others + member.bytes(&id);
+        self.is_stale |= heard.changes_target;
+        if !heard.released.is_empty() {
+            heard.released.iter().for_each(|partition| _ = self.owned.remove(partition));
+            changes.push((member_key(&self.name, &id), Some(member.encode())));
+        }
+        Ok(())
+    }
+
+    /// Moves a member towards its target, which must be current, and returns what it may read.
+    pub(crate) fn assign(
+        &mut self,
+        now: MonotonicTime,
+        id: &str,
+        changes: &mut Vec<Change>,
+    ) -> Result<Assignment, GroupError> {
+        let member = self.members.get_mut(id).ok_or(GroupError::UnknownMember)?;
+        member.reconcile(now, self.epoch, &mut self.owned);
+        if std::mem::take(&mut member.is_changed) {
+            changes.push((member_key(&self.name, id), Some(member.encode())));
+        }
+        self.earliest_deadline = self.earliest_deadline.min(member.deadline());
+        Ok(member.assignment())
+    }
+
+    pub(crate) fn remove(&mut self, wall_ms: i64, id: &str, changes: &mut Vec<Change>) -> Result<(), GroupError> {
+        let member = self.members.remove(id).ok_or(GroupError::UnknownMember)?;
+        member.owned.keys().for_each(|partition| _ = self.owned.remove(partition));
+        self.bytes -= member.bytes(id);
+        self.is_stale = true;
+        self.save(wall_ms, changes);
+        changes.push((member_key(&self.name, id), None));
+        Ok(())
+    }
+
+    /// Removes the members whose time is up, and begins a new epoch if anything has changed.
+    pub(crate) fn tick(&mut self, now: MonotonicTime, wall_ms: i64, changes: &mut Vec<Change>) {
+        if self.earliest_deadline <= now {
+            let late = self.members.iter().filter(|(_, member)| member.deadline() <= now);
+            for id in Vec::from_iter(late.map(|(id, _)| id.clone())) {
+                let _ = self.remove(wall_ms, &id, changes);
+            }
+            self.earliest_deadline = self.members.values().map(Member::deadline).min().unwrap_or(now);
+        }
+        if std::mem::take(&mut self.is_stale) {
+            self.epoch = self.epoch.checked_add(1).unwrap_or(1);
+            self.save(wall_ms, changes);
+            let members = self.members.values_mut().map(|member| (&member.subscription.topics, &mut member.target));
+            assignor::uniform(&mut Vec::from_iter(members));
+        }
+    }
+
+    pub(crate) fn next_tick(&self) -> MonotonicTime {
+        self.earliest_deadline
+    }
+
+    /// Extends all timeouts after a pause of this process.
+    pub(crate) fn forgive(&mut self, pause: Duration) {
+        self.members.values_mut().for_each(|member| member.forgive(pause));
+    }
+
+    /// A commit needs the member's epoch, or an older one since which it has owned the partitions: a
+    /// heartbeat may raise the epoch while the commit is on its way.
+    pub(crate) fn check_commit(&self, Commit { from, positions }: &Commit) -> Result<(), GroupError> {
+        let member = self.members.get(&from.member).ok_or(GroupError::UnknownMember)?;
+        let has_owned = |partition| member.owned.get(partition).is_some_and(|since| *since <= from.generation);
+        let is_older = from.generation < member.epoch && positions.iter().all(|(partition, _)| has_owned(partition));
+        if from.generation == member.epoch || is_older { Ok(()) } else { Err(GroupError::OldGeneration) }
+    }
+
+    pub(crate) fn len(&self) -> usize {
+        self.members.len()
+    }
+
+    pub(crate) fn phase(&self) -> PhaseName {
+        let is_stable = !self.is_stale && self.members.values().all(Member::has_target);
+        if is_stable { PhaseName::Stable } else { PhaseName::Preparing }
+    }
+
+    /// The names of the topics that members read.
+    pub(crate) fn topics(&self) -> BTreeSet<String> {
+        self.members.values().flat_map(|member| &member.subscription.names).cloned().collect()
+    }
+
+    pub(crate) fn describe(&self) -> Described {
+        Described {
+            phase: self.phase(),
+            generation: self.epoch,
+            kind: CONSUMER.to_owned(),
+            protocol: assignor::UNIFORM.to_owned(),
+            members: self.members.iter().map(|(id, member)| member.describe(id)).collect(),
+        }
+    }
+}
