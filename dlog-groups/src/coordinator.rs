@@ -211,9 +211,11 @@ impl<C: Caller, const EPOCH_MAX: i16> Coordinator<C, EPOCH_MAX> {
     }
 
     fn leave(&mut self, now: Now, name: &str, leaver: &Leaver, outcome: &mut Outcome<C>) -> Result<(), GroupError> {
-        match self.touch(name) {
-            Some(group) => group.leave(now.monotonic, leaver, &mut outcome.answers),
-            None => self.remove_member(now, name, &leaver.member, &mut outcome.changes),
+        match self.shared.get_mut(name) {
+            Some(group) => group.leave(now.wall_ms, leaver, &mut outcome.changes),
+            None => {
+                self.touch(name).ok_or(GroupError::UnknownMember)?.leave(now.monotonic, leaver, &mut outcome.answers)
+            }
         }
     }
 

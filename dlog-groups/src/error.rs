@@ -20,6 +20,10 @@ pub enum GroupError {
     /// The sender's generation isn't the group's current one.
     #[error("the group has started another generation; the member has to join again")]
     OldGeneration,
+    #[error("the member's epoch is not its current one; it may have lost partitions")]
+    OldEpoch,
+    #[error("another member has this instance id; stop it first, or wait until its session has ended")]
+    InstanceInUse,
     /// The group rebalances, so the member has to join again.
     #[error("the group's members are joining again")]
     Rebalancing,

@@ -1,7 +1,7 @@
 //! The requests to a coordinator, and its answers.
 
 use crate::error::GroupError;
-use crate::shared::{Assignment, Beat, MemberState};
+use crate::shared::{Assignment, Beat, MemberState, Subscription};
 use crate::transactions::{self, TransactionError};
 use bytes::Bytes;
 use dlog_core::transaction::{CheckId, InTransaction, Marker, ProducerEpoch};
@@ -195,6 +195,8 @@ pub enum Answer {
     },
     /// To [`Request::Beat`]. A member that leaves gets [`Answer::Done`].
     Shared(Assignment),
+    /// To a [`Request::Beat`] that has to be sent again with this subscription, newly looked up.
+    Outdated(Subscription),
     /// To [`Request::Heartbeat`], [`Request::Delete`], [`Request::DeleteOffsets`] and [`Request::Marker`].
     Done,
     /// To [`Request::Leave`]: a result for each member.

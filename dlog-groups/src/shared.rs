@@ -13,11 +13,13 @@ mod assignor;
 mod member;
 mod request;
 
-pub use request::{Assignment, Beat, JOINS, LEAVES, MemberState, Subscription};
+pub use assignor::Assignor;
+pub use request::{Assignment, Beat, JOINS, LEAVES, MemberState, PAUSES, Subscription};
 
 use crate::changes::Change;
 use crate::error::GroupError;
-use crate::request::{CONSUMER, Commit, Described, Partition, PhaseName};
+use crate::machine::Now;
+use crate::request::{CONSUMER, Commit, Described, Leaver, Partition, PhaseName};
 use crate::state::{GroupValue, group_key, member_key};
 use dlog_core::MonotonicTime;
 use dlog_core::limits::MIB;
@@ -68,25 +70,43 @@ impl SharedGroup {
         changes.push((group_key(&self.name), Some(self.value(wall_ms).encode_to_vec())));
     }
 
+    /// The member that has this instance id.
+    fn holder(&self, instance: Option<&String>) -> Option<(&String, &Member)> {
+        instance.and_then(|_| self.members.iter().find(|(_, member)| member.instance.as_ref() == instance))
+    }
+
+    fn check_sender(&self, id: &str, instance: Option<&String>) -> Result<&Member, GroupError> {
+        let member = self.members.get(id).filter(|member| instance.is_none() || member.instance.as_ref() == instance);
+        member.ok_or_else(|| self.holder(instance).map_or(GroupError::UnknownMember, |_| GroupError::Fenced))
+    }
+
+    /// The subscription that a heartbeat leaves out, if its node has to look it up again.
+    pub(crate) fn outdated_subscription(&self, now: MonotonicTime, beat: &Beat) -> Option<Subscription> {
+        let member = self.members.get(&beat.member)?;
+        member.needs_lookup(now, beat).then(|| member.subscription.clone())
+    }
+
     /// Takes what a heartbeat says. [`SharedGroup::assign`] answers it at the end of the step.
-    pub(crate) fn hear(&mut self, now: MonotonicTime, beat: Beat, changes: &mut Vec<Change>) -> Result<(), GroupError> {
-        let known = self.members.get(&beat.member);
-        match known {
-            None if beat.epoch != JOINS => return Err(GroupError::UnknownMember),
-            Some(member) => member.check_epoch(&beat)?,
-            None => {}
+    pub(crate) fn hear(&mut self, now: Now, beat: Beat, changes: &mut Vec<Change>) -> Result<(), GroupError> {
+        let (id, mut inherited) = (beat.member.clone(), BTreeSet::new());
+        if beat.epoch != JOINS {
+            self.check_sender(&id, beat.instance.as_ref())?.check_epoch(&beat)?;
+        } else if let Some((old, holder)) = self.holder(beat.instance.as_ref()).filter(|(old, _)| **old != id) {
+            if holder.sent_epoch != PAUSES {
+                return Err(GroupError::InstanceInUse);
+            }
+            inherited = self.remove(now.wall_ms, &old.clone(), changes);
         }
-        let others = self.bytes - known.map_or(0, |member| member.bytes(&beat.member));
-        if others + Member::bytes_after(&beat)? > GROUP_BYTES_MAX {
+        let known = self.members.get(&id);
+        let others = self.bytes - known.map_or(0, |member| member.bytes(&id));
+        if others + known.unwrap_or(&Member::default()).bytes_after(&beat)? > GROUP_BYTES_MAX {
             return Err(GroupError::Full);
         }
-        let id = beat.member.clone();
-        let member = self.members.entry(id.clone()).or_default();
-        let heard = member.hear(now, beat);
+        let (member, taken) = (self.members.entry(id.clone()).or_default(), self.owned.len());
+        member.target.append(&mut inherited);
+        self.is_stale |= member.hear(now.monotonic, beat, &mut self.owned);
         self.bytes = others + member.bytes(&id);
-        self.is_stale |= heard.changes_target;
-        if !heard.released.is_empty() {
-            heard.released.iter().for_each(|partition| _ = self.owned.remove(partition));
+        if self.owned.len() < taken {
             changes.push((member_key(&self.name, &id), Some(member.encode())));
         }
         Ok(())
@@ -99,23 +119,48 @@ impl SharedGroup {
         id: &str,
         changes: &mut Vec<Change>,
     ) -> Result<Assignment, GroupError> {
-        let member = self.members.get_mut(id).ok_or(GroupError::UnknownMember)?;
-        member.reconcile(now, self.epoch, &mut self.owned);
+        let member = self.members.get_mut(id).filter(|member| member.sent_epoch != PAUSES);
+        let member = member.ok_or(GroupError::UnknownMember)?;
+        let assignment = member.reconcile(now, self.epoch, &mut self.owned);
         if std::mem::take(&mut member.is_changed) {
             changes.push((member_key(&self.name, id), Some(member.encode())));
         }
         self.earliest_deadline = self.earliest_deadline.min(member.deadline());
-        Ok(member.assignment())
+        Ok(assignment)
     }
 
-    pub(crate) fn remove(&mut self, wall_ms: i64, id: &str, changes: &mut Vec<Change>) -> Result<(), GroupError> {
-        let member = self.members.remove(id).ok_or(GroupError::UnknownMember)?;
+    /// A static member stops, and will come back with another id.
+    pub(crate) fn pause(
+        &mut self,
+        now: MonotonicTime,
+        beat: &Beat,
+        changes: &mut Vec<Change>,
+    ) -> Result<(), GroupError> {
+        self.check_sender(&beat.member, beat.instance.as_ref())?;
+        let member = self.members.get_mut(&beat.member).ok_or(GroupError::UnknownMember)?;
+        member.pause(now, &mut self.owned);
+        changes.push((member_key(&self.name, &beat.member), Some(member.encode())));
+        Ok(())
+    }
+
+    pub(crate) fn leave(&mut self, wall_ms: i64, leaver: &Leaver, changes: &mut Vec<Change>) -> Result<(), GroupError> {
+        // An operator names a static member by its instance id alone.
+        let holder = self.holder(leaver.instance.as_ref()).filter(|_| leaver.member.is_empty());
+        let id = holder.map_or(&leaver.member, |(id, _)| id).clone();
+        self.check_sender(&id, leaver.instance.as_ref())?;
+        self.remove(wall_ms, &id, changes);
+        Ok(())
+    }
+
+    /// Returns the member's target.
+    fn remove(&mut self, wall_ms: i64, id: &str, changes: &mut Vec<Change>) -> BTreeSet<Partition> {
+        let member = self.members.remove(id).expect("the caller has found it");
         member.owned.keys().for_each(|partition| _ = self.owned.remove(partition));
         self.bytes -= member.bytes(id);
         self.is_stale = true;
         self.save(wall_ms, changes);
         changes.push((member_key(&self.name, id), None));
-        Ok(())
+        member.target
     }
 
     /// Removes the members whose time is up, and begins a new epoch if anything has changed.
@@ -123,16 +168,24 @@ impl SharedGroup {
         if self.earliest_deadline <= now {
             let late = self.members.iter().filter(|(_, member)| member.deadline() <= now);
             for id in Vec::from_iter(late.map(|(id, _)| id.clone())) {
-                let _ = self.remove(wall_ms, &id, changes);
+                self.remove(wall_ms, &id, changes);
             }
             self.earliest_deadline = self.members.values().map(Member::deadline).min().unwrap_or(now);
         }
         if std::mem::take(&mut self.is_stale) {
             self.epoch = self.epoch.checked_add(1).unwrap_or(1);
             self.save(wall_ms, changes);
-            let members = self.members.values_mut().map(|member| (&member.subscription.topics, &mut member.target));
-            assignor::uniform(&mut Vec::from_iter(members));
+            let (assignor, mut members) = (self.assignor(), Vec::from_iter(self.members.values_mut()));
+            // A static member keeps its place when it gets a new id.
+            members.sort_by(|one, other| one.instance.cmp(&other.instance));
+            let shares = members.into_iter().map(|member| (&member.subscription.topics, &mut member.target));
+            assignor.assign(&mut Vec::from_iter(shares));
         }
+    }
+
+    fn assignor(&self) -> Assignor {
+        let votes = |assignor| self.members.values().filter(|member| member.assignor == Some(assignor)).count();
+        if votes(Assignor::Range) > votes(Assignor::Uniform) { Assignor::Range } else { Assignor::Uniform }
     }
 
     pub(crate) fn next_tick(&self) -> MonotonicTime {
@@ -150,7 +203,7 @@ impl SharedGroup {
         let member = self.members.get(&from.member).ok_or(GroupError::UnknownMember)?;
         let has_owned = |partition| member.owned.get(partition).is_some_and(|since| *since <= from.generation);
         let is_older = from.generation < member.epoch && positions.iter().all(|(partition, _)| has_owned(partition));
-        if from.generation == member.epoch || is_older { Ok(()) } else { Err(GroupError::OldGeneration) }
+        if from.generation == member.epoch || is_older { Ok(()) } else { Err(GroupError::OldEpoch) }
     }
 
     pub(crate) fn len(&self) -> usize {
@@ -164,7 +217,7 @@ impl SharedGroup {
 
     /// The names of the topics that members read.
     pub(crate) fn topics(&self) -> BTreeSet<String> {
-        self.members.values().flat_map(|member| &member.subscription.names).cloned().collect()
+        self.members.values().flat_map(|member| member.subscription.all_names()).cloned().collect()
     }
 
     pub(crate) fn describe(&self) -> Described {
@@ -172,7 +225,7 @@ impl SharedGroup {
             phase: self.phase(),
             generation: self.epoch,
             kind: CONSUMER.to_owned(),
-            protocol: assignor::UNIFORM.to_owned(),
+            protocol: self.assignor().name().to_owned(),
             members: self.members.iter().map(|(id, member)| member.describe(id)).collect(),
         }
     }

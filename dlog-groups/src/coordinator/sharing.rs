@@ -5,8 +5,8 @@ use crate::changes::Change;
 use crate::error::GroupError;
 use crate::group::{Caller, Group};
 use crate::machine::{Now, StateView};
-use crate::request::Answer;
-use crate::shared::{Beat, LEAVES, SharedGroup};
+use crate::request::{Answer, Leaver, PhaseName};
+use crate::shared::{Beat, JOINS, LEAVES, PAUSES, SharedGroup};
 use crate::state::{MEMBERS, member_of};
 use dlog_core::MonotonicTime;
 use std::time::Duration;
@@ -29,20 +29,28 @@ impl<C: Caller, const EPOCH_MAX: i16> Coordinator<C, EPOCH_MAX> {
     }
 
     pub(super) fn beat(&mut self, now: Now, beat: Beat, caller: C, outcome: &mut Outcome<C>) {
+        let (group, member, changes) = (beat.group.clone(), beat.member.clone(), &mut outcome.changes);
+        if beat.epoch > JOINS
+            && let Some(subscription) =
+                self.shared.get(&group).and_then(|it| it.outdated_subscription(now.monotonic, &beat))
+        {
+            return outcome.answers.push((caller, Ok(Answer::Outdated(subscription))));
+        }
         // An answer lets the member read for another session, which a deposed leader can't promise.
         outcome.reads = true;
-        let (group, member) = (beat.group.clone(), beat.member.clone());
-        if beat.epoch == LEAVES {
-            let left = self.remove_member(now, &group, &member, &mut outcome.changes);
-            return outcome.answers.push((caller, left.map(|()| Answer::Done)));
-        }
-        match self.hear(now.monotonic, beat, &mut outcome.changes) {
-            Ok(()) => self.heard.push(Heard { group, member, caller }),
-            Err(error) => outcome.answers.push((caller, Err(error))),
-        }
+        let known = self.shared.get_mut(&group).ok_or(GroupError::UnknownMember);
+        let result = match beat.epoch {
+            LEAVES => known.and_then(|it| it.leave(now.wall_ms, &Leaver { member, instance: beat.instance }, changes)),
+            PAUSES => known.and_then(|it| it.pause(now.monotonic, &beat, changes)),
+            _ => match self.hear(now, beat, changes) {
+                Ok(()) => return self.heard.push(Heard { group, member, caller }),
+                refusal => refusal,
+            },
+        };
+        outcome.answers.push((caller, result.map(|()| Answer::Done)));
     }
 
-    fn hear(&mut self, now: MonotonicTime, beat: Beat, changes: &mut Vec<Change>) -> Result<(), GroupError> {
+    fn hear(&mut self, now: Now, beat: Beat, changes: &mut Vec<Change>) -> Result<(), GroupError> {
         if let Some(group) = self.shared.get_mut(&beat.group) {
             return group.hear(now, beat, changes);
         }
@@ -50,7 +58,7 @@ impl<C: Caller, const EPOCH_MAX: i16> Coordinator<C, EPOCH_MAX> {
         if !is_name(&name) {
             return Err(GroupError::InvalidName);
         }
-        if classic.is_some_and(|group| !group.is_empty()) {
+        if classic.is_some_and(|group| group.phase() != PhaseName::Empty) {
             return Err(GroupError::NotShared);
         }
         let mut group = SharedGroup::new(&name, classic.map_or(0, Group::generation));
@@ -58,16 +66,6 @@ impl<C: Caller, const EPOCH_MAX: i16> Coordinator<C, EPOCH_MAX> {
         self.groups.remove(&name);
         self.shared.insert(name, group);
         Ok(())
-    }
-
-    pub(super) fn remove_member(
-        &mut self,
-        now: Now,
-        group: &str,
-        member: &str,
-        changes: &mut Vec<Change>,
-    ) -> Result<(), GroupError> {
-        self.shared.get_mut(group).ok_or(GroupError::UnknownMember)?.remove(now.wall_ms, member, changes)
     }
 
     /// Applies the timeouts, which a `pause` of the process extends, and answers the step's heartbeats.

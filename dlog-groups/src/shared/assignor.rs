@@ -4,7 +4,32 @@ use crate::request::Partition;
 use dlog_core::{PartitionIndex, TopicId};
 use std::collections::{BTreeMap, BTreeSet};
 
-pub(super) const UNIFORM: &str = "uniform";
+/// How partitions are divided. The one that most members name is used.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Assignor {
+    Uniform,
+    Range,
+}
+
+impl Assignor {
+    pub const fn name(self) -> &'static str {
+        match self {
+            Assignor::Uniform => "uniform",
+            Assignor::Range => "range",
+        }
+    }
+
+    pub fn by_name(name: &str) -> Option<Assignor> {
+        [Assignor::Uniform, Assignor::Range].into_iter().find(|known| known.name() == name)
+    }
+
+    pub(super) fn assign(self, members: &mut [Share<'_>]) {
+        match self {
+            Assignor::Uniform => uniform(members),
+            Assignor::Range => range(members),
+        }
+    }
+}
 
 /// A member's topics with their partition counts, and its target. No two targets share a partition.
 pub(super) type Share<'a> = (&'a BTreeMap<TopicId, u32>, &'a mut BTreeSet<Partition>);
@@ -12,9 +37,23 @@ pub(super) type Share<'a> = (&'a BTreeMap<TopicId, u32>, &'a mut BTreeSet<Partit
 /// The partitions of the topics that have the same subscribers, by the number of the subscriber.
 type Class = BTreeMap<usize, Vec<Partition>>;
 
+/// Divides each topic into runs, in the members' order. So topics of one size can be joined by key.
+fn range(members: &mut [Share<'_>]) {
+    members.iter_mut().for_each(|(_, target)| target.clear());
+    for (subscribers, partitions) in by_subscribers(members) {
+        for mut rest in partitions.chunk_by(|one, next| one.0 == next.0) {
+            for (served, member) in subscribers.iter().enumerate() {
+                let run;
+                (run, rest) = rest.split_at(rest.len().div_ceil(subscribers.len() - served));
+                members[*member].1.extend(run);
+            }
+        }
+    }
+}
+
 /// Gives each partition to a subscriber, so that no single move would improve the balance. With equal
 /// subscriptions, the counts differ by one at most, and as few partitions move as possible.
-pub(super) fn uniform(members: &mut [Share<'_>]) {
+fn uniform(members: &mut [Share<'_>]) {
     let mut previous = BTreeMap::new();
     for (member, (_, target)) in members.iter_mut().enumerate() {
         previous.extend(std::mem::take(*target).into_iter().map(|partition| (partition, member)));
@@ -124,6 +163,15 @@ mod tests {
             }
             assert_eq!(assigned(group.clone()), group, "seed {seed}: the result is stable");
         }
+    }
+
+    #[test]
+    fn range_gives_equal_numbers_to_one_member() {
+        let topics = BTreeMap::from([(TopicId(1), 5), (TopicId(2), 5), (TopicId(3), 1)]);
+        let mut targets = [BTreeSet::new(), BTreeSet::new(), all(&topics)];
+        range(&mut Vec::from_iter(targets.iter_mut().map(|target| (&topics, target))));
+        let numbers = targets.map(|target| Vec::from_iter(target.iter().map(|(_, index)| index.0)));
+        assert_eq!(numbers, [vec![0, 1, 0, 1, 0], vec![2, 3, 2, 3], vec![4, 4]]);
     }
 
     #[test]

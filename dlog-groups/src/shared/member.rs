@@ -1,15 +1,19 @@
-//! One member of a shared group, and its stored form.
+//! One member of a shared group.
 
-use super::request::{Assignment, Beat, JOINS, MemberState, Subscription};
+mod stored;
+
+use super::assignor::Assignor;
+use super::request::{Assignment, Beat, JOINS, MemberState, PAUSES, Subscription};
 use crate::error::GroupError;
 use crate::request::{DescribedMember, Partition};
 use bytes::Bytes;
 use dlog_core::limits::{COMMAND_BYTES_MAX, KIB};
-use dlog_core::{LogIndex, MonotonicTime, PartitionIndex, TopicId};
-use prost::Message as _;
+use dlog_core::{LogIndex, MonotonicTime};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+/// A member's rights on its topics are checked at least this often.
+const LOOK_UP_EVERY: Duration = Duration::from_secs(10);
 /// The most bytes of a member without its partitions.
 const BYTES_MAX: usize = 512 * KIB;
 /// The most partitions that a member subscribes to.
@@ -25,14 +29,19 @@ const _: () = assert!(2 * BYTES_MAX + PARTITIONS_MAX * PARTITION_BYTES < COMMAND
 /// Invariant: `revoked` is a part of `owned`.
 #[derive(Default)]
 pub(super) struct Member {
+    pub(super) instance: Option<String>,
+    rack: Option<String>,
+    pub(super) assignor: Option<Assignor>,
     client: String,
     host: String,
     session: Duration,
     rebalance: Duration,
     pub(super) subscription: Subscription,
+    /// The index of the catalogue in which its topics were looked up.
+    as_of: LogIndex,
     pub(super) epoch: i32,
     /// The epoch of its last heartbeat. It sends that again if the answer was lost.
-    sent_epoch: i32,
+    pub(super) sent_epoch: i32,
     sequence: u64,
     /// Each partition with the epoch in which the member got it.
     pub(super) owned: BTreeMap<Partition, i32>,
@@ -40,101 +49,127 @@ pub(super) struct Member {
     revoked: BTreeSet<Partition>,
     /// This and the fields below aren't stored.
     pub(super) target: BTreeSet<Partition>,
+    look_up_at: MonotonicTime,
     expires: MonotonicTime,
     release_by: MonotonicTime,
+    /// What its last heartbeat says that it owns, until that is answered.
+    reported: Option<BTreeSet<Partition>>,
+    knows_assignment: bool,
     /// Whether it must be stored before it gets its answer.
     pub(super) is_changed: bool,
 }
 
-/// What a heartbeat means for the other members.
-#[derive(Default)]
-pub(super) struct Heard {
-    pub(super) released: Vec<Partition>,
-    pub(super) changes_target: bool,
-}
-
-fn bytes(texts: [&str; 3], subscription: &Subscription) -> usize {
-    let names = subscription.names.iter().map(|name| TOPIC_BYTES + name.len());
-    MEMBER_BYTES + texts.into_iter().map(str::len).chain(names).sum::<usize>()
+fn bytes(texts: [&str; 3], optional: [Option<&String>; 2], subscription: &Subscription) -> usize {
+    let texts = texts.into_iter().map(str::len).chain(optional.into_iter().flatten().map(String::len));
+    let names = subscription.names.iter().chain(&subscription.matches).map(|name| TOPIC_BYTES + name.len());
+    MEMBER_BYTES + subscription.pattern.len() + texts.chain(names).sum::<usize>()
 }
 
 impl Member {
     pub(super) fn bytes(&self, id: &str) -> usize {
-        bytes([id, &self.client, &self.host], &self.subscription)
+        bytes([id, &self.client, &self.host], [self.instance.as_ref(), self.rack.as_ref()], &self.subscription)
     }
 
-    /// The size of a heartbeat's sender.
-    pub(super) fn bytes_after(beat: &Beat) -> Result<usize, GroupError> {
-        let bytes = bytes([&beat.member, &beat.client, &beat.host], &beat.subscription);
-        let partitions: usize = beat.subscription.topics.values().map(|count| *count as usize).sum();
+    /// Its size once it has taken this heartbeat.
+    pub(super) fn bytes_after(&self, beat: &Beat) -> Result<usize, GroupError> {
+        let subscription = beat.subscription.as_ref().unwrap_or(&self.subscription);
+        let optional = [beat.instance.as_ref().or(self.instance.as_ref()), beat.rack.as_ref().or(self.rack.as_ref())];
+        let bytes = bytes([&beat.member, &beat.client, &beat.host], optional, subscription);
+        let partitions: usize = subscription.topics.values().map(|count| *count as usize).sum();
         if bytes <= BYTES_MAX && partitions <= PARTITIONS_MAX { Ok(bytes) } else { Err(GroupError::Full) }
     }
 
-    pub(super) fn check_epoch(&self, beat: &Beat) -> Result<(), GroupError> {
-        let is_repeat = || {
-            (self.sent_epoch..self.epoch).contains(&beat.epoch)
-                && beat.owned.iter().all(|it| self.owned.contains_key(it))
-        };
-        if [JOINS, self.epoch].contains(&beat.epoch) || is_repeat() { Ok(()) } else { Err(GroupError::OldGeneration) }
+    pub(super) fn needs_lookup(&self, now: MonotonicTime, beat: &Beat) -> bool {
+        beat.subscription.is_none() && (self.as_of < beat.as_of || self.look_up_at <= now)
     }
 
-    pub(super) fn hear(&mut self, now: MonotonicTime, beat: Beat) -> Heard {
+    pub(super) fn check_epoch(&self, beat: &Beat) -> Result<(), GroupError> {
+        let owns_no_more = || beat.owned.iter().flatten().all(|it| self.owned.contains_key(it));
+        // The copy of a call may have raised the epoch once more.
+        let is_repeat = || (self.sent_epoch..self.epoch).contains(&beat.epoch) && owns_no_more();
+        if [JOINS, self.epoch].contains(&beat.epoch) || is_repeat() { Ok(()) } else { Err(GroupError::OldEpoch) }
+    }
+
+    /// Returns whether the group needs a new target. `taken` has the partitions of all members.
+    pub(super) fn hear(&mut self, now: MonotonicTime, beat: Beat, taken: &mut BTreeSet<Partition>) -> bool {
         self.expires = now.plus(beat.session);
-        if beat.sequence <= self.sequence {
-            return Heard::default();
+        if beat.sequence.is_some_and(|sequence| sequence <= self.sequence) {
+            return false;
         }
-        (self.sequence, self.sent_epoch) = (beat.sequence, beat.epoch);
-        (self.client, self.host, self.session, self.rebalance) = (beat.client, beat.host, beat.session, beat.rebalance);
-        let released: Vec<Partition> = match beat.epoch {
-            JOINS => self.owned.keys().copied().collect(),
-            _ => self.revoked.difference(&beat.owned).copied().collect(),
-        };
-        for partition in &released {
-            self.owned.remove(partition);
-            self.revoked.remove(partition);
+        (self.sequence, self.sent_epoch) = (beat.sequence.unwrap_or(0), beat.epoch);
+        (self.client, self.host, self.session) = (beat.client, beat.host, beat.session);
+        (self.instance, self.rack) = (beat.instance.or(self.instance.take()), beat.rack.or(self.rack.take()));
+        self.rebalance = beat.rebalance.unwrap_or(self.rebalance);
+        if beat.epoch == JOINS {
+            self.revoked = self.owned.keys().copied().collect();
+            self.release(&BTreeSet::new(), taken);
+        } else if let Some(reported) = &beat.owned {
+            self.release(reported, taken);
+            // If the answer repeats a grant, the next coordinator must know that the calls up to this one lack it.
+            self.is_changed |= beat.sequence.is_some() && self.owned.keys().any(|it| !reported.contains(it));
         }
-        let changes_target = self.subscribe(beat.subscription) || beat.epoch == JOINS;
-        // If the answer repeats a grant, the next coordinator must know that the calls up to this one lack it.
-        self.is_changed |= changes_target || self.owned.keys().any(|partition| !beat.owned.contains(partition));
-        Heard { released, changes_target }
+        self.reported = beat.owned;
+        let changes_topics = beat.subscription.is_some_and(|new| self.subscribe(now, new, beat.as_of));
+        let changes_assignor = beat.assignor.is_some_and(|new| self.assignor.replace(new) != Some(new));
+        let changes_target = changes_topics || changes_assignor || beat.epoch == JOINS;
+        self.is_changed |= changes_target;
+        changes_target
+    }
+
+    /// Frees the revoked partitions that it no longer uses.
+    fn release(&mut self, used: &BTreeSet<Partition>, taken: &mut BTreeSet<Partition>) {
+        for partition in &self.revoked - used {
+            self.revoked.remove(&partition);
+            self.owned.remove(&partition);
+            taken.remove(&partition);
+        }
+    }
+
+    /// A static member stops. It keeps what it wasn't told to release.
+    pub(super) fn pause(&mut self, now: MonotonicTime, taken: &mut BTreeSet<Partition>) {
+        (self.epoch, self.sent_epoch, self.expires) = (PAUSES, PAUSES, now.plus(self.session));
+        self.release(&BTreeSet::new(), taken);
     }
 
     /// Returns whether the topics have changed.
-    fn subscribe(&mut self, new: Subscription) -> bool {
-        let is_same = new.names == self.subscription.names;
-        if is_same && new.as_of < self.subscription.as_of {
+    fn subscribe(&mut self, now: MonotonicTime, new: Subscription, as_of: LogIndex) -> bool {
+        self.look_up_at = now.plus(LOOK_UP_EVERY);
+        let old = &self.subscription;
+        if as_of < self.as_of && (&new.names, &new.pattern) == (&old.names, &old.pattern) {
             return false;
         }
-        let old = std::mem::replace(&mut self.subscription, new);
-        !is_same || old.topics != self.subscription.topics
+        self.as_of = as_of;
+        std::mem::replace(&mut self.subscription, new) != self.subscription
     }
 
-    /// Takes the next step towards the target. `taken` has the partitions of all members.
-    pub(super) fn reconcile(&mut self, now: MonotonicTime, epoch: i32, taken: &mut BTreeSet<Partition>) {
-        if !self.revoked.is_empty() {
-            return;
-        }
-        self.revoked = self.owned.keys().filter(|partition| !self.target.contains(partition)).copied().collect();
-        if !self.revoked.is_empty() {
-            (self.release_by, self.is_changed) = (now.plus(self.rebalance), true);
-            return;
-        }
-        self.is_changed |= std::mem::replace(&mut self.epoch, epoch) != epoch;
-        for partition in &self.target {
-            if self.owned.len() < PARTITIONS_MAX && taken.insert(*partition) {
-                self.owned.insert(*partition, epoch);
-                self.is_changed = true;
+    /// Takes the next step towards the target, and returns the answer to its heartbeat.
+    pub(super) fn reconcile(&mut self, now: MonotonicTime, epoch: i32, taken: &mut BTreeSet<Partition>) -> Assignment {
+        let (reported, mut moves) = (self.reported.take(), false);
+        if self.revoked.is_empty() {
+            self.revoked = self.owned.keys().filter(|partition| !self.target.contains(partition)).copied().collect();
+            (self.release_by, moves) = (now.plus(self.rebalance), !self.revoked.is_empty());
+            // Kafka's members report only changes, so one that has missed a grant would never release it.
+            if let Some(reported) = reported.as_ref().filter(|_| self.sequence == 0) {
+                self.release(reported, taken);
             }
         }
+        if self.revoked.is_empty() {
+            self.is_changed |= std::mem::replace(&mut self.epoch, epoch) != epoch;
+            for partition in &self.target {
+                if self.owned.len() < PARTITIONS_MAX && taken.insert(*partition) {
+                    self.owned.insert(*partition, epoch);
+                    moves = true;
+                }
+            }
+        }
+        self.is_changed |= moves;
+        let partitions = Vec::from_iter(self.owned.keys().filter(|it| !self.revoked.contains(it)).copied());
+        self.knows_assignment = !moves && reported.map_or(self.knows_assignment, |it| it.iter().eq(&partitions));
+        Assignment { epoch: self.epoch, partitions, is_complete: self.has_target(), is_known: self.knows_assignment }
     }
 
     pub(super) fn has_target(&self) -> bool {
         self.revoked.is_empty() && self.owned.keys().eq(&self.target)
-    }
-
-    pub(super) fn assignment(&self) -> Assignment {
-        let partitions = self.owned.keys().filter(|partition| !self.revoked.contains(partition)).copied().collect();
-        Assignment { epoch: self.epoch, partitions, is_complete: self.has_target() }
     }
 
     /// When it is removed, unless a heartbeat comes before.
@@ -149,108 +184,18 @@ impl Member {
     pub(super) fn describe(&self, id: &str) -> DescribedMember {
         DescribedMember {
             member: id.to_owned(),
-            instance: None,
+            instance: self.instance.clone(),
             client: self.client.clone(),
             host: self.host.clone(),
             metadata: Bytes::new(),
             assignment: Bytes::new(),
             shared: Some(MemberState {
-                names: self.subscription.names.iter().cloned().collect(),
+                epoch: self.epoch,
+                rack: self.rack.clone(),
+                subscription: self.subscription.clone(),
                 owned: self.owned.keys().copied().collect(),
                 target: self.target.iter().copied().collect(),
             }),
         }
     }
-
-    pub(super) fn encode(&self) -> Vec<u8> {
-        let mut owned = BTreeMap::<u64, OwnedValue>::new();
-        for (partition @ (topic, index), since) in &self.owned {
-            let value = owned.entry(topic.0).or_default();
-            value.partitions.push(index.0);
-            value.since.push(*since);
-            value.is_revoked.push(self.revoked.contains(partition));
-        }
-        let value = MemberValue {
-            client: self.client.clone(),
-            host: self.host.clone(),
-            session_ms: self.session.as_millis() as u64,
-            rebalance_ms: self.rebalance.as_millis() as u64,
-            names: self.subscription.names.iter().cloned().collect(),
-            topics: self.subscription.topics.iter().map(|(topic, count)| (topic.0, *count)).collect(),
-            as_of: self.subscription.as_of.0,
-            epoch: self.epoch,
-            sent_epoch: self.sent_epoch,
-            sequence: self.sequence,
-            owned,
-        };
-        value.encode_to_vec()
-    }
-
-    /// Its timeouts start again, and its target is to keep what it has.
-    pub(super) fn decode(now: MonotonicTime, bytes: &[u8]) -> Result<Member, prost::DecodeError> {
-        let value = MemberValue::decode(bytes)?;
-        let [session, rebalance] = [value.session_ms, value.rebalance_ms].map(Duration::from_millis);
-        let mut member = Member {
-            client: value.client,
-            host: value.host,
-            session,
-            rebalance,
-            subscription: Subscription {
-                names: value.names.into_iter().collect(),
-                topics: value.topics.into_iter().map(|(topic, count)| (TopicId(topic), count)).collect(),
-                as_of: LogIndex(value.as_of),
-            },
-            epoch: value.epoch,
-            sent_epoch: value.sent_epoch,
-            sequence: value.sequence,
-            expires: now.plus(session),
-            release_by: now.plus(rebalance),
-            ..Member::default()
-        };
-        for (topic, OwnedValue { partitions, since, is_revoked }) in value.owned {
-            for ((index, since), is_revoked) in partitions.into_iter().zip(since).zip(is_revoked) {
-                let partition = (TopicId(topic), PartitionIndex(index));
-                member.owned.insert(partition, since);
-                if is_revoked { &mut member.revoked } else { &mut member.target }.insert(partition);
-            }
-        }
-        Ok(member)
-    }
-}
-
-#[derive(Clone, PartialEq, prost::Message)]
-struct MemberValue {
-    #[prost(string, tag = "1")]
-    client: String,
-    #[prost(string, tag = "2")]
-    host: String,
-    #[prost(uint64, tag = "3")]
-    session_ms: u64,
-    #[prost(uint64, tag = "4")]
-    rebalance_ms: u64,
-    #[prost(string, repeated, tag = "5")]
-    names: Vec<String>,
-    #[prost(btree_map = "uint64, uint32", tag = "6")]
-    topics: BTreeMap<u64, u32>,
-    #[prost(uint64, tag = "7")]
-    as_of: u64,
-    #[prost(int32, tag = "8")]
-    epoch: i32,
-    #[prost(int32, tag = "9")]
-    sent_epoch: i32,
-    #[prost(uint64, tag = "10")]
-    sequence: u64,
-    #[prost(btree_map = "uint64, message", tag = "11")]
-    owned: BTreeMap<u64, OwnedValue>,
-}
-
-/// A member's partitions of one topic. The lists have the same length.
-#[derive(Clone, PartialEq, prost::Message)]
-struct OwnedValue {
-    #[prost(uint32, repeated, tag = "1")]
-    partitions: Vec<u32>,
-    #[prost(int32, repeated, tag = "2")]
-    since: Vec<i32>,
-    #[prost(bool, repeated, tag = "3")]
-    is_revoked: Vec<bool>,
 }

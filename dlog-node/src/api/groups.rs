@@ -5,12 +5,12 @@ mod assignment;
 mod committed_offsets;
 pub mod finding;
 pub(crate) mod gathering;
-mod members;
+pub mod members;
 mod reader;
 mod show;
 
 pub use crate::state::groups::partition_of;
-pub use assignment::add_classic_format;
+pub use assignment::{add_classic_format, by_topic};
 use dlog_core::NodeId;
 use dlog_core::error::{ErrorCode, ErrorDetail, Stage};
 use dlog_core::limits::COORDINATOR_TOPIC;
@@ -130,6 +130,8 @@ fn refusal(error: &GroupError) -> ErrorDetail {
         | GroupError::IdRequired(_)
         | GroupError::Fenced
         | GroupError::OldGeneration
+        | GroupError::OldEpoch
+        | GroupError::InstanceInUse
         | GroupError::Rebalancing
         | GroupError::Protocol
         | GroupError::HasMembers

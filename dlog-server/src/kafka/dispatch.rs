@@ -30,6 +30,7 @@ pub fn only_reads(key: ApiKey) -> bool {
             | ApiKey::OffsetFetch
             | ApiKey::ListGroups
             | ApiKey::DescribeGroups
+            | ApiKey::ConsumerGroupDescribe
             | ApiKey::ListTransactions
             | ApiKey::DescribeTransactions
             | ApiKey::DescribeProducers

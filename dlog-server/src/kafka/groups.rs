@@ -5,6 +5,9 @@ pub mod committed_offsets;
 pub mod find_coordinator;
 pub mod listing;
 pub mod membership;
+mod pattern;
+pub mod shared_describe;
+pub mod shared_heartbeat;
 
 use super::{Broker, transactions};
 use dlog_core::error::{ErrorCode, ErrorDetail};
@@ -22,7 +25,9 @@ const OFFSET_BYTES: usize = 128;
 /// Checks the permission on a group that a kind of request needs, and that members name a group.
 fn check_permission(broker: &Broker, key: ApiKey, group: &str) -> Result<(), ResponseError> {
     let operation = match key {
-        ApiKey::FindCoordinator | ApiKey::DescribeGroups | ApiKey::OffsetFetch => Operation::Describe,
+        ApiKey::FindCoordinator | ApiKey::DescribeGroups | ApiKey::ConsumerGroupDescribe | ApiKey::OffsetFetch => {
+            Operation::Describe
+        }
         ApiKey::DeleteGroups | ApiKey::OffsetDelete => Operation::Delete,
         _ => Operation::Read,
     };
@@ -57,6 +62,8 @@ async fn ask(
             broker.age.note(&error);
             transactions::number(&error)
         }
+        Ok(Err(GroupError::OldEpoch)) if key == ApiKey::OffsetCommit => ResponseError::StaleMemberEpoch,
+        Ok(Err(GroupError::OldEpoch)) => ResponseError::IllegalGeneration,
         Ok(Err(error)) => number(&error),
         Err(error) => not_here(&error),
     };
@@ -71,7 +78,11 @@ fn description_bytes(answer: &Answer) -> usize {
         Answer::Described(group) => {
             let texts = group.members.iter().map(|member| member.member.len() + member.client.len());
             let blobs = group.members.iter().map(|member| member.metadata.len() + member.assignment.len());
-            group.members.len() * ELEMENT_BYTES + texts.chain(blobs).sum::<usize>()
+            let shared = group.members.iter().flat_map(|member| &member.shared).map(|member| {
+                let elements = member.subscription.names.len() + member.owned.len() + member.target.len();
+                member.subscription.pattern.len() + elements * OFFSET_BYTES
+            });
+            group.members.len() * ELEMENT_BYTES + texts.chain(blobs).chain(shared).sum::<usize>()
         }
         Answer::Offsets(offsets) => offsets_bytes(offsets),
         Answer::StableOffsets { offsets, unstable } => offsets_bytes(offsets) + unstable.len() * OFFSET_BYTES,
@@ -102,6 +113,8 @@ fn number(error: &GroupError) -> ResponseError {
         GroupError::IdRequired(_) => ResponseError::MemberIdRequired,
         GroupError::Fenced => ResponseError::FencedInstanceId,
         GroupError::OldGeneration => ResponseError::IllegalGeneration,
+        GroupError::OldEpoch => ResponseError::FencedMemberEpoch,
+        GroupError::InstanceInUse => ResponseError::UnreleasedInstanceId,
         GroupError::Rebalancing => ResponseError::RebalanceInProgress,
         GroupError::Protocol | GroupError::InUse(_) | GroupError::Shared => ResponseError::InconsistentGroupProtocol,
         GroupError::Session => ResponseError::InvalidSessionTimeout,

@@ -1,7 +1,8 @@
 //! The handler of each request.
 
 use super::connection::Session;
-use super::groups::{self, commits, committed_offsets, find_coordinator, membership};
+use super::groups::membership::{self, Client};
+use super::groups::{self, commits, committed_offsets, find_coordinator, shared_describe, shared_heartbeat};
 use super::repeats::Distinct;
 use super::request::{EncodedResponse, Fault, Request};
 use super::transactions::{Call, listing, steps};
@@ -50,21 +51,6 @@ pub async fn handle(
             let client = api_versions::printable(request.client_id().unwrap_or_default());
             reply!(request, it.distinct => metadata::answer(broker, it, version, &client).await)
         }
-        ApiKey::JoinGroup => {
-            let name = &request.client_id().unwrap_or_default().to_owned();
-            reply!(request, it => membership::join(broker, membership::Client { name, address }, it, version).await)
-        }
-        ApiKey::SyncGroup => reply!(request, it => membership::sync(broker, it, version).await),
-        ApiKey::Heartbeat => reply!(request, it => membership::heartbeat(broker, it).await),
-        ApiKey::LeaveGroup => reply!(request, it => membership::leave(broker, it, version).await),
-        ApiKey::FindCoordinator => reply!(request, it => find_coordinator::answer(broker, it, version).await),
-        ApiKey::OffsetCommit => reply!(request, it => commits::commit(broker, it).await),
-        ApiKey::TxnOffsetCommit => reply!(request, it => commits::stage(broker, it, version).await),
-        ApiKey::OffsetFetch => reply!(request, it.distinct => committed_offsets::fetch(broker, it, version).await),
-        ApiKey::OffsetDelete => reply!(request, it => committed_offsets::delete(broker, it).await),
-        ApiKey::ListGroups => reply!(request, it => groups::listing::list(broker, it).await),
-        ApiKey::DescribeGroups => reply!(request, it.distinct => groups::listing::describe(broker, it, version).await),
-        ApiKey::DeleteGroups => reply!(request, it.distinct => groups::listing::delete(broker, it).await),
         ApiKey::InitProducerId => reply!(request, it => steps::init(&call, &it).await),
         ApiKey::AddPartitionsToTxn => reply!(request, it.distinct => steps::add_partitions(&call, it).await),
         ApiKey::AddOffsetsToTxn => reply!(request, it => steps::add_group(&call, it).await),
@@ -93,6 +79,38 @@ pub async fn handle(
         ApiKey::DescribeQuorum => reply!(request, it => describe_quorum::answer(broker, it, version).await),
         ApiKey::DescribeClientQuotas => reply!(request, it => quotas::describe(broker, &it)),
         ApiKey::AlterClientQuotas => reply!(request, it => quotas::alter(broker, it).await),
+        _ => handle_group(broker, address, request).await,
+    }
+}
+
+/// The requests about consumer groups.
+async fn handle_group(
+    broker: &Broker,
+    address: Option<IpAddr>,
+    mut request: Request,
+) -> Result<Option<EncodedResponse>, Fault> {
+    let (key, version) = (request.key(), request.version());
+    match key {
+        ApiKey::JoinGroup => {
+            let name = &request.client_id().unwrap_or_default().to_owned();
+            reply!(request, it => membership::join(broker, Client { name, address }, it, version).await)
+        }
+        ApiKey::ConsumerGroupHeartbeat => {
+            let name = &request.client_id().unwrap_or_default().to_owned();
+            reply!(request, it => shared_heartbeat::answer(broker, Client { name, address }, it, version).await)
+        }
+        ApiKey::ConsumerGroupDescribe => reply!(request, it.distinct => shared_describe::answer(broker, it).await),
+        ApiKey::SyncGroup => reply!(request, it => membership::sync(broker, it, version).await),
+        ApiKey::Heartbeat => reply!(request, it => membership::heartbeat(broker, it).await),
+        ApiKey::LeaveGroup => reply!(request, it => membership::leave(broker, it, version).await),
+        ApiKey::FindCoordinator => reply!(request, it => find_coordinator::answer(broker, it, version).await),
+        ApiKey::OffsetCommit => reply!(request, it => commits::commit(broker, it).await),
+        ApiKey::TxnOffsetCommit => reply!(request, it => commits::stage(broker, it, version).await),
+        ApiKey::OffsetFetch => reply!(request, it.distinct => committed_offsets::fetch(broker, it, version).await),
+        ApiKey::OffsetDelete => reply!(request, it => committed_offsets::delete(broker, it).await),
+        ApiKey::ListGroups => reply!(request, it => groups::listing::list(broker, it).await),
+        ApiKey::DescribeGroups => reply!(request, it.distinct => groups::listing::describe(broker, it, version).await),
+        ApiKey::DeleteGroups => reply!(request, it.distinct => groups::listing::delete(broker, it).await),
         _ => Err(Fault::Refused(format!("{key:?}, which dlog failed to answer; please report it"))),
     }
 }

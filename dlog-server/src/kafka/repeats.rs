@@ -2,9 +2,10 @@
 //! description, or the same read, any number of times.
 
 use kafka_protocol::messages::{
-    AddPartitionsToTxnRequest, AlterPartitionReassignmentsRequest, DeleteGroupsRequest, DescribeConfigsRequest,
-    DescribeGroupsRequest, DescribeProducersRequest, DescribeTransactionsRequest, ElectLeadersRequest, FetchRequest,
-    ListOffsetsRequest, ListPartitionReassignmentsRequest, MetadataRequest, OffsetFetchRequest,
+    AddPartitionsToTxnRequest, AlterPartitionReassignmentsRequest, ConsumerGroupDescribeRequest, DeleteGroupsRequest,
+    DescribeConfigsRequest, DescribeGroupsRequest, DescribeProducersRequest, DescribeTransactionsRequest,
+    ElectLeadersRequest, FetchRequest, ListOffsetsRequest, ListPartitionReassignmentsRequest, MetadataRequest,
+    OffsetFetchRequest,
 };
 
 use std::collections::hash_map::Entry;
@@ -135,6 +136,13 @@ impl Distinct for DescribeConfigsRequest {
 impl Distinct for DescribeGroupsRequest {
     fn distinct(mut self) -> Self {
         keep_first(&mut self.groups, Clone::clone);
+        self
+    }
+}
+
+impl Distinct for ConsumerGroupDescribeRequest {
+    fn distinct(mut self) -> Self {
+        keep_first(&mut self.group_ids, Clone::clone);
         self
     }
 }

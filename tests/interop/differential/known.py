@@ -13,9 +13,9 @@ class Known:
 
 CLUSTER = [
     Known(
-        "The new group protocol, share groups and streams groups are missing.",
+        "Share groups and streams groups are missing.",
         "Their requests are not implemented, and ApiVersions does not list them.",
-        "cluster.versions/all/ApiKeys/(ConsumerGroup*|*Share*|StreamsGroup*): * -> absent",
+        "cluster.versions/all/ApiKeys/(*Share*|StreamsGroup*): * -> absent",
     ),
     Known(
         "There are no requests for SCRAM, delegation tokens, log directories, features and KRaft membership.",
@@ -25,7 +25,7 @@ CLUSTER = [
     ),
     Known(
         "ListOffsets ends at version 9, OffsetCommit and OffsetFetch at 9, and DescribeLogDirs at 4.",
-        "Clients choose these by themselves. The newer ones serve tiered storage, the new group protocol and "
+        "Clients choose these by themselves. The newer ones serve tiered storage, commits by topic id and "
         "cordoned log directories.",
         "cluster.versions/all/ApiKeys/ListOffsets: 1-11 -> 1-9",
         "cluster.versions/all/ApiKeys/(OffsetCommit: 2-10 -> 2-9|OffsetFetch: 1-10 -> 1-9)",
@@ -211,6 +211,25 @@ TOPICS = [
 ]
 
 GROUPS = [
+    Known(
+        "A group has members of one protocol at a time, and is a classic one while it is empty.",
+        "dlog does not translate between the protocols. Stop all members before you change `group.protocol`.",
+        "shared_groups.both_protocols/classic newcomer: allowed -> 23",
+        "shared_groups.describe/empty: allowed -> 69",
+        "shared_groups.refused/MemberEpoch=5: 69 -> 25",
+    ),
+    Known(
+        "With `group.protocol=consumer`, heartbeats come every 500 ms, and repeat an unconfirmed assignment.",
+        "So partitions move sooner than with Kafka's 5 s, and a lost answer does no harm.",
+        "shared_groups.moves/interval: 5000 -> 500",
+        "shared_groups.moves/unreported/partitions: null -> 2",
+    ),
+    Known(
+        "DescribeGroups shows the groups of that protocol too, and OffsetFetch ignores a member's epoch.",
+        "Older monitors know no other request, and reading offsets changes nothing.",
+        "shared_groups.describe/as a classic one: 69 -> allowed",
+        "shared_groups.commits/read with an old epoch: 113 -> allowed",
+    ),
     Known(
         "A group's name has 1 to 1,024 bytes.",
         "It is part of the key of each committed offset. Kafka also stores offsets under the empty name.",

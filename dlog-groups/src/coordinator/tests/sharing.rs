@@ -1,30 +1,35 @@
 //! Shared groups.
 
 use super::*;
-use crate::shared::{Assignment, Beat, JOINS, LEAVES, Subscription};
+use crate::shared::{Assignment, Beat, JOINS, LEAVES, PAUSES, Subscription};
 use dlog_core::LogIndex;
 
 const TOPIC: TopicId = TopicId(1);
 
 /// A member is its next heartbeat.
 fn member(id: &str, partitions: u32) -> Beat {
-    Beat {
+    let mut member = Beat {
         group: "g".into(),
         member: id.into(),
         session: Duration::from_secs(10),
-        rebalance: Duration::from_secs(30),
-        subscription: subscription(partitions),
+        rebalance: Some(Duration::from_secs(30)),
+        sequence: Some(0),
+        owned: Some(BTreeSet::new()),
         ..Beat::default()
-    }
+    };
+    subscribe(&mut member, partitions);
+    member
 }
 
-fn subscription(partitions: u32) -> Subscription {
-    let as_of = LogIndex(partitions.into());
-    Subscription { names: ["t".into()].into(), topics: [(TOPIC, partitions)].into(), as_of }
+/// The more partitions, the newer the catalogue.
+fn subscribe(member: &mut Beat, partitions: u32) {
+    let (names, topics) = (["t".into()].into(), [(TOPIC, partitions)].into());
+    member.subscription = Some(Subscription { names, topics, ..Subscription::default() });
+    member.as_of = LogIndex(partitions.into());
 }
 
 fn next(member: &mut Beat) -> Request {
-    member.sequence += 1;
+    member.sequence = member.sequence.map(|last| last + 1);
     Request::Beat(Box::new(member.clone()))
 }
 
@@ -38,8 +43,8 @@ impl World {
     fn beat(&mut self, member: &mut Beat) -> Vec<u32> {
         let answer = self.call(next(member));
         let Ok(Answer::Shared(Assignment { epoch, partitions, .. })) = answer else { panic!("{answer:?}") };
-        (member.epoch, member.owned) = (epoch, partitions.into_iter().collect());
-        member.owned.iter().map(|(_, index)| index.0).collect()
+        (member.epoch, member.owned) = (epoch, Some(partitions.iter().copied().collect()));
+        partitions.iter().map(|(_, index)| index.0).collect()
     }
 
     fn commit_as(&mut self, member: &Beat, generation: i32, partition: u32) -> Result<(), GroupError> {
@@ -61,8 +66,8 @@ fn a_partition_moves_after_its_release_and_only_its_owner_commits_with_an_old_ep
     world.fail_over();
     assert_eq!([world.beat(&mut a), world.beat(&mut b)], [[0, 1], [2, 3]]);
     assert_eq!(world.commit_as(&a, first, 0), Ok(()));
-    assert_eq!(world.commit_as(&a, first, 3), Err(GroupError::OldGeneration));
-    assert_eq!(world.commit_as(&a, a.epoch + 1, 0), Err(GroupError::OldGeneration));
+    assert_eq!(world.commit_as(&a, first, 3), Err(GroupError::OldEpoch));
+    assert_eq!(world.commit_as(&a, a.epoch + 1, 0), Err(GroupError::OldEpoch));
 
     let stored = world.state.0.clone();
     world.beat(&mut a);
@@ -70,7 +75,7 @@ fn a_partition_moves_after_its_release_and_only_its_owner_commits_with_an_old_ep
     b.epoch = LEAVES;
     assert_eq!(world.call(next(&mut b)), Ok(Answer::Done));
     assert_eq!(world.beat(&mut a), [0, 1, 2, 3]);
-    assert_eq!(world.commit_as(&a, first, 3), Err(GroupError::OldGeneration), "b has had it since");
+    assert_eq!(world.commit_as(&a, first, 3), Err(GroupError::OldEpoch), "b has had it since");
     assert_eq!(world.commit_as(&b, a.epoch, 3), Err(GroupError::UnknownMember));
 }
 
@@ -93,10 +98,11 @@ fn a_member_is_removed_if_it_is_silent_or_releases_nothing() {
 fn topics_follow_the_newest_catalogue() {
     let (mut world, mut a) = (World::new(), member("a", 1));
     for (partitions, expected) in [(1, 1), (3, 3), (2, 3)] {
-        a.subscription = subscription(partitions);
+        subscribe(&mut a, partitions);
         assert_eq!(world.beat(&mut a).len(), expected);
     }
-    a.subscription = Subscription { topics: BTreeMap::new(), ..subscription(4) };
+    subscribe(&mut a, 4);
+    a.subscription.as_mut().expect("it has one").topics.clear();
     assert_eq!(world.beat(&mut a), []);
 }
 
@@ -130,6 +136,41 @@ fn members_and_groups_have_a_size_limit() {
     assert_eq!((0..20).position(|id| join(id, 500_000).is_some()), Some(16));
 }
 
+fn of_kafka(id: &str, instance: &str) -> Beat {
+    Beat { sequence: None, instance: Some(instance.into()), ..member(id, 4) }
+}
+
+#[test]
+fn a_static_member_gets_its_partitions_back_from_another_coordinator() {
+    let (mut world, mut a, mut b, mut c) = (World::new(), of_kafka("a", "1"), of_kafka("b", "2"), of_kafka("c", "1"));
+    for _ in 0..3 {
+        world.beat(&mut a);
+        world.beat(&mut b);
+    }
+    assert_eq!(world.call(next(&mut c)), Err(GroupError::InstanceInUse));
+    assert_eq!(world.call(next(&mut Beat { epoch: PAUSES, ..a.clone() })), Ok(Answer::Done));
+    world.fail_over();
+    assert_eq!([world.beat(&mut b), world.beat(&mut c), world.beat(&mut b)], [[2, 3], [0, 1], [2, 3]]);
+    assert_eq!(world.call(next(&mut a)), Err(GroupError::Fenced));
+}
+
+#[test]
+fn a_member_that_sends_only_changes_may_miss_answers() {
+    let (mut world, mut a, mut b) = (World::new(), of_kafka("a", "1"), of_kafka("b", "2"));
+    world.beat(&mut a);
+    let mut short = Beat { subscription: None, owned: None, ..a.clone() };
+    let is_known = |answer| matches!(answer, Ok(Answer::Shared(Assignment { is_known: true, .. })));
+    assert!(!is_known(world.call(next(&mut short))), "it is told until it reports its partitions");
+    world.beat(&mut a);
+    assert!(is_known(world.call(next(&mut short))));
+    short.as_of = LogIndex(8);
+    assert_eq!(world.call(next(&mut short)).ok(), a.subscription.clone().map(Answer::Outdated));
+    subscribe(&mut a, 8);
+    world.call(next(&mut a)).expect("the grant of four more, which is lost");
+    world.beat(&mut b);
+    assert_eq!([world.beat(&mut a), world.beat(&mut b)], [[0, 1, 2, 3], [4, 5, 6, 7]]);
+}
+
 /// Members on a network that delays, repeats and loses calls, with coordinators that die within a step.
 struct Storm {
     world: World,
@@ -142,15 +183,15 @@ impl Storm {
     fn send(&mut self) {
         let member = &mut self.members[self.random.usize(..4)];
         match self.random.u8(..30) {
-            0 => (member.epoch, member.owned) = (JOINS, BTreeSet::new()),
-            1 => member.subscription = subscription(self.random.u32(6..=9)),
+            0 => (member.epoch, member.owned) = (JOINS, Some(BTreeSet::new())),
+            1 => subscribe(member, self.random.u32(6..=9)),
             2 | 3 => {
                 self.calls.push(Beat { epoch: LEAVES, ..member.clone() });
                 *member = self::member(&self.random.u64(..).to_string(), 6);
             }
             _ => {}
         }
-        member.sequence += 1;
+        next(member);
         self.calls.push(member.clone());
     }
 
@@ -182,16 +223,18 @@ impl Storm {
             };
             let Ok(Answer::Shared(given)) = answer else { panic!("{call:?} gets {answer:?}") };
             // A member takes its time to release.
-            member.owned.retain(|_| self.random.u8(..3) == 0);
-            member.owned.extend(given.partitions);
-            (member.epoch, member.sequence) = (given.epoch, member.sequence + 1);
+            let owned = member.owned.get_or_insert_default();
+            owned.retain(|_| self.random.u8(..3) == 0);
+            owned.extend(given.partitions);
+            member.epoch = given.epoch;
+            next(member);
         }
     }
 
     fn assert_single_owners(&self, seed: u64) {
         let stored = self.world.coordinator.shared.values().flat_map(|group| group.describe().members);
         let stored = stored.flat_map(|member| member.shared.expect("it is shared").owned).collect();
-        for owned in [stored, Vec::from_iter(self.members.iter().flat_map(|member| member.owned.clone()))] {
+        for owned in [stored, Vec::from_iter(self.members.iter().flat_map(|member| member.owned.clone()).flatten())] {
             assert_eq!(BTreeSet::from_iter(&owned).len(), owned.len(), "seed {seed}: {owned:?}");
         }
     }
@@ -208,7 +251,7 @@ fn no_partition_ever_has_two_owners_and_each_has_one_in_the_end() {
             storm.assert_single_owners(seed);
         }
         let mut counts = Vec::new();
-        storm.members[0].subscription = subscription(12);
+        subscribe(&mut storm.members[0], 12);
         for _ in 0..16 {
             counts = storm.members.iter_mut().map(|member| storm.world.beat(member).len()).collect();
             storm.world.pass(1000);

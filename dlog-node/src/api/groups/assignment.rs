@@ -35,7 +35,7 @@ pub(super) fn assignment(assignments: &[GroupAssignment]) -> Bytes {
 }
 
 /// Groups sorted partitions by topic. Those of deleted topics are left out.
-pub(super) fn by_topic(catalogue: &Catalogue, partitions: &[Partition]) -> Vec<TopicPartitions> {
+pub fn by_topic(catalogue: &Catalogue, partitions: &[Partition]) -> Vec<TopicPartitions> {
     let of_topic = |partitions: &[Partition]| {
         let info = catalogue.topic(partitions[0].0)?;
         let partitions = partitions.iter().map(|(_, index)| index.0).collect();
@@ -54,7 +54,7 @@ pub(super) fn by_name(catalogue: &Catalogue, partitions: &[Partition]) -> Vec<Gr
 pub fn add_classic_format(catalogue: &Catalogue, group: &mut Described) {
     for member in &mut group.members {
         if let Some(shared) = &member.shared {
-            member.metadata = subscription(&shared.names);
+            member.metadata = subscription(&Vec::from_iter(shared.subscription.all_names().cloned()));
             member.assignment = assignment(&by_name(catalogue, &shared.owned));
         }
     }

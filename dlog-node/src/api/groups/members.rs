@@ -1,11 +1,13 @@
-//! The calls of dlog's own members of shared groups.
+//! The calls of dlog's own members of shared groups, and what Kafka's members share with them.
 
 use super::finding::catalogue_for;
 use super::{GroupApi, assignment, committed_offsets, forwarded, refusal, unexpected};
+use crate::api::cluster::metadata::Metadata;
 use crate::auth::{Caller, Operation};
 use crate::base::errors::invalid_argument;
+use crate::state::context::NodeContext;
 use dlog_core::error::{ErrorCode, ErrorDetail, Stage};
-use dlog_core::limits::PARTITIONS_MAX;
+use dlog_core::limits::{COORDINATOR_TOPIC, PARTITIONS_MAX};
 use dlog_core::{PartitionIndex, TopicId};
 use dlog_groups::shared::{Beat, JOINS, LEAVES, Subscription};
 use dlog_groups::{Answer, GroupError, Request};
@@ -17,6 +19,9 @@ use std::time::Duration;
 use tokio::time::Instant;
 use tonic::transport::Channel;
 
+/// The pause between two heartbeats. Members learn of changes only by asking.
+pub const INTERVAL_MS: u32 = 500;
+const MOVING_INTERVAL_MS: u32 = 100;
 /// The partitions of a member that dies wait this long.
 const SESSION: Duration = Duration::from_secs(10);
 /// How long a member may take to release a partition. Its program may be busy with a record.
@@ -50,7 +55,7 @@ impl GroupApi {
                 epoch: given.epoch,
                 assigned: assignment::by_topic(&self.context.catalogue(), &given.partitions),
                 complete: given.is_complete,
-                interval_ms: given.interval().as_millis() as u32,
+                interval_ms: if given.is_complete { INTERVAL_MS } else { MOVING_INTERVAL_MS },
                 session_ms: SESSION.as_millis() as u32,
             }),
             Ok(Answer::Done) | Err(GroupError::UnknownMember) if epoch == LEAVES => Ok(Default::default()),
@@ -79,16 +84,32 @@ impl GroupApi {
 
     /// A client of the node that coordinates a shared group; `None` if that is this node.
     async fn members_coordinator(&self, group: &str) -> Result<Option<MembersClient<Channel>>, ErrorDetail> {
-        let is_too_low = || self.context.catalogue().level() < LEVEL_OF_SHARED_GROUPS;
-        if is_too_low() {
-            self.metadata.catch_up(Instant::now()).await?;
-        }
-        if is_too_low() {
-            let text = "shared groups need version 0.4 on all nodes; then run `dlog cluster finish-upgrade`";
-            return Err(ErrorDetail::rejected(ErrorCode::Unsupported, Stage::Service, text));
-        }
+        check_level(&self.context, &self.metadata).await?;
         self.other_node(group).await?.map(|node| self.context.peers.members(node)).transpose()
     }
+}
+
+/// A coordinator of version 0.3 would ignore shared members.
+///
+/// # Errors
+/// `unsupported` until the upgrade is finished, and those of group 0.
+pub async fn check_level(context: &NodeContext, metadata: &Metadata) -> Result<(), ErrorDetail> {
+    let is_too_low = || context.catalogue().level() < LEVEL_OF_SHARED_GROUPS;
+    if is_too_low() {
+        metadata.catch_up(Instant::now()).await?;
+    }
+    if is_too_low() {
+        let text = "shared groups need version 0.4 on all nodes; then run `dlog cluster finish-upgrade`";
+        return Err(ErrorDetail::rejected(ErrorCode::Unsupported, Stage::Service, text));
+    }
+    Ok(())
+}
+
+/// Fills in the ids and partition counts of a subscription's topics.
+pub fn look_up(catalogue: &Catalogue, subscription: Subscription) -> Subscription {
+    let names = subscription.all_names().filter(|name| *name != COORDINATOR_TOPIC);
+    let topics = names.filter_map(|name| catalogue.topic_by_name(name)).map(|info| (info.topic, info.partitions));
+    Subscription { topics: topics.collect(), ..subscription }
 }
 
 fn check(request: &v1::HeartbeatRequest) -> Result<(), ErrorDetail> {
@@ -111,13 +132,20 @@ fn check_count(topics: &[v1::TopicPartitions]) -> Result<(), ErrorDetail> {
 
 fn beat(catalogue: &Catalogue, request: v1::HeartbeatRequest) -> Beat {
     let v1::HeartbeatRequest { group, member, epoch, sequence, client, host, topics, owned } = request;
-    let found = topics.iter().filter_map(|name| catalogue.topic_by_name(name));
-    let subscription = Subscription {
-        topics: found.map(|info| (info.topic, info.partitions)).collect(),
-        names: topics.into_iter().collect(),
-        as_of: catalogue.applied(),
-    };
+    let subscription = Subscription { names: topics.into_iter().collect(), ..Subscription::default() };
     let owned = owned.iter().flat_map(|of| of.partitions.iter().map(|it| (TopicId(of.topic_id), PartitionIndex(*it))));
-    let owned = owned.collect();
-    Beat { group, member, epoch, sequence, client, host, session: SESSION, rebalance: REBALANCE, subscription, owned }
+    Beat {
+        group,
+        member,
+        epoch,
+        sequence: Some(sequence),
+        client,
+        host,
+        session: SESSION,
+        rebalance: Some(REBALANCE),
+        subscription: Some(look_up(catalogue, subscription)),
+        as_of: catalogue.applied(),
+        owned: Some(owned.collect()),
+        ..Beat::default()
+    }
 }

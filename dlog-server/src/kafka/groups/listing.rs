@@ -31,17 +31,22 @@ pub async fn list(broker: &Broker, request: ListGroupsRequest) -> ListGroupsResp
     let is_one_of = |filter: &[StrBytes], name: &str| {
         filter.is_empty() || filter.iter().any(|wanted| wanted.trim().eq_ignore_ascii_case(name))
     };
-    groups.retain(|group| is_one_of(&request.states_filter, group.phase.name()));
-    groups.retain(|_| is_one_of(&request.types_filter, "classic"));
+    groups.retain(|group| is_one_of(&request.states_filter, state(group.phase, group.is_shared)));
+    let group_type = |is_shared| if is_shared { "consumer" } else { "classic" };
+    groups.retain(|group| is_one_of(&request.types_filter, group_type(group.is_shared)));
     groups.retain(|group| broker.caller.sees_group(&group.group));
     let listed = |group: Listed| {
         ListedGroup::default()
             .with_group_id(StrBytes::from_string(group.group).into())
             .with_protocol_type(protocol_type(group.kind, group.phase))
-            .with_group_state(StrBytes::from_static_str(group.phase.name()))
-            .with_group_type(StrBytes::from_static_str("classic"))
+            .with_group_state(state(group.phase, group.is_shared).into())
+            .with_group_type(group_type(group.is_shared).into())
     };
     ListGroupsResponse::default().with_error_code(error).with_groups(groups.into_iter().map(listed).collect())
+}
+
+pub(super) fn state(phase: PhaseName, is_shared: bool) -> &'static str {
+    if is_shared && phase == PhaseName::Preparing { "Reconciling" } else { phase.name() }
 }
 
 /// Kafka's tools show only groups of consumers and groups without a type. When dlog's own reader has

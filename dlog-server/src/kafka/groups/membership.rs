@@ -36,6 +36,17 @@ pub struct Client<'a> {
     pub address: Option<IpAddr>,
 }
 
+impl Client<'_> {
+    pub(super) fn host(&self) -> String {
+        self.address.map(|address| format!("/{}", address.to_canonical())).unwrap_or_default()
+    }
+
+    /// A unique id for a new member.
+    pub(super) fn fresh_id(&self) -> String {
+        format!("{}-{}", self.name, Uuid::from_u128(dlog_node::base::random::random().u128(..)))
+    }
+}
+
 /// Adds a member to its group. Waits until all other members have joined as well.
 pub async fn join(broker: &Broker, client: Client<'_>, request: JoinGroupRequest, version: i16) -> JoinGroupResponse {
     let millis = |ms: i32| Duration::from_millis(u64::try_from(ms).unwrap_or(0));
@@ -46,13 +57,13 @@ pub async fn join(broker: &Broker, client: Client<'_>, request: JoinGroupRequest
         member: request.member_id.to_string(),
         instance: request.group_instance_id.map(|id| id.to_string()),
         client: client.name.to_owned(),
-        host: client.address.map(|address| format!("/{}", address.to_canonical())).unwrap_or_default(),
+        host: client.host(),
         session,
         rebalance: if version >= 1 { millis(request.rebalance_timeout_ms) } else { session },
         kind: request.protocol_type.to_string(),
         protocols: request.protocols.into_iter().map(|known| (known.name.to_string(), known.metadata)).collect(),
         names_id_first: version >= NAMES_ID_SINCE,
-        fresh_id: format!("{}-{}", client.name, Uuid::from_u128(dlog_node::base::random::random().u128(..))),
+        fresh_id: client.fresh_id(),
     };
     let member = request.member_id;
     let context = broker.context();

@@ -4,6 +4,7 @@ mod behind;
 
 use super::text;
 use bytes::{Bytes, BytesMut};
+use kafka_protocol::messages::consumer_group_heartbeat_request::TopicPartitions;
 use kafka_protocol::messages::join_group_request::JoinGroupRequestProtocol;
 use kafka_protocol::messages::leave_group_request::MemberIdentity;
 use kafka_protocol::messages::offset_commit_request::{OffsetCommitRequestPartition, OffsetCommitRequestTopic};
@@ -13,9 +14,9 @@ use kafka_protocol::messages::offset_fetch_request::{
 };
 use kafka_protocol::messages::sync_group_request::SyncGroupRequestAssignment;
 use kafka_protocol::messages::{
-    ApiKey, DeleteGroupsRequest, DescribeGroupsRequest, FindCoordinatorRequest, HeartbeatRequest, JoinGroupRequest,
-    LeaveGroupRequest, ListGroupsRequest, OffsetCommitRequest, OffsetDeleteRequest, OffsetFetchRequest,
-    SyncGroupRequest,
+    ApiKey, ConsumerGroupDescribeRequest, ConsumerGroupHeartbeatRequest, DeleteGroupsRequest, DescribeGroupsRequest,
+    FindCoordinatorRequest, HeartbeatRequest, JoinGroupRequest, LeaveGroupRequest, ListGroupsRequest,
+    OffsetCommitRequest, OffsetDeleteRequest, OffsetFetchRequest, SyncGroupRequest,
 };
 use kafka_protocol::protocol::Encodable;
 
@@ -66,6 +67,14 @@ pub(super) fn sample(key: ApiKey, version: i16) -> Bytes {
             SyncGroupRequest::default().with_assignments(assignments).encode(&mut bytes, version)
         }
         ApiKey::Heartbeat => HeartbeatRequest::default().with_member_id(text("m")).encode(&mut bytes, version),
+        ApiKey::ConsumerGroupHeartbeat => ConsumerGroupHeartbeatRequest::default()
+            .with_group_id(text("g").into())
+            .with_subscribed_topic_names(Some(vec![text("a").into()]))
+            .with_topic_partitions(Some(vec![TopicPartitions::default().with_partitions(vec![0])]))
+            .encode(&mut bytes, version),
+        ApiKey::ConsumerGroupDescribe => {
+            ConsumerGroupDescribeRequest::default().with_group_ids(vec![text("g").into()]).encode(&mut bytes, version)
+        }
         ApiKey::LeaveGroup => leave(version).encode(&mut bytes, version),
         ApiKey::OffsetCommit => {
             let partition = OffsetCommitRequestPartition::default().with_committed_metadata(Some(text("m")));

@@ -112,6 +112,8 @@ table! {
     OffsetDelete, OffsetDeleteResponse: [group(Delete), topic(Read)];
     ListGroups, ListGroupsResponse: [];
     DescribeGroups, DescribeGroupsResponse: [group(Describe)];
+    ConsumerGroupHeartbeat, ConsumerGroupHeartbeatResponse: [group(Read), topic(Describe)];
+    ConsumerGroupDescribe, ConsumerGroupDescribeResponse: [group(Describe)];
     DeleteGroups, DeleteGroupsResponse: [group(Delete)];
     AddPartitionsToTxn, AddPartitionsToTxnResponse: [any_id(Write), topic(Write)];
     AddOffsetsToTxn, AddOffsetsToTxnResponse: [any_id(Write), group(Read)];

@@ -29,16 +29,16 @@ use kafka_protocol::messages::produce_request::{PartitionProduceData, TopicProdu
 use kafka_protocol::messages::sync_group_request::SyncGroupRequestAssignment;
 use kafka_protocol::messages::{
     AddOffsetsToTxnRequest, AddPartitionsToTxnRequest, AlterClientQuotasRequest, AlterConfigsRequest,
-    AlterPartitionReassignmentsRequest, ApiKey, ApiVersionsRequest, CreateAclsRequest, CreatePartitionsRequest,
-    CreateTopicsRequest, DeleteAclsRequest, DeleteGroupsRequest, DeleteRecordsRequest, DeleteTopicsRequest,
-    DescribeAclsRequest, DescribeClientQuotasRequest, DescribeClusterRequest, DescribeConfigsRequest,
-    DescribeGroupsRequest, DescribeLogDirsRequest, DescribeProducersRequest, DescribeQuorumRequest,
-    DescribeTopicPartitionsRequest, DescribeTransactionsRequest, ElectLeadersRequest, EndTxnRequest, FetchRequest,
-    FindCoordinatorRequest, HeartbeatRequest, IncrementalAlterConfigsRequest, InitProducerIdRequest, JoinGroupRequest,
-    LeaveGroupRequest, ListGroupsRequest, ListOffsetsRequest, ListPartitionReassignmentsRequest,
-    ListTransactionsRequest, MetadataRequest, OffsetCommitRequest, OffsetDeleteRequest, OffsetFetchRequest,
-    OffsetForLeaderEpochRequest, ProduceRequest, RequestHeader, SaslAuthenticateRequest, SaslHandshakeRequest,
-    SyncGroupRequest, TopicName, TxnOffsetCommitRequest,
+    AlterPartitionReassignmentsRequest, ApiKey, ApiVersionsRequest, ConsumerGroupDescribeRequest,
+    ConsumerGroupHeartbeatRequest, CreateAclsRequest, CreatePartitionsRequest, CreateTopicsRequest, DeleteAclsRequest,
+    DeleteGroupsRequest, DeleteRecordsRequest, DeleteTopicsRequest, DescribeAclsRequest, DescribeClientQuotasRequest,
+    DescribeClusterRequest, DescribeConfigsRequest, DescribeGroupsRequest, DescribeLogDirsRequest,
+    DescribeProducersRequest, DescribeQuorumRequest, DescribeTopicPartitionsRequest, DescribeTransactionsRequest,
+    ElectLeadersRequest, EndTxnRequest, FetchRequest, FindCoordinatorRequest, HeartbeatRequest,
+    IncrementalAlterConfigsRequest, InitProducerIdRequest, JoinGroupRequest, LeaveGroupRequest, ListGroupsRequest,
+    ListOffsetsRequest, ListPartitionReassignmentsRequest, ListTransactionsRequest, MetadataRequest,
+    OffsetCommitRequest, OffsetDeleteRequest, OffsetFetchRequest, OffsetForLeaderEpochRequest, ProduceRequest,
+    RequestHeader, SaslAuthenticateRequest, SaslHandshakeRequest, SyncGroupRequest, TopicName, TxnOffsetCommitRequest,
 };
 use kafka_protocol::protocol::{Encodable, StrBytes};
 
@@ -233,6 +233,7 @@ fn group_seeds() -> Vec<Vec<u8>> {
     let fetch = OffsetFetchRequest::default().with_groups(vec![group]);
     let topic = OffsetDeleteRequestTopic::default().with_partitions(vec![OffsetDeleteRequestPartition::default()]);
     let delete = OffsetDeleteRequest::default().with_topics(vec![topic]);
+    let beat = ConsumerGroupHeartbeatRequest::default().with_topic_partitions(Some(vec![Default::default()]));
     let list = ListGroupsRequest::default().with_states_filter(vec![text("Stable")]);
     vec![
         request(ApiKey::FindCoordinator, 2, &FindCoordinatorRequest::default().with_key(text("g"))),
@@ -242,6 +243,8 @@ fn group_seeds() -> Vec<Vec<u8>> {
         request(ApiKey::SyncGroup, 3, &sync),
         request(ApiKey::SyncGroup, 5, &sync),
         request(ApiKey::Heartbeat, 4, &heartbeat),
+        request(ApiKey::ConsumerGroupHeartbeat, 1, &beat),
+        request(ApiKey::ConsumerGroupDescribe, 1, &ConsumerGroupDescribeRequest::default()),
         request(ApiKey::LeaveGroup, 5, &leave),
         request(ApiKey::OffsetCommit, 7, &commit),
         request(ApiKey::OffsetCommit, 9, &commit),
@@ -299,6 +302,8 @@ fn check(input: &[u8]) -> bool {
         ApiKey::JoinGroup => request.decode::<JoinGroupRequest>().is_ok(),
         ApiKey::SyncGroup => request.decode::<SyncGroupRequest>().is_ok(),
         ApiKey::Heartbeat => request.decode::<HeartbeatRequest>().is_ok(),
+        ApiKey::ConsumerGroupHeartbeat => request.decode::<ConsumerGroupHeartbeatRequest>().is_ok(),
+        ApiKey::ConsumerGroupDescribe => request.decode::<ConsumerGroupDescribeRequest>().is_ok(),
         ApiKey::LeaveGroup => request.decode::<LeaveGroupRequest>().is_ok(),
         ApiKey::OffsetCommit => request.decode::<OffsetCommitRequest>().is_ok(),
         ApiKey::OffsetFetch => request.decode::<OffsetFetchRequest>().is_ok(),

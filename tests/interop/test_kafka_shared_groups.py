@@ -1,0 +1,91 @@
+"""librdkafka with `group.protocol=consumer`, alone and beside `dlog consume --share`, on a closed cluster."""
+
+import subprocess
+import unittest
+
+import confluent_kafka
+import nodes
+from confluent_kafka.admin import AdminClient
+from kafka_clients import TIMEOUT
+
+
+class Shared(unittest.TestCase):
+    @classmethod
+    def setUpClass(cls):
+        cls.nodes = nodes.SecuredNodes(3, with_certs=True)
+        cls.addClassCleanup(cls.nodes.stop)
+        cls.nodes.admin("topic create app.mixed app.static --partitions 4")
+        cls.settings = cls.nodes.user("app", "--read app.* --write app.*")
+        cls.login = ["--login", cls.nodes.folder / "app.login"]
+
+    def setUp(self):
+        self.read = []
+
+    def member(self, group, topic, **more):
+        settings = {"group.id": group, "group.protocol": "consumer", "auto.offset.reset": "earliest"}
+        consumer = confluent_kafka.Consumer(self.settings | settings | more)
+        self.addCleanup(consumer.close)
+        consumer.subscribe([topic])
+        return consumer
+
+    def poll_until(self, holds, *members):
+        def polled():
+            for message in (message for member in members for message in member.consume(100, 0.05)):
+                self.assertIsNone(message.error())
+                self.read.append(message.value())
+            return holds()
+
+        nodes.until(polled, "the members get there", pause=0)
+
+    def write(self, topic, prefix, partitions=4):
+        values = [f"{prefix}{partition}".encode() for partition in range(partitions)]
+        for partition, value in enumerate(values):
+            nodes.dlog(self.nodes.servers, "produce", topic, "-p", str(partition), *self.login, stdin=value)
+        return values
+
+    def test_both_kinds_of_members_share_a_group(self):
+        name = "app.mixed"
+        member, written = self.member(name, name), self.write(name, "a")
+        self.poll_until(lambda: len(self.read) == 4, member)
+        member.commit(asynchronous=False)
+        command = [nodes.DLOG, "consume", name, "-g", name, "--share", "-F", "-n", "2", "--server", self.nodes.servers]
+        other = subprocess.Popen(command + self.login, stdout=subprocess.PIPE)
+        self.addCleanup(other.kill)
+        self.poll_until(lambda: len(member.assignment()) == 2, member)
+        admin = AdminClient(self.settings)
+        group = admin.describe_consumer_groups([name])[name].result(TIMEOUT)
+        self.assertEqual([len(one.target_assignment.topic_partitions) for one in group.members], [2, 2])
+        written += self.write(name, "b")
+        self.poll_until(lambda: other.poll() == 0, member)
+        self.read += other.communicate()[0].split()
+        written += self.write(name, "c")
+        self.poll_until(lambda: set(self.read) == set(written), member)
+        self.assertEqual(sorted(self.read), written)
+
+    def test_a_pattern_finds_new_topics_that_the_member_may_read(self):
+        self.nodes.admin("topic create app.log1 secret.log1 --partitions 1")
+        member = self.member("app.pattern", r"^.*\.log\d")
+        self.poll_until(member.assignment, member)
+        self.nodes.admin("topic create app.log2 --partitions 1")
+        written = self.write("app.log2", "new", 1)
+        self.poll_until(lambda: self.read == written, member)
+        self.assertNotIn("secret", self.nodes.admin("group describe app.pattern --members -o json"))
+        self.assertEqual(self.member("other", "app.log1").poll(TIMEOUT).error().name(), "GROUP_AUTHORIZATION_FAILED")
+
+    def test_a_static_member_restarts_with_its_partitions(self):
+        def static(instance):
+            return self.member("app.static", "app.static", **{"group.instance.id": instance})
+
+        one, two = static("one"), static("two")
+        self.poll_until(lambda: len(one.assignment()) == len(two.assignment()) == 2, one, two)
+        before = one.assignment()
+        one.close()
+        self.write("app.static", "a")
+        self.poll_until(lambda: len(self.read) == 2, two)
+        again = static("one")
+        self.poll_until(lambda: len(self.read) == 4, again)
+        self.assertCountEqual(again.assignment(), before)
+
+
+if __name__ == "__main__":
+    unittest.main()
