@@ -316,6 +316,14 @@ impl<C: Caller, const EPOCH_MAX: i16> Coordinator<C, EPOCH_MAX> {
     }
 }
 
+/// Answers a request for a list from the state of a replica that doesn't lead. It changes nothing.
+pub fn list_stored<C: Caller>(now: Now, state: &impl StateView, request: Request, caller: C) -> Option<Answer> {
+    let (mut coordinator, mut outcome) = (Coordinator::<C>::load(now.monotonic, state).ok()?, Outcome::default());
+    coordinator.finish_shared(now, None, &mut outcome);
+    coordinator.take(now, state, request, caller, &mut outcome);
+    outcome.answers.pop()?.1.ok()
+}
+
 fn is_name(group: &str) -> bool {
     (1..=NAME_BYTES_MAX).contains(&group.len())
 }

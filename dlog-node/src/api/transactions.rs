@@ -8,6 +8,8 @@ use super::admin;
 use super::cluster::metadata::Metadata;
 use crate::auth::{Caller, Operation, Permission};
 use crate::state::context::NodeContext;
+use crate::state::groups::Groups;
+use dlog_core::MonotonicTime;
 use dlog_core::error::{ErrorCode, ErrorDetail, Stage};
 use dlog_groups::transactions::{self, Answer, Described, Request, TransactionError};
 use dlog_groups::{GroupError, coordinator_of};
@@ -90,14 +92,18 @@ async fn ask_coordinator(
 /// The transactional ids that the caller may see, sorted, by the number of their coordinator.
 /// Coordinators that don't answer on this node are missing. Without `all`, only ids with a
 /// transaction that is open or ending are listed.
-pub async fn list_here(context: &Arc<NodeContext>, caller: &Caller, all: bool) -> BTreeMap<u32, Vec<Described>> {
+/// With the time of a Kafka client's request, coordinators that have just moved away are included.
+pub async fn list_here(
+    context: &Arc<NodeContext>,
+    caller: &Caller,
+    all: bool,
+    at: Option<MonotonicTime>,
+) -> BTreeMap<u32, Vec<Described>> {
     let mut asked = JoinSet::new();
-    for (number, state) in context.groups.led_states(context) {
-        let context = Arc::clone(context);
+    for (number, answer, state) in Groups::ask_all(context, &dlog_groups::Request::Transaction(Request::List), at).await
+    {
+        let dlog_groups::Answer::Transaction(Answer::Listed(active)) = answer else { continue };
         asked.spawn(async move {
-            let Ok(Ok(Answer::Listed(active))) = ask_coordinator(&context, number, Request::List).await else {
-                return None;
-            };
             let idle = if all {
                 tokio::task::spawn_blocking(move || transactions::idle(&*state)).await.ok()?
             } else {

@@ -1,6 +1,7 @@
 //! The coordinators of consumer groups and transactions on this node.
 
 pub mod coordinator;
+pub(crate) mod lists;
 pub mod states;
 
 use crate::state::context::NodeContext;
@@ -8,14 +9,12 @@ use coordinator::{Asked, Task, Waiting};
 use dlog_core::error::{ErrorCode, ErrorDetail, Stage};
 use dlog_core::limits::COORDINATORS;
 use dlog_core::{LogId, MonotonicTime, PartitionIndex, ReplicaId, Term};
-use dlog_groups::request::Listed;
 use dlog_groups::transactions::Described;
 use dlog_groups::{Answer, GroupError, Request, coordinator_of};
 use states::{LogState, States};
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 use tokio::sync::{mpsc, oneshot, watch};
-use tokio::task::JoinSet;
 
 /// The coordinators on this node. Each runs while the node leads its log.
 ///
@@ -28,6 +27,7 @@ pub struct Groups {
     pub(crate) lags: Mutex<Arc<Vec<TopicLag>>>,
     pub(crate) busy: Mutex<Arc<Vec<Described>>>,
     took_over: watch::Sender<MonotonicTime>,
+    led: Arc<lists::Led>,
 }
 
 /// The lag of a group in a topic.
@@ -53,8 +53,8 @@ pub fn log_of(coordinator: u32) -> LogId {
 impl Groups {
     /// Creates the coordinators over the stored states of this node's replicas.
     pub fn new(states: States) -> Groups {
-        let (queues, caught_up, lags, busy, took_over) = Default::default();
-        Groups { states, queues, caught_up, lags, busy, took_over }
+        let (queues, caught_up, lags, busy, took_over, led) = Default::default();
+        Groups { states, queues, caught_up, lags, busy, took_over, led }
     }
 
     /// The lag of the groups that this node coordinates, as last measured.
@@ -79,23 +79,6 @@ impl Groups {
             let text = "the coordinator has moved; ask for it again";
             ErrorDetail::unknown(ErrorCode::NotLeader, Stage::Replication, text)
         })
-    }
-
-    /// The groups of the coordinators on this node, by the coordinator's number. Coordinators that
-    /// this node doesn't lead are missing.
-    pub async fn list_here(context: &Arc<NodeContext>) -> BTreeMap<u32, Vec<Listed>> {
-        let mut asked = JoinSet::new();
-        for number in 0..COORDINATORS {
-            let context = Arc::clone(context);
-            asked.spawn(async move { (number, context.groups.ask_number(&context, number, Request::List).await) });
-        }
-        let mut lists = BTreeMap::new();
-        while let Some(answer) = asked.join_next().await {
-            if let Ok((number, Ok(Ok(Answer::Groups(groups))))) = answer {
-                lists.insert(number, groups);
-            }
-        }
-        lists
     }
 
     /// Starts the task of a log that this node leads, unless it runs.
@@ -141,6 +124,7 @@ impl Groups {
             replicas: Arc::clone(&context.replicas),
             clock_agreement: Arc::clone(&context.clock_agreement),
             took_over: self.took_over.clone(),
+            led: Arc::clone(&self.led),
         };
         tokio::spawn(task.run(queue));
         Ok(sender)

@@ -8,7 +8,7 @@ use crate::state::context::NodeContext;
 use crate::state::groups::{Groups, log_of};
 use dlog_core::error::{ErrorCode, ErrorDetail, Stage};
 use dlog_core::limits::{COORDINATOR_TOPIC, COORDINATORS};
-use dlog_core::{NodeId, ReplicaId};
+use dlog_core::{MonotonicTime, NodeId, ReplicaId};
 use dlog_groups::coordinator_of;
 use dlog_groups::request::Listed;
 use dlog_replication::Catalogue;
@@ -94,28 +94,32 @@ async fn prepare(context: &Arc<NodeContext>) -> Result<(), ErrorDetail> {
 
 /// The groups that this node coordinates, as [`own_lists`] returns them.
 pub async fn own_groups(context: &Arc<NodeContext>) -> (Vec<Listed>, bool) {
-    own_lists(context, || Groups::list_here(context)).await
+    own_lists(context, |asked| Groups::list_here(context, Some(asked))).await
 }
 
 /// Joins what `list_here` gets from the coordinators on this node, and says whether all others are
 /// on other nodes. A client joins the lists of all nodes, and can't tell by itself that some are
-/// missing.
-pub async fn own_lists<T, F>(context: &Arc<NodeContext>, list_here: impl Fn() -> F) -> (Vec<T>, bool)
+/// missing. `list_here` gets the time of the request.
+pub async fn own_lists<T, F>(context: &Arc<NodeContext>, list_here: impl Fn(MonotonicTime) -> F) -> (Vec<T>, bool)
 where
     F: Future<Output = BTreeMap<u32, Vec<T>>>,
 {
     let Some(topic) = context.catalogue().topic_by_name(COORDINATOR_TOPIC).map(|info| info.topic) else {
         return (Vec::new(), true);
     };
-    let deadline = Instant::now() + LEADERS_WAIT;
+    let (asked, deadline) = (context.clock.now(), Instant::now() + LEADERS_WAIT);
     loop {
         // Only a leader's own report counts: followers name a dead leader for a while.
         let view = snapshots::at_topic(context, topic).await.view;
         let is_elsewhere = |number| {
             view.leader(log_of(number)).is_some_and(|leader| ReplicaId(leader.replica).node() != context.node_id())
         };
-        let lists = list_here().await;
-        let is_complete = (0..COORDINATORS).all(|number| lists.contains_key(&number) || is_elsewhere(number));
+        let lists = list_here(asked).await;
+        let lately_led = context.groups.lately_led(asked);
+        let is_complete = (0..COORDINATORS).all(|number| match lists.contains_key(&number) {
+            true => is_elsewhere(number) || context.leading_replica(log_of(number)).is_ok(),
+            false => is_elsewhere(number) && !lately_led.contains_key(&number),
+        });
         if is_complete || Instant::now() >= deadline {
             return (lists.into_values().flatten().collect(), is_complete);
         }

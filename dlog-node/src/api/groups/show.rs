@@ -27,7 +27,7 @@ fn state(phase: PhaseName) -> GroupState {
 /// The groups whose coordinators are on this node. Unless `topic` is empty, only those with a
 /// committed offset in it, and their lag there.
 pub(super) async fn list_here(service: &GroupApi, topic: &str) -> v1::ListGroupsResponse {
-    let lists = Groups::list_here(&service.context).await;
+    let lists = Groups::list_here(&service.context, None).await;
     let coordinators = lists.keys().copied().collect();
     let mut groups: Vec<Listed> = lists.into_values().flatten().collect();
     if groups.is_empty() {

@@ -224,7 +224,7 @@ fn required(producer: Option<v1::TransactionProducer>) -> Result<ProducerEpoch, 
 
 /// The transactions whose coordinators are on this node.
 async fn own_list(context: &Arc<NodeContext>, all: bool) -> v1::ListTransactionsResponse {
-    let lists = list_here(context, &Caller::node(&context.auth), all).await;
+    let lists = list_here(context, &Caller::node(&context.auth), all, None).await;
     let (coordinators, catalogue) = (lists.keys().copied().collect(), context.catalogue());
     let transactions = lists.into_values().flatten().map(|described| description(&catalogue, described)).collect();
     v1::ListTransactionsResponse { transactions, coordinators }

@@ -2,6 +2,7 @@
 //! this node leads the coordinator's log. The task passes it the requests and the time, sends its
 //! proposals to the shard, and waits for what it asks for.
 
+use super::lists::Led;
 use super::states::LogState;
 use crate::base::clock::agreement::ClockAgreement;
 use crate::base::clock::{Clock, wall_clock};
@@ -50,6 +51,7 @@ pub struct Task {
     pub replicas: Arc<Replicas>,
     /// The last time that a coordinator on this node took over from another.
     pub took_over: watch::Sender<MonotonicTime>,
+    pub led: Arc<Led>,
 }
 
 impl Environment for Task {
@@ -69,7 +71,7 @@ impl Environment for Task {
 impl Task {
     /// Runs until the replica is deleted or the node stops.
     pub async fn run(self, mut queue: mpsc::UnboundedReceiver<Asked>) {
-        let mut progress = self.handle.watch();
+        let (mut progress, mut led_term) = (self.handle.watch(), None);
         let mut driver = Driver::<Coordinator<Waiting>>::new(DriverOptions::default());
         loop {
             while let Ok((request, waiting)) = queue.try_recv() {
@@ -77,6 +79,11 @@ impl Task {
             }
             let leads = leading_term(&progress.borrow());
             let now = Now { monotonic: self.clock.now(), wall_ms: wall_clock().0 };
+            match (std::mem::replace(&mut led_term, leads), leads) {
+                (None, Some(_)) => self.led.begins(self.handle.log, &self.state),
+                (Some(_), None) => self.led.ends(self.handle.log, now.monotonic, false),
+                _ => {}
+            }
             let action = driver.poll(now, ReplicaStatus { leads, applied: self.state.applied() }, &self);
             if let Some(at) = driver.took_over_at().filter(|at| *at > *self.took_over.borrow()) {
                 self.took_over.send_modify(|last| *last = at.max(*last));
@@ -102,7 +109,7 @@ impl Task {
                 Action::Wait(wake) => tokio::select! {
                     biased;
                     exists = leadership_change(leads, &mut progress) => if !exists {
-                        return;
+                        return self.led.ends(self.handle.log, self.clock.now(), true);
                     },
                     asked = queue.recv() => match asked {
                         Some((request, waiting)) => driver.request(request, waiting),
@@ -172,6 +179,7 @@ mod tests {
         let (progress, seen) = watch::channel(leads);
         let task = Task {
             took_over: watch::Sender::default(),
+            led: Arc::default(),
             handle: Arc::new(ReplicaHandle::new(LogId::FIRST_STATE, replica, inbox, seen, None)),
             state: States::new(database).of(replica),
             catalogue: watch::channel(Arc::default()).1,

@@ -43,7 +43,8 @@ pub async fn list(broker: &Broker, request: ListTransactionsRequest) -> ListTran
     let age_min = Some(request.duration_filter).filter(|ms| *ms >= 0);
     // Idle ids can be many, and are read from the disk.
     let wants_idle = age_min.is_none() && IDLE.iter().any(|state| states.contains(state));
-    let (mut found, is_complete) = own_lists(context, || list_here(context, &broker.caller, wants_idle)).await;
+    let (mut found, is_complete) =
+        own_lists(context, |at| list_here(context, &broker.caller, wants_idle, Some(at))).await;
     let producers: HashSet<i64> = request.producer_id_filters.iter().map(|id| id.0).collect();
     let now = wall_clock().0;
     found.retain(|one| {

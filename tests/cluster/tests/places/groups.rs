@@ -6,8 +6,12 @@ use dlog_cluster_tests::kafka::{Kafka, text};
 use dlog_cluster_tests::{Cluster, Node, Turn, wait};
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::offset_commit_request::{OffsetCommitRequestPartition, OffsetCommitRequestTopic};
-use kafka_protocol::messages::{DeleteGroupsRequest, DescribeGroupsRequest, ListGroupsRequest, OffsetCommitRequest};
+use kafka_protocol::messages::{
+    DeleteGroupsRequest, DescribeGroupsRequest, ListGroupsRequest, ListGroupsResponse, OffsetCommitRequest,
+};
 use serde_json::Value;
+use std::collections::BTreeSet;
+use std::time::Instant;
 
 /// The description of the group `g`, after a check that all places show the same lag.
 #[track_caller]
@@ -85,11 +89,21 @@ fn a_list_of_groups_is_complete_or_an_error() {
         wait::until("a coordinator takes the commit", wait::LONG, || is_committed().then_some(()));
     }
     let list = |node: &Node| Kafka::to(node).ask(4, &ListGroupsRequest::default());
-    let count = |nodes: &[Node]| {
-        let lists: Vec<_> = nodes.iter().map(list).collect();
-        lists.iter().all(|list| list.error_code == 0).then(|| lists.iter().map(|list| list.groups.len()).sum::<usize>())
+    let joined = |lists: Vec<ListGroupsResponse>| {
+        let names = BTreeSet::from_iter(lists.iter().flat_map(|list| &list.groups).map(|group| &group.group_id));
+        lists.iter().all(|list| list.error_code == 0).then_some(names.len())
     };
+    let count = |nodes: &[Node]| joined(nodes.iter().map(list).collect());
     wait::until("all groups are listed", wait::LONG, || count(&cluster.nodes).filter(|count| *count == GROUPS));
+
+    // The third node's coordinators move to nodes that have answered already.
+    let (mut lists, began) = (Vec::from_iter(cluster.nodes[..2].iter().map(list)), Instant::now());
+    run(&cluster, "node drain n3");
+    wait::until("they have moved", wait::LONG, || count(&cluster.nodes[..2]).filter(|count| *count == GROUPS));
+    lists.push(list(&cluster.nodes[2]));
+    // The promise holds for requests within five seconds.
+    let count_if_in_time = joined(lists).filter(|_| began.elapsed().as_secs() < 5);
+    assert_eq!(count_if_in_time.unwrap_or(GROUPS), GROUPS);
 
     cluster.nodes[2].kill();
     assert_eq!(wait::until("a list without an error", wait::LONG, || count(&cluster.nodes[..2])), GROUPS);
