@@ -83,6 +83,7 @@ pub mod machines {
         Find, Found, NewId, Output, PartitionQueue, PartitionQueueOptions, Placed, QueuedRecord, Refused, Send,
     };
     pub use crate::retry::{Next, Retry, Tries};
+    pub use crate::shared::member::{Change, Member, Sent};
     pub use crate::turns::{Choice, Turns};
 }
 

@@ -2,10 +2,11 @@
 //! `starts` finds where new partitions begin, and `readers` reads them.
 
 mod link;
-mod member;
+pub(crate) mod member;
 mod options;
 mod readers;
 mod starts;
+mod transactions;
 
 pub use member::TopicPartition;
 pub use options::SharedOptions;
@@ -28,6 +29,7 @@ use std::time::Duration;
 use tokio::sync::{mpsc, oneshot};
 use tokio::task::{JoinError, JoinHandle, JoinSet};
 use tokio_stream::Stream;
+use transactions::NextCommit;
 
 /// The pause before the start of a partition is looked up again.
 const LOOK_AGAIN_AFTER: Duration = Duration::from_millis(100);
@@ -75,8 +77,10 @@ pub struct SharedConsumer {
     readers: Readers,
     /// Offsets of the returned records that aren't marked as done yet.
     read: Offsets,
-    /// The partitions of the last event, if that was [`Event::Revoked`].
+    /// The partitions of [`Event::Revoked`] that aren't released yet.
     revoked: Vec<TopicPartition>,
+    /// `None` unless it is transactional.
+    next_commit: Option<NextCommit>,
     is_by_hand: bool,
     has_ended: bool,
 }
@@ -120,7 +124,20 @@ impl Client {
         let readers = Readers::new(self.clone(), Arc::clone(&reading));
         let starts = Arc::new(Starts { client: self.clone(), group, options: reading, existing });
         let (lookups, read, revoked, is_by_hand, has_ended) = Default::default();
-        Ok(SharedConsumer { link, task, open, news, starts, lookups, readers, read, revoked, is_by_hand, has_ended })
+        Ok(SharedConsumer {
+            link,
+            task,
+            open,
+            news,
+            starts,
+            lookups,
+            readers,
+            read,
+            revoked,
+            next_commit: options.transactional.then(NextCommit::default),
+            is_by_hand,
+            has_ended,
+        })
     }
 }
 
@@ -153,8 +170,11 @@ impl SharedConsumer {
     }
 
     /// Marks all records that were returned so far as done. Their offsets are committed within a second.
+    /// A transactional consumer ignores this.
     pub fn mark_done(&mut self) {
-        while let Some((partition, next)) = self.read.pop_first() {
+        while self.next_commit.is_none()
+            && let Some((partition, next)) = self.read.pop_first()
+        {
             self.link.member().done(&partition, next);
         }
     }
@@ -163,7 +183,11 @@ impl SharedConsumer {
     ///
     /// # Errors
     /// `group_in_use` if the member has lost its partitions, or `timeout`. The consumer can go on after both.
+    /// A transactional consumer gets `invalid_argument`.
     pub async fn commit(&mut self) -> Result<(), Error> {
+        if self.next_commit.is_some() {
+            return Err(Error::rejected(ErrorCode::InvalidArgument, "a transactional consumer needs `commit_in`"));
+        }
         self.mark_done();
         self.link.commit().await
     }
@@ -227,12 +251,17 @@ impl SharedConsumer {
             }
             Change::Revoked(partitions) => {
                 self.readers.stop(&partitions);
-                self.revoked.clone_from(&partitions);
+                self.revoked.extend_from_slice(&partitions);
                 Some(Event::Revoked(partitions))
             }
             Change::Lost(partitions) => {
                 self.readers.stop(&partitions);
+                if let Some(next) = &mut self.next_commit {
+                    next.must_abort |= !self.read.is_empty();
+                    next.passed.clear();
+                }
                 self.read.clear();
+                self.revoked.clear();
                 (!partitions.is_empty()).then_some(Event::Lost(partitions))
             }
         }
@@ -278,10 +307,25 @@ impl SharedConsumer {
         // A gap is done as soon as the records before it are.
         if event.is_some() || self.read.contains_key(&partition) {
             self.read.insert(partition, next);
+        } else if let Some(commit) = &mut self.next_commit {
+            commit.passed.insert(partition, next);
         } else {
             self.link.member().done(&partition, next);
         }
         event
+    }
+
+    fn release_revoked(&mut self) {
+        let awaits_commit = self.next_commit.is_some() && self.revoked.iter().any(|it| self.read.contains_key(it));
+        if self.revoked.is_empty() || awaits_commit {
+            return;
+        }
+        for partition in self.revoked.drain(..) {
+            self.read.remove(&partition);
+            self.next_commit.iter_mut().for_each(|next| _ = next.passed.remove(&partition));
+        }
+        self.link.member().release();
+        self.link.commit_now.notify_one();
     }
 }
 
@@ -296,11 +340,7 @@ impl Stream for SharedConsumer {
         if !this.is_by_hand {
             this.mark_done();
         }
-        if !this.revoked.is_empty() {
-            this.revoked.drain(..).for_each(|partition| _ = this.read.remove(&partition));
-            this.link.member().release();
-            this.link.commit_now.notify_one();
-        }
+        this.release_revoked();
         let next = ready!(this.poll_event(context)).transpose();
         this.has_ended = !matches!(next, Some(Ok(_)));
         Poll::Ready(next)

@@ -61,6 +61,13 @@ export const topicGroups = (query, topic) => ({
   ],
 });
 
+const partitions = (topics) => topics.map((of) => `${of.topic} / ${of.partitions.join(", ")}`).join("; ") || "none";
+
+function memberCells(member) {
+  const [has, gets] = [partitions(member.assignments), partitions(member.target ?? member.assignments)];
+  return [visible(`${member.client} at ${member.host}`), visible(has), has === gets ? "–" : visible(gets)];
+}
+
 export const group = (query, name) => ({
   title: name,
   every: () => 10000,
@@ -85,6 +92,10 @@ export const group = (query, name) => ({
       rows.length ? table("Positions", ["Partition:name", "Read by:name.extra", "Position:number.extra", "End:number.extra", "Behind:number", "Oldest:number"], rows)
         : empty("It has no position yet"),
       pager(query, { rows, total: positions.length }, {}),
+      members.length > 0 && [
+        h("h2", {}, members.length > ROWS ? `The first ${ROWS} members` : "Members"),
+        table("Members", ["Member:name", "Partitions:name", "Changing to:name.extra"], members.slice(0, ROWS).map(memberCells)),
+      ],
       topic && may("read", topic) && [h("h2", {}, "Move its position"), command(`dlog group seek ${word(name)} --topic ${word(topic)} --to @-1h --dry-run`)],
     ];
   },

@@ -6,11 +6,12 @@ import json
 import random
 import shlex
 import signal
+import subprocess
 import threading
 import urllib.request
 
 from browser import ENTER, ESCAPE, TAB
-from nodes import Nodes, dlog
+from nodes import DLOG, Nodes, dlog, until
 from web import InBrowser, call, free_port_base
 
 # Each would set `ran` if it were taken for HTML or a script.
@@ -398,6 +399,13 @@ class OneNode(InBrowser):
         browser.open(f"{self.page}#/groups?contains=.")
         browser.press("..")
         browser.expect("dlog group seek '..'")
+        share = ["consume", "prod.shop.Orders", "prod.shop.carts", "-g", "dc-1/pay", "--share", "--follow"]
+        member = subprocess.Popen([DLOG, *share, "--server", servers], stdout=subprocess.DEVNULL)
+        self.addCleanup(member.wait)
+        self.addCleanup(member.kill)
+        until(lambda: b"stable" in dlog(servers, "group", "describe", "dc-1/pay"), "the member has joined")
+        browser.open(f"{self.page}#/groups/dc-1%2Fpay")
+        browser.expect("prod.shop.Orders / 0; prod.shop.carts / 0")
         browser.open(f"{self.page}#/topics/nosuch/groups")
         browser.expect("there is no topic nosuch")
 

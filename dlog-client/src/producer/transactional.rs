@@ -13,6 +13,7 @@ use crate::encryption::Encryption;
 use crate::error::Error;
 use dlog_core::{ErrorCode, Outcome, PartitionIndex, Record, TopicId};
 use dlog_protocol::Acks;
+use dlog_protocol::v1::CommitPositionsRequest;
 use session::Session;
 use std::collections::BTreeMap;
 use std::pin::Pin;
@@ -125,7 +126,13 @@ impl TransactionalProducer {
 
     /// Begins a transaction. The cluster learns of it with its first batch.
     pub fn begin(&mut self) -> Transaction<'_> {
-        Transaction { owner: self, open: None, failure: watch::Sender::new(None), queues: BTreeMap::new() }
+        Transaction {
+            owner: self,
+            open: None,
+            failure: watch::Sender::new(None),
+            queues: BTreeMap::new(),
+            has_positions: false,
+        }
     }
 }
 
@@ -145,6 +152,7 @@ pub struct Transaction<'a> {
     failure: watch::Sender<Option<Error>>,
     /// The queues that have records of this transaction.
     queues: BTreeMap<(TopicId, PartitionIndex), mpsc::UnboundedSender<Command>>,
+    has_positions: bool,
 }
 
 /// A record in a transaction. Awaiting it is optional, since [`Transaction::commit`] fails if any
@@ -180,17 +188,26 @@ impl Transaction<'_> {
         sent.inspect_err(|error| self.fail(error))
     }
 
-    async fn queue(&mut self, topic: &str, partition: Option<u32>, record: Record) -> Result<Sent, Error> {
+    async fn open(&mut self) -> Result<(), Error> {
         self.check()?;
-        let TransactionalProducer { producer, session } = &mut *self.owner;
-        let open = match &mut self.open {
-            Some(open) => open,
-            empty => {
-                let producer = session.begin().await?;
-                let (id, failure) = (session.id().into(), self.failure.clone());
-                empty.insert(OpenTransaction { id, producer, failure, is_committed: Arc::default() })
-            }
-        };
+        if self.open.is_none() {
+            let producer = self.owner.session.begin().await?;
+            let (id, failure) = (self.owner.session.id().into(), self.failure.clone());
+            self.open = Some(OpenTransaction { id, producer, failure, is_committed: Arc::default() });
+        }
+        Ok(())
+    }
+
+    pub(crate) async fn add_positions(&mut self, commit: CommitPositionsRequest) -> Result<(), Error> {
+        self.open().await?;
+        self.owner.session.add_positions(commit).await?;
+        self.has_positions = true;
+        Ok(())
+    }
+
+    async fn queue(&mut self, topic: &str, partition: Option<u32>, record: Record) -> Result<Sent, Error> {
+        self.open().await?;
+        let (producer, open) = (&self.owner.producer, self.open.as_ref().expect("it was opened"));
         let (topic, partition, pending, delivery) = producer.prepare(topic, partition, record).await?;
         let join = || producer.with_queue(&topic, partition, Command::Begin(open.clone()), Clone::clone);
         let queue = self.queues.entry((topic.id, partition)).or_insert_with(join);
@@ -235,7 +252,7 @@ impl Transaction<'_> {
             drop(self.abort().await);
             return Err(error);
         }
-        if let Some(open) = self.open.as_ref().filter(|_| !self.queues.is_empty()) {
+        if let Some(open) = self.open.as_ref().filter(|_| self.has_positions || !self.queues.is_empty()) {
             self.owner.session.commit().await?;
             open.is_committed.store(true, Ordering::Release);
         }

@@ -2,6 +2,7 @@
 //! long for a record.
 
 use super::member::{Member, Offsets, Sent, TopicPartition, by_topic};
+use crate::Transaction;
 use crate::backoff::random_seed;
 use crate::client::{ATTEMPT, Client, Retry};
 use crate::connection::Connection;
@@ -36,6 +37,10 @@ pub(super) struct Link {
     news: mpsc::Sender<()>,
     /// The error that has ended the membership for good.
     pub(super) failure: OnceLock<Error>,
+}
+
+fn removed() -> Error {
+    lost("the member has lost its partitions, so others may read its last records again")
 }
 
 impl Link {
@@ -131,9 +136,7 @@ impl Link {
     /// Commits what is done.
     pub(super) async fn commit(&self) -> Result<(), Error> {
         let _alone = self.committing.lock().await;
-        let Some((sent, offsets)) = self.member().commit(self.now()) else {
-            return Err(lost("the member has lost its partitions, so others may read its last records again"));
-        };
+        let (sent, offsets) = self.member().commit(self.now()).ok_or_else(removed)?;
         // One call for each topic, since a deleted one fails the whole call.
         for partitions in by_topic(&Vec::from_iter(offsets.keys().cloned())) {
             let request = self.commit_request(sent, partitions, &offsets);
@@ -147,6 +150,20 @@ impl Link {
         }
         if self.member().committed(sent, &offsets) {
             self.beat_now.notify_one();
+        }
+        Ok(())
+    }
+
+    /// Adds offsets to a transaction.
+    pub(super) async fn stage(&self, transaction: &mut Transaction<'_>, offsets: &Offsets) -> Result<(), Error> {
+        // A start that is committed later would replace them.
+        self.commit().await?;
+        let (sent, _) = self.member().commit(self.now()).ok_or_else(removed)?;
+        for partitions in by_topic(&Vec::from_iter(offsets.keys().cloned())) {
+            match transaction.add_positions(self.commit_request(sent, partitions, offsets)).await {
+                Err(error) if error.code() == ErrorCode::UnknownTopic => {}
+                added => added?,
+            }
         }
         Ok(())
     }

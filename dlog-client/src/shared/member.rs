@@ -51,7 +51,7 @@ struct Owned {
 
 /// What the consumer has to do.
 #[derive(Debug, PartialEq, Eq)]
-pub(super) enum Change {
+pub enum Change {
     /// Find out where these begin, and call [`Member::start`] with this number.
     Granted(u64, Vec<TopicPartition>),
     /// Stop reading these, tell the program, and then call [`Member::release`].
@@ -62,14 +62,15 @@ pub(super) enum Change {
 
 /// Says when a call was made. Its result is void if the membership was lost since.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Sent {
+pub struct Sent {
     at: MonotonicTime,
     losses: u64,
     pub(super) epoch: i32,
 }
 
+/// A member's epoch, session and partitions.
 #[derive(Debug, Default)]
-pub(super) struct Member {
+pub struct Member {
     epoch: i32,
     sequence: u64,
     /// When the coordinator may give its partitions to others; `None` until it has joined.
@@ -103,7 +104,7 @@ impl Member {
     }
 
     /// Completes a heartbeat that has the member's names and topics.
-    pub(super) fn heartbeat(&mut self, now: MonotonicTime, request: &mut HeartbeatRequest) -> Option<Sent> {
+    pub fn heartbeat(&mut self, now: MonotonicTime, request: &mut HeartbeatRequest) -> Option<Sent> {
         let sent = self.send(now)?;
         self.sequence += 1;
         let owned = by_topic(&Vec::from_iter(self.owned.keys().cloned())).map(message).collect();
@@ -116,7 +117,8 @@ impl Member {
         (request.epoch, request.sequence) = (LEAVES, self.sequence + 1);
     }
 
-    pub(super) fn answered(&mut self, sent: Sent, answer: &HeartbeatResponse) {
+    /// Takes the answer to a heartbeat.
+    pub fn answered(&mut self, sent: Sent, answer: &HeartbeatResponse) {
         if sent.losses != self.losses {
             return;
         }
@@ -139,7 +141,7 @@ impl Member {
     }
 
     /// Handles `group_in_use`. Returns `false` if that was the answer to a join, so that another won't help.
-    pub(super) fn refused(&mut self, sent: Sent) -> bool {
+    pub fn refused(&mut self, sent: Sent) -> bool {
         if sent.losses == self.losses {
             self.lose();
         }
@@ -159,7 +161,7 @@ impl Member {
     }
 
     /// The consumer must ask before each record.
-    pub(super) fn next_change(&mut self, now: MonotonicTime) -> Option<Change> {
+    pub fn next_change(&mut self, now: MonotonicTime) -> Option<Change> {
         self.check_session(now);
         if !self.has_changes || self.lost.is_some() {
             return self.lost.take().map(Change::Lost);
@@ -175,7 +177,9 @@ impl Member {
 
     fn advance(&mut self, from: Stage, to: Stage) -> Vec<TopicPartition> {
         let mut moved = Vec::new();
-        for (partition, owned) in self.owned.iter_mut().filter(|(_, owned)| owned.stage == from) {
+        // After a rewind, a start such as "latest" must be committed before it is looked up again.
+        let is_ready = |owned: &Owned| owned.stage == from && (from != Stage::Granted || owned.uncommitted.is_none());
+        for (partition, owned) in self.owned.iter_mut().filter(|(_, owned)| is_ready(owned)) {
             owned.stage = to;
             moved.push(partition.clone());
         }
@@ -188,31 +192,37 @@ impl Member {
     }
 
     /// Returns whether the partition may be read. `first` is a start that is to be committed.
-    pub(super) fn start(&mut self, grant: u64, partition: &TopicPartition, first: Option<Offset>) -> bool {
+    pub fn start(&mut self, grant: u64, partition: &TopicPartition, first: Option<Offset>) -> bool {
         let owned = Owned { stage: Stage::Reading, uncommitted: first };
         self.is_starting(grant, partition) && self.owned.insert(partition.clone(), owned).is_some()
     }
 
     /// Notes that a partition's records before `next` are done.
-    pub(super) fn done(&mut self, partition: &TopicPartition, next: Offset) {
+    pub fn done(&mut self, partition: &TopicPartition, next: Offset) {
         if let Some(owned) = self.owned.get_mut(partition) {
             owned.uncommitted = Some(next);
         }
     }
 
     /// Notes that the program has finished with the revoked partitions. The next commit releases them.
-    pub(super) fn release(&mut self) {
+    pub fn release(&mut self) {
         self.advance(Stage::Finishing, Stage::Releasing);
     }
 
+    /// Returns the partitions that are being read, and starts them again.
+    pub(super) fn rewind(&mut self) -> Vec<TopicPartition> {
+        self.has_changes = true;
+        self.advance(Stage::Reading, Stage::Granted)
+    }
+
     /// What to commit, which may be nothing; `None` if the membership is lost.
-    pub(super) fn commit(&mut self, now: MonotonicTime) -> Option<(Sent, Offsets)> {
+    pub fn commit(&mut self, now: MonotonicTime) -> Option<(Sent, Offsets)> {
         let sent = self.send(now)?;
         Some((sent, self.owned.iter().filter_map(|(it, owned)| Some((it.clone(), owned.uncommitted?))).collect()))
     }
 
     /// Returns whether a partition is released, so that a heartbeat should follow at once.
-    pub(super) fn committed(&mut self, sent: Sent, offsets: &Offsets) -> bool {
+    pub fn committed(&mut self, sent: Sent, offsets: &Offsets) -> bool {
         let before = self.owned.len();
         self.owned.retain(|partition, owned| {
             owned.uncommitted.take_if(|next| sent.losses == self.losses && offsets.get(partition) == Some(next));

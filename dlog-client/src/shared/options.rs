@@ -25,6 +25,8 @@ pub struct SharedOptions {
     /// The longest wait for each response. With `follow`, a member that has joined tries again for as
     /// long as it takes. Default 10 s.
     pub timeout: Duration,
+    /// Whether only [`commit_in`](super::SharedConsumer::commit_in) commits records. Default: no.
+    pub transactional: bool,
 }
 
 impl SharedOptions {
@@ -32,7 +34,7 @@ impl SharedOptions {
     pub fn new(topics: impl IntoIterator<Item = impl Into<String>>) -> SharedOptions {
         let ConsumerOptions { from, prefer_rack, read, on_gap, timeout, .. } = ConsumerOptions::new("");
         let topics = topics.into_iter().map(Into::into).collect();
-        SharedOptions { topics, from, follow: true, prefer_rack, read, on_gap, timeout }
+        SharedOptions { topics, from, follow: true, prefer_rack, read, on_gap, timeout, transactional: false }
     }
 
     /// The options of a topic's readers.

@@ -14,10 +14,11 @@ use anyhow::Context as _;
 use decrypt::DecryptArgs;
 use dlog_client::Selection;
 use dlog_client::encryption::{Decryption, is_sealed};
-use dlog_client::{ConsumedRecord, ConsumerOptions, Error, Filter, Isolation, OnGap, ReadLevel};
+use dlog_client::{ConsumedRecord, ConsumerOptions, Filter, Isolation, OnGap, ReadLevel};
 use dlog_core::TopicName;
 use sink::Sink;
 use source::{Source, Step};
+use std::collections::BTreeSet;
 use std::io::Write;
 use std::pin::Pin;
 use std::task::{Context, Poll, Waker};
@@ -26,8 +27,9 @@ use tokio_util::sync::CancellationToken;
 
 #[derive(clap::Args, Debug)]
 pub struct ConsumeArgs {
-    /// Topic to read
-    topic: TopicName,
+    /// Topics to read
+    #[arg(required = true, value_name = "TOPIC")]
+    topics: Vec<TopicName>,
     /// Read only this partition [default: all; records are ordered only within a partition]
     #[arg(short, long, value_name = "N")]
     partition: Option<u32>,
@@ -136,6 +138,18 @@ fn to(text: &str) -> Result<To, String> {
 }
 
 impl ConsumeArgs {
+    /// The distinct topics.
+    fn topics(&self) -> anyhow::Result<Vec<&str>> {
+        let topics = Vec::from_iter(BTreeSet::from_iter(self.topics.iter().map(TopicName::as_str)));
+        match topics.len() {
+            2.. if self.partition.is_some() => Err(ExitError::usage("--partition needs a single topic")),
+            2.. if self.group.is_some() && !self.share => {
+                Err(ExitError::usage("several topics in a group need --share"))
+            }
+            _ => Ok(topics),
+        }
+    }
+
     fn options(&self) -> ConsumerOptions {
         ConsumerOptions {
             partitions: self.partition.into_iter().collect(),
@@ -154,7 +168,7 @@ impl ConsumeArgs {
                 Gap::Latest => OnGap::Latest,
             },
             timeout: self.client.timeout(),
-            ..ConsumerOptions::new(self.topic.as_str())
+            ..ConsumerOptions::new(self.topics[0].as_str())
         }
     }
 
@@ -197,7 +211,8 @@ pub fn run(args: ConsumeArgs) -> anyhow::Result<Exit> {
             runtime::interrupted().await;
             std::process::exit(Exit::Interrupted as i32);
         });
-        let topic = args.topic.as_str();
+        let topics = args.topics()?;
+        let topic = &topics.join(", ");
         let opening = async {
             let client = args.client.connect().await?.with_isolation(match args.isolation {
                 Transactions::Committed => Isolation::Committed,
@@ -207,7 +222,7 @@ pub fn run(args: ConsumeArgs) -> anyhow::Result<Exit> {
                 out::note(format!("warning: {doubt}"));
             }
             let client = client.with_selection(selection.clone());
-            let consumer = Source::open(&client, args.group.as_deref(), args.share, args.options()).await;
+            let consumer = Source::open(&client, args.group.as_deref(), args.share, &topics, args.options()).await;
             let consumer = consumer.and_then(|consumer| consumer.decrypting(decryption));
             similar::explain(&client.admin(), topic, consumer)
                 .await
@@ -219,7 +234,7 @@ pub fn run(args: ConsumeArgs) -> anyhow::Result<Exit> {
         };
         warn(&mut consumer);
         let (sink, left) = (Sink::new(std::io::stdout()), args.count.unwrap_or(u64::MAX));
-        let mut printer = Printer { topic, format, selection, sink, left, has_met_sealed: false };
+        let mut printer = Printer { format, selection, sink, left, has_met_sealed: false };
         let result = printer.print_all(&mut consumer, &stop).await;
         // Records are printed before any message.
         out::check(printer.sink.flush())?;
@@ -231,8 +246,7 @@ pub fn run(args: ConsumeArgs) -> anyhow::Result<Exit> {
     })
 }
 
-struct Printer<'a, W: Write> {
-    topic: &'a str,
+struct Printer<W: Write> {
     format: Format,
     selection: Selection,
     sink: Sink<W>,
@@ -253,7 +267,7 @@ fn poll_now<S: Stream + Unpin>(stream: &mut S) -> Poll<Option<S::Item>> {
     Pin::new(stream).poll_next(&mut Context::from_waker(Waker::noop()))
 }
 
-impl<W: Write> Printer<'_, W> {
+impl<W: Write> Printer<W> {
     async fn print_all(&mut self, consumer: &mut Source, stop: &CancellationToken) -> anyhow::Result<Exit> {
         let mut reader_gone = std::pin::pin!(sink::reader_gone());
         while self.left > 0 {
@@ -275,9 +289,9 @@ impl<W: Write> Printer<'_, W> {
                 }
             };
             warn(consumer);
-            match next {
+            match next.transpose()? {
                 None => break,
-                Some(Step::Record(record)) => self.print(record)?,
+                Some(Step::Record(topic, record)) => self.print(&topic, record)?,
                 Some(Step::Flush) => out::check(self.sink.flush())?,
             }
             if !self.sink.is_dirty() {
@@ -287,18 +301,17 @@ impl<W: Write> Printer<'_, W> {
         Ok(Exit::Done)
     }
 
-    fn print(&mut self, record: Result<ConsumedRecord, Error>) -> anyhow::Result<()> {
-        let ConsumedRecord { partition, offset, record } = record?;
+    fn print(&mut self, topic: &str, record: ConsumedRecord) -> anyhow::Result<()> {
+        let ConsumedRecord { partition, offset, record } = record;
         if !self.has_met_sealed && is_sealed(&record) {
             self.has_met_sealed = true;
-            let topic = self.topic;
             out::note(format!(
                 "warning: records of {topic} are encrypted, and stay sealed without --decrypt-with FILE"
             ));
         }
         let omits_value = self.selection.omits_values;
         let view = RecordView {
-            topic: self.topic,
+            topic,
             partition,
             offset: offset.0,
             timestamp_ms: record.timestamp.0,
@@ -383,9 +396,9 @@ mod tests {
     fn records_are_printed_and_counted() {
         let mut written = Vec::new();
         let (selection, sink) = (Selection::default(), Sink::new(&mut written));
-        let mut printer = Printer { topic: "t", format: Format::Raw, selection, sink, left: 2, has_met_sealed: false };
+        let mut printer = Printer { format: Format::Raw, selection, sink, left: 2, has_met_sealed: false };
         let record = dlog_client::Record { value: Some("v".into()), ..Default::default() };
-        printer.print(Ok(ConsumedRecord { partition: 0, offset: Offset(1), record })).expect("memory");
+        printer.print("t", ConsumedRecord { partition: 0, offset: Offset(1), record }).expect("memory");
         assert_eq!(printer.left, 1);
         printer.sink.flush().expect("memory");
         assert_eq!(written, b"v\n");

@@ -1,5 +1,6 @@
 //! `dlog consume --share`: members come, go and die, and so do their coordinators.
 
+mod exactly_once;
 mod library;
 
 use crate::groups::{Follower, GROUP, TOPIC, describe};

@@ -68,6 +68,18 @@ impl Session {
         Ok(self.producer)
     }
 
+    /// Adds a group's offsets to the unfinished transaction.
+    pub(super) async fn add_positions(&self, commit: v1::CommitPositionsRequest) -> Result<(), Error> {
+        let v1::CommitPositionsRequest { group, membership, positions, topic_ids } = commit;
+        let (transactional_id, producer) = (self.id.clone(), Some(self.producer.into()));
+        let request = v1::AddPositionsRequest { transactional_id, producer, group, membership, positions, topic_ids };
+        let call = |connection: Connection, within| {
+            let request = self.client.timed_request(request.clone(), within);
+            async move { services::transactions_client(connection.channel).add_positions(request).await }
+        };
+        self.client.any_node(0, "adding the offsets", self.client.deadline(), Retry::Always, call).await.map(drop)
+    }
+
     /// Commits, and waits until the deadline for the partitions to have the result.
     pub(super) async fn commit(&mut self) -> Result<(), Error> {
         let (producer, deadline) = (self.producer, self.client.deadline());

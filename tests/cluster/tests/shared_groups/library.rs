@@ -90,6 +90,41 @@ async fn a_staged_offset_holds_back_only_its_partition(cluster: &Cluster, client
     consumer.close().await
 }
 
+async fn offsets_count_only_with_their_transaction(cluster: &Cluster, client: &Client) -> Result<(), Error> {
+    cluster.create_topic("x", 2, &[]);
+    produce(cluster, "x", 1, "one");
+    let mut producer = client.unnamed_transactional_producer(Default::default()).await?;
+    let mut options = SharedOptions::new(["x"]);
+    options.transactional = true;
+    let mut first = client.shared_consumer("once", options.clone()).await?;
+    expect(&mut first, "+x0 +x1 one").await;
+    let mut failing = producer.begin();
+    failing.send("x", Some(9), Default::default()).await.expect_err("there is no such partition");
+    first.commit_in(failing).await.expect_err("a record has failed");
+    expect(&mut first, "+x0 +x1 one").await;
+    let mut second = client.shared_consumer("once", options).await?;
+    expect(&mut first, "-x1").await;
+    produce(cluster, "x", 0, "two");
+    expect(&mut first, "two").await;
+    produce(cluster, "x", 1, "three");
+    first.commit_in(producer.begin()).await?;
+    expect(&mut second, "+x1 three").await;
+    second.close().await?;
+    expect(&mut first, "+x1 three").await;
+    first.close().await
+}
+
+fn the_command_reads_several_topics(cluster: &Cluster) {
+    let consume =
+        |flags: &str| cluster.dlog(["consume", "a", "b", "a", "-f", "%t:%v\\n"]).args(flags.split_whitespace());
+    for flags in ["", "-g several --share"] {
+        let mut lines = Vec::from_iter(consume(flags).ok().text().lines().map(str::to_owned));
+        lines.sort_unstable();
+        assert_eq!(lines, ["a:added", "a:old", "b:reborn"]);
+    }
+    ["-p 0", "-g several"].into_iter().for_each(|flags| _ = consume(flags).run().expect_code(2));
+}
+
 #[test]
 fn a_member_follows_its_topics_and_continues_at_the_right_offsets() {
     let turn = Turn::take("shared-library");
@@ -97,6 +132,8 @@ fn a_member_follows_its_topics_and_continues_at_the_right_offsets() {
     let all = async {
         let client = Client::connect(ClientOptions::new([cluster.servers()]).with_timeout(wait::LONG)).await?;
         topics_change(&cluster, &client).await?;
+        the_command_reads_several_topics(&cluster);
+        offsets_count_only_with_their_transaction(&cluster, &client).await?;
         only_marked_records_are_handed_over(&cluster, &client).await?;
         a_staged_offset_holds_back_only_its_partition(&cluster, &client).await
     };
