@@ -45,7 +45,7 @@ WITH_OPTIMISED = DLOG_BIN=$$(realpath "$(TARGET)/$(PROFILE)/dlog")
 .PHONY: demo test build check lint lint-sources dist package bench docs interop kafka console compose helm crates
 .PHONY: sql sql-dist sql-test bench-sql
 .PHONY: optimised release-check simulator state-store install-test fresh-machine slow full chaos soak lifecycle tiering sim sim-many mutants fuzz fuzz-corpus
-.PHONY: bench-storage bench-compaction bench-transactions bench-kv histories bench-features console-load setup map help
+.PHONY: bench-storage bench-compaction bench-transactions bench-groups bench-kv histories bench-features console-load setup map help
 
 ##@ Main commands
 
@@ -205,6 +205,9 @@ bench-compaction: optimised ## measure a pass of compaction over 2 GB, beside Ka
 
 bench-transactions: optimised ## measure transactions of Java and librdkafka, beside three Kafka brokers
 	$(WITH_OPTIMISED) scripts/interop.sh --measure transactions $(BENCH)
+
+bench-groups: optimised ## measure shared groups beside Kafka (needs Java and Maven)
+	$(WITH_OPTIMISED) scripts/interop.sh --measure groups $(BENCH)
 
 bench-kv: optimised ## measure tables beside etcd and NATS KV (needs both, and Go), and an index's rebuild
 	$(WITH_OPTIMISED) scripts/interop.sh --measure tables $(BENCH)

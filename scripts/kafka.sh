@@ -7,7 +7,7 @@
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
-parts=(clients examples librdkafka go-suites differential tools mirror streams flink kafkajs)
+parts=(clients examples librdkafka go-suites differential tools mirror streams shared flink kafkajs)
 folder=$PWD/target/kafka
 logging=org.slf4j:slf4j-simple:1.7.36
 export DLOG_KAFKA_LONG=1
@@ -66,6 +66,11 @@ part_streams() {
 
 part_kafkajs() {
     DLOG_KAFKA_NODE=$(scripts/kafka-node.sh) scripts/interop.sh long_kafkajs.py
+}
+
+part_shared() {
+    DLOG_JAVA_CLIENTS=$(scripts/java-client.sh 4.3.0) DLOG_KAFKA_GO=$(scripts/kafka-go.sh) \
+        scripts/interop.sh long_shared_groups.py
 }
 
 part_flink() {

@@ -77,6 +77,10 @@ mutants! {
     StepBeforeApplied "step-before-applied" "A coordinator reads its state before the committed entries are applied to it."
     ReadUnconfirmed "read-unconfirmed" "A coordinator answers reads without asking a majority whether it still leads."
 
+    // Shared groups.
+    GrantBeforeRelease "grant-before-release" "A partition is granted before its last owner has released it."
+    CommitOfAnyEpoch "commit-of-any-epoch" "A member of a shared group may commit with any epoch."
+
     // Membership.
     LearnerCounted "learner-counted" "What learners hold counts for acks as if they voted."
     ChangesBelowState "changes-below-state" "Changes of membership are applied once more by who has them already, from a snapshot or a start."

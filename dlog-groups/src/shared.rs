@@ -23,6 +23,7 @@ use crate::request::{CONSUMER, Commit, Described, Leaver, Partition, PhaseName};
 use crate::state::{GroupValue, group_key, member_key};
 use dlog_core::MonotonicTime;
 use dlog_core::limits::MIB;
+use dlog_core::mutants::{self, Mutant};
 use member::Member;
 use prost::Message as _;
 use std::collections::{BTreeMap, BTreeSet};
@@ -203,7 +204,8 @@ impl SharedGroup {
         let member = self.members.get(&from.member).ok_or(GroupError::UnknownMember)?;
         let has_owned = |partition| member.owned.get(partition).is_some_and(|since| *since <= from.generation);
         let is_older = from.generation < member.epoch && positions.iter().all(|(partition, _)| has_owned(partition));
-        if from.generation == member.epoch || is_older { Ok(()) } else { Err(GroupError::OldEpoch) }
+        let is_current = from.generation == member.epoch || mutants::is(Mutant::CommitOfAnyEpoch);
+        if is_current || is_older { Ok(()) } else { Err(GroupError::OldEpoch) }
     }
 
     pub(crate) fn len(&self) -> usize {

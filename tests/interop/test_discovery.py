@@ -11,7 +11,8 @@ from grpc_reflection.v1alpha import reflection_pb2
 from grpc_reflection.v1alpha.proto_reflection_descriptor_database import ProtoReflectionDescriptorDatabase
 
 SERVICES = {
-    f"dlog.v1.{name}" for name in ("Log", "Admin", "Cluster", "Groups", "Members", "Transactions", "Ids", "Kv", "Security")
+    f"dlog.v1.{name}"
+    for name in ("Log", "Admin", "Cluster", "Groups", "Members", "Transactions", "Ids", "Kv", "Security")
 }
 TIMEOUT = 60
 

@@ -8,6 +8,7 @@ use crate::error::GroupError;
 use crate::request::{DescribedMember, Partition};
 use bytes::Bytes;
 use dlog_core::limits::{COMMAND_BYTES_MAX, KIB};
+use dlog_core::mutants::{self, Mutant};
 use dlog_core::{LogIndex, MonotonicTime};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -148,6 +149,9 @@ impl Member {
         if self.revoked.is_empty() {
             self.revoked = self.owned.keys().filter(|partition| !self.target.contains(partition)).copied().collect();
             (self.release_by, moves) = (now.plus(self.rebalance), !self.revoked.is_empty());
+            if mutants::is(Mutant::GrantBeforeRelease) {
+                self.release(&BTreeSet::new(), taken);
+            }
             // Kafka's members report only changes, so one that has missed a grant would never release it.
             if let Some(reported) = reported.as_ref().filter(|_| self.sequence == 0) {
                 self.release(reported, taken);

@@ -90,8 +90,12 @@ func (f franz) read(topic string, offset int64) iter.Seq[record] {
 }
 
 func (f franz) member(until context.Context, topic, group string, handle func(int, int64)) {
+	balancer := kgo.Balancers(kgo.RangeBalancer())
+	if f.settings["group.protocol"] == "consumer" {
+		balancer = kgo.ServerSideBalancer()
+	}
 	client := f.connect(
-		kgo.ConsumeTopics(topic), kgo.ConsumerGroup(group), kgo.Balancers(kgo.RangeBalancer()),
+		kgo.ConsumeTopics(topic), kgo.ConsumerGroup(group), balancer,
 		kgo.AutoCommitInterval(time.Second), kgo.GreedyAutoCommit(),
 	)
 	defer client.Close()

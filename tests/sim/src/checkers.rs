@@ -10,6 +10,7 @@ pub mod leaders;
 pub mod linearizable;
 pub mod log_matching;
 pub mod members;
+pub mod owners;
 pub mod progress;
 pub mod promises;
 pub mod size;

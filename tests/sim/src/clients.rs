@@ -3,6 +3,7 @@
 
 pub mod batches;
 pub mod groups;
+pub mod members;
 pub mod operators;
 pub mod producers;
 pub mod queues;
@@ -109,6 +110,8 @@ pub enum Asker {
         /// The newest term in which the called log had committed by then.
         term: Term,
     },
+    /// A member of a group.
+    Member { seat: usize, attempt: u64 },
     /// A coordinator of consumer groups: no client, but a task on the replica's own node.
     Coordinator {
         /// The replica that leads.

@@ -50,11 +50,13 @@ pub enum Shape {
     Tiering,
     /// As compaction, and clients get and swap the same keys.
     Tables,
+    /// As `Groups`, with the members of a classic and a shared group.
+    Members,
 }
 
 impl Shape {
     /// All of them.
-    pub const ALL: [Shape; 13] = [
+    pub const ALL: [Shape; 14] = [
         Shape::Mixed,
         Shape::PowerLoss,
         Shape::Splits,
@@ -68,6 +70,7 @@ impl Shape {
         Shape::Transactions,
         Shape::Tiering,
         Shape::Tables,
+        Shape::Members,
     ];
 
     /// The name on the command line.
@@ -82,6 +85,7 @@ impl Shape {
             Shape::Moves => "moves",
             Shape::LostDisks => "lost-disks",
             Shape::Groups => "groups",
+            Shape::Members => "members",
             Shape::Compaction => "compaction",
             Shape::Transactions => "transactions",
             Shape::Tiering => "tiering",
@@ -347,7 +351,7 @@ impl Options {
                 self.fault_ms = random.u64(200..=700);
                 self.think_us = random.u64(5_000..=30_000);
             }
-            Shape::Groups => self.change_coordinators(random),
+            Shape::Groups | Shape::Members => self.change_coordinators(random),
             Shape::Compaction => self.compact(random),
             Shape::Tables => self.swap_keys(random),
             Shape::Transactions => self.transact(random),

@@ -180,6 +180,9 @@ pub struct Counts {
     pub offset_commits: u64,
     /// Fetches of committed offsets that were answered.
     pub offset_fetches: u64,
+    /// Partitions that members of groups were given, and their commits that had to be refused.
+    pub grants: u64,
+    pub fenced_commits: u64,
     /// Transactions that coordinators have committed.
     pub commits: u64,
     /// Those that they have aborted on request, or for a new epoch.
@@ -265,6 +268,7 @@ impl fmt::Display for Report {
         write!(f, " deletions={} changes={} confirmed={}", c.deletions, c.changes, c.confirmed)?;
         write!(f, " states={} copies={} restored={} wiped={}", c.states_installed, c.copies, c.restored, c.wiped)?;
         write!(f, " offset_commits={} offset_fetches={}", c.offset_commits, c.offset_fetches)?;
+        write!(f, " grants={} fenced_commits={}", c.grants, c.fenced_commits)?;
         write!(f, " group_states={} forgotten={}", c.group_states_installed, c.group_states_forgotten)?;
         write!(f, " commits={} aborts={} timeouts={} fenced={}", c.commits, c.aborts, c.timeouts, c.fenced)?;
         write!(f, " faults={} repaired={} starts_held={}", c.faults, c.repaired, c.starts_held)?;

@@ -17,6 +17,7 @@ mod keepers;
 mod key_clients;
 mod key_indexes;
 mod lost;
+mod members;
 mod metadata;
 mod observing;
 mod overlaps;
@@ -123,6 +124,8 @@ pub enum Event {
     Group { client: usize },
     /// It asks again.
     ResendGroup { client: usize, attempt: u64 },
+    /// A member of a group goes on.
+    Member { seat: usize },
     /// A transactional producer goes on.
     Transact { instance: usize, attempt: u64 },
     /// Somebody reads committed records.
@@ -181,6 +184,7 @@ pub struct World {
     pub(crate) runs: Vec<Vec<u64>>,
     /// The clients of consumer groups.
     pub(crate) groups: Vec<GroupClient>,
+    pub(crate) members: members::Members,
     pub(crate) transactions: transactions::Transactions,
     pub(crate) operators: Operators,
     /// Whether the first topics were asked for.
@@ -253,6 +257,7 @@ impl World {
             queues: Vec::new(),
             runs: Vec::new(),
             groups: Vec::new(),
+            members: Default::default(),
             transactions: transactions::Transactions::default(),
             operators: Operators::default(),
             founded: false,
@@ -369,6 +374,7 @@ impl World {
             Event::ApplyStates { node, life } => self.on_apply_states(node, life)?,
             Event::Coordinate { node, life } => self.on_coordinate(node, life)?,
             Event::Group { client } => self.on_group(client),
+            Event::Member { seat } => self.on_member(seat)?,
             Event::ResendGroup { client, attempt } => self.on_resend_group(client, attempt),
             Event::Transact { instance, attempt } => self.on_transact(instance, attempt),
             Event::ReadCommitted => self.on_read_committed()?,

@@ -135,7 +135,7 @@ impl World {
 
     /// Whether a node is paused but for its coordinators, which then don't learn that they are deposed.
     fn outruns_shard(&self, node: usize) -> bool {
-        matches!(self.options.shape, Shape::Groups | Shape::Transactions)
+        matches!(self.options.shape, Shape::Groups | Shape::Members | Shape::Transactions)
             && self.nodes[node].paused_until > self.schedule.now()
     }
 

@@ -29,6 +29,9 @@ impl World {
                 self.schedule.after(self.client_random.u64(0..20) * MILLISECOND, Event::Group { client });
             }
         }
+        if self.options.shape == Shape::Members {
+            self.make_members();
+        }
     }
 
     /// A client may ask something new.

@@ -118,7 +118,7 @@ impl World {
     }
 
     /// Whether so many of a log's replicas may be up that it must go on.
-    fn is_owed(&self, log: LogId) -> bool {
+    pub(super) fn is_owed(&self, log: LogId) -> bool {
         let nodes = self.directory.nodes_of(log);
         let all_up = self.nodes.iter().all(|node| !node.held_down);
         // What a disk has lost may stand on one other, which must be up to give it back.
@@ -137,6 +137,7 @@ impl World {
             && self.operators.pending().all(|pending| pending.since >= began);
         answered
             && self.transactions_go_on()
+            && self.members_go_on()
             && self.directory.all_logs().iter().all(|log| {
                 (self.fresh.contains(log) && self.is_compacted_again(*log))
                     || !self.is_used(*log)

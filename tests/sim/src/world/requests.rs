@@ -134,6 +134,7 @@ impl World {
                 Some(log)
             }
             Asker::Coordinator { replica, .. } | Asker::Keeper { replica, .. } => self.directory.log_of(replica),
+            Asker::Member { .. } => Some(self.groups[0].log),
             Asker::Group { client, .. } => Some(self.groups[client].log),
             Asker::Table { log, .. } => Some(log),
             Asker::Command { .. } => Some(LogId::GROUP_ZERO),
@@ -169,6 +170,7 @@ impl World {
                 self.command_failed(number, attempt, &answer);
                 Ok(())
             }
+            (Asker::Member { seat, attempt }, answer) => self.on_member_answer(seat, attempt, answer),
             (Asker::Group { client, attempt }, answer) => self.on_group_answer(client, attempt, answer),
             (Asker::Instance { instance, attempt }, answer) => self.on_instance_answer(instance, attempt, answer),
             (Asker::Node { call, .. }, answer) => {

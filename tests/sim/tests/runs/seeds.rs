@@ -130,6 +130,13 @@ fn changing_coordinators_lose_no_committed_offset() {
 }
 
 #[test]
+fn no_partition_has_two_owners_and_no_removed_member_commits() {
+    let reports = run_all(Shape::Members, 20, 1_000);
+    let happened = [("grants", sum(&reports, |c| c.grants)), ("fenced commits", sum(&reports, |c| c.fenced_commits))];
+    assert_happened("members", &reports, &happened);
+}
+
+#[test]
 fn compaction_keeps_the_newest_record_of_each_key() {
     let reports = run_all(Shape::Compaction, 20, 2_000);
     let happened = [
