@@ -83,9 +83,11 @@ def leave(name, servers):
         member.join()
 
 
-async def beat(address, number, counts):
+async def beat(address, number, counts, turn):
     """A member that only sends ConsumerGroupHeartbeat 1, so that one process can be a thousand."""
-    reader, writer = await asyncio.open_connection(*address.split(":"))
+    # A node keeps only 256 connections that have sent nothing.
+    async with turn:
+        reader, writer = await asyncio.open_connection(*address.split(":"))
     head = struct.pack(">hhih", 68, 1, 0, -1) + b"\0\2g\5" + b"%04d" % number
     epoch, topics, owned = 0, b"\2\2t", b"\1"
     while True:
@@ -119,9 +121,9 @@ async def settle(cluster, members):
     dlog(cluster.servers, "topic", "create", "t", "--partitions", str(10 * members), "--timeout", "2m")
     dlog(cluster.servers, "consume", "t", "-p", "0", "--group", "g", "--timeout", "2m")
     await asyncio.sleep(10)
-    counts, tasks = [0] * members, []
+    counts, tasks, turn = [0] * members, [], asyncio.Lock()
     print(f"{members} members, {10 * members} partitions: idle before, {await cost(lambda seconds: seconds > 5)}")
-    tasks += [asyncio.create_task(beat(cluster.servers, number, counts)) for number in range(members)]
+    tasks += [asyncio.create_task(beat(cluster.servers, number, counts, turn)) for number in range(members)]
     print(f"  settled in {await cost(lambda _: set(counts) == {10})}")
     print(f"  stable, {await cost(lambda seconds: seconds > 5)}")
 
