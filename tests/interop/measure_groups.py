@@ -81,19 +81,22 @@ def leave(name, servers):
         member.stays = False
     for member in members:
         member.join()
+    producer.flush(60)
 
 
 async def beat(address, number, counts, turn):
     """A member that only sends ConsumerGroupHeartbeat 1, so that one process can be a thousand."""
-    # A node keeps only 256 connections that have sent nothing.
-    async with turn:
-        reader, writer = await asyncio.open_connection(*address.split(":"))
+    # A node keeps only 256 connections whose first request it hasn't read.
+    await turn.acquire()
+    reader, writer = await asyncio.open_connection(*address.split(":"))
     head = struct.pack(">hhih", 68, 1, 0, -1) + b"\0\2g\5" + b"%04d" % number
     epoch, topics, owned = 0, b"\2\2t", b"\1"
     while True:
         body = head + struct.pack(">ixxi", epoch, -1 if epoch else 300_000) + topics + b"\0\0" + owned + b"\0"
         writer.write(struct.pack(">i", len(body)) + body)
         answer = await reader.readexactly(int.from_bytes(await reader.readexactly(4), "big"))
+        if not epoch:
+            turn.release()
         error, epoch, interval, has_assignment = struct.unpack_from(">9xh6xiib", answer)
         assert error == 0, answer
         # An assignment has the format of the owned partitions.
@@ -121,7 +124,7 @@ async def settle(cluster, members):
     dlog(cluster.servers, "topic", "create", "t", "--partitions", str(10 * members), "--timeout", "2m")
     dlog(cluster.servers, "consume", "t", "-p", "0", "--group", "g", "--timeout", "2m")
     await asyncio.sleep(10)
-    counts, tasks, turn = [0] * members, [], asyncio.Lock()
+    counts, tasks, turn = [0] * members, [], asyncio.Semaphore(200)
     print(f"{members} members, {10 * members} partitions: idle before, {await cost(lambda seconds: seconds > 5)}")
     tasks += [asyncio.create_task(beat(cluster.servers, number, counts, turn)) for number in range(members)]
     print(f"  settled in {await cost(lambda _: set(counts) == {10})}")

@@ -30,9 +30,10 @@ class Shared(unittest.TestCase):
 
     def poll_until(self, holds, *members):
         def polled():
-            for message in (message for member in members for message in member.consume(100, 0.05)):
-                self.assertIsNone(message.error())
-                self.read.append(message.value())
+            for member in members:
+                if (message := member.poll(0.05)) is not None:
+                    self.assertIsNone(message.error())
+                    self.read.append(message.value())
             return holds()
 
         nodes.until(polled, "the members get there", pause=0)

@@ -34,7 +34,7 @@ pub struct Beat {
     /// How long it may take to release partitions.
     pub rebalance: Option<Duration>,
     pub subscription: Option<Subscription>,
-    /// The index of the node's catalogue. If the subscription is left out, and the stored one is older,
+    /// The index of the node's catalogue. If the subscription is left out, and the stored one is old,
     /// the heartbeat only returns that one, so that the node can look it up again.
     pub as_of: LogIndex,
     /// The partitions that it still uses.
