@@ -8,6 +8,9 @@ use prost::encoding::{DecodeContext, WireType, decode_key, decode_varint, skip_f
 /// What a record or a header in a `ProduceOnceRequest` costs. It has no entry in the answer.
 const RECORD_BYTES: usize = ELEMENT_BYTES / 2;
 
+/// What a partition in a member's heartbeat costs.
+const OWNED_BYTES: usize = 64;
+
 /// A field of a message.
 pub struct Field<'a> {
     pub number: u32,
@@ -56,7 +59,8 @@ fn count(method: &str, message: &[u8], bytes_max: usize) -> usize {
         }
         ("AppendIf", 1) => count("ProduceOnce", field.content, bytes_max),
         // `partitions`, of at least one byte each.
-        ("ListOffsets", 2) => field.content.len().max(1) * ELEMENT_BYTES,
+        ("ListOffsets" | "FetchPositions", 2) => field.content.len().max(1) * ELEMENT_BYTES,
+        ("Heartbeat", 8) => ELEMENT_BYTES + field.content.len() * OWNED_BYTES,
         _ => ELEMENT_BYTES,
     };
     let mut bytes = REQUEST_BYTES;
@@ -111,6 +115,16 @@ mod tests {
         let services = set.file.iter().flat_map(|file| &file.service).filter(|service| service.name() != "Peer");
         let methods = services.flat_map(|service| &service.method);
         let found: Vec<_> = methods.flat_map(|call| hidden_lists(&all, call.input_type(), call.name(), 0)).collect();
-        assert_eq!(found, ["ProduceOnce.4.4", "ListOffsets.2", "AppendIf.1.4", "AppendIf.1.4.4"]);
+        assert_eq!(
+            found,
+            [
+                "ProduceOnce.4.4",
+                "ListOffsets.2",
+                "Heartbeat.8.3",
+                "FetchPositions.2.3",
+                "AppendIf.1.4",
+                "AppendIf.1.4.4"
+            ]
+        );
     }
 }

@@ -88,7 +88,7 @@ fn table() -> Vec<(&'static str, Vec<Right>, Vec<u8>)> {
         row!("Groups/CommitPositions", reads, CommitPositionsRequest { group: "g", positions: [position.clone()] }),
         row!("Members/Heartbeat", reads, HeartbeatRequest { group: "g", topics: ["a".to_owned()] }),
         row!("Members/FetchPositions", reads,
-            FetchPositionsRequest { group: "g", partitions: v1::TopicPartitions { topic: "a".into(), ..Default::default() } }),
+            FetchPositionsRequest { group: "g", partitions: v1::TopicPartitions { topic: "a".into(), topic_id: 2, partitions: vec![0] } }),
         row!("Groups/ListGroups", []),
         row!("Groups/DescribeGroup", [group(Describe)], DescribeGroupRequest { group: "g" }),
         row!("Groups/DeleteGroup", [group(Delete)], DeleteGroupRequest { group: "g" }),
