@@ -16,7 +16,8 @@ Plays a simulated cluster: production replicas and storage over simulated disks 
                  the same while segments are far behind (behind), disks that fail (bad-disks), disks wiped, put back or
                  decayed (lost-disks), ends asked for all the time (asked), replicas moved (moves), coordinators of consumer
                  groups that change (groups), logs compacted by key (compaction), transactional producers (transactions),
-                 logs tiered to an object store (tiering), keys got and swapped (tables); default: by the seed
+                 logs tiered to an object store (tiering), keys got and swapped (tables), members of groups
+                 that pause and die (members); default: by the seed
   --broken NAME  do it wrong on purpose: no-sync, sync-later, votes-forgotten, uncommitted-read, retry-without-sequence,
                  and in a build with `--features mutants` every mutant that the gate names
   mutants        the mutation gate: each way to do it wrong must be found; --short: those that few seeds find;

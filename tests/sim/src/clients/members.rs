@@ -21,6 +21,8 @@ pub struct GroupMember {
     pub id: String,
     epoch: i32,
     pub grants: Vec<Grant>,
+    /// The partitions whose last records it is still busy with.
+    revoked: Vec<u32>,
     /// `None` in a classic group.
     pub shared: Option<Member>,
     sent: Option<Sent>,
@@ -36,7 +38,7 @@ impl GroupMember {
     }
 
     /// Does what a consumer does before each record. `now` is in nanoseconds.
-    pub fn follow_changes(&mut self, now: u64) {
+    pub fn follow_changes(&mut self, now: u64, releases: bool) {
         let Some(member) = &mut self.shared else { return };
         while let Some(change) = member.next_change(time(now)) {
             match change {
@@ -46,11 +48,13 @@ impl GroupMember {
                         |partition| Grant { number: now, partition, member: self.id.clone(), epoch: self.epoch };
                     self.grants.extend(started.map(grant));
                 }
-                Change::Revoked(all) | Change::Lost(all) => {
-                    self.grants.retain(|grant| all.iter().all(|it| it.partition != grant.partition));
-                    member.release();
-                }
+                Change::Revoked(all) => self.revoked.extend(all.iter().map(|it| it.partition)),
+                Change::Lost(_) => (self.grants, self.revoked) = Default::default(),
             }
+        }
+        if releases {
+            self.revoked.drain(..).for_each(|partition| self.grants.retain(|grant| grant.partition != partition));
+            member.release();
         }
         if let Some((sent, offsets)) = member.commit(time(now)) {
             member.committed(sent, &offsets);

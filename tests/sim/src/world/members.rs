@@ -62,7 +62,7 @@ impl World {
         if dies {
             (*member, *awaits) = (GroupMember::new(&member.group, is_shared.then(|| now.to_string())), None);
         }
-        member.follow_changes(now);
+        member.follow_changes(now, random.u8(..4) == 0);
         for grant in &member.grants {
             // A classic member learns of a new generation only when it asks.
             if is_shared || !owners.has_successor(grant) {
