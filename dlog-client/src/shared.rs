@@ -182,8 +182,8 @@ impl SharedConsumer {
     /// As [`SharedConsumer::mark_done`], and returns once a majority has the offsets on disk.
     ///
     /// # Errors
-    /// `group_in_use` if the member has lost its partitions, or `timeout`. The consumer can go on after both.
-    /// A transactional consumer gets `invalid_argument`.
+    /// `group_in_use` if the member has lost its partitions, or `timeout`. The consumer can go on
+    /// after either. A transactional consumer gets `invalid_argument`.
     pub async fn commit(&mut self) -> Result<(), Error> {
         if self.next_commit.is_some() {
             return Err(Error::rejected(ErrorCode::InvalidArgument, "a transactional consumer needs `commit_in`"));

@@ -106,7 +106,8 @@ impl Member {
             self.release(&BTreeSet::new(), taken);
         } else if let Some(reported) = &beat.owned {
             self.release(reported, taken);
-            // If the answer repeats a grant, the next coordinator must know that the calls up to this one lack it.
+            // The member has missed a grant. Its sequence number is stored, so that the next
+            // coordinator doesn't take an earlier call for the release of that partition.
             self.is_changed |= beat.sequence.is_some() && self.owned.keys().any(|it| !reported.contains(it));
         }
         self.reported = beat.owned;

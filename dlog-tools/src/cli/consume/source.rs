@@ -28,7 +28,7 @@ pub enum Step {
 }
 
 impl Source {
-    /// `options` has the first of the topics.
+    /// In a group that isn't shared, `topics` is just the topic of `options`.
     pub async fn open(
         client: &Client,
         group: Option<&str>,
