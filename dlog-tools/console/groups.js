@@ -63,9 +63,11 @@ export const topicGroups = (query, topic) => ({
 
 const partitions = (topics) => topics.map((of) => `${of.topic} / ${of.partitions.join(", ")}`).join("; ") || "none";
 
+const memberName = (member) => visible(`${member.client} at ${member.host}`);
+
 function memberCells(member) {
   const [has, gets] = [partitions(member.assignments), partitions(member.target ?? member.assignments)];
-  return [visible(`${member.client} at ${member.host}`), visible(has), has === gets ? "–" : visible(gets)];
+  return [memberName(member), visible(has), has === gets ? "–" : visible(gets)];
 }
 
 export const group = (query, name) => ({
@@ -76,7 +78,7 @@ export const group = (query, name) => ({
   draw([found, recent]) {
     const { members, lag, unstarted = [] } = found;
     const positions = [...found.positions, ...unstarted].sort((a, b) => a.topic.localeCompare(b.topic) || a.partition - b.partition);
-    const readers = new Map(members.map((member) => [member.member, visible(`${member.client} at ${member.host}`)]));
+    const readers = new Map(members.map((member) => [member.member, memberName(member)]));
     const rows = positions.slice(Number(query.skip) || 0).slice(0, ROWS).map((at) => [
       [topicLink(at.topic), ` / ${at.partition} `, at.lost > 0 && state("bad.aside", `${count(at.lost)} deleted unread`)],
       readers.get(at.member) ?? "–", offsetText(at.committed), offsetText(at.high_watermark), count(at.lag), age(at.lag_seconds),

@@ -284,7 +284,7 @@ class OneNode(InBrowser):
     def test_hostile_names_and_errors_stay_text(self):
         browser, name = self.browser, HOSTILE[1] + "; $(ran)/?#"
         group = {"group": name, "state": "stable", "members": 1, "lag": 1, "recent": []}
-        members = [{"member": "m", "client": HOSTILE[0], "host": HOSTILE[4]}]
+        members = [{"member": "m", "client": HOSTILE[0], "host": HOSTILE[4], "assignments": []}]
         described = {**group, "members": members, "positions": [{"topic": "t", "partition": 0, "member": "m"}]}
         error = {"detail": HOSTILE[1] + "\ud800", "next": HOSTILE[0], "status": 500}
         page = self.proxy({"v1/groups": (200, [group]), "v1/group": (200, described), "v1/topics": (500, error)})

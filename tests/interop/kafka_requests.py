@@ -17,7 +17,21 @@ def descriptions():
             yield json.loads(re.sub(r"(?m)^\s*//.*", "", file.read_text()))
 
 
-REQUESTS = {request["apiKey"]: request for request in descriptions()}
+def fields(versions="0+", **kinds):
+    return [{"name": name, "type": kind, "versions": versions} for name, kind in kinds.items()]
+
+
+# kafka-python doesn't describe ConsumerGroupHeartbeat and ConsumerGroupDescribe.
+HEARTBEAT = [
+    *fields(GroupId="string", MemberId="string", MemberEpoch="int32", InstanceId="string", RackId="string"),
+    *fields(RebalanceTimeoutMs="int32", SubscribedTopicNames="[]string"),
+    *fields("1+", SubscribedTopicRegex="string"),
+    *fields(ServerAssignor="string"),
+    {**fields(Topics="[]Topic")[0], "fields": fields(TopicId="uuid", Partitions="[]int32")},
+]
+OWN = {68: HEARTBEAT, 69: fields(GroupIds="[]string", IncludeAuthorizedOperations="bool")}
+REQUESTS = {key: {"type": "request", "flexibleVersions": "0+", "fields": own} for key, own in OWN.items()}
+REQUESTS |= {request["apiKey"]: request for request in descriptions()}
 
 
 def within(version, versions):

@@ -135,6 +135,10 @@ impl Member {
             if !is_kept && owned.stage == Stage::Reading {
                 owned.stage = Stage::Revoked;
             }
+            // A start such as "latest" outlives a rewind. The next owner would choose a later one.
+            if !is_kept && owned.stage == Stage::Granted && owned.uncommitted.is_some() {
+                owned.stage = Stage::Releasing;
+            }
             is_kept || owned.has_started()
         });
         self.owned.extend(given.into_iter().map(|new| (new, Owned { stage: Stage::Granted, uncommitted: None })));
@@ -295,6 +299,18 @@ mod tests {
         let (sent, last) = member.commit(at(0)).expect("a member");
         assert_eq!(last[&partition()], Offset(7));
         assert!(member.committed(sent, &last) && !beat(&mut member, false));
+    }
+
+    #[test]
+    fn a_rewound_partition_is_released_only_when_its_start_is_committed() {
+        let mut member = Member::default();
+        let grant = grant(&mut member);
+        member.start(grant, &partition(), Some(Offset(5)));
+        member.rewind();
+        assert!(beat(&mut member, false) && beat(&mut member, false));
+        let (sent, start) = member.commit(at(0)).expect("a member");
+        assert_eq!(start[&partition()], Offset(5));
+        assert!(member.committed(sent, &start) && !beat(&mut member, false));
     }
 
     #[test]
