@@ -3,7 +3,7 @@
 use prost::Message;
 use std::path::PathBuf;
 
-const FILES: [&str; 10] = [
+const FILES: [&str; 11] = [
     "dlog/v1/common.proto",
     "dlog/v1/log.proto",
     "dlog/v1/admin.proto",
@@ -12,6 +12,7 @@ const FILES: [&str; 10] = [
     "dlog/v1/transactions.proto",
     "dlog/v1/ids.proto",
     "dlog/v1/kv.proto",
+    "dlog/v1/copies.proto",
     "dlog/v1/security.proto",
     "dlog/v1/peer.proto",
 ];

@@ -59,6 +59,7 @@ macro_rules! ask {
 pub(crate) mod batches;
 pub(crate) mod changes;
 mod compacting;
+pub(crate) mod copying;
 mod groups;
 pub(crate) mod leader;
 mod partitions;

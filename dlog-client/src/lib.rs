@@ -89,6 +89,8 @@ pub mod machines {
 
 #[doc(hidden)]
 pub use admin::batches::StoredBatches;
+#[doc(hidden)]
+pub use admin::copying::CopyTarget;
 pub use admin::{Admin, NewTopic};
 #[doc(hidden)]
 pub use batch_stream::{BatchStream, CheckedBatches};

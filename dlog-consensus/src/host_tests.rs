@@ -102,6 +102,7 @@ fn proposal() -> Input {
         any_first_sequence: false,
         keys: None,
         guard: None,
+        after: None,
         chain: None,
         transaction: None,
         bound: crate::SizeLimit::default(),

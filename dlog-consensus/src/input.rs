@@ -220,6 +220,8 @@ pub struct Proposal {
     pub keys: Option<std::sync::Arc<[u32]>>,
     /// For a write with a condition.
     pub guard: Option<dlog_core::table::Guard>,
+    /// For a [copy](dlog_core::copy): where the log must end. The batch then keeps its offsets.
+    pub after: Option<Offset>,
     /// When to reply.
     pub acks: Acks,
 }

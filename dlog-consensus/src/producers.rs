@@ -316,6 +316,11 @@ impl Producers {
         self.table.move_log_start(to);
     }
 
+    /// Applies the gap that a committed frame of records may have.
+    pub(crate) fn note_gap(&mut self, frame: &Frame) {
+        self.table.transactions.note_gap(frame);
+    }
+
     /// Applies a committed entry of compaction.
     pub(crate) fn compact(&mut self, frame: &Frame) -> Result<(), EntryError> {
         self.table.compact(frame)

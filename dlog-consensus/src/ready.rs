@@ -539,7 +539,8 @@ pub(crate) fn frame_after(log: LogId, last: LogPoint, entry: Entry) -> Frame {
     let kind = kind_of(&entry);
     let count = match kind {
         FrameKind::Records => {
-            BatchHeader::decode(&entry.data).expect("batches are checked before they are stepped").record_count
+            let header = BatchHeader::decode(&entry.data).expect("batches are checked before they are stepped");
+            header.next_offset().since(last.next_offset) as u32
         }
         _ => 0,
     };

@@ -226,6 +226,7 @@ impl ReplicaLoader {
             FrameKind::Records => {
                 let header = BatchHeader::decode(&frame.payload).map_err(|error| error.to_string())?;
                 self.table.apply(&header, &frame.payload, frame.index);
+                self.table.transactions.note_gap(frame);
             }
             FrameKind::LogStart => {
                 let to = payload::decode_log_start(&frame.payload).map_err(|error| error.to_string())?;

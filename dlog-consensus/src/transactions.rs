@@ -3,8 +3,9 @@
 
 use crate::payload::LogStart;
 use dlog_core::frame::EntryError;
+use dlog_core::mutants::{self, Mutant};
 use dlog_core::transaction::{Abort, AbortIndex, AbortIndexProto, Entry, Marker, ProducerEpoch};
-use dlog_core::{BatchHeader, Frame, FrameKind, LogIndex, Offset, ProducerId};
+use dlog_core::{BatchHeader, Frame, FrameKind, LogIndex, Offset, ProducerId, copy};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
@@ -17,7 +18,8 @@ pub struct OpenTransaction {
     pub first: Offset,
 }
 
-/// A frame that begins or ends a producer's transaction.
+/// A frame that begins or ends a producer's transaction. A copy's gap counts as an end, because readers
+/// treat both alike.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Boundary {
     pub(crate) index: LogIndex,
@@ -36,6 +38,7 @@ impl Boundary {
                 let Ok(Entry::Begin { producer, number }) = Entry::decode(&frame.payload) else { return None };
                 (producer.id, Some(OpenTransaction { producer, number, first: frame.base_offset }))
             }
+            _ if copy::has_gap(frame) => (copy::CLOSER, None),
             _ => return None,
         };
         Some(Boundary { index: frame.index, producer, begins })
@@ -85,6 +88,11 @@ impl Transactions {
         self.had_any = true;
         let first = self.open.entry(open.producer.id).or_insert(open).first;
         self.firsts.insert((first, open.producer.id));
+    }
+
+    /// Applies a committed frame of records, which may have the gap of a copy.
+    pub(crate) fn note_gap(&mut self, frame: &Frame) {
+        self.had_any = self.had_any || (copy::has_gap(frame) && !mutants::is(Mutant::GapUnflagged));
     }
 
     /// Applies a committed marker.

@@ -128,6 +128,7 @@ impl Target {
                     any_first_sequence: false,
                     keys: None,
                     guard: None,
+                    after: None,
                     chain: None,
                     transaction: None,
                     bound: dlog_consensus::SizeLimit::default(),

@@ -363,7 +363,7 @@ impl BatchHeader {
     }
 
     /// Checks the number of records against the limits and the rest of the header.
-    fn check_counts(&self, limits: BatchLimits) -> Result<(), BatchError> {
+    pub(crate) fn check_counts(&self, limits: BatchLimits) -> Result<(), BatchError> {
         let records = self.record_count;
         if records > limits.records {
             return Err(BatchError::TooManyRecords { records, max: limits.records });
@@ -402,15 +402,15 @@ pub fn validate(bytes: &[u8], limits: BatchLimits) -> Result<BatchHeader, BatchE
 
 /// Whether a stored batch is still intact. For a batch that was valid when it was written this
 /// finds the same damage as [`validate`] at half the cost, so readers use it. [`validate`] also
-/// says what is wrong.
+/// says what is wrong. The batch must fill the last of its frame's `offsets`.
 #[inline]
-pub fn is_intact(bytes: &[u8], base_offset: Offset, record_count: u32) -> bool {
+pub fn is_intact(bytes: &[u8], frame_base: Offset, offsets: u32) -> bool {
     let Some(fixed) = bytes.first_chunk::<BATCH_HEADER_BYTES>() else { return false };
     let u32_at = |at: usize| u32::from_be_bytes(fixed[at..at + 4].try_into().expect("four bytes"));
-    fixed[..8] == base_offset.0.to_be_bytes()
+    let Some(gap) = offsets.checked_sub(u32_at(57)) else { return false };
+    fixed[..8] == (frame_base.0 + u64::from(gap)).to_be_bytes()
         && BATCH_LENGTH_END + u32_at(8) as usize == bytes.len()
         && fixed[16] as i8 == BATCH_MAGIC
-        && u32_at(57) == record_count
         && u32_at(17) == crc32c::crc32c(&bytes[BATCH_CRC_START..])
 }
 
@@ -473,9 +473,16 @@ pub fn stamp_max_timestamp(bytes: &[u8], greatest: TimestampMs) -> Bytes {
     Bytes::from(copy)
 }
 
-fn write_crc(bytes: &mut [u8]) {
+/// Replaces a batch's header, and returns it with the new CRC.
+pub(crate) fn write_header(bytes: &mut [u8], header: BatchHeader) -> BatchHeader {
+    bytes[..BATCH_HEADER_BYTES].copy_from_slice(&header.encode());
+    BatchHeader { crc: write_crc(bytes), ..header }
+}
+
+fn write_crc(bytes: &mut [u8]) -> u32 {
     let crc = crc32c::crc32c(&bytes[BATCH_CRC_START..]);
     bytes[17..21].copy_from_slice(&crc.to_be_bytes());
+    crc
 }
 
 #[cfg(test)]

@@ -150,7 +150,7 @@ fn next_span(
     Ok((span, timestamp))
 }
 
-fn expect_end(records: &[u8], at: usize) -> Result<(), BatchError> {
+pub(crate) fn expect_end(records: &[u8], at: usize) -> Result<(), BatchError> {
     if at == records.len() { Ok(()) } else { Err(BatchError::Trailing(records.len() - at)) }
 }
 

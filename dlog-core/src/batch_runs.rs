@@ -3,14 +3,16 @@
 
 use crate::batch::{self, Attributes, BATCH_HEADER_BYTES, BATCH_LENGTH_END, BatchHeader, BatchLimits, TimestampType};
 use crate::batch_builder::compressed;
-use crate::batch_records::{Records, decode_records};
+use crate::batch_records::{Records, decode_records, expect_end};
 use crate::limits::{BATCH_BYTES_MAX, KIB, MIB, RECORD_OVERHEAD_BYTES_MAX, decompressed_bytes_max};
-use crate::record::RecordSpan;
-use crate::{Codec, Offset, ProducerSequence, TimestampMs, varint};
+use crate::record::{RecordSpan, Rules};
+use crate::{BatchError, Codec, Offset, ProducerSequence, RecordError, TimestampMs, varint};
 use bytes::Bytes;
 
 /// The most bytes of a run before compression, unless it is a single record.
 pub(crate) const RUN_BYTES_MAX: usize = MIB;
+/// The most bytes of key, value and headers that surely fit into a batch.
+const CONTENT_BYTES_MAX: usize = BATCH_BYTES_MAX - RECORD_OVERHEAD_BYTES_MAX;
 /// A shorter run isn't compressed: that would save little, and cost every reader a decoder.
 const COMPRESSED_FROM_BYTES: usize = KIB;
 
@@ -36,8 +38,27 @@ impl SplitBatch {
     /// into a batch of its own.
     pub fn parse(batch: &Bytes) -> Option<SplitBatch> {
         let (header, bytes, spans) = decode_records(batch).and_then(Records::into_spans).ok()?;
-        let fits = |span: &RecordSpan| span.content().len() <= BATCH_BYTES_MAX - RECORD_OVERHEAD_BYTES_MAX;
+        let fits = |span: &RecordSpan| span.content().len() <= CONTENT_BYTES_MAX;
         (spans.len() == 1 || spans.iter().all(fits)).then_some(SplitBatch { header, bytes, spans })
+    }
+
+    /// Locates the records of a batch from which Kafka's compaction may have removed some.
+    pub(crate) fn with_holes(batch: &Bytes) -> Result<SplitBatch, BatchError> {
+        let records = decode_records(batch)?;
+        let (header, bytes) = (*records.header(), records.bytes().clone());
+        let (mut spans, mut at, mut before) = (Vec::new(), 0, -1);
+        for number in 0..header.record_count {
+            let wrong = |error| BatchError::Record { number, error };
+            let span = RecordSpan::parse(&bytes, &mut at, Rules::Stored).map_err(wrong)?;
+            if span.offset_delta <= before || span.offset_delta as u32 > header.last_offset_delta {
+                return Err(BatchError::OffsetDelta { number, found: span.offset_delta });
+            }
+            header.base_timestamp.0.checked_add(span.timestamp_delta).ok_or(wrong(RecordError::Timestamp))?;
+            crate::record::within("content", span.content().len(), CONTENT_BYTES_MAX).map_err(wrong)?;
+            before = span.offset_delta;
+            spans.push(span);
+        }
+        expect_end(&bytes, at).map(|()| SplitBatch { header, bytes, spans })
     }
 
     /// The records in order.
@@ -56,12 +77,13 @@ impl SplitBatch {
         while let Some(first) = rest.iter().position(|span| stays(self.offset_of(span))) {
             rest = &rest[first..];
             let mut bytes = BATCH_HEADER_BYTES;
-            let continues = |span: &&RecordSpan| {
+            let continues = |(number, span): &(i32, &RecordSpan)| {
                 bytes += span.content().len() + 2 * varint::VARLONG_BYTES_MAX;
                 let is_near = span.timestamp_delta.checked_sub(rest[0].timestamp_delta).is_some();
-                bytes <= RUN_BYTES_MAX && is_near && stays(self.offset_of(span))
+                let is_next = span.offset_delta - rest[0].offset_delta == *number;
+                bytes <= RUN_BYTES_MAX && is_near && is_next && stays(self.offset_of(span))
             };
-            let (run, after) = rest.split_at(rest.iter().take_while(continues).count().max(1));
+            let (run, after) = rest.split_at((0..).zip(rest).take_while(continues).count().max(1));
             runs.push(self.source().build(run));
             rest = after;
         }
@@ -105,7 +127,7 @@ impl Source<'_> {
         let time = |span: &RecordSpan| TimestampMs(old.base_timestamp.0.wrapping_add(span.timestamp_delta));
         let advance =
             |producer: ProducerSequence| ProducerSequence::advance(producer.base_sequence, first.offset_delta as u32);
-        let mut header = BatchHeader {
+        let header = BatchHeader {
             base_offset: self.offset_of(first),
             batch_length: (bytes.len() - BATCH_LENGTH_END) as u32,
             attributes: Attributes { codec, ..old.attributes },
@@ -119,9 +141,7 @@ impl Source<'_> {
             record_count: run.len() as u32,
             ..old
         };
-        bytes[..BATCH_HEADER_BYTES].copy_from_slice(&header.encode());
-        header.crc = crc32c::crc32c(&bytes[batch::BATCH_CRC_START..]);
-        bytes[..BATCH_HEADER_BYTES].copy_from_slice(&header.encode());
+        let header = batch::write_header(&mut bytes, header);
         debug_assert_eq!(batch::validate(&bytes, BatchLimits::HARD), Ok(header));
         bytes.shrink_to_fit();
         (header, Bytes::from(bytes))

@@ -145,6 +145,9 @@ numbered! {
         KeyNotFound = 6, "key_not_found";
         /// A write's condition doesn't hold. The code is `unsafe_refused`. Only HTTP sends it.
         ConditionFailed = 7, "condition_failed";
+        /// The topic is a mirror that isn't promoted, so it takes no records from producers. The code is
+        /// `unsafe_refused`.
+        MirrorTopic = 8, "mirror_topic";
     }
 }
 

@@ -90,7 +90,7 @@ pub struct Frame {
     pub term: Term,
     /// Raft's index of the entry.
     pub index: LogIndex,
-    /// The offset of its first record; without records, the offset that the next record takes.
+    /// The end of the frame before. Its first record is there, unless a [copy](crate::copy) has a gap.
     pub base_offset: Offset,
     /// The number of offsets that the entry takes.
     pub record_count: u32,
@@ -114,7 +114,7 @@ pub struct FrameHeader {
     pub term: Term,
     /// Raft's index.
     pub index: LogIndex,
-    /// The offset of the first record.
+    /// The end of the frame before.
     pub base_offset: Offset,
     /// The number of offsets that the entry takes.
     pub record_count: u32,

@@ -19,6 +19,7 @@ mod batch_times;
 pub mod codec;
 mod codec_check;
 pub mod compaction;
+pub mod copy;
 pub mod disk_state;
 mod earlier_boots;
 pub mod error;

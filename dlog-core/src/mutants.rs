@@ -78,6 +78,8 @@ mutants! {
     ReadUnconfirmed "read-unconfirmed" "A coordinator answers reads without asking a majority whether it still leads."
 
     // Shared groups.
+    CopyAtAnyEnd "copy-at-any-end" "A copied batch is appended although the log ends before the expected offset."
+    GapUnflagged "gap-unflagged" "A replica forgets that a copy has left a gap in its log."
     GrantBeforeRelease "grant-before-release" "A partition is granted before its last owner has released it."
     CommitOfAnyEpoch "commit-of-any-epoch" "A member of a shared group may commit with any epoch."
 

@@ -149,7 +149,7 @@ impl Record {
     }
 }
 
-fn within(what: &'static str, size: usize, max: usize) -> Result<(), RecordError> {
+pub(crate) fn within(what: &'static str, size: usize, max: usize) -> Result<(), RecordError> {
     if size <= max { Ok(()) } else { Err(RecordError::TooLarge { what, size, max }) }
 }
 

@@ -5,6 +5,7 @@ pub mod admin;
 pub mod admission;
 pub mod append;
 pub mod cluster;
+pub mod copy;
 pub mod diagnostics;
 pub mod groups;
 pub mod ids;

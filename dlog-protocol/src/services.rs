@@ -37,6 +37,7 @@ bounded! {
     transactions_client, transactions_server: transactions_client::TransactionsClient, transactions_server::TransactionsServer, Transactions;
     ids_client, ids_server: ids_client::IdsClient, ids_server::IdsServer, Ids;
     kv_client, kv_server: kv_client::KvClient, kv_server::KvServer, Kv;
+    copies_client, copies_server: copies_client::CopiesClient, copies_server::CopiesServer, Copies;
     security_client, security_server: security_client::SecurityClient, security_server::SecurityServer, Security;
     peer_client, peer_server: peer_client::PeerClient, peer_server::PeerServer, Peer;
 }

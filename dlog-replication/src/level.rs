@@ -62,6 +62,8 @@ pub const LEVEL_OF_FOLLOWER_FETCHING: u32 = 5;
 pub const LEVEL_OF_TABLES: u32 = 5;
 /// The level from which groups may be shared. An older coordinator would ignore their members.
 pub const LEVEL_OF_SHARED_GROUPS: u32 = 5;
+/// The level from which a log may be a copy, whose frames have gaps.
+pub const LEVEL_OF_COPIES: u32 = 5;
 
 impl CommandBody {
     /// The level that the catalogue must have before such a command may be proposed.

@@ -163,7 +163,7 @@ impl TopicSettings {
     /// of this level doesn't know.
     pub fn listed(&self, level: u32) -> BTreeMap<String, String> {
         let is_listed = |setting: &&Setting| {
-            let has_default = setting.ignored.is_none() && setting.name != dlog_core::table::PARTITIONER;
+            let has_default = setting.ignored.is_none() && !setting.marks_kind();
             self.own(setting).is_some() || (has_default && setting.level() <= level.max(3))
         };
         SETTINGS.iter().filter(is_listed).map(|setting| (setting.name.to_owned(), self.value(setting))).collect()

@@ -266,7 +266,7 @@ pub(crate) fn check_batch(frame: &Frame) -> Result<(), String> {
         return Ok(());
     }
     let header = batch::validate(&frame.payload, BatchLimits::HARD).map_err(|e| e.to_string())?;
-    if (header.base_offset, header.record_count) != (frame.base_offset, frame.record_count) {
+    if dlog_core::copy::end_after(frame.base_offset, &header) != Some(frame.next_offset()) {
         let (base, count) = (header.base_offset, header.record_count);
         return Err(format!("the batch says base offset {base} and {count} records, its frame says otherwise"));
     }

@@ -12,7 +12,7 @@ from grpc_reflection.v1alpha.proto_reflection_descriptor_database import ProtoRe
 
 SERVICES = {
     f"dlog.v1.{name}"
-    for name in ("Log", "Admin", "Cluster", "Groups", "Members", "Transactions", "Ids", "Kv", "Security")
+    for name in ("Log", "Admin", "Cluster", "Groups", "Members", "Transactions", "Ids", "Kv", "Copies", "Security")
 }
 TIMEOUT = 60
 

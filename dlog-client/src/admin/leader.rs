@@ -26,6 +26,8 @@ pub(crate) enum Target {
     Leader,
     /// The leader, which is given [`DECISION`] even just before the deadline.
     Decider,
+    /// The leader, with time to receive a large request over a slow network.
+    Bulk,
     /// The leader, and after each of its failures another replica.
     Any,
 }
@@ -108,6 +110,7 @@ impl Client {
                 let within = match target {
                     Target::Leader => deadline.remaining(ATTEMPT),
                     Target::Decider => deadline.remaining(ATTEMPT).max(DECISION),
+                    Target::Bulk => deadline.remaining(10 * ATTEMPT),
                     Target::Any => deadline.remaining(ATTEMPT / 2),
                 };
                 self.call(&node?.address, within, |connection| call(connection, within, tries.outcome())).await

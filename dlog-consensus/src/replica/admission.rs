@@ -18,7 +18,7 @@ use dlog_core::error::{ErrorCode, ErrorDetail, Stage};
 use dlog_core::frame::FRAME_HEADER_BYTES;
 use dlog_core::mutants::{self, Mutant};
 use dlog_core::transaction::ProducerEpoch;
-use dlog_core::{FrameKind, LogIndex, MonotonicTime, Offset, ProducerId, RequestId, Term, limits};
+use dlog_core::{FrameKind, LogIndex, MonotonicTime, Offset, ProducerId, RequestId, Term, copy, limits};
 use raft_proto::eraftpb::{Entry, Message, MessageType};
 
 /// The most bytes of entries in one step; a single larger batch is still taken. They become one
@@ -81,7 +81,7 @@ impl Replica {
                 self.take_step(now, step, out);
                 step = self.begin_step();
             }
-            let (request, chain) = (proposal.request, proposal.chain.clone());
+            let (request, chain, is_copy) = (proposal.request, proposal.chain.clone(), proposal.after.is_some());
             let result = self.admit(now, &proposal, &mut step).and_then(|admitted| match admitted {
                 Admitted::Now => Ok(()),
                 Admitted::Never { look_to } => {
@@ -93,7 +93,10 @@ impl Replica {
             match result {
                 Ok(()) => {}
                 // A successor may have taken the batches in between, and clients take these for fatal.
-                Err(error) if matches!(error.code, ErrorCode::OutOfOrderSequence | ErrorCode::UnknownProducerId) => {
+                Err(error)
+                    if !is_copy
+                        && matches!(error.code, ErrorCode::OutOfOrderSequence | ErrorCode::UnknownProducerId) =>
+                {
                     self.refuse_if_leading(request, error, out);
                 }
                 Err(error) => {
@@ -187,7 +190,7 @@ impl Replica {
 
     /// Checks one proposal and adds it to the step. After an error the step is unchanged.
     fn admit(&mut self, now: MonotonicTime, proposal: &Proposal, step: &mut Step) -> Result<Admitted, ErrorDetail> {
-        let Proposal { request, ref batch, append_time, any_first_sequence, ref chain, acks, .. } = *proposal;
+        let Proposal { request, ref batch, any_first_sequence, ref chain, acks, .. } = *proposal;
         self.check_leading()?;
         chain.as_ref().map_or(Ok(()), |chain| self.check_chain(chain))?;
         let bound_bytes = if proposal.bound.replaces(step.bound) { SizeLimit::BYTES_MAX } else { 0 };
@@ -198,6 +201,9 @@ impl Replica {
         }
         let header = BatchHeader::decode(batch).map_err(|error| error.to_detail(Stage::Admission))?;
         check_batch(proposal, &header, step.next_offset)?;
+        if let Some(after) = proposal.after {
+            return self.admit_copy(proposal, &header, after, step).map(|()| Admitted::Now);
+        }
         let producer = ProducerEpoch { id: ProducerId(header.producer_id), epoch: header.producer_epoch };
         if self.held.has(producer.id) {
             return Ok(Admitted::AfterCheck(producer));
@@ -230,9 +236,45 @@ impl Replica {
         if self.needs_check(&header)? {
             return Ok(Admitted::AfterCheck(producer));
         }
+        self.append(proposal, &header, (step.next_offset, acks), step);
+        Ok(Admitted::Now)
+    }
+
+    /// A copy's expected end does the work of a producer's sequence number.
+    fn admit_copy(
+        &mut self,
+        proposal: &Proposal,
+        header: &BatchHeader,
+        after: Offset,
+        step: &mut Step,
+    ) -> Result<(), ErrorDetail> {
+        let end = step.next_offset;
+        if after != end && !(after > end && mutants::is(Mutant::CopyAtAnyEnd)) {
+            let text = format!("the log ends at offset {end}, and the copy expects {after}");
+            return Err(ErrorDetail::rejected(ErrorCode::OutOfOrderSequence, Stage::Admission, text));
+        }
+        if copy::end_after(end, header).is_none() {
+            let text = format!("a batch at offset {} can't follow the log's end, {end}", header.base_offset);
+            return Err(ErrorDetail::rejected(ErrorCode::InvalidArgument, Stage::Admission, text));
+        }
+        self.check_bound(step.bound.or_newer(proposal.bound), step.frame_bytes())?;
+        self.check_space()?;
+        self.append(proposal, header, (header.base_offset, proposal.acks), step);
+        Ok(())
+    }
+
+    /// Adds an admitted batch to the step.
+    fn append(
+        &mut self,
+        proposal: &Proposal,
+        header: &BatchHeader,
+        (base_offset, acks): (Offset, Acks),
+        step: &mut Step,
+    ) {
+        let (&Proposal { request, ref batch, append_time, .. }, term) = (proposal, self.term());
         step.note_bound(proposal.bound, term);
-        let (index, base_offset) = (step.next_index, step.next_offset);
-        if let Some(sequence) = header.producer() {
+        let index = step.next_index;
+        if let Some(sequence) = header.producer().filter(|_| !header.is_control()) {
             self.producers.note(sequence, header.record_count, base_offset, index);
         }
         let last_offset = base_offset.plus(u64::from(header.record_count - 1));
@@ -243,7 +285,6 @@ impl Replica {
         step.bytes += batch.len();
         (step.next_index, step.next_offset) = (index.next(), last_offset.plus(1));
         self.note_keys(proposal.keys.as_deref(), step.next_offset);
-        Ok(Admitted::Now)
     }
 
     fn admit_command(
@@ -370,7 +411,8 @@ impl Replica {
 fn check_batch(proposal: &Proposal, header: &BatchHeader, next_offset: Offset) -> Result<(), ErrorDetail> {
     let wrong = |code, text: String| Err(ErrorDetail::rejected(code, Stage::Admission, text));
     let bytes = &proposal.batch;
-    if header.is_control() || (header.is_transactional() && proposal.transaction.is_none()) {
+    let closes_gap = proposal.after.is_some() && header.is_control() && header.producer_id == copy::CLOSER.0;
+    if !closes_gap && (header.is_control() || (header.is_transactional() && proposal.transaction.is_none())) {
         return wrong(ErrorCode::InvalidBatch, "the batch is a marker, or lacks its transactional id".to_owned());
     }
     if bytes.len() > limits::BATCH_BYTES_MAX {

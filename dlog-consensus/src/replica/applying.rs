@@ -64,6 +64,7 @@ impl Replica {
             FrameKind::Records if is_news => {
                 let header = BatchHeader::decode(&frame.payload).map_err(|error| error.to_string())?;
                 self.producers.apply(&header, &frame.payload, frame.index);
+                self.producers.note_gap(frame);
             }
             FrameKind::LogStart => {
                 let to = payload::decode_log_start(&frame.payload).map_err(|error| error.to_string())?;

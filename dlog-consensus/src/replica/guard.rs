@@ -13,7 +13,7 @@ use dlog_core::batch::{self, BatchLimits};
 use dlog_core::compaction::entry::Entry;
 use dlog_core::tier;
 use dlog_core::transaction;
-use dlog_core::{FrameKind, LogId, LogIndex, Offset, Term};
+use dlog_core::{FrameKind, LogId, LogIndex, Offset, Term, copy};
 
 impl Replica {
     pub(super) fn check_message(&self, message: &PeerMessage) -> Result<(), Refusal> {
@@ -123,14 +123,13 @@ pub(crate) fn check_entry(log: LogId, entry: &WireEntry, next_offset: Offset) ->
         FrameKind::Records if !log.has_state() => {
             let header =
                 batch::validate(&entry.payload, BatchLimits::HARD).map_err(|error| wrong(error.to_string()))?;
-            if header.base_offset != next_offset {
+            let Some(end) = copy::end_after(next_offset, &header) else {
                 return Err(Refusal::BaseOffset { index, expected: next_offset, found: header.base_offset });
-            }
+            };
             if header.term() != Some(stamped_term(entry.term)) {
                 return Err(wrong("the batch is stamped with another term".to_owned()));
             }
-            let end = next_offset.0.checked_add(u64::from(header.record_count)).filter(|end| *end <= Offset::MAX.0);
-            end.map(Offset).ok_or_else(|| wrong("no offsets are left".to_owned()))
+            Ok(end)
         }
         FrameKind::Configuration => {
             ChangeEntry::decode(&entry.payload).map_err(|error| wrong(error.to_string()))?;

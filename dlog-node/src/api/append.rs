@@ -13,11 +13,12 @@ use crate::state::context::NodeContext;
 use bytes::Bytes;
 use dlog_consensus::{Appended, Proposal, Reply, SizeLimit};
 use dlog_core::batch::{BatchHeader, TimestampType};
-use dlog_core::error::{ErrorCode, ErrorDetail, Stage};
+use dlog_core::error::{ErrorCode, ErrorDetail, ErrorReason, Stage};
 use dlog_core::table::{Guard, KeyRule};
 use dlog_core::transaction::InTransaction;
 use dlog_core::{LogId, Offset, PartitionIndex, RequestId, TimestampMs};
 use dlog_protocol::{Acks, TopicRef};
+use dlog_replication::catalogue::{Catalogue, TopicInfo};
 use std::sync::Arc;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, oneshot};
 use tokio::time::Instant;
@@ -81,9 +82,17 @@ pub struct Checked {
     rule: Option<KeyRule>,
     keys: Option<Arc<[u32]>>,
     pub(super) guard: Option<Guard>,
+    /// See [`Proposal::after`].
+    pub(super) after: Option<Offset>,
 }
 
 impl Checked {
+    pub(super) fn new(catalogue: &Catalogue, topic: &TopicInfo, log: LogId, origin: Origin) -> Checked {
+        let bound = SizeLimit { as_of: catalogue.applied(), bytes: topic.settings.bound_bytes() };
+        let (append_time, rule, keys, guard, after) = Default::default();
+        Checked { log, any_first_sequence: false, origin, bound, append_time, rule, keys, guard, after }
+    }
+
     /// Runs [`admission::check_records`]. For a table, it also checks the keys.
     ///
     /// # Errors
@@ -154,21 +163,30 @@ pub fn check(context: &NodeContext, caller: &Caller, submission: &Submission) ->
     let topic = lookup::topic_for(caller, Operation::Write, &catalogue, &submission.topic)?;
     let log = lookup::partition(&catalogue, topic, submission.partition)?.log;
     let refused = |error| AppendError { log: Some(log), error };
-    if context.is_stopping() {
-        return Err(refused(transferring_leadership(context, log)));
+    check_leader(context, &catalogue, log).map_err(refused)?;
+    if topic.settings.mirrors().is_some() {
+        let text = format!("{} is a mirror, and takes no records until it is promoted", topic.name);
+        let error = ErrorDetail::rejected(ErrorCode::UnsafeRefused, Stage::Admission, text);
+        return Err(refused(error.with_reason(ErrorReason::MirrorTopic)));
     }
-    admission::single_node_rule(&context.config, catalogue.nodes().len()).map_err(refused)?;
-    // This comes before the batch is hashed, so that a request to the wrong node costs little.
-    context.leading_replica(log).map_err(refused)?;
     let may_restore =
         || context.auth.is_open() || caller.has(Permission::topic(Operation::AlterConfigs, topic.name.as_str()));
     let origin = admission::check_batch(&submission.batch, topic, may_restore).map_err(refused)?;
     check_transaction(context, caller, submission).map_err(refused)?;
     caller.charge(Direction::Produce, submission.batch.len());
     let append_time = (topic.settings.timestamp_type() == TimestampType::Append).then(wall_clock);
-    let bound = SizeLimit { as_of: catalogue.applied(), bytes: topic.settings.bound_bytes() };
     let rule = lookup::key_rule(topic, submission.partition);
-    Ok(Checked { log, any_first_sequence: false, origin, bound, append_time, rule, keys: None, guard: None })
+    Ok(Checked { append_time, rule, ..Checked::new(&catalogue, topic, log, origin) })
+}
+
+/// Checks that this node takes records for a log. It comes before a batch is hashed, so that a request
+/// to the wrong node costs little.
+pub(super) fn check_leader(context: &NodeContext, catalogue: &Catalogue, log: LogId) -> Result<(), ErrorDetail> {
+    if context.is_stopping() {
+        return Err(transferring_leadership(context, log));
+    }
+    admission::single_node_rule(&context.config, catalogue.nodes().len())?;
+    context.leading_replica(log).map(drop)
 }
 
 /// Checks that a transactional batch names an id that the caller may use.
@@ -193,7 +211,7 @@ fn check_transaction(context: &NodeContext, caller: &Caller, submission: &Submis
 pub fn hand_over(
     context: &NodeContext,
     submission: Submission,
-    Checked { log, any_first_sequence, bound, append_time, rule, keys, guard, .. }: Checked,
+    Checked { log, any_first_sequence, bound, append_time, rule, keys, guard, after, .. }: Checked,
     in_flight: Option<OwnedSemaphorePermit>,
     chain: Option<Chain>,
 ) -> Result<Submitted, ErrorDetail> {
@@ -218,6 +236,7 @@ pub fn hand_over(
         bound,
         keys,
         guard,
+        after,
         acks,
     };
     if !handle.inbox.send(ShardMessage::Propose { replica: handle.replica, proposal, permit, reply }) {

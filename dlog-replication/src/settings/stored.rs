@@ -3,11 +3,12 @@
 //! Eight settings have a field of their own, which holds the values that versions before 0.3 accept.
 //! All other settings and values are stored as text, from level 4 on.
 
-use super::table::{SETTINGS, SYNCED, Setting};
+use super::table::{NO_SOURCE, SETTINGS, SYNCED, Setting};
 use super::values::{Number, UNLIMITED, Values};
 use super::{CleanupPolicy, DISCARD, MIN_IN_SYNC, SettingError};
-use crate::level::LEVEL_OF_TABLES;
+use crate::level::{LEVEL_OF_COPIES, LEVEL_OF_TABLES};
 use dlog_core::batch::TimestampType;
+use dlog_core::copy;
 use dlog_core::partitioner::Partitioner;
 use dlog_core::table::PARTITIONER;
 use prost::Message;
@@ -56,6 +57,7 @@ impl Setting {
             Some(..=5) => 0,
             Some(_) => 3,
             None if self.name == PARTITIONER => LEVEL_OF_TABLES,
+            None if [copy::SOURCE, copy::PROMOTED].contains(&self.name) => LEVEL_OF_COPIES,
             None => LEVEL_OF_TEXTS,
         }
     }
@@ -150,6 +152,12 @@ impl TopicSettings {
     /// How keys find their partitions; `None` if the topic is no table.
     pub fn partitioner(&self) -> Option<Partitioner> {
         Partitioner::named(self.further.get(PARTITIONER)?)
+    }
+
+    /// The source of a mirror that isn't promoted.
+    pub fn mirrors(&self) -> Option<&str> {
+        let source = self.further.get(copy::SOURCE).filter(|source| *source != NO_SOURCE)?;
+        self.further.get(copy::PROMOTED).is_none_or(|promoted| promoted != "true").then_some(source)
     }
 
     /// Checks decoded settings, since the bytes of a command may have any values.

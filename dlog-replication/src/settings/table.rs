@@ -1,9 +1,10 @@
 //! All topic settings. Names, types and ranges are those of Kafka 4.3, except that segments may be
-//! smaller, and that Kafka lacks `retention.discard` and `kv.partitioner`. Defaults are Kafka's too,
+//! smaller, and that Kafka lacks some ([`Setting::is_of_kafka`]). Defaults are Kafka's too,
 //! unless dlog behaves differently.
 
 use super::values::{Number, Unit, Values};
 use super::{DISCARD, MIN_IN_SYNC, REMOTE_STORAGE, SettingError};
+use dlog_core::copy;
 use dlog_core::limits::{
     BATCH_BYTES_DEFAULT, BATCH_BYTES_MAX, BATCH_BYTES_MIN, SEGMENT_BYTES_DEFAULT, SEGMENT_BYTES_MAX, SEGMENT_BYTES_MIN,
 };
@@ -26,6 +27,7 @@ pub struct Setting {
     pub(super) field: Option<usize>,
 }
 
+pub(super) const NO_SOURCE: &str = "none";
 const INT: i64 = i32::MAX as i64;
 const LONG: i64 = i64::MAX;
 const DAY: i64 = 86_400_000;
@@ -50,7 +52,7 @@ const CODECS: [(&str, &str); 6] = [
 
 /// Those with an effect come first. The arguments of a number are its least value, its greatest
 /// value and its default.
-pub static SETTINGS: [Setting; 39] = [
+pub static SETTINGS: [Setting; 41] = [
     new("cleanup.policy", Values::Policy).field(6).broker("log.cleanup.policy"),
     size("max.batch.bytes", 0, INT, BATCH_BYTES_DEFAULT as i64)
         .limits(BATCH_BYTES_MIN as i64, BATCH_BYTES_MAX as i64)
@@ -82,6 +84,9 @@ pub static SETTINGS: [Setting; 39] = [
     new("min.cleanable.dirty.ratio", Values::Ratio("0.5")).broker("log.cleaner.min.cleanable.ratio"),
     time("min.compaction.lag.ms", 0, LONG, 0).limits(0, CENTURY).field(8).broker("log.cleaner.min.compaction.lag.ms"),
     new(PARTITIONER, Values::Word(&[("none", "none"), ("murmur2", "murmur2"), ("crc32", "crc32")])),
+    // Mirroring.
+    new(copy::SOURCE, Values::Text(NO_SOURCE)),
+    switch(copy::PROMOTED, false),
     // Tiered storage.
     switch(REMOTE_STORAGE, false),
     size("local.retention.bytes", -2, LONG, -1)
@@ -167,7 +172,12 @@ impl Setting {
     /// Whether Kafka has it. Kafka's protocol neither shows nor changes the others, since tools copy
     /// what they read to other clusters, and reset what they don't know.
     pub fn is_of_kafka(&self) -> bool {
-        ![DISCARD, PARTITIONER].contains(&self.name)
+        self.name != DISCARD && !self.marks_kind()
+    }
+
+    /// Whether it makes a topic a table or a mirror. Other topics don't list it.
+    pub(super) fn marks_kind(&self) -> bool {
+        [PARTITIONER, copy::SOURCE, copy::PROMOTED].contains(&self.name)
     }
 
     const fn kafka(self, kafka_name: &'static str) -> Setting {

@@ -22,7 +22,7 @@ use dlog_node::api::cluster::metadata::{self, Metadata};
 use dlog_node::api::diagnostics::Diagnostics;
 use dlog_node::api::groups::GroupApi;
 use dlog_node::api::transactions::service::TransactionApi;
-use dlog_node::api::{NodeContext, kv, offsets};
+use dlog_node::api::{NodeContext, copy, kv, offsets};
 use dlog_node::auth::Caller;
 use dlog_node::base::errors::{invalid_argument, no_memory};
 use dlog_protocol::services;
@@ -197,6 +197,7 @@ impl Services {
                 return Ok(Unary::of(&produce::once(&self.log, &connection, caller, decode(message)?).await?));
             }
             (_, "ListOffsets") => return self.encode(offsets::list(self.context(), caller, decode(message)?).await),
+            (_, "Copy") => return self.encode(copy::append(self.context(), caller, decode(message)?).await),
             (KV, "Get") => return self.encode(kv::get(self.context(), caller, decode(message)?).await),
             (KV, "List") => return self.encode(kv::list(self.context(), caller, decode(message)?).await),
             (KV, "AppendIf") => return self.encode(produce::append_if(&self.log, caller, decode(message)?).await),

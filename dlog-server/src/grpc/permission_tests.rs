@@ -103,6 +103,7 @@ fn table() -> Vec<(&'static str, Vec<Right>, Vec<u8>)> {
         row!("Kv/List", [topic(Read)], ListKeysRequest { topic: a() }),
         row!("Kv/AppendIf", [topic(Write)], AppendIfRequest { write: write.clone(), condition: Condition::End(0) }),
         row!("Kv/AppendIf", [topic(Write), topic(Read)], AppendIfRequest { write: write, condition: Condition::Exists(true) }),
+        row!("Copies/Copy", [topic(Write), topic(AlterConfigs)], CopyRequest { topic: a() }),
         row!("Ids/Next", [], NextIdsRequest { count: 1u32 }),
         row!("Security/WhoAmI", []),
         row!("Security/DescribeAccess", [ADMIN]),

@@ -1,6 +1,7 @@
 //! [`Cleaner`]: takes one log through the stages of a pass.
 
 use super::copying::{Collecting, Copied, Copying};
+use super::key_map::NUMBERS_MAX;
 use super::marking::Marking;
 use super::plan::{LogFacts, NOT_STABLE, Occasion, Plan, plan};
 use super::source::Source;
@@ -13,7 +14,7 @@ use crate::reader::LogReader;
 use bytes::Bytes;
 use dlog_core::compaction::Pass;
 use dlog_core::compaction::entry::{Entry, TIME_UNTRUSTED};
-use dlog_core::limits::MIB;
+use dlog_core::limits::{MIB, RECORDS_PER_BATCH_MAX};
 use dlog_core::write::LogPoint;
 use dlog_core::{LogIndex, MonotonicTime, Offset, units};
 use std::sync::Arc;
@@ -27,6 +28,7 @@ const STALLED_AFTER: Duration = Duration::from_secs(600);
 /// The most bytes of survivors in one log: a little less than a directory can list.
 const SURVIVING_BYTES_MAX: u64 = 256 << 30;
 const BUSY: &str = "the node is busy with the passes of other partitions";
+const TOO_WIDE: &str = "more than 2^40 offsets of the partition were never compacted; trim it";
 const TOO_LARGE: &str = "more than 256 GiB would survive in the partition; spread the keys over more partitions";
 
 /// What a node can spare for a pass.
@@ -221,6 +223,9 @@ impl<D: Disk> Cleaner<D> {
                 Some(bytes) => (Stage::Collecting(job, collecting, spans), Step::Read(bytes)),
                 None => (self.begin_marking(job, Some(collecting), spans), Step::Read(0)),
             },
+            Stage::Marking(job, ..) if job.source.records() > NUMBERS_MAX => {
+                self.give_up(leader, u64::MAX, TOO_WIDE.to_owned())
+            }
             Stage::Marking(job, collected, mut marking) => match marking.step(&job.source)? {
                 Some(bytes) => (Stage::Marking(job, collected, marking), Step::Read(bytes)),
                 None => self.begin_copying(job, collected, marking, leader, resources),
@@ -334,7 +339,9 @@ impl<D: Disk> Cleaner<D> {
         leader: &Leader,
     ) -> (Box<Job<D>>, Spans) {
         let spans = Spans::new(clean.as_ref().map_or(&[], |clean| &clean.finish.spans), log.dirty(), pass.to);
-        let dirty_from = log.dirty().next().map_or(pass.to, |first| first.start.min(pass.to));
+        // The first segment of a copied log may begin far below the batch that holds the log start.
+        let earliest = Offset(log.log_start.0.saturating_sub(RECORDS_PER_BATCH_MAX.into()));
+        let dirty_from = log.dirty().next().map_or(pass.to, |first| first.start.max(earliest).min(pass.to));
         let (reader, step_bytes) = (self.reader.clone(), self.options.step_bytes);
         let aborts = Arc::clone(&leader.aborts);
         let source = Source { reader, pass, clean, aborts, from: log.log_start, dirty_from, step_bytes };

@@ -2,6 +2,9 @@
 
 use sha2::{Digest, Sha256};
 
+/// A slot has 40 bits for the number of a record.
+pub(super) const NUMBERS_MAX: u64 = (1 << 40) - 1;
+
 /// 128 bits of a key's salted SHA-256. Among a billion keys, two are equal with a probability of
 /// 10^-21.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -23,7 +26,7 @@ impl KeyHash {
 /// A record in the map.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Newest {
-    /// Its number in the pass; below 2^40, since each number takes a bit of memory.
+    /// Its number in the pass; below [`NUMBERS_MAX`].
     pub number: u64,
     /// Its share of its batch's size; below 2^24, like a batch's.
     pub bytes: u32,

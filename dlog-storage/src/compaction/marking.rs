@@ -13,15 +13,24 @@ use dlog_core::Offset;
 use dlog_core::batch_runs::{Keyed, SplitBatch};
 use dlog_core::compaction::Outcome;
 use dlog_core::mutants::{self, Mutant};
+use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 
 /// The share of the map that a round should fill. The rest is for the error of the estimate.
 const PLANNED_LOAD: f64 = 0.95;
 
+type Page = [u64; 8];
+
+/// The page, the word and the bit of a record's number.
+fn place(number: u64) -> (u64, usize, u64) {
+    (number / 512, (number / 64 % 8) as usize, 1 << (number % 64))
+}
+
 /// What the rounds have found.
 pub(super) struct Marks {
-    /// One bit for each record, by its number.
-    gone: Vec<u64>,
+    /// One bit for each record, by its number. Only pages with a set bit exist, since a copied log may
+    /// have long gaps.
+    gone: BTreeMap<u64, Page>,
     /// The size of all records, and of those that go. Both are estimates.
     pub bytes: u64,
     pub gone_bytes: u64,
@@ -33,12 +42,15 @@ pub(super) struct Marks {
 
 impl Marks {
     pub fn is_gone(&self, number: u64) -> bool {
-        self.gone[(number / 64) as usize] >> (number % 64) & 1 == 1
+        let (page, word, bit) = place(number);
+        self.gone.get(&page).is_some_and(|page| page[word] & bit != 0)
     }
 
     fn remove(&mut self, record: Newest) {
-        if !self.is_gone(record.number) {
-            self.gone[(record.number / 64) as usize] |= 1 << (record.number % 64);
+        let (page, word, bit) = place(record.number);
+        let word = &mut self.gone.entry(page).or_default()[word];
+        if *word & bit == 0 {
+            *word |= bit;
             self.gone_bytes += u64::from(record.bytes);
         }
     }
@@ -59,7 +71,7 @@ pub(super) struct Marking {
 impl Marking {
     pub fn new<D: Disk>(source: &Source<D>, spans: Spans, map_bytes: usize, salt: u64) -> Marking {
         let marks = Marks {
-            gone: vec![0; source.records().div_ceil(64) as usize],
+            gone: BTreeMap::new(),
             bytes: 0,
             gone_bytes: 0,
             outcome: Outcome { from: source.from, ..Outcome::default() },

@@ -11,8 +11,8 @@ use dlog_core::{BatchHeader, Offset};
 use std::ops::Range;
 use std::sync::Arc;
 
-/// The records of one pass. Each has a *number* that is the same in every scan, and numbers have
-/// no gaps, so that one bit for each record is enough.
+/// The records of one pass. Each has a *number* that is the same in every scan. Numbers leave out
+/// the gaps of the clean part.
 pub(super) struct Source<D: Disk> {
     pub reader: LogReader<D>,
     pub pass: Pass,
@@ -20,7 +20,7 @@ pub(super) struct Source<D: Disk> {
     pub aborts: Arc<AbortIndex>,
     /// The log start when the pass began.
     pub from: Offset,
-    /// Where the dirty batches begin. It is the start of a batch.
+    /// No readable dirty batch begins below it.
     pub dirty_from: Offset,
     pub step_bytes: usize,
 }

@@ -167,7 +167,7 @@ impl From<Error> for Problem {
         }
         let status = match (error.reason(), error.outcome()) {
             (Some(ErrorReason::TopicFull), Outcome::Rejected) => StatusCode::INSUFFICIENT_STORAGE,
-            (Some(ErrorReason::NotATable), Outcome::Rejected) => StatusCode::CONFLICT,
+            (Some(ErrorReason::NotATable | ErrorReason::MirrorTopic), Outcome::Rejected) => StatusCode::CONFLICT,
             (Some(ErrorReason::KeyNotFound), _) => StatusCode::NOT_FOUND,
             (Some(ErrorReason::ConditionFailed), _) => StatusCode::PRECONDITION_FAILED,
             (_, outcome) => status(error.code(), outcome),

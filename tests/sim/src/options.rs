@@ -52,11 +52,13 @@ pub enum Shape {
     Tables,
     /// As `Groups`, with the members of a classic and a shared group.
     Members,
+    /// Logs are copies with gaps, and are compacted or tiered.
+    Mirror,
 }
 
 impl Shape {
     /// All of them.
-    pub const ALL: [Shape; 14] = [
+    pub const ALL: [Shape; 15] = [
         Shape::Mixed,
         Shape::PowerLoss,
         Shape::Splits,
@@ -71,6 +73,7 @@ impl Shape {
         Shape::Tiering,
         Shape::Tables,
         Shape::Members,
+        Shape::Mirror,
     ];
 
     /// The name on the command line.
@@ -86,6 +89,7 @@ impl Shape {
             Shape::LostDisks => "lost-disks",
             Shape::Groups => "groups",
             Shape::Members => "members",
+            Shape::Mirror => "mirror",
             Shape::Compaction => "compaction",
             Shape::Transactions => "transactions",
             Shape::Tiering => "tiering",
@@ -356,6 +360,7 @@ impl Options {
             Shape::Tables => self.swap_keys(random),
             Shape::Transactions => self.transact(random),
             Shape::Tiering => self.tier(random),
+            Shape::Mirror => self.mirror(random),
             Shape::Moves => self.move_replicas(random),
         }
     }
@@ -454,6 +459,15 @@ impl Options {
             1..=3 => (self.nodes, self.operate_ms, self.moving) = (4, random.u64(400..=1_200), true),
             _ => {}
         }
+    }
+
+    fn mirror(&mut self, random: &mut fastrand::Rng) {
+        if random.bool() {
+            self.compact(random)
+        } else {
+            self.tier(random)
+        }
+        (self.producers, self.transactions, self.think_us) = (1, None, random.u64(10_000..=30_000));
     }
 
     /// Whether the run needs the coordinators' logs.

@@ -54,9 +54,9 @@ impl PartitionReader {
         if !self.replica.progress().has_transactions || count == 0 || at_most <= self.replica.log_start() {
             return Ok(at_most);
         }
-        let (mut missing, mut step) = (count, count.min(STEP_RECORDS_MAX));
-        loop {
-            step = (2 * step).min(STEP_RECORDS_MAX);
+        let (mut missing, mut step) = (count, count.min(STEP_RECORDS_MAX / 2));
+        'search: loop {
+            step = step.saturating_mul(2);
             let start = self.last_records(step, end).await?;
             if start >= end {
                 return Ok(start);
@@ -66,6 +66,11 @@ impl PartitionReader {
                 let visible;
                 (visible, next) = self.read_visible(next..end, deadline).await?;
                 all.extend(visible);
+                // Longer steps only serve to cross the gaps of a copy.
+                if step > STEP_RECORDS_MAX && !all.is_empty() {
+                    step = STEP_RECORDS_MAX / 2;
+                    continue 'search;
+                }
             }
             for offsets in all.iter().rev() {
                 let records = offsets.end.0 - offsets.start.0;

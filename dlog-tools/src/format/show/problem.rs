@@ -53,6 +53,7 @@ pub fn next_step(detail: &ErrorDetail) -> Option<&'static str> {
             "make room with `dlog topic trim NAME --to OFFSET`, raise retention.bytes with `dlog topic alter`, or wait \
              for retention.ms to delete old records",
         ),
+        Some(ErrorReason::MirrorTopic) => Some("write to its source, or end the move with `dlog mirror promote`"),
         Some(ErrorReason::ClockWrong) => Some("check the time on the machine of the node that is named"),
         Some(ErrorReason::NotATable | ErrorReason::KeyNotFound | ErrorReason::ConditionFailed) => None,
         // The codes of these errors are those of a damaged disk, and of a node that is down.

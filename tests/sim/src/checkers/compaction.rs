@@ -12,7 +12,7 @@ use dlog_core::{BatchHeader, Frame, FrameKind, LogIndex, Offset, Term, Timestamp
 use std::collections::{BTreeMap, BTreeSet};
 
 /// A committed record.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, Debug, Default)]
 struct Known {
     hash: u64,
     is_tombstone: bool,
@@ -109,6 +109,8 @@ impl Compaction {
     fn add(&mut self, batch: &Bytes) -> Result<(), String> {
         let header = BatchHeader::decode(batch).map_err(|error| error.to_string())?;
         let mut records = records_of([batch].into_iter())?;
+        let in_gap = Known { hidden_until: Some(header.base_offset), is_removed: true, ..Known::default() };
+        self.records.resize(header.base_offset.0 as usize, in_gap);
         self.records.extend(records.iter().map(|found| Known {
             hash: hash_of(found),
             is_tombstone: false,

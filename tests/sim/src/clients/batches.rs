@@ -2,8 +2,8 @@
 
 use crate::trace::fingerprint;
 use bytes::Bytes;
-use dlog_core::batch::BATCH_HEADER_BYTES;
-use dlog_core::{BatchBuilder, Codec, ProducerId, Record, TimestampMs};
+use dlog_core::batch::{BATCH_HEADER_BYTES, stamp};
+use dlog_core::{BatchBuilder, Codec, Offset, ProducerId, Record, Term, TimestampMs, copy};
 
 /// A batch and how to find it again in a log.
 #[derive(Clone, Debug)]
@@ -51,4 +51,20 @@ pub fn make(
     }
     let bytes = builder.build().expect("a batch of the workload is small");
     Made { key: key_of(&bytes), bytes, records }
+}
+
+/// The fingerprint of a copied batch, which must also keep its offset.
+pub fn key_of_copy(batch: &[u8]) -> u64 {
+    key_of(batch) ^ fingerprint(&batch[..8])
+}
+
+/// Places a batch in a copy that ends at `end`, and moves that. Some get a gap, and some become markers.
+pub fn copied(random: &mut fastrand::Rng, made: Made, end: &mut Offset) -> Made {
+    let base = end.plus(if random.u8(0..4) == 0 { random.u64(1..20) } else { 0 });
+    let (bytes, records) = match random.u8(0..10) {
+        0 => (copy::closing_marker(base.plus(1)), 1),
+        _ => (stamp(&made.bytes, base, Term::ZERO, None), made.records),
+    };
+    *end = base.plus(records.into());
+    Made { key: key_of_copy(&bytes), bytes, records }
 }

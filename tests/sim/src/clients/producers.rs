@@ -2,10 +2,10 @@
 //! them again until it knows. An idempotent one sends the same bytes again; another one only what
 //! was surely not appended.
 
-use super::batches::{Made, make};
+use super::batches::{Made, copied, make};
 use dlog_consensus::Acks;
 use dlog_core::limits::PRODUCER_WINDOW_BATCHES;
-use dlog_core::{LogId, ProducerId};
+use dlog_core::{LogId, Offset, ProducerId};
 use std::collections::VecDeque;
 
 /// A batch that is sent until its fate is known.
@@ -15,6 +15,8 @@ pub struct Request {
     pub number: u64,
     /// The batch.
     pub batch: Made,
+    /// For a copy: where the log must end.
+    pub after: Option<Offset>,
     /// When it is to be answered.
     pub acks: Acks,
     /// When it was made, in nanoseconds.
@@ -49,6 +51,8 @@ pub struct Producer {
     pub leader: usize,
     /// How many keys its records share; `None`: each has its own.
     pub keys: Option<u32>,
+    /// For a mirror: the offset after its last batch.
+    pub copied_to: Option<Offset>,
     id: Option<ProducerId>,
     next_number: u64,
     next_sequence: i32,
@@ -64,6 +68,7 @@ impl Producer {
             log,
             leader: 0,
             keys: None,
+            copied_to: None,
             id,
             next_number: 0,
             next_sequence: 0,
@@ -77,9 +82,9 @@ impl Producer {
         self.out.clear();
     }
 
-    /// Whether its retries carry a sequence.
+    /// Whether its retries carry a sequence, or the expected end.
     pub fn is_idempotent(&self) -> bool {
-        self.id.is_some()
+        self.id.is_some() || self.copied_to.is_some()
     }
 
     /// Requests whose fate it still wants to know.
@@ -99,7 +104,11 @@ impl Producer {
         }
         let number = self.next_number;
         let sequence = self.id.map(|id| (id, self.next_sequence));
-        let batch = make(random, self.number, number, sequence, value_bytes_max, self.keys);
+        let mut batch = make(random, self.number, number, sequence, value_bytes_max, self.keys);
+        let after = self.copied_to;
+        if let Some(end) = &mut self.copied_to {
+            batch = copied(random, batch, end);
+        }
         self.next_sequence += batch.records as i32;
         self.next_number += 1;
         let acks = match random.u8(0..8) {
@@ -108,7 +117,7 @@ impl Producer {
             1 | 2 if !self.is_idempotent() => Acks::Leader,
             _ => Acks::Quorum,
         };
-        self.out.push_back(Request { number, batch, acks, since, attempt: None, acked: false });
+        self.out.push_back(Request { number, batch, after, acks, since, attempt: None, acked: false });
         self.out.back()
     }
 

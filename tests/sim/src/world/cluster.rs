@@ -187,11 +187,11 @@ impl World {
 
     fn make_producers(&mut self, topic: TopicId, first: ProducerId) {
         let logs: Vec<_> = self.directory.catalogue().partitions_of(topic).map(|partition| partition.log).collect();
-        let mut next = first.0;
+        let (mut next, mirrors) = (first.0, self.options.shape == crate::Shape::Mirror);
         for log in logs {
             for number in 0..self.options.producers {
                 // Every third one isn't idempotent.
-                let id = (number % 3 != 1).then_some(ProducerId(next));
+                let id = (number % 3 != 1 && !mirrors).then_some(ProducerId(next));
                 next += 1;
                 if let Some(id) = id
                     && self.client_random.u32(0..100) < self.options.lanes_percent
@@ -202,6 +202,7 @@ impl World {
                 let producer = self.producers.len();
                 self.producers.push(Producer::new(producer, log, id));
                 self.producers[producer].keys = self.options.compaction.map(|compaction| compaction.keys);
+                self.producers[producer].copied_to = mirrors.then(Default::default);
                 let wait = self.client_random.u64(0..20) * MILLISECOND;
                 self.schedule.after(wait, Event::Produce { producer });
             }

@@ -2,7 +2,7 @@
 
 use super::World;
 use crate::checkers::log_matching::Seen;
-use crate::clients::batches::key_of;
+use crate::clients::batches::{key_of, key_of_copy};
 use crate::node::Lost;
 use crate::report::Failure;
 use dlog_core::transaction::Entry;
@@ -82,7 +82,10 @@ impl World {
         if checks.log.observe(frame)? == Seen::Known {
             return Ok(());
         }
-        if frame.kind == FrameKind::Records && !BatchHeader::has_control_flag(&frame.payload) {
+        if frame.kind == FrameKind::Records && self.options.shape == crate::Shape::Mirror {
+            let header = BatchHeader::decode(&frame.payload).map_err(|error| error.to_string())?;
+            checks.acks.committed(key_of_copy(&frame.payload), header.base_offset, header.record_count)?;
+        } else if frame.kind == FrameKind::Records && !BatchHeader::has_control_flag(&frame.payload) {
             checks.acks.committed(key_of(&frame.payload), frame.base_offset, frame.record_count)?;
             bound.map_or(Ok(()), |bound| checks.size.committed(frame, bound))?;
             if self.options.shape == crate::Shape::Tables {

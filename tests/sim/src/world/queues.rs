@@ -130,6 +130,7 @@ impl World {
             any_first_sequence: false,
             keys: None,
             guard: None,
+            after: None,
             chain: None,
             transaction: None,
             bound: dlog_consensus::SizeLimit::default(),

@@ -11,7 +11,7 @@ use crate::options::Shape;
 use crate::report::Failure;
 use crate::schedule::{MICROSECOND, MILLISECOND};
 use dlog_consensus::{Acks, Appended, Proposal};
-use dlog_core::error::Outcome;
+use dlog_core::error::{ErrorCode, Outcome};
 use dlog_core::table::{changes, key_hash};
 use dlog_core::{LogId, Offset, RequestId};
 
@@ -60,10 +60,11 @@ impl World {
             request: RequestId(0),
             batch: request.batch.bytes.clone(),
             // The node that takes it reads its clock.
-            append_time: wants_append_time(log),
+            append_time: wants_append_time(log).filter(|_| request.after.is_none()),
             any_first_sequence: false,
             keys: None,
             guard: None,
+            after: request.after,
             chain: None,
             transaction: None,
             bound: dlog_consensus::SizeLimit::default(),
@@ -222,6 +223,18 @@ impl World {
         if !one.is_current(number, attempt) {
             return Ok(());
         }
+        // A mirror reads the log's end to learn what an earlier attempt has done.
+        let after = one.find(number).and_then(|request| request.after);
+        if rejected && after.is_some_and(|after| after < self.checkers.of(one.log).log.end()) {
+            self.counts.duplicates += 1;
+            one.done(number, Fate::Acked);
+            return Ok(());
+        }
+        if after.is_some() && matches!(answer, Answer::Refused(error) if error.code == ErrorCode::OutOfOrderSequence) {
+            one.given_up(number);
+            self.schedule.after(10 * MILLISECOND, Event::Resend { producer, number });
+            return Ok(());
+        }
         one.leader = match leader {
             Some(node) => number_of(node),
             None => self.client_random.choice(self.directory.nodes_of(one.log)).unwrap_or(one.leader),
@@ -274,6 +287,7 @@ impl World {
             bound = segments.log_end();
         }
         let log_start = process.progress.get(&replica).map_or(Offset::ZERO, |progress| progress.log_start);
+        let is_flagged = process.progress.get(&replica).is_some_and(|progress| progress.has_transactions);
         let at = self.readers[reader].position(log);
         if at < log_start {
             // What it wanted is no longer kept: it goes on with what is.
@@ -319,7 +333,7 @@ impl World {
         self.check_read(log, from, &read, clean_to).map_err(text)?;
         self.counts.batches_read += read.batches.len() as u64;
         self.note_of(replica, format_args!("reader {reader} read replica {replica} from {from} to {}", read.next));
-        let has_gaps = from < clean_to || self.options.transactions.is_some();
+        let has_gaps = from < clean_to || is_flagged || self.options.transactions.is_some();
         self.take_answer(reader, log, from, &read, has_gaps).map_err(text)
     }
 

@@ -137,6 +137,13 @@ fn no_partition_has_two_owners_and_no_removed_member_commits() {
 }
 
 #[test]
+fn a_copy_has_each_batch_once_at_its_own_offset() {
+    let reports = run_all(Shape::Mirror, 20, 2_000);
+    let happened = [("acks", sum(&reports, |c| c.acked)), ("repeated copies", sum(&reports, |c| c.duplicates))];
+    assert_happened("mirror", &reports, &happened);
+}
+
+#[test]
 fn compaction_keeps_the_newest_record_of_each_key() {
     let reports = run_all(Shape::Compaction, 20, 2_000);
     let happened = [

@@ -54,6 +54,7 @@ pub fn proposal(batch: Bytes, acks: Acks) -> Proposal {
         any_first_sequence,
         keys: None,
         guard: None,
+        after: None,
         chain: None,
         transaction: None,
         bound,

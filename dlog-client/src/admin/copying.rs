@@ -1,0 +1,63 @@
+//! Appends that keep their offsets.
+
+use super::leader::Target;
+use super::{Admin, topic_name};
+use crate::connection::Connection;
+use crate::error::Error;
+use dlog_core::copy::Backlog;
+use dlog_core::{Offset, PartitionIndex, TopicId};
+use dlog_protocol::{TopicRef, services, v1};
+use tokio::time::Instant;
+
+/// The partition that receives a copy.
+#[derive(Clone, Debug)]
+pub struct CopyTarget {
+    /// The topic's name.
+    pub topic: String,
+    /// A later topic of that name gets nothing.
+    pub topic_id: TopicId,
+    /// Numbered from 0.
+    pub partition: u32,
+    /// The topic's `mirror.source`; empty if it takes records from producers.
+    pub source: String,
+}
+
+impl Admin {
+    /// Appends a backlog. This is for dlog's own commands.
+    ///
+    /// # Errors
+    /// `out_of_order_sequence` if the log ends elsewhere, also if the answer to an attempt was lost.
+    #[doc(hidden)]
+    pub async fn copy(&self, target: &CopyTarget, backlog: &mut Backlog) -> Result<(), Error> {
+        while let Some((batches, end)) = backlog.next_call() {
+            let request = v1::CopyRequest { after: backlog.end.0, batches, end: end.0, ..Default::default() };
+            backlog.appended(self.call_copy(target, request).await?);
+        }
+        Ok(())
+    }
+
+    /// Returns once the partition's leader knows that the topic has this source.
+    ///
+    /// # Errors
+    /// `unsafe_refused` if it has another one.
+    #[doc(hidden)]
+    pub async fn confirm_source(&self, target: &CopyTarget) -> Result<(), Error> {
+        self.call_copy(target, v1::CopyRequest::default()).await.map(drop)
+    }
+
+    async fn call_copy(&self, target: &CopyTarget, request: v1::CopyRequest) -> Result<Offset, Error> {
+        let (client, deadline) = (&self.client, self.client.deadline());
+        let (name, partition) = (topic_name(&target.topic)?, PartitionIndex(target.partition));
+        let mut topic = client.topic(&name, false, deadline).await?;
+        if topic.id != target.topic_id || topic.route(partition).is_err() {
+            topic = client.refresh(&name, false, Instant::now(), deadline).await?;
+        }
+        let (selector, source) = (Some((&TopicRef::Id(target.topic_id)).into()), target.source.clone());
+        let request = v1::CopyRequest { topic: selector, partition: partition.0, source, ..request };
+        let call = |connection: Connection, within, _| {
+            let request = client.timed_request(request.clone(), within);
+            async move { services::copies_client(connection.channel).copy(request).await }
+        };
+        Ok(Offset(client.ask_partition(&topic, (partition, Target::Bulk), "copying to", deadline, call).await?.end))
+    }
+}

@@ -1,0 +1,100 @@
+//! Turns the batches of a source into those of its copy. Most keep their records' bytes, and aren't
+//! decompressed.
+
+use crate::batch::{self, Attributes, BATCH_CRC_START, BATCH_LENGTH_END, BATCH_MAGIC};
+use crate::batch_runs::SplitBatch;
+use crate::{BatchError, BatchHeader, BatchLimits, Offset, ProducerId};
+use bytes::Bytes;
+use std::collections::BTreeSet;
+
+/// The position of the format's version, which is the same in all versions.
+const MAGIC_AT: usize = 16;
+
+/// A batch that can't be copied.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("the batch at offset {offset} can't be copied: {error}")]
+pub struct Unfit {
+    pub offset: Offset,
+    pub error: BatchError,
+}
+
+/// The committed records of a fetch.
+#[derive(Debug, PartialEq, Eq)]
+pub struct Converted {
+    pub batches: Vec<(BatchHeader, Bytes)>,
+    /// Where the next fetch begins.
+    pub next: Offset,
+}
+
+/// Converts the answer to a fetch of committed records from `from` on. `aborts` has the first offset
+/// and the producer of each aborted transaction. The last batch may be cut off.
+///
+/// # Errors
+/// If the first batch is unfit. A later one only ends the result, so the next fetch begins with it.
+pub fn convert(mut rest: &[u8], from: Offset, mut aborts: Vec<(Offset, ProducerId)>) -> Result<Converted, Unfit> {
+    aborts.sort_unstable();
+    let (mut aborts, mut aborting) = (aborts.into_iter().peekable(), BTreeSet::new());
+    let mut converted = Converted { batches: Vec::new(), next: from };
+    while let Some(batch) = take_batch(&mut rest) {
+        let taken = check(batch).and_then(|header| {
+            let producer = ProducerId(header.producer_id);
+            while let Some((_, aborted)) = aborts.next_if(|(first, _)| *first < header.next_offset()) {
+                aborting.insert(aborted);
+            }
+            if header.is_control() {
+                aborting.remove(&producer);
+            } else if !(header.is_transactional() && aborting.contains(&producer)) {
+                converted.batches.extend(convert_batch(header, batch, converted.next)?);
+            }
+            Ok(header.next_offset())
+        });
+        match taken {
+            Ok(next) => converted.next = converted.next.max(next),
+            Err(_) if converted.next > from => break,
+            Err(error) => return Err(Unfit { offset: from, error }),
+        }
+    }
+    Ok(converted)
+}
+
+fn take_batch<'a>(rest: &mut &'a [u8]) -> Option<&'a [u8]> {
+    let length = i32::from_be_bytes(*rest.get(..BATCH_LENGTH_END)?.last_chunk()?);
+    rest.split_off(..BATCH_LENGTH_END + length.max(0) as usize)
+}
+
+fn check(batch: &[u8]) -> Result<BatchHeader, BatchError> {
+    // A message of an older format may be shorter than a header.
+    if let Some(magic) = batch.get(MAGIC_AT).map(|magic| *magic as i8).filter(|magic| *magic != BATCH_MAGIC) {
+        return Err(BatchError::Magic(magic));
+    }
+    let header = BatchHeader::decode(batch)?;
+    let found = crc32c::crc32c(&batch[BATCH_CRC_START..]);
+    if found != header.crc {
+        return Err(BatchError::Checksum { found, stored: header.crc });
+    }
+    if header.base_offset.0 + u64::from(header.last_offset_delta) >= Offset::MAX.0 {
+        return Err(BatchError::Field { field: "base offset", value: header.base_offset.0 as i64 });
+    }
+    Ok(header)
+}
+
+/// The records of an intact batch from `from` on, in batches that a node takes. They have no producer,
+/// since the copy's cluster gives the same ids to others.
+///
+/// # Errors
+/// If the batch must be split, and its records can't be decoded or one is too large.
+pub fn convert_batch(old: BatchHeader, batch: &[u8], from: Offset) -> Result<Vec<(BatchHeader, Bytes)>, BatchError> {
+    if old.is_control() || old.record_count == 0 || old.next_offset() <= from {
+        return Ok(Vec::new());
+    }
+    let attributes = Attributes { transactional: false, delete_horizon: false, ..old.attributes };
+    let new = BatchHeader { attributes, producer_id: -1, producer_epoch: -1, base_sequence: -1, ..old };
+    let mut copy = batch.to_vec();
+    let (header, copy) = (batch::write_header(&mut copy, new), Bytes::from(copy));
+    let fits = copy.len() <= BatchLimits::HARD.bytes && header.check_counts(BatchLimits::HARD).is_ok();
+    // A delete horizon stands in the place of the first record's time stamp.
+    if fits && old.base_offset >= from && !old.attributes.delete_horizon {
+        return Ok(vec![(header, copy)]);
+    }
+    Ok(SplitBatch::with_holes(&copy)?.runs(|offset| offset >= from))
+}
