@@ -45,7 +45,7 @@ WITH_OPTIMISED = DLOG_BIN=$$(realpath "$(TARGET)/$(PROFILE)/dlog")
 .PHONY: demo test build check lint lint-sources dist package bench docs interop kafka console compose helm crates
 .PHONY: sql sql-dist sql-test bench-sql
 .PHONY: optimised release-check simulator state-store install-test fresh-machine slow full chaos soak lifecycle tiering sim sim-many mutants fuzz fuzz-corpus
-.PHONY: bench-storage bench-compaction bench-transactions bench-groups bench-kv histories bench-features console-load setup map help
+.PHONY: bench-storage bench-compaction bench-transactions bench-groups bench-mirror bench-kv histories bench-features console-load setup map help
 
 ##@ Main commands
 
@@ -208,6 +208,9 @@ bench-transactions: optimised ## measure transactions of Java and librdkafka, be
 
 bench-groups: optimised ## measure shared groups beside Kafka (needs Java and Maven)
 	$(WITH_OPTIMISED) scripts/interop.sh --measure groups $(BENCH)
+
+bench-mirror: optimised ## measure dlog mirror beside MirrorMaker 2 (needs Java and Maven)
+	$(WITH_OPTIMISED) scripts/interop.sh --measure mirror $(BENCH)
 
 bench-kv: optimised ## measure tables beside etcd and NATS KV (needs both, and Go), and an index's rebuild
 	$(WITH_OPTIMISED) scripts/interop.sh --measure tables $(BENCH)

@@ -5,7 +5,7 @@
 #   scripts/interop.sh [PATTERN [-k WORD]]  all test files, or those of this name; DLOG_BIN names another binary than target/debug/dlog
 #   scripts/interop.sh --console [ARG…] the console in a browser and openapi.json instead; -k WORD chooses tests
 #   scripts/interop.sh --sql [PATTERN [-k WORD]]   the tests of SQL instead
-#   scripts/interop.sh --measure WHAT [ARG…]   measures compaction, groups, tables or transactions instead of testing
+#   scripts/interop.sh --measure WHAT [ARG…]   measures compaction, groups, mirror, tables or transactions instead of testing
 #   scripts/interop.sh --make-golden    writes tests/interop/golden anew
 #
 # Where the package index can't be reached, it says so in a line that begins with *** SKIPPED, and passes.

@@ -55,8 +55,8 @@ part_tools() {
 
 part_mirror() {
     scripts/kafka-broker.sh --jars >/dev/null
-    scripts/jars.sh "$folder/mirror" org.apache.kafka:connect-{mirror,runtime}:4.3.0 $logging
-    DLOG_KAFKA_MIRROR="$folder/mirror/*" scripts/interop.sh long_mirror.py
+    DLOG_JAVA_CLIENTS=$(scripts/java-client.sh 4.3.0) DLOG_KAFKA_GO=$(scripts/kafka-go.sh) \
+        scripts/interop.sh 'long_mirror*.py'
 }
 
 part_streams() {

@@ -15,6 +15,8 @@ mod filter;
 pub mod gaps;
 mod grant;
 pub mod peer_stream;
+#[cfg(feature = "scram")]
+pub mod scram;
 pub mod services;
 pub mod status;
 mod table;

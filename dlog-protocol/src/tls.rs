@@ -9,24 +9,26 @@
 #[cfg(feature = "certificates")]
 pub mod certificates;
 mod chain;
+mod foreign;
 mod pem;
 mod refusal;
 
 pub use chain::{Chain, Fingerprint};
+pub use foreign::{ForeignClient, Trusted};
 pub use pem::certificates;
 
 use crate::wire::Wire;
 use hyper_util::rt::TokioIo;
 use pem::private_key;
 use refusal::{in_words, refused};
-use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
-use rustls::client::{Resumption, WebPkiServerVerifier};
-use rustls::crypto::{CryptoProvider, aws_lc_rs, verify_tls12_signature, verify_tls13_signature};
-use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
+use rustls::client::danger::ServerCertVerifier;
+use rustls::client::{Resumption, WantsClientCert, WebPkiServerVerifier};
+use rustls::crypto::{CryptoProvider, aws_lc_rs};
+use rustls::pki_types::{ServerName, UnixTime};
 use rustls::server::danger::ClientCertVerifier;
 use rustls::server::{Acceptor, NoServerSessionStorage, WebPkiClientVerifier};
 use rustls::version::{TLS12, TLS13};
-use rustls::{CertificateError, ClientConfig, DigitallySignedStruct, RootCertStore, ServerConfig, SignatureScheme};
+use rustls::{CertificateError, ClientConfig, ConfigBuilder, RootCertStore, ServerConfig};
 use std::collections::BTreeSet;
 use std::fmt;
 use std::future::Future;
@@ -72,6 +74,16 @@ fn roots(ca: &[u8]) -> Result<Arc<RootCertStore>, TlsError> {
     Ok(Arc::new(roots))
 }
 
+/// Adds the certificate that a client shows, and its key.
+fn with_own(
+    config: ConfigBuilder<ClientConfig, WantsClientCert>,
+    own: Option<(&[u8], &[u8])>,
+) -> Result<ClientConfig, TlsError> {
+    let Some((certificate, key)) = own else { return Ok(config.with_no_client_auth()) };
+    let config = config.with_client_auth_cert(certificates("the certificate", certificate)?, private_key(key)?);
+    config.map_err(|error| refused("the certificate and its key", &error))
+}
+
 /// Connects to nodes whose certificate is from the given CA.
 #[derive(Clone)]
 pub struct TlsClient {
@@ -105,13 +117,7 @@ impl TlsClient {
         let config = ClientConfig::builder_with_provider(provider())
             .with_protocol_versions(&[&TLS13])
             .map_err(|error| TlsError::new("TLS", error))?;
-        let config = config.with_root_certificates(roots(ca)?);
-        let mut config = match own {
-            None => config.with_no_client_auth(),
-            Some((certificate, key)) => config
-                .with_client_auth_cert(certificates("the certificate", certificate)?, private_key(key)?)
-                .map_err(|error| refused("the certificate and its key", &error))?,
-        };
+        let mut config = with_own(config.with_root_certificates(roots(ca)?), own)?;
         config.resumption = Resumption::disabled();
         config.alpn_protocols = vec![b"h2".to_vec()];
         Ok(TlsClient { config: Arc::new(config), falls_back: false, revoked: Arc::default() })
@@ -327,51 +333,12 @@ impl TlsServer {
 pub async fn shown_by(address: &str) -> io::Result<Chain> {
     let config = ClientConfig::builder_with_provider(provider()).with_protocol_versions(&[&TLS13]);
     let config = config.map_err(io::Error::other)?.dangerous();
-    let config = config.with_custom_certificate_verifier(Arc::new(Anybody(provider()))).with_no_client_auth();
+    let config = config.with_custom_certificate_verifier(Arc::new(foreign::AnyName(None))).with_no_client_auth();
     let name = ServerName::try_from(NODE_NAME).expect("a valid name");
     let stream = TcpStream::connect(address).await?;
     let stream = TlsConnector::from(Arc::new(config)).connect(name, stream).await?;
     let shown = stream.get_ref().1.peer_certificates().unwrap_or_default();
     Chain::new(shown).ok_or_else(|| io::Error::other("its certificate can't be read"))
-}
-
-/// Accepts every certificate, only to read it.
-#[derive(Debug)]
-struct Anybody(Arc<CryptoProvider>);
-
-impl ServerCertVerifier for Anybody {
-    fn verify_server_cert(
-        &self,
-        _: &CertificateDer<'_>,
-        _: &[CertificateDer<'_>],
-        _: &ServerName<'_>,
-        _: &[u8],
-        _: UnixTime,
-    ) -> Result<ServerCertVerified, rustls::Error> {
-        Ok(ServerCertVerified::assertion())
-    }
-
-    fn verify_tls12_signature(
-        &self,
-        message: &[u8],
-        certificate: &CertificateDer<'_>,
-        signature: &DigitallySignedStruct,
-    ) -> Result<HandshakeSignatureValid, rustls::Error> {
-        verify_tls12_signature(message, certificate, signature, &self.0.signature_verification_algorithms)
-    }
-
-    fn verify_tls13_signature(
-        &self,
-        message: &[u8],
-        certificate: &CertificateDer<'_>,
-        signature: &DigitallySignedStruct,
-    ) -> Result<HandshakeSignatureValid, rustls::Error> {
-        verify_tls13_signature(message, certificate, signature, &self.0.signature_verification_algorithms)
-    }
-
-    fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
-        self.0.signature_verification_algorithms.supported_schemes()
-    }
 }
 
 /// Checks that a certificate is from this CA, that it is valid at the present time, and that it is

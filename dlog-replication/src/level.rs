@@ -12,7 +12,7 @@
 //! | 2 | nodes that a new topic avoids ([`CreateTopic::avoid`](crate::command::CreateTopic)); version 0.1.0 |
 //! | 3 | those of the list below; version 0.2.0 |
 //! | 4 | those of the list below; version 0.3.0 |
-//! | 5 | deleted tiered topics in the catalogue, the greatest time below a floor, tables, shared groups; version 0.4.0 |
+//! | 5 | deleted tiered topics in the catalogue, the greatest time below a floor, tables, shared groups, copies; version 0.4.0 |
 //!
 //! Level 3 allows:
 //! - several listeners: [`RegisterNode::further_client_addresses`](crate::RegisterNode)

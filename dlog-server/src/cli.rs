@@ -18,7 +18,7 @@ use crate::startup::serve_args::ServeArgs;
 use crate::startup::serve_args::file::Sources;
 use clap::{CommandFactory, FromArgMatches, Parser, Subcommand};
 use dlog_tools::cli::{
-    args, audit, bench, cert, cluster, console, consume, group, id, key, kv, login, node, offsets, partition,
+    args, audit, bench, cert, cluster, console, consume, group, id, key, kv, login, mirror, node, offsets, partition,
     placement, produce, sql, token, topic, transaction, user,
 };
 use dlog_tools::format::show::problem;
@@ -95,6 +95,9 @@ enum Command {
     /// Check the object store, show what is in it, or recover a lost cluster's records from it
     #[command(subcommand)]
     Tier(tier::TierCommand),
+    /// Copy topics and groups from Kafka or another dlog, with the same offsets
+    #[command(subcommand)]
+    Mirror(mirror::MirrorCommand),
     /// Show how replicas are distributed, and the resulting risk of data loss
     Placement(args::ShowArgs),
     /// Benchmark the cluster or the local disk
@@ -158,6 +161,7 @@ pub fn run(cli: Cli) -> ExitCode {
         Command::Node(command) => node::run(command),
         Command::Partition(command) => partition::run(command),
         Command::Tier(command) => tier::run(command),
+        Command::Mirror(command) => mirror::run(command),
         Command::Placement(args) => placement::run(args),
         Command::Bench(command) => bench::run(command),
         Command::Inspect(command) => inspect::run(command),

@@ -17,6 +17,8 @@ pub mod id;
 pub mod key;
 pub mod kv;
 pub mod login;
+#[cfg(feature = "mirror")]
+pub mod mirror;
 pub mod new_file;
 pub mod node;
 pub mod offsets;

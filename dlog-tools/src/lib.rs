@@ -1,9 +1,12 @@
 //! All of dlog that reaches a cluster only through `dlog-client`: the commands, the HTTP gateway
-//! with its console, and the formats that they share. Each folder uses only those that are declared
-//! before it.
+//! with its console, the formats that they share, and the mirror's Kafka client. Each folder uses only
+//! those that are declared before it.
 
 pub mod format;
 
 pub mod http;
+
+#[cfg(feature = "mirror")]
+pub mod kafka;
 
 pub mod cli;

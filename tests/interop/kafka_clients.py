@@ -276,10 +276,10 @@ class Program:
         settings += [f"acks={acks}", f"compression.type={codec}", f"enable.idempotence={str(acks == 'all').lower()}"]
         return self.run("write", topic, *settings, lines=lines).decode().splitlines()
 
-    def read(self, topic, start, count):
+    def read(self, topic, start, count, *settings):
         start = f"@{start[0]}" if isinstance(start, tuple) else str(start)
         found = []
-        for line in self.run("read", topic, start, str(count)).splitlines():
+        for line in self.run("read", topic, start, str(count), *settings).splitlines():
             offset, key, value, *headers = line.split(b"\t")
             pairs = [header.partition(b"=") for header in headers]
             found.append((int(offset), key, value, [(name.decode(), value) for name, _, value in pairs]))

@@ -1,165 +1,217 @@
-"""A move from a real Kafka to dlog with MirrorMaker 2, as docs/operating/migrating.md describes it."""
+"""`dlog mirror` with a real Kafka as its source."""
 
+import contextlib
 import json
-import os
+import struct
 import subprocess
 import tempfile
 import unittest
 from pathlib import Path
 
 import confluent_kafka
+import kafka_clients
 import nodes
+import real_kafka
 from confluent_kafka import TopicPartition
-from confluent_kafka.admin import AdminClient, ConfigResource, NewTopic
+from confluent_kafka.admin import (
+    AdminClient,
+    NewTopic,
+    ScramCredentialInfo,
+    ScramMechanism,
+    UserScramCredentialUpsertion,
+)
 from kafka_clients import TIMEOUT
 
-ROOT = Path(__file__).resolve().parents[2]
-# The class path of MirrorMaker.
-LIBRARIES = os.environ["DLOG_KAFKA_MIRROR"]
 TOPICS = {
-    "orders": (3, {"retention.ms": "86400000", "max.message.bytes": "2000000", "segment.ms": "3600000"}),
-    "customers": (1, {"cleanup.policy": "compact", "compression.type": "zstd"}),
+    "compacted": {"cleanup.policy": "compact", "segment.ms": "500", "min.cleanable.dirty.ratio": "0"},
+    "emptied": {},
+    "ledger": {"message.timestamp.type": "LogAppendTime"},
+    "trimmed": {"max.message.bytes": "2000000"},
 }
-# Kafka has deleted this many records of each partition, so that offsets differ between the two systems.
-DELETED = 40
+PASSWORD = 'pa=ss, "wörd"'
 
 
-def consumer(servers, group):
-    settings = {"group.id": group, "auto.offset.reset": "earliest", "enable.auto.commit": False}
-    return confluent_kafka.Consumer({"bootstrap.servers": servers, "enable.partition.eof": True, **settings})
+def finish(futures):
+    for future in futures.values():
+        future.result(TIMEOUT)
 
 
-def consume(servers, group, topic, commit=True):
-    """What a member of the group reads up to the end: (key, value, headers, time) in a list for each partition."""
-    reader, ended = consumer(servers, group), set()
-    found = {partition: [] for partition in range(TOPICS[topic][0])}
-    reader.subscribe([topic])
-    while len(ended) < len(found):
-        message = reader.poll(TIMEOUT)
-        assert message is not None, f"{group} reaches the end of {topic}"
-        if error := message.error():
-            assert error.code() == confluent_kafka.KafkaError._PARTITION_EOF, error
-            ended.add(message.partition())
-        else:
-            found[message.partition()].append((message.key(), message.value(), message.headers(), message.timestamp()))
-    if commit:
+def consume(servers, topic, group=None, most=None):
+    """(offset, key, value, headers, time) of what librdkafka reads up to the end. A group commits it."""
+    settings = {"auto.offset.reset": "earliest", "enable.auto.commit": False, "enable.partition.eof": True}
+    reader = confluent_kafka.Consumer({"bootstrap.servers": servers, "group.id": group or "unused", **settings})
+    reader.subscribe([topic]) if group else reader.assign([TopicPartition(topic, 0)])
+    found = []
+    while len(found) != most and not (message := reader.poll(TIMEOUT)).error():
+        found.append((message.offset(), message.key(), message.value(), message.headers(), message.timestamp()))
+    assert len(found) == most or message.error().code() == confluent_kafka.KafkaError._PARTITION_EOF, message.error()
+    if group:
         reader.commit(asynchronous=False)
     reader.close()
     return found
 
 
-def settings_of(servers, topic):
-    admin = AdminClient({"bootstrap.servers": servers})
-    [future] = admin.describe_configs([ConfigResource("topic", topic)]).values()
-    return {name: entry.value for name, entry in future.result(TIMEOUT).items()}
+def kinds_of_batches(folder):
+    """Which of the forms that only Kafka's cleaner writes are in a partition's files."""
+    kinds = set()
+    for file in folder.glob("*.log"):
+        with contextlib.suppress(FileNotFoundError):
+            rest = file.read_bytes()
+            while len(rest) >= 61:
+                length, attributes, last_delta, count = struct.unpack_from(">8xi9xhi30xi", rest)
+                kinds |= {"holes"} if 0 < count <= last_delta else set()
+                kinds |= {"horizon"} if attributes & 64 else set()
+                rest = rest[12 + length :]
+    return kinds
 
 
-class MirrorMaker(unittest.TestCase):
+class FromKafka(unittest.TestCase):
     def setUp(self):
-        folder = tempfile.TemporaryDirectory(prefix="dlog-mirror.")
-        self.addCleanup(folder.cleanup)
-        self.folder = Path(folder.name)
-        port, controller = nodes.free_ports(2)
-        self.start("kafka", ROOT / "scripts/kafka-broker.sh", self.folder / "kafka", str(port), str(controller))
+        self.stack = self.enterContext(contextlib.ExitStack())
+        self.folder = Path(self.stack.enter_context(tempfile.TemporaryDirectory(prefix="dlog-mirror.")))
         self.cluster = nodes.Nodes(3)
         self.addCleanup(self.cluster.stop)
-        self.old, self.new = f"127.0.0.1:{port}", self.cluster.servers
-        self.until(lambda: "Kafka Server started" in (self.folder / "kafka.log").read_text(), "Kafka starts")
-        self.written = {topic: 0 for topic in TOPICS}
+        self.new, self.written = self.cluster.servers, 0
 
-    def start(self, name, *command):
-        with open(self.folder / f"{name}.log", "wb") as log:
-            process = subprocess.Popen(command, stdout=log, stderr=log)
-        self.addCleanup(process.wait)
-        self.addCleanup(process.kill)
-        return process
+    def mirror(self, *arguments):
+        return json.loads(nodes.dlog(self.new, "mirror", *arguments, "--timeout", "60s", "-o", "json"))
 
-    def until(self, holds, what):
-        try:
-            nodes.until(holds, what, seconds=5 * TIMEOUT, pause=3)
-        except AssertionError as error:
-            logs = "\n".join(log.read_text(errors="replace")[-5000:] for log in self.folder.glob("*.log"))
-            raise AssertionError(f"{error}\n{logs}") from None
-
-    def start_mirror_maker(self):
-        properties = (ROOT / "docs/examples/kafka/mirror-maker.properties").read_text()
-        file = self.folder / "mirror-maker.properties"
-        file.write_text(properties.replace("old-kafka:9092", self.old).replace("127.0.0.1:7411", self.new))
-        small = ("-Xmx512m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1")
-        quiet = "-Dorg.slf4j.simpleLogger.defaultLogLevel=warn"
-        main = "org.apache.kafka.connect.mirror.MirrorMaker"
-        return self.start("mirror", "java", *small, quiet, "-cp", LIBRARIES, main, file, "--clusters", "dlog")
-
-    def write(self, servers, topic, count):
-        """`count` records to each partition."""
-        producer = confluent_kafka.Producer({"bootstrap.servers": servers, "enable.idempotence": True})
-        for number in range(self.written[topic], self.written[topic] + count):
-            for partition in range(TOPICS[topic][0]):
-                producer.produce(topic, b"%d" % number, b"k%d" % number, partition, headers=[("from", b"a test")])
+    def send(self, producer, topic, count):
+        """Every third key is unique, so that compaction leaves holes."""
+        for number in range(self.written, self.written + count):
+            key = b"k%d" % (number % 50 if number % 3 else number)
+            producer.produce(topic, b"%0100d" % number, key, 0, headers=[("from", b"a test")])
         self.assertEqual(producer.flush(TIMEOUT), 0)
-        self.written[topic] += count
+        self.written += count
 
-    def fill_kafka(self):
-        admin = AdminClient({"bootstrap.servers": self.old})
-        topics = [NewTopic(name, partitions, 1, config=config) for name, (partitions, config) in TOPICS.items()]
-        for future in admin.create_topics(topics).values():
-            future.result(TIMEOUT)
-        aborting = confluent_kafka.Producer({"bootstrap.servers": self.old, "transactional.id": "aborting"})
-        aborting.init_transactions(2 * TIMEOUT)
-        aborting.begin_transaction()
-        aborting.produce("customers", b"must not be copied", b"aborted")
-        aborting.flush(TIMEOUT)
-        aborting.abort_transaction(TIMEOUT)
+    def write_round(self, servers, codec):
+        settings = {"bootstrap.servers": servers, "compression.type": codec, "batch.num.messages": 100}
+        plain = confluent_kafka.Producer({**settings, "enable.idempotence": True})
+        for topic in ("compacted", "trimmed"):
+            self.send(plain, topic, 2000)
+        writers = [confluent_kafka.Producer({**settings, "transactional.id": name}) for name in ("commits", "aborts")]
+        for writer in writers:
+            writer.init_transactions(2 * TIMEOUT)
+            writer.begin_transaction()
+        for writer in writers * 3:
+            self.send(writer, "ledger", 300)
+        writers[0].commit_transaction(TIMEOUT)
+        writers[1].abort_transaction(TIMEOUT)
+
+    def fill(self, old):
+        admin, producer = AdminClient({"bootstrap.servers": old}), confluent_kafka.Producer({"bootstrap.servers": old})
+        finish(admin.create_topics([NewTopic(name, 1, 1, config=config) for name, config in TOPICS.items()]))
+        self.send(producer, "emptied", 77)
+        self.write_round(old, "zstd")
+        producer.produce("compacted", None, b"k300")
+
+        def is_cleaned():
+            self.send(producer, "compacted", 1)
+            return kinds_of_batches(self.folder / "kafka/data/compacted-0") == {"holes", "horizon"}
+
+        nodes.until(is_cleaned, "Kafka compacts", pause=1)
+        finish(admin.delete_records([TopicPartition("trimmed", 0, 140), TopicPartition("emptied", 0, 77)]))
+        # From here on neither side removes a record, so that they can be compared exactly.
+        never = {**TOPICS["compacted"], "min.compaction.lag.ms": "86400000"}
+        finish(admin.alter_configs([confluent_kafka.admin.ConfigResource("topic", "compacted", never)]))
+
+    def test_all_clients_read_the_same_offsets_and_a_group_goes_on(self):
+        [old] = real_kafka.broker(self.stack, self.folder, "log.cleaner.backoff.ms=200", "log.retention.hours=100")
+        self.fill(old)
+        read = {topic: consume(old, topic, "billing", 500) for topic in ("ledger", "trimmed")}
+        command = [nodes.DLOG, "mirror", "run", "--source", old, "--server", self.new, "--rate", "200KiB"]
+        for codec in ("none", "gzip", "snappy", "lz4"):
+            running = real_kafka.start(self.stack, self.folder / "mirror.log", *command)
+            self.write_round(old, codec)
+            nodes.until(lambda: "trimmed" in (self.folder / "mirror.log").read_text(), "the topics are created")
+            dead = self.cluster.kill_leader("ledger")
+            self.write_round(old, codec)
+            running.kill()
+            self.cluster.start_again(dead)
+        refusals = kafka_clients.Confluent(self.new).write("trimmed", [(b"key", b"too early", [], None)])
+        self.assertIn("POLICY_VIOLATION", refusals[0])
+        read["ledger"] += consume(old, "ledger", "billing", 1000)
+
+        report = self.mirror("promote", "--source", old)
+        self.assertEqual(report["groups"], [{"group": "billing", "state": "equal"}])
+        for topic in report["topics"]:
+            [at] = topic["partitions"]
+            self.assertEqual((at["log_start"], at["end"]), (at["source_log_start"], at["source_end"]), topic)
+        config = json.loads(nodes.dlog(self.new, "topic", "describe", "trimmed", "-o", "json"))["config"]
+        self.assertEqual((config["retention.ms"], config["max.batch.bytes"]), ("360000000", "2000000"))
+        self.compare(old)
+
+        self.write_round(self.new, "none")
+        for topic, before in read.items():
+            self.assertTrue(before + consume(self.new, topic, "billing") == consume(self.new, topic), topic)
+
+    def compare(self, old):
+        verified = {topic["name"]: topic["records"] for topic in self.mirror("verify", "--source", old)["topics"]}
         for topic in TOPICS:
-            self.write(self.old, topic, 300)
-        for future in admin.delete_records([TopicPartition("orders", number, DELETED) for number in range(3)]).values():
-            future.result(TIMEOUT)
+            original = consume(old, topic)
+            self.assertTrue(consume(self.new, topic) == original, topic)
+            self.assertEqual(verified[topic], len(original))
+            for client in kafka_clients.PROGRAMS if original else ():
+                # The other programs read aborted records, which only the source has.
+                commits = client.name.startswith(("java", "franz"))
+                settings = ["isolation.level=read_committed"] * commits
+                copy = client(self.new).read(topic, "earliest", len(original), *settings)
+                if commits or topic != "ledger":
+                    self.assertTrue(copy == client(old).read(topic, "earliest", len(original), *settings), client.name)
+                self.assertTrue([at for at, *_ in copy] == [at for at, *_ in original], f"{client.name}: {topic}")
+            print(f"{topic}: {len(original)} records at the same offsets", flush=True)
 
-    def committed(self, group):
-        """The offsets of `orders` in dlog, as the manual's command shows them; 0 while there is none."""
-        offsets, as_json = [0] * TOPICS["orders"][0], ("--output", "json", "--timeout", f"{TIMEOUT}s")
-        if any(one["group"] == group for one in json.loads(nodes.dlog(self.new, "group", "list", *as_json))):
-            for position in json.loads(nodes.dlog(self.new, "group", "describe", group, *as_json))["positions"]:
-                offsets[position["partition"]] = position["committed"]
-        return offsets
+    def test_logins_by_scram_and_by_certificate(self):
+        certs, both = self.folder / "certs/n1", self.folder / "both.pem"
+        create = [nodes.DLOG, "cert", "new", certs.parent, "--initial-cluster", "n1=127.0.0.1:10"]
+        subprocess.run(create, check=True, capture_output=True)
+        both.write_text((certs / "tls.key").read_text() + (certs / "tls.crt").read_text())
+        trust = ["ssl.truststore.type=PEM", f"ssl.truststore.location={certs}/ca.crt"]
+        own = ["ssl.keystore.type=PEM", f"ssl.keystore.location={both}"]
+        module = "org.apache.kafka.common.security.scram.ScramLoginModule required"
+        scram = [f"listener.name.sasl_ssl.scram-sha-{bits}.sasl.jaas.config={module};" for bits in (256, 512)]
+        settings = [
+            *trust,
+            *own,
+            *scram,
+            "ssl.client.auth=required",
+            "sasl.enabled.mechanisms=SCRAM-SHA-256,SCRAM-SHA-512",
+        ]
+        settings += [
+            "listener.security.protocol.map=CONTROLLER:PLAINTEXT,PLAINTEXT:PLAINTEXT,SSL:SSL,SASL_SSL:SASL_SSL"
+        ]
+        plain, ssl, sasl = real_kafka.broker(self.stack, self.folder, *settings, listeners=("SSL", "SASL_SSL"))
+        admin, producer = (
+            AdminClient({"bootstrap.servers": plain}),
+            confluent_kafka.Producer({"bootstrap.servers": plain}),
+        )
+        for mechanism in (ScramMechanism.SCRAM_SHA_256, ScramMechanism.SCRAM_SHA_512):
+            credential = UserScramCredentialUpsertion("mirror", ScramCredentialInfo(mechanism, 4096), PASSWORD.encode())
+            finish(admin.alter_user_scram_credentials([credential]))
 
-    def test_topics_settings_and_committed_offsets_move(self):
-        self.fill_kafka()
-        # `billing` has read everything when it moves, and `audit` is 700 records behind in each partition.
-        read = {group: consume(self.old, group, "orders") for group in ("billing", "audit")}
-        mirror_maker = self.start_mirror_maker()
-        self.until(lambda: min(self.committed("billing")) > 0, "the first offsets are translated")
-        self.write(self.old, "orders", 700)
-        later = consume(self.old, "billing", "orders")
-        end = self.written["orders"] - DELETED
-        self.until(lambda: self.committed("billing") == [end] * 3, "the offsets of billing are translated")
-        self.until(lambda: min(self.committed("audit")) > 0, "the offsets of audit are translated")
-        for topic, (_, config) in TOPICS.items():
-            copy = lambda: consume(self.new, "compare", topic, commit=False)  # noqa: E731
-            original = consume(self.old, "compare", topic, commit=False)
-            self.until(lambda: copy() == original, f"{topic} is copied")
-            before, after = settings_of(self.old, topic), settings_of(self.new, topic)
-            for name in (*config, "retention.ms"):
-                self.assertEqual(after[name], before[name], f"{name} of {topic}")
-        mirror_maker.terminate()
-        mirror_maker.wait(2 * TIMEOUT)
-        in_kafka = AdminClient({"bootstrap.servers": self.old}).list_topics(timeout=TIMEOUT).topics
-        self.assertEqual({topic for topic in in_kafka if not topic.startswith("__")}, set(TOPICS))
-        in_dlog = AdminClient({"bootstrap.servers": self.new}).list_topics(timeout=TIMEOUT).topics
-        copies = {topic for topic in in_dlog if not topic.endswith((".internal", "__coordinator"))}
-        self.assertEqual(copies, {*TOPICS, "heartbeats"})
+        def copy(*lines):
+            self.send(producer, "orders", 10)
+            (self.folder / "source.properties").write_text("\n".join(lines))
+            [topic] = self.mirror("run", "--once", "--source-config", self.folder / "source.properties")["topics"]
+            self.assertEqual(topic["partitions"][0]["end"], self.written)
 
-        self.write(self.new, "orders", 100)
-        everything = consume(self.new, "compare", "orders", commit=False)
-        moved = {group: consume(self.new, group, "orders") for group in read}
-        for partition, records in everything.items():
-            self.assertEqual([int(value) for _, value, _, _ in records], list(range(DELETED, 1100)))
-            self.assertEqual(read["billing"][partition] + later[partition] + moved["billing"][partition], records)
-            before, after = read["audit"][partition], moved["audit"][partition]
-            repeated = len(before) + len(after) - len(records)
-            self.assertGreaterEqual(repeated, 0, "audit skips nothing")
-            self.assertEqual(before + after[repeated:], records)
-            print(f"partition {partition}: billing read no record again, and audit {repeated}", flush=True)
+        by_ssl = [f"bootstrap.servers={ssl}", "security.protocol=SSL", *trust]
+        by_sasl = [f"bootstrap.servers={sasl}", "security.protocol=sasl_ssl", f"ssl.ca.location={certs}/ca.crt"]
+        copy(*by_ssl, *own)
+        copy(*by_ssl, f"ssl.certificate.location={certs}/tls.crt", f"ssl.key.location={certs}/tls.key")
+        copy(
+            *by_sasl,
+            "sasl.mechanism=SCRAM-SHA-512",
+            f"sasl.jaas.config={module} username=mirror password='{PASSWORD}';",
+        )
+        by_sasl += ["sasl.mechanisms=SCRAM-SHA-256", "sasl.username=mirror"]
+        copy(*by_sasl, f"sasl.password={PASSWORD}")
+        for lines, says in (
+            ([*by_sasl, "sasl.password=wrong"], "refuses the login"),
+            (by_ssl, "Certificate"),
+            (by_ssl[:1], "security.protocol"),
+        ):
+            self.assertRaisesRegex(AssertionError, f"ended with 1.*{says}", copy, *lines)
 
 
 if __name__ == "__main__":

@@ -1,4 +1,4 @@
-"""The commands and programs of docs/other-languages.md, kafka.md and operating/migrating.md do what they say."""
+"""The commands and programs of docs/other-languages.md, kafka.md and operating/mirror-maker.md do what they say."""
 
 import os
 import re
@@ -68,14 +68,14 @@ class Docs(unittest.TestCase):
         nodes.dlog(old.servers, "topic", "create", "orders", "--partitions", "6")
         lines = "".join(f"{number % 9}:{number}\n" for number in range(60)).encode()
         nodes.dlog(old.servers, "produce", "orders", "--key-separator", ":", "--header", "from=old", stdin=lines)
-        [script] = blocks("operating/migrating.md", "sh interop")
+        [script] = blocks("operating/mirror-maker.md", "sh interop")
         self.run_script(script.replace("old-kafka:9092", old.servers), new.servers)
         before, after = (nodes.dlog(each.servers, "consume", "orders", "-f", "json") for each in (old, new))
         self.assertEqual(sorted(before.splitlines()), sorted(after.splitlines()))
 
     def test_the_page_for_migrating_shows_the_tested_properties(self):
         tested = (DOCS / "examples/kafka/mirror-maker.properties").read_text(encoding="utf-8")
-        self.assertEqual(blocks("operating/migrating.md", "properties"), [tested])
+        self.assertEqual(blocks("operating/mirror-maker.md", "properties"), [tested])
 
     def test_what_the_page_for_kafka_shows_stands_in_programs_that_run(self):
         def bare(text):

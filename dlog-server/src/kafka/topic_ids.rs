@@ -19,7 +19,7 @@ pub fn topic_of(cluster: ClusterId, uuid: Uuid) -> Option<TopicId> {
 
 /// The cluster's id in Kafka's form: 22 characters of URL-safe base64.
 pub fn cluster_text(cluster: ClusterId) -> String {
-    base64::encode(&cluster.0).trim_end_matches('=').replace('+', "-").replace('/', "_")
+    base64::kafka_id(&cluster.0)
 }
 
 fn halves(id: [u8; 16]) -> [u64; 2] {

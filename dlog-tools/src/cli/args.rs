@@ -165,7 +165,7 @@ pub(super) fn transactional_id(text: &str) -> Result<String, String> {
 }
 
 /// `host:port`, `1.2.3.4:port` or `[::1]:port`.
-fn server(text: &str) -> Result<String, String> {
+pub(super) fn server(text: &str) -> Result<String, String> {
     let bad = || format!("{text:?} is not a valid address: write HOST:PORT, like 127.0.0.1:7411");
     let (host, port) = text.trim().rsplit_once(':').ok_or_else(bad)?;
     let bare_v6 = host.contains(':') && !(host.starts_with('[') && host.ends_with(']'));

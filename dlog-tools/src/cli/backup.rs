@@ -6,7 +6,7 @@ pub mod concurrent;
 pub(super) mod create;
 mod meter;
 mod missing;
-mod replicas;
+pub(super) mod replicas;
 pub(super) mod restore;
 pub mod selection;
 mod topics;

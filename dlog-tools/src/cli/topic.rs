@@ -114,7 +114,7 @@ pub fn run(command: TopicCommand) -> anyhow::Result<Exit> {
     }
 }
 
-fn setting(text: &str) -> Result<(String, String), String> {
+pub(super) fn setting(text: &str) -> Result<(String, String), String> {
     match text.split_once('=') {
         Some((key, value)) if !key.is_empty() => Ok((key.to_string(), value.to_string())),
         _ => Err(format!("{text:?} is not a valid setting: write KEY=VALUE, like retention.ms=7d")),
@@ -122,7 +122,7 @@ fn setting(text: &str) -> Result<(String, String), String> {
 }
 
 /// The settings of a request, by name.
-fn settings(pairs: &[(String, String)]) -> anyhow::Result<BTreeMap<String, String>> {
+pub(super) fn settings(pairs: &[(String, String)]) -> anyhow::Result<BTreeMap<String, String>> {
     let mut config = BTreeMap::new();
     for (key, value) in pairs {
         if config.insert(key.clone(), units::setting(key, value)).is_some() {

@@ -1,10 +1,15 @@
-//! The one base64 variant that dlog uses: RFC 4648 section 4, with padding.
+//! Base64 by RFC 4648 section 4, with padding. Only ids for Kafka have another form.
 
 use base64::Engine;
-use base64::engine::general_purpose::STANDARD;
+use base64::engine::general_purpose::{STANDARD, URL_SAFE_NO_PAD};
 
 pub fn encode(bytes: &[u8]) -> String {
     STANDARD.encode(bytes)
+}
+
+/// The id of a cluster or a topic as Kafka shows it.
+pub fn kafka_id(id: &[u8; 16]) -> String {
+    URL_SAFE_NO_PAD.encode(id)
 }
 
 /// Returns `None` unless the text is exactly what [`encode`] writes.

@@ -36,6 +36,7 @@ mod leader_death;
 mod lifecycle;
 mod listeners;
 mod metrics;
+mod mirror;
 mod misuse;
 mod misuse_start;
 mod misuse_wire;

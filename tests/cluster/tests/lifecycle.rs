@@ -21,6 +21,7 @@ mod groups;
 mod http;
 mod kafka;
 mod life;
+mod mirror;
 mod model;
 mod nodes;
 mod producers;
@@ -107,6 +108,7 @@ const READERS: &[(&str, Action)] = &[
     ("table", table::read),
     ("sql", sql::read),
     ("restore", backup::restore),
+    ("mirror", mirror::copy),
 ];
 
 /// What a life that begins with the last release does until its upgrade.

@@ -115,6 +115,7 @@ async fn write_topic(
     missing: &mut Vec<Missing>,
 ) -> anyhow::Result<Recovered> {
     let StoredTopic { name, id, partitions, logs } = topic;
+    let ends = logs.iter().map(|(partition, log)| (*partition, log.offsets().end.0)).collect();
     let jobs = logs.into_iter().map(|(partition, log)| {
         let (file, meter) = (backup.partition(&name, partition), Arc::clone(meter));
         async move { copying::copy(&log, file?, &meter).await }
@@ -128,7 +129,7 @@ async fn write_topic(
         let named = |offsets| Missing { partition: Some((name.clone(), partition)), offsets };
         missing.extend(one.missing.into_iter().map(named));
     }
-    backup.finish_topic(&name, id, REPLICAS_DEFAULT, &partitions)?;
+    backup.finish_topic(&name, id, REPLICAS_DEFAULT, &partitions, ends)?;
     Ok(Recovered { name, partitions })
 }
 

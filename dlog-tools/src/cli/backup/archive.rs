@@ -28,6 +28,7 @@ use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, DirBuilder, File, OpenOptions, Permissions, TryLockError};
 use std::io::{ErrorKind, Write};
+use std::ops::Range;
 use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 use std::sync::Mutex;
@@ -123,6 +124,14 @@ impl TopicFile {
 
     pub fn bytes(&self) -> u64 {
         self.partitions.iter().map(|partition| partition.bytes).sum()
+    }
+
+    /// The log start and the end of a partition that is restored with its offsets.
+    pub fn offsets(&self, has: &Extent) -> Range<u64> {
+        let log_start = self.log_starts.get(has.partition as usize).copied().unwrap_or(has.first_offset);
+        let end = has.next_offset.max(log_start).max(self.read_to.get(&has.partition).copied().unwrap_or(0));
+        // An earlier backup may have saved records below the log start.
+        if has.records > 0 { log_start.min(has.first_offset)..end } else { log_start..end }
     }
 
     /// The settings that were set.

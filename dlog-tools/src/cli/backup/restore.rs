@@ -3,7 +3,9 @@
 
 mod check;
 mod committed_offsets;
+mod comparing;
 mod filling;
+mod keeping;
 mod packing;
 mod plan;
 mod renaming;
@@ -40,6 +42,9 @@ pub struct RestoreArgs {
     /// Restore the one topic that --topic names under this name
     #[arg(long = "as", value_name = "NEW", requires = "topic")]
     new_name: Option<TopicName>,
+    /// Give each record the offset that it had [default: offsets begin at 0, without gaps]
+    #[arg(long)]
+    keep_offsets: bool,
     /// Check every file and show what would be done, without changing anything
     #[arg(long)]
     dry_run: bool,
@@ -120,8 +125,9 @@ impl Restore {
     async fn plans(&self, saved: Vec<TopicFile>) -> anyhow::Result<Vec<TopicPlan>> {
         let there = topics::current(&self.client).await?;
         let nodes = usable_nodes(&self.client).await.context("can't list the nodes")?;
-        let timeout = self.args.client.timeout();
-        let planner = Planner { client: self.client.clone(), archive: Arc::clone(&self.archive), timeout, nodes };
+        let (timeout, keeps_offsets) = (self.args.client.timeout(), self.args.keep_offsets);
+        let planner =
+            Planner { client: self.client.clone(), archive: Arc::clone(&self.archive), timeout, nodes, keeps_offsets };
         let jobs = Vec::from_iter(saved.into_iter().map(|topic| {
             let name = self.args.new_name.as_ref().map_or_else(|| topic.name.clone(), TopicName::to_string);
             let id = there.get(&name).map(|shape| shape.id);
@@ -209,12 +215,16 @@ impl Restore {
         // A leader that knows a new topic knows the settings that it was created with.
         let config = if plan.there.is_some() { plan.restore_settings() } else { BTreeMap::new() };
         let name = TopicName::new(&plan.name)?;
-        let lacking = topic.partitions.iter().zip(&plan.missing).filter(|(_, missing)| **missing > 0);
+        let lacking =
+            topic.partitions.iter().zip(&plan.missing).filter(|(_, missing)| **missing > 0 || plan.keeps_offsets);
         let jobs = lacking.map(|(has, _)| {
             let (client, timeout) = (self.client.clone(), self.args.client.timeout());
             let replicas = Replicas { client, topic: name.clone(), id, partition: has.partition, timeout };
             let path = self.archive.partition_path(&topic.name, has.partition);
-            PartitionRestore { replicas, config: config.clone(), path, has: *has, meter: Arc::clone(meter) }.run()
+            let restore =
+                PartitionRestore { replicas, config: config.clone(), path, has: *has, meter: Arc::clone(meter) };
+            let (keeps_offsets, offsets) = (plan.keeps_offsets, topic.offsets(has));
+            async move { if keeps_offsets { keeping::fill(restore, offsets).await } else { restore.run().await } }
         });
         let filled = concurrent::partitions(jobs.collect::<Vec<_>>()).await?;
         let damaged: Vec<Damage> = filled.into_iter().flatten().collect();

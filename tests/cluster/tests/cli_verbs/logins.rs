@@ -121,8 +121,17 @@ fn every_command_is_listed_here() {
     let all = commands(&[]);
     assert!(all.len() > REMOTE.len(), "{all:?}");
     for command in all {
-        // tests/interop/sql_server.py runs SQL with logins.
-        let others = ["console", "cluster close", "sql serve", "sql export"];
+        // tests/interop/sql_server.py runs SQL with logins, and mirror/logins.rs the mirror.
+        let others = [
+            "console",
+            "cluster close",
+            "sql serve",
+            "sql export",
+            "mirror run",
+            "mirror status",
+            "mirror promote",
+            "mirror verify",
+        ];
         let mut lines = LOCAL.iter().chain(REMOTE).chain(&UNSAFE).chain(&others);
         assert!(lines.any(|line| format!("{line} ").starts_with(&format!("{command} "))), "add `{command}`");
     }

@@ -3,6 +3,7 @@
 use super::backup::Backup;
 use super::encryption::Keys;
 use super::http::Cursors;
+use super::mirror::Standby;
 use super::model::{Partition, Row, Topic};
 use super::{table, topics};
 use crate::tier::{self, Folder};
@@ -30,6 +31,7 @@ pub struct Life {
     /// `None` until the table is created.
     pub table: Option<table::Entries>,
     pub backup: Backup,
+    pub standby: Option<Standby>,
     pub cursors: Cursors,
     pub kafka_producer: Option<i64>,
     pub store: Folder,
@@ -63,6 +65,7 @@ impl Life {
             topics: BTreeMap::new(),
             table: None,
             backup: Backup::default(),
+            standby: None,
             cursors: Cursors::default(),
             kafka_producer: None,
             store,
@@ -79,6 +82,7 @@ impl Life {
     /// Stops all nodes. None may have panicked or ended by itself.
     pub fn end(mut self) {
         self.doing = "end";
+        self.standby.take().into_iter().for_each(|standby| standby.cluster.finish());
         self.cluster.take().into_iter().chain(self.backup.second.take()).for_each(Cluster::finish);
     }
 

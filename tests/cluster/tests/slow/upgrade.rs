@@ -149,6 +149,7 @@ fn the_old_version_can_come_back_until_the_upgrade_is_finished() {
     });
     assert_eq!(warnings(&cluster), ["upgrade_unfinished"]);
     cluster.dlog(["consume", TOPIC, "-g", "g", "--share"]).run().expect_code(1).expect_says(&["finish-upgrade"]);
+    copies_are_refused(&cluster, &turn);
     administer(&cluster, "upgraded");
     tier_more(&cluster, &input, 1, &old);
     let plan = cluster.dlog(["cluster", "finish-upgrade", "--dry-run", "-o", "json"]).ok().json();
@@ -204,4 +205,16 @@ fn a_cluster_begins_at_what_its_oldest_founder_understands() {
         }
         Err(why) => skip("founders of two versions", &why),
     }
+}
+
+/// The old version couldn't read a frame with a gap.
+fn copies_are_refused(cluster: &Cluster, turn: &Turn) {
+    let (source, saved) = (Cluster::start_in(&turn.dir().join("source"), 1, &[]), turn.dir().join("of-source"));
+    source.create_topic("copied", 1, &[]);
+    source.dlog(["cluster", "backup"]).args([&saved]).ok();
+    let restore = cluster.dlog(["cluster", "restore", "--keep-offsets"]).args([&saved]);
+    for command in [cluster.dlog(["mirror", "run", "--source", &source.servers()]), restore] {
+        command.run().expect_code(1).expect_says(&["finish-upgrade"]);
+    }
+    source.finish();
 }

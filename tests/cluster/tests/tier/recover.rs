@@ -135,6 +135,13 @@ fn the_store_outlives_all_data_directories() {
         }
     }
 
+    restore(&plain, &lost.backup(), &["--topic", LEDGER, "--as", "kept", "--keep-offsets"]);
+    let kept =
+        Vec::from_iter(consume(&plain, "kept", 0).iter().map(|record| (offset(record), record["value"].clone())));
+    assert!(
+        kept.len() > 500 && kept.iter().zip(&records[2]).all(|(it, old)| (it.0, &it.1) == (offset(old), &old["value"]))
+    );
+
     // A backup has the records that were only in the store, and needs no store to be restored.
     restore(&plain, &saved, &[]).expect_says(&["without tiered storage", "unsafe_refused"]);
     assert!(consume(&plain, TOPIC, 0) == records[0], "the backup differs");

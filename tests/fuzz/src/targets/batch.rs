@@ -9,7 +9,7 @@ use dlog_core::batch::{
 };
 use dlog_core::limits::MIB;
 use dlog_core::{
-    BatchBuilder, BatchHeader, BatchLimits, Codec, CodecError, Offset, ProducerId, Record, Term, TimestampMs,
+    BatchBuilder, BatchHeader, BatchLimits, Codec, CodecError, Offset, ProducerId, Record, Term, TimestampMs, copy,
 };
 
 pub(super) const BATCH: Target =
@@ -55,6 +55,7 @@ fn check(input: &[u8]) -> bool {
     if let Ok(header) = BatchHeader::decode(input) {
         assert_eq!(header.encode(), input[..BATCH_HEADER_BYTES], "the header is written as it was read");
     }
+    check_copy(input);
     let Ok(sent) = validate(input, BatchLimits::HARD) else {
         assert!(validate_records(input).is_err());
         return false;
@@ -82,6 +83,22 @@ fn check(input: &[u8]) -> bool {
         assert_eq!((header.base_offset, header.term()), (Offset(5), Some(Term(9))));
     }
     true
+}
+
+/// What a mirror makes of any bytes, a node takes.
+fn check_copy(input: &[u8]) {
+    let header = BatchHeader::decode(input);
+    let is_huge = |header: &BatchHeader| {
+        matches!(check_records(header, input, usize::MAX), Err(BatchError::Codec(CodecError::TooLarge { .. })))
+    };
+    if header.as_ref().is_ok_and(is_huge) {
+        return;
+    }
+    let mut end = Offset(header.map_or(0, |header| header.base_offset.0 | 1));
+    for (header, batch) in copy::convert(input, end, Vec::new()).map_or(Vec::new(), |copy| copy.batches) {
+        assert_eq!(validate(&batch, BatchLimits::HARD), Ok(header));
+        end = copy::end_after(end, &header).expect("offsets rise");
+    }
 }
 
 /// A search by time sees the times that a reader sees.

@@ -5,6 +5,7 @@ use super::{Archive, TopicFile, first_file, private_dir};
 use anyhow::bail;
 use dlog_core::{TopicId, TopicName};
 use jiff::Timestamp;
+use std::collections::BTreeMap;
 use std::path::Path;
 
 /// A backup of topics with default settings, without users and committed offsets. A restore
@@ -37,7 +38,7 @@ impl NewBackup {
         BatchWriter::open(&self.0.partition_path(topic.as_str(), partition), Extent::empty(partition))
     }
 
-    /// Adds a topic, given what the synced files of all its partitions have.
+    /// Adds a topic, given what the synced files of all its partitions have, and where their logs ended.
     ///
     /// # Errors
     /// If it can't be written.
@@ -47,7 +48,9 @@ impl NewBackup {
         id: TopicId,
         replicas: u32,
         partitions: &[Extent],
+        mut read_to: BTreeMap<u32, u64>,
     ) -> anyhow::Result<()> {
+        read_to.retain(|partition, end| *end > partitions[*partition as usize].next_offset);
         let topic = TopicFile {
             name: name.to_string(),
             id: id.0,
@@ -55,6 +58,7 @@ impl NewBackup {
             backed_up_at: Some(Timestamp::now().to_string()),
             partitions: partitions.to_vec(),
             log_starts: partitions.iter().map(|has| has.first_offset).collect(),
+            read_to,
             ..TopicFile::default()
         };
         self.0.write_topic(&topic)?;

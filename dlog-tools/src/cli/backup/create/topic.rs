@@ -12,6 +12,7 @@ use crate::cli::backup::{concurrent, selection};
 use crate::format::out;
 use anyhow::bail;
 use dlog_core::TopicId;
+use dlog_core::copy;
 use jiff::Timestamp;
 use std::sync::Arc;
 use tokio::sync::mpsc;
@@ -123,6 +124,8 @@ impl TopicBackup<'_> {
             ..known.cloned().unwrap_or_default()
         };
         topic.config.retain(|key, _| !topic.config_defaults.contains(key) || SETTINGS_OF_0_2.contains(&key.as_str()));
+        // A restored topic is no mirror.
+        topic.config.retain(|key, _| ![copy::SOURCE, copy::PROMOTED].contains(&key.as_str()));
         let added = topic.partitions.len() as u32..found.shape.partitions;
         topic.partitions.extend(added.map(Extent::empty));
         Ok(topic)

@@ -59,6 +59,12 @@ pub async fn restore(
 /// The committed offset after a restore; `None` if the backup lacks its partition.
 fn restored(archive: &Archive, plan: &TopicPlan, at: &CommittedOffset) -> anyhow::Result<Option<GroupPosition>> {
     let Some(has) = plan.topic.partitions.get(at.partition as usize) else { return Ok(None) };
-    let offset = if plan.is_original { at.offset } else { archive.records_before(&at.topic, *has, at.offset)? };
+    let offset = if plan.is_original {
+        at.offset
+    } else if plan.keeps_offsets {
+        at.offset.min(plan.topic.offsets(has).end)
+    } else {
+        archive.records_before(&at.topic, *has, at.offset)?
+    };
     Ok(Some(GroupPosition { topic: plan.name.clone(), partition: at.partition, offset, metadata: at.metadata.clone() }))
 }

@@ -1,20 +1,18 @@
 //! Plans what a restore does to each topic, before anything is written.
 
+use super::comparing::{Comparison, compare};
 use super::{filling, tiering};
-use crate::cli::backup::archive::batches::{BatchReader, Damage, Extent};
+use crate::cli::backup::archive::batches::{Damage, Extent};
 use crate::cli::backup::archive::{Archive, TopicFile};
 use crate::cli::backup::replicas::Replicas;
 use crate::format::out;
-use anyhow::Context;
-use bytes::Bytes;
+use anyhow::{Context, ensure};
 use dlog_client::v1::PartitionOffsets;
 use dlog_client::{Client, NewTopic, OffsetsQuery};
-use dlog_core::batch::{BATCH_HEADER_BYTES, BatchHeader, decode_records};
+use dlog_core::TopicId;
+use dlog_core::copy::{PROMOTED, SOURCE};
 use dlog_core::limits::BATCH_BYTES_MAX;
-use dlog_core::{Offset, Record, TopicId};
 use std::collections::BTreeMap;
-use std::ops::Range;
-use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -22,6 +20,8 @@ use std::time::Duration;
 /// shows that the topic's own settings are still missing.
 const UNFINISHED_MS: &str = "3153600000000";
 
+/// The same for a restore with `--keep-offsets`.
+const UNFINISHED_KEEPING_MS: &str = "3153599999999";
 /// The setting whose valid values depend on the number of replicas.
 const MIN_IN_SYNC: &str = "min.insync.replicas";
 const DISCARD: &str = "retention.discard";
@@ -36,7 +36,7 @@ pub struct TopicPlan {
     pub there: Option<TopicId>,
     /// Records that the cluster lacks, for each partition.
     pub missing: Vec<u64>,
-    /// Its settings are those of a topic that is being restored.
+    /// Its settings are those of a topic that is being restored, or a partition ends too early.
     pub unfinished: bool,
     /// The names of the settings that the cluster's topic has.
     pub settings_there: Vec<String>,
@@ -48,12 +48,19 @@ pub struct TopicPlan {
     pub deleted_records: Option<u64>,
     /// Whether the cluster's topic is the very one that was backed up, with its own offsets.
     pub is_original: bool,
+    /// `--keep-offsets`.
+    pub keeps_offsets: bool,
 }
 
 impl TopicPlan {
     /// Records that the cluster lacks.
     pub fn missing_records(&self) -> u64 {
         self.missing.iter().sum()
+    }
+
+    /// Where a partition ends after a restore that keeps its offsets.
+    fn kept_end(&self, has: &Extent) -> Option<u64> {
+        self.keeps_offsets.then(|| self.topic.offsets(has).end)
     }
 
     /// Whether nothing is to be done.
@@ -71,18 +78,6 @@ impl TopicPlan {
     }
 }
 
-/// How a partition in the cluster compares with its backup.
-enum Comparison {
-    /// The partition has none of the offsets that a restore writes.
-    NoRecords,
-    Same,
-    /// Why no restore of this backup can have made it.
-    Differs(String),
-}
-
-/// A batch in the cluster, and the offset of one of its records.
-type Place = (u64, BatchHeader, Bytes);
-
 /// Compares the backup with the cluster.
 #[derive(Clone)]
 pub struct Planner {
@@ -92,6 +87,8 @@ pub struct Planner {
     pub timeout: Duration,
     /// Nodes that can hold replicas.
     pub nodes: u32,
+    /// `--keep-offsets`.
+    pub keeps_offsets: bool,
 }
 
 impl Planner {
@@ -113,6 +110,7 @@ impl Planner {
             new_partitions: 0,
             deleted_records: Some(0),
             is_original: false,
+            keeps_offsets: self.keeps_offsets,
             topic,
         };
         if let Some(id) = there {
@@ -122,19 +120,22 @@ impl Planner {
                 plan.missing.fill(0);
                 return Ok(Ok(TopicPlan { is_original: true, ..plan }));
             }
-            for (missing, marks) in plan.missing.iter_mut().zip(&marks) {
-                *missing = missing.saturating_sub(marks.high_watermark);
-            }
-            plan.new_partitions = plan.missing.len().saturating_sub(marks.len()) as u32;
-            if let Some(why) = self.conflict(&plan, id, &marks).await? {
+            if let Some(why) = self.plan_rest(&mut plan, id, &marks).await? {
                 return Ok(Err(format!("topic {name} already exists with other content: {why}")));
             }
-            let config = admin.describe_topic(&name).await?.config;
-            plan.unfinished = config.get("retention.ms").is_some_and(|value| value == UNFINISHED_MS);
-            plan.settings_there = config.into_keys().collect();
         } else {
             let checked = admin.create_topic(NewTopic { dry_run: true, ..plan.new_topic() }).await;
             checked.with_context(|| format!("can't create topic {name}"))?;
+        }
+        if plan.keeps_offsets {
+            // A mirror needs the same level, and a login without a role can't ask for that.
+            let config = [(SOURCE.to_owned(), "-".to_owned())].into();
+            let tried = admin.create_topic(NewTopic { dry_run: true, config, ..plan.new_topic() }).await;
+            let is_too_old = |error: dlog_client::Error| error.detail().message.contains(SOURCE);
+            ensure!(
+                !tried.is_err_and(is_too_old),
+                "--keep-offsets needs version 0.4 on all nodes; then run `dlog cluster finish-upgrade`"
+            );
         }
         if plan.new_partitions > 0 {
             let checked = admin.add_partitions(&name, plan.missing.len() as u32, true).await;
@@ -144,6 +145,40 @@ impl Planner {
             plan.deleted_records = tokio::task::block_in_place(|| self.deleted_records(&plan))?;
         }
         Ok(Ok(plan))
+    }
+
+    /// Notes what the cluster's topic lacks. Returns why it can't be continued, if so.
+    async fn plan_rest(
+        &self,
+        plan: &mut TopicPlan,
+        id: TopicId,
+        marks: &[PartitionOffsets],
+    ) -> anyhow::Result<Option<String>> {
+        let config = self.client.admin().describe_topic(&plan.name).await?.config;
+        let has = |key: &str, value: &str| config.get(key).is_some_and(|has| has == value);
+        if has("retention.ms", unfinished_ms(!plan.keeps_offsets)) {
+            return Ok(Some(other_mode(plan.keeps_offsets)));
+        }
+        if config.contains_key(SOURCE) && !has(PROMOTED, "true") {
+            return Ok(Some("it is a mirror".to_owned()));
+        }
+        plan.unfinished = has("retention.ms", unfinished_ms(plan.keeps_offsets));
+        for (saved, marks) in plan.topic.partitions.iter().zip(marks) {
+            let mut present = marks.high_watermark;
+            if let Some(end) = plan.kept_end(saved) {
+                plan.unfinished |= marks.high_watermark < end;
+                present = tokio::task::block_in_place(|| self.records_before(&plan.topic.name, saved, present))?;
+            }
+            plan.missing[saved.partition as usize] = saved.records.saturating_sub(present);
+        }
+        plan.new_partitions = plan.missing.len().saturating_sub(marks.len()) as u32;
+        plan.settings_there = config.into_keys().collect();
+        self.conflict(plan, id, marks).await
+    }
+
+    fn records_before(&self, name: &str, has: &Extent, offset: u64) -> anyhow::Result<u64> {
+        // Nothing after damage is restored. It is reported when the file is read.
+        self.archive.records_before(name, *has, offset).or_else(|error| Ok(error.downcast::<Damage>()?.intact.records))
     }
 
     fn is_original(&self, topic: &TopicFile, id: TopicId, marks: &[PartitionOffsets]) -> bool {
@@ -161,12 +196,7 @@ impl Planner {
         }
         let mut deleted = 0;
         for ((has, log_start), missing) in partitions.iter().zip(log_starts).zip(&plan.missing) {
-            let before = match self.archive.records_before(name, *has, *log_start) {
-                Ok(before) => before,
-                // Nothing after the damage is restored. It is reported when the file is read.
-                Err(error) => error.downcast::<Damage>()?.intact.records,
-            };
-            deleted += before.saturating_sub(has.records - missing);
+            deleted += self.records_before(name, has, *log_start)?.saturating_sub(has.records - missing);
         }
         Ok(Some(deleted))
     }
@@ -186,9 +216,14 @@ impl Planner {
         let mut has_match = false;
         for (has, marks) in partitions.iter().zip(marks) {
             let path = self.archive.partition_path(&plan.topic.name, has.partition);
-            match compare(&self.replicas(name, id, has.partition)?, &path, *has, marks).await? {
-                Comparison::NoRecords => {}
+            let replicas = self.replicas(name, id, has.partition)?;
+            let other_end = (!plan.keeps_offsets).then(|| plan.topic.offsets(has).end);
+            match compare(&replicas, &path, (*has, plan.kept_end(has)), marks).await? {
                 Comparison::Same => has_match = true,
+                _ if matches!(compare(&replicas, &path, (*has, other_end), marks).await?, Comparison::Same) => {
+                    return Ok(Some(other_mode(plan.keeps_offsets)));
+                }
+                Comparison::NoRecords => {}
                 Comparison::Differs(why) => return Ok(Some(format!("partition {} {why}", has.partition))),
             }
         }
@@ -196,7 +231,8 @@ impl Planner {
             return Ok(None);
         }
         for marks in marks {
-            let saved = partitions.get(marks.partition as usize).map_or(0, |has| has.records);
+            let saved =
+                partitions.get(marks.partition as usize).map_or(0, |has| plan.kept_end(has).unwrap_or(has.records));
             let (partition, extra) = (marks.partition, saved.max(marks.log_start));
             if extra >= marks.high_watermark {
                 continue;
@@ -221,60 +257,6 @@ impl Planner {
     }
 }
 
-/// Compares the first and the last of the backup's records that the partition still has.
-async fn compare(
-    replicas: &Replicas,
-    path: &Path,
-    has: Extent,
-    marks: &PartitionOffsets,
-) -> anyhow::Result<Comparison> {
-    let common = has.records.min(marks.high_watermark);
-    let lacks = marks.high_watermark < has.records;
-    let Some(places) = first_and_last(replicas, marks.log_start..common).await? else {
-        let gone = "no longer has any of the backup's records, so they can't be compared";
-        return Ok(if lacks && common > 0 { Comparison::Differs(gone.to_owned()) } else { Comparison::NoRecords });
-    };
-    let by_others = lacks && filling::after(&places[1].1).is_none();
-    for (number, header, bytes) in places {
-        let skipped = number.saturating_sub(header.base_offset.0);
-        let mut ours = BatchReader::open(path, Extent::empty(has.partition), has.bytes)?;
-        ours.skip_to(number)?;
-        let before = ours.passed().records;
-        let (_, in_backup) = ours.next()?.with_context(|| format!("{} ends too early", path.display()))?;
-        // A restore sends a batch with malformed records unchanged.
-        let is_same_batch =
-            skipped == number - before && bytes[BATCH_HEADER_BYTES..] == in_backup[BATCH_HEADER_BYTES..];
-        let is_same = match record(&in_backup, number - before) {
-            Ok(ours) => record(&bytes, skipped).is_ok_and(|theirs| theirs == ours),
-            Err(_) => is_same_batch,
-        };
-        if !is_same {
-            return Ok(Comparison::Differs(format!("has a different record at offset {number}")));
-        }
-    }
-    Ok(match by_others {
-        true => Comparison::Differs("was written to by another producer before the restore was complete".into()),
-        false => Comparison::Same,
-    })
-}
-
-/// The first and the last record that exist in a range of offsets.
-async fn first_and_last(replicas: &Replicas, offsets: Range<u64>) -> anyhow::Result<Option<[Place; 2]>> {
-    let Some((header, bytes)) = replicas.first_batch(offsets.clone()).await? else { return Ok(None) };
-    let first = (header.base_offset.0.max(offsets.start), header, bytes);
-    // Logs are read forwards only, so this is a binary search. It tries the last offset first, which
-    // has a record unless compaction has removed it.
-    let (mut last, mut end, mut tried) = (first.clone(), offsets.end, offsets.end - 1);
-    while last.0 + 1 < end {
-        match replicas.first_batch(tried..end).await? {
-            Some((header, bytes)) => last = (header.next_offset().0.min(end) - 1, header, bytes),
-            None => end = tried,
-        }
-        tried = (last.0 + 1).midpoint(end);
-    }
-    Ok(Some([first, last]))
-}
-
 impl TopicPlan {
     /// The settings that were set for the topic, if they suit its replicas in this cluster, and
     /// without those of [`tiering`].
@@ -296,7 +278,7 @@ impl TopicPlan {
             }
         }
         for (key, value) in [
-            ("retention.ms", UNFINISHED_MS),
+            ("retention.ms", unfinished_ms(self.keeps_offsets)),
             ("retention.bytes", "unlimited"),
             ("min.compaction.lag.ms", UNFINISHED_MS),
             ("timestamp.type", "create"),
@@ -325,6 +307,16 @@ impl TopicPlan {
     }
 }
 
+fn unfinished_ms(keeps_offsets: bool) -> &'static str {
+    if keeps_offsets { UNFINISHED_KEEPING_MS } else { UNFINISHED_MS }
+}
+
+/// Why a topic isn't continued in this mode.
+fn other_mode(keeps_offsets: bool) -> String {
+    let other = if keeps_offsets { "without" } else { "with" };
+    format!("its restore was begun {other} --keep-offsets, and must go on so")
+}
+
 /// Says how a topic differs from its own backup.
 fn explain_original(topic: &TopicFile, marks: &[PartitionOffsets]) {
     let (name, saved) = (&topic.name, topic.partitions.len());
@@ -337,13 +329,4 @@ fn explain_original(topic: &TopicFile, marks: &[PartitionOffsets]) {
              into another cluster, or with --topic {name} --as NEW"
         ));
     }
-}
-
-/// A record of a batch, by its number in it.
-fn record(batch: &Bytes, number: u64) -> anyhow::Result<Record> {
-    let mut records = decode_records(batch).context("a batch can't be read")?;
-    let base: Offset = records.header().base_offset;
-    records.skip_to(base.plus(number)).context("a batch can't be read")?;
-    let found = records.next().context("a batch has too few records")?;
-    Ok(found.context("a batch can't be read")?.record)
 }

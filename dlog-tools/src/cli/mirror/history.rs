@@ -1,0 +1,72 @@
+//! Checks that a copy's end is still part of its source's history. A source loses records in an unclean
+//! election, and gives their offsets to others.
+
+use super::Mirror;
+use super::reader::{Digest, Reader, digests};
+use crate::cli::backup::replicas::Replicas;
+use anyhow::Context;
+use dlog_client::{CopyTarget, OffsetsQuery};
+use tokio::sync::Semaphore;
+use tokio::time::Instant;
+
+/// Limits the last batches that are in memory when thousands of partitions begin.
+static READING: Semaphore = Semaphore::const_new(32);
+
+#[derive(Debug, thiserror::Error)]
+#[error("{0}")]
+pub struct Diverged(pub String);
+
+/// How a copy ends.
+pub struct Tail {
+    pub end: u64,
+    last: Option<Digest>,
+    log_start: u64,
+    /// Below this offset the copy may lack records that its source still has.
+    compacted_to: u64,
+}
+
+impl Mirror {
+    pub(super) fn replicas(&self, target: &CopyTarget) -> anyhow::Result<Replicas> {
+        let (client, topic) = (self.client.clone(), target.topic.parse()?);
+        Ok(Replicas { client, topic, id: target.topic_id, partition: target.partition, timeout: self.timeout })
+    }
+
+    /// Whether the source compacts a topic. The copy's own setting may come from `--config`.
+    pub(super) async fn source_compacts(&self, topic: &str, since: Instant) -> anyhow::Result<bool> {
+        let metadata = self.source.metadata(since).await?;
+        let mut found = self.source.settings(&metadata, &[topic], &["cleanup.policy"]).await?;
+        let policy = found.remove(topic).context("the source hasn't told the topic's settings")??;
+        Ok(policy.iter().any(|setting| setting.value.contains("compact")))
+    }
+}
+
+impl Tail {
+    pub async fn read(mirror: &Mirror, target: &CopyTarget) -> anyhow::Result<Tail> {
+        let _turn = READING.acquire().await?;
+        let query = OffsetsQuery { last_records: Some(1), ..OffsetsQuery::default() };
+        let marks = mirror.client.admin().offsets(&target.topic, &[target.partition], query).await?;
+        let marks = marks.first().context("dlog hasn't told the partition's offsets")?;
+        let (from, end) = (marks.last_records_offset.unwrap_or(marks.log_start), marks.high_watermark);
+        let last = mirror.replicas(target)?.first_batch(from..end).await?.and_then(|batch| digests(&batch).pop());
+        Ok(Tail { end, last, log_start: marks.log_start, compacted_to: marks.compacted_to })
+    }
+
+    /// Reads the source from the copy's last record to the copy's end. Returns the offset of that record
+    /// if the source lacks it, which only compaction explains.
+    pub async fn compare(&self, reader: &mut Reader<'_>) -> anyhow::Result<Option<u64>> {
+        let mut expected = self.last.filter(|last| last.offset >= reader.bounds.log_start);
+        reader.position = self.last.map_or(self.log_start, |last| last.offset).max(reader.bounds.log_start);
+        while reader.position < self.end {
+            let chunk = reader.next().await?;
+            for found in chunk.batches.iter().flat_map(digests).take_while(|found| found.offset < self.end) {
+                let why = match expected.take_if(|last| last.offset == found.offset) {
+                    Some(last) if last != found => "another record than dlog",
+                    None if found.offset >= self.compacted_to => "a record that dlog lacks",
+                    _ => continue,
+                };
+                return Err(Diverged(format!("at offset {} the source has {why}", found.offset)).into());
+            }
+        }
+        Ok(expected.map(|last| last.offset))
+    }
+}

@@ -1,0 +1,100 @@
+//! [`Reader`]: the committed records of a source's partition, from one leader in one epoch.
+
+use super::Mirror;
+use crate::kafka::{Bounds, Error, Route};
+use anyhow::{Context, ensure};
+use bytes::Bytes;
+use dlog_core::batch::{BATCH_HEADER_BYTES, decode_records};
+use dlog_core::copy::convert;
+use dlog_core::{BatchHeader, Offset};
+use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher, Hash};
+use tokio::sync::OwnedSemaphorePermit;
+use tokio::time::Instant;
+use uuid::Uuid;
+
+pub struct Reader<'a> {
+    mirror: &'a Mirror,
+    route: Route,
+    /// Fetches keep only the last stable offset up to date.
+    pub bounds: Bounds,
+    pub position: u64,
+}
+
+/// The batches of one fetch.
+#[derive(Default)]
+pub struct Chunk {
+    pub batches: Vec<(BatchHeader, Bytes)>,
+    _memory: Option<OwnedSemaphorePermit>,
+}
+
+impl<'a> Reader<'a> {
+    /// Begins at the log start, by metadata that is no older than `since`.
+    pub async fn open(
+        mirror: &'a Mirror,
+        (name, id): (&str, Uuid),
+        partition: u32,
+        since: Instant,
+    ) -> anyhow::Result<Reader<'a>> {
+        let metadata = mirror.source.metadata(since).await?;
+        let topic = metadata.topics.get(name).filter(|topic| topic.id == id);
+        let topic = topic.ok_or_else(|| Error::Refused("the source no longer shows the topic".into()))?;
+        let route =
+            topic.routes.get(partition as usize).cloned().flatten().context("it has no leader at the source")?;
+        let bounds = mirror.source.bounds(&[&route]).await.remove(0)?;
+        Ok(Reader { mirror, route, bounds, position: bounds.log_start })
+    }
+
+    pub fn is_at_end(&self) -> bool {
+        self.position >= self.bounds.last_stable
+    }
+
+    /// Advances the position. At the end it waits for new records.
+    pub async fn next(&mut self) -> anyhow::Result<Chunk> {
+        let (Mirror { source, fetcher, timeout, .. }, from, began) =
+            (self.mirror, Offset(self.position), Instant::now());
+        loop {
+            let fetched = fetcher.fetch(source, &self.route, from, self.is_at_end()).await?;
+            let converted = convert(&fetched.records, from, fetched.aborts)?;
+            self.bounds.last_stable = self.bounds.last_stable.max(fetched.last_stable.0);
+            if converted.next > from {
+                self.position = converted.next.0;
+                return Ok(Chunk { batches: converted.batches, _memory: fetched.memory });
+            }
+            ensure!(
+                began.elapsed() < *timeout,
+                "the source gives no records from offset {from} on, although it ends later"
+            );
+        }
+    }
+}
+
+/// What a comparison needs of a record.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Digest {
+    pub offset: u64,
+    /// The hash of key, value, headers and time stamp.
+    pub content: u64,
+    pub key: Option<u64>,
+    pub is_tombstone: bool,
+}
+
+fn hash(value: impl Hash) -> u64 {
+    BuildHasherDefault::<DefaultHasher>::new().hash_one(value)
+}
+
+/// The digests of a batch's records. Those that can't be decoded get the hash of the batch's body.
+pub fn digests((header, batch): &(BatchHeader, Bytes)) -> Vec<Digest> {
+    let (mut records, mut body) = (decode_records(batch).into_iter().flatten().flatten(), None);
+    let digest = |offset| match records.next().map(|found| found.record) {
+        Some(record) => {
+            let headers = Vec::from_iter(record.headers.iter().map(|header| (&header.key, &header.value)));
+            let content = hash((&record.key, &record.value, headers, record.timestamp.0));
+            Digest { offset, content, key: record.key.map(hash), is_tombstone: record.value.is_none() }
+        }
+        None => {
+            let content = *body.get_or_insert_with(|| hash(&batch[BATCH_HEADER_BYTES..]));
+            Digest { offset, content, key: None, is_tombstone: false }
+        }
+    };
+    (header.base_offset.0..header.next_offset().0).map(digest).collect()
+}

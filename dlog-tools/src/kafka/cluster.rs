@@ -1,0 +1,216 @@
+//! [`Kafka`]: a cluster's brokers and topics, and the topics' settings and offsets.
+
+use super::connection::Link;
+use super::{Error, Settings, address, check, text};
+use futures_util::future::{join_all, try_join_all};
+use kafka_protocol::messages::describe_configs_request::DescribeConfigsResource;
+use kafka_protocol::messages::list_offsets_request::{ListOffsetsPartition, ListOffsetsTopic};
+use kafka_protocol::messages::{DescribeConfigsRequest, ListOffsetsRequest, MetadataRequest, MetadataResponse};
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+use tokio::time::Instant;
+use uuid::Uuid;
+
+/// Kafka's number for a topic as a resource, and as the source of a setting.
+const TOPIC_RESOURCE: i8 = 2;
+const SET_FOR_TOPIC: i8 = 1;
+/// The time stamps and isolation levels that ask for the three [`Bounds`]. Each is at least the one
+/// before, since they are asked for in this order.
+const QUESTIONS: [(i64, i8); 3] = [(-2, 0), (-1, 1), (-1, 0)];
+
+pub struct Kafka {
+    settings: Arc<Settings>,
+    timeout: Duration,
+    links: Mutex<BTreeMap<String, Arc<Link>>>,
+    known: tokio::sync::Mutex<Known>,
+}
+
+#[derive(Default)]
+struct Known {
+    metadata: Option<Arc<Metadata>>,
+    /// When the last attempt began, and how it ended.
+    attempt: Option<(Instant, Result<Arc<Metadata>, Error>)>,
+}
+
+pub struct Metadata {
+    pub cluster_id: String,
+    pub topics: BTreeMap<String, Arc<Topic>>,
+    pub(super) brokers: Vec<String>,
+    answered_by: String,
+}
+
+pub struct Topic {
+    /// Nil before Kafka 2.8.
+    pub id: Uuid,
+    /// One for each partition; `None` while it has no leader.
+    pub routes: Vec<Option<Route>>,
+}
+
+/// A partition, and its leader in one epoch.
+#[derive(Clone)]
+pub struct Route {
+    pub topic: Arc<str>,
+    pub partition: u32,
+    pub(super) topic_id: Uuid,
+    pub(super) leader: Arc<str>,
+    pub(super) epoch: i32,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Bounds {
+    pub log_start: u64,
+    pub last_stable: u64,
+    pub high_watermark: u64,
+}
+
+/// The value in effect of a topic's setting.
+pub struct Setting {
+    pub name: String,
+    pub value: String,
+    /// Whether it is set for the topic, and no default.
+    pub is_own: bool,
+}
+
+impl Kafka {
+    /// `timeout` is that of one request.
+    pub fn new(settings: Settings, timeout: Duration) -> Kafka {
+        Kafka { settings: Arc::new(settings), timeout, links: Mutex::default(), known: Default::default() }
+    }
+
+    pub(super) fn own_link(&self, address: &str) -> Link {
+        Link::new(address, &self.settings, self.timeout)
+    }
+
+    /// The shared link to a broker.
+    pub(super) fn link(&self, address: &str) -> Arc<Link> {
+        let mut links = self.links.lock().expect("no holder panics");
+        Arc::clone(links.entry(address.to_owned()).or_insert_with(|| Arc::new(self.own_link(address))))
+    }
+
+    /// Metadata that was asked for at `since` or later. Callers that wait together share a request.
+    ///
+    /// # Errors
+    /// If no broker answers.
+    pub async fn metadata(&self, since: Instant) -> Result<Arc<Metadata>, Error> {
+        let mut known = self.known.lock().await;
+        if let Some((_, result)) = known.attempt.as_ref().filter(|(at, _)| *at >= since) {
+            return result.clone();
+        }
+        let (at, result) = (Instant::now(), self.ask_any(known.metadata.as_deref()).await.map(Arc::new));
+        known.attempt = Some((at, result.clone()));
+        result.inspect(|metadata| known.metadata = Some(Arc::clone(metadata)))
+    }
+
+    async fn ask_any(&self, before: Option<&Metadata>) -> Result<Metadata, Error> {
+        let request = MetadataRequest::default().with_topics(None).with_allow_auto_topic_creation(false);
+        let learned = before.into_iter().flat_map(|known| [&known.answered_by].into_iter().chain(&known.brokers));
+        let (mut tried, mut failure) = (Vec::new(), Error::Transient("the source has no brokers yet".into()));
+        for address in Vec::from_iter(learned.chain(&self.settings.servers)) {
+            if tried.contains(&address) {
+                continue;
+            }
+            tried.push(address);
+            match self.link(address).ask(7..=12, &request).await.map(|answer| Metadata::of(answer, address)) {
+                Ok(found) if found.brokers.is_empty() => {}
+                Ok(found) if before.is_none_or(|before| before.cluster_id == found.cluster_id) => return Ok(found),
+                Ok(_) => failure = Error::Refused(format!("another cluster now answers at {address}")),
+                Err(error) if matches!(failure, Error::Transient(_)) => failure = error,
+                Err(_) => {}
+            }
+        }
+        Err(failure)
+    }
+
+    /// These settings of each topic.
+    ///
+    /// # Errors
+    /// If the broker doesn't answer.
+    pub async fn settings(
+        &self,
+        metadata: &Metadata,
+        topics: &[&str],
+        keys: &[&str],
+    ) -> Result<BTreeMap<String, Result<Vec<Setting>, Error>>, Error> {
+        let resource = DescribeConfigsResource::default().with_resource_type(TOPIC_RESOURCE);
+        let resource = resource.with_configuration_keys(Some(keys.iter().map(|key| text(key)).collect()));
+        let mut found = BTreeMap::new();
+        for some in topics.chunks(500) {
+            let resources = some.iter().map(|topic| resource.clone().with_resource_name(text(topic))).collect();
+            let request = DescribeConfigsRequest::default().with_resources(resources);
+            for of in self.link(&metadata.answered_by).ask(1..=4, &request).await?.results {
+                let settings = of.configs.into_iter().filter(|it| keys.contains(&it.name.as_str())).filter_map(|it| {
+                    let is_own = it.config_source == SET_FOR_TOPIC;
+                    Some(Setting { name: it.name.to_string(), value: it.value?.to_string(), is_own })
+                });
+                let settings = check("DescribeConfigs", of.error_code).map(|()| settings.collect());
+                found.insert(of.resource_name.to_string(), settings);
+            }
+        }
+        Ok(found)
+    }
+
+    /// The bounds of these partitions, in their order.
+    pub async fn bounds(&self, routes: &[&Route]) -> Vec<Result<Bounds, Error>> {
+        let mut led = BTreeMap::<&str, Vec<&Route>>::new();
+        routes.iter().for_each(|route| led.entry(&route.leader).or_default().push(route));
+        let asking = Vec::from_iter(
+            led.values().map(|routes| try_join_all(QUESTIONS.map(|question| self.offsets(routes, question)))),
+        );
+        let answers = join_all(asking).await;
+        let answers = BTreeMap::from_iter(led.keys().copied().zip(answers));
+        let bounds = |route: &&Route| {
+            let (answers, key) =
+                (answers[&*route.leader].as_ref().map_err(Error::clone)?, (route.topic.to_string(), route.partition));
+            let offset = |question: usize| {
+                let (code, offset) = answers[question].get(&key).copied().unwrap_or((0, -1));
+                check("ListOffsets", code)?;
+                u64::try_from(offset).map_err(|_| Error::Transient("the source doesn't know its offsets yet".into()))
+            };
+            Ok(Bounds { log_start: offset(0)?, last_stable: offset(1)?, high_watermark: offset(2)? })
+        };
+        routes.iter().map(bounds).collect()
+    }
+
+    /// The error code and the offset of each of one leader's partitions.
+    async fn offsets(
+        &self,
+        routes: &[&Route],
+        (timestamp, isolation): (i64, i8),
+    ) -> Result<BTreeMap<(String, u32), (i16, i64)>, Error> {
+        let partition = |route: &&Route| {
+            let partition = ListOffsetsPartition::default().with_partition_index(route.partition as i32);
+            partition.with_current_leader_epoch(route.epoch).with_timestamp(timestamp)
+        };
+        let topic = |of: &[&Route]| {
+            ListOffsetsTopic::default()
+                .with_name(text(&of[0].topic))
+                .with_partitions(of.iter().map(partition).collect())
+        };
+        let request = ListOffsetsRequest::default().with_replica_id((-1).into()).with_isolation_level(isolation);
+        let request = request.with_topics(routes.chunk_by(|one, next| one.topic == next.topic).map(topic).collect());
+        let answer = self.link(&routes[0].leader).ask(4..=7, &request).await?;
+        let all =
+            answer.topics.iter().flat_map(|topic| topic.partitions.iter().map(move |it| (topic.name.to_string(), it)));
+        Ok(all.map(|(topic, it)| ((topic, it.partition_index as u32), (it.error_code, it.offset))).collect())
+    }
+}
+
+impl Metadata {
+    fn of(answer: MetadataResponse, answered_by: &str) -> Metadata {
+        let brokers = answer.brokers.iter().map(|it| (it.node_id, Arc::<str>::from(address(&it.host, it.port))));
+        let (brokers, mut topics) = (BTreeMap::from_iter(brokers), BTreeMap::new());
+        for mut of in answer.topics.into_iter().filter(|topic| !topic.partitions.is_empty()) {
+            let (topic, topic_id) = (Arc::<str>::from(of.name.unwrap_or_default().as_str()), of.topic_id);
+            of.partitions.sort_by_key(|it| it.partition_index);
+            let routes = (0..).zip(&of.partitions).map(|(partition, it)| {
+                let leader = Arc::clone(brokers.get(&it.leader_id)?);
+                Some(Route { topic: Arc::clone(&topic), partition, topic_id, leader, epoch: it.leader_epoch })
+            });
+            topics.insert(topic.to_string(), Arc::new(Topic { id: topic_id, routes: routes.collect() }));
+        }
+        let (cluster_id, brokers) =
+            (answer.cluster_id.unwrap_or_default().to_string(), brokers.values().map(Arc::to_string).collect());
+        Metadata { cluster_id, topics, brokers, answered_by: answered_by.to_owned() }
+    }
+}
