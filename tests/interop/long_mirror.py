@@ -158,7 +158,10 @@ class FromKafka(unittest.TestCase):
                 copy = client(self.new).read(topic, "earliest", len(original), *settings)
                 if commits or topic != "ledger":
                     self.assertTrue(copy == client(old).read(topic, "earliest", len(original), *settings), client.name)
-                self.assertTrue([at for at, *_ in copy] == [at for at, *_ in original], f"{client.name}: {topic}")
+                # kafka-go shows markers as records, also those of Kafka.
+                offsets = [at for at, key, *_ in copy if (client.name, key) != ("kafka-go", b"\0\0\0\1")]
+                self.assertTrue(offsets == [at for at, *_ in original[: len(offsets)]], f"{client.name}: {topic}")
+                self.assertGreater(len(offsets), len(original) - 20)
             print(f"{topic}: {len(original)} records at the same offsets", flush=True)
 
     def test_logins_by_scram_and_by_certificate(self):

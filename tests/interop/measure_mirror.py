@@ -64,7 +64,8 @@ def bulk(process, servers, count):
     until(lambda: sum(ends(servers)) >= count, "all records", 600, 0.1)
     gigabytes, seconds = (count - first) * RECORD_BYTES / 1e9, time.monotonic() - began
     peak = int(re.search(r"VmHWM:\s*(\d+)", Path(f"/proc/{process.pid}/status").read_text())[1]) >> 10
-    return f"{gigabytes * 1000 / seconds:.0f} MB/s, {(cpu_seconds(process) - cpu) / gigabytes:.2f} s of CPU per GB, {peak} MiB"
+    cpu = cpu_seconds(process) - cpu
+    return f"{gigabytes * 1000 / seconds:.0f} MB/s, {cpu / gigabytes:.2f} s of CPU per GB, {peak} MiB"
 
 
 def delay(producer, servers, count):

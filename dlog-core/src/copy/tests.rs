@@ -1,3 +1,5 @@
+//! Batches as Kafka's cleaner and its transactions leave them, and the calls that copy them.
+
 use super::*;
 use crate::batch::{Attributes, BATCH_HEADER_BYTES, BATCH_LENGTH_END, decode_records, validate_records, write_header};
 use crate::limits::MIB;

@@ -1,3 +1,5 @@
+//! Exchanges by the RFC, and broken ones.
+
 use super::*;
 
 /// The example of RFC 7677.
