@@ -26,6 +26,6 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
     // in a stable order. `boxed`: nearly all messages come without a snapshot, and thousands a
     // second are moved about.
     let config = tonic_prost_build::configure().bytes(".").btree_map(".").boxed(".dlog.v1.RaftMessage.snapshot");
-    config.codec_path("crate::codec::Codec").compile_fds(descriptors)?;
+    config.skip_debug([".dlog.v1.NewPassword"]).codec_path("crate::codec::Codec").compile_fds(descriptors)?;
     Ok(())
 }

@@ -7,7 +7,7 @@
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
-parts=(clients examples librdkafka go-suites differential tools mirror streams shared flink kafkajs)
+parts=(clients examples librdkafka go-suites differential tools logins mirror streams shared flink kafkajs)
 folder=$PWD/target/kafka
 logging=org.slf4j:slf4j-simple:1.7.36
 export DLOG_KAFKA_LONG=1
@@ -51,6 +51,11 @@ part_differential() { scripts/differential.sh; }
 part_tools() {
     scripts/jars.sh "$folder/tools" org.apache.kafka:{kafka-tools,kafka_2.13}:4.3.0 $logging
     DLOG_KAFKA_TOOLS="$folder/tools/*" scripts/interop.sh test_kafka_tools.py
+}
+
+part_logins() {
+    DLOG_JAVA_CLIENTS=$(scripts/java-client.sh 4.3.0) DLOG_KAFKA_GO=$(scripts/kafka-go.sh) \
+        DLOG_KAFKA_NODE=$(scripts/kafka-node.sh) scripts/interop.sh long_logins.py
 }
 
 part_mirror() {

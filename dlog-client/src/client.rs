@@ -17,6 +17,7 @@ use crate::retry::Tries;
 use crate::security::Security;
 use crate::table::Sequences;
 use dlog_core::{ErrorCode, ErrorDetail, NodeId, Offset, Outcome, PartitionIndex, Stage, TopicId, TopicName};
+use dlog_protocol::bearer::Bearer;
 use dlog_protocol::token::Token;
 use dlog_protocol::{ClusterId, Isolation, TopicRef, services, status, v1};
 use std::collections::{BTreeMap, BTreeSet};
@@ -50,7 +51,7 @@ struct Inner {
     options: ClientOptions,
     connections: Arc<Connections>,
     /// Invariant: with a token, all connections are encrypted.
-    token: Option<Token>,
+    token: Option<Bearer>,
     view: Mutex<View>,
     /// Allows one refresh of metadata at a time. When hundreds of partitions fail over together,
     /// the others use the result of the first.
@@ -99,7 +100,7 @@ impl Client {
         }
         let (tls, token) = login.map(|login| (login.tls, login.token)).unzip();
         let connections = Arc::new(Connections::new(&options, tls));
-        Ok(Client::over(connections, options, token.flatten()))
+        Ok(Client::over(connections, options, token.flatten().map(Bearer::Token)))
     }
 
     /// A client for another user, for use in a gateway. It shares this client's connections, but no
@@ -108,6 +109,17 @@ impl Client {
     /// # Errors
     /// `invalid_argument` if this client has no login, and so would send the token in plain text.
     pub fn as_caller(&self, token: Token) -> Result<Client, Error> {
+        self.as_bearer(token.reveal())
+    }
+
+    /// As [`Client::as_caller`], with the text of a token, or with a JWT of the cluster's identity
+    /// provider. The client doesn't renew a JWT: make another one before it expires.
+    ///
+    /// # Errors
+    /// As [`Client::as_caller`], and `invalid_argument` if the text is neither.
+    pub fn as_bearer(&self, token: &str) -> Result<Client, Error> {
+        let token =
+            token.parse::<Bearer>().map_err(|why| Error::rejected(ErrorCode::InvalidArgument, why.to_string()))?;
         if !self.connections().are_encrypted() {
             return Err(Error::rejected(ErrorCode::InvalidArgument, "a token is never sent without TLS"));
         }
@@ -115,7 +127,7 @@ impl Client {
         Ok(Client { isolation: self.isolation, selection: self.selection.clone(), ..client })
     }
 
-    fn over(connections: Arc<Connections>, options: ClientOptions, token: Option<Token>) -> Client {
+    fn over(connections: Arc<Connections>, options: ClientOptions, token: Option<Bearer>) -> Client {
         let inner = Inner {
             view: Mutex::new(View { cluster_id: options.cluster_id, ..View::default() }),
             connections,

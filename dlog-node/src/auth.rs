@@ -7,7 +7,11 @@
 //! from the next request on, and streams watch for it with [`Auth::until`].
 
 mod caller;
+mod guesses;
+mod login;
+mod passwords;
 mod permission;
+mod provider;
 mod quotas;
 mod refusals;
 mod transport;
@@ -15,21 +19,25 @@ mod updates;
 
 pub use caller::Caller;
 pub use dlog_replication::access::Operation;
+pub use passwords::Challenged;
 pub use permission::Permission;
 pub use quotas::Direction;
 pub use transport::Transport;
 
 use crate::base::certificates::Certificates;
+use crate::base::oidc::OidcConfig;
 use crate::metrics::Count;
 use dlog_core::error::{ErrorCode, ErrorDetail, Stage};
 use dlog_protocol::tls::TlsClient;
 use dlog_protocol::v1::{AccessReportResponse, TokenUse};
 use dlog_replication::access::Access;
+use guesses::Guesses;
+use provider::Provider;
 use quotas::Quotas;
 use refusals::Refusals;
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
@@ -64,6 +72,8 @@ pub struct Auth {
     rules: watch::Sender<Rules>,
     quotas: Mutex<Quotas>,
     refusals: Mutex<Refusals>,
+    guesses: Mutex<Guesses>,
+    provider: Option<Provider>,
     /// The last login with each token that exists, by id.
     token_uses: Mutex<BTreeMap<String, TokenUse>>,
     /// Why the folder's present certificates aren't used.
@@ -78,7 +88,7 @@ pub struct Auth {
 
 impl Auth {
     /// The state of a node that hasn't read its catalogue yet.
-    pub fn new(certificates: Option<Certificates>) -> Arc<Auth> {
+    pub fn new(certificates: Option<Certificates>, oidc: Option<OidcConfig>) -> Arc<Auth> {
         let rules = Rules {
             mode: if certificates.is_some() { Mode::Unknown } else { Mode::Open },
             access: Arc::default(),
@@ -91,6 +101,8 @@ impl Auth {
             rules: watch::Sender::new(rules),
             quotas: Mutex::default(),
             refusals: Mutex::default(),
+            guesses: Mutex::new(Guesses::new(Instant::now())),
+            provider: oidc.map(Provider::new),
             token_uses: Mutex::default(),
             certificate_problem: Mutex::default(),
             logins_accepted: Count::default(),
@@ -171,6 +183,10 @@ fn unauthenticated(text: impl Into<String>) -> ErrorDetail {
 
 /// The error of a node that may not know the newest users and revocations. Clients try again.
 fn not_yet() -> ErrorDetail {
-    let text = "this node has just started, and accepts only admins until it has reached a majority of the nodes";
+    try_again("this node has just started, and accepts only admins until it has reached a majority of the nodes")
+}
+
+/// A login that isn't judged. Clients give up after a refusal, but not after this.
+fn try_again(text: impl Into<String>) -> ErrorDetail {
     ErrorDetail::rejected(ErrorCode::Unavailable, Stage::Service, text)
 }

@@ -10,6 +10,7 @@ pub mod grouped_log;
 pub mod handles;
 pub mod listen_on;
 pub mod names;
+pub mod oidc;
 pub mod random;
 pub mod trash;
 pub mod version;

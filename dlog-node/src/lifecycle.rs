@@ -84,7 +84,7 @@ impl Starting {
     /// Why the node can't start, and what to do.
     pub fn new(config: NodeConfig, metrics: Metrics) -> anyhow::Result<Starting> {
         config.validate()?;
-        let (lock, auth) = (prepare(&config)?, Auth::new(config.certificates.clone()));
+        let (lock, auth) = (prepare(&config)?, Auth::new(config.certificates.clone(), config.oidc.clone()));
         Ok(Starting {
             config,
             metrics: Arc::new(metrics),
@@ -253,9 +253,10 @@ impl Node {
 }
 
 /// Starts the background tasks for leaders, voters, replicas, the clock and the log.
-fn background_tasks(context: &Arc<NodeContext>) -> [JoinHandle<()>; 16] {
+fn background_tasks(context: &Arc<NodeContext>) -> [JoinHandle<()>; 17] {
     [
         tokio::spawn(auth_rules::follow_catalogue(Arc::clone(context))),
+        tokio::spawn(Arc::clone(&context.auth).follow_provider()),
         tokio::spawn(auth_rules::follow_folder(Arc::clone(context))),
         tokio::spawn(Arc::clone(&context.grouped_log).run()),
         tokio::spawn(leaders::log_changes(Arc::clone(context))),

@@ -142,6 +142,7 @@ pub fn config(data_dir: &Path) -> NodeConfig {
         disk_stall: DISK_STALL,
         transaction_timeout_max: crate::base::config::TRANSACTION_TIMEOUT_MAX,
         tier: None,
+        oidc: None,
         file_handles: u64::MAX,
     }
 }
@@ -192,7 +193,7 @@ impl PlayedNode {
         Shard::play(Arc::clone(&shard), queue);
 
         let (catalogue, catalogue_watch) = watch::channel(Arc::new(known));
-        let peers = Arc::new(PeerPool::new(CLUSTER, NodeId(1), Arc::default(), Auth::new(None)));
+        let peers = Arc::new(PeerPool::new(CLUSTER, NodeId(1), Arc::default(), Auth::new(None, None)));
         let handle = ShardHandle {
             inbox,
             status: Arc::default(),
@@ -217,7 +218,7 @@ impl PlayedNode {
             catalogue: catalogue_watch,
             peers,
             presence: Arc::default(),
-            auth: Auth::new(None),
+            auth: Auth::new(None, None),
             groups: groups_in(dir),
             producer_ids: Arc::default(),
             tables: Arc::default(),

@@ -8,6 +8,7 @@
 //! [`peer_stream`] sends consensus messages, which don't use gRPC. [`tls`] encrypts all
 //! connections, and a [`token`] says who calls. [`gaps`] covers the offsets that have no record.
 
+pub mod bearer;
 pub mod cluster_id;
 pub mod codec;
 pub mod convert;

@@ -8,8 +8,10 @@
 //! ```
 
 mod client;
+mod server;
 
 pub use client::ClientExchange;
+pub use server::{Credential, ServerExchange};
 
 use aws_lc_rs::{digest, hmac, pbkdf2};
 use base64::Engine;
@@ -19,6 +21,12 @@ use std::ops::RangeInclusive;
 
 /// The numbers of iterations that Kafka allows.
 pub const ITERATIONS: RangeInclusive<u32> = 4096..=16384;
+
+/// The iterations and the salt's length of the passwords that dlog hashes itself.
+const USUAL_ITERATIONS: u32 = 8192;
+const USUAL_SALT_BYTES: usize = 32;
+/// The lengths of a salt.
+pub const SALT_BYTES: RangeInclusive<usize> = 1..=128;
 
 /// The hash function, with its number in Kafka's protocol.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -45,6 +53,10 @@ impl Mechanism {
 
     pub fn named(name: &str) -> Option<Mechanism> {
         Mechanism::ALL.into_iter().find(|mechanism| mechanism.name() == name)
+    }
+
+    pub fn numbered(number: i64) -> Option<Mechanism> {
+        Mechanism::ALL.into_iter().find(|mechanism| *mechanism as i64 == number)
     }
 
     fn algorithms(self) -> (hmac::Algorithm, pbkdf2::Algorithm) {

@@ -3,13 +3,14 @@
 //! A token is `dlog_`, an id of 10 characters, `_`, a secret of 43 and a checksum of 6, all of them
 //! letters and digits. The secret has 256 random bits, so a SHA-256 is enough to keep it.
 
+use crate::bearer::{Bearer, after_scheme};
 use dlog_core::limits::TOKEN_ID_BYTES;
 use sha2::{Digest, Sha256};
 use std::fmt;
 use std::str::FromStr;
 use std::sync::Arc;
 use subtle::ConstantTimeEq;
-use tonic::metadata::{MetadataMap, MetadataValue};
+use tonic::metadata::MetadataMap;
 
 /// The beginning of every token, by which scanners for secrets know it.
 const PREFIX: &str = "dlog_";
@@ -69,9 +70,7 @@ impl Token {
 
     /// Adds the token to a call's headers.
     pub fn attach(&self, headers: &mut MetadataMap) {
-        let mut value = MetadataValue::try_from(format!("Bearer {}", self.0)).expect("letters and digits");
-        value.set_sensitive(true);
-        headers.insert("authorization", value);
+        Bearer::Token(self.clone()).attach(headers);
     }
 
     /// Reads the value of a header `authorization`.
@@ -79,10 +78,7 @@ impl Token {
     /// # Errors
     /// If it isn't `Bearer` and a token.
     pub fn from_header(value: &[u8]) -> Result<Token, NotAToken> {
-        match str::from_utf8(value).ok().and_then(|text| text.split_once(' ')) {
-            Some((scheme, token)) if scheme.eq_ignore_ascii_case("bearer") => token.parse(),
-            _ => Err(NotAToken::Other),
-        }
+        after_scheme(value)?.parse()
     }
 }
 

@@ -2,3 +2,9 @@
 //! files, whose comments are the documentation. Payloads are shared buffers ([`bytes::Bytes`]).
 
 tonic::include_proto!("dlog.v1");
+
+impl std::fmt::Debug for NewPassword {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        write!(f, "a password of {}", self.user)
+    }
+}

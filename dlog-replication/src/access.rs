@@ -1,14 +1,16 @@
 //! Who may use the cluster: users, their tokens and [`Grant`]s, and revoked certificates.
 //!
 //! A cluster is *open* (whoever reaches it may do everything) or *closed* (a caller needs a login).
-//! There are no denials: what no grant allows is refused. Nothing here is a secret, since the
-//! catalogue knows only the hashes of tokens.
+//! There are no denials: what no grant allows is refused. The catalogue knows only hashes of
+//! tokens and passwords; the latter allow guessing, and are [`Secret`].
 
 mod change;
+mod passwords;
 mod rights;
 
-pub use change::{ChangeAccess, EndToken, SetQuota};
+pub use change::{ChangeAccess, EndToken, SetQuota, check_user_name};
 pub use dlog_core::grant::{EVERY_USER, Grant, Operation, Resource};
+pub use passwords::{Password, PasswordName, Secret};
 
 use crate::changes::{Changes, StateKey, decode};
 use prost::Message;
@@ -65,7 +67,7 @@ struct Head {
 
 /// The catalogue's part about logins and rights.
 ///
-/// Invariant: every token and every grant belongs to a known user; a grant also to [`EVERY_USER`].
+/// Invariant: every token, password and grant belongs to a known user; a grant also to [`EVERY_USER`].
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Access {
     head: Head,
@@ -74,6 +76,9 @@ pub struct Access {
     /// The grants by user. A user without grants has no entry.
     rights: BTreeMap<String, Rights>,
     revoked: BTreeSet<Digest>,
+    passwords: BTreeMap<PasswordName, Password>,
+    /// Empty until the first password is set.
+    decoy_key: Secret,
 }
 
 impl Access {
@@ -109,6 +114,19 @@ impl Access {
         self.tokens.values()
     }
 
+    pub fn has_user(&self, name: &str) -> bool {
+        self.users.contains_key(name)
+    }
+
+    pub fn passwords(&self) -> &BTreeMap<PasswordName, Password> {
+        &self.passwords
+    }
+
+    /// The key from which all nodes derive the same salt for a name that has no password.
+    pub fn decoy_key(&self) -> &Secret {
+        &self.decoy_key
+    }
+
     /// All grants, by user.
     pub fn grants(&self) -> impl Iterator<Item = Grant> {
         self.rights.iter().flat_map(|(user, rights)| rights.grants(user))
@@ -126,8 +144,9 @@ impl Access {
 
     /// Whether a user may do this. The cluster's `name` is empty.
     pub fn allows(&self, user: &str, operation: Operation, resource: Resource, name: &str) -> bool {
-        // Names of users have no dot, so no other user owns these names.
+        // A name with a dot owns nothing, so that no two users own the same names.
         let owns = matches!(resource, Resource::Group | Resource::TransactionalId)
+            && !user.contains('.')
             && name.strip_prefix(user).is_some_and(|rest| rest.is_empty() || rest.starts_with('.'));
         let granted = |user| self.rights.get(user).is_some_and(|rights| rights.allows(operation, resource, name));
         owns || granted(user) || granted(EVERY_USER)
@@ -143,6 +162,8 @@ impl Access {
                 grant.check()?;
                 self.rights.entry(grant.user.clone()).or_default().insert(&grant);
             }
+            AccessKey::Password(name) => _ = self.passwords.insert(name, decode(value)?),
+            AccessKey::DecoyKey => self.decoy_key = decode(value)?,
             AccessKey::Revoked(fingerprint) => _ = self.revoked.insert(fingerprint),
         }
         Ok(())
@@ -154,14 +175,19 @@ impl Access {
         }
         self.users.iter().for_each(|(name, quota)| changes.put(AccessKey::User(name.clone()), quota));
         self.tokens.iter().for_each(|(id, token)| changes.put(AccessKey::Token(id.clone()), token));
+        self.passwords.iter().for_each(|(name, password)| changes.put(AccessKey::Password(name.clone()), password));
+        if !self.decoy_key.0.is_empty() {
+            changes.put(AccessKey::DecoyKey, &self.decoy_key);
+        }
         self.grants().for_each(|grant| changes.put(AccessKey::Grant(grant), &()));
         self.revoked.iter().for_each(|fingerprint| changes.put(AccessKey::Revoked(*fingerprint), &()));
     }
 
     pub(crate) fn check(&self) -> Result<(), String> {
         let granted = self.rights.keys().filter(|user| *user != EVERY_USER);
-        match self.tokens().map(|token| &token.user).chain(granted).find(|user| !self.users.contains_key(*user)) {
-            Some(user) => Err(format!("a token or a grant belongs to the unknown user {user:?}")),
+        let with_login = self.tokens().map(|token| &token.user).chain(self.passwords.keys().map(|name| &name.user));
+        match with_login.chain(granted).find(|user| !self.has_user(user)) {
+            Some(user) => Err(format!("a token, a password or a grant belongs to the unknown user {user:?}")),
             None => Ok(()),
         }
     }
@@ -175,6 +201,8 @@ pub(crate) enum AccessKey {
     Token(String),
     Grant(Grant),
     Revoked(Digest),
+    Password(PasswordName),
+    DecoyKey,
 }
 
 impl StateKey for AccessKey {
@@ -187,6 +215,8 @@ impl StateKey for AccessKey {
                 let numbers = [grant.resource as u8, grant.operation as u8, grant.is_prefix.into()];
                 [b"grant/", grant.user.as_bytes(), b"/", &numbers, grant.name.as_bytes()].concat()
             }
+            AccessKey::Password(PasswordName { user, mechanism }) => format!("password/{user}/{mechanism}").into(),
+            AccessKey::DecoyKey => b"access/decoy".to_vec(),
             AccessKey::Revoked(fingerprint) => [b"revoked/", &fingerprint[..]].concat(),
         }
     }
@@ -205,6 +235,11 @@ impl AccessKey {
         Some(match split(bytes)? {
             (b"user", name) => AccessKey::User(text(name)?),
             (b"token", id) => AccessKey::Token(text(id)?),
+            (b"access", b"decoy") => AccessKey::DecoyKey,
+            (b"password", rest) => {
+                let (user, mechanism) = split(rest)?;
+                AccessKey::Password(PasswordName { user: text(user)?, mechanism: text(mechanism)? })
+            }
             (b"revoked", fingerprint) => AccessKey::Revoked(fingerprint.try_into().ok()?),
             (b"grant", rest) => {
                 let (user, [resource, operation, is_prefix @ (0 | 1), name @ ..]) = split(rest)? else { return None };

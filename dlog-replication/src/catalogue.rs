@@ -215,7 +215,7 @@ impl Catalogue {
     }
 
     fn change_access(&mut self, change: &ChangeAccess, changes: &mut Changes) -> Result<CommandOutcome, Rejection> {
-        self.access = Arc::new(self.access.changed(change, changes)?);
+        self.access = Arc::new(self.access.changed(change, self.level, changes)?);
         Ok(CommandOutcome::AccessChanged { version: self.access.version() })
     }
 

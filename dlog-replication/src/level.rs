@@ -12,7 +12,7 @@
 //! | 2 | nodes that a new topic avoids ([`CreateTopic::avoid`](crate::command::CreateTopic)); version 0.1.0 |
 //! | 3 | those of the list below; version 0.2.0 |
 //! | 4 | those of the list below; version 0.3.0 |
-//! | 5 | deleted tiered topics in the catalogue, the greatest time below a floor, tables, shared groups, copies; version 0.4.0 |
+//! | 5 | deleted tiered topics in the catalogue, the greatest time below a floor, tables, shared groups, copies, passwords; version 0.4.0 |
 //!
 //! Level 3 allows:
 //! - several listeners: [`RegisterNode::further_client_addresses`](crate::RegisterNode)
@@ -64,6 +64,8 @@ pub const LEVEL_OF_TABLES: u32 = 5;
 pub const LEVEL_OF_SHARED_GROUPS: u32 = 5;
 /// The level from which a log may be a copy, whose frames have gaps.
 pub const LEVEL_OF_COPIES: u32 = 5;
+/// The level from which users have passwords, and names with `.` and `@`.
+pub const LEVEL_OF_PASSWORDS: u32 = 5;
 
 impl CommandBody {
     /// The level that the catalogue must have before such a command may be proposed.
@@ -78,6 +80,7 @@ impl CommandBody {
             }
             CommandBody::AlterTopic(alter) => level_of(alter.settings.as_ref(), &alter.defaults),
             CommandBody::RegisterNode(register) if !register.further_client_addresses.is_empty() => 3,
+            CommandBody::ChangeAccess(change) if change.needs_level_of_passwords() => LEVEL_OF_PASSWORDS,
             CommandBody::CreateCoordinators(_) | CommandBody::AddPartitions(_) | CommandBody::ChangeAccess(_) => 3,
             CommandBody::DeleteTopic(delete) if delete.greatest_term != 0 => 3,
             CommandBody::SetTierStore(_) => LEVEL_OF_TIERING,

@@ -41,7 +41,7 @@ enum Command {
     /// Run a local cluster in one process, for development and testing
     Dev(dev::DevArgs),
     /// Run one node of a cluster
-    Serve(ServeArgs),
+    Serve(Box<ServeArgs>),
     /// Serve the web console on this machine, using your login
     Console(console::ConsoleArgs),
     /// Create, list, describe, alter, trim, compact and delete topics
@@ -140,7 +140,7 @@ pub fn run(cli: Cli) -> ExitCode {
     dlog_node::metrics::process::raise_fd_limit();
     let result = match cli.command {
         Command::Dev(args) => dev::run(args),
-        Command::Serve(args) => serve::run(args),
+        Command::Serve(args) => serve::run(*args),
         Command::Console(args) => console::run(args),
         Command::Topic(command) => topic::run(command),
         Command::Produce(args) => produce::run(args),

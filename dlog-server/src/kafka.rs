@@ -39,6 +39,7 @@ mod leader_epochs;
 mod list_offsets;
 mod metadata;
 mod order;
+mod passwords;
 mod pipeline;
 mod produce;
 mod producer_id;

@@ -46,6 +46,7 @@ use dlog_client::{Client, ClientOptions, ClusterId, Error};
 use dlog_core::error::ErrorCode;
 use dlog_core::limits::LOGIN_REFUSAL_DELAY;
 use dlog_memory::Memory;
+use dlog_protocol::bearer::Bearer;
 use dlog_protocol::token::NotAToken;
 use guard::Guard;
 use problem::Problem;
@@ -179,7 +180,7 @@ impl Gateway {
         // A page under a foreign host name has no cookie, so the name matters only without authentication.
         if is_open {
             self.guard.check_host(head)?;
-        } else if matches!(credentials.token, None | Some(Err(NotAToken::Other))) {
+        } else if matches!(credentials.token, None | Some(Err(NotAToken::Other) | Ok(Bearer::Jwt(_)))) {
             // A proxy may have a login of its own in that header.
             credentials.token = self.cookie.read(head).or(credentials.token);
         }

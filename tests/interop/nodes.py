@@ -153,9 +153,9 @@ class Nodes:
 class SecuredNodes(Nodes):
     """Nodes with a CA. Those that start while `with_certs` is set use it."""
 
-    def __init__(self, count, with_certs):
+    def __init__(self, count, with_certs, flags=()):
         self.with_certs = with_certs
-        super().__init__(count)
+        super().__init__(count, lambda name: flags)
 
     def start(self, name):
         certs, command = self.folder / "certs", self.commands[name]
@@ -166,8 +166,8 @@ class SecuredNodes(Nodes):
             command += ["--certs", certs / name]
         super().start(name)
 
-    def admin(self, line):
-        return dlog(self.servers, *line.split(), "--login", self.folder / "certs/admin.login").decode()
+    def admin(self, line, stdin=b""):
+        return dlog(self.servers, *line.split(), "--login", self.folder / "certs/admin.login", stdin=stdin).decode()
 
     def user(self, name, rights):
         """Makes a user, and returns its settings for librdkafka."""

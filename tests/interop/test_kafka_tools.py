@@ -12,7 +12,7 @@ import unittest
 from pathlib import Path
 
 import kafka_transactions
-from kafka_clients import TIMEOUT
+from kafka_clients import TIMEOUT, Confluent
 from nodes import Nodes, SecuredNodes, dlog
 
 # The class path of the tools.
@@ -279,6 +279,17 @@ class WithAuthentication(Tools):
     def options(self):
         return [*super().options(), "--command-config", self.settings.name]
 
+    def test_a_user_of_kafka_configs_logs_in(self):
+        self.nodes.admin("topic create orders")
+        self.tool("acls @ --add --allow-principal User:new.app --producer --topic orders")
+        self.tool("configs @ --alter --user new.app --add-config SCRAM-SHA-512=[password=secret]", "Completed")
+        self.tool("configs @ --describe --user new.app", "SCRAM-SHA-512=iterations=4096")
+        login = {"sasl.username": "new.app", "sasl.password": "secret"}
+        settings = {**self.nodes.settings("boss", "librdkafka"), **login, "sasl.mechanisms": "SCRAM-SHA-512"}
+        self.assertEqual(Confluent("").write("orders", [(None, b"one", None, None)], **settings), [])
+        self.tool("configs @ --alter --user new.app --delete-config SCRAM-SHA-512", "Completed")
+        self.assertNotIn("SCRAM", self.nodes.admin("user describe new.app"))
+
     def test_acls_and_quotas(self):
         self.nodes.user("shop", "--read news")
         self.tool("acls @ --add --allow-principal User:shop --producer --topic orders")
@@ -287,7 +298,7 @@ class WithAuthentication(Tools):
         self.assertNotIn("orders", self.nodes.admin("user describe shop"))
         self.tool("configs @ --alter --user shop --add-config producer_byte_rate=1048576", "Completed")
         self.assertIn("1048576", self.nodes.admin("user describe shop --output json"))
-        self.tool("configs @ --describe --user shop", "producer_byte_rate=1048576.*SCRAM", code=1)
+        self.tool("configs @ --describe --user shop", "producer_byte_rate=1048576")
         self.tool("configs @ --alter --user-defaults --add-config consumer_byte_rate=2048", "Completed")
         self.tool("configs @ --describe --user-defaults", "consumer_byte_rate=2048")
         self.tool("configs @ --alter --client app --add-config consumer_byte_rate=1", "only for users", code=1)

@@ -71,6 +71,13 @@ fn settings(config: &NodeConfig, shards: usize) -> Vec<Setting> {
         ("disk_exit_after", duration(config.disk_stall.hopeless_after)),
         ("transaction_timeout_max", duration(config.transaction_timeout_max)),
     ];
+    if let Some(oidc) = config.oidc.clone() {
+        settings.extend([
+            ("oidc_issuer", oidc.issuer),
+            ("oidc_audience", oidc.audience),
+            ("oidc_user_claim", oidc.user_claim),
+        ]);
+    }
     if let Some(TierConfig { location, cache_bytes, rate, delete_delay }) = &config.tier {
         settings.extend([
             // Its URL and endpoint, which can't contain a password. Its keys aren't shown.

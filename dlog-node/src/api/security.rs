@@ -80,6 +80,7 @@ pub async fn describe_access(context: &Arc<NodeContext>) -> v1::DescribeAccessRe
         tokens: access.tokens().map(token).collect(),
         revoked_certificates: access.revoked().iter().map(|fingerprint| fingerprint.to_vec().into()).collect(),
         refusals: refusals.collect(),
+        passwords: access.passwords().values().map(convert::password_message).collect(),
     }
 }
 

@@ -1,16 +1,13 @@
 //! [`Caller`]: the authenticated sender of a request. Its permissions are always checked against
 //! the current rules of [`Auth`].
 
+use super::login::Login;
 use super::refusals::{Kind, Reason};
-use super::transport::PeerCertificate;
-use super::{Auth, Direction, Mode, Operation, Permission, Rules, Transport, lock, not_yet, unauthenticated};
+use super::{Auth, Direction, Mode, Operation, Permission, Rules, Transport, lock, unauthenticated};
 use crate::base::clock::wall_clock;
 use dlog_core::error::{ErrorCode, ErrorDetail, Stage};
 use dlog_core::limits::GRANT_NAME_BYTES_MAX;
 use dlog_protocol::tls::Fingerprint;
-use dlog_protocol::token::{NotAToken, Token};
-use dlog_protocol::v1::TokenUse;
-use dlog_replication::access::TokenInfo;
 use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -18,87 +15,24 @@ use std::time::{Duration, Instant};
 /// The longest wait before a stream reads the wall clock again, since the clock may be adjusted.
 const CLOCK_INTERVAL_MS: i64 = 60_000;
 
-/// How a caller has authenticated.
-#[derive(Clone, Debug)]
-enum Login {
-    None,
-    Admin(Arc<PeerCertificate>),
-    /// The token as it was at the login.
-    User(Arc<TokenInfo>),
-    /// Another node, which has authorized the request that it forwards.
-    Node,
-}
-
 /// The caller of one gRPC call or one Kafka connection. Cheap to clone.
 #[derive(Clone, Debug)]
 pub struct Caller {
-    auth: Arc<Auth>,
-    login: Login,
-    is_plain: bool,
-    address: Option<IpAddr>,
-}
-
-impl Auth {
-    /// Authenticates a caller. A token takes precedence over a certificate, so that the users of a
-    /// gateway don't get the permissions of its admin certificate.
-    ///
-    /// # Errors
-    /// `unauthenticated` for a wrong login, and on a closed cluster for none; `unavailable` while
-    /// this node may not know the newest revocations.
-    pub fn log_in(
-        self: &Arc<Auth>,
-        transport: &Transport,
-        address: Option<IpAddr>,
-        token: Option<Result<Token, NotAToken>>,
-    ) -> Result<Caller, ErrorDetail> {
-        self.log_in_with(transport, address, token, false)
-    }
-
-    /// As [`Auth::log_in`], but a node that has not reached a majority since its start accepts the
-    /// tokens that it knows. It may have missed a revocation, so the caller must get nothing but
-    /// unique ids, which disclose no data.
-    ///
-    /// # Errors
-    /// As [`Auth::log_in`].
-    pub fn log_in_for_ids(
-        self: &Arc<Auth>,
-        transport: &Transport,
-        address: Option<IpAddr>,
-        token: Option<Result<Token, NotAToken>>,
-    ) -> Result<Caller, ErrorDetail> {
-        self.log_in_with(transport, address, token, true)
-    }
-
-    fn log_in_with(
-        self: &Arc<Auth>,
-        transport: &Transport,
-        address: Option<IpAddr>,
-        token: Option<Result<Token, NotAToken>>,
-        may_be_stale: bool,
-    ) -> Result<Caller, ErrorDetail> {
-        let mut caller = Caller { is_plain: transport.is_plain(), address, ..Caller::anonymous(self) };
-        caller.login = match (token, transport) {
-            // A proxy before an open cluster may add a header `authorization` of its own.
-            (Some(Err(NotAToken::Other)), _) if self.certificates().is_none() => Login::None,
-            (Some(Err(why)), _) => return Err(caller.refuse_login(why.to_string())),
-            (Some(Ok(token)), _) => Login::User(caller.find(&token, may_be_stale)?),
-            (None, Transport::Certified(shown)) if shown.admin.is_some() => Login::Admin(Arc::clone(shown)),
-            (None, _) => Login::None,
-        };
-        caller.check_login()?;
-        self.logins_accepted.add(u64::from(!caller.is_anonymous()));
-        Ok(caller)
-    }
-}
-
-fn invalid_token(id: &str) -> String {
-    format!("token {id} is not valid, or has expired or been revoked: ask an admin for a new one")
+    pub(super) auth: Arc<Auth>,
+    pub(super) login: Login,
+    pub(super) is_plain: bool,
+    pub(super) address: Option<IpAddr>,
 }
 
 impl Caller {
     /// A caller without a login. It has no permissions if authentication is on.
     pub fn anonymous(auth: &Arc<Auth>) -> Caller {
         Caller { auth: Arc::clone(auth), login: Login::None, is_plain: true, address: None }
+    }
+
+    /// A client before its login.
+    pub fn stranger(auth: &Arc<Auth>, transport: &Transport, address: Option<IpAddr>) -> Caller {
+        Caller { is_plain: transport.is_plain(), address, ..Caller::anonymous(auth) }
     }
 
     /// A node that [`Auth::admit_node`] has accepted. It has all permissions.
@@ -109,21 +43,23 @@ impl Caller {
     /// The name of the user or admin; empty without a login.
     pub fn name(&self) -> &str {
         match &self.login {
-            Login::Admin(shown) => shown.admin.as_deref().unwrap_or_default(),
-            Login::User(token) => &token.user,
-            Login::None | Login::Node => "",
+            Login::Admin(shown) => shown.admin().unwrap_or_default(),
+            login => login.user().unwrap_or_default(),
         }
     }
 
-    /// The token id or certificate fingerprint by which its login can be revoked.
+    /// The token id or certificate fingerprint by which its login can be revoked; else its kind.
     pub fn login_id(&self) -> String {
         match &self.login {
-            Login::User(token) => token.id.clone(),
-            _ => self.fingerprint().map(|fingerprint| fingerprint.to_string()).unwrap_or_default(),
+            Login::Token(token) => token.id.clone(),
+            Login::Admin(shown) | Login::Certificate(shown) => shown.chain.fingerprint().to_string(),
+            Login::Password { .. } => "password".to_owned(),
+            Login::Jwt(_) => "oidc".to_owned(),
+            Login::None | Login::Node => String::new(),
         }
     }
 
-    /// The fingerprint of its certificate, if it has logged in with one.
+    /// The fingerprint of its certificate, if it has logged in with an admin's.
     pub fn fingerprint(&self) -> Option<Fingerprint> {
         if let Login::Admin(shown) = &self.login { Some(shown.chain.fingerprint()) } else { None }
     }
@@ -230,8 +166,7 @@ impl Caller {
     }
 
     fn rate(&self, rules: &Rules, direction: Direction) -> Option<u64> {
-        let Login::User(token) = &self.login else { return None };
-        let quota = rules.access.quota(&token.user);
+        let quota = rules.access.quota(self.login.user()?);
         Some(if direction == Direction::Produce { quota.produce } else { quota.consume }).filter(|rate| *rate > 0)
     }
 
@@ -250,81 +185,16 @@ impl Caller {
         unauthenticated(text)
     }
 
-    /// Only the log says why a token is refused.
-    fn refuse_token(&self, id: &str, why: &str) -> ErrorDetail {
-        ErrorDetail { message: invalid_token(id), ..self.refuse_login(format!("token {id} {why}")) }
-    }
-
-    fn find(&self, token: &Token, may_be_stale: bool) -> Result<Arc<TokenInfo>, ErrorDetail> {
-        let (id, rules) = (token.id(), self.auth.rules.borrow());
-        if self.is_plain {
-            return Err(self.refuse_login(format!(
-                "token {id} was sent without TLS, so others may have read it: dlog token revoke {id}"
-            )));
-        }
-        let needs_current = rules.mode != Mode::Open && !may_be_stale;
-        match rules.access.token(id) {
-            known if !rules.is_current && (known.is_none() || needs_current) => Err(not_yet()),
-            None => Err(self.refuse_token(id, "is unknown or revoked")),
-            Some(known) if !token.has_hash(&known.hash) => Err(self.refuse_token(id, "has a wrong secret")),
-            Some(known) => {
-                let address = self.address.map(|address| address.to_string()).unwrap_or_default();
-                lock(&self.auth.token_uses).insert(id.to_owned(), TokenUse { at_ms: wall_clock().0, address });
-                Ok(Arc::new(known.clone()))
-            }
-        }
-    }
-
-    /// Checks the login. Returns when it expires, in milliseconds since the epoch.
-    fn login_end(&self, rules: &Rules) -> Result<Option<i64>, ErrorDetail> {
-        match &self.login {
-            Login::Node => Ok(None),
-            Login::None => self.check_anonymous(rules).map(|()| None),
-            Login::Admin(shown) => match shown.check(rules) {
-                Ok(()) => Ok(Some(shown.until_ms)),
-                Err(error) => Err(self.refuse_login(error.message)),
-            },
-            Login::User(token) => match rules.access.token(&token.id).filter(|now| now.hash == token.hash) {
-                None => Err(self.refuse_token(&token.id, "is revoked")),
-                Some(now) if now.expires_ms.is_some_and(|end| end <= wall_clock().0) => {
-                    Err(self.refuse_token(&token.id, "has expired"))
-                }
-                Some(now) => Ok(now.expires_ms),
-            },
-        }
-    }
-
-    fn check_anonymous(&self, rules: &Rules) -> Result<(), ErrorDetail> {
-        let how = if self.is_plain { "no login, and no TLS" } else { "no login" };
-        match rules.mode {
-            // Authentication can't be turned on without certificates, so no dry run needs these
-            // callers.
-            Mode::Open if rules.certificates.is_none() => {}
-            Mode::Open => self.note(Reason::Login(how.to_owned()), false),
-            Mode::Unknown => return Err(not_yet()),
-            Mode::Closed => {
-                let tls = if self.is_plain { " (this port requires TLS and a login: use --login)" } else { "" };
-                let message = format!(
-                    "this cluster requires authentication: set DLOG_LOGIN to a login file{tls}. An admin can create \
-                     one: dlog user create NAME"
-                );
-                return Err(ErrorDetail { message, ..self.refuse_login(how.to_owned()) });
-            }
-        }
-        Ok(())
-    }
-
     fn is_granted(&self, rules: &Rules, permission: Permission<'_>) -> bool {
         match &self.login {
-            Login::None => false,
             Login::Admin(_) | Login::Node => true,
-            Login::User(token) => {
-                rules.access.allows(&token.user, permission.operation, permission.resource, permission.name)
-            }
+            login => login.user().is_some_and(|user| {
+                rules.access.allows(user, permission.operation, permission.resource, permission.name)
+            }),
         }
     }
 
-    fn note(&self, reason: Reason, is_real: bool) {
+    pub(super) fn note(&self, reason: Reason, is_real: bool) {
         let kind = Kind { user: self.name().to_owned(), address: self.address, reason };
         lock(&self.auth.refusals).note(kind, is_real, wall_clock().0);
     }

@@ -2,10 +2,11 @@
 //! by these alone.
 
 use super::{Auth, Mode, Rules, not_yet, unauthenticated};
+use crate::base::certificates::Certificates;
 use crate::base::clock::wall_clock;
 use dlog_core::error::ErrorDetail;
 use dlog_protocol::tls::certificates::{Fields, name_of};
-use dlog_protocol::tls::{ADMIN_NAME, Chain, NODE_NAME};
+use dlog_protocol::tls::{ADMIN_NAME, Chain, NODE_NAME, check_caller};
 use dlog_protocol::wire::Wire;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -17,7 +18,7 @@ pub enum Transport {
     Plain,
     /// Over TLS, without a certificate.
     Encrypted,
-    /// Over TLS, with a certificate of the cluster's CA.
+    /// Over TLS, with a certificate of the cluster's CA or of the users' CA.
     Certified(Arc<PeerCertificate>),
 }
 
@@ -25,32 +26,42 @@ pub enum Transport {
 #[derive(Debug)]
 pub struct PeerCertificate {
     pub(super) chain: Chain,
-    /// The admin's name, if it is an admin's.
-    pub(super) admin: Option<String>,
-    is_node: bool,
+    holder: Holder,
     /// Its expiry time, in milliseconds since the epoch.
     pub(super) until_ms: i64,
     /// [`Rules::ca_changes`] when it was last verified. The handshake counts for 0.
     verified_at: AtomicU64,
 }
 
+#[derive(Debug, PartialEq, Eq)]
+enum Holder {
+    Node,
+    Admin(String),
+    /// It is from the cluster's CA, without the names of either.
+    Nobody,
+    /// It is from the users' CA, with this CN. That CA may issue any names, so the others don't count.
+    User(Option<String>),
+}
+
 impl Transport {
-    /// The transport of a connection after its handshake.
-    pub fn of(wire: &Wire) -> Transport {
+    /// The transport of a connection after its handshake. If that trusted the users' CA too,
+    /// `clients_of` must have the certificates that it used.
+    pub fn of(wire: &Wire, clients_of: Option<&Certificates>) -> Transport {
         let Some((Ok(fields), chain)) = wire.chain().map(|chain| (Fields::of(&chain), chain)) else {
             return if matches!(wire, Wire::Plain(_)) { Transport::Plain } else { Transport::Encrypted };
         };
-        let is_node = chain.is_for(NODE_NAME) && !chain.covers_all_below(NODE_NAME);
-        let name = fields.names.iter().find_map(|name| name.strip_suffix(ADMIN_NAME)?.strip_suffix('.'));
-        let admin = (chain.is_for(ADMIN_NAME) && !chain.covers(NODE_NAME)).then(|| name.unwrap_or("admin").to_owned());
-        let until_ms = fields.until.as_millisecond();
-        Transport::Certified(Arc::new(PeerCertificate {
-            chain,
-            admin,
-            is_node,
-            until_ms,
-            verified_at: AtomicU64::new(0),
-        }))
+        let holder = if clients_of.is_some_and(|own| own.users_ca.is_some() && own.peers.verify(&chain).is_err()) {
+            Holder::User(fields.common_name)
+        } else if chain.is_for(NODE_NAME) && !chain.covers_all_below(NODE_NAME) {
+            Holder::Node
+        } else if chain.is_for(ADMIN_NAME) && !chain.covers(NODE_NAME) {
+            let name = fields.names.iter().find_map(|name| name.strip_suffix(ADMIN_NAME)?.strip_suffix('.'));
+            Holder::Admin(name.unwrap_or("admin").to_owned())
+        } else {
+            Holder::Nobody
+        };
+        let (until_ms, verified_at) = (fields.until.as_millisecond(), AtomicU64::new(0));
+        Transport::Certified(Arc::new(PeerCertificate { chain, holder, until_ms, verified_at }))
     }
 
     /// Whether others can read what is sent.
@@ -60,6 +71,25 @@ impl Transport {
 }
 
 impl PeerCertificate {
+    pub(super) fn admin(&self) -> Option<&str> {
+        if let Holder::Admin(name) = &self.holder { Some(name) } else { None }
+    }
+
+    pub(super) fn is_of_users_ca(&self) -> bool {
+        matches!(self.holder, Holder::User(_))
+    }
+
+    pub(super) fn user(&self) -> Option<&str> {
+        if let Holder::User(name) = &self.holder { name.as_deref() } else { None }
+    }
+
+    fn is_trusted_by(&self, own: &Certificates) -> bool {
+        match self.is_of_users_ca() {
+            true => own.users_ca.as_ref().is_some_and(|ca| check_caller(ca, &self.chain).is_ok()),
+            false => own.peers.verify(&self.chain).is_ok(),
+        }
+    }
+
     /// Checks what may have changed since the handshake.
     pub(super) fn check(&self, rules: &Rules) -> Result<(), ErrorDetail> {
         let refused = |why| Err(unauthenticated(format!("the certificate {} {why}", self.chain.fingerprint())));
@@ -70,7 +100,7 @@ impl PeerCertificate {
             return refused("has expired");
         }
         if self.verified_at.load(Ordering::Relaxed) != rules.ca_changes {
-            if rules.certificates.as_ref().is_none_or(|own| own.peers.verify(&self.chain).is_err()) {
+            if rules.certificates.as_ref().is_none_or(|own| !self.is_trusted_by(own)) {
                 return refused("is from a CA that the cluster no longer trusts");
             }
             self.verified_at.store(rules.ca_changes, Ordering::Relaxed);
@@ -103,7 +133,7 @@ impl Auth {
         };
         shown.check(&rules)?;
         match name {
-            _ if !shown.is_node => Err(unauthenticated(
+            _ if shown.holder != Holder::Node => Err(unauthenticated(
                 "this is the port for nodes (--peer-listen), and the certificate isn't that of one node; clients connect to --listen",
             )),
             Some(name) if !shown.chain.is_for(&name_of(name)) => Err(unauthenticated(format!(
@@ -114,11 +144,14 @@ impl Auth {
         }
     }
 
-    /// Whether a client is accepted without a token: as an admin, or because authentication is off.
+    /// Whether a client is accepted without a token: by its certificate, or because authentication is off.
     pub fn needs_no_token(&self, transport: &Transport) -> bool {
         let rules = self.rules.borrow();
+        let is_known = |shown: &PeerCertificate| {
+            shown.admin().is_some() || shown.user().is_some_and(|user| rules.access.has_user(user))
+        };
         rules.mode == Mode::Open
-            || matches!(transport, Transport::Certified(shown) if shown.admin.is_some() && shown.check(&rules).is_ok())
+            || matches!(transport, Transport::Certified(shown) if is_known(shown) && shown.check(&rules).is_ok())
     }
 
     /// Waits until a node that was admitted would be refused.

@@ -11,6 +11,8 @@ use std::path::{Path, PathBuf};
 /// An optional certificate from a CA that browsers trust, for other names of the node.
 const WEB_CERTIFICATE: &str = "web.crt";
 const WEB_KEY: &str = "web.key";
+/// Optional CAs whose certificates log in ordinary users.
+const USERS_CA: &str = "users-ca.crt";
 
 /// A node's certificate, and the CA that it trusts.
 #[derive(Clone, Debug)]
@@ -23,6 +25,8 @@ pub struct Certificates {
     pub connect: TlsClient,
     /// The CA's certificates in PEM form.
     pub ca: String,
+    /// The same of the users' CAs. Only `clients` trusts them.
+    pub users_ca: Option<Vec<u8>>,
     /// The node's certificate chain.
     pub chain: Chain,
     /// When the node's certificate expires, or its CA if that is sooner.
@@ -59,6 +63,7 @@ struct Files {
     certificate: Vec<u8>,
     key: Vec<u8>,
     web: Option<[Vec<u8>; 2]>,
+    users_ca: Option<Vec<u8>>,
 }
 
 impl Files {
@@ -76,12 +81,13 @@ impl Files {
         };
         let has_web = [WEB_CERTIFICATE, WEB_KEY].iter().any(|name| dir.join(name).exists());
         let web = if has_web { Some([read(WEB_CERTIFICATE)?, read_key(WEB_KEY)?]) } else { None };
-        Ok(Files { ca: read(CA)?, certificate: read(CERTIFICATE)?, key: read_key(KEY)?, web })
+        let users_ca = dir.join(USERS_CA).exists().then(|| read(USERS_CA)).transpose()?;
+        Ok(Files { ca: read(CA)?, certificate: read(CERTIFICATE)?, key: read_key(KEY)?, web, users_ca })
     }
 
     fn digest(&self) -> [u8; 32] {
         let all = [&self.ca, &self.certificate, &self.key].into_iter().chain(self.web.iter().flatten());
-        all.fold(Sha256::new(), Digest::chain_update).finalize().into()
+        all.chain(&self.users_ca).fold(Sha256::new(), Digest::chain_update).finalize().into()
     }
 
     fn check(&self, dir: &Path, node: &str) -> anyhow::Result<Certificates> {
@@ -89,7 +95,7 @@ impl Files {
     }
 
     fn fit_together(&self, dir: &Path, node: &str) -> anyhow::Result<Certificates> {
-        let Files { ca, certificate, key, web } = self;
+        let Files { ca, certificate, key, web, users_ca } = self;
         let chain = Chain::from_pem(certificate)?;
         let (Fields { from, until, names, .. }, now) = (Fields::of(&chain)?, Timestamp::now());
         ensure!(
@@ -111,7 +117,9 @@ impl Files {
         let peers = TlsServer::new(ca, certificate, key, Callers::Nodes)?;
         peers.verify(&chain).context("a node's certificate must also be valid for client authentication")?;
         let text = String::from_utf8_lossy(ca).into_owned();
-        let mut clients = TlsServer::new(ca, certificate, key, Callers::Clients)?;
+        users_ca.iter().try_for_each(|users_ca| check_apart(ca, users_ca)).context(USERS_CA)?;
+        let both = [ca, &b"\n"[..], users_ca.as_deref().unwrap_or_default()].concat();
+        let mut clients = TlsServer::new(&both, certificate, key, Callers::Clients)?;
         if let Some([certificate, key]) = web {
             clients = clients.with_web(chain.clone(), certificate, key).context("web.crt and web.key")?;
         }
@@ -121,9 +129,22 @@ impl Files {
             connect: TlsClient::new(ca, Some((certificate, key)))?,
             until: until.min(certificates::last_end(&text)?),
             ca: text,
+            users_ca: users_ca.clone(),
             chain,
             dir: dir.to_owned(),
             digest: self.digest(),
         })
     }
+}
+
+/// A users' CA that `ca.crt` has, or has signed, could issue the certificates of admins and nodes.
+fn check_apart(ca: &[u8], users_ca: &[u8]) -> anyhow::Result<()> {
+    let (own, own_fields) = (tls::certificates(CA, ca)?, Fields::of_all(ca)?);
+    let is_same = tls::certificates("the file", users_ca)?.iter().any(|one| own.contains(one));
+    let is_below = |one: &Fields| !one.is_self_signed() && own_fields.iter().any(|own| own.subject == one.issuer);
+    ensure!(
+        !is_same && !Fields::of_all(users_ca)?.iter().any(is_below),
+        "{CA} trusts one of its CAs too, which could so make admins; give the users or the cluster a CA of their own"
+    );
+    Ok(())
 }

@@ -59,6 +59,8 @@ pub struct NodeConfig {
     pub file_handles: u64,
     /// The store of tiered storage, if the node has one.
     pub tier: Option<TierConfig>,
+    /// The identity provider whose tokens the node accepts.
+    pub oidc: Option<super::oidc::OidcConfig>,
 }
 
 /// The settings of tiered storage.

@@ -7,7 +7,7 @@ use dlog_core::error::{ErrorDetail, Outcome};
 use dlog_core::limits::AUDIT_TEXT_BYTES_MAX;
 use dlog_core::{NodeId, TopicId};
 use dlog_protocol::tls::Fingerprint;
-use dlog_replication::access::ChangeAccess;
+use dlog_replication::access::{ChangeAccess, PasswordName};
 use dlog_replication::catalogue::AuditEntry;
 use dlog_replication::level::LEVEL_OF_ACCESS;
 use dlog_replication::{Catalogue, CommandBody, NodeState, TopicSettings};
@@ -92,7 +92,7 @@ pub fn describe(catalogue: &Catalogue, body: &CommandBody) -> String {
         CommandBody::AdmitNode(admit) => format!("admit node {} at {}", admit.name, admit.peer_address),
         CommandBody::CreateCoordinators(_) => "create the coordinators of consumer groups".to_owned(),
         CommandBody::RaiseLevel(raise) => format!("finish the upgrade to level {}", raise.level),
-        CommandBody::ChangeAccess(change) => access(change),
+        CommandBody::ChangeAccess(change) => access(catalogue, change),
         CommandBody::SetTierStore(set) => format!("choose the object store {:032x}", set.id()),
         other => format!("{other:?}"),
     }
@@ -103,11 +103,15 @@ fn settings(settings: Option<&TopicSettings>) -> String {
     set.map(|(setting, value)| format!(" {}={value}", setting.name)).collect()
 }
 
-fn access(change: &ChangeAccess) -> String {
+fn access(catalogue: &Catalogue, change: &ChangeAccess) -> String {
     let mut parts: Vec<String> = Vec::new();
     parts.extend(change.closed.map(|closed| if closed { "close the cluster" } else { "open the cluster" }.to_owned()));
     parts.extend(change.delete_users.iter().map(|name| format!("delete user {name}")));
-    parts.extend(change.create_users.iter().map(|name| format!("create user {name}")));
+    let missing = change.ensure_users.iter().filter(|name| !catalogue.access().has_user(name));
+    parts.extend(change.create_users.iter().chain(missing).map(|name| format!("create user {name}")));
+    let password = |verb, name: &PasswordName| format!("{verb} the password of {} for {}", name.user, name.mechanism);
+    parts.extend(change.delete_passwords.iter().map(|name| password("delete", name)));
+    parts.extend(change.set_passwords.iter().map(|new| password("set", &new.name)));
     for set in &change.set_quotas {
         for (direction, rate) in [("produce", set.produce), ("consume", set.consume)] {
             parts.extend(rate.map(|rate| match rate {

@@ -36,6 +36,7 @@ pub fn health_issues(context: &NodeContext) -> Vec<NodeTrouble> {
     let of_disk = disk(context).or_else(|| nearly_full(context));
     let all = insecure(context).into_iter().chain(clock(context)).chain(of_disk).chain(slow_disk(context));
     let all = all.chain(certificate_ends(context)).chain(bad_certificate(context)).chain(tokens_end(context));
+    let all = all.chain(unusable_provider(context));
     let all =
         all.chain(damaged(context)).chain(different(context)).chain(lost(context)).chain(fullness::issues(context));
     all.chain(compaction(context)).chain(super::transactions::stuck(context)).chain(tier::issues(context)).collect()
@@ -117,6 +118,19 @@ fn bad_certificate(context: &NodeContext) -> Option<NodeTrouble> {
         ),
         next: "copy ca.crt, tls.crt and tls.key into its folder again; it needs no restart".into(),
         warning: false,
+    })
+}
+
+fn unusable_provider(context: &NodeContext) -> Option<NodeTrouble> {
+    Some(NodeTrouble {
+        code: "oidc_unusable".into(),
+        subject: context.config.name.clone(),
+        detail: format!(
+            "it can't read the identity provider's keys, and keeps those it has: {}",
+            context.auth.provider_problem()?
+        ),
+        next: "check the provider and the node's --oidc settings; a node that restarts now accepts no JWT".into(),
+        warning: true,
     })
 }
 

@@ -84,7 +84,7 @@ async fn connect(address: &str, tls: Option<&TlsClient>) -> Result<(Transport, H
             Some(tls) => tls.connect(address).await?,
             None => Wire::Plain(TcpStream::connect(address).await?),
         };
-        io::Result::Ok((Transport::of(&wire), peer_stream::begin(wire).await?))
+        io::Result::Ok((Transport::of(&wire, None), peer_stream::begin(wire).await?))
     };
     let begun = timeout(CONNECT_TIMEOUT, begun).await.map_err(|_| format!("the connection to {address} timed out"))?;
     begun.map_err(|error| Down {

@@ -5,6 +5,7 @@ use super::{Chain, NODE_NAME, TlsError, certificates};
 use jiff::{SignedDuration, Timestamp};
 use std::net::IpAddr;
 use x509_cert::Certificate;
+use x509_cert::der::oid::db::rfc4519::COMMON_NAME;
 use x509_cert::der::{self, Decode};
 use x509_cert::ext::pkix::name::GeneralName;
 use x509_cert::ext::pkix::{BasicConstraints, SubjectAltName};
@@ -34,6 +35,8 @@ pub struct Fields {
     pub names: Vec<String>,
     /// The distinguished name, such as `CN=dlog CA`.
     pub subject: String,
+    /// The CN in the subject; `None` unless there is exactly one.
+    pub common_name: Option<String>,
     /// That of the certificate that has signed it.
     pub issuer: String,
     pub is_ca: bool,
@@ -100,7 +103,10 @@ fn decode(der: &[u8]) -> der::Result<Fields> {
     let certificate = Certificate::from_der(der)?;
     let fields = certificate.tbs_certificate();
     let names = fields.get_extension::<SubjectAltName>()?.map(|(_, names)| names.0).unwrap_or_default();
+    let is_single = fields.subject().iter().filter(|part| part.oid == COMMON_NAME).count() == 1;
+    let common_name = fields.subject().common_name().ok().flatten().filter(|_| is_single);
     Ok(Fields {
+        common_name: common_name.map(|name| name.value().into_owned()),
         from: timestamp(fields.validity().not_before),
         until: timestamp(fields.validity().not_after),
         names: names.iter().filter_map(name).collect(),

@@ -1,7 +1,8 @@
 //! [`ChangeAccess`]: the one command that changes users, tokens and grants.
 
-use super::{Access, AccessKey, Digest, EVERY_USER, Grant, Quota, Rights, TokenInfo};
+use super::{Access, AccessKey, Digest, EVERY_USER, Grant, Password, PasswordName, Quota, Rights, Secret, TokenInfo};
 use crate::changes::Changes;
+use crate::level::LEVEL_OF_PASSWORDS;
 use crate::outcome::{Rejection, RejectionCode, shown};
 use dlog_core::limits::{
     GRANTS_MAX, REVOKED_CERTIFICATES_MAX, TOKEN_ID_BYTES, TOKEN_NOTE_BYTES_MAX, TOKENS_MAX, USER_NAME_BYTES_MAX,
@@ -19,6 +20,17 @@ pub struct ChangeAccess {
     /// New users.
     #[prost(string, repeated, tag = "2")]
     pub create_users: Vec<String>,
+    /// Users that are created unless they exist. This field and the next three need level 5.
+    #[prost(string, repeated, tag = "10")]
+    pub ensure_users: Vec<String>,
+    /// Each must exist.
+    #[prost(message, repeated, tag = "11")]
+    pub delete_passwords: Vec<PasswordName>,
+    #[prost(message, repeated, tag = "12")]
+    pub set_passwords: Vec<Password>,
+    /// Becomes [`Access::decoy_key`] if there is none yet.
+    #[prost(message, optional, tag = "13")]
+    pub decoy_key: Option<Secret>,
     #[prost(message, repeated, tag = "3")]
     pub set_quotas: Vec<SetQuota>,
     /// Grants that go. Each must exist, so that a typing error doesn't leave a right in place.
@@ -37,6 +49,33 @@ pub struct ChangeAccess {
     /// Closes or opens the cluster.
     #[prost(bool, optional, tag = "9")]
     pub closed: Option<bool>,
+}
+
+/// What a user's name may have from [`LEVEL_OF_PASSWORDS`] on.
+const LATER_SIGNS: [char; 2] = ['.', '@'];
+
+impl ChangeAccess {
+    pub(crate) fn needs_level_of_passwords(&self) -> bool {
+        self.ensure_users.len() + self.delete_passwords.len() + self.set_passwords.len() > 0
+            || self.decoy_key.is_some()
+            || self.create_users.iter().any(|name| name.contains(LATER_SIGNS))
+    }
+}
+
+/// Checks the name of a new user. It depends on the level, so that old commands keep their outcomes.
+///
+/// # Errors
+/// What is allowed.
+pub fn check_user_name(name: &str, level: u32) -> Result<(), String> {
+    let has_later_signs = level >= LEVEL_OF_PASSWORDS;
+    let is_allowed = |sign: char| {
+        sign.is_ascii_alphanumeric() || "_-".contains(sign) || (has_later_signs && LATER_SIGNS.contains(&sign))
+    };
+    if (1..=USER_NAME_BYTES_MAX).contains(&name.len()) && name.chars().all(is_allowed) {
+        return Ok(());
+    }
+    let later = if has_later_signs { " . @" } else { "" };
+    Err(format!("{} is no name for a user: use 1 to {USER_NAME_BYTES_MAX} of A-Z a-z 0-9 _ -{later}", shown(name)))
 }
 
 /// Sets limits of a user or of [`EVERY_USER`], as in [`Quota`]. A missing one stays as it is.
@@ -70,17 +109,29 @@ fn unknown_user(name: &str) -> Rejection {
 
 impl Access {
     /// The state after a command. It adds to `changes` only if it succeeds.
-    pub(crate) fn changed(&self, change: &ChangeAccess, changes: &mut Changes) -> Result<Access, Rejection> {
-        let mut draft = Draft { access: self.clone(), changes: Changes::default() };
+    pub(crate) fn changed(
+        &self,
+        change: &ChangeAccess,
+        level: u32,
+        changes: &mut Changes,
+    ) -> Result<Access, Rejection> {
+        let mut draft = Draft { access: self.clone(), changes: Changes::default(), level };
         change.delete_users.iter().try_for_each(|name| draft.delete_user(name))?;
         change.create_users.iter().try_for_each(|name| draft.create_user(name))?;
+        change.ensure_users.iter().try_for_each(|name| draft.ensure_user(name))?;
+        change.delete_passwords.iter().try_for_each(|name| draft.delete_password(name))?;
+        change.set_passwords.iter().try_for_each(|password| draft.set_password(password))?;
+        if let Some(key) = change.decoy_key.as_ref().filter(|key| self.decoy_key.0.is_empty() && !key.0.is_empty()) {
+            draft.access.decoy_key = key.clone();
+            draft.changes.put(AccessKey::DecoyKey, key);
+        }
         change.set_quotas.iter().try_for_each(|quota| draft.set_quota(quota))?;
         change.revoke_grants.iter().try_for_each(|grant| draft.revoke_grant(grant))?;
         change.create_grants.iter().try_for_each(|grant| draft.create_grant(grant))?;
         change.end_tokens.iter().try_for_each(|end| draft.end_token(end))?;
         change.create_tokens.iter().try_for_each(|token| draft.create_token(token))?;
         change.revoke_certificates.iter().try_for_each(|fingerprint| draft.revoke_certificate(fingerprint))?;
-        let Draft { mut access, changes: drafted } = draft;
+        let Draft { mut access, changes: drafted, .. } = draft;
         access.check_limits()?;
         access.head.closed = change.closed.unwrap_or(self.head.closed);
         if access.head != self.head || !drafted.is_empty() {
@@ -111,6 +162,7 @@ impl Access {
 struct Draft {
     access: Access,
     changes: Changes,
+    level: u32,
 }
 
 impl Draft {
@@ -120,6 +172,9 @@ impl Draft {
         for (id, _) in self.access.tokens.extract_if(.., |_, token| token.user == name) {
             self.changes.delete(AccessKey::Token(id));
         }
+        for (password, _) in self.access.passwords.extract_if(.., |password, _| password.user == name) {
+            self.changes.delete(AccessKey::Password(password));
+        }
         for grant in self.access.rights.remove(name).unwrap_or_default().grants(name) {
             self.changes.delete(AccessKey::Grant(grant));
         }
@@ -127,18 +182,34 @@ impl Draft {
     }
 
     fn create_user(&mut self, name: &str) -> Result<(), Rejection> {
-        let is_allowed = |byte: u8| byte.is_ascii_alphanumeric() || b"_-".contains(&byte);
-        if !(1..=USER_NAME_BYTES_MAX).contains(&name.len()) || !name.bytes().all(is_allowed) {
-            let name = shown(name);
-            return Err(invalid(format!(
-                "{name} is no name for a user: use 1 to {USER_NAME_BYTES_MAX} of A-Z a-z 0-9 _ -"
-            )));
-        }
+        check_user_name(name, self.level).map_err(invalid)?;
         if self.access.users.insert(name.to_owned(), Quota::default()).is_some() {
             let create = text::command("dlog token create", &[name], "");
             return Err(invalid(format!("user {name} exists; `{create}` makes another login for it")));
         }
         self.changes.put(AccessKey::User(name.to_owned()), &Quota::default());
+        Ok(())
+    }
+
+    fn ensure_user(&mut self, name: &str) -> Result<(), Rejection> {
+        if self.access.has_user(name) { Ok(()) } else { self.create_user(name) }
+    }
+
+    fn delete_password(&mut self, name: &PasswordName) -> Result<(), Rejection> {
+        let unknown = || invalid(format!("{} has no password for {}", shown(&name.user), shown(&name.mechanism)));
+        self.access.passwords.remove(name).ok_or_else(unknown)?;
+        self.changes.delete(AccessKey::Password(name.clone()));
+        Ok(())
+    }
+
+    fn set_password(&mut self, new: &Password) -> Result<(), Rejection> {
+        if !self.access.has_user(&new.name.user) {
+            return Err(unknown_user(&new.name.user));
+        }
+        let since = self.access.passwords.get(&new.name).map_or(self.access.version(), |old| old.since);
+        let password = Password { since, ..new.clone() };
+        self.changes.put(AccessKey::Password(new.name.clone()), &password);
+        self.access.passwords.insert(new.name.clone(), password);
         Ok(())
     }
 

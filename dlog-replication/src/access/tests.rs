@@ -176,6 +176,27 @@ fn any_grant(users: &'static [&'static str], star: &'static str) -> impl Strateg
         .prop_filter("a valid one", |grant| grant.check().is_ok())
 }
 
+#[test]
+fn a_password_is_stored_unseen_and_goes_with_its_user() {
+    let (mut stored, secret) = (Stored::default(), Secret(vec![199; 32]));
+    let name = PasswordName { user: "shop".into(), mechanism: "M".into() };
+    let password = Password { name: name.clone(), stored_key: secret.clone(), ..Password::default() };
+    let set = ChangeAccess { set_passwords: vec![password], decoy_key: Some(secret), ..ChangeAccess::default() };
+    assert!(stored.apply(set.clone()).is_err() && !format!("{set:?}").contains("199"));
+    let set = ChangeAccess { ensure_users: vec!["shop".into()], ..set };
+    let anew = ChangeAccess { delete_passwords: vec![name.clone()], ..set.clone() };
+    let since = [set.clone(), set, anew].map(|change| {
+        stored.apply(change).expect("valid");
+        stored.assert_loads();
+        stored.catalogue.access().passwords()[&name].since
+    });
+    assert_eq!(since, [0, 0, 2]);
+    stored.apply(ChangeAccess { delete_users: vec!["shop".into()], ..ChangeAccess::default() }).expect("valid");
+    stored.assert_loads();
+    assert!(stored.catalogue.access().passwords().is_empty());
+    assert!(!Access::default().allows("shop.eu", Operation::Read, Resource::Group, "shop.eu"), "that is shop's");
+}
+
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(64))]
 

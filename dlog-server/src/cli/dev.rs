@@ -73,6 +73,7 @@ impl DevArgs {
             transaction_timeout_max: dlog_node::base::config::TRANSACTION_TIMEOUT_MAX,
             file_handles: process::max_fds().unwrap_or(u64::MAX) / u64::from(self.nodes),
             tier: tier.clone(),
+            oidc: None,
         };
         Ok((1..=self.nodes).map(node).collect())
     }

@@ -6,7 +6,8 @@ use super::errors::KafkaError;
 use dlog_node::api::security::change::change;
 use dlog_node::auth::Permission;
 use dlog_protocol::v1::{self, ChangeAccessRequest};
-use dlog_replication::access::{Grant, Operation, Resource};
+use dlog_replication::access::{EVERY_USER, Grant, Operation, Resource};
+use dlog_replication::level::LEVEL_OF_PASSWORDS;
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::create_acls_request::AclCreation;
 use kafka_protocol::messages::create_acls_response::AclCreationResult;
@@ -63,7 +64,8 @@ pub async fn create(broker: &Broker, request: CreateAclsRequest) -> CreateAclsRe
         let creating = async {
             check_admin(broker)?;
             let create_grants = vec![v1::Grant::from(grant(creation)?)];
-            apply(broker, ChangeAccessRequest { create_grants, ..ChangeAccessRequest::default() }).await
+            let ensure_users = to_ensure(broker, &create_grants[0].user);
+            apply(broker, ChangeAccessRequest { ensure_users, create_grants, ..ChangeAccessRequest::default() }).await
         };
         let (error, text) = broker.code_and_text(ApiKey::CreateAcls, creating.await);
         results.push(AclCreationResult::default().with_error_code(error).with_error_message(text));
@@ -106,6 +108,12 @@ fn check_admin(broker: &Broker) -> Result<(), KafkaError> {
     broker.may(Permission::ADMIN)
 }
 
+/// Kafka has no request that creates a user, so its tools expect that a new name just works.
+pub fn to_ensure(broker: &Broker, user: &str) -> Vec<String> {
+    let can_create = user != EVERY_USER && broker.context().catalogue().level() >= LEVEL_OF_PASSWORDS;
+    Vec::from_iter(can_create.then(|| user.to_owned()))
+}
+
 /// Changes users or grants, and waits until the nodes enforce the change.
 pub async fn apply(broker: &Broker, request: ChangeAccessRequest) -> Result<(), KafkaError> {
     let changed = change(broker.context(), &broker.caller, ChangeAccessRequest { wait_ms: WAIT_MS, ..request }).await;
@@ -113,7 +121,7 @@ pub async fn apply(broker: &Broker, request: ChangeAccessRequest) -> Result<(), 
     if behind.is_empty() {
         return Ok(());
     }
-    let text = format!("the ACLs are deleted, but these nodes haven't confirmed it: {}", behind.join(", "));
+    let text = format!("the deletion is made, but these nodes haven't confirmed it: {}", behind.join(", "));
     Err((ResponseError::RequestTimedOut.code(), text))
 }
 

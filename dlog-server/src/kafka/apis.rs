@@ -392,6 +392,23 @@ pub const APIS: &[Api] = &[
         ],
         brokers_tags: 0,
     },
+    Api {
+        key: ApiKey::DescribeUserScramCredentials,
+        versions: 0..=0,
+        announced_from: 0,
+        fields: &[always(List(&[always(Text)]))],
+        brokers_tags: 0,
+    },
+    Api {
+        key: ApiKey::AlterUserScramCredentials,
+        versions: 0..=0,
+        announced_from: 0,
+        fields: &[
+            always(List(&[always(Text), always(Fixed(1))])),
+            always(List(&[always(Text), always(Fixed(5)), always(Blob), always(Blob)])),
+        ],
+        brokers_tags: 0,
+    },
     // Only Kafka's brokers send the later versions.
     Api {
         key: ApiKey::AddPartitionsToTxn,

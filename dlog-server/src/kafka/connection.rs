@@ -6,7 +6,7 @@ use super::budget::Budget;
 use super::framing::Received;
 use super::pipeline::Pipeline;
 use super::request::{EncodedResponse, Fault, Parsed, Request, answer_in_first_version};
-use super::sasl::Login;
+use super::sasl::{Login, check_still_valid};
 use super::{Broker, api_versions, dispatch, framing, order, stats};
 use crate::net::incoming::ConnectionInfo;
 use crate::net::limiter::ConnectionSlot;
@@ -105,31 +105,29 @@ impl Connection {
         closing: &CancellationToken,
     ) -> Result<Infallible, Fault> {
         let (mut first, deadline) = (Some(first), Instant::now() + LOGIN_TIMEOUT);
-        let caller = loop {
-            if let Login::Done(caller) = &self.login {
-                break caller.clone();
-            }
-            let is_authenticated = self.is_authenticated(broker().as_ref());
-            let exchange = self.exchange(first.take(), broker, closing);
-            if is_authenticated {
-                exchange.await?
-            } else {
-                timeout_at(deadline, exchange).await.map_err(|_| Fault::NoLogin)??
-            }
-        };
-        let mut logged_out = std::pin::pin!(caller.loses(None));
         loop {
-            tokio::select! {
-                biased;
-                _ = &mut logged_out => return Err(Fault::NoLogin),
-                exchanged = self.exchange(None, broker, closing) => exchanged?,
+            if let (Some(caller), count) = (self.login.caller.clone(), self.login.count) {
+                let mut logged_out = std::pin::pin!(caller.loses(None));
+                while self.login.count == count {
+                    tokio::select! {
+                        biased;
+                        _ = &mut logged_out => return Err(Fault::NoLogin),
+                        exchanged = self.exchange(None, broker, closing) => exchanged?,
+                    }
+                }
+            } else if self.is_authenticated(broker().as_ref()) {
+                self.exchange(first.take(), broker, closing).await?;
+            } else {
+                timeout_at(deadline, self.exchange(first.take(), broker, closing))
+                    .await
+                    .map_err(|_| Fault::NoLogin)??;
             }
         }
     }
 
     /// Whether the client has logged in, or needs no SASL.
     fn is_authenticated(&self, broker: Option<&Broker>) -> bool {
-        matches!(self.login, Login::Done(_))
+        self.login.caller.is_some()
             || broker.is_some_and(|broker| broker.context().auth().needs_no_token(&self.info.transport))
     }
 
@@ -154,7 +152,7 @@ impl Connection {
         let own = || Pool::new(0).reservation();
         let counted = running.as_ref().filter(|broker| self.is_authenticated(Some(broker)));
         let memory = counted.map_or_else(own, |broker| broker.context().memory().requests.reservation());
-        let caller = if let Login::Done(caller) = &self.login { Some(caller) } else { None };
+        let caller = self.login.caller.as_ref();
         let mut received = framing::read_request(&mut self.stream, length, caller, counted.is_some(), memory).await?;
         // Clients that begin with another ApiVersions may use the same versions later.
         if self.session.connected.is_none() {
@@ -174,12 +172,13 @@ impl Connection {
             self.slot.count_as_kafka();
         }
         if let Some((answer, memory)) = answer {
+            self.login.caller.iter().try_for_each(check_still_valid)?;
             framing::write_if_open(&mut self.stream, &mut self.is_closed, answer, memory).await?;
         }
         if self.age.is_too_old() {
             return Err(Fault::Later("a newer connection has used its transactional id"));
         }
-        if matches!(self.login, Login::Failed) { Err(Fault::NoLogin) } else { Ok(()) }
+        if self.login.has_failed { Err(Fault::NoLogin) } else { Ok(()) }
     }
 
     /// Returns the answer to a request, and its reservation. `memory` is that of the request.
@@ -189,7 +188,7 @@ impl Connection {
         mut memory: Reservation,
         broker: Option<Broker>,
     ) -> Result<Option<(EncodedResponse, Reservation)>, Fault> {
-        if let (Login::AgreedBare, Some(broker)) = (&self.login, &broker) {
+        if let Some(broker) = broker.as_ref().filter(|_| self.login.expects_bare_message()) {
             return Ok(Some((
                 self.login.authenticate_bare(broker.context().auth(), &self.info, &bytes).await?,
                 memory,

@@ -40,6 +40,7 @@ pub fn only_reads(key: ApiKey) -> bool {
             | ApiKey::DescribeTopicPartitions
             | ApiKey::DescribeAcls
             | ApiKey::DescribeClientQuotas
+            | ApiKey::DescribeUserScramCredentials
             | ApiKey::DescribeQuorum
             | ApiKey::ListPartitionReassignments
             | ApiKey::ElectLeaders

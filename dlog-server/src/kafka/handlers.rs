@@ -10,7 +10,7 @@ use super::{
     Broker, acls, alter_configs, api_versions, create_partitions, create_topics, delete_records, delete_topics,
     describe_cluster, describe_configs, describe_log_dirs, describe_producers, describe_quorum,
     describe_topic_partitions, elect_leaders, fetch, incremental_alter_configs, leader_epochs, list_offsets, metadata,
-    produce, quotas, reassignments,
+    passwords, produce, quotas, reassignments,
 };
 use dlog_memory::Reservation;
 use kafka_protocol::messages::ApiKey;
@@ -79,6 +79,8 @@ pub async fn handle(
         ApiKey::DescribeQuorum => reply!(request, it => describe_quorum::answer(broker, it, version).await),
         ApiKey::DescribeClientQuotas => reply!(request, it => quotas::describe(broker, &it)),
         ApiKey::AlterClientQuotas => reply!(request, it => quotas::alter(broker, it).await),
+        ApiKey::DescribeUserScramCredentials => reply!(request, it => passwords::describe(broker, &it)),
+        ApiKey::AlterUserScramCredentials => reply!(request, it => passwords::alter(broker, it).await),
         _ => handle_group(broker, address, request).await,
     }
 }

@@ -9,7 +9,7 @@ use super::framing::{self, Received};
 use super::order::Order;
 use super::produce::{self, Admitted};
 use super::request::{Fault, Parsed, Request};
-use super::{Broker, dispatch, stats};
+use super::{Broker, dispatch, sasl, stats};
 use bytes::Bytes;
 use dlog_memory::Reservation;
 use kafka_protocol::messages::ApiKey;
@@ -107,6 +107,7 @@ impl Pipeline<'_> {
             let mut memory = self.broker.context().memory().answers.reservation();
             memory.resize(answer.bytes()).await?;
             drop((request, of_request));
+            sasl::check_still_valid(&self.broker.caller)?;
             framing::write_if_open(&mut stream, is_closed, answer, memory).await?;
         }
         Ok(())

@@ -111,11 +111,17 @@ pub async fn alter(broker: &Broker, request: AlterClientQuotasRequest) -> AlterC
 async fn apply(broker: &Broker, alteration: &Alteration, dry_run: bool) -> Result<(), KafkaError> {
     broker.may(Permission::ADMIN)?;
     let quota = quota_of(alteration)?;
-    if quota.produce.or(quota.consume).is_none() {
+    let exists = quota.user == EVERY_USER || broker.context().catalogue().access().has_user(&quota.user);
+    // Operators remove the quotas of a user that they delete, which must not bring it back.
+    if quota.produce.max(quota.consume).is_none_or(|greater| greater == 0 && !exists) {
         return Ok(());
     }
-    acls::apply(broker, ChangeAccessRequest { set_quotas: vec![quota], dry_run, ..ChangeAccessRequest::default() })
-        .await
+    let ensure_users = acls::to_ensure(broker, &quota.user);
+    acls::apply(
+        broker,
+        ChangeAccessRequest { ensure_users, set_quotas: vec![quota], dry_run, ..ChangeAccessRequest::default() },
+    )
+    .await
 }
 
 fn quota_of(alteration: &Alteration) -> Result<v1::Quota, KafkaError> {

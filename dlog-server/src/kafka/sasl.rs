@@ -1,5 +1,7 @@
-//! SaslHandshake and SaslAuthenticate: a client logs in by SASL/PLAIN over TLS, with its user's
-//! name and a token as the password.
+//! SaslHandshake and SaslAuthenticate: the order of a login's messages. A client may log in again as
+//! the same user, which it does before its JWT expires (KIP-368).
+
+mod mechanisms;
 
 use super::request::{EncodedResponse, Fault, Request};
 use crate::net::incoming::ConnectionInfo;
@@ -13,38 +15,41 @@ use kafka_protocol::messages::{
     SaslAuthenticateRequest, SaslAuthenticateResponse, SaslHandshakeRequest, SaslHandshakeResponse,
 };
 use kafka_protocol::protocol::StrBytes;
+use mechanisms::{Expected, Mechanism, Next};
 use std::sync::Arc;
 
-/// The only mechanism.
-const PLAIN: &str = "PLAIN";
+/// Clients convert a login's lifetime to nanoseconds, which must not overflow.
+const LIFETIME_MS_MAX: i64 = i32::MAX as i64;
 
 /// The state of a connection's authentication.
-#[derive(Debug, Default)]
-pub(super) enum Login {
-    #[default]
-    NotBegun,
-    /// SaslAuthenticate comes next.
-    Agreed,
-    /// After version 0 of the handshake, the password comes next without a header.
-    AgreedBare,
-    /// The connection ends after the answer.
-    Failed,
+#[derive(Default)]
+pub(super) struct Login {
     /// The caller of all further requests. On an open cluster it may have no login.
-    Done(Caller),
+    pub(super) caller: Option<Caller>,
+    /// How often it has been set.
+    pub(super) count: u64,
+    /// The connection ends after the answer.
+    pub(super) has_failed: bool,
+    mechanism: Option<Mechanism>,
+    expected: Option<Expected>,
+    /// After version 0 of the handshake, the messages have no header.
+    is_bare: bool,
 }
 
 impl Login {
+    pub(super) fn expects_bare_message(&self) -> bool {
+        self.is_bare && self.expected.is_some()
+    }
+
     /// The caller of an ordinary request. Without SASL, the connection's transport identifies it.
     ///
     /// # Errors
     /// If it isn't authenticated. Kafka's protocol has no answer for that, so the connection ends.
     pub(super) async fn caller(&mut self, auth: &Arc<Auth>, connection: &ConnectionInfo) -> Result<Caller, Fault> {
-        if let Login::NotBegun = self
-            && let Ok(caller) = auth.log_in(&connection.transport, connection.address(), None)
-        {
-            *self = Login::Done(caller);
+        if self.caller.is_none() && self.mechanism.is_none() {
+            self.caller = auth.log_in(&connection.transport, connection.address(), None).ok();
         }
-        if let Login::Done(caller) = self {
+        if let Some(caller) = &self.caller {
             return Ok(caller.clone());
         }
         tokio::time::sleep(LOGIN_REFUSAL_DELAY).await;
@@ -58,23 +63,24 @@ impl Login {
         request: &mut Request,
     ) -> Result<EncodedResponse, Fault> {
         let asked: SaslHandshakeRequest = request.decode()?;
-        let is_plain = connection.transport.is_plain();
-        // Without TLS there is no mechanism, so the client doesn't send its token. The answer has no
-        // error message, but clients print the list, so the advice stands there.
-        let mut offered =
-            vec![StrBytes::from_static_str(if is_plain { without_tls(context, connection) } else { PLAIN })];
-        let error = match self {
-            Login::NotBegun if !is_plain && asked.mechanism.as_str() == PLAIN => {
-                *self = if request.version() == 0 { Login::AgreedBare } else { Login::Agreed };
-                0
-            }
-            Login::NotBegun => ResponseError::UnsupportedSaslMechanism.code(),
-            _ => {
-                offered.clear();
-                ResponseError::IllegalSaslState.code()
-            }
+        let offered = || Mechanism::all(context.auth());
+        let chosen = offered().find(|it| it.name() == asked.mechanism.as_str());
+        let is_in_turn =
+            self.expected.is_none() && (self.caller.is_none() || (chosen.is_some() && chosen == self.mechanism));
+        let unsupported = ResponseError::UnsupportedSaslMechanism.code();
+        let (error, names) = if !is_in_turn {
+            (ResponseError::IllegalSaslState.code(), Vec::new())
+        } else if connection.transport.is_plain() {
+            // Without a mechanism the client sends no secret. The answer has no error message, but
+            // clients print the list, so the advice stands there.
+            (unsupported, vec![without_tls(context, connection)])
+        } else {
+            (self.mechanism, self.expected, self.is_bare) =
+                (chosen, chosen.map(Expected::First), request.version() == 0);
+            (if chosen.is_some() { 0 } else { unsupported }, offered().map(Mechanism::name).collect())
         };
-        request.answer(&SaslHandshakeResponse::default().with_error_code(error).with_mechanisms(offered))
+        let names = names.into_iter().map(StrBytes::from_static_str).collect();
+        request.answer(&SaslHandshakeResponse::default().with_error_code(error).with_mechanisms(names))
     }
 
     pub(super) async fn authenticate(
@@ -83,47 +89,65 @@ impl Login {
         connection: &ConnectionInfo,
         request: &mut Request,
     ) -> Result<EncodedResponse, Fault> {
-        let asked: SaslAuthenticateRequest = request.decode()?;
-        let (error, text) = match self {
-            Login::Agreed => match self.finish(auth, connection, &asked.auth_bytes).await {
-                Ok(()) => (0, None),
-                // Clients give up after a failed login, but come again after a closed connection.
-                Err(error) if error.code == ErrorCode::Unavailable => {
-                    return Err(Fault::Later("the node has just started"));
-                }
-                Err(error) => {
-                    (ResponseError::SaslAuthenticationFailed.code(), Some(StrBytes::from_string(error.message)))
-                }
-            },
-            _ => (ResponseError::IllegalSaslState.code(), None),
+        let (asked, answer): (SaslAuthenticateRequest, _) = (request.decode()?, SaslAuthenticateResponse::default());
+        let Some(expected) = self.expected.take() else {
+            return request
+                .answer(&answer.with_error_code(ResponseError::IllegalSaslState.code()).with_error_message(None));
         };
-        request.answer(&SaslAuthenticateResponse::default().with_error_code(error).with_error_message(text))
+        let answer = match self.advance(expected.take(auth, connection, &asked.auth_bytes).await).await {
+            Ok(reply) => {
+                let lifetime_ms =
+                    self.caller.as_ref().and_then(Caller::renews_within_ms).filter(|_| request.version() > 0);
+                let answer = answer.with_session_lifetime_ms(lifetime_ms.unwrap_or(0).min(LIFETIME_MS_MAX));
+                answer.with_auth_bytes(reply.into()).with_error_message(None)
+            }
+            // Clients give up after a failed login, but come again after a closed connection.
+            Err(error) if error.code == ErrorCode::Unavailable => {
+                return Err(Fault::Later("the login can't be judged now"));
+            }
+            Err(error) => answer
+                .with_error_code(ResponseError::SaslAuthenticationFailed.code())
+                .with_error_message(Some(StrBytes::from_string(error.message))),
+        };
+        request.answer(&answer)
     }
 
-    /// Takes a password without a header. The answer is an empty message.
+    /// Takes a message without a header, and answers without one.
     pub(super) async fn authenticate_bare(
         &mut self,
         auth: &Arc<Auth>,
         connection: &ConnectionInfo,
         message: &[u8],
     ) -> Result<EncodedResponse, Fault> {
-        self.finish(auth, connection, message).await.map_err(|_| Fault::NoLogin)?;
-        EncodedResponse::whole(BytesMut::zeroed(4))
+        let taken = self.expected.take().ok_or(Fault::NoLogin)?.take(auth, connection, message).await;
+        let reply = self.advance(taken).await.map_err(|_| Fault::NoLogin)?;
+        EncodedResponse::whole(BytesMut::from_iter([0; 4].into_iter().chain(reply.bytes())))
     }
 
-    async fn finish(
-        &mut self,
-        auth: &Arc<Auth>,
-        connection: &ConnectionInfo,
-        message: &[u8],
-    ) -> Result<(), ErrorDetail> {
-        let checked = check(auth, connection, message);
-        *self = checked.clone().map_or(Login::Failed, Login::Done);
-        if checked.is_err() {
+    /// Takes the result of a message, and returns the reply to it.
+    async fn advance(&mut self, taken: Result<(Next, String), ErrorDetail>) -> Result<String, ErrorDetail> {
+        let reply = taken.and_then(|(next, reply)| {
+            match next {
+                Next::Message(expected) => self.expected = Some(expected),
+                Next::Done(new) if self.caller.as_ref().is_some_and(|old| old.name() != new.name()) => {
+                    return Err(new.refuse_login("a connection can't change its user".to_owned()));
+                }
+                Next::Done(new) => (self.caller, self.count) = (Some(new), self.count + 1),
+            }
+            Ok(reply)
+        });
+        if reply.is_err() {
+            self.has_failed = true;
             tokio::time::sleep(LOGIN_REFUSAL_DELAY).await;
         }
-        checked.map(drop)
+        reply
     }
+}
+
+/// Comes before an answer is written. A login that has ended meanwhile would show in it as a missing
+/// permission, which is fatal to clients.
+pub(super) fn check_still_valid(caller: &Caller) -> Result<(), Fault> {
+    if caller.is_anonymous() || caller.check_login().is_ok() { Ok(()) } else { Err(Fault::NoLogin) }
 }
 
 /// Logs a handshake without TLS, and returns the advice for the client.
@@ -137,17 +161,4 @@ fn without_tls(context: &NodeContext, connection: &ConnectionInfo) -> &'static s
         tracing::warn!(?remote, times, "a Kafka client asks for a SASL mechanism, but there is {advice}");
     }
     advice
-}
-
-/// Checks a PLAIN message: the authorization identity, the user and the password, separated by zero
-/// bytes.
-fn check(auth: &Arc<Auth>, connection: &ConnectionInfo, message: &[u8]) -> Result<Caller, ErrorDetail> {
-    let mut parts = str::from_utf8(message).unwrap_or_default().splitn(3, '\0');
-    let [acts_for, user, password] = std::array::from_fn(|_| parts.next().unwrap_or_default());
-    let caller = auth.log_in(&connection.transport, connection.address(), Some(password.parse()))?;
-    if user != caller.name() || !(acts_for.is_empty() || acts_for == user) {
-        let (id, owner) = (caller.login_id(), caller.name());
-        return Err(caller.refuse_login(format!("token {id} belongs to user {owner}: use that as the user name")));
-    }
-    Ok(caller)
 }

@@ -221,6 +221,7 @@ async fn greet(
 ) {
     let limits = limiter.limits();
     let mut first = Vec::with_capacity(limits.first_bytes);
+    let mut clients_of = None;
     let reading = async {
         let mut stream = match tls.as_ref().and_then(|(auth, callers)| Some((auth.certificates()?, *callers))) {
             Some((certificates, callers)) if begins_with_tls(&stream).await? => {
@@ -228,6 +229,7 @@ async fn greet(
                     // Other nodes don't wait in the clients' queue of handshakes.
                     certificates.peers.accept(stream).await
                 } else {
+                    clients_of = Some(Arc::clone(&certificates));
                     handshake::aside(async move { certificates.clients.accept(stream).await }).await
                 };
                 limiter.stats().handshake(encrypted.is_ok());
@@ -251,7 +253,7 @@ async fn greet(
         Err(_) => return limiter.stats().count_rejected(RejectReason::Silent),
     };
     let leave = Some(Box::pin(slot.leave().clone().cancelled_owned()));
-    info.transport = Transport::of(&stream);
+    info.transport = Transport::of(&stream, clients_of.as_deref());
     let mut cut = None;
     if info.transport.is_plain() {
         slot.count_as_plain();

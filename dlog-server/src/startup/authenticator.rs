@@ -5,6 +5,7 @@ use dlog_core::error::{ErrorCode, ErrorDetail, Stage};
 use dlog_node::api::NodeContext;
 use dlog_node::auth::{Auth, Caller};
 use dlog_protocol::ClusterId;
+use dlog_protocol::bearer::Bearer;
 use dlog_tools::http::authenticator::{Authenticator, Credentials, Identity};
 use dlog_tools::http::settings::HttpConfig;
 use dlog_tools::http::{Gateway, Host};
@@ -56,11 +57,13 @@ impl NodeAuthenticator {
         Credentials { token, user }: Credentials,
     ) -> Result<Identity, ErrorDetail> {
         match (admitted, token) {
-            (Ok(caller), Some(Ok(token))) if user.as_deref().is_some_and(|user| user != caller.name()) => {
+            (Ok(caller), Some(Ok(Bearer::Token(token))))
+                if user.as_deref().is_some_and(|user| user != caller.name()) =>
+            {
                 let (id, owner) = (token.id(), caller.name());
                 Err(caller.refuse_login(format!("token {id} belongs to user {owner}: use that as the user name")))
             }
-            (Ok(_), Some(Ok(token))) => match self.auth.certificates() {
+            (Ok(caller), Some(Ok(token))) if !caller.is_anonymous() => match self.auth.certificates() {
                 Some(certificates) => Ok(Identity::User { token, ca: certificates.ca.clone() }),
                 None => Err(unauthenticated("this node has no certificates")),
             },

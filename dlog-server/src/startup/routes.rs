@@ -16,8 +16,8 @@ use dlog_node::api::cluster::metadata::Metadata;
 use dlog_node::api::diagnostics::Diagnostics;
 use dlog_node::auth::{Auth, Caller};
 use dlog_protocol::ClusterId;
+use dlog_protocol::bearer::Bearer;
 use dlog_protocol::cluster_id::CLUSTER_ID_HEADER;
-use dlog_protocol::token::Token;
 use dlog_tools::http::authenticator::Authenticator;
 use dlog_tools::http::settings::HttpConfig;
 use dlog_tools::http::{self, Gateway};
@@ -135,7 +135,7 @@ fn admit(
     connection: &ConnectionInfo,
     request: &Request<Body>,
 ) -> Result<(Caller, Option<Entry>), ErrorDetail> {
-    let token = request.headers().get(header::AUTHORIZATION).map(|value| Token::from_header(value.as_bytes()));
+    let token = request.headers().get(header::AUTHORIZATION).map(|value| Bearer::from_header(value.as_bytes()));
     let entry = methods::entry(request.uri().path());
     let log_in = if entry == Some(Entry::KnownLogin) { Auth::log_in_for_ids } else { Auth::log_in };
     let caller = log_in(auth, &connection.transport, connection.address(), token)?;

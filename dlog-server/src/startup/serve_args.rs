@@ -7,6 +7,7 @@
 
 mod client_listeners;
 pub mod file;
+mod oidc;
 pub mod tier;
 
 use crate::startup::server::Settings;
@@ -110,6 +111,8 @@ pub struct ServeArgs {
     pub transaction_timeout_max: Option<String>,
     #[command(flatten)]
     pub tier: TierArgs,
+    #[command(flatten)]
+    pub oidc: oidc::OidcArgs,
     #[arg(skip)]
     pub places: Sources,
 }
@@ -135,6 +138,7 @@ impl ServeArgs {
         let join = self.join.map(|list| parse_join(&list)).transpose()?.unwrap_or_default();
         let certificates = self.certs.map(|dir| Certificates::read(&dir, &name)).transpose()?;
         let config = NodeConfig {
+            oidc: self.oidc.into_config(certificates.is_some())?,
             certificates,
             name,
             data_dir,

@@ -10,6 +10,7 @@ use crate::http::{self, Gateway};
 use anyhow::Context;
 use dlog_client::Token;
 use dlog_core::error::{ErrorCode, ErrorDetail, Stage};
+use dlog_protocol::bearer::Bearer;
 use std::net::Ipv4Addr;
 use std::sync::Arc;
 use tokio::net::TcpListener;
@@ -33,7 +34,7 @@ struct Secret([u8; 32]);
 
 impl Authenticator for Secret {
     fn authenticate(&self, credentials: Credentials) -> Result<Identity, ErrorDetail> {
-        if matches!(credentials.token, Some(Ok(token)) if token.has_hash(&self.0)) {
+        if matches!(credentials.token, Some(Ok(Bearer::Token(token))) if token.has_hash(&self.0)) {
             return Ok(Identity::Gateway);
         }
         let text = "open the link that `dlog console` has printed";

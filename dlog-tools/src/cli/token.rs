@@ -42,7 +42,7 @@ pub struct CreateArgs {
     #[arg(long, value_name = "FILE|-")]
     save: Option<PathBuf>,
     #[command(flatten)]
-    change: ChangeArgs,
+    pub(super) change: ChangeArgs,
 }
 
 #[derive(clap::Args, Debug)]

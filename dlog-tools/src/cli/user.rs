@@ -1,5 +1,6 @@
 //! `dlog user`: manages users, their permissions and their quotas.
 
+mod password;
 pub mod show;
 
 use super::access::{self, CHECK_COMMAND, ChangeArgs};
@@ -17,6 +18,8 @@ use show::User;
 pub enum UserCommand {
     /// Create a user with the given permissions, and write its login file to USER.login
     Create(CreateArgs),
+    /// Set a user's password for Kafka's clients from standard input, or delete it
+    Password(password::PasswordArgs),
     /// Grant permissions to a user
     Grant(GrantArgs),
     /// Revoke permissions on every node; exits with code 3 if a node doesn't confirm
@@ -71,6 +74,9 @@ enum Role {
 pub struct CreateArgs {
     #[command(flatten)]
     permissions: Permissions,
+    /// Create no token and no login file: the user logs in by password, OIDC or certificate
+    #[arg(long, conflicts_with_all = ["expires", "note", "save"])]
+    no_token: bool,
     #[command(flatten)]
     token: token::CreateArgs,
 }
@@ -161,13 +167,17 @@ pub fn run(command: UserCommand) -> anyhow::Result<Exit> {
         UserCommand::List(args) => return runtime::run_until_interrupted(list(args)),
         UserCommand::Describe(args) => return runtime::run_until_interrupted(describe(args)),
         UserCommand::Delete(args) => return runtime::run_change(CHECK_COMMAND, delete(args)),
-        UserCommand::Create(CreateArgs { permissions, token }) => {
+        UserCommand::Password(args) => return password::run(&args),
+        UserCommand::Create(CreateArgs { permissions, no_token, token }) => {
             let change = ChangeAccessRequest {
                 create_users: vec![token.user.clone()],
                 create_grants: permissions.grants(&token.user),
                 ..none
             };
-            return runtime::run_change(CHECK_COMMAND, token::create(&token, change));
+            if !no_token {
+                return runtime::run_change(CHECK_COMMAND, token::create(&token, change));
+            }
+            (change, token.change)
         }
         UserCommand::Grant(args) => (ChangeAccessRequest { create_grants: args.grants()?, ..none }, args.change),
         UserCommand::Revoke(args) => (ChangeAccessRequest { revoke_grants: args.grants()?, ..none }, args.change),

@@ -2,12 +2,13 @@
 //! `dlog console` checks its own secret.
 
 use dlog_core::error::ErrorDetail;
-use dlog_protocol::token::{NotAToken, Token};
+use dlog_protocol::bearer::Bearer;
+use dlog_protocol::token::NotAToken;
 
 /// What a request shows to log in.
 #[derive(Default)]
 pub struct Credentials {
-    pub token: Option<Result<Token, NotAToken>>,
+    pub token: Option<Result<Bearer, NotAToken>>,
     /// The name that came with a token by Basic authentication. The token must be this user's.
     pub user: Option<String>,
 }
@@ -49,5 +50,5 @@ pub enum Identity {
     /// With the gateway's own client.
     Gateway,
     /// With a user's token, over connections that trust the certificates in `ca`.
-    User { token: Token, ca: String },
+    User { token: Bearer, ca: String },
 }

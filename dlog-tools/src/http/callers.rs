@@ -73,7 +73,7 @@ impl Callers {
         let hash = token.hash();
         let caller = match users.known.remove(&hash) {
             Some((_, caller)) => caller,
-            None => HttpCaller::new(users.base.as_caller(token)?),
+            None => HttpCaller::new(users.base.as_bearer(token.reveal())?),
         };
         if users.known.len() >= USERS_MAX {
             let oldest = users.known.values().map(|(at, _)| *at).min();

@@ -9,7 +9,8 @@ use super::routes::Call;
 use crate::format::base64;
 use dlog_client::v1::{Operation, Resource};
 use dlog_protocol::ClusterId;
-use dlog_protocol::token::{NotAToken, Token};
+use dlog_protocol::bearer::Bearer;
+use dlog_protocol::token::NotAToken;
 use serde::Serialize;
 use tonic::codegen::http::HeaderMap;
 use tonic::codegen::http::request::Parts;
@@ -53,7 +54,7 @@ impl Cookie {
     }
 
     /// The token in a request's cookie. A foreign page can't use it, even one that may call.
-    pub fn read(&self, request: &Parts) -> Option<Result<Token, NotAToken>> {
+    pub fn read(&self, request: &Parts) -> Option<Result<Bearer, NotAToken>> {
         let lines = request.headers.get_all("cookie").into_iter().filter(|_| !Guard::is_foreign(request));
         // Other programs' cookies for this host needn't be text.
         let mut pairs = lines.flat_map(|line| line.as_bytes().split(|byte| *byte == b';')).flat_map(str::from_utf8);
@@ -75,8 +76,8 @@ pub fn credentials(request: &Parts) -> Credentials {
         .unwrap_or_else(|| Credentials { token: bearer(&request.headers), user: None })
 }
 
-fn bearer(headers: &HeaderMap) -> Option<Result<Token, NotAToken>> {
-    headers.get("authorization").map(|value| Token::from_header(value.as_bytes()))
+fn bearer(headers: &HeaderMap) -> Option<Result<Bearer, NotAToken>> {
+    headers.get("authorization").map(|value| Bearer::from_header(value.as_bytes()))
 }
 
 /// Basic authentication, with a token as the password.
@@ -85,7 +86,7 @@ fn basic(headers: &HeaderMap) -> Option<Credentials> {
     let (_, encoded) = value.split_once(' ').filter(|(scheme, _)| scheme.eq_ignore_ascii_case("basic"))?;
     let pair = String::from_utf8(base64::decode(encoded.trim())?).ok()?;
     let (user, password) = pair.split_once(':')?;
-    let token = password.parse::<Token>();
+    let token = password.parse().map(Bearer::Token);
     // Without a token, the name may belong to the login of a proxy.
     Some(Credentials { user: token.is_ok().then(|| user.to_owned()), token: Some(token) })
 }
@@ -114,8 +115,9 @@ pub async fn show(call: Call) -> HttpResult {
 
 /// Puts the token with which the request has come in into the cookie.
 pub async fn begin(call: Call) -> HttpResult {
-    let token = bearer(&call.headers).and_then(Result::ok);
-    let token = token.ok_or_else(|| Problem::invalid("a login needs the header Authorization: Bearer TOKEN"))?;
+    let token = bearer(&call.headers).and_then(Result::ok).filter(|token| matches!(token, Bearer::Token(_)));
+    let token = token
+        .ok_or_else(|| Problem::invalid("a login needs the header Authorization: Bearer TOKEN, and takes no JWT"))?;
     let cookie = call.gateway.cookie.set(token.reveal(), COOKIE_SECONDS);
     Ok(show(call).await?.with("set-cookie", cookie))
 }
@@ -128,6 +130,7 @@ pub async fn end(call: Call) -> HttpResult {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use dlog_protocol::token::Token;
     use tonic::codegen::http::Request;
 
     #[test]

@@ -10,6 +10,7 @@
 //! - [`Cluster`], [`Node`]: nodes as processes.
 //! - [`Verb`], [`Ran`]: one command line, run to its end.
 //! - [`http`], [`kafka`]: clients that send exactly what a test says.
+//! - [`issuers`]: JWTs and client certificates, as an organisation hands them out.
 //! - [`Producing`], [`Ack`]: a `dlog produce` in the background, fed at a pace.
 //! - [`Input`], [`Row`]: events that go in and rows that come out, and the checker between them.
 //! - [`history`], [`realtime`]: what must hold of everything that producers were told and readers
@@ -27,6 +28,7 @@ pub mod flights;
 pub mod history;
 pub mod hosts;
 pub mod http;
+pub mod issuers;
 pub mod kafka;
 pub mod node;
 pub mod ports;

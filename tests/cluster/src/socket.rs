@@ -4,7 +4,7 @@ use dlog_client::Login;
 use dlog_protocol::tls::NODE_NAME;
 use rustls::crypto::aws_lc_rs;
 use rustls::pki_types::pem::PemObject;
-use rustls::pki_types::{CertificateDer, ServerName};
+use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName};
 use rustls::{ClientConfig, ClientConnection, RootCertStore, StreamOwned};
 use std::io::{self, Read, Write};
 use std::net::TcpStream;
@@ -20,7 +20,8 @@ pub enum Socket {
 }
 
 impl Socket {
-    /// Connects. With a login it uses TLS, and trusts that login's CA.
+    /// Connects. With a login it uses TLS, and trusts that login's CA. It shows the login's
+    /// certificate if the key stands in the same text.
     #[track_caller]
     pub fn connect(address: &str, login: Option<&Login>) -> Socket {
         let stream = TcpStream::connect(address).unwrap_or_else(|error| panic!("can't connect to {address}: {error}"));
@@ -31,7 +32,13 @@ impl Socket {
         roots.add_parsable_certificates(CertificateDer::pem_slice_iter(login.ca().as_bytes()).flatten());
         let config = ClientConfig::builder_with_provider(Arc::new(aws_lc_rs::default_provider()));
         let config = config.with_safe_default_protocol_versions().expect("the provider has them");
-        let config = config.with_root_certificates(roots).with_no_client_auth();
+        let (config, own) = (config.with_root_certificates(roots), login.certificate().unwrap_or_default().as_bytes());
+        let config = match PrivateKeyDer::from_pem_slice(own) {
+            Ok(key) => config
+                .with_client_auth_cert(CertificateDer::pem_slice_iter(own).flatten().collect(), key)
+                .expect("a pair"),
+            Err(_) => config.with_no_client_auth(),
+        };
         let name = ServerName::try_from(NODE_NAME).expect("a valid name");
         let tls = ClientConnection::new(Arc::new(config), name).expect("valid settings");
         Socket::Tls(Box::new(StreamOwned::new(tls, stream)))

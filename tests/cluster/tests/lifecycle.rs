@@ -21,6 +21,7 @@ mod groups;
 mod http;
 mod kafka;
 mod life;
+mod logins;
 mod mirror;
 mod model;
 mod nodes;
@@ -109,6 +110,7 @@ const READERS: &[(&str, Action)] = &[
     ("sql", sql::read),
     ("restore", backup::restore),
     ("mirror", mirror::copy),
+    ("logins", logins::each_way),
 ];
 
 /// What a life that begins with the last release does until its upgrade.

@@ -1,7 +1,10 @@
 //! Closed clusters of real processes. The tables of rights are tested in `dlog-server`.
 
+mod certificates;
 mod closing;
 mod names;
+mod oidc;
+mod passwords;
 mod peers;
 mod renewal;
 mod revoking;
@@ -10,6 +13,7 @@ mod tls;
 mod users;
 
 use dlog_client::Login;
+use dlog_cluster_tests::kafka::Kafka;
 use dlog_cluster_tests::{Cluster, Node, NodeOptions, Producing, Turn, Verb, scrape};
 use std::path::{Path, PathBuf};
 
@@ -51,6 +55,35 @@ impl Secured {
     pub(crate) fn user(&self, name: &str, rights: &str) -> Login {
         self.dlog(format!("user create {name} --save ./{name}.login {rights}").trim()).ok();
         Login::read(self.path(&format!("{name}.login"))).expect("a login")
+    }
+
+    /// Trusts the cluster, and names nobody.
+    fn anonymous(&self) -> Login {
+        Login::new(&std::fs::read_to_string(self.path("certs/ca.crt")).expect("the CA"), None).expect("valid")
+    }
+
+    /// A connection before its login.
+    fn kafka(&self, node: usize) -> Kafka {
+        Kafka::with_login(&self.cluster.nodes[node], Some(&self.anonymous()))
+    }
+
+    /// Creates the topics `own` and `other`, and a user without a token who may read the first.
+    fn tokenless_user(&self, name: &str) {
+        ["own", "other"].into_iter().for_each(|topic| self.cluster.create_topic(topic, 1, &[]));
+        self.dlog(&format!("user create {name} --no-token --read own")).ok();
+    }
+
+    /// Looks into the logs, the audit, the list of users, a bundle and a backup, which stays as `./backup`.
+    fn assert_never_shown(&self, secrets: &[String]) {
+        self.dlog("cluster backup ./backup").ok();
+        self.dlog("cluster bundle ./bundle.tar.gz").ok();
+        let script = "gzip -dc bundle.tar.gz && find backup -type f -exec cat {} +";
+        let files = std::process::Command::new("sh").args(["-c", script]).current_dir(&self.dir).output().expect("sh");
+        assert!(files.status.success());
+        let mut shown = String::from_utf8_lossy(&files.stdout).into_owned();
+        shown.extend(["audit -o json", "user list -o json"].map(|line| self.dlog(line).ok().text().to_owned()));
+        shown.extend(self.cluster.nodes.iter().map(Node::stderr));
+        assert_eq!(secrets.iter().find(|secret| shown.contains(*secret)), None);
     }
 
     /// A user's producer of `count` numbers, 100 a second. It holds the last one back.

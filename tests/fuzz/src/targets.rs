@@ -15,6 +15,7 @@ mod journal;
 mod kafka;
 mod log_files;
 mod protocol;
+mod scram;
 mod small_files;
 mod tier;
 mod transaction;
@@ -52,6 +53,7 @@ pub const TARGETS: &[Target] = &[
     consensus::MESSAGE,
     protocol::REQUESTS,
     kafka::KAFKA,
+    scram::SCRAM,
     client::ANSWER,
     encryption::ENVELOPE,
     encryption::KEY_FILE,

@@ -74,6 +74,7 @@ short_runs! {
     message
     requests
     kafka
+    scram
     answer
     envelope
     key_file

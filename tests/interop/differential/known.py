@@ -18,9 +18,9 @@ CLUSTER = [
         "cluster.versions/all/ApiKeys/(*Share*|StreamsGroup*): * -> absent",
     ),
     Known(
-        "There are no requests for SCRAM, delegation tokens, log directories, features and KRaft membership.",
+        "There are no requests for delegation tokens, log directories, features and KRaft membership.",
         "dlog lacks these things, or manages them with its own commands.",
-        "cluster.versions/all/ApiKeys/(*UserScramCredentials|*DelegationToken|AlterReplicaLogDirs): * -> absent",
+        "cluster.versions/all/ApiKeys/(*DelegationToken|AlterReplicaLogDirs): * -> absent",
         "cluster.versions/all/ApiKeys/(UpdateFeatures|UnregisterBroker|*RaftVoter): * -> absent",
     ),
     Known(
@@ -350,8 +350,8 @@ SECURITY = [
     ),
     Known(
         "ACLs are refused if no grant can express them.",
-        "These are DENY, single hosts, unknown users, ClusterAction, delegation tokens and a `*` inside a name.",
-        "grants.refused/(deny|one host|unknown user|cluster action|delegation token|star in a name): 0 -> 42",
+        "These are DENY, single hosts, ClusterAction, delegation tokens and a `*` inside a name.",
+        "grants.refused/(deny|one host|cluster action|delegation token|star in a name): 0 -> 42",
     ),
     Known(
         "DeleteAcls lists an ACL only under the first filter that matches it.",
@@ -388,9 +388,9 @@ SECURITY = [
         "permissions.nothing_granted/(Fetch|Produce)/Responses/<id of t>/*/ErrorCode: 29 -> 100",
     ),
     Known(
-        "Quotas are byte rates of existing users.",
+        "Quotas are byte rates of users.",
         "They are stored with the users, so they need an admin's login. Client ids and request times have none.",
-        "quotas.refused/(unknown user|client id|request percentage): 0 -> 42",
+        "quotas.refused/(client id|request percentage): 0 -> 42",
         "quotas.without_authentication/alter/*/ErrorCode: 0 -> 31",
     ),
 ]

@@ -124,11 +124,13 @@ class Kafka(Cluster):
     def secure(self, port, inner, controller):
         self.passwords = {user: f"password-of-{user}" for user in USERS}
         users = " ".join(f'user_{user}="{password}"' for user, password in self.passwords.items())
+        scram = "org.apache.kafka.common.security.scram.ScramLoginModule required;"
         listeners = {"SASL_PLAINTEXT": port, "PLAINTEXT": inner, "CONTROLLER": controller}
         return [
             "listeners=" + ",".join(f"{name}://127.0.0.1:{port}" for name, port in listeners.items()),
             "listener.security.protocol.map=SASL_PLAINTEXT:SASL_PLAINTEXT,PLAINTEXT:PLAINTEXT,CONTROLLER:PLAINTEXT",
-            "sasl.enabled.mechanisms=PLAIN",
+            "sasl.enabled.mechanisms=PLAIN,SCRAM-SHA-256,SCRAM-SHA-512",
+            *(f"listener.name.sasl_plaintext.scram-sha-{bits}.sasl.jaas.config={scram}" for bits in (256, 512)),
             "listener.name.sasl_plaintext.plain.sasl.jaas.config="
             f"org.apache.kafka.common.security.plain.PlainLoginModule required {users};",
             "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer",

@@ -15,6 +15,7 @@ import (
 type franz struct{ settings }
 
 func (f franz) connect(options ...kgo.Opt) *kgo.Client {
+	options = append(options, f.login()...)
 	// By default it looks for a new leader only every five seconds.
 	return must(kgo.NewClient(append(options, kgo.SeedBrokers(f.servers()...), kgo.MetadataMinAge(time.Second))...))
 }

@@ -4,6 +4,7 @@ use super::{Reports, convert, gather};
 use crate::api::admin::{dry_run, execute, rejection, request_id, unexpected};
 use crate::auth::{Caller, Permission};
 use crate::base::clock::wall_clock;
+use crate::base::errors::invalid_argument;
 use crate::cluster::audit;
 use crate::cluster::report::REPORT_TIMEOUT;
 use crate::state::context::NodeContext;
@@ -34,6 +35,7 @@ pub async fn change(
     caller.may(Permission::ADMIN)?;
     let deadline = Instant::now() + Duration::from_millis(request.wait_ms.into());
     let (id, is_dry) = (request_id(request.request_id.as_deref())?, request.dry_run);
+    request.set_passwords.iter().try_for_each(|new| new.check()).map_err(invalid_argument)?;
     let change = convert::command(request, wall_clock().0);
     let body = CommandBody::ChangeAccess(change.clone());
     check_level(&context.catalogue(), &body)?;
@@ -60,7 +62,9 @@ pub async fn change(
 
 fn takes_away(change: &ChangeAccess) -> bool {
     let ChangeAccess { delete_users, revoke_grants, end_tokens, revoke_certificates, closed, .. } = change;
-    *closed == Some(true) || delete_users.len() + revoke_grants.len() + end_tokens.len() + revoke_certificates.len() > 0
+    *closed == Some(true)
+        || !change.delete_passwords.is_empty()
+        || delete_users.len() + revoke_grants.len() + end_tokens.len() + revoke_certificates.len() > 0
 }
 
 /// Checks what the catalogue can't know. Returns the nodes whose certificates the change revokes.

@@ -57,6 +57,13 @@ pub(super) fn sample(key: ApiKey, version: i16) -> Option<Bytes> {
         ApiKey::DescribeQuorum => encode(&quorum_of("__cluster_metadata"), version),
         ApiKey::DescribeClientQuotas => encode(&quotas_of("user", 0, Some("u")), version),
         ApiKey::AlterClientQuotas => encode(&quota("user", None, "producer_byte_rate", None), version),
+        ApiKey::DescribeUserScramCredentials => {
+            encode(&DescribeUserScramCredentialsRequest::default().with_users(Some(vec![Default::default()])), version)
+        }
+        ApiKey::AlterUserScramCredentials => {
+            let request = AlterUserScramCredentialsRequest::default().with_deletions(vec![Default::default()]);
+            encode(&request.with_upsertions(vec![Default::default()]), version)
+        }
         _ => return None,
     })
 }
@@ -197,7 +204,9 @@ async fn check_quotas(client: &mut Client, user: &str) {
         (quota("user", Some(user), produce, Some(0.0)), 42),
         (quota("user", Some(user), produce, Some(1.5)), 42),
         (quota("user", Some(user), produce, Some(f64::NAN)), 42),
-        (quota("user", Some("nobody"), produce, Some(1.0)), 42),
+        (quota("user", Some("new"), produce, Some(1.0)).with_validate_only(true), 0),
+        (quota("user", Some("gone"), produce, None), 0),
+        (quota("user", Some("no body"), produce, Some(1.0)), 42),
         (quota("user", Some("*"), produce, Some(1.0)), 42),
         (quota("client-id", Some(user), produce, Some(1.0)), 42),
     ] {

@@ -131,6 +131,8 @@ table! {
     DescribeQuorum, DescribeQuorumResponse: [VIEWER];
     DescribeClientQuotas, DescribeClientQuotasResponse: [ADMIN];
     AlterClientQuotas, AlterClientQuotasResponse: [ADMIN];
+    DescribeUserScramCredentials, DescribeUserScramCredentialsResponse: [ADMIN];
+    AlterUserScramCredentials, AlterUserScramCredentialsResponse: [ADMIN];
     DeleteTopics, DeleteTopicsResponse: [topic(Delete)];
 }
 

@@ -49,6 +49,7 @@ impl ServeArgs {
             places.0.entry(key.clone()).or_insert_with(|| format!("{key} in {shown}"));
         }
         let file = parse(&values).with_context(|| format!("the config file {shown} is invalid"))?;
+        let folder = path.parent().unwrap_or(Path::new("."));
         let merged = ServeArgs {
             name: self.name.or(file.name),
             data_dir: self.data_dir.or(file.data_dir),
@@ -64,7 +65,7 @@ impl ServeArgs {
             shards: self.shards.or(file.shards),
             config: None,
             // Relative to the config file, so that the directory can be copied to another machine.
-            certs: self.certs.or(file.certs.map(|dir| path.parent().unwrap_or(Path::new(".")).join(dir))),
+            certs: self.certs.or(file.certs.map(|dir| folder.join(dir))),
             insecure: self.insecure.or(file.insecure),
             http: self.http.or(file.http),
             http_origins: self.http_origins.or(file.http_origins),
@@ -75,6 +76,7 @@ impl ServeArgs {
             disk_exit_after: self.disk_exit_after.or(file.disk_exit_after),
             transaction_timeout_max: self.transaction_timeout_max.or(file.transaction_timeout_max),
             tier: self.tier.or(file.tier),
+            oidc: self.oidc.or(file.oidc, folder),
             places: Sources::default(),
         };
         Ok((merged, places))

@@ -4,7 +4,7 @@ use crate::cli::access::cell;
 use crate::cli::token;
 use crate::format::show::table;
 use crate::format::units;
-use dlog_client::v1::{DescribeAccessResponse, TokenDescription};
+use dlog_client::v1::{DescribeAccessResponse, Password, TokenDescription};
 use dlog_core::grant::{EVERY_USER, Grant};
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
@@ -15,6 +15,7 @@ pub struct User {
     pub name: String,
     pub grants: Vec<Grant>,
     pub tokens: Vec<TokenDescription>,
+    pub passwords: Vec<Password>,
     /// Its own quotas, in bytes a second.
     pub produce: Option<u64>,
     pub consume: Option<u64>,
@@ -30,6 +31,7 @@ impl User {
         let mut users: BTreeMap<&String, User> = access.users.iter().map(|name| (name, User::default())).collect();
         access.grants.iter().for_each(|grant| users.entry(&grant.user).or_default().grants.push(Grant::from(grant)));
         access.tokens.iter().for_each(|token| users.entry(&token.user).or_default().tokens.push(token.clone()));
+        access.passwords.iter().for_each(|one| users.entry(&one.user).or_default().passwords.push(one.clone()));
         for quota in &access.quotas {
             let user = users.entry(&quota.user).or_default();
             (user.produce, user.consume) = (quota.produce, quota.consume);
@@ -44,10 +46,12 @@ impl User {
                 "role": grant.role(),
             })
         };
+        let password = |one: &Password| json!({ "mechanism": one.mechanism, "iterations": one.iterations });
         json!({
             "name": self.name,
             "grants": Value::from_iter(self.grants.iter().map(grant)),
             "tokens": Value::from_iter(self.tokens.iter().map(token::token_json)),
+            "passwords": Value::from_iter(self.passwords.iter().map(password)),
             "produce_quota": self.produce,
             "consume_quota": self.consume,
         })
@@ -65,6 +69,11 @@ impl User {
         {
             lines.extend(rate.map(|rate| format!("quota  {direction} {}/s on each node", units::show_bytes(rate))));
         }
+        lines.extend(
+            self.passwords
+                .iter()
+                .map(|one| format!("login  password, {} with {} iterations", one.mechanism, one.iterations)),
+        );
         let tokens =
             if self.tokens.is_empty() { String::new() } else { format!("\n{}", token::tokens_text(&self.tokens)) };
         format!("{}\n{tokens}", lines.join("\n"))

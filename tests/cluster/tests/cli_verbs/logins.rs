@@ -72,6 +72,8 @@ const REMOTE: &[&str] = &[
     "user grant ME --read ME",
     "user revoke ME --read ME",
     "user quota ME --produce 1MiB",
+    "user password ME",
+    "user password ME --delete",
     "user list",
     "user describe ME",
     "token create ME --save ./second.login",

@@ -5,7 +5,7 @@ use super::encryption::Keys;
 use super::http::Cursors;
 use super::mirror::Standby;
 use super::model::{Partition, Row, Topic};
-use super::{table, topics};
+use super::{logins, table, topics};
 use crate::tier::{self, Folder};
 use dlog_client::Login;
 use dlog_cluster_tests::{Cluster, Node, NodeOptions, Random, Verb, binary};
@@ -245,9 +245,11 @@ impl Drop for Life {
 /// A cluster with a store of its own. Each node is in the rack of its name.
 pub fn start_cluster(dir: &Path, nodes: usize, is_closed: bool, released: Option<&Path>) -> (Cluster, Folder) {
     let store = Folder::new(dir);
+    let mut env = tier::variables(&store.url());
+    env.extend(logins::variables(dir).into_iter().filter(|_| is_closed));
     let options = Vec::from_iter((1..=nodes).map(|number| NodeOptions {
         binary: released.map_or_else(binary::dlog, Path::to_owned),
-        env: tier::variables(&store.url()),
+        env: env.clone(),
         flags: vec!["--rack".to_owned(), format!("n{number}")],
         ..NodeOptions::new(dir, &format!("n{number}"))
     }));

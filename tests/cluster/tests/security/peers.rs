@@ -7,7 +7,7 @@ use dlog_protocol::wire::Wire;
 use dlog_protocol::{peer_stream, services, v1};
 
 /// What the port says to a stream, a command and a join in the name of n2.
-async fn poses_as_n2(address: &str, tls: Option<&TlsClient>, name_in_hello: &str) -> [String; 3] {
+pub(super) async fn poses_as_n2(address: &str, tls: Option<&TlsClient>, name_in_hello: &str) -> [String; 3] {
     let stream = async {
         let wire = match tls {
             Some(tls) => tls.connect(address).await?,

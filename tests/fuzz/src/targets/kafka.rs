@@ -29,11 +29,12 @@ use kafka_protocol::messages::produce_request::{PartitionProduceData, TopicProdu
 use kafka_protocol::messages::sync_group_request::SyncGroupRequestAssignment;
 use kafka_protocol::messages::{
     AddOffsetsToTxnRequest, AddPartitionsToTxnRequest, AlterClientQuotasRequest, AlterConfigsRequest,
-    AlterPartitionReassignmentsRequest, ApiKey, ApiVersionsRequest, ConsumerGroupDescribeRequest,
-    ConsumerGroupHeartbeatRequest, CreateAclsRequest, CreatePartitionsRequest, CreateTopicsRequest, DeleteAclsRequest,
-    DeleteGroupsRequest, DeleteRecordsRequest, DeleteTopicsRequest, DescribeAclsRequest, DescribeClientQuotasRequest,
-    DescribeClusterRequest, DescribeConfigsRequest, DescribeGroupsRequest, DescribeLogDirsRequest,
-    DescribeProducersRequest, DescribeQuorumRequest, DescribeTopicPartitionsRequest, DescribeTransactionsRequest,
+    AlterPartitionReassignmentsRequest, AlterUserScramCredentialsRequest, ApiKey, ApiVersionsRequest,
+    ConsumerGroupDescribeRequest, ConsumerGroupHeartbeatRequest, CreateAclsRequest, CreatePartitionsRequest,
+    CreateTopicsRequest, DeleteAclsRequest, DeleteGroupsRequest, DeleteRecordsRequest, DeleteTopicsRequest,
+    DescribeAclsRequest, DescribeClientQuotasRequest, DescribeClusterRequest, DescribeConfigsRequest,
+    DescribeGroupsRequest, DescribeLogDirsRequest, DescribeProducersRequest, DescribeQuorumRequest,
+    DescribeTopicPartitionsRequest, DescribeTransactionsRequest, DescribeUserScramCredentialsRequest,
     ElectLeadersRequest, EndTxnRequest, FetchRequest, FindCoordinatorRequest, HeartbeatRequest,
     IncrementalAlterConfigsRequest, InitProducerIdRequest, JoinGroupRequest, LeaveGroupRequest, ListGroupsRequest,
     ListOffsetsRequest, ListPartitionReassignmentsRequest, ListTransactionsRequest, MetadataRequest,
@@ -146,6 +147,7 @@ fn cluster_seeds() -> Vec<Vec<u8>> {
     let mut quotas = AlterClientQuotasRequest::default().with_entries(vec![Default::default()]);
     quotas.entries[0].entity.push(Default::default());
     quotas.entries[0].ops.push(Default::default());
+    let passwords = AlterUserScramCredentialsRequest::default().with_upsertions(vec![Default::default()]);
     vec![
         request(ApiKey::AlterPartitionReassignments, 1, &alter),
         request(ApiKey::ListPartitionReassignments, 0, &list),
@@ -156,6 +158,8 @@ fn cluster_seeds() -> Vec<Vec<u8>> {
         request(ApiKey::DescribeClientQuotas, 1, &filter),
         request(ApiKey::AlterClientQuotas, 0, &quotas),
         request(ApiKey::AlterClientQuotas, 1, &quotas),
+        request(ApiKey::DescribeUserScramCredentials, 0, &DescribeUserScramCredentialsRequest::default()),
+        request(ApiKey::AlterUserScramCredentials, 0, &passwords),
     ]
 }
 
@@ -322,6 +326,8 @@ fn check(input: &[u8]) -> bool {
         ApiKey::DescribeQuorum => request.decode::<DescribeQuorumRequest>().is_ok(),
         ApiKey::DescribeClientQuotas => request.decode::<DescribeClientQuotasRequest>().is_ok(),
         ApiKey::AlterClientQuotas => request.decode::<AlterClientQuotasRequest>().is_ok(),
+        ApiKey::DescribeUserScramCredentials => request.decode::<DescribeUserScramCredentialsRequest>().is_ok(),
+        ApiKey::AlterUserScramCredentials => request.decode::<AlterUserScramCredentialsRequest>().is_ok(),
         ApiKey::AddPartitionsToTxn => request.decode::<AddPartitionsToTxnRequest>().is_ok(),
         ApiKey::AddOffsetsToTxn => request.decode::<AddOffsetsToTxnRequest>().is_ok(),
         ApiKey::EndTxn => request.decode::<EndTxnRequest>().is_ok(),

@@ -47,7 +47,7 @@ def authenticate(s):
 
 @scenario("SaslHandshake", setup="secure")
 def mechanisms(s):
-    for mechanism in "SCRAM-SHA-256", "plain", "":
+    for mechanism in "SCRAM-SHA-256", "GSSAPI", "plain", "":
         attempt(s, f"'{mechanism}'", HANDSHAKE.but(Mechanism=mechanism))
 
 

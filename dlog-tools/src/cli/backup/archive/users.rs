@@ -1,4 +1,4 @@
-//! `users.json`: users with their grants and quotas. It has no token and no hash of one.
+//! `users.json`: users with their grants and quotas. It has no token, no password, and no hash of one.
 
 use super::{Archive, BadFile, read_json, write_json};
 use crate::cli::backup::selection;
@@ -20,6 +20,8 @@ pub struct UserFile {
     grants: Vec<GrantFile>,
     produce_quota: Option<u64>,
     consume_quota: Option<u64>,
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    had_password: bool,
 }
 
 #[derive(Serialize, Deserialize)]
@@ -38,6 +40,7 @@ impl UserFile {
         };
         UserFile {
             grants: user.grants.iter().map(grant).collect(),
+            had_password: !user.passwords.is_empty(),
             name: user.name,
             produce_quota: user.produce,
             consume_quota: user.consume,
@@ -147,6 +150,13 @@ pub async fn restore(client: &Client, mut users: Vec<UserFile>, dry_run: bool) -
     if !users.is_empty() {
         let (tense, list) = (if dry_run { "would be" } else { "are" }, selection::list(&names(&users)));
         out::note(format!("users that {tense} restored: {list}; each needs a new login: dlog token create USER"));
+    }
+    users.retain(|user| user.had_password);
+    if !users.is_empty() {
+        out::note(format!(
+            "set these users' passwords again, with dlog user password USER: {}",
+            names(&users).join(", ")
+        ));
     }
     Ok(())
 }
