@@ -244,6 +244,9 @@ impl GroupApi {
         let is_seen = |lag: &v1::GroupLag| lag.position.as_ref().is_some_and(|at| caller.sees_topic(&at.topic));
         described.positions.retain(is_seen);
         described.unstarted.retain(is_seen);
+        for topics in described.members.iter_mut().flat_map(|member| [&mut member.assignments, &mut member.target]) {
+            topics.retain(|one| caller.sees_topic(&one.topic));
+        }
         Ok(described)
     }
 

@@ -1,7 +1,8 @@
 //! Users in the audit and in backups, and their quotas.
 
 use super::Secured;
-use dlog_cluster_tests::{Turn, full, short_or_full};
+use dlog_cluster_tests::process::Process;
+use dlog_cluster_tests::{Turn, full, short_or_full, verb, wait};
 use serde_json::Value;
 
 #[test]
@@ -71,6 +72,26 @@ fn each_change_is_in_the_audit_once_while_leaders_die() {
     );
     noted.sort_unstable();
     assert_eq!(noted, expected);
+    secured.finish();
+}
+
+#[test]
+fn a_groups_members_show_only_the_topics_that_the_caller_may_see() {
+    let turn = Turn::take("hidden-assignments");
+    let secured = Secured::closed(&turn, 1);
+    ["own", "hidden"].into_iter().for_each(|topic| secured.cluster.create_topic(topic, 1, &[]));
+    secured.user("shop", "--read own");
+    let mut member = verb::command(&secured.cluster.servers());
+    member
+        .args("consume own hidden --group shop --share --follow --login".split(' '))
+        .arg(secured.path("certs/admin.login"));
+    let _member = Process::start(&mut member, &turn.dir().join("member.log"));
+    let seen_by = |login| secured.dlog(&format!("group describe shop -o json --login {login}")).run().text().to_owned();
+    wait::until("the member has its partitions", wait::LONG, || {
+        seen_by("./certs/admin.login").contains("hidden").then_some(())
+    });
+    let seen = seen_by("./shop.login");
+    assert!(seen.contains("\"own\"") && !seen.contains("hidden"), "{seen}");
     secured.finish();
 }
 
