@@ -8,7 +8,7 @@ command -v npm >/dev/null || {
     exit 1
 }
 folder=$PWD/target/kafka/node
-packages=(kafkajs@2.2.4 kafkajs-snappy@1.1.0 lz4-napi@2.10.0 fzstd@0.1.1 oidc-provider@9.13.0)
+packages=(kafkajs@2.2.4 kafkajs-snappy@1.1.0 lz4-napi@2.10.0 fzstd@0.1.1 oidc-provider@9.13.3)
 if [ "$(cat "$folder/complete" 2>/dev/null)" != "${packages[*]}" ]; then
     mkdir -p "$folder"
     npm install --prefix "$folder" --ignore-scripts --no-audit --no-fund --no-update-notifier "${packages[@]}" >&2

@@ -3,7 +3,7 @@
 use super::provider::{Claims, EXPIRED, Provider, Refusal};
 use super::refusals::Reason;
 use super::transport::PeerCertificate;
-use super::{Auth, Caller, Mode, Rules, Transport, lock, not_yet, try_again};
+use super::{Auth, Caller, Mode, Rules, Transport, lock, not_yet, try_again, unauthenticated};
 use crate::base::clock::wall_clock;
 use dlog_core::error::ErrorDetail;
 use dlog_protocol::bearer::{Bearer, Jwt};
@@ -201,7 +201,8 @@ impl Caller {
                 self.check_user(rules, "certificate").map(|()| Some(shown.until_ms))
             }
             Login::Jwt(claims) => match claims.expires_ms.saturating_add(GRACE_MS) {
-                end if end <= wall_clock().0 => Err(self.refuse_login(format!("the JWT {EXPIRED}"))),
+                // Idle connections end so as a rule, which is no refusal for the log and the metrics.
+                end if end <= wall_clock().0 => Err(unauthenticated(format!("the JWT {EXPIRED}"))),
                 end => self.check_user(rules, "JWT").map(|()| Some(end)),
             },
             Login::Password { name, since } => match rules.access.passwords().get(name) {

@@ -1,5 +1,5 @@
-//! The certificates of nodes: their files and names, and the dates and names in one, which are only
-//! shown. rustls decides whether a certificate is valid.
+//! The certificates of nodes: their files and names, and the dates and names in one.
+//! rustls decides whether a certificate is valid.
 
 use super::{Chain, NODE_NAME, TlsError, certificates};
 use jiff::{SignedDuration, Timestamp};

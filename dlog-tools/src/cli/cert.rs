@@ -204,7 +204,7 @@ fn fingerprint(given: &str) -> anyhow::Result<Fingerprint> {
     }
     let chain = read::of_file(Path::new(given))?;
     ensure!(
-        !Fields::of(&chain)?.names.is_empty(),
+        !Fields::of(&chain)?.is_ca,
         "{given} is a CA certificate and can't be revoked: create a new CA, and remove the old one from \
          every ca.crt"
     );

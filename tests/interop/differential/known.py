@@ -349,6 +349,17 @@ SECURITY = [
         "logins.without_authentication/handshake, 1/(ErrorCode: 34 -> 33|Mechanisms/0: absent -> *)",
     ),
     Known(
+        "One request may change both SCRAM mechanisms of a user. An empty salt or a hash of the wrong length is refused.",
+        "Kafka takes one change for each user, and stores credentials with which nobody can log in.",
+        "passwords.usual/both mechanisms/*: 92 -> 0",
+        "passwords.usual/(no salt|short hash)/*: 0 -> 93",
+    ),
+    Known(
+        "SCRAM credentials need the role admin, and a refusal repeats the names of the request.",
+        "With Kafka's Alter on the cluster, an operator could take over any login.",
+        "passwords.usual/may not describe/Results/*",
+    ),
+    Known(
         "ACLs are refused if no grant can express them.",
         "These are DENY, single hosts, ClusterAction, delegation tokens and a `*` inside a name.",
         "grants.refused/(deny|one host|cluster action|delegation token|star in a name): 0 -> 42",

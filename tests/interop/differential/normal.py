@@ -35,7 +35,7 @@ class Normaliser:
             dropped = DROPPED | {"AbortedTransactions"} if value.get("ErrorCode") else DROPPED
             return {name: self.of(one, name) for name, one in value.items() if name not in dropped}
         if isinstance(value, list):
-            return keyed([self.of(one, field) for one in value])
+            return keyed([self.of(one, field) for one in (sorted(value) if field == "Mechanisms" else value)])
         if field in MADE_UP and value not in (None, "", -1, UUID(int=0)) and self.prefix not in str(value):
             return self.aliases.get(value, f"<{MADE_UP[field]}>")
         if isinstance(value, bytes):

@@ -31,11 +31,11 @@ pub async fn show(of: &str, output: Output) -> anyhow::Result<Exit> {
     };
     let (mut text, mut documents) = (String::new(), Vec::new());
     for link in chain.links() {
-        let (Fields { from, until, names, is_ca, .. }, fingerprint) =
+        let (Fields { from, until, names, is_ca, subject, .. }, fingerprint) =
             (Fields::of(&link)?, link.fingerprint().to_string());
         let shown = match names.is_empty() {
             true if is_ca => "a CA".to_owned(),
-            true => "nobody: it has no subject alternative names".to_owned(),
+            true => format!("{}: it has no subject alternative names", escape(&subject)),
             false => escape(&names.join(", ")).into_owned(),
         };
         text += &format!("for          {shown}\nvalid        {from} to {until}\nfingerprint  {fingerprint}\n");

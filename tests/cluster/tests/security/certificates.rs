@@ -26,8 +26,8 @@ fn a_certificate_gets_its_users_rights_whatever_else_it_claims() {
     save("certs/n1/users-ca.crt", &users.pem);
     wait::until("the node reads the file", wait::LONG, || kafka(&ordinary).topics());
 
-    for hosts in [[ADMIN_NAME, &format!("boss.{ADMIN_NAME}")], [NODE_NAME, &format!("n2.{NODE_NAME}")]] {
-        let issued = users.issue(&["shop"], &hosts);
+    for hosts in [&[][..], &[ADMIN_NAME, &format!("boss.{ADMIN_NAME}")], &[NODE_NAME, &format!("n2.{NODE_NAME}")]] {
+        let issued = users.issue(&["shop"], hosts);
         let mut open = kafka(&issued);
         assert_eq!(open.topics().expect("logged in"), ["own"]);
         dlog(&issued, "consume own").expect_code(0);
