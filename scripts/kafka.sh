@@ -54,7 +54,8 @@ part_tools() {
 }
 
 part_logins() {
-    DLOG_JAVA_CLIENTS=$(scripts/java-client.sh 4.3.0) DLOG_KAFKA_GO=$(scripts/kafka-go.sh) \
+    local for_oauth=(org.bitbucket.b_c:jose4j:0.9.6 com.fasterxml.jackson.core:jackson-databind:2.21.2)
+    DLOG_JAVA_CLIENTS=$(scripts/java-client.sh 4.3.0 "${for_oauth[@]}") DLOG_KAFKA_GO=$(scripts/kafka-go.sh) \
         DLOG_KAFKA_NODE=$(scripts/kafka-node.sh) scripts/interop.sh long_logins.py
 }
 

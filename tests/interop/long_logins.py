@@ -61,8 +61,6 @@ class Logins(unittest.TestCase):
             own = {
                 "sasl.jaas.config": f'{prefix}Module required clientId="{USER}" clientSecret="{SECRET}";',
                 "sasl.login.callback.handler.class": f"{prefix}CallbackHandler",
-                # The default one needs a further library.
-                "sasl.oauthbearer.jwt.validator.class": f"{PACKAGE}.oauthbearer.ClientJwtValidator",
                 "sasl.oauthbearer.token.endpoint.url": self.endpoint,
             }
         else:

@@ -349,7 +349,7 @@ SECURITY = [
         "logins.without_authentication/handshake, 1/(ErrorCode: 34 -> 33|Mechanisms/0: absent -> *)",
     ),
     Known(
-        "One request may change both SCRAM mechanisms of a user. An empty salt or a hash of the wrong length is refused.",
+        "One request may change both SCRAM mechanisms of a user. An empty salt or a malformed hash is refused.",
         "Kafka takes one change for each user, and stores credentials with which nobody can log in.",
         "passwords.usual/both mechanisms/*: 92 -> 0",
         "passwords.usual/(no salt|short hash)/*: 0 -> 93",
