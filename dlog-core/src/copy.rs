@@ -52,7 +52,10 @@ pub fn has_gap(frame: &Frame) -> bool {
 pub fn end_after(end: Offset, header: &BatchHeader) -> Option<Offset> {
     let gap = header.base_offset.0.checked_sub(end.0)?;
     let next = header.base_offset.0 + u64::from(header.record_count);
-    (gap <= GAP_MAX && next <= Offset::MAX.0).then_some(Offset(next))
+    // No checksum of a batch covers its base offset, so a gap before a producer's batch is damage.
+    let may_be_copied = header.producer_id < 0 || header.producer_id == CLOSER.0;
+    let gap_max = if may_be_copied { GAP_MAX } else { 0 };
+    (gap <= gap_max && next <= Offset::MAX.0).then_some(Offset(next))
 }
 
 /// What is still to be appended to a copy.

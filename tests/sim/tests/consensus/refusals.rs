@@ -6,7 +6,7 @@ use bytes::Bytes;
 use dlog_consensus::{
     Acks, Input, Membership, MessageKind, Output, PeerMessage, Refusal, ReplicaOptions, WireEntry, WireSnapshot,
 };
-use dlog_core::{FrameKind, LogId, LogIndex, NodeId, Offset, ReplicaId, Term};
+use dlog_core::{FrameKind, LogId, LogIndex, NodeId, Offset, ProducerId, ProducerSequence, ReplicaId, Term, batch};
 use dlog_sim::harness::cluster::{Checks, Cluster, named, replica};
 use proptest::prelude::*;
 
@@ -267,6 +267,20 @@ fn a_snapshot_never_takes_the_state_back() {
 }
 
 #[test]
+fn only_a_batch_that_may_be_a_copy_can_leave_a_gap() {
+    let producer = Some(ProducerSequence { id: ProducerId(1), epoch: 0, base_sequence: 0 });
+    for (base, producer, is_refused) in
+        [(2, producer, false), (77, producer, true), (77, None, false), (1, None, true), (1 << 40, None, true)]
+    {
+        let refusal = refusal_of(|m| {
+            let moved = batch::stamp(&m.entries[0].payload, Offset(base), m.entries[0].term, None);
+            m.entries[0].payload = producer.map_or(moved.clone(), |producer| batch::stamp_producer(&moved, producer));
+        });
+        assert_eq!(refusal.map(|it| matches!(it, Refusal::BaseOffset { .. })), is_refused.then_some(true), "{base}");
+    }
+}
+
+#[test]
 fn each_rule_refuses() {
     assert!(matches!(refusal_of(|m| m.to = replica(9)), Some(Refusal::NotForUs(_))));
     assert!(matches!(refusal_of(|m| m.log = LogId(8)), Some(Refusal::AnotherLog(_))));
@@ -314,11 +328,6 @@ fn each_rule_refuses() {
         m.entries[0].payload = Bytes::from(bytes);
     };
     assert!(matches!(refusal_of(damaged), Some(Refusal::Entry { .. })), "a damaged batch is never appended");
-    let moved = |m: &mut PeerMessage| {
-        let term = m.entries[0].term;
-        m.entries[0].payload = dlog_core::batch::stamp(&m.entries[0].payload, Offset(77), term, None);
-    };
-    assert!(matches!(refusal_of(moved), Some(Refusal::BaseOffset { found: Offset(77), .. })));
     let heartbeat = |commit: u64| {
         move |m: &mut PeerMessage| {
             (m.kind, m.entries, m.commit) = (MessageKind::Heartbeat, Vec::new(), LogIndex(commit));
