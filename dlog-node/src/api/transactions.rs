@@ -17,7 +17,6 @@ use dlog_replication::level::LEVEL_OF_TRANSACTIONS;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use tokio::task::JoinSet;
-use tokio::time::Instant;
 
 /// Whether every node supports transactions, as far as this one knows.
 pub fn is_enabled(context: &NodeContext) -> bool {
@@ -29,10 +28,7 @@ pub fn is_enabled(context: &NodeContext) -> bool {
 /// # Errors
 /// `unsupported` until the upgrade is finished; those of group 0.
 pub async fn check_enabled(context: &Arc<NodeContext>) -> Result<(), ErrorDetail> {
-    if !is_enabled(context) {
-        Metadata::new(Arc::clone(context)).catch_up(Instant::now()).await?;
-    }
-    if is_enabled(context) { Ok(()) } else { Err(not_enabled()) }
+    if Metadata::new(Arc::clone(context)).has_level(LEVEL_OF_TRANSACTIONS).await? { Ok(()) } else { Err(not_enabled()) }
 }
 
 pub(super) fn not_enabled() -> ErrorDetail {

@@ -185,6 +185,17 @@ impl Metadata {
         Ok(())
     }
 
+    /// Whether the cluster has this level. A node that is behind catches up before it says no.
+    ///
+    /// # Errors
+    /// Those of group 0.
+    pub async fn has_level(&self, level: u32) -> Result<bool, ErrorDetail> {
+        if self.context.catalogue().level() < level {
+            self.catch_up(Instant::now()).await?;
+        }
+        Ok(self.context.catalogue().level() >= level)
+    }
+
     /// Creates the topics that don't exist.
     ///
     /// # Errors

@@ -5,7 +5,6 @@ use super::{GroupApi, assignment, committed_offsets, forwarded, refusal, unexpec
 use crate::api::cluster::metadata::Metadata;
 use crate::auth::{Caller, Operation};
 use crate::base::errors::invalid_argument;
-use crate::state::context::NodeContext;
 use dlog_core::error::{ErrorCode, ErrorDetail, Stage};
 use dlog_core::limits::{COORDINATOR_TOPIC, PARTITIONS_MAX};
 use dlog_core::{PartitionIndex, TopicId};
@@ -16,7 +15,6 @@ use dlog_protocol::v1::members_client::MembersClient;
 use dlog_replication::Catalogue;
 use dlog_replication::level::LEVEL_OF_SHARED_GROUPS;
 use std::time::Duration;
-use tokio::time::Instant;
 use tonic::transport::Channel;
 
 /// The pause between two heartbeats. Members learn of changes only by asking.
@@ -84,7 +82,7 @@ impl GroupApi {
 
     /// A client of the node that coordinates a shared group; `None` if that is this node.
     async fn members_coordinator(&self, group: &str) -> Result<Option<MembersClient<Channel>>, ErrorDetail> {
-        check_level(&self.context, &self.metadata).await?;
+        check_level(&self.metadata).await?;
         self.other_node(group).await?.map(|node| self.context.peers.members(node)).transpose()
     }
 }
@@ -93,12 +91,8 @@ impl GroupApi {
 ///
 /// # Errors
 /// `unsupported` until the upgrade is finished, and those of group 0.
-pub async fn check_level(context: &NodeContext, metadata: &Metadata) -> Result<(), ErrorDetail> {
-    let is_too_low = || context.catalogue().level() < LEVEL_OF_SHARED_GROUPS;
-    if is_too_low() {
-        metadata.catch_up(Instant::now()).await?;
-    }
-    if is_too_low() {
+pub async fn check_level(metadata: &Metadata) -> Result<(), ErrorDetail> {
+    if !metadata.has_level(LEVEL_OF_SHARED_GROUPS).await? {
         let text = "shared groups need version 0.4 on all nodes; then run `dlog cluster finish-upgrade`";
         return Err(ErrorDetail::rejected(ErrorCode::Unsupported, Stage::Service, text));
     }

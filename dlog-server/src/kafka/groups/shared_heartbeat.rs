@@ -55,7 +55,7 @@ async fn exchange(broker: &Broker, client: Client<'_>, request: &Asked) -> Resul
     allowed.map_err(|error| Refusal(ResponseError::GroupAuthorizationFailed, error.message))?;
     check_topics(broker, request.subscribed_topic_names.iter().flatten().map(|name| name.as_str()))?;
     check(request)?;
-    check_level(context, &broker.metadata).await?;
+    check_level(&broker.metadata).await?;
     let catalogue = catalogue_for(context, &broker.metadata, group, |_| epoch != JOINS).await?;
     let subscribes = request.subscribed_topic_names.is_some() || request.subscribed_topic_regex.is_some();
     // Names and pattern change separately, so a change first fetches the stored subscription.
