@@ -51,6 +51,12 @@ impl<'a> Permission<'a> {
             (Resource::Topic, Create) => (format!("create topic {name}"), grant_with("--admin")),
             (Resource::Topic, Delete) => (format!("delete topic {name} or its records"), grant_with("--admin")),
             (Resource::Topic, _) => (format!("alter topic {name}"), grant_with("--admin")),
+            // A name with a dot owns no groups and no transactional ids.
+            (Resource::Group, Delete) if user.contains('.') => return format!("only an admin can delete group {name}"),
+            (Resource::Group, _) if user.contains('.') => (format!("use group {name}"), grant_with("--group")),
+            (Resource::TransactionalId, _) if user.contains('.') => {
+                (format!("use transactional id {name}"), grant_with("--transactional-id"))
+            }
             (Resource::Group, Delete) => {
                 return format!(
                     "{user} may delete the groups {user} and {user}.…, not {name}. Only an admin can delete other \
@@ -96,6 +102,7 @@ mod tests {
         let of_topic = |name| Permission::topic(Operation::Read, name).refusal("shop");
         assert!(of_group("g --role admin").ends_with(": dlog user grant shop --group 'g --role admin'"));
         assert!(of_topic("-t").ends_with(": dlog user grant shop --read=-t"));
+        assert!(Permission::group(Operation::Read, "a.b").refusal("a.b").starts_with("a.b may not use group a.b."));
         for refusal in
             [of_group("*"), of_group("a\nb"), of_topic("t*"), of_topic("t,secret"), of_topic("t --role admin")]
         {

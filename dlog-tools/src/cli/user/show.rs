@@ -83,7 +83,8 @@ impl User {
 pub fn users_text(users: &[User]) -> String {
     let row = |user: &User| {
         let grants = Vec::from_iter(user.grants.iter().map(Grant::to_string)).join(", ");
-        vec![user.name.clone(), user.tokens.len().to_string(), cell(&grants)]
+        let password = if user.passwords.is_empty() { "" } else { "+password" };
+        vec![user.name.clone(), format!("{}{password}", user.tokens.len()), cell(&grants)]
     };
     table::render(&["USER", "TOKENS", "GRANTS"], &Vec::from_iter(users.iter().map(row)))
 }

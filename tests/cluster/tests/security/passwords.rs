@@ -75,6 +75,7 @@ fn a_change_keeps_connections_a_deletion_ends_them_and_nothing_shows_a_secret() 
     assert!(decoys.iter().all(|decoy| *decoy == decoys[0] && (decoy.0.len(), decoy.1) == (real.0.len(), real.1)));
     let described = secured.dlog(&format!("user describe {USER} -o json")).ok().json();
     assert_eq!(described["passwords"][1], json!({"mechanism": "SCRAM-SHA-512", "iterations": 8192}));
+    assert!(secured.dlog("cluster close --dry-run").ok().text().contains("0+password"));
     secured.assert_never_shown(&secrets(&secured));
 
     password("--delete").ok();
