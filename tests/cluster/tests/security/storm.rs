@@ -3,7 +3,6 @@
 use super::{Secured, runtime};
 use dlog_client::{Client, ClientOptions, Producer, ProducerOptions, Record, TimestampMs};
 use dlog_cluster_tests::{Turn, full, short_or_full, wait};
-use dlog_protocol::scram;
 use dlog_protocol::tls::TlsClient;
 use std::time::{Duration, Instant};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -103,12 +102,12 @@ fn all_of_a_crowd_get_in_and_others_go_on() {
     secured.finish();
 }
 
-/// Each guess has a new name, so that no budget saves the node its hashes.
-async fn guess(addresses: Vec<String>, tls: TlsClient, length: Duration) -> usize {
+/// 200 guesses a second. With many names, no budget saves the nodes their hashes.
+async fn guess(addresses: Vec<String>, tls: TlsClient, length: Duration, names: usize) -> usize {
     let (began, mut pace, mut guesses) =
         (Instant::now(), tokio::time::interval(Duration::from_millis(5)), JoinSet::new());
     for at in addresses.into_iter().cycle().take_while(|_| began.elapsed() < length) {
-        let (tls, secret) = (tls.clone(), format!("\0{}\0guess", scram::nonce()));
+        let (tls, secret) = (tls.clone(), format!("\0name-{}\0guess", guesses.len() % names));
         guesses.spawn(async move { log_in(&at, &tls, &secret).await.expect_err("a wrong password") });
         pace.tick().await;
     }
@@ -122,13 +121,13 @@ fn others_go_on_beside_wrong_passwords() {
     let Target { addresses, tls, producer, .. } = Target::of(&secured, &runtime);
     secured.dlog("user password shop").stdin("right").ok();
     let length = Duration::from_millis(short_or_full(300, 10_000));
-    for _ in 0..short_or_full(1, 5) {
-        let (began, guessing) = (Instant::now(), guess(addresses.clone(), tls.clone(), length));
+    for names in [2_000, 1].repeat(short_or_full(1, 3)) {
+        let (began, guessing) = (Instant::now(), guess(addresses.clone(), tls.clone(), length, names));
         let before = runtime.block_on(p99(&producer, || began.elapsed() > length));
         let crowd = as_crowd(guessing);
         let during = runtime.block_on(p99(&producer, || crowd.is_finished()));
         let count = crowd.join().expect("none gets in");
-        eprintln!("{count} wrong passwords in {length:?}; p99 of acks: {before:.1?} before, {during:.1?} meanwhile");
+        eprintln!("{count} guesses for {names} names; p99 of acks: {before:.1?} before, {during:.1?} meanwhile");
     }
     runtime.block_on(log_in(&addresses[0], &tls, "\0shop\0right")).expect("the right password");
     secured.finish();
