@@ -114,6 +114,12 @@ impl Access {
         self.tokens.values()
     }
 
+    /// Whether a user owns the groups and transactional ids that are named after it. One with a dot
+    /// in its name doesn't, so that no two users own the same names.
+    pub fn owns_names(user: &str) -> bool {
+        !user.contains('.')
+    }
+
     pub fn has_user(&self, name: &str) -> bool {
         self.users.contains_key(name)
     }
@@ -144,9 +150,8 @@ impl Access {
 
     /// Whether a user may do this. The cluster's `name` is empty.
     pub fn allows(&self, user: &str, operation: Operation, resource: Resource, name: &str) -> bool {
-        // A name with a dot owns nothing, so that no two users own the same names.
         let owns = matches!(resource, Resource::Group | Resource::TransactionalId)
-            && !user.contains('.')
+            && Access::owns_names(user)
             && name.strip_prefix(user).is_some_and(|rest| rest.is_empty() || rest.starts_with('.'));
         let granted = |user| self.rights.get(user).is_some_and(|rights| rights.allows(operation, resource, name));
         owns || granted(user) || granted(EVERY_USER)

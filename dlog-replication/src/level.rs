@@ -12,7 +12,7 @@
 //! | 2 | nodes that a new topic avoids ([`CreateTopic::avoid`](crate::command::CreateTopic)); version 0.1.0 |
 //! | 3 | those of the list below; version 0.2.0 |
 //! | 4 | those of the list below; version 0.3.0 |
-//! | 5 | deleted tiered topics in the catalogue, the greatest time below a floor, tables, shared groups, copies, passwords; version 0.4.0 |
+//! | 5 | those of the list below; version 0.4.0 |
 //!
 //! Level 3 allows:
 //! - several listeners: [`RegisterNode::further_client_addresses`](crate::RegisterNode)
@@ -32,6 +32,12 @@
 //! - all other topic settings, and values beyond dlog's limits
 //! - partitions on nodes that the client chose: [`CreateTopic::assignment`](crate::command::CreateTopic)
 //! - another number of replicas: [`AlterTopic::replicas`](crate::command::AlterTopic)
+//!
+//! Level 5 allows:
+//! - deleted tiered topics in the catalogue, and the greatest time below a floor
+//! - tables and shared groups
+//! - copies that keep their offsets
+//! - passwords, and names of users with `.` and `@`
 
 use crate::command::CommandBody;
 use crate::settings::level_of;

@@ -122,6 +122,12 @@ impl Caller {
         Ok(caller)
     }
 
+    /// The refusal of a token that came with another name than its user's.
+    pub fn refuse_other_name(&self) -> ErrorDetail {
+        let (id, owner) = (self.login_id(), self.name());
+        self.refuse_login(format!("token {id} belongs to user {owner}: use that as the user name"))
+    }
+
     /// The users by which a new login is judged.
     pub(super) fn current_access(&self, may_be_stale: bool) -> Result<Arc<Access>, ErrorDetail> {
         if self.is_plain {

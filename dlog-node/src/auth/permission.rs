@@ -1,7 +1,7 @@
 //! [`Permission`]: what an operation requires of its caller, and the error message if it is denied.
 
 use dlog_core::text;
-use dlog_replication::access::{Grant, Operation, Resource};
+use dlog_replication::access::{Access, Grant, Operation, Resource};
 
 /// An operation on a resource with a name. The cluster's name is empty.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -40,6 +40,7 @@ impl<'a> Permission<'a> {
         let name = if text::quote(self.name) == self.name { self.name.to_owned() } else { format!("{:?}", self.name) };
         let grant = |flags: &str| text::command("dlog user grant", &[user], flags);
         let grant_with = |flag: &str| self.is_grantable().then(|| grant(&text::flag(flag, self.name)));
+        let owns_names = Access::owns_names(user);
         let (action, command) = match (self.resource, self.operation) {
             (Resource::Topic, Read) => (format!("read topic {name}"), grant_with("--read")),
             (Resource::Topic, Write) => (format!("write to topic {name}"), grant_with("--write")),
@@ -51,10 +52,9 @@ impl<'a> Permission<'a> {
             (Resource::Topic, Create) => (format!("create topic {name}"), grant_with("--admin")),
             (Resource::Topic, Delete) => (format!("delete topic {name} or its records"), grant_with("--admin")),
             (Resource::Topic, _) => (format!("alter topic {name}"), grant_with("--admin")),
-            // A name with a dot owns no groups and no transactional ids.
-            (Resource::Group, Delete) if user.contains('.') => return format!("only an admin can delete group {name}"),
-            (Resource::Group, _) if user.contains('.') => (format!("use group {name}"), grant_with("--group")),
-            (Resource::TransactionalId, _) if user.contains('.') => {
+            (Resource::Group, Delete) if !owns_names => return format!("only an admin can delete group {name}"),
+            (Resource::Group, _) if !owns_names => (format!("use group {name}"), grant_with("--group")),
+            (Resource::TransactionalId, _) if !owns_names => {
                 (format!("use transactional id {name}"), grant_with("--transactional-id"))
             }
             (Resource::Group, Delete) => {

@@ -57,11 +57,8 @@ impl NodeAuthenticator {
         Credentials { token, user }: Credentials,
     ) -> Result<Identity, ErrorDetail> {
         match (admitted, token) {
-            (Ok(caller), Some(Ok(Bearer::Token(token))))
-                if user.as_deref().is_some_and(|user| user != caller.name()) =>
-            {
-                let (id, owner) = (token.id(), caller.name());
-                Err(caller.refuse_login(format!("token {id} belongs to user {owner}: use that as the user name")))
+            (Ok(caller), Some(Ok(Bearer::Token(_)))) if user.as_deref().is_some_and(|user| user != caller.name()) => {
+                Err(caller.refuse_other_name())
             }
             (Ok(caller), Some(Ok(token))) if !caller.is_anonymous() => match self.auth.certificates() {
                 Some(certificates) => Ok(Identity::User { token, ca: certificates.ca.clone() }),

@@ -84,8 +84,7 @@ async fn plain(
         token => log_in(token.map(Bearer::Token))?,
     };
     if user != caller.name() {
-        let (id, owner) = (caller.login_id(), caller.name());
-        return Err(caller.refuse_login(format!("token {id} belongs to user {owner}: use that as the user name")));
+        return Err(caller.refuse_other_name());
     }
     Ok(caller)
 }
