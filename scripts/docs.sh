@@ -212,7 +212,9 @@ run() {
         export DLOG_SQL_PG_LISTEN=127.0.0.1:${prefix}14 DLOG_SQL_FLIGHT_LISTEN=127.0.0.1:${prefix}15
     fi
     local failed=
-    (cd "$folder" && PATH="$top/bin:$PATH" NO_COLOR=1 timeout "$bounded" bash "$out/whole" </dev/null) || failed="a command of it failed"
+    # TMPDIR: a `dlog dev` that is killed leaves its data directories behind.
+    (cd "$folder" && PATH="$top/bin:$PATH" TMPDIR=$out NO_COLOR=1 timeout "$bounded" bash "$out/whole" </dev/null) ||
+        failed="a command of it failed"
     for expected in "$out"/*.expected; do
         [ -z "$failed" ] && [ -e "$expected" ] || continue
         if [ "$prefix" != 74 ]; then sed -i "s/\b74\([1-4][1-5]\)\b/$prefix\1/g" "$expected"; fi

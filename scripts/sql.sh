@@ -6,6 +6,7 @@
 #   scripts/sql.sh dist     optimised, and copied beside target/dist/dlog
 #   scripts/sql.sh test     its unit tests
 #   scripts/sql.sh lint     rustfmt and clippy
+#   scripts/sql.sh clean    removes the unoptimised builds of dlog's crates, and keeps DataFusion
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
@@ -38,8 +39,9 @@ lint)
     # `cargo clippy` would first check all of DataFusion. This way uses what `build` has compiled.
     RUSTC_WORKSPACE_WRAPPER=clippy-driver cargo rustc "${of_sql[@]}" --bin dlog-sql --profile test -- -D warnings
     ;;
+clean) sed -n 's/^name = "\(dlog-.*\)"$/--package=\1/p' sql/Cargo.lock | xargs -r cargo clean "${of_sql[@]}" ;;
 *)
-    echo "usage: $0 build|dist|test|lint" >&2
+    echo "usage: $0 build|dist|test|lint|clean" >&2
     exit 2
     ;;
 esac

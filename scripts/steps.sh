@@ -3,6 +3,7 @@
 #
 #   step NAME COMMAND…       runs a command with its output in a log, which is shown if it fails
 #   side_by_side FUNCTION…   runs the functions at once. Each goes on after a step that fails
+#   enough_space             fails if the nodes of tests would find their disk full
 #   all_passed               fails if a step has failed
 #   only_allowed_skips       fails if a test was skipped that .ci/allowed-skips does not name
 #
@@ -41,6 +42,18 @@ side_by_side() {
     # A function may also fail outside of its steps.
     for lane in "${!lanes[@]}"; do
         wait "${lanes[lane]}" || [ -s "$DLOG_STEP_LOGS/failed" ] || echo "${*:lane+1:1}" >>"$DLOG_STEP_LOGS/failed"
+    done
+}
+
+# A node refuses records when its disk is nearly full, and each test would then wait for its timeout.
+enough_space() {
+    local needed=4096 folder free
+    for folder in "${CARGO_TARGET_DIR:-target}" "${TMPDIR:-/tmp}"; do
+        free=$(df -Pm "$folder" | awk 'NR == 2 { print $4 }')
+        [ "$free" -lt $needed ] || continue
+        echo "the tests need $needed MiB in $folder, and $free are free" | tee -a "$DLOG_STEP_LOGS/failed"
+        echo 'next: `cargo clean --workspace` removes old builds; CARGO_TARGET_DIR and TMPDIR choose other folders'
+        return 1
     done
 }
 

@@ -32,5 +32,6 @@ documents() {
 # Not as a step: it may ask for sudo's password.
 scripts/setup.sh --python
 step "compile the tests" scripts/rust-tests.sh build
+enough_space
 side_by_side computing waiting
 all_passed
