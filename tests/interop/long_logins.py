@@ -7,6 +7,7 @@ import subprocess
 import tempfile
 import time
 import unittest
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 import real_kafka
@@ -79,20 +80,28 @@ class Logins(unittest.TestCase):
             if mechanism == "SSL"
             else {"security.protocol": "SASL_SSL", "sasl.mechanism": mechanism}
         )
-        for client in (JAVA_CLIENTS[-1], Confluent, GO_CLIENTS[0]):
-            with self.subTest(mechanism=mechanism, client=client.name):
+        for kind in (JAVA_CLIENTS[-1], Confluent, GO_CLIENTS[0]):
+            with self.subTest(mechanism=mechanism, client=kind.name):
                 topic, own = (
-                    f"{mechanism}-{client.name}",
-                    self.for_java if client in JAVA_CLIENTS else self.for_librdkafka,
+                    f"{mechanism}-{kind.name}",
+                    self.for_java if kind in JAVA_CLIENTS else self.for_librdkafka,
                 )
                 self.nodes.admin(f"topic create {topic}")
-                self.assertEqual(client(self.nodes.servers).write(topic, records(), **protocol, **own(mechanism)), [])
-                self.assertEqual(self.nodes.admin(f"consume {topic}").split(), [str(it) for it in range(count)])
+                settings, client = protocol | own(mechanism), kind(self.nodes.servers)
+                values = [b"%d" % number for number in range(count)]
+                with ThreadPoolExecutor() as pool:
+                    writing = pool.submit(client.write, topic, records(), **settings)
+                    # test_kafka_logins.py has librdkafka's consumer.
+                    if kind is not Confluent:
+                        read = client.read(topic, "earliest", count, *map("=".join, settings.items()))
+                        self.assertEqual([value for _, _, value, _ in read], values)
+                self.assertEqual(writing.result(), [])
+                self.assertEqual(self.nodes.admin(f"consume {topic}").encode().split(), values)
 
     def test_passwords_and_certificates(self):
         for mechanism in ("PLAIN", "SCRAM-SHA-256", "SCRAM-SHA-512", "SSL"):
             self.write(mechanism, 3)
 
-    def test_producers_outlive_their_jwts(self):
+    def test_producers_and_consumers_outlive_their_jwts(self):
         self.write("OAUTHBEARER", 2000)
         self.assertNotIn("has expired", "".join(self.nodes.log(name).read_text() for name in self.nodes.addresses))
