@@ -28,6 +28,7 @@ TOPICS = {
     "ledger": {"message.timestamp.type": "LogAppendTime"},
     "trimmed": {"max.message.bytes": "2000000"},
 }
+BROKER = ("log.cleaner.backoff.ms=200", "log.retention.hours=100")
 PASSWORD = 'pa=ss, "wörd"'
 
 
@@ -65,7 +66,13 @@ def kinds_of_batches(folder):
     return kinds
 
 
-class FromKafka(unittest.TestCase):
+class Moving(unittest.TestCase):
+    """Three nodes, and the steps of a move to them."""
+
+    replicas = 1
+    # The forms of batches that the source's cleaner writes.
+    cleaned = frozenset({"holes", "horizon"})
+
     def setUp(self):
         self.stack = self.enterContext(contextlib.ExitStack())
         self.folder = Path(self.stack.enter_context(tempfile.TemporaryDirectory(prefix="dlog-mirror.")))
@@ -100,14 +107,16 @@ class FromKafka(unittest.TestCase):
 
     def fill(self, old):
         admin, producer = AdminClient({"bootstrap.servers": old}), confluent_kafka.Producer({"bootstrap.servers": old})
-        finish(admin.create_topics([NewTopic(name, 1, 1, config=config) for name, config in TOPICS.items()]))
+        finish(
+            admin.create_topics([NewTopic(name, 1, self.replicas, config=config) for name, config in TOPICS.items()])
+        )
         self.send(producer, "emptied", 77)
         self.write_round(old, "zstd")
         producer.produce("compacted", None, b"k300")
 
         def is_cleaned():
             self.send(producer, "compacted", 1)
-            return kinds_of_batches(self.folder / "kafka/data/compacted-0") == {"holes", "horizon"}
+            return all(kinds_of_batches(it) == self.cleaned for it in self.folder.glob("kafka*/data/compacted-0"))
 
         nodes.until(is_cleaned, "Kafka compacts", pause=1)
         finish(admin.delete_records([TopicPartition("trimmed", 0, 140), TopicPartition("emptied", 0, 77)]))
@@ -115,8 +124,7 @@ class FromKafka(unittest.TestCase):
         never = {**TOPICS["compacted"], "min.compaction.lag.ms": "86400000"}
         finish(admin.alter_configs([confluent_kafka.admin.ConfigResource("topic", "compacted", never)]))
 
-    def test_all_clients_read_the_same_offsets_and_a_group_goes_on(self):
-        [old] = real_kafka.broker(self.stack, self.folder, "log.cleaner.backoff.ms=200", "log.retention.hours=100")
+    def move_in(self, old):
         self.fill(old)
         read = {topic: consume(old, topic, "billing", 500) for topic in ("ledger", "trimmed")}
         command = [nodes.DLOG, "mirror", "run", "--source", old, "--server", self.new, "--rate", "200KiB"]
@@ -163,6 +171,11 @@ class FromKafka(unittest.TestCase):
                 self.assertTrue(offsets == [at for at, *_ in original[: len(offsets)]], f"{client.name}: {topic}")
                 self.assertGreater(len(offsets), len(original) - 20)
             print(f"{topic}: {len(original)} records at the same offsets", flush=True)
+
+
+class FromKafka(Moving):
+    def test_all_clients_read_the_same_offsets_and_a_group_goes_on(self):
+        self.move_in(*real_kafka.broker(self.stack, self.folder, *BROKER))
 
     def test_logins_by_scram_and_by_certificate(self):
         certs, both = self.folder / "certs/n1", self.folder / "both.pem"

@@ -1,4 +1,4 @@
-"""Starts a Kafka broker and MirrorMaker 2. `stack` is an ExitStack, which ends them."""
+"""Starts Kafka brokers and MirrorMaker 2. `stack` is an ExitStack, which ends them."""
 
 import subprocess
 from pathlib import Path
@@ -6,6 +6,7 @@ from pathlib import Path
 from nodes import free_ports, until
 
 ROOT = Path(__file__).resolve().parents[2]
+JAVA = ("java", "-Xmx512m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1")
 
 
 def start(stack, log, *command, env=None):
@@ -16,6 +17,11 @@ def start(stack, log, *command, env=None):
     return process
 
 
+def wait_for_start(process, log, line):
+    until(lambda: line in log.read_text() or process.poll(), "Kafka starts", 300)
+    assert process.poll() is None, log.read_text()
+
+
 def broker(stack, folder, *settings, listeners=(), env=None):
     """Returns its address without TLS, and those of `listeners`, such as SSL."""
     names = ("CONTROLLER", "PLAINTEXT", *listeners)
@@ -23,9 +29,50 @@ def broker(stack, folder, *settings, listeners=(), env=None):
     listen = ",".join(f"{name}://127.0.0.1:{port}" for name, port in zip(names, ports, strict=True))
     command = [ROOT / "scripts/kafka-broker.sh", folder / "kafka", str(ports[1]), str(ports[0]), f"listeners={listen}"]
     process = start(stack, log, *command, *settings, env=env)
-    until(lambda: "Kafka Server started" in log.read_text() or process.poll(), "Kafka starts", 300)
-    assert process.poll() is None, log.read_text()
+    wait_for_start(process, log, "Kafka Server started")
     return [f"127.0.0.1:{port}" for port in ports[1:]]
+
+
+class WithZooKeeper:
+    """Three brokers of a version before 4.0, with the ids 0 to 2."""
+
+    SETTINGS = (
+        "zookeeper.session.timeout.ms=6000",
+        "zookeeper.connection.timeout.ms=60000",
+        "offsets.topic.num.partitions=3",
+        "transaction.state.log.num.partitions=1",
+        "group.initial.rebalance.delay.ms=0",
+        "log.cleaner.dedupe.buffer.size=8388608",
+        "auto.create.topics.enable=false",
+    )
+
+    def __init__(self, stack, folder, version, *settings):
+        jars = ROOT / f"target/kafka/broker-{version}"
+        wanted = f"org.apache.kafka:kafka_2.12:{version}", "org.slf4j:slf4j-simple:1.7.36"
+        # The client of ZooKeeper 3.4 can't connect on Java 14 and later.
+        wanted += ("org.apache.zookeeper:zookeeper:3.5.9",) * version.startswith("2.")
+        subprocess.run([ROOT / "scripts/jars.sh", jars, *wanted], check=True)
+        # ZooKeeper brings a logger that prints nothing, and the first one counts.
+        self.java = (*JAVA, "-cp", f"{jars}/slf4j-simple-1.7.36.jar:{jars}/*")
+        self.stack, self.folder, self.processes = stack, folder, {}
+        *ports, keeper = free_ports(4)
+        self.servers = ",".join(f"127.0.0.1:{port}" for port in ports)
+        config = folder / "zoo.cfg"
+        config.write_text(f"dataDir={folder}/zoo\nclientPortAddress=127.0.0.1\nclientPort={keeper}\ntickTime=1000\n")
+        main = "-Dzookeeper.admin.enableServer=false", "org.apache.zookeeper.server.ZooKeeperServerMain"
+        start(stack, folder / "zoo.log", *self.java, *main, config)
+        for number, port in enumerate(ports):
+            own = f"broker.id={number}", f"log.dirs={folder}/kafka{number}/data"
+            own += f"listeners=PLAINTEXT://127.0.0.1:{port}", f"zookeeper.connect=127.0.0.1:{keeper}"
+            (folder / f"kafka{number}.properties").write_text("\n".join((*own, *self.SETTINGS, *settings)))
+            self.start(number)
+
+    def start(self, number):
+        log = self.folder / f"kafka{number}.log"
+        log.unlink(missing_ok=True)
+        process = start(self.stack, log, *self.java, "kafka.Kafka", log.with_suffix(".properties"))
+        wait_for_start(process, log, f"[KafkaServer id={number}] started")
+        self.processes[number] = process
 
 
 def mirror_maker(stack, folder, old, new, *settings, env=None):
@@ -35,6 +82,6 @@ def mirror_maker(stack, folder, old, new, *settings, env=None):
     file.write_text(properties.replace("old-kafka:9092", old).replace("127.0.0.1:7411", new) + "\n".join(settings))
     jars, parts = ROOT / "target/kafka/mirror", [f"org.apache.kafka:connect-{it}:4.3.0" for it in ("mirror", "runtime")]
     subprocess.run([ROOT / "scripts/jars.sh", jars, *parts, "org.slf4j:slf4j-simple:1.7.36"], check=True)
-    java = ("java", "-Xmx512m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-cp", f"{jars}/*")
+    java = (*JAVA, "-cp", f"{jars}/*")
     main = ("-Dorg.slf4j.simpleLogger.defaultLogLevel=warn", "org.apache.kafka.connect.mirror.MirrorMaker")
     return start(stack, folder / "mirror-maker.log", *java, *main, file, "--clusters", "dlog", env=env)

@@ -74,7 +74,8 @@ impl Follower {
         let (mirror, since) = (&Arc::clone(&self.mirror), Instant::now());
         let mut survey = mirror.survey().await?;
         let key = |topic: &Topic| topic.copy.as_ref().map_or((0, 0), |copy| (copy.id, copy.partitions.len()));
-        self.warn(self.setup.apply(mirror, &mut survey).await);
+        let has_same_history = async |topic: &Topic| Ok(self.jobs.get(&key(topic)).is_some_and(Job::is_checked));
+        self.warn(self.setup.apply(mirror, &mut survey, has_same_history).await);
         let mut before = std::mem::take(&mut self.jobs);
         for topic in survey.topics.iter_mut().filter(|topic| topic.state == State::Mirroring) {
             let mut job = before.remove(&key(topic)).unwrap_or_default();
@@ -99,6 +100,11 @@ impl Follower {
 }
 
 impl Job {
+    /// Whether every partition's task has found the copy's history at the source.
+    fn is_checked(&self) -> bool {
+        !self.task.is_empty() && self.lags.iter().all(|lag| lag.get().is_some())
+    }
+
     /// Starts the tasks if that is due, and notes in `topic` what they have found.
     fn tend(&mut self, mirror: &Arc<Mirror>, topic: &mut Topic, since: Instant) {
         if let Some(ended) = self.task.try_join_next() {
@@ -109,7 +115,7 @@ impl Job {
             let copying = Copying::start(mirror, topic, Goal::Forever, since);
             self.lags.clone_from(&copying.lags);
             self.task.spawn(copying.finish());
-        } else if !self.task.is_empty() && self.lags.iter().all(|lag| lag.get().is_some()) {
+        } else if self.is_checked() {
             self.failure = None;
         }
         self.failure.iter().for_each(|(error, _)| topic.stop(error));

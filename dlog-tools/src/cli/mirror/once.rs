@@ -27,7 +27,8 @@ async fn pass(mirror: &Arc<Mirror>, setup: &Setup, goal: Goal) -> anyhow::Result
     setup.check(mirror, &mirror.first_survey().await?).await?;
     let set_up = async || {
         let mut survey = mirror.survey().await?;
-        setup.apply(mirror, &mut survey).await.map(|()| survey)
+        let has_same_history = async |topic: &Topic| Copying::check(mirror, topic).await.map(|()| true);
+        setup.apply(mirror, &mut survey, has_same_history).await.map(|()| survey)
     };
     let mut survey = retry(mirror.timeout, set_up).await?;
     copy_records(mirror, &mut survey, goal).await;

@@ -5,7 +5,7 @@ use super::Mirror;
 use super::history::{Diverged, Tail};
 use super::progress::Lag;
 use super::reader::{Chunk, Reader};
-use super::retries::Retries;
+use super::retries::{Retries, is_full};
 use super::survey::Topic;
 use anyhow::{Context, bail};
 use dlog_client::CopyTarget;
@@ -51,6 +51,12 @@ impl Copying {
         Copying { tasks, lags }
     }
 
+    /// Fails unless the source still has the copy's history. No other task may read the topic meanwhile,
+    /// because a fetch has one offset for each partition.
+    pub async fn check(mirror: &Arc<Mirror>, topic: &Topic) -> anyhow::Result<()> {
+        Copying::start(mirror, topic, Goal::Check, Instant::now()).finish().await
+    }
+
     /// Waits until all have reached their goal. The first that fails ends the others.
     pub async fn finish(mut self) -> anyhow::Result<()> {
         while let Some(ended) = self.tasks.join_next().await {
@@ -84,7 +90,10 @@ impl Partition {
             Goal::Forever => Duration::MAX,
         };
         while let Err(error) = self.copy(&mirror).await {
-            self.lag.set(None);
+            // A full copy has just passed its check, and needs the source's log start or limit to go on.
+            if !is_full(&error) {
+                self.lag.set(None);
+            }
             self.since = Instant::now();
             if self.retries.failing_for() >= WARN_AFTER {
                 mirror.progress.warn(&self.name(), format!("{error:#}; trying again"));

@@ -2,7 +2,7 @@
 
 use super::args::PromoteArgs;
 use super::groups::{Group, GroupState};
-use super::partition::Goal;
+use super::partition::{Copying, Goal};
 use super::survey::{Offsets, State, Survey, Topic, copies};
 use super::{Mirror, once, report, setup, together};
 use crate::cli::backup::selection;
@@ -21,8 +21,15 @@ pub async fn run(args: PromoteArgs) -> anyhow::Result<Exit> {
     let mirror = Mirror::connect(&args.source, None).await?;
     let mut first = mirror.first_survey().await?;
     ensure!(!first.topics.is_empty(), "the source shows no topic to promote");
-    for topic in first.topics.iter_mut().filter(|topic| topic.state == State::Mirroring && !args.dry_run) {
-        setup::complete(&mirror, topic).await?;
+    for topic in first
+        .topics
+        .iter_mut()
+        .filter(|topic| topic.state == State::Mirroring && topic.lacks_partitions() && !args.dry_run)
+    {
+        match Copying::check(&mirror, topic).await {
+            Ok(()) => setup::complete(&mirror, topic).await?,
+            Err(error) => topic.stop(&error),
+        }
     }
     mirror.read_bounds(&mut first).await;
     check(&args, &first, &first, &[])?;

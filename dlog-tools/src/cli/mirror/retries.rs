@@ -3,7 +3,7 @@
 use super::history::Diverged;
 use crate::format::exit::ExitError;
 use crate::kafka;
-use dlog_client::ErrorCode;
+use dlog_client::{ErrorCode, ErrorReason};
 use dlog_core::copy::Unfit;
 use std::time::Duration;
 use tokio::time::Instant;
@@ -34,6 +34,10 @@ pub fn is_permanent(error: &anyhow::Error) -> bool {
             is_refused || error.is::<Diverged>() || error.is::<Unfit>() || error.is::<ExitError>()
         }
     }
+}
+
+pub fn is_full(error: &anyhow::Error) -> bool {
+    error.downcast_ref::<dlog_client::Error>().is_some_and(|error| error.reason() == Some(ErrorReason::TopicFull))
 }
 
 /// The failures since the last success.

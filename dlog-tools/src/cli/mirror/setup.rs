@@ -89,14 +89,24 @@ impl Setup {
 
     /// Sets up every wanted topic, and stops those that can't be.
     ///
+    /// An existing copy changes only if it `has_same_history` as its source. The retention of another
+    /// topic with the same name could delete all its records.
+    ///
     /// # Errors
     /// One that another attempt may overcome. The other topics are set up all the same.
-    pub async fn apply(&self, mirror: &Mirror, Survey { metadata, topics }: &mut Survey) -> anyhow::Result<()> {
+    pub async fn apply(
+        &self,
+        mirror: &Mirror,
+        Survey { metadata, topics }: &mut Survey,
+        has_same_history: impl AsyncFn(&Topic) -> anyhow::Result<bool>,
+    ) -> anyhow::Result<()> {
         let names = Vec::from_iter(topics.iter().filter(|topic| topic.is_wanted()).map(|topic| topic.name.as_str()));
         let settings = mirror.source.settings(metadata, &names, &COPIED).await?;
         let apply = async |topic: &mut Topic| {
             let result = match settings.get(&topic.name).context("the source hasn't told a topic's settings")? {
-                Ok(settings) => self.apply_to(mirror, &metadata.cluster_id, topic, self.wanted(settings)).await,
+                Ok(settings) => {
+                    self.apply_to(mirror, &metadata.cluster_id, topic, self.wanted(settings), &has_same_history).await
+                }
                 Err(error) => Err(error.clone().into()),
             };
             stop_if_permanent(topic, result)
@@ -120,6 +130,7 @@ impl Setup {
         cluster: &str,
         topic: &mut Topic,
         mut config: Config,
+        has_same_history: &impl AsyncFn(&Topic) -> anyhow::Result<bool>,
     ) -> anyhow::Result<()> {
         let (admin, partitions, is_new) = (mirror.client.admin(), topic.partitions.len(), topic.state == State::Absent);
         if let Some(source) = topic.source.as_ref().filter(|_| is_new) {
@@ -128,16 +139,24 @@ impl Setup {
             topic.read_offsets(&mirror.client).await?;
             ensure!(!topic.has_had_records(), "dlog's topic has just got records");
         }
-        match &topic.copy {
-            None => drop(admin.create_topic(self.new_topic(&topic.name, partitions as u32, config)).await?),
-            Some(copy) if self.given.borrow().get(&copy.id) == Some(&config) && !is_new => {}
-            Some(copy) => {
-                // Only the cluster knows whether two spellings mean the same.
-                if admin.alter_topic(&topic.name, config.clone(), true).await? != copy.config && !self.dry_run {
-                    admin.alter_topic(&topic.name, config.clone(), false).await?;
-                }
-                self.given.borrow_mut().insert(copy.id, config);
+        if let Some(copy) = &topic.copy {
+            let is_given = self.given.borrow().get(&copy.id) == Some(&config) && !is_new;
+            // Only the cluster knows whether two spellings mean the same.
+            let differs = !is_given && admin.alter_topic(&topic.name, config.clone(), true).await? != copy.config;
+            if topic.lacks_partitions() {
+                // Like a refused setting, refused partitions keep the topic stopped, checked or not.
+                admin.add_partitions(&topic.name, partitions as u32, true).await?;
             }
+            let needs_check = !is_new && (differs || topic.lacks_partitions());
+            if self.dry_run || (needs_check && !has_same_history(topic).await?) {
+                return Ok(());
+            }
+            if differs {
+                admin.alter_topic(&topic.name, config.clone(), false).await?;
+            }
+            self.given.borrow_mut().insert(copy.id, config);
+        } else {
+            admin.create_topic(self.new_topic(&topic.name, partitions as u32, config)).await?;
         }
         if self.dry_run { Ok(()) } else { complete(mirror, topic).await }
     }
@@ -146,7 +165,7 @@ impl Setup {
 /// Adds the partitions that dlog's topic lacks, and describes it again if it has changed.
 pub async fn complete(mirror: &Mirror, topic: &mut Topic) -> anyhow::Result<()> {
     let (admin, partitions) = (mirror.client.admin(), topic.partitions.len());
-    let lacks = topic.copy.as_ref().is_some_and(|copy| copy.partitions.len() < partitions);
+    let lacks = topic.lacks_partitions();
     if lacks {
         admin.add_partitions(&topic.name, partitions as u32, false).await?;
     }

@@ -183,6 +183,10 @@ impl Topic {
         self.partitions.iter().any(|offsets| offsets.copy.as_ref().is_some_and(|copy| copy.end > 0))
     }
 
+    pub fn lacks_partitions(&self) -> bool {
+        self.copy.as_ref().is_some_and(|copy| copy.partitions.len() < self.partitions.len())
+    }
+
     /// Whether `run` copies it.
     pub fn is_wanted(&self) -> bool {
         matches!(self.state, State::Absent | State::Mirroring)

@@ -35,6 +35,8 @@ fn a_topic_whose_history_parts_is_stopped_and_keeps_its_records() {
     skip(&source, "rewritten", 3..4);
     produce(&source, "rewritten", 21..30);
     run(&source, "topic trim rewritten -p 0 --to 1 --yes");
+    run(&source, "topic alter lower rewritten --config retention.ms=1h");
+    run(&source, "topic alter rewritten --partitions 2");
     run(&source, "topic delete deleted recreated --yes");
     run(&source, "topic create recreated");
     produce(&source, "adopted", 2..3);
@@ -59,6 +61,29 @@ fn a_topic_whose_history_parts_is_stopped_and_keeps_its_records() {
     let verified = mirror(&source, &target, "verify --topic rew*").expect_code(5).json();
     assert_eq!(verified, json!({"topics": [{"name": "rewritten", "records": 2, "differences": found}]}));
     mirror(&source, &target, "promote").expect_code(11);
+    mirror(&source, &target, "run --once --topic rewritten").expect_code(10);
+    for topic in ["lower", "rewritten"] {
+        let copy = run(&target, &format!("topic describe {topic} -o json")).json();
+        assert!(copy["config"]["retention.ms"] != "3600000" && copy["partitions"][1].is_null(), "{copy}");
+    }
+    drop(running);
+    [source, target].into_iter().for_each(Cluster::finish);
+}
+
+#[test]
+fn a_full_copy_follows_a_higher_limit() {
+    let turn = Turn::take("mirror-full");
+    let [source, target] = ["source", "target"].map(|name| single(&turn, name));
+    // The source keeps its active segment, whatever its size.
+    run(&source, "topic create t --config retention.bytes=16KiB");
+    produce(&source, "t", 0..5000);
+    mirror(&source, &target, "run --once").expect_code(0);
+    run(&target, "topic alter t --config retention.discard=new");
+    produce(&source, "t", 0..1);
+    let running = start_mirror(&source, &target, &turn.dir().join("mirror"));
+    wait::until("it is refused", wait::LONG, || running.stderr().contains("is full").then_some(()));
+    run(&source, "topic alter t --config retention.bytes=1GiB");
+    wait::until("it goes on", wait::LONG, || (offsets(&target, "t")[0]["high_watermark"] == 5001).then_some(()));
     drop(running);
     [source, target].into_iter().for_each(Cluster::finish);
 }
