@@ -1,7 +1,7 @@
 //! JWTs of an identity provider, by all three protocols.
 
 use super::{Secured, runtime, with_certs};
-use dlog_client::{Client, ClientOptions, ErrorCode};
+use dlog_client::{Client, ClientOptions, ConsumerOptions, ErrorCode};
 use dlog_cluster_tests::http::Http;
 use dlog_cluster_tests::issuers::{AUDIENCE, Signer, now};
 use dlog_cluster_tests::kafka::CLOSED;
@@ -139,6 +139,26 @@ fn connections_last_as_long_as_they_renew_and_keys_change_or_go_missing() {
     wait::until("the warning goes", wait::LONG, || (!warns()).then_some(()));
     secured.dlog("user delete shop --yes").ok();
     assert_eq!(renewed.topics(), None);
+    secured.finish();
+}
+
+#[test]
+fn a_grpc_stream_ends_with_its_jwt() {
+    let turn = Turn::take("oidc-stream");
+    let ((secured, signer), runtime) = (start(&turn), runtime());
+    secured.dlog("produce own").stdin("first\n").ok();
+    let options = ClientOptions::new([secured.cluster.servers()]).with_timeout(wait::LONG);
+    let client = runtime.block_on(Client::connect_with(options, secured.user("base", ""))).expect("logged in");
+    let follow = async || {
+        let client = client.as_bearer(&signer.changed("shop", &json!({"exp": now() + 3})))?;
+        let mut consumer = client.consumer(ConsumerOptions { follow: true, ..ConsumerOptions::new("own") }).await?;
+        consumer.next().await.expect("it follows").map(|_| consumer)
+    };
+    let mut consumer =
+        wait::until_ok("a record in time", wait::LONG, || runtime.block_on(follow()).map_err(|it| it.to_string()));
+    let next = runtime.block_on(async { tokio::time::timeout(wait::LONG, consumer.next()).await });
+    let error = next.expect("it ends").expect("an error").expect_err("no record");
+    assert!(error.code() == ErrorCode::Unauthenticated && error.to_string().contains("has expired"), "{error}");
     secured.finish();
 }
 
