@@ -20,10 +20,12 @@ use crate::limits::BATCH_BYTES_MAX;
 use crate::transaction::{Marker, ProducerEpoch};
 use crate::{BatchHeader, Frame, FrameKind, Offset, ProducerId, Term, TimestampMs, batch};
 use bytes::Bytes;
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 
 /// The topic setting that names a mirror's source, as `CLUSTER ID/TOPIC ID`.
 pub const SOURCE: &str = "mirror.source";
+/// Its value for a topic that is no mirror.
+pub const NO_SOURCE: &str = "none";
 /// The topic setting that ends a mirror, and admits producers.
 pub const PROMOTED: &str = "mirror.promoted";
 /// The longest gap before one batch. A frame counts its offsets in 32 bits.
@@ -32,6 +34,16 @@ pub const GAP_MAX: u64 = 1 << 31;
 pub const BATCHES_MAX: usize = 4096;
 /// The producer of the markers that close a gap. A cluster gives lower ids, and a restore takes higher ones.
 pub const CLOSER: ProducerId = ProducerId(i64::MAX / 2);
+
+/// What a topic with these settings mirrors, or mirrored until it was promoted.
+pub fn source(settings: &BTreeMap<String, String>) -> Option<&str> {
+    settings.get(SOURCE).map(String::as_str).filter(|source| *source != NO_SOURCE)
+}
+
+/// The source of a mirror that isn't promoted.
+pub fn active_source(settings: &BTreeMap<String, String>) -> Option<&str> {
+    source(settings).filter(|_| settings.get(PROMOTED).is_none_or(|promoted| promoted != "true"))
+}
 
 /// The marker that makes a log end at `end`, which is above 0. Its time stamp is the earliest, so
 /// that it doesn't hide the age of the copied records.

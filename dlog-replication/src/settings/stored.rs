@@ -3,7 +3,7 @@
 //! Eight settings have a field of their own, which holds the values that versions before 0.3 accept.
 //! All other settings and values are stored as text, from level 4 on.
 
-use super::table::{NO_SOURCE, SETTINGS, SYNCED, Setting};
+use super::table::{SETTINGS, SYNCED, Setting};
 use super::values::{Number, UNLIMITED, Values};
 use super::{CleanupPolicy, DISCARD, MIN_IN_SYNC, SettingError};
 use crate::level::{LEVEL_OF_COPIES, LEVEL_OF_TABLES};
@@ -156,8 +156,7 @@ impl TopicSettings {
 
     /// The source of a mirror that isn't promoted.
     pub fn mirrors(&self) -> Option<&str> {
-        let source = self.further.get(copy::SOURCE).filter(|source| *source != NO_SOURCE)?;
-        self.further.get(copy::PROMOTED).is_none_or(|promoted| promoted != "true").then_some(source)
+        copy::active_source(&self.further)
     }
 
     /// Checks decoded settings, since the bytes of a command may have any values.

@@ -27,7 +27,6 @@ pub struct Setting {
     pub(super) field: Option<usize>,
 }
 
-pub(super) const NO_SOURCE: &str = "none";
 const INT: i64 = i32::MAX as i64;
 const LONG: i64 = i64::MAX;
 const DAY: i64 = 86_400_000;
@@ -85,7 +84,7 @@ pub static SETTINGS: [Setting; 41] = [
     time("min.compaction.lag.ms", 0, LONG, 0).limits(0, CENTURY).field(8).broker("log.cleaner.min.compaction.lag.ms"),
     new(PARTITIONER, Values::Word(&[("none", "none"), ("murmur2", "murmur2"), ("crc32", "crc32")])),
     // Mirroring.
-    new(copy::SOURCE, Values::Text(NO_SOURCE)),
+    new(copy::SOURCE, Values::Text(copy::NO_SOURCE)),
     switch(copy::PROMOTED, false),
     // Tiered storage.
     switch(REMOTE_STORAGE, false),

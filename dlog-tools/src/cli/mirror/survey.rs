@@ -8,8 +8,7 @@ use crate::kafka::{self, Bounds, Metadata};
 use anyhow::Context;
 use dlog_client::v1::{MetadataRequest, TopicDescription};
 use dlog_client::{Client, CopyTarget, OffsetsQuery};
-use dlog_core::TopicId;
-use dlog_core::copy::{PROMOTED, SOURCE};
+use dlog_core::{TopicId, copy};
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::sync::Arc;
@@ -145,7 +144,7 @@ impl Topic {
         partitions.resize(source.as_ref().map_or(0, |it| it.routes.len()).max(partitions.len()), Offsets::default());
         let mut topic = Topic { name, state: State::Absent, detail: None, source, copy, partitions };
         if topic.mirrors().is_some() {
-            topic.state = if topic.setting(PROMOTED) == Some("true") { State::Promoted } else { State::Mirroring };
+            topic.state = if topic.active_source().is_some() { State::Mirroring } else { State::Promoted };
         }
         topic
     }
@@ -192,13 +191,13 @@ impl Topic {
         matches!(self.state, State::Absent | State::Mirroring)
     }
 
-    fn setting(&self, key: &str) -> Option<&str> {
-        self.copy.as_ref()?.config.get(key).map(String::as_str)
-    }
-
     /// The value of `mirror.source`.
     pub fn mirrors(&self) -> Option<&str> {
-        self.setting(SOURCE).filter(|source| *source != "none")
+        copy::source(&self.copy.as_ref()?.config)
+    }
+
+    fn active_source(&self) -> Option<&str> {
+        copy::active_source(&self.copy.as_ref()?.config)
     }
 
     /// The partitions of dlog's topic.

@@ -10,7 +10,7 @@ use anyhow::{Context, ensure};
 use dlog_client::v1::PartitionOffsets;
 use dlog_client::{Client, NewTopic, OffsetsQuery};
 use dlog_core::TopicId;
-use dlog_core::copy::{PROMOTED, SOURCE};
+use dlog_core::copy::{SOURCE, active_source};
 use dlog_core::limits::BATCH_BYTES_MAX;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -159,7 +159,7 @@ impl Planner {
         if has("retention.ms", unfinished_ms(!plan.keeps_offsets)) {
             return Ok(Some(other_mode(plan.keeps_offsets)));
         }
-        if config.contains_key(SOURCE) && !has(PROMOTED, "true") {
+        if active_source(&config).is_some() {
             return Ok(Some("it is a mirror".to_owned()));
         }
         plan.unfinished = has("retention.ms", unfinished_ms(plan.keeps_offsets));
