@@ -12,7 +12,8 @@ fn runtime() -> Runtime {
 }
 
 fn bundle(payload: &[u8]) -> PeerBundle {
-    let entries = vec![RaftEntry { term: 1, index: 2, kind: 1, payload: Bytes::copy_from_slice(payload) }];
+    let entries =
+        vec![RaftEntry { term: 1, index: 2, kind: 1, payload: Bytes::copy_from_slice(payload), base_offset: None }];
     let message = RaftMessage { log: 7, entries, ..RaftMessage::default() };
     PeerBundle { messages: vec![message], ..PeerBundle::default() }
 }

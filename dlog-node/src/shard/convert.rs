@@ -40,14 +40,20 @@ fn entry_to_wire(entry: WireEntry) -> v1::RaftEntry {
         term: entry.term.0,
         index: entry.index.0,
         kind: u32::from(entry.kind as u8),
+        base_offset: base_offset(&entry.payload).filter(|_| entry.kind == FrameKind::Records),
         payload: entry.payload,
     }
+}
+
+/// The first field of a batch.
+fn base_offset(batch: &[u8]) -> Option<u64> {
+    batch.first_chunk().copied().map(u64::from_be_bytes)
 }
 
 /// Converts a message from protobuf.
 ///
 /// # Errors
-/// If a field has an unknown kind.
+/// If a field has an unknown kind, or a batch's base offset is damaged.
 pub fn from_wire(message: v1::RaftMessage) -> Result<PeerMessage, String> {
     let kind = u8::try_from(message.kind).ok().and_then(MessageKind::from_number);
     Ok(PeerMessage {
@@ -79,6 +85,9 @@ fn snapshot_from_wire(snapshot: v1::RaftSnapshot) -> WireSnapshot {
 }
 
 fn entry_from_wire(entry: v1::RaftEntry) -> Result<WireEntry, String> {
+    if entry.base_offset.is_some() && entry.base_offset != base_offset(&entry.payload) {
+        return Err(format!("the base offset of entry {} was damaged on its way", entry.index));
+    }
     let kind = u8::try_from(entry.kind).ok().and_then(FrameKind::from_number);
     Ok(WireEntry {
         term: Term(entry.term),
@@ -144,6 +153,16 @@ mod tests {
             };
             assert_eq!(from_wire(to_wire(message.clone())), Ok(message));
         }
+    }
+
+    #[test]
+    fn a_damaged_base_offset_is_no_gap() {
+        let at = |end| dlog_core::copy::closing_marker(dlog_core::Offset(end));
+        let entry = WireEntry { term: Term(1), index: LogIndex(2), kind: FrameKind::Records, payload: at(3) };
+        let sent = entry_to_wire(entry.clone());
+        assert!(entry_from_wire(v1::RaftEntry { payload: at(77), ..sent.clone() }).is_err());
+        let of_old_node = v1::RaftEntry { base_offset: None, ..sent.clone() };
+        assert_eq!([sent, of_old_node].map(entry_from_wire), [Ok(entry.clone()), Ok(entry)]);
     }
 
     #[test]

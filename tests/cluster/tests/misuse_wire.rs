@@ -192,7 +192,13 @@ fn forged(victims: &[v1::ReplicaReport], node: Option<u64>, kind: v1::RaftMessag
             index: 1 << 40,
             commit: 1 << 40,
             commit_term: 999_999,
-            entries: vec![v1::RaftEntry { term: 1_000_000, index: 7, kind: 1, payload: Bytes::from_static(b"forged") }],
+            entries: vec![v1::RaftEntry {
+                term: 1_000_000,
+                index: 7,
+                kind: 1,
+                payload: Bytes::from_static(b"forged"),
+                base_offset: None,
+            }],
             ..v1::RaftMessage::default()
         }
     };

@@ -25,7 +25,7 @@ fn record() -> v1::Record {
 }
 
 fn entry() -> v1::RaftEntry {
-    v1::RaftEntry { kind: 1, term: 3, index: 4, payload: Bytes::from_static(b"batch") }
+    v1::RaftEntry { kind: 1, term: 3, index: 4, payload: Bytes::from_static(b"batch"), base_offset: None }
 }
 
 fn seeds() -> Vec<Vec<u8>> {
