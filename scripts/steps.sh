@@ -45,9 +45,9 @@ side_by_side() {
     done
 }
 
-# A node refuses records when its disk is nearly full, and each test would then wait for its timeout.
+# The tests take up to 3.5 GiB. A node refuses records with less than 1 GiB free, and each test would wait for its timeout.
 enough_space() {
-    local needed=4096 folder free
+    local needed=5120 folder free
     for folder in "${CARGO_TARGET_DIR:-target}" "${TMPDIR:-/tmp}"; do
         free=$(df -Pm "$folder" | awk 'NR == 2 { print $4 }')
         [ "$free" -lt $needed ] || continue
