@@ -335,6 +335,11 @@ impl BatchHeader {
         batch.get(BATCH_CRC_START + 1).is_some_and(|low| i16::from(*low) & Attributes::CONTROL != 0)
     }
 
+    /// The unchecked base offset of a batch that isn't decoded.
+    pub fn raw_base_offset(batch: &[u8]) -> Option<u64> {
+        batch.first_chunk().copied().map(u64::from_be_bytes)
+    }
+
     /// The producer's id, epoch and sequence number, if the producer is idempotent.
     pub const fn producer(&self) -> Option<ProducerSequence> {
         if self.producer_id < 0 {

@@ -2,7 +2,7 @@
 //! `dlog-consensus`.
 
 use dlog_consensus::{MessageKind, PeerMessage, WireEntry, WireSnapshot};
-use dlog_core::{FrameKind, LogId, LogIndex, ReplicaId, Term};
+use dlog_core::{BatchHeader, FrameKind, LogId, LogIndex, ReplicaId, Term};
 use dlog_protocol::v1;
 
 /// Converts a message to protobuf.
@@ -40,14 +40,9 @@ fn entry_to_wire(entry: WireEntry) -> v1::RaftEntry {
         term: entry.term.0,
         index: entry.index.0,
         kind: u32::from(entry.kind as u8),
-        base_offset: base_offset(&entry.payload).filter(|_| entry.kind == FrameKind::Records),
+        base_offset: BatchHeader::raw_base_offset(&entry.payload).filter(|_| entry.kind == FrameKind::Records),
         payload: entry.payload,
     }
-}
-
-/// The first field of a batch.
-fn base_offset(batch: &[u8]) -> Option<u64> {
-    batch.first_chunk().copied().map(u64::from_be_bytes)
 }
 
 /// Converts a message from protobuf.
@@ -85,7 +80,7 @@ fn snapshot_from_wire(snapshot: v1::RaftSnapshot) -> WireSnapshot {
 }
 
 fn entry_from_wire(entry: v1::RaftEntry) -> Result<WireEntry, String> {
-    if entry.base_offset.is_some() && entry.base_offset != base_offset(&entry.payload) {
+    if entry.base_offset.is_some() && entry.base_offset != BatchHeader::raw_base_offset(&entry.payload) {
         return Err(format!("the base offset of entry {} was damaged on its way", entry.index));
     }
     let kind = u8::try_from(entry.kind).ok().and_then(FrameKind::from_number);
