@@ -6,7 +6,7 @@ import unittest
 import urllib.parse
 
 import nginx
-from nodes import DLOG, Nodes, dlog, free_ports
+from nodes import Nodes, dlog, free_ports, new_certificates
 from web import InBrowser, call
 
 LINES = "Accept: application/x-ndjson"
@@ -146,8 +146,7 @@ class Proxy(InBrowser):
     def test_with_authentication_both_sides_have_tls(self):
         node, peer = (f"127.0.0.1:{port}" for port in free_ports(2))
         for folder in "certs", "public":
-            command = [DLOG, "cert", "new", self.folder / folder, "--initial-cluster", f"n1={peer}"]
-            subprocess.run(command, capture_output=True, check=True)
+            new_certificates(self.folder / folder, f"n1={peer}")
         settings = "--config", "certs/n1/dlog.toml", "--listen", node, "--ops-listen", "127.0.0.1:0"
         self.start("serve", *settings, until="\nready")
         admin, login = ("--login", self.folder / "certs/admin.login"), self.folder / "shop.login"

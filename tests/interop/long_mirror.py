@@ -3,7 +3,6 @@
 import contextlib
 import json
 import struct
-import subprocess
 import tempfile
 import unittest
 from pathlib import Path
@@ -116,7 +115,8 @@ class Moving(unittest.TestCase):
 
         def is_cleaned():
             self.send(producer, "compacted", 1)
-            return all(kinds_of_batches(it) == self.cleaned for it in self.folder.glob("kafka*/data/compacted-0"))
+            found = [kinds_of_batches(it) for it in self.folder.glob("kafka*/data/compacted-0")]
+            return found == [self.cleaned] * self.replicas
 
         nodes.until(is_cleaned, "Kafka compacts", pause=1)
         finish(admin.delete_records([TopicPartition("trimmed", 0, 140), TopicPartition("emptied", 0, 77)]))
@@ -179,8 +179,7 @@ class FromKafka(Moving):
 
     def test_logins_by_scram_and_by_certificate(self):
         certs, both = self.folder / "certs/n1", self.folder / "both.pem"
-        create = [nodes.DLOG, "cert", "new", certs.parent, "--initial-cluster", "n1=127.0.0.1:10"]
-        subprocess.run(create, check=True, capture_output=True)
+        nodes.new_certificates(certs.parent)
         both.write_text((certs / "tls.key").read_text() + (certs / "tls.crt").read_text())
         trust = ["ssl.truststore.type=PEM", f"ssl.truststore.location={certs}/ca.crt"]
         own = ["ssl.keystore.type=PEM", f"ssl.keystore.location={both}"]

@@ -150,6 +150,11 @@ class Nodes:
         return codes
 
 
+def new_certificates(folder, members="n1=127.0.0.1:10"):
+    """Makes a CA and a certificate for each member. The default serves any server on loopback."""
+    subprocess.run([DLOG, "cert", "new", folder, "--initial-cluster", members], check=True, capture_output=True)
+
+
 class SecuredNodes(Nodes):
     """Nodes with a CA. Those that start while `with_certs` is set use it."""
 
@@ -160,8 +165,7 @@ class SecuredNodes(Nodes):
     def start(self, name):
         certs, command = self.folder / "certs", self.commands[name]
         if not certs.exists():
-            members = command[command.index("--initial-cluster") + 1]
-            subprocess.run([DLOG, "cert", "new", certs, "--initial-cluster", members], check=True, capture_output=True)
+            new_certificates(certs, command[command.index("--initial-cluster") + 1])
         if self.with_certs and "--certs" not in command:
             command += ["--certs", certs / name]
         super().start(name)

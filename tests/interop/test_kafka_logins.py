@@ -6,7 +6,6 @@ import http.server
 import json
 import shutil
 import ssl
-import subprocess
 import tempfile
 import threading
 import time
@@ -19,7 +18,7 @@ from confluent_kafka import admin
 from cryptography.hazmat.primitives import hashes
 from cryptography.hazmat.primitives.asymmetric import ec, padding, rsa, utils
 from kafka_clients import TIMEOUT, Aio, Confluent, Kcat, Python
-from nodes import DLOG, SecuredNodes, until
+from nodes import SecuredNodes, new_certificates, until
 
 ISSUER, PASSWORD = "https://127.0.0.1", "pä55, with=signs"
 RECORD = [(b"key", b"value", [], None)]
@@ -122,8 +121,7 @@ class Logins(unittest.TestCase):
 class ProviderWithTls(unittest.TestCase):
     def setUp(self):
         folder = Path(self.enterContext(tempfile.TemporaryDirectory()))
-        create = [DLOG, "cert", "new", folder / "certs", "--initial-cluster", "n1=127.0.0.1:10"]
-        subprocess.run(create, check=True, capture_output=True)
+        new_certificates(folder / "certs")
         tls = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
         tls.load_cert_chain(folder / "certs/n1/tls.crt", folder / "certs/n1/tls.key")
         files = functools.partial(http.server.SimpleHTTPRequestHandler, directory=folder)

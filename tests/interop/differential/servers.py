@@ -11,7 +11,7 @@ import threading
 from pathlib import Path
 from typing import NamedTuple
 
-from nodes import DLOG, Nodes, dlog, free_ports
+from nodes import Nodes, dlog, free_ports, new_certificates
 
 from .wire import Connection, request, until
 
@@ -153,7 +153,7 @@ class SetUpNodes(Nodes):
         certs, command = self.folder / "certs", self.commands[name]
         if self.setup.is_secure:
             members = command[command.index("--initial-cluster") + 1]
-            subprocess.run([DLOG, "cert", "new", certs, "--initial-cluster", members], check=True, capture_output=True)
+            new_certificates(certs, members)
             command += ["--certs", certs / name]
         command += ["--auto-create-topics"] * self.setup.creates_topics
         super().start(name)
