@@ -149,9 +149,12 @@ came_back() {
     read -r restarts pid <<<"$(docker inspect --format '{{.RestartCount}} {{.State.Pid}}' "$n3")"
     [ "$restarts" -ge "$crash" ] && [ "$pid" -gt 0 ]
 }
+# An engine in a virtual machine or on another host names a process of that system. Here the same number is someone else's.
+is_in_n3() { grep -qsF "$n3" "/proc/$1/cgroup"; }
+if is_in_n3 $$; then die "this script is taken for a process of the container"; fi
 for ((crash = 0; crash < crashes; crash++)); do
     until_true "a node that crashed $crash times comes back" came_back
-    kill -9 "$pid" 2>/dev/null || break
+    is_in_n3 "$pid" && kill -9 "$pid" 2>/dev/null || break
 done
 if [ $crash -eq $crashes ]; then
     until_true "a node that crashed $crashes times comes back" came_back
