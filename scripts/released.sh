@@ -3,7 +3,7 @@
 # path. The tests of upgrades run it beside the one of this clone.
 #
 #   scripts/released.sh [VERSION]     default: the last release
-#   scripts/released.sh --all         compiles each release that a test runs, and prints nothing
+#   scripts/released.sh --all         compiles each release that a test runs (0.3.0 only with DLOG_TEST_FULL), and prints nothing
 #
 # With RELEASED_PROFILE=perf it is optimised, for `dlog-bench cluster --against`.
 #
@@ -13,14 +13,15 @@ cd "$(dirname "$0")/.."
 
 say() { printf 'released: %s\n' "$*" >&2; }
 
-version=${1:-0.3.0}
+version=${1:-0.4.0}
 case $version in
 --all)
-    for version in 0.2.0 0.3.0; do scripts/released.sh $version >/dev/null; done
+    for version in 0.2.0 ${DLOG_TEST_FULL:+0.3.0} 0.4.0; do scripts/released.sh $version >/dev/null; done
     exit
     ;;
 0.2.0) commit=ce388af ;;
 0.3.0) commit=1d6f007a ;;
+0.4.0) commit=7605ddb7 ;;
 *)
     say "there is no release $version"
     exit 2
@@ -51,7 +52,7 @@ started=$SECONDS
 say "compiling version $version, once: a few minutes"
 git archive "$commit" | tar -x -C "$work"
 
-# With this clone's profile, what it has compiled of other people's crates serves both. Links to them leave its folder as it is.
+# With this clone's profile, what it has compiled of other people's crates serves both.
 if [ -f .cargo/config.toml ]; then
     mkdir "$work/.cargo"
     cp .cargo/config.toml "$work/.cargo/"
@@ -61,14 +62,8 @@ quick=()
 for crate in "$work"/dlog-*; do quick+=(--config "profile.dev.package.${crate##*/}.opt-level=0"); done
 # The packages decide the features of dependencies, so they are those of the Makefile.
 if [ "$profile" = dev ]; then packages=(--workspace); else packages=(-p dlog-server -p dlog-bench); fi
-compiled=${CARGO_TARGET_DIR:-target}/$built
 into=$work/target/$built
-if [ -d "$compiled/.fingerprint" ]; then
-    mkdir -p "$into"
-    cp -a "$compiled/.fingerprint" "$compiled/build" "$into/"
-    cp -al "$compiled/deps" "$into/" 2>/dev/null || rm -rf "$work/target"
-    rm -rf "$into"/{.fingerprint,build,deps}/{,lib}dlog*
-fi
+scripts/reuse-dependencies.sh "${CARGO_TARGET_DIR:-target}/$built" "$into"
 (cd "$work" && CARGO_TARGET_DIR=$work/target CARGO_INCREMENTAL=0 \
     cargo build --config profile.toml "${quick[@]}" --quiet --profile "$profile" "${packages[@]}" --locked --bin dlog >&2)
 

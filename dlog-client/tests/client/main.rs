@@ -11,4 +11,5 @@ mod producer;
 mod released;
 mod released_0_2;
 mod released_0_3;
+mod released_0_4;
 mod retries;

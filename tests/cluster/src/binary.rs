@@ -37,6 +37,14 @@ pub fn version_0_2() -> Result<PathBuf, String> {
     of_release(&["0.2.0"])
 }
 
+/// The binary of version 0.3. Only the long form of the tests takes the time to compile it.
+///
+/// # Errors
+/// As for [`released`].
+pub fn version_0_3() -> Result<PathBuf, String> {
+    of_release(&["0.3.0"])
+}
+
 fn of_release(arguments: &[&str]) -> Result<PathBuf, String> {
     let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../scripts/released.sh");
     let ran = Command::new(&script).args(arguments).output();

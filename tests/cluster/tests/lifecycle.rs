@@ -127,6 +127,9 @@ const BEFORE_UPGRADE: &[(&str, Action)] = &[
     ("backup", backup::back_up),
     ("commit-filtered", filters::read_in_a_group),
     ("filter-grpc", filters::by_grpc),
+    ("table-write", table::write),
+    ("mirror", mirror::copy),
+    ("logins", logins::each_way),
     ("produce-grpc", producers::by_grpc),
 ];
 
@@ -208,6 +211,18 @@ fn of_a_closed_cluster() {
 #[test]
 fn of_an_open_cluster() {
     live(1, 1);
+}
+
+mod slow {
+    use dlog_cluster_tests::{binary, skip};
+
+    #[test]
+    fn of_a_cluster_that_began_with_the_last_release() {
+        match binary::released() {
+            Ok(_) => super::live(3, 1),
+            Err(why) => skip("a life with an upgrade", &why),
+        }
+    }
 }
 
 /// Goes on after a life that fails, and names all that did.

@@ -1,6 +1,8 @@
 //! Data directories that a release made (`tests/data/directories`) are opened, whether their
 //! node was stopped or killed: nothing in them is lost, and they go on.
 
+mod version_0_4;
+
 use crate::tier;
 use dlog_cluster_tests::{Cluster, Input, NodeOptions, Turn, Verb, wait};
 use serde_json::{Value, json};
@@ -134,12 +136,19 @@ fn assert_holds(cluster: &Cluster, expected: &Value) {
     }
     each("records").iter().for_each(|(topic, wanted)| assert_eq!(&digest(cluster, topic), wanted, "{topic}"));
     each("groups").iter().for_each(|(group, wanted)| assert_eq!(&committed(cluster, group), wanted, "{group}"));
-    assert_eq!(digest_of_newest(cluster, "latest"), expected["newest_of_latest"]);
+    if let Some(wanted) = expected.get("newest_of_latest") {
+        assert_eq!(&digest_of_newest(cluster, "latest"), wanted);
+    }
 }
 
 /// Starts a healthy cluster from the directories of version 0.2. Also returns their `expect.json`.
 pub fn start_version_0_2(dir: &Path) -> (Cluster, Value) {
-    unpack("ce388af", dir);
+    start_closed("ce388af", dir)
+}
+
+/// Starts a release's directories with new certificates. Also returns their `expect.json`.
+fn start_closed(commit: &str, dir: &Path) -> (Cluster, Value) {
+    unpack(commit, dir);
     let certs = dir.join("certs");
     let members = "n1=127.0.0.1:27012,n2=127.0.0.1:27022,n3=127.0.0.1:27032";
     Verb::new("", ["cert", "new", "--initial-cluster", members]).args([&certs]).ok();
@@ -176,6 +185,8 @@ fn and_the_backup_of_version_0_2_hold_all_that_they_held() {
     assert_eq!(saved["new_records"], 2, "{saved}");
     let tiering = cluster.dlog(["topic", "alter", "grown"]).args(tier::settings()).run();
     tiering.expect_code(1).expect_says(&["unsupported", "finish-upgrade"]);
+    let password = cluster.dlog(["user", "password", "shop"]).stdin("too early").run();
+    password.expect_code(1).expect_says(&["finish-upgrade"]);
     crate::transactions::assert_they_need_the_upgrade(&cluster, "grown");
     finish_and_verify(cluster);
 }
@@ -229,5 +240,22 @@ fn and_the_store_and_backup_of_version_0_3_hold_all_that_they_held() {
     tier::wait_status(&cluster, "history", "more is uploaded", |status| status.tiered_end > tiered.tiered_end);
     let saved = cluster.dlog(["cluster", "backup", "-o", "json"]).args([dir.join("backup")]).ok().json();
     assert_eq!(saved["new_records"], 1_002, "{saved}");
+    assert_level_5_is_refused(&cluster, dir);
     finish_and_verify(cluster);
+}
+
+/// Version 0.3 would ignore shared members, and couldn't read a frame with a gap.
+fn assert_level_5_is_refused(cluster: &Cluster, dir: &Path) {
+    let source = Cluster::start_in(&dir.join("source"), 1, &[]);
+    let saved = dir.join("of-source");
+    source.create_topic("copied", 1, &[]);
+    source.dlog(["cluster", "backup"]).args([&saved]).ok();
+    for command in [
+        cluster.dlog(["consume", "ledger", "-g", "g", "--share"]),
+        cluster.dlog(["mirror", "run", "--source", &source.servers()]),
+        cluster.dlog(["cluster", "restore", "--keep-offsets"]).args([&saved]),
+    ] {
+        command.run().expect_code(1).expect_says(&["finish-upgrade"]);
+    }
+    source.finish();
 }

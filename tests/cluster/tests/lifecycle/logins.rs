@@ -14,7 +14,7 @@ static SIGNER: LazyLock<Signer> =
     LazyLock::new(|| Signer::new("https://127.0.0.1", "key", jsonwebtoken::Algorithm::ES256));
 static USERS_CA: LazyLock<UsersCa> = LazyLock::new(UsersCa::generate);
 
-/// A node's settings of the provider. The last release ignores them, since they are variables.
+/// A node's settings of the provider.
 pub fn variables(dir: &Path) -> [(String, String); 3] {
     let keys = dir.join("keys.json").display().to_string();
     std::fs::write(&keys, SIGNER.jwks()).expect("our own folder");

@@ -88,10 +88,6 @@ pub fn upgrade(life: &mut Life) {
         assert_eq!(life.nodes()[node].terminate(), 0);
         life.nodes()[node].set_binary(&binary::dlog());
         life.start_all();
-        if life.login.is_some() {
-            let refused = life.admin(&format!("user password {USER} --timeout 60s")).stdin("too early").run();
-            refused.expect_code(1).expect_says(&["finish-upgrade"]);
-        }
         if node == 0 {
             addresses::move_nodes(life, &[node]);
             survivor::rescue(life, "n1", life.available(), None);

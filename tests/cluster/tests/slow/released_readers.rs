@@ -3,11 +3,11 @@
 
 use crate::gaps::{numbers, prepare, run, write};
 use crate::transactions::readers::{self, OPEN, STABLE, records};
-use dlog_cluster_tests::{Cluster, Turn, Verb, binary, skip};
+use dlog_cluster_tests::{Cluster, Turn, Verb, binary, full, skip};
 use std::path::Path;
 
 fn with_each_release(test: fn(&Path)) {
-    for binary in [binary::version_0_2(), binary::released()] {
+    for binary in [binary::version_0_2(), binary::released()].into_iter().chain(full().then(binary::version_0_3)) {
         match binary {
             Ok(old) => test(&old),
             Err(why) => skip("released readers", &why),

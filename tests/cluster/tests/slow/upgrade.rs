@@ -91,6 +91,10 @@ fn administer(cluster: &Cluster, name: &str) {
     cluster.dlog(["produce", name, "--compression", "zstd", "--batch-bytes", "16KiB"]).stdin(lines).ok();
     cluster.dlog(["topic", "alter", name, "--config", "retention.bytes=1048576"]).ok();
     cluster.dlog(["produce", name, "--transaction", "--timeout", "60s"]).stdin("last\n").ok();
+    let table = format!("{name}-table");
+    cluster.dlog(["kv", "create", &table]).ok();
+    cluster.dlog(["kv", "put", &table, "key", name, "--if-absent", "--timeout", "60s"]).ok();
+    cluster.dlog(["consume", name, "-g", name, "--share", "-n", "1500", "--timeout", "60s"]).ok();
     // A node that has just restarted can fall behind again under load, and a drain is then refused.
     let drained = wait::until_ok("n2 can be spared", wait::LONG, || {
         let ran = cluster.dlog(["node", "drain", "n2", "--wait"]).run();
@@ -143,13 +147,11 @@ fn the_old_version_can_come_back_until_the_upgrade_is_finished() {
     replace_each(&mut cluster, &new, &mut producing, |cluster, node| {
         if node == 0 {
             assert_eq!(warnings(cluster), ["versions_differ", "upgrade_unfinished"]);
-            cluster.dlog(["cluster", "finish-upgrade"]).run().expect_code(UNSAFE).expect_says(&["n2 runs dlog 0.3.0"]);
+            cluster.dlog(["cluster", "finish-upgrade"]).run().expect_code(UNSAFE).expect_says(&["n2 runs dlog 0.4.0"]);
             administer(cluster, "mixed");
         }
     });
     assert_eq!(warnings(&cluster), ["upgrade_unfinished"]);
-    cluster.dlog(["consume", TOPIC, "-g", "g", "--share"]).run().expect_code(1).expect_says(&["finish-upgrade"]);
-    copies_are_refused(&cluster, &turn);
     administer(&cluster, "upgraded");
     tier_more(&cluster, &input, 1, &old);
     let plan = cluster.dlog(["cluster", "finish-upgrade", "--dry-run", "-o", "json"]).ok().json();
@@ -169,6 +171,10 @@ fn the_old_version_can_come_back_until_the_upgrade_is_finished() {
     for topic in ["mixed", "upgraded", "again"] {
         let read = Verb::of(&old, &cluster.servers(), ["consume", topic]).ok();
         assert_eq!(read.text().lines().count(), 2_001, "the old version reads what the new one wrote");
+        let by_old = |line: String| Verb::of(&old, &cluster.servers(), line.split(' ')).ok();
+        assert_eq!(by_old(format!("kv get {topic}-table key --timeout 60s")).text(), topic);
+        let rest = by_old(format!("consume {topic} -g {topic} --share --timeout 60s"));
+        assert_eq!(rest.text().lines().count(), 501, "the group goes on where the new version left it");
     }
     replace_all(&mut cluster, &new, &mut producing, false);
 
@@ -205,16 +211,4 @@ fn a_cluster_begins_at_what_its_oldest_founder_understands() {
         }
         Err(why) => skip("founders of two versions", &why),
     }
-}
-
-/// The old version couldn't read a frame with a gap.
-fn copies_are_refused(cluster: &Cluster, turn: &Turn) {
-    let (source, saved) = (Cluster::start_in(&turn.dir().join("source"), 1, &[]), turn.dir().join("of-source"));
-    source.create_topic("copied", 1, &[]);
-    source.dlog(["cluster", "backup"]).args([&saved]).ok();
-    let restore = cluster.dlog(["cluster", "restore", "--keep-offsets"]).args([&saved]);
-    for command in [cluster.dlog(["mirror", "run", "--source", &source.servers()]), restore] {
-        command.run().expect_code(1).expect_says(&["finish-upgrade"]);
-    }
-    source.finish();
 }
