@@ -14,6 +14,7 @@ mod good_weather;
 mod group_zero;
 mod membership;
 mod membership_chaos;
+mod past_bugs;
 mod reads;
 mod refusals;
 mod retention;

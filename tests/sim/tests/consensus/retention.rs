@@ -11,7 +11,7 @@ use dlog_sim::harness::cluster::{Cluster, Job, Weather, proposal};
 use std::time::Duration;
 
 /// Batches of two records, acked: numbers 2n + 1 of producer 9.
-fn append(cluster: &mut Cluster, leader: ReplicaId, sequences: std::ops::Range<i32>) {
+pub fn append(cluster: &mut Cluster, leader: ReplicaId, sequences: std::ops::Range<i32>) {
     for n in sequences {
         let bytes = batch(Some((9, 0, n * 2)), n as u64 * 2 + 1, 2);
         let request = cluster.propose(leader, bytes, Acks::Quorum);

@@ -39,22 +39,6 @@ fn assert_happened(shape: &str, reports: &[Report], happened: &[(&str, u64)]) {
     }
 }
 
-/// Each of them failed once, among tens of thousands that didn't.
-#[test]
-fn seeds_that_showed_a_bug() {
-    let (bad_disks, moves) = (Some(Shape::BadDisks), Some(Shape::Moves));
-    let various = [(32_000_297, bad_disks), (31_011_162, None), (56_012_021, None), (56_015_296, moves)];
-    // A reader comes between a snapshot and the reset of the segments.
-    let before_reset = [700_576, 706_914].map(|seed| (seed, Some(Shape::Transactions)));
-    for (first, shape) in various.into_iter().chain(before_reset) {
-        let seeds = Seeds { first, count: 1, shape, broken: Broken::No, threads: 1 };
-        seeds.run(|report| {
-            assert!(report.failure.is_none(), "seed {first}: {report}");
-            true
-        });
-    }
-}
-
 #[test]
 fn anything_may_break_and_nothing_acked_is_lost() {
     let reports = run_all(Shape::Mixed, 400, 10_000);
