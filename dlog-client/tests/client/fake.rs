@@ -65,6 +65,8 @@ pub struct State {
     pub offsets_asked: Vec<(u32, ListOffsetsInput)>,
     /// Nodes that take questions about offsets and never answer.
     pub silent: Vec<u32>,
+    /// A node that refuses the next question about offsets, as overloaded.
+    pub busy_once: Option<u32>,
     pub produced: Vec<(u32, ProduceInput)>,
     /// The ids of the changes that were asked for.
     pub changes: Vec<Bytes>,
@@ -110,6 +112,7 @@ impl Fake {
             consumed: Vec::new(),
             offsets_asked: Vec::new(),
             silent: Vec::new(),
+            busy_once: None,
             produced: Vec::new(),
             changes: Vec::new(),
             create_answers: Vec::new(),

@@ -225,12 +225,14 @@ async fn a_leader_that_has_just_died_costs_a_part_of_the_timeout() {
     fake.fill(0, &["x"]);
     let client = fake.client().await;
     fake.set(|state| state.silent = vec![1]);
-    let timeout = Duration::from_secs(3);
-    let pinned = ConsumerOptions { node: Some("n2".into()), timeout, ..options() };
-    let began = std::time::Instant::now();
+    // The client repeats a refused question only if the leader has left it some of the timeout.
+    fake.set(|state| state.busy_once = Some(2));
+    let pinned = ConsumerOptions { node: Some("n2".into()), timeout: Duration::from_secs(9), ..options() };
     let (values, warnings) = read(&client, pinned).await.expect("read");
     assert_eq!((values, warnings.len()), (vec!["x".to_owned()], 1));
-    assert!(began.elapsed() < timeout, "{:?}", began.elapsed());
+    let mut asked = Vec::from_iter(fake.state().offsets_asked.iter().map(|(node, input)| (*node, input.local)));
+    asked.dedup();
+    assert_eq!(asked, [(1, false), (2, true)], "first the leader, then the chosen node for its own mark");
 }
 
 #[tokio::test]

@@ -114,6 +114,9 @@ impl Log for Node {
         if self.fake.state().silent.contains(&self.id) {
             std::future::pending::<()>().await;
         }
+        if self.fake.state().busy_once.take_if(|node| *node == self.id).is_some() {
+            return Err(status::to_status(&self.fake.error(ErrorCode::Overloaded, false)));
+        }
         if !input.local && self.fake.state().leader != Some(self.id) {
             return Err(status::to_status(&self.fake.error(ErrorCode::NotLeader, true)));
         }

@@ -1,7 +1,7 @@
 //! Nothing is dropped, deleted or recovered by a name or a number alone.
 
 use super::folder::copy_folder;
-use super::{DELAY, Folder, LOCAL_BYTES, TOPIC};
+use super::{Folder, LOCAL_BYTES, TOPIC};
 use crate::gaps::run;
 use crate::tier;
 use dlog_cluster_tests::{Cluster, Input, Turn, Verb, wait};
@@ -58,7 +58,7 @@ fn objects_that_are_cut_short_are_uploaded_again_before_the_replicas_drop_them()
 fn nothing_is_dropped_while_the_leader_uses_the_old_copy_of_the_store() {
     let turn = Turn::take("tier-two-stores");
     let (mut cluster, old) = tier::start(&turn);
-    let input = Input::sample().first(4_000);
+    let input = Input::sample().first(5_000);
     tier::create_topic(&cluster, TOPIC, 1, &[]);
     tier::create_topic(&cluster, "paused", 1, &[]);
     run(&cluster, "topic alter paused --config remote.storage.enable=false");
@@ -81,7 +81,9 @@ fn nothing_is_dropped_while_the_leader_uses_the_old_copy_of_the_store() {
 
     tier::produce(&cluster, TOPIC, &input.part(2_000..4_000));
     wait_uploaded(&cluster, TOPIC, 4_000);
-    std::thread::sleep(DELAY);
+    // The round that uploads these would also let the replicas drop the records before them.
+    tier::produce(&cluster, TOPIC, &input.part(4_000..5_000));
+    wait_uploaded(&cluster, TOPIC, 5_000);
     assert!(tier::status(&cluster, TOPIC)[0].local_start <= 2_000);
 
     move_node(&mut cluster, 0);

@@ -6,7 +6,6 @@ use crate::tier;
 use dlog_cluster_tests::{Cluster, Input, Turn, wait};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::time::Duration;
 
 #[test]
 fn many_slow_partitions_reach_the_store_and_are_searched_side_by_side() {
@@ -21,19 +20,21 @@ fn many_slow_partitions_reach_the_store_and_are_searched_side_by_side() {
     run(&cluster, &format!("topic alter {TOPIC} --config local.retention.ms=1"));
     tier::wait_status(&cluster, TOPIC, "all is only in the store", |status| status.local_start > 0);
 
-    let (waiting, most) = (AtomicUsize::new(0), Arc::new(AtomicUsize::new(0)));
-    let seen = Arc::clone(&most);
+    // The store answers no read before a quarter of the partitions wait, so a search of one after
+    // the other would time out.
+    let reads = Arc::new(AtomicUsize::new(0));
+    let counted = Arc::clone(&reads);
     server.set_rule(move |method, key| {
         if method == "GET" && key.contains("/logs/") {
-            seen.fetch_max(waiting.fetch_add(1, Ordering::Relaxed) + 1, Ordering::Relaxed);
-            std::thread::sleep(Duration::from_millis(300));
-            waiting.fetch_sub(1, Ordering::Relaxed);
+            counted.fetch_add(1, Ordering::Relaxed);
+            let are_enough = || (counted.load(Ordering::Relaxed) >= PARTITIONS / 4).then_some(());
+            wait::until("other partitions ask the store too", wait::LONG, are_enough);
         }
         None
     });
     let offsets = run(&cluster, &format!("offsets {TOPIC} --at 2013-01-01 -o json")).json();
     assert!(offsets.as_array().expect("a list").iter().all(|partition| partition["at"] == 0), "{offsets}");
-    assert!(most.load(Ordering::Relaxed) >= PARTITIONS / 4, "{most:?}");
+    assert!(reads.load(Ordering::Relaxed) >= PARTITIONS / 4, "{reads:?}");
     cluster.finish();
 }
 
