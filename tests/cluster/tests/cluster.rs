@@ -16,7 +16,6 @@ mod damage;
 mod dashboards;
 mod death_of_all;
 mod dev;
-mod disk_full;
 mod disk_stuck;
 mod encryption;
 mod errors_teach;

@@ -1,8 +1,7 @@
 //! HTTP on the port for clients: hand-written requests to real nodes.
 
-mod ask;
+pub mod ask;
 mod filtering;
-mod load;
 mod reading;
 mod shipping;
 mod writing;

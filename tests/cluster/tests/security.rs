@@ -8,7 +8,6 @@ mod passwords;
 mod peers;
 mod renewal;
 mod revoking;
-mod storm;
 mod tls;
 mod users;
 

@@ -1,16 +1,19 @@
-//! Tests that take long even in their short form: `make slow` runs them, and CI. `make test` leaves
-//! them out.
+//! Tests that take long even in their short form: `make slow` runs them. `make test-all` leaves them
+//! out.
 
 mod addresses;
 mod bench_memory;
 mod compaction;
 mod cuts;
+mod disk_full;
 mod few_handles;
 mod filters;
 mod flood;
 mod held_back;
+mod http_load;
 mod idle;
 mod linearizable;
+mod login_storm;
 mod memory;
 mod moves;
 mod node_changes;

@@ -1,8 +1,8 @@
 //! Compaction under failures, together with trim and retention, and after an upgrade: no newest
 //! value is lost, and no deleted key comes back.
 
+use super::disk_full::Filling;
 use crate::compaction::{Written, tombstone, update, warning};
-use crate::disk_full::Filling;
 use crate::old_directories;
 use dlog_cluster_tests::{Cluster, Node, Random, Scrape, Turn, full, short_or_full, wait};
 use serde_json::{Value, json};

@@ -1,7 +1,7 @@
 //! Many viewers, many partitions, and highly compressed batches. Times are printed and not
 //! asserted: they mean something only with an optimised binary (`make console-load`).
 
-use super::ask::{EVENTS, Http, follow, json_of, numbers};
+use crate::http::ask::{EVENTS, Http, follow, json_of, numbers};
 use dlog_client::{Client, ClientOptions, Codec, Record, TimestampMs};
 use dlog_cluster_tests::usage::Memory;
 use dlog_cluster_tests::{Cluster, Node, NodeOptions, Turn, full, short_or_full, wait};

@@ -1,6 +1,6 @@
 //! A crowd logs in at once, as after an outage of a network, or guesses passwords, while a program writes.
 
-use super::{Secured, runtime};
+use crate::security::{Secured, runtime};
 use dlog_client::{Client, ClientOptions, Producer, ProducerOptions, Record, TimestampMs};
 use dlog_cluster_tests::{Turn, full, short_or_full, wait};
 use dlog_protocol::tls::TlsClient;
