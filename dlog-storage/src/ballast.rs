@@ -87,7 +87,7 @@ impl<D: Disk> Ballast<D> {
         let (mut at, mut bytes) = (self.have, vec![0; WRITE_BYTES]);
         while at < end {
             let count = (end - at).min(WRITE_BYTES as u64);
-            fastrand::Rng::with_seed(at).fill(&mut bytes);
+            fill_with_noise(&mut bytes, at);
             let written = file.write_at(&[&bytes[..count as usize]], at);
             written.map_err(|error| StorageError::io("write", &path, error))?;
             at += count;
@@ -113,6 +113,13 @@ impl<D: Disk> Ballast<D> {
         self.disk.sync_dir(&self.dir).map_err(|error| StorageError::sync(&self.dir, error))?;
         Ok(true)
     }
+}
+
+/// Generic code is compiled with its caller. A development build doesn't optimise the node, where
+/// this would take a third of a second at each first start.
+#[inline(never)]
+fn fill_with_noise(bytes: &mut [u8], seed: u64) {
+    fastrand::Rng::with_seed(seed).fill(bytes);
 }
 
 #[cfg(test)]

@@ -6,18 +6,21 @@ use std::time::{Duration, Instant};
 /// loaded machine too.
 pub const LONG: Duration = Duration::from_secs(90);
 /// Between two looks at a condition that is cheap to look at.
-const PAUSE: Duration = Duration::from_millis(20);
+const PAUSE_MIN: Duration = Duration::from_millis(20);
+/// Between two looks at one that is expensive.
+const PAUSE_MAX: Duration = Duration::from_millis(200);
 
 /// Looks again and again until there is something; panics past the bound.
 #[track_caller]
 pub fn until<T>(what: &str, bound: Duration, mut look: impl FnMut() -> Option<T>) -> T {
     let start = Instant::now();
     loop {
+        let look_began = Instant::now();
         if let Some(found) = look() {
             return found;
         }
         assert!(start.elapsed() < bound, "waited {bound:?} in vain: {what}");
-        std::thread::sleep(PAUSE);
+        pause(look_began.elapsed());
     }
 }
 
@@ -26,10 +29,17 @@ pub fn until<T>(what: &str, bound: Duration, mut look: impl FnMut() -> Option<T>
 pub fn until_ok<T>(what: &str, bound: Duration, mut look: impl FnMut() -> Result<T, String>) -> T {
     let start = Instant::now();
     loop {
+        let look_began = Instant::now();
         match look() {
             Ok(found) => return found,
             Err(missing) => assert!(start.elapsed() < bound, "waited {bound:?} in vain: {what}; at last: {missing}"),
         }
-        std::thread::sleep(PAUSE);
+        pause(look_began.elapsed());
     }
+}
+
+/// A look that starts a command takes 40 ms of a core. Without a longer pause, tests that only wait
+/// would keep the cores from the nodes that they wait for.
+fn pause(look_took: Duration) {
+    std::thread::sleep((3 * look_took).clamp(PAUSE_MIN, PAUSE_MAX));
 }
