@@ -8,7 +8,7 @@
 #   scripts/interop.sh --measure WHAT [ARG…]   measures compaction, groups, mirror, tables or transactions instead of testing
 #   scripts/interop.sh --make-golden    writes tests/interop/golden anew
 #
-# Where the package index can't be reached, it says so in a line that begins with *** SKIPPED, and passes.
+# Where the packages can't be had, it says so in a line that begins with *** SKIPPED, and passes.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
@@ -29,31 +29,8 @@ fi
 # Nothing is written beside the sources.
 export PYTHONDONTWRITEBYTECODE=1
 
-# The packages, exactly as the file says, and for this Python.
-install_packages() {
-    local stamp said
-    stamp=$(python3 --version && cat "$wanted")
-    [ "$(cat "$venv/installed" 2>/dev/null)" != "$stamp" ] || return 0
-    rm -rf "$venv"
-    mkdir -p "$(dirname "$venv")"
-    python3 -m venv "$venv"
-    say "fetching the packages of $wanted"
-    # Only what is built already: a compiler's errors would tell nobody anything.
-    if said=$("$venv/bin/pip" install --quiet --only-binary :all: --retries 2 --timeout 20 "${options[@]}" --requirement "$wanted" 2>&1); then
-        printf '%s\n' "$stamp" >"$venv/installed"
-        return 0
-    fi
-    if grep -qiE 'connection broken|NewConnectionError|NameResolutionError|ConnectTimeout|ReadTimeout|ProxyError|Temporary failure in name|Network is unreachable' <<<"$said"; then
-        printf '*** SKIPPED all that needs %s: the Python package index cannot be reached ***\n' "$wanted" >&2
-        exit 0
-    fi
-    printf '%s\n' "$said" >&2
-    say "the packages of $wanted can't be installed (see above)"
-    exit 1
-}
-
 scripts/setup.sh --python
-install_packages
+scripts/python-env.sh "$venv" "$wanted" "${options[@]}" || exit $(($? == 77 ? 0 : 1))
 
 if [ "${1:-}" = --make-golden ]; then
     exec "$venv/bin/python" tests/interop/make_golden.py

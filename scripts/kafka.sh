@@ -7,6 +7,7 @@
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
+scripts/setup.sh --clients
 parts=(clients examples librdkafka go-suites differential tools logins mirror streams shared flink kafkajs)
 folder=$PWD/target/kafka
 logging=org.slf4j:slf4j-simple:1.7.36

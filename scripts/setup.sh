@@ -4,7 +4,8 @@
 #
 #   scripts/setup.sh             what a build needs, with RocksDB compiled and made known to cargo
 #   scripts/setup.sh --tools     the same without RocksDB
-#   scripts/setup.sh --python    what the tests in Python need instead (Python with venv and pip, curl, kcat and psql)
+#   scripts/setup.sh --python    what the tests in Python need instead (Python with venv and pip, and curl)
+#   scripts/setup.sh --clients   kcat and psql, without which some of those tests are skipped
 #   scripts/setup.sh --browser   what the console's tests need beside that (Chromium and its driver)
 #   scripts/setup.sh --package   what making a .deb needs instead
 #   scripts/setup.sh --faults    what the tests that break networks, disks and clocks need instead
@@ -76,9 +77,10 @@ look_for() {
     python)
         has_python || missing+=(python3 python3-venv)
         need curl curl
-        # A Kafka client as people have it installed. Elsewhere the tests go without it.
-        ! command -v apt-get >/dev/null || need kcat kcat
-        ! command -v apt-get >/dev/null || need psql postgresql-client
+        ;;
+    clients)
+        need kcat kcat
+        need psql postgresql-client
         ;;
     browser) need chromedriver chromium chromium-driver ;;
     package) need dpkg-shlibdeps dpkg-dev ;;
@@ -99,7 +101,7 @@ look_for() {
     debootstrap) need debootstrap debootstrap ;;
     ci)
         local part
-        for part in python browser package faults java debootstrap; do look_for $part; done
+        for part in python clients browser package faults java debootstrap; do look_for $part; done
         need rsync rsync
         need openssl openssl
         [ -x /usr/sbin/nginx ] || need nginx nginx-light
@@ -122,15 +124,17 @@ install_with_apt() {
         if ! command -v sudo >/dev/null; then
             say "missing: ${missing[*]}. There is no sudo here; as root, run:"
             say "    apt-get update && apt-get install -y --no-install-recommends ${missing[*]}"
-            exit 1
+            return 1
         fi
         as_root=(sudo)
+        # This asks for the password once, and not again for each command of a user who may not use sudo.
+        sudo true || return 1
     fi
     say "$reason needs ${missing[*]}: installing with ${as_root[*]:+sudo }apt-get"
-    "${as_root[@]}" apt-get update -qq >&2
+    "${as_root[@]}" apt-get update -qq >&2 || say "some source of packages is broken; trying the others"
     local package others=()
     for package in "${missing[@]}"; do
-        if [ "$package" = nginx-light ]; then (install_nginx); else others+=("$package"); fi
+        if [ "$package" = nginx-light ]; then (install_nginx) || return 1; else others+=("$package"); fi
     done
     [ ${#others[@]} -eq 0 ] || apt_install "${others[@]}"
 }
@@ -146,10 +150,9 @@ install_nginx() {
     if [ ! -e $policy ]; then
         # shellcheck disable=SC2064
         trap "${as_root[*]} rm -f $policy" EXIT
-        printf '#!/bin/sh\nexit 101\n' | "${as_root[@]}" install -m 755 /dev/stdin $policy
+        printf '#!/bin/sh\nexit 101\n' | "${as_root[@]}" install -m 755 /dev/stdin $policy || return 1
     fi
-    apt_install nginx-light
-    "${as_root[@]}" update-rc.d nginx disable >&2
+    apt_install nginx-light && "${as_root[@]}" update-rc.d nginx disable >&2
 }
 
 purpose=${1:---build}
@@ -160,6 +163,7 @@ build | tools)
     check_rust
     ;;
 python) reason="running the tests in Python" ;;
+clients) reason="running other people's clients" ;;
 browser) reason="looking at the console" ;;
 package) reason="making a .deb" ;;
 faults) reason="breaking networks, disks and clocks" ;;
@@ -174,7 +178,8 @@ esac
 find_missing
 if [ ${#missing[@]} -gt 0 ]; then
     if command -v apt-get >/dev/null; then
-        install_with_apt
+        # What is still missing decides below whether a failure matters.
+        install_with_apt || say "apt-get could not install ${missing[*]}"
         find_missing
     fi
     if [ ${#missing[@]} -gt 0 ] && [ "$purpose" = python ]; then
@@ -191,7 +196,7 @@ if [ ${#missing[@]} -gt 0 ]; then
         say "missing: ${missing[*]} (Debian's name). Only the tarball is made."
         exit 0
     fi
-    if [ ${#missing[@]} -gt 0 ] && [ "$purpose" = faults ]; then
+    if [ ${#missing[@]} -gt 0 ] && [[ $purpose = faults || $purpose = clients ]]; then
         say "missing: ${missing[*]} (Debian's names). The tests that need them are skipped, and say so."
         exit 0
     fi
@@ -206,6 +211,13 @@ if [ ${#missing[@]} -gt 0 ]; then
         say "If libclang stands in an unusual place, set LIBCLANG_PATH to its folder."
         exit 1
     fi
+fi
+
+# A first run of .ci/run begins with the dependencies that were compiled there.
+if [ "$purpose" = build ]; then
+    cache=${XDG_CACHE_HOME:-$HOME/.cache}/dlog
+    mkdir -p "$cache"
+    ln -sfn "$(realpath -m "${CARGO_TARGET_DIR:-target}")" "$cache/last-target"
 fi
 
 # RocksDB is compiled once, outside of cargo (scripts/rocksdb.sh). A plain `cargo`, clippy and editors must see the same variables as
