@@ -1,4 +1,5 @@
-# `make help` lists each target that has a `##` comment, under the `##@` heading above it.
+# `make help-all` lists each target that has a `##` comment, under the `##@` heading above it. `make help` lists
+# those under the first heading.
 
 CARGO ?= cargo
 CRATE ?=
@@ -21,7 +22,7 @@ TIERING ?=
 PERCENT ?= 100
 
 # In their long form (10,000 logins, 2,000 partitions) these tests are too much for unoptimised nodes on two cores.
-OPTIMISED_TESTS = security::storm slow::idle
+OPTIMISED_TESTS = slow::login_storm slow::idle
 
 # Cargo chooses features by the selected packages. With the whole workspace, nothing is compiled twice.
 BUILD = $(CARGO) build --workspace --locked --features dlog-node/testing
@@ -42,18 +43,21 @@ endif
 WITH_OPTIMISED = DLOG_BIN=$$(realpath "$(TARGET)/$(PROFILE)/dlog")
 
 .DEFAULT_GOAL := help
-.PHONY: demo test build check lint lint-sources dist package bench docs interop kafka console compose helm crates
+.PHONY: demo test test-all build check lint lint-sources dist notices package bench docs interop kafka console compose helm crates
 .PHONY: sql sql-dist sql-test bench-sql
 .PHONY: optimised release-check simulator state-store install-test fresh-machine slow full chaos soak lifecycle tiering sim sim-many mutants fuzz fuzz-corpus
-.PHONY: bench-storage bench-compaction bench-transactions bench-groups bench-mirror bench-kv histories bench-features console-load setup map help
+.PHONY: bench-storage bench-compaction bench-transactions bench-groups bench-mirror bench-kv histories bench-features console-load setup map help help-all
 
 ##@ Main commands
 
 demo: build ## run a three-node cluster that loses its leader but no record
 	@scripts/demo.sh
 
-test: build sql ## run the tests (except the slow ones) and the manual's commands
+test: build ## run the quick tests, also with real nodes that are killed
 	@scripts/test.sh
+
+test-all: build ## run make test, and then SQL, other clients, the manual and the other tests
+	@scripts/test-all.sh
 
 build: setup ## build the binary for development, target/debug/dlog
 	$(BUILD) --bin dlog
@@ -76,20 +80,27 @@ lint-sources: setup
 	scripts/sql.sh lint
 	@scripts/lint-python.sh
 
-dist: ## build the optimised binary, target/dist/dlog (about 15 minutes)
+dist: notices ## build the optimised binary, target/dist/dlog (about 15 minutes)
 	@scripts/setup.sh --tools
 	$(WITH_FULL_ROCKSDB) $(CARGO) build --locked --profile dist -p dlog-server --bin dlog
+
+##@ Releases and measurements
 
 sql-dist: ## build the optimised target/dist/dlog-sql (about 30 minutes)
 	@scripts/setup.sh --tools
 	scripts/sql.sh dist
+
+notices: ## collect the licences of the libraries for images, in target/THIRD-PARTY.gz
+	@scripts/setup.sh --tools
+	@mkdir -p "$(TARGET)"
+	scripts/notices.sh >"$(TARGET)/THIRD-PARTY" && gzip -9nf "$(TARGET)/THIRD-PARTY"
 
 package: build dist sql-dist ## build a .deb and a tarball in target/package
 	@scripts/setup.sh --package
 	$(BUILD) --example man
 	@scripts/package.sh
 
-release-check: build sql ## test what CI leaves out: packages, Helm, crates, state store, mutants (needs root)
+release-check: build sql ## test what CI leaves out: load, packages, Helm, crates, state store, mutants (needs root)
 	$(BUILD) --example man
 	@scripts/release-check.sh
 
@@ -101,12 +112,15 @@ bench: optimised ## benchmark three nodes and update docs/developers/benchmarks.
 ##@ Tests of one area
 
 docs: build sql ## run the commands in the README and the manual
+	@scripts/setup.sh --clients
 	@scripts/docs.sh
 
 interop: build ## test with Python clients, over Kafka's protocol and gRPC
+	@scripts/setup.sh --clients
 	@scripts/interop.sh
 
 sql-test: build sql ## test SQL with DuckDB, psql, psycopg and pyarrow (DLOG_FLIGHTS: long form)
+	@scripts/setup.sh --clients
 	scripts/sql.sh test
 	@scripts/interop.sh --sql
 
@@ -138,13 +152,14 @@ fresh-machine: ## run make demo and make test in a minimal Debian (needs root)
 
 ##@ Long tests with real nodes
 
-slow: build ## run the slow cluster tests: load, faults and upgrades
+slow: build sql ## run the slow cluster tests: load, faults and upgrades
 	@scripts/released.sh --all
 	@scripts/rust-tests.sh build
 	@scripts/rust-tests.sh slow
+	@scripts/rust-tests.sh release
 
 full: build sql ## run all Rust tests in their long form
-	@scripts/released.sh --all
+	@DLOG_TEST_FULL=1 scripts/released.sh --all
 	DLOG_TEST_FULL=1 $(CARGO) test --workspace --locked -- $(addprefix --skip ,$(OPTIMISED_TESTS) long::)
 	$(CARGO) build --locked --release -p dlog-server --bin dlog
 	DLOG_TEST_FULL=1 DLOG_BIN=$$(realpath "$(TARGET)/release/dlog") \
@@ -201,6 +216,7 @@ bench-storage: setup ## compare the storage engine with the raw disk (see BENCH=
 	$(TARGET)/$(PROFILE)/dlog-bench storage $(BENCH)
 
 bench-compaction: optimised ## measure a pass of compaction over 2 GB, beside Kafka's cleaner
+	@scripts/setup.sh --clients
 	$(WITH_OPTIMISED) scripts/interop.sh --measure compaction $(BENCH)
 
 bench-transactions: optimised ## measure transactions of Java and librdkafka, beside three Kafka brokers
@@ -220,11 +236,12 @@ bench-features: optimised ## measure filters, ids, encryption, erasure and backu
 		$(CARGO) test --workspace --locked --test cluster ::long:: -- --nocapture --test-threads 1
 
 bench-sql: optimised sql-dist ## measure SQL beside DuckDB, and kill exporters on SeaweedFS (needs DLOG_FLIGHTS)
+	@scripts/setup.sh --clients
 	PATH=$$(realpath "$(TARGET)/dist"):$$PATH $(WITH_OPTIMISED) scripts/interop.sh --sql measure_sql.py
 
 console-load: optimised ## measure the HTTP API with 10,000 partitions and 1,000 browser tabs
 	DLOG_TEST_FULL=1 $(WITH_OPTIMISED) \
-		$(CARGO) test --workspace --locked --test cluster http::load -- --nocapture
+		$(CARGO) test --workspace --locked --test cluster slow::http_load -- --nocapture
 
 ##@ Tools
 
@@ -234,6 +251,10 @@ setup: ## check the build tools, and install them on Debian or Ubuntu
 map: ## list each source file with the first line of its documentation
 	@git ls-files '*.rs' | xargs grep -m1 -H '^//! ' | sed 's|://! |: |'
 
-help: ## show this list
+help: ## list the main commands
+	@$(MAKE) --no-print-directory help-all | sed '/^$$/,$$d'
+	@printf '\n`make help-all` lists the others.\n'
+
+help-all: ## list all commands
 	@awk -F ':.*## ' '/^##@ / { printf "%s%s\n", gap, substr($$0, 5); gap = "\n" } \
 		/^[a-z-]+:.*## / { printf "  make %-17s%s\n", $$1, $$2 }' $(MAKEFILE_LIST)

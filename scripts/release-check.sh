@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # `make release-check`: the checks that take long and rarely fail, which .ci/run leaves out. Run it as
-# root before a release, and after a change to deploy/helm, the packages, RocksDB, a manifest or the
-# simulator.
+# root before a release, and after a change to deploy/helm, the packages, RocksDB, a manifest, the
+# simulator, or the limits on memory and connections.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 . scripts/steps.sh
@@ -17,7 +17,11 @@ compiling() {
     step mutants nice -n 19 make mutants GATE=--short
 }
 
-for purpose in python package debootstrap; do scripts/setup.sh --$purpose; done
+for purpose in python clients faults package debootstrap; do scripts/setup.sh --$purpose; done
+step "compile the tests" scripts/rust-tests.sh build
+enough_space
+# Before the others, which would take the cores that these tests measure.
+step "cluster tests under load" scripts/rust-tests.sh release || true
 side_by_side installing compiling
 all_passed
 only_allowed_skips

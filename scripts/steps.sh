@@ -8,7 +8,7 @@
 #   only_allowed_skips       fails if a test was skipped that .ci/allowed-skips does not name
 #
 # At its end, the outermost of those scripts prints the seconds of each step, the slowest tests and
-# the skipped ones. The logs stay in target/steps.
+# the skipped ones, and then its `last_words`. The logs stay in target/steps.
 
 if [ -z "${DLOG_STEP_LOGS:-}" ]; then
     DLOG_STEP_LOGS=$(realpath -m "${CARGO_TARGET_DIR:-target}")/steps
@@ -84,4 +84,5 @@ report() {
     passed=$(logged | grep -acE '^test .* \.\.\. ok' || true)
     failed=$(logged | grep -acE '^test .* \.\.\. FAILED' || true)
     printf '\n%d passed, %d failed, %d skipped\n' "$passed" "$failed" "$(skipped | wc -l)"
+    [ -z "${last_words:-}" ] || echo "$last_words"
 }

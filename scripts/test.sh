@@ -1,37 +1,20 @@
 #!/usr/bin/env bash
-# `make test`: all tests but the slow ones. Those that mostly compute run beside those that mostly
-# wait, at a lower priority.
+# `make test`: the tests that tests/parts.txt calls quick. They need nothing but what `make demo` needs.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 . scripts/steps.sh
 
 computing() {
-    step "unit tests" nice -n 19 scripts/rust-tests.sh unit
-    step "unit tests of sql" nice -n 19 scripts/sql.sh test
+    step "quick unit tests" nice -n 19 scripts/rust-tests.sh quick unit
 }
 
 waiting() {
-    step "server and client" scripts/rust-tests.sh sockets
-    step "cluster tests" scripts/rust-tests.sh cluster
-    side_by_side clients documents
+    step "quick client tests" scripts/rust-tests.sh quick sockets
+    step "quick cluster tests" scripts/rust-tests.sh quick cluster
 }
 
-clients() {
-    step "other clients" scripts/interop.sh
-    step sql scripts/interop.sh --sql
-}
-
-# One after the other: they use the ports of the manual.
-documents() {
-    step "examples in comments" cargo test --workspace --locked --doc
-    step documents scripts/docs.sh
-    step demo scripts/demo.sh
-    step compose scripts/compose-test.sh
-}
-
-# Not as a step: it may ask for sudo's password.
-scripts/setup.sh --python
-step "compile the tests" scripts/rust-tests.sh build
+step "compile the quick tests" scripts/rust-tests.sh build quick
 enough_space
 side_by_side computing waiting
+last_words="Left out: SQL, other people's clients, the manual, Compose, and most tests of storage, nodes and clusters. \`make test-all\` runs them."
 all_passed
