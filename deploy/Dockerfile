@@ -1,7 +1,7 @@
 # The image of dlog: its programs on Debian, run as an unprivileged user. From the repository's root:
 #
 #   make build && docker build -f deploy/Dockerfile --target runtime -t dlog .
-#       copies a binary that is already built, and downloads only the base image. `make test` does this.
+#       copies a binary that is already built, and downloads only the base image. `make test-all` does this.
 #       For tiered storage over HTTPS, add --build-arg PACKAGES=ca-certificates.
 #   docker build -f deploy/Dockerfile -t dlog .
 #       compiles the release binary (`make dist`) inside the image. Needs network access; not tested.
@@ -22,6 +22,11 @@ RUN groupadd --system --gid 7411 dlog \
     && install -d -m 0700 -o dlog -g dlog /var/lib/dlog /etc/dlog /etc/dlog-sql
 # The pattern takes dlog-sql along if it is built (`make sql`).
 COPY ${BINARY} ${BINARY}-sq[l] /usr/local/bin/
+# The licences of the libraries must go with every copy. Only an image of the development build, which
+# stays on its machine, may lack them.
+COPY LICENSE target/THIRD-PARTY.g[z] /usr/share/doc/dlog/
+RUN [ -s /usr/share/doc/dlog/THIRD-PARTY.gz ] || [ "${BINARY}" = target/debug/dlog ] \
+    || { echo 'target/THIRD-PARTY.gz is missing: run `make notices`' >&2; exit 1; }
 USER 7411:7411
 ENV DLOG_DATA_DIR=/var/lib/dlog
 VOLUME /var/lib/dlog
@@ -48,6 +53,7 @@ RUN groupadd --system --gid 7411 dlog \
     && install -d -m 0700 -o dlog -g dlog /var/lib/dlog /etc/dlog /etc/dlog-sql
 COPY --from=build /etc/ssl/certs/ca-certificates.crt /etc/ssl/certs/
 COPY --from=build /src/target/dist/dlog /src/target/dist/dlog-sql /usr/local/bin/
+COPY --from=build /src/LICENSE /src/target/THIRD-PARTY.gz /usr/share/doc/dlog/
 USER 7411:7411
 ENV DLOG_DATA_DIR=/var/lib/dlog
 VOLUME /var/lib/dlog

@@ -81,7 +81,8 @@ binary=$(realpath -m "${CARGO_TARGET_DIR:-target}")/debug/dlog
 [ -x "$binary" ] || die "there is no $binary: run \`make build\` first"
 mkdir -p "$top/clone/deploy" "$top/clone/target/debug"
 cp deploy/Dockerfile deploy/docker-compose.yml "$top/clone/deploy/"
-cp .dockerignore "$top/clone/"
+cp .dockerignore LICENSE "$top/clone/"
+scripts/notices.sh | gzip >"$top/THIRD-PARTY.gz"
 cp "$binary" "$binary-sql" "$top/clone/target/debug/"
 cd "$top/clone"
 
@@ -93,8 +94,18 @@ for ports in 74 174 184 194 204 214 224 234 none; do
 done
 export COMPOSE_PROJECT_NAME=$project DLOG_COMPOSE_IMAGE=$image DLOG_COMPOSE_PORTS=$ports COMPOSE_FILE=deploy/docker-compose.yml
 "${compose[@]}" config --quiet || die "the compose file is not valid for $("${compose[@]}" version --short)"
-docker build --quiet --file deploy/Dockerfile --target runtime --tag "$image" . >/dev/null || die "the image can't be built"
+build() { docker build --quiet --force-rm --file deploy/Dockerfile --target runtime --tag "$image" "$@" . >/dev/null; }
+build || die "the image can't be built after a plain \`make build\`"
+docker rmi --no-prune "$image" >/dev/null
+mkdir target/dist
+touch target/dist/dlog
+if build --build-arg BINARY=target/dist/dlog 2>"$top/said"; then die "a release's image is built without its licences"; fi
+grep -q 'make notices' "$top/said" || die "a release's image without its licences: $(cat "$top/said")"
+mv "$top/THIRD-PARTY.gz" target/
+build || die "the image can't be built"
 timeout 60 docker run --rm "$image" --version >/dev/null 2>&1 || skip "the binary built here does not run on $base (another glibc?)"
+docker run --rm --entrypoint sh "$image" -c 'cd /usr/share/doc/dlog && grep -q Apache LICENSE && zgrep -q ^raft THIRD-PARTY.gz' ||
+    die "the image lacks its licences"
 
 PATH="$top/bin:$PATH" DOCS_FOLDER=$top/clone DOCS_TIMEOUT=600 "$repository/scripts/docs.sh" --in compose deploy/README.md
 

@@ -5,6 +5,8 @@ on:
     branches: [main]
   pull_request:
   workflow_dispatch:
+  # A release runs it for its tag.
+  workflow_call:
 
 permissions:
   contents: read

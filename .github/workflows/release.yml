@@ -1,4 +1,4 @@
-# Publishes the tarball, the .deb and the image when a tag such as v0.4.0 is pushed.
+# Publishes the tarball, the .deb and the image when a tag such as v0.5.0 is pushed, and its commit passes all tests.
 # This workflow has not run yet. Its steps use the same scripts as `make package` and the compose test.
 name: Release
 
@@ -10,6 +10,9 @@ permissions:
   contents: read
 
 jobs:
+  ci:
+    uses: ./.github/workflows/ci.yml
+
   check:
     runs-on: ubuntu-24.04
     timeout-minutes: 120
@@ -23,7 +26,7 @@ jobs:
           run: make release-check
 
   publish:
-    needs: check
+    needs: [ci, check]
     runs-on: ubuntu-24.04
     timeout-minutes: 120
     permissions:
@@ -54,6 +57,7 @@ jobs:
           docker build -f deploy/Dockerfile --target runtime --build-arg BINARY=target/dist/dlog \
             --build-arg PACKAGES=ca-certificates -t "$IMAGE:${GITHUB_REF_NAME#v}" .
           docker run --rm "$IMAGE:${GITHUB_REF_NAME#v}" --version
+          docker run --rm --entrypoint ls "$IMAGE:${GITHUB_REF_NAME#v}" /usr/share/doc/dlog/{LICENSE,THIRD-PARTY.gz}
 
       - name: Publish
         env:
