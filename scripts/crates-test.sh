@@ -24,6 +24,8 @@ for crate in "${crates[@]}"; do
 done
 # Only documentation tests include the guide, and `cargo check` doesn't compile those.
 cmp docs/client.md "$work/dlog-client/GUIDE.md"
+cmp docs/client-producing.md "$work/dlog-client/PRODUCING.md"
+cmp docs/client-consuming.md "$work/dlog-client/CONSUMING.md"
 
 cp Cargo.lock "$work/"
 {

@@ -34,7 +34,7 @@
 //! To continue where a previous run stopped, read with [`Client::group_consumer`]. For a cluster with
 //! TLS and authentication, connect with [`Client::connect_with`] and a [`Login`]. To write several
 //! records atomically, use [`Client::transactional_producer`]. The crate's `examples` folder has a
-//! program for each, and its file `GUIDE.md` is the full guide. To hide values from the cluster, see
+//! program for each, and the full guide begins in `GUIDE.md`. To hide values from the cluster, see
 //! [`encryption`]. To divide a topic among the instances of a program, use [`Client::shared_consumer`].
 
 #![deny(missing_docs)]
@@ -120,6 +120,16 @@ pub use shared::{Event, SharedConsumer, SharedOptions, TopicPartition};
 #[cfg(doctest)]
 #[doc = include_str!("../GUIDE.md")]
 struct Guide;
+
+/// The guide's page on producing.
+#[cfg(doctest)]
+#[doc = include_str!("../PRODUCING.md")]
+struct Producing;
+
+/// The guide's page on consuming.
+#[cfg(doctest)]
+#[doc = include_str!("../CONSUMING.md")]
+struct Consuming;
 
 /// Does the same for the README's example.
 #[cfg(doctest)]
