@@ -6,6 +6,7 @@ mod names;
 mod oidc;
 mod passwords;
 mod peers;
+mod permissions;
 mod renewal;
 mod revoking;
 mod tls;
