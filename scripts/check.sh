@@ -14,8 +14,8 @@ test_crate() {
     dlog-sim | dlog-fuzz) level= ;;
     dlog-cluster-tests)
         make --no-print-directory build
-        # Only the lifecycle test runs SQL.
-        [[ ${2:-lifecycle} != *lifecycle* ]] || make --no-print-directory sql
+        # Only these tests run SQL.
+        [[ ! ${2:-lifecycle} =~ lifecycle|old_directories|export ]] || make --no-print-directory sql
         arguments+=(--test-threads 3)
         [ $# -gt 1 ] || arguments+=(--skip slow:: --skip long::)
         ;;

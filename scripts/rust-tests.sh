@@ -70,7 +70,7 @@ run() {
         [ ${#names[@]} -gt 0 ] || continue
         count=$((count + 1))
         options=(-Z unstable-options --report-time --exact)
-        [ "$(kind_of "$program")" != cluster ] || options+=(--test-threads $clusters)
+        [ "$(kind_of "$program")" != cluster ] || options+=(--test-threads "$clusters")
         # The variable lets a stable toolchain's test program print times.
         (cd "$folder" && RUSTC_BOOTSTRAP=1 "$program" "${options[@]}" "${names[@]}" </dev/null) || failed=1
     done <"$programs"
