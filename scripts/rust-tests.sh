@@ -33,7 +33,10 @@ compile_quick() {
 assign() {
     local folder program
     while IFS=$'\t' read -r folder program; do
-        "$program" --list --format terse | sed -n "s|^\(.*\): test\$|${folder#"$(pwd -P)"/}\t$program\t\1|p"
+        "$program" --list --format terse | sed -n "s|^\(.*\): test\$|${folder#"$(pwd -P)"/}\t$program\t\1|p" || {
+            echo "$program can't list its tests" >&2
+            exit 1
+        }
     done <"$programs" | awk -v wanted="$1" '
         NR == FNR {
             if (NF && $1 !~ /^#/) { part[++rules] = $1; folder[rules] = $2; name[rules] = $3; gsub(/\*/, ".*", name[rules]) }
