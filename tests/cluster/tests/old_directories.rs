@@ -136,9 +136,6 @@ fn assert_holds(cluster: &Cluster, expected: &Value) {
     }
     each("records").iter().for_each(|(topic, wanted)| assert_eq!(&digest(cluster, topic), wanted, "{topic}"));
     each("groups").iter().for_each(|(group, wanted)| assert_eq!(&committed(cluster, group), wanted, "{group}"));
-    if let Some(wanted) = expected.get("newest_of_latest") {
-        assert_eq!(&digest_of_newest(cluster, "latest"), wanted);
-    }
 }
 
 /// Starts a healthy cluster from the directories of version 0.2. Also returns their `expect.json`.
@@ -166,6 +163,7 @@ fn and_the_backup_of_version_0_2_hold_all_that_they_held() {
     let turn = Turn::take("released-directories");
     let (cluster, expected) = start_version_0_2(turn.dir());
     assert_holds(&cluster, &expected);
+    assert_eq!(digest_of_newest(&cluster, "latest"), expected["newest_of_latest"]);
     assert_has_the_user(&cluster);
 
     let restored = Cluster::start_closed(&turn.dir().join("restored"), 1, &[]);
@@ -204,6 +202,7 @@ fn and_the_store_and_backup_of_version_0_3_hold_all_that_they_held() {
     let cluster = start_released(dir, |_| tier::flags(&store).map(str::to_owned).into());
     cluster.wait_healthy();
     assert_holds(&cluster, &expected);
+    assert_eq!(digest_of_newest(&cluster, "latest"), expected["newest_of_latest"]);
     let tiered = tier::status(&cluster, "history")[0];
     assert!(tiered.local_start > 0, "the oldest records came from the store: {tiered:?}");
     let listed = cluster.dlog(["transaction", "list", "--all", "-o", "json"]).ok().json();
