@@ -4,11 +4,11 @@
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
-# mypy needs the libraries that the examples import, in the versions that the tests run them with.
 tools=${XDG_CACHE_HOME:-$HOME/.cache}/dlog-ci/tools/python-lint
 mkdir -p "$(dirname "$tools")"
 {
     printf '%s\n' ruff==0.17.8 mypy==2.5.0
+    # mypy needs the libraries that the examples import, in the versions that the tests run them with.
     grep -E '^(confluent-kafka|cryptography)==' tests/interop/requirements.txt
 } >"$tools.txt"
 

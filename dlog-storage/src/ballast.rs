@@ -116,7 +116,7 @@ impl<D: Disk> Ballast<D> {
 }
 
 /// Generic code is compiled with its caller. A development build doesn't optimise the node, where
-/// this would take a third of a second at each first start.
+/// this loop would slow down each first start.
 #[inline(never)]
 fn fill_with_noise(bytes: &mut [u8], seed: u64) {
     fastrand::Rng::with_seed(seed).fill(bytes);
