@@ -107,13 +107,13 @@ impl Asked {
             end = replica.stable_end(end, deadline).await?;
         }
         let place = |offset, term| Ok(Some(Found { offset, time: TimestampMs::NONE, term }));
-        let at = |offset| place(offset, replica.term_of(offset).or(first_term));
+        let at = async |offset| place(offset, replica.term_of(offset, deadline).await?.or(first_term));
         let query = match what {
             LATEST => return place(end, Some(term)),
             TIERED if replica.tiered_offsets().is_empty() => return Ok(None),
-            TIERED => return at(Offset(replica.tiered_offsets().end.0 - 1)),
-            EARLIEST => return at(replica.log_start()),
-            EARLIEST_LOCAL => return at(replica.local_start()),
+            TIERED => return at(Offset(replica.tiered_offsets().end.0 - 1)).await,
+            EARLIEST => return at(replica.log_start()).await,
+            EARLIEST_LOCAL => return at(replica.local_start()).await,
             GREATEST_TIME => TimeQuery::Greatest,
             time => TimeQuery::AtOrAfter(TimestampMs(time)),
         };

@@ -140,9 +140,15 @@ impl ReplicaHandle {
         Ok(open_from().unwrap_or(high_watermark))
     }
 
-    /// The term in which a readable record was appended. `None` in the clean part.
-    pub fn term_of(&self, offset: Offset) -> Option<Term> {
-        self.reader()?.term_of(offset)
+    /// The term in which a committed record was appended; at the log's end, its last term. `None`
+    /// in the clean part.
+    ///
+    /// # Errors
+    /// Those of [`ReplicaHandle::readable`].
+    pub async fn term_of(&self, offset: Offset, deadline: Instant) -> Result<Option<Term>, ErrorDetail> {
+        // Only the segments know the terms, and a record is acked before they have it.
+        self.readable(self.progress().high_watermark.min(Offset(offset.0 + 1)), deadline).await?;
+        Ok(self.reader().and_then(|reader| reader.term_of(offset)))
     }
 
     /// The greatest term of the log up to `term`, and the first offset of the next one if that has
