@@ -124,6 +124,7 @@ mutants! {
     FloorByOffset "floor-by-offset" "Frames without records behind the floor are dropped with those before it."
     ResetRaisesLogStart "reset-raises-log-start" "A snapshot moves its receiver's log start to the local start."
     EmptySegmentExpiresTier "empty-segment-expires-tier" "A first local segment without records expires, and the tier with it."
+    OneClockDeletes "one-clock-deletes" "Records are as old as any one replica says."
     UploadAboveStable "upload-above-stable" "Records of open transactions are uploaded."
 
     // Tables.

@@ -3,7 +3,7 @@
 use crate::changes::Change;
 use crate::machine::StateView;
 use crate::request::{CommittedOffset, Partition};
-use crate::state::{OFFSETS, decode_offset, group_of, offset_key, offsets_prefix, partition_of};
+use crate::state::{OFFSETS, decode_offset, encode_offset, group_of, offset_key, offsets_prefix, partition_of};
 use dlog_core::TopicId;
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -52,8 +52,13 @@ pub(crate) fn expire(
         let is_old = empty_since_ms.is_some_and(|since| wall_ms - since.max(position.at_ms) >= kept_ms);
         if is_old || !exists(partition.0) {
             changes.push((offset_key(group, partition), None));
-        } else {
-            is_left = true;
+            continue;
+        }
+        is_left = true;
+        if empty_since_ms.is_some() && position.at_ms > wall_ms {
+            // A clock was ahead, and the offset would stay for as much longer.
+            let position = CommittedOffset { at_ms: wall_ms, ..position };
+            changes.push((offset_key(group, partition), Some(encode_offset(&position))));
         }
     }
     is_left

@@ -149,7 +149,7 @@ impl<C: Caller, const EPOCH_MAX: i16> Machine for Coordinator<C, EPOCH_MAX> {
             }
         }
         for name in std::mem::take(&mut self.touched) {
-            let value = self.groups.get_mut(&name).and_then(|group| group.take_changed(now.wall_ms));
+            let value = self.groups.get_mut(&name).and_then(|group| group.take_changed(now));
             outcome.changes.extend(value.map(|value| (group_key(&name), Some(value.encode_to_vec()))));
         }
     }
@@ -161,6 +161,11 @@ impl<C: Caller, const EPOCH_MAX: i16> Machine for Coordinator<C, EPOCH_MAX> {
             // The state lacks what this step has committed, so a new commit would look old.
             if empty_since_ms.is_some() && (self.touched.contains(&name) || self.staging.has(&name)) {
                 continue;
+            }
+            if empty_since_ms.is_some_and(|since| since > now.wall_ms)
+                && let Some(group) = self.touch(&name)
+            {
+                group.set_empty_since(now.wall_ms);
             }
             let times = (now.wall_ms, empty_since_ms);
             let is_left = crate::committed_offsets::expire(state, &name, times, &exists, &mut outcome.changes);
@@ -212,7 +217,7 @@ impl<C: Caller, const EPOCH_MAX: i16> Coordinator<C, EPOCH_MAX> {
 
     fn leave(&mut self, now: Now, name: &str, leaver: &Leaver, outcome: &mut Outcome<C>) -> Result<(), GroupError> {
         match self.shared.get_mut(name) {
-            Some(group) => group.leave(now.wall_ms, leaver, &mut outcome.changes),
+            Some(group) => group.leave(now.expiry_base_ms(), leaver, &mut outcome.changes),
             None => {
                 self.touch(name).ok_or(GroupError::UnknownMember)?.leave(now.monotonic, leaver, &mut outcome.answers)
             }

@@ -61,8 +61,6 @@ pub struct ReplicaStatus {
 pub trait Environment {
     /// The state of this node's replica.
     fn state(&self) -> &impl StateView;
-    /// Whether the wall clock agrees with those of the other nodes. Otherwise nothing expires.
-    fn trusts_wall_clock(&self) -> bool;
     /// False only if the topic is known to be deleted.
     fn topic_exists(&self, topic: TopicId) -> bool;
 }
@@ -338,7 +336,7 @@ impl<M: Machine> Leader<M> {
         }
         if now.monotonic >= self.expire_at {
             self.expire_at = now.monotonic.plus(options.expire_every);
-            if node.trusts_wall_clock() {
+            if now.is_wall_trusted {
                 machine.expire(now, node.state(), |topic| node.topic_exists(topic), &mut outcome);
             }
         }

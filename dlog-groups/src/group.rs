@@ -18,6 +18,7 @@ mod member;
 mod size;
 
 use crate::error::GroupError;
+use crate::machine::Now;
 use crate::request::{
     Answer, Described, DescribedMember, Join, Joined, JoinedMember, Leaver, Membership, PhaseName, SESSION_MAX,
     SESSION_MIN, Sync,
@@ -125,17 +126,25 @@ impl<C: Caller> Group<C> {
         group
     }
 
-    /// The state to store, if it has changed. `wall_ms` is in milliseconds since the Unix epoch.
-    pub(crate) fn take_changed(&mut self, wall_ms: i64) -> Option<GroupValue> {
+    /// The state to store after a request or a timeout, if it has changed.
+    pub(crate) fn take_changed(&mut self, now: Now) -> Option<GroupValue> {
+        // An offset that was just committed may have a time in the past, so the group's must cover it.
+        if self.members.is_empty() && !now.is_wall_trusted {
+            self.set_empty_since(now.expiry_base_ms());
+        }
         if !std::mem::take(&mut self.is_changed) {
             return None;
         }
         self.empty_since_ms = match self.members.is_empty() {
-            true if self.empty_since_ms == 0 => wall_ms,
+            true if self.empty_since_ms == 0 => now.wall_ms,
             true => self.empty_since_ms,
             false => 0,
         };
         Some(self.save())
+    }
+
+    pub(crate) fn set_empty_since(&mut self, wall_ms: i64) {
+        self.is_changed |= std::mem::replace(&mut self.empty_since_ms, wall_ms) != wall_ms;
     }
 
     fn save(&self) -> GroupValue {

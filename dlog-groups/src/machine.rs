@@ -13,6 +13,16 @@ pub struct Now {
     pub monotonic: MonotonicTime,
     /// The time that is stored, in milliseconds since the Unix epoch.
     pub wall_ms: i64,
+    /// Whether that time agrees with those of the other nodes. Otherwise nothing expires.
+    pub is_wall_trusted: bool,
+}
+
+impl Now {
+    /// The time to store for something that expires. If the clock may be wrong, it lies in the far
+    /// future, and the next check for expiry replaces it with the time of that check.
+    pub(crate) fn expiry_base_ms(self) -> i64 {
+        if self.is_wall_trusted { self.wall_ms } else { i64::MAX }
+    }
 }
 
 /// The state that the log's committed entries have produced.

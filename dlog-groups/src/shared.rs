@@ -96,7 +96,7 @@ impl SharedGroup {
             if holder.sent_epoch != PAUSES {
                 return Err(GroupError::InstanceInUse);
             }
-            inherited = self.remove(now.wall_ms, &old.clone(), changes);
+            inherited = self.remove(now.expiry_base_ms(), &old.clone(), changes);
         }
         let known = self.members.get(&id);
         let others = self.bytes - known.map_or(0, |member| member.bytes(&id));

@@ -61,7 +61,7 @@ impl<C> Transactions<C> {
             }
             Request::Forget(ids) => {
                 let ids = ids.into_iter().filter(|(name, _)| !self.active.contains_key(name));
-                outcome.changes.extend(ids.filter_map(|(name, used_ms)| stored::forget(state, &name, used_ms)));
+                outcome.changes.extend(ids.filter_map(|(name, used_ms)| stored::forget(state, &name, used_ms, now)));
                 active::answer(caller, Ok(Answer::Listed(Vec::new())), outcome);
             }
             Request::List => {

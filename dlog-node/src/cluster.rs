@@ -2,6 +2,7 @@
 //! the reports of all nodes, which are gathered here too.
 
 pub mod admission;
+pub mod ages;
 pub mod audit;
 pub mod auth_rules;
 pub mod bootstrap;

@@ -253,7 +253,7 @@ impl Node {
 }
 
 /// Starts the background tasks for leaders, voters, replicas, the clock and the log.
-fn background_tasks(context: &Arc<NodeContext>) -> [JoinHandle<()>; 17] {
+fn background_tasks(context: &Arc<NodeContext>) -> [JoinHandle<()>; 18] {
     [
         tokio::spawn(auth_rules::follow_catalogue(Arc::clone(context))),
         tokio::spawn(Arc::clone(&context.auth).follow_provider()),
@@ -265,6 +265,7 @@ fn background_tasks(context: &Arc<NodeContext>) -> [JoinHandle<()>; 17] {
         tokio::spawn(voters::keep_healthy(Arc::clone(context))),
         tokio::spawn(planner::keep_placed(Arc::clone(context))),
         tokio::spawn(clocks::compare(Arc::clone(context))),
+        tokio::spawn(crate::cluster::ages::keep_asking(Arc::clone(context))),
         tokio::spawn(lag::keep_measuring(Arc::clone(context))),
         tokio::spawn(sampling::keep(Arc::clone(context))),
         tokio::spawn(courier::run(Arc::clone(context))),
@@ -302,7 +303,12 @@ fn meet_peers(
     let (own, book, hello, outboxes) = (context.node_id(), Arc::clone(book), Arc::clone(hello), Arc::clone(outboxes));
     let (names, grouped_log) = (context.replicas.names.clone(), Arc::clone(&context.grouped_log));
     let (auth, presence) = (Arc::clone(&context.auth), Arc::clone(&context.presence));
-    let arrivals = Arrivals { replicas: Arc::clone(&context.replicas), clock: Arc::clone(&context.clock_agreement) };
+    let arrivals = Arrivals {
+        replicas: Arc::clone(&context.replicas),
+        clock: context.clock,
+        agreement: Arc::clone(&context.clock_agreement),
+        catalogue: context.catalogue.clone(),
+    };
     let (catalogue, runtime) = (context.catalogue.clone(), tokio::runtime::Handle::current());
     move |node| {
         if node == own {

@@ -13,7 +13,7 @@
 //! | 3 | those of the list below; version 0.2.0 |
 //! | 4 | those of the list below; version 0.3.0 |
 //! | 5 | those of the list below; version 0.4.0 |
-//! | 6 | nothing more yet; version 0.5.0 |
+//! | 6 | those of the list below; version 0.5.0 |
 //!
 //! Level 3 allows:
 //! - several listeners: [`RegisterNode::further_client_addresses`](crate::RegisterNode)
@@ -39,6 +39,9 @@
 //! - tables and shared groups
 //! - copies that keep their offsets
 //! - passwords, and names of users with `.` and `@`
+//!
+//! Level 6 allows:
+//! - asking a log's replicas how old its records are
 
 use crate::command::CommandBody;
 use crate::settings::level_of;
@@ -73,6 +76,8 @@ pub const LEVEL_OF_SHARED_GROUPS: u32 = 5;
 pub const LEVEL_OF_COPIES: u32 = 5;
 /// The level from which users have passwords, and names with `.` and `@`.
 pub const LEVEL_OF_PASSWORDS: u32 = 5;
+/// The level from which records are as old as a majority of their replicas says.
+pub const LEVEL_OF_AGES: u32 = 6;
 
 impl CommandBody {
     /// The level that the catalogue must have before such a command may be proposed.

@@ -17,6 +17,7 @@ mod tests;
 
 pub use cleaner::{Cleaner, Resources, Step};
 
+use crate::Ages;
 use dlog_core::limits::{KIB, MIB};
 use dlog_core::transaction::AbortIndex;
 use dlog_core::{LogIndex, MonotonicTime, Offset, Term, TimestampMs};
@@ -70,6 +71,7 @@ pub struct Leader {
     pub now: MonotonicTime,
     /// The wall clock; `None` if it can't be trusted.
     pub wall: Option<TimestampMs>,
+    pub ages: Arc<Ages>,
     pub term: Term,
     pub commit: LogIndex,
     /// No pass covers records at or above this offset. It is at most the last stable offset.

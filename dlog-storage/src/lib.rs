@@ -6,6 +6,7 @@
 //! written to segments, without a sync. A checkpoint allows old journal files to be reused.
 //! [`recovery`] restores the shard after a crash.
 
+pub mod ages;
 pub mod ballast;
 pub mod boots;
 pub mod bounded_disk;
@@ -54,6 +55,7 @@ mod view;
 mod walk;
 mod whole_file;
 
+pub use ages::Ages;
 pub use ballast::Ballast;
 pub use bounded_disk::BoundedDisk;
 pub use checkpoint::{Tombstone, TombstoneKind};

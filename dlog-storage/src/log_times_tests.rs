@@ -114,7 +114,7 @@ fn what_was_copied_gets_the_time_that_it_has_elsewhere() {
     let state = log.state();
     assert_eq!(times(&open(&disk, &state, 0)), [500, 1500, 1800]);
     // As the other replica says it.
-    let told = |first, last| log.reader().arrivals(LogIndex(first), (LogIndex(last), term));
+    let told = |first, last| log.reader().arrivals(LogIndex(first), (LogIndex(last), term), |_, at| Some(at));
     assert_eq!(told(2, 5), [arrival(2, 500), arrival(4, 1500), arrival(5, 1800)]);
     assert_eq!(told(3, 4), [arrival(4, 1500)]);
     assert_eq!(told(6, 9), [arrival(6, 1800)], "the next one isn't written yet");

@@ -21,7 +21,8 @@ use dlog_core::transaction::AbortIndex;
 use dlog_core::{LogIndex, MonotonicTime, Offset, Term, TimestampMs};
 use dlog_storage::reader::LocalSegment;
 use dlog_storage::retention::RetentionLimits;
-use dlog_storage::{Disk, LogReader, StorageError};
+use dlog_storage::{Ages, Disk, LogReader, StorageError};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 pub use uploading::waiting_segments;
@@ -56,6 +57,7 @@ pub struct Leader<'a> {
     pub now: MonotonicTime,
     /// `None` if the wall clock can't be trusted.
     pub wall: Option<TimestampMs>,
+    pub ages: &'a Ages,
     pub term: Term,
     pub commit: LogIndex,
     pub log_start: Offset,
@@ -109,13 +111,16 @@ pub struct Keeper {
     unconfirmed: Option<(Object, Term)>,
     /// The generation of the active segment, and since when it is known.
     active: Option<(u64, MonotonicTime)>,
+    /// The ends of objects whose arrival is unknown, and since when each is known.
+    undated: BTreeMap<Offset, MonotonicTime>,
 }
 
 impl Keeper {
     /// The seed must differ between all keepers, since it gives the nonces of names.
     pub fn new(seed: u64) -> Keeper {
-        let (listing, listed, gaps, starts, checked, unconfirmed, active) = Default::default();
-        Keeper { random: fastrand::Rng::with_seed(seed), listing, listed, gaps, starts, checked, unconfirmed, active }
+        let (listing, listed, gaps, starts, checked, unconfirmed, active, undated) = Default::default();
+        let random = fastrand::Rng::with_seed(seed);
+        Keeper { random, listing, listed, gaps, starts, checked, unconfirmed, active, undated }
     }
 
     /// The gaps of the chain, as of the last round that could use the store.
@@ -135,7 +140,8 @@ impl Keeper {
             return Round::default();
         }
         // The state first: the segments then include all frames up to its tiered end.
-        let (state, segments) = (log.tier(), log.local_segments());
+        let (state, mut segments) = (log.tier(), log.local_segments());
+        segments.iter_mut().for_each(|local| local.facts = leader.ages.dated(local.facts, leader.now, leader.wall));
         let mut work = Work { keeper: self, store, log, settings, leader, state, segments, round: Round::default() };
         work.keeper.checked.forget_old(leader.now);
         work.attempt(Work::list_if_due);

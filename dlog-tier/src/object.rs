@@ -71,11 +71,6 @@ impl Object {
     pub fn offsets(&self) -> Range<Offset> {
         self.name.before.next_offset..self.name.last.next_offset
     }
-
-    /// A time by which all its records had arrived.
-    pub fn arrived(&self) -> TimestampMs {
-        if self.name.arrival.0 > 0 { self.name.arrival } else { self.modified }
-    }
 }
 
 #[cfg(test)]

@@ -40,7 +40,8 @@ impl<C: Caller, const EPOCH_MAX: i16> Coordinator<C, EPOCH_MAX> {
         outcome.reads = true;
         let known = self.shared.get_mut(&group).ok_or(GroupError::UnknownMember);
         let result = match beat.epoch {
-            LEAVES => known.and_then(|it| it.leave(now.wall_ms, &Leaver { member, instance: beat.instance }, changes)),
+            LEAVES => known
+                .and_then(|it| it.leave(now.expiry_base_ms(), &Leaver { member, instance: beat.instance }, changes)),
             PAUSES => known.and_then(|it| it.pause(now.monotonic, &beat, changes)),
             _ => match self.hear(now, beat, changes) {
                 Ok(()) => return self.heard.push(Heard { group, member, caller }),
@@ -72,9 +73,9 @@ impl<C: Caller, const EPOCH_MAX: i16> Coordinator<C, EPOCH_MAX> {
     pub(super) fn finish_shared(&mut self, now: Now, pause: Option<Duration>, outcome: &mut Outcome<C>) {
         self.shared.retain(|name, group| {
             pause.into_iter().for_each(|pause| group.forgive(pause));
-            group.tick(now.monotonic, now.wall_ms, &mut outcome.changes);
+            group.tick(now.monotonic, now.expiry_base_ms(), &mut outcome.changes);
             if group.len() == 0 {
-                self.groups.insert(name.clone(), Group::load(group.value(now.wall_ms), now.monotonic));
+                self.groups.insert(name.clone(), Group::load(group.value(now.expiry_base_ms()), now.monotonic));
             }
             group.len() > 0
         });

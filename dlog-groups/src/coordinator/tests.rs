@@ -1,5 +1,6 @@
 //! Tests groups from their members' side. The stored state is a map.
 
+mod clocks;
 mod deletion;
 mod identities;
 mod sharing;
@@ -52,7 +53,7 @@ struct World {
 
 impl World {
     fn new() -> World {
-        let now = Now { monotonic: MonotonicTime(1), wall_ms: 1_000_000 };
+        let now = Now { monotonic: MonotonicTime(1), wall_ms: 1_000_000, is_wall_trusted: true };
         let coordinator = Coordinator::load(now.monotonic, &Map::default()).expect("empty");
         let (gone, answers) = Default::default();
         World { state: Map::default(), coordinator, now, requests: 0, gone, answers, messages: Vec::new() }

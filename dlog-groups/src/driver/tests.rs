@@ -93,10 +93,6 @@ impl Environment for Node {
         self
     }
 
-    fn trusts_wall_clock(&self) -> bool {
-        !self.distrusts_wall_clock
-    }
-
     fn topic_exists(&self, topic: TopicId) -> bool {
         self.deleted != Some(topic)
     }
@@ -128,7 +124,8 @@ impl World {
 
     fn poll(&mut self) -> ActionOf<Store> {
         let replica = ReplicaStatus { leads: self.leads, applied: LogIndex(self.applied as u64) };
-        self.driver.poll(Now { monotonic: self.now, wall_ms: 0 }, replica, &self.node)
+        let now = Now { monotonic: self.now, wall_ms: 0, is_wall_trusted: !self.node.distrusts_wall_clock };
+        self.driver.poll(now, replica, &self.node)
     }
 
     /// Expects a proposal for the current term, and returns its changes.

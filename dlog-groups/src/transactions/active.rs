@@ -206,7 +206,7 @@ impl<C> Active<C> {
     }
 
     fn changed(&mut self, now: Now) {
-        (self.store_at, self.id.used_ms) = (Some(now.monotonic), now.wall_ms);
+        (self.store_at, self.id.used_ms) = (Some(now.monotonic), now.expiry_base_ms());
     }
 
     fn begin_markers(&mut self, now: MonotonicTime) {

@@ -10,7 +10,7 @@
 use super::id::{Ending, Id, Last, Transaction};
 use super::{Described, Target};
 use crate::changes::Change;
-use crate::machine::StateView;
+use crate::machine::{Now, StateView};
 use bytes::Bytes;
 use dlog_core::limits::MIB;
 use dlog_core::transaction::{Marker, ProducerEpoch};
@@ -118,9 +118,11 @@ pub(super) fn idle_id(state: &impl StateView, name: &str) -> Option<Id> {
     decode(&state.get(&key(IDLE, name))?)
 }
 
-/// The change that deletes an idle id, unless it was used after `used_ms`.
-pub(super) fn forget(state: &impl StateView, name: &str, used_ms: i64) -> Option<Change> {
-    idle_id(state, name).filter(|id| id.used_ms == used_ms).map(|_| (key(IDLE, name), None))
+/// The change that deletes an idle id, unless it was used after `used_ms`. An id whose last use
+/// lies in the future stays, and counts as used now.
+pub(super) fn forget(state: &impl StateView, name: &str, used_ms: i64, now: Now) -> Option<Change> {
+    let id = idle_id(state, name).filter(|id| id.used_ms == used_ms && now.is_wall_trusted)?;
+    Some((key(IDLE, name), (used_ms > now.wall_ms).then(|| encode(&Id { used_ms: now.wall_ms, ..id }))))
 }
 
 fn all_idle(state: &impl StateView) -> impl Iterator<Item = (String, Id, usize)> {
@@ -147,7 +149,7 @@ pub fn expired(state: &impl StateView, wall_ms: i64) -> Vec<(String, i64)> {
     let mut kept = 0;
     ids.retain(|(used_ms, _, bytes)| {
         kept += bytes;
-        kept > IDLE_BYTES_MAX || wall_ms.saturating_sub(*used_ms) >= IDLE_KEPT.as_millis() as i64
+        kept > IDLE_BYTES_MAX || !(0..IDLE_KEPT.as_millis() as i64).contains(&wall_ms.saturating_sub(*used_ms))
     });
     ids.into_iter().map(|(used_ms, name, _)| (name, used_ms)).collect()
 }

@@ -157,6 +157,10 @@ impl PeerApi {
         Ok(v1::UnreadResponse { places: unread::here(self.context(&request.cluster_id)?, request.places).await })
     }
 
+    pub fn ages(&self, request: &v1::AgesRequest) -> Result<v1::AgesResponse, ErrorDetail> {
+        Ok(crate::cluster::ages::opinions(self.context(&request.cluster_id)?, &request.logs))
+    }
+
     pub async fn check_transaction(
         &self,
         request: v1::CheckTransactionRequest,

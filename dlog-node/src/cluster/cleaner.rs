@@ -7,9 +7,8 @@ mod pace;
 use crate::base::random::random;
 use crate::shard::replicas::ReplicaHandle;
 use crate::state::context::NodeContext;
-use dlog_core::{LogId, TimestampMs};
+use dlog_core::LogId;
 use dlog_storage::compaction::CleanerOptions;
-use dlog_storage::retention::{ClockGuard, ClockVerdict};
 use led::{Led, Turn};
 use pace::Pace;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -77,7 +76,6 @@ struct Cleaners {
     context: Arc<NodeContext>,
     runtime: Handle,
     waker: Waker,
-    guard: ClockGuard,
     logs: BTreeMap<LogId, Led>,
     /// Logs that wait for their check.
     queue: VecDeque<LogId>,
@@ -91,8 +89,8 @@ struct Cleaners {
 impl Cleaners {
     fn new(context: Arc<NodeContext>, runtime: Handle) -> Cleaners {
         let waker = Waker::from(Arc::new(Unpark(thread::current())));
-        let (guard, logs, queue, passes, requested) = Default::default();
-        Cleaners { context, runtime, waker, guard, logs, queue, passes, requested, pace: Pace::new(Instant::now()) }
+        let (logs, queue, passes, requested) = Default::default();
+        Cleaners { context, runtime, waker, logs, queue, passes, requested, pace: Pace::new(Instant::now()) }
     }
 
     fn run(mut self, stops: &AtomicBool) {
@@ -125,21 +123,11 @@ impl Cleaners {
 
     /// Queues all logs, first those whose pass has waited the longest.
     fn queue_all(&mut self) {
-        self.wall();
         let mut logs: Vec<LogId> = self.context.replicas.all().iter().map(|handle| handle.log).collect();
         self.logs.retain(|log, _| logs.binary_search(log).is_ok());
         let waits_since = |log: &LogId| self.logs.get(log).and_then(Led::waits_since);
         logs.sort_by_key(|log| (waits_since(log).is_none(), waits_since(log)));
         self.queue = logs.into();
-    }
-
-    /// The wall clock, if it agrees with the other nodes' and hasn't jumped lately.
-    fn wall(&mut self) -> Option<TimestampMs> {
-        let monotonic_ms = self.context.clock.now().0 / 1_000_000;
-        self.context
-            .clock_agreement
-            .wall_clock()
-            .filter(|wall| self.guard.look(*wall, monotonic_ms) == ClockVerdict::Steady)
     }
 
     /// Steps each running pass once, and checks the next log. Returns whether there is more to do.
@@ -164,7 +152,7 @@ impl Cleaners {
         // One large log, and beside it small ones that add up to the size of a large one.
         let large = CleanerOptions::default().large_log_bytes;
         let turn = Turn {
-            wall: self.wall(),
+            wall: self.context.clock_agreement.wall_clock(),
             context: &self.context,
             runtime: &self.runtime,
             waker: &self.waker,

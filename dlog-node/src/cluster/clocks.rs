@@ -34,7 +34,7 @@ pub async fn compare(context: Arc<NodeContext>) {
             .map(|(_, report)| report.and_then(|report| report.wall_clock_ms).map(TimestampMs))
             .collect();
         let verdict = verdict_of((asked, answered), &others);
-        let before = context.clock_agreement.note(verdict);
+        let before = context.clock_agreement.note(verdict, correction((asked, answered), &others));
         if let (Verdict::Differs(by_ms), Verdict::Unknown | Verdict::Agrees) = (verdict, before) {
             tracing::warn!(
                 by_ms,
@@ -52,13 +52,8 @@ pub async fn compare(context: Arc<NodeContext>) {
 /// Checks this node's clock, which showed `asked` before the requests to the other nodes and
 /// `answered` after them. `others` has the clock of each other node in between, or `None` if a node
 /// didn't answer.
-fn verdict_of((asked, answered): (TimestampMs, TimestampMs), others: &[Option<TimestampMs>]) -> Verdict {
-    let away = |other: &TimestampMs| match *other {
-        early if early < asked => early.0.abs_diff(asked.0),
-        late if late > answered => late.0.abs_diff(answered.0),
-        _ => 0,
-    };
-    let distances: Vec<u64> = others.iter().flatten().map(away).collect();
+fn verdict_of(own: (TimestampMs, TimestampMs), others: &[Option<TimestampMs>]) -> Verdict {
+    let distances: Vec<u64> = others.iter().flatten().map(|other| ahead_ms(own, *other).unsigned_abs()).collect();
     let same = 1 + distances.iter().filter(|ms| **ms <= SAME_MS).count();
     let greatest = distances.into_iter().max().unwrap_or(0);
     match 2 * same > others.len() + 1 {
@@ -66,6 +61,18 @@ fn verdict_of((asked, answered): (TimestampMs, TimestampMs), others: &[Option<Ti
         false if greatest > SAME_MS => Verdict::Differs(greatest),
         false => Verdict::Unknown,
     }
+}
+
+/// How far the median of the clocks is ahead of this node's. Of two medians it is the earlier one.
+fn correction(own: (TimestampMs, TimestampMs), others: &[Option<TimestampMs>]) -> i64 {
+    let mut ahead = Vec::from_iter(others.iter().flatten().map(|other| ahead_ms(own, *other)).chain([0]));
+    ahead.sort_unstable();
+    ahead[(ahead.len() - 1) / 2]
+}
+
+fn ahead_ms((asked, answered): (TimestampMs, TimestampMs), other: TimestampMs) -> i64 {
+    // The clock may have been set back in between.
+    other.0.saturating_sub(other.0.clamp(asked.0.min(answered.0), answered.0))
 }
 
 #[cfg(test)]
@@ -78,6 +85,14 @@ mod tests {
     fn judged(others: &[Option<i64>]) -> Verdict {
         let others: Vec<_> = others.iter().map(|away| away.map(|ms| TimestampMs(NOW + ms))).collect();
         verdict_of((TimestampMs(NOW), TimestampMs(NOW + 500)), &others)
+    }
+
+    #[test]
+    fn one_clock_does_not_move_the_median() {
+        let corrected = |others: [i64; 2]| {
+            correction((TimestampMs(NOW), TimestampMs(NOW)), &others.map(|ms| Some(TimestampMs(NOW + ms))))
+        };
+        assert_eq!([[0, YEARS], [-50_000, -50_000], [50_000, 50_001]].map(corrected), [0, -50_000, 50_000]);
     }
 
     #[test]

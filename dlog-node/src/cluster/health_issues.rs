@@ -36,7 +36,8 @@ pub fn health_issues(context: &NodeContext) -> Vec<NodeTrouble> {
     let of_disk = disk(context).or_else(|| nearly_full(context));
     let all = insecure(context).into_iter().chain(clock(context)).chain(of_disk).chain(slow_disk(context));
     let all = all.chain(certificate_ends(context)).chain(bad_certificate(context)).chain(tokens_end(context));
-    let all = all.chain(unusable_provider(context));
+    let retention_waits = context.replicas.retention_waits.lock().expect("no holder panics").clone();
+    let all = all.chain(unusable_provider(context)).chain(retention_waits);
     let all =
         all.chain(damaged(context)).chain(different(context)).chain(lost(context)).chain(fullness::issues(context));
     all.chain(compaction(context)).chain(super::transactions::stuck(context)).chain(tier::issues(context)).collect()

@@ -11,15 +11,15 @@ use crate::state::context::NodeContext;
 use crate::tier::remote::Remote;
 use dlog_consensus::{Reply, Role};
 use dlog_core::tier::Entry;
-use dlog_core::{LogId, ReplicaId, TimestampMs};
+use dlog_core::{LogId, ReplicaId};
 use dlog_replication::Catalogue;
 use dlog_replication::catalogue::{PartitionInfo, TopicInfo};
 use dlog_replication::level::LEVEL_OF_FLOOR_TIME;
 use dlog_shard::{CommitterMessage, SegmentCommand};
-use dlog_storage::retention::{ClockGuard, ClockVerdict, RetentionLimits};
+use dlog_storage::retention::RetentionLimits;
 use dlog_tier::{Failure, Keeper, Leader, OBJECT_BYTES_MAX, Origin, Round, Settings};
 use std::collections::BTreeSet;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::{Semaphore, oneshot};
 
@@ -40,17 +40,14 @@ struct Keepers {
     remote: Arc<Remote>,
     delete_delay: Duration,
     turns: Semaphore,
-    guard: Mutex<ClockGuard>,
 }
 
 pub async fn run(context: Arc<NodeContext>) {
     let (Some(remote), Some(config)) = (context.replicas.tier.remote().cloned(), &context.config.tier) else { return };
     let (delete_delay, turns) = (config.delete_delay, Semaphore::new(ROUNDS_AT_ONCE));
-    let keepers = Arc::new(Keepers { context, remote, delete_delay, turns, guard: Mutex::default() });
+    let keepers = Arc::new(Keepers { context, remote, delete_delay, turns });
     let mut kept: BTreeSet<ReplicaId> = BTreeSet::new();
     loop {
-        // The guard must see the clock before a jump.
-        keepers.wall();
         let (catalogue, mut handles) = (keepers.context.catalogue(), keepers.context.replicas.all());
         handles.retain(|handle| tiered_partition(&catalogue, handle.log).is_some());
         let before = std::mem::replace(&mut kept, handles.iter().map(|handle| handle.replica).collect());
@@ -70,13 +67,6 @@ impl Keepers {
     /// Short enough that objects go within three delays. Logs don't work in step.
     fn pause(&self) -> Duration {
         PAUSE_MAX.min(self.delete_delay / 4).mul_f64(1.0 - random().f64() / 5.0)
-    }
-
-    /// The wall clock, if it agrees with the other nodes' and hasn't jumped lately.
-    fn wall(&self) -> Option<TimestampMs> {
-        let mut guard = self.guard.lock().expect("no holder panics");
-        let monotonic_ms = self.context.clock.now().0 / 1_000_000;
-        self.context.clock_agreement.wall_clock().filter(|wall| guard.look(*wall, monotonic_ms) == ClockVerdict::Steady)
     }
 
     /// Runs until the replica is deleted.
@@ -140,7 +130,8 @@ impl Keepers {
         let Some(reader) = handle.reader().filter(|_| progress.role == Role::Leader) else { return Round::default() };
         let leader = Leader {
             now: self.context.clock.now(),
-            wall: self.wall(),
+            wall: self.context.clock_agreement.wall_clock(),
+            ages: &handle.ages(),
             term: progress.term,
             commit: progress.commit,
             log_start: progress.log_start,

@@ -13,9 +13,10 @@ use dlog_protocol::v1::members_client::MembersClient;
 use dlog_protocol::v1::peer_client::PeerClient;
 use dlog_protocol::v1::transactions_client::TransactionsClient;
 use dlog_protocol::v1::{
-    AccessReportRequest, AccessReportResponse, CheckTransactionRequest, CheckTransactionResponse, DigestsRequest,
-    DigestsResponse, ForwardRequest, LogPlace, NodeReportRequest, NodeReportResponse, ProbeTierRequest,
-    ProbeTierResponse, TierReportRequest, TierReportResponse, UnreadRequest, UnreadResponse, WriteMarkerRequest,
+    AccessReportRequest, AccessReportResponse, AgesRequest, AgesResponse, CheckTransactionRequest,
+    CheckTransactionResponse, DigestsRequest, DigestsResponse, ForwardRequest, LogEnds, LogPlace, NodeReportRequest,
+    NodeReportResponse, ProbeTierRequest, ProbeTierResponse, TierReportRequest, TierReportResponse, UnreadRequest,
+    UnreadResponse, WriteMarkerRequest,
 };
 use dlog_replication::CommandOutcome;
 use dlog_storage::ClusterId;
@@ -188,6 +189,15 @@ impl PeerPool {
         let request = UnreadRequest { cluster_id: self.cluster.0.to_vec().into(), places };
         let mut client = self.client(node)?;
         answered(node, timeout, client.unread(tonic::Request::new(request))).await
+    }
+
+    /// Asks `node` how old some records are.
+    ///
+    /// # Errors
+    /// As [`PeerPool::digests`].
+    pub async fn ages(&self, node: NodeId, logs: Vec<LogEnds>, timeout: Duration) -> Result<AgesResponse, ErrorDetail> {
+        let request = AgesRequest { cluster_id: self.cluster.0.to_vec().into(), logs };
+        answered(node, timeout, self.client(node)?.ages(request)).await
     }
 
     /// Asks the coordinator on `node` about a transaction.

@@ -18,7 +18,8 @@ pub use dlog_consensus::ReplicaProgress;
 use dlog_core::table::Coverage;
 use dlog_core::transaction::AbortIndex;
 use dlog_core::{LogId, LogIndex, NodeId, Offset, ReplicaId};
-use dlog_storage::{LogReader, OsDisk, StorageError, WrittenOut};
+use dlog_protocol::v1::NodeTrouble;
+use dlog_storage::{Ages, LogReader, OsDisk, StorageError, WrittenOut};
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, LazyLock, Mutex, OnceLock, RwLock};
@@ -50,6 +51,7 @@ pub struct ReplicaHandle {
     cleaning: Mutex<Cleaning>,
     lag_check: Mutex<ends::LagCheck>,
     aborts: Mutex<Arc<AbortIndex>>,
+    ages: Mutex<Arc<Ages>>,
     /// For a table: how far its index goes.
     pub(crate) indexed: LazyLock<watch::Sender<Option<Coverage>>>,
     /// When the last shared read index was asked for, and its answer. Locked while the next is under way.
@@ -73,7 +75,7 @@ impl ReplicaHandle {
             // The cell is new, so this can't fail.
             let _ = cell.set(reader);
         }
-        let (reads, difference, cleaning, lag_check, aborts, indexed, shared_end) = Default::default();
+        let (reads, difference, cleaning, lag_check, aborts, ages, indexed, shared_end) = Default::default();
         let tiering = Tiering::new(Arc::default(), log);
         ReplicaHandle {
             log,
@@ -85,6 +87,7 @@ impl ReplicaHandle {
             cleaning,
             lag_check,
             aborts,
+            ages,
             indexed,
             shared_end,
             tiering,
@@ -105,6 +108,15 @@ impl ReplicaHandle {
     /// Stores the result of a comparison.
     pub(crate) fn note_difference(&self, found: Option<Difference>) {
         *self.difference.lock().expect("no holder panics") = found;
+    }
+
+    /// How old its records are, as far as a majority of the replicas has confirmed it.
+    pub(crate) fn ages(&self) -> Arc<Ages> {
+        Arc::clone(&self.ages.lock().expect("no holder panics"))
+    }
+
+    pub(crate) fn change_ages<T>(&self, change: impl FnOnce(&mut Ages) -> T) -> T {
+        change(Arc::make_mut(&mut self.ages.lock().expect("no holder panics")))
     }
 
     /// The present progress.
@@ -172,6 +184,8 @@ pub struct Replicas {
     /// The thread that compacts, and the logs with a request that it hasn't seen yet.
     pub(crate) cleaner: OnceLock<Thread>,
     pub(crate) compaction_requests: Mutex<BTreeSet<LogId>>,
+    /// Why retention by age waits, if it has for a while.
+    pub(crate) retention_waits: Mutex<Option<NodeTrouble>>,
     pub(crate) errands: Errands,
     pub(crate) tier: Arc<Tier>,
 }

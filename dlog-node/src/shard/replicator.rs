@@ -335,18 +335,18 @@ impl ReplicatorShell {
         }
     }
 
-    /// Ends the active segment of a log if it is due, and returns the new log start if there is one.
+    /// Ends the active segment of a log if it is due, and returns a leader's new log start.
     fn plan_retention(&mut self, now: MonotonicTime, replica: ReplicaId) -> Option<(Arc<ReplicaHandle>, Offset)> {
         let progress = *self.port.progress.get(&replica)?.borrow();
         let handle = self.port.replicas.get(*self.port.logs.get(&replica)?)?;
-        let segments = handle.reader().filter(|_| progress.role == Role::Leader)?.segments()?;
+        let segments = handle.reader()?.segments()?;
         let bound = self.replicator.host().get(replica)?.bound();
         let offsets = (progress.log_start, progress.last_stable());
-        let plan = self.retention.plan(replica, now, offsets, bound.as_of, &segments);
+        let plan = self.retention.plan(replica, now, offsets, bound.as_of, (&segments, &handle.ages()));
         if plan.end_segment {
             self.port.command(SegmentCommand::EndSegment(replica));
         }
-        Some((handle, plan.log_start?))
+        Some((handle, plan.log_start.filter(|_| progress.role == Role::Leader)?))
     }
 
     fn move_log_start(&mut self, replica: ReplicaId, to: LogStart) {

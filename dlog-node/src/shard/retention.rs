@@ -1,18 +1,17 @@
-//! Retention on a shard. Every few seconds it checks all logs that are led here and have limits, a
-//! few logs in each tick, and computes their new log starts. Followers get a new log start as an
-//! entry of the log.
+//! Retention on a shard. Every few seconds it checks all logs that have limits, a few logs in each
+//! tick, and computes the new log starts of those that are led here. Followers get a new log start as
+//! an entry of the log. They end their own segments, so that they can tell the records' ages.
 //!
 //! All its inputs are in memory, so it never waits for the disk. [`dlog_storage::retention`]
-//! decides what is deleted, and whether the wall clock can be trusted. In a log with transactions,
+//! decides what is deleted. In a log with transactions,
 //! a task first counts the hidden offsets below the new log start, and the log is planned again.
 
 use super::inbox::ReplyResult;
 use crate::base::random::random;
 use dlog_consensus::LogStart;
 use dlog_core::{LogIndex, MonotonicTime, Offset, ReplicaId, TimestampMs};
-use dlog_storage::retention::{
-    ClockGuard, ClockVerdict, LogFacts, RetentionLimits, RetentionPlan, SETTLE_MS, SegmentFacts, plan,
-};
+use dlog_storage::Ages;
+use dlog_storage::retention::{LogFacts, RetentionLimits, RetentionPlan, SegmentFacts, plan};
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 use tokio::sync::oneshot;
@@ -40,7 +39,6 @@ pub struct Retention {
     logs: BTreeMap<ReplicaId, Watched>,
     /// The index of the catalogue from which the limits are.
     pub as_of: LogIndex,
-    guard: ClockGuard,
     next_pass: MonotonicTime,
     /// Logs still to be checked in this pass.
     queue: VecDeque<ReplicaId>,
@@ -80,19 +78,11 @@ impl Retention {
 
     fn begin_pass(&mut self, now: MonotonicTime, wall: Option<TimestampMs>) {
         self.next_pass = now.plus(PASS_EVERY + PASS_EVERY.mul_f64(random().f64() / 5.0));
-        let verdict = wall.map(|wall| self.guard.look(wall, milliseconds(now)));
-        if let Some(ClockVerdict::Jumped(by_ms)) = verdict {
-            tracing::warn!(
-                by_ms,
-                settle_s = SETTLE_MS / 1000,
-                "the wall clock jumped: retention by age is suspended until it is stable again; check the clock"
-            );
-        }
-        self.wall = wall.filter(|_| verdict == Some(ClockVerdict::Steady));
+        self.wall = wall;
         self.queue = self.logs.keys().copied().collect();
     }
 
-    /// The plan for a log that is led here. The plan is empty while an earlier move of the log
+    /// The plan for a log. The plan is empty while an earlier move of the log
     /// start is pending. Nothing is deleted by size while the limits are older than `bound_as_of`,
     /// the catalogue of the log's last bound: the topic may discard new records by now.
     pub fn plan(
@@ -101,7 +91,7 @@ impl Retention {
         now: MonotonicTime,
         (log_start, high_watermark): (Offset, Offset),
         bound_as_of: LogIndex,
-        segments: &[SegmentFacts],
+        (segments, ages): (&[SegmentFacts], &Ages),
     ) -> RetentionPlan {
         let watched = self.logs.get_mut(&replica).filter(|_| !self.searches.contains_key(&replica));
         let Some(watched) = watched else { return RetentionPlan::default() };
@@ -119,7 +109,8 @@ impl Retention {
         let active_ms = watched.active.map_or(0, |(_, since)| milliseconds(now) - milliseconds(since));
         let limits =
             RetentionLimits { bytes: watched.limits.bytes.filter(|_| self.as_of >= bound_as_of), ..watched.limits };
-        plan(&LogFacts { log_start, high_watermark, segments, active_ms }, limits, self.wall)
+        let segments = Vec::from_iter(segments.iter().map(|segment| ages.dated(*segment, now, self.wall)));
+        plan(&LogFacts { log_start, high_watermark, segments: &segments, active_ms }, limits, self.wall)
     }
 
     /// Notes that a search for hidden offsets begins, and returns where to send its result.

@@ -34,6 +34,10 @@ fn segments(made: TimestampMs) -> Vec<SegmentFacts> {
     (0..3).map(segment).collect()
 }
 
+fn aged(segments: &[SegmentFacts], seconds: u64) -> Ages {
+    Ages::of_one(segments, at(seconds), wall(seconds))
+}
+
 /// All replicas of a pass that begins at `seconds`, as far as it is due.
 fn pass(retention: &mut Retention, seconds: u64) -> Vec<ReplicaId> {
     let mut all = Vec::new();
@@ -56,7 +60,10 @@ fn limits_that_are_older_than_the_logs_bound_delete_nothing_by_size() {
     retention.set(id(1), limits(Some(100), None));
     for (as_of, log_start) in [(6, None), (7, Some(Offset(20)))] {
         retention.as_of = LogIndex(as_of);
-        assert_eq!(retention.plan(id(1), at(10), ALL, LogIndex(7), &segments(wall(0))).log_start, log_start);
+        assert_eq!(
+            retention.plan(id(1), at(10), ALL, LogIndex(7), (&segments(wall(0)), &Ages::default())).log_start,
+            log_start
+        );
     }
 }
 
@@ -79,7 +86,9 @@ fn a_log_waits_for_the_answer_to_its_last_move() {
     let mut retention = Retention::default();
     retention.set(id(1), limits(Some(100), None));
     let segments = segments(wall(0));
-    let look = |retention: &mut Retention| retention.plan(id(1), at(10), ALL, NO_BOUND, &segments).log_start;
+    let look = |retention: &mut Retention| {
+        retention.plan(id(1), at(10), ALL, NO_BOUND, (&segments, &Ages::default())).log_start
+    };
     pass(&mut retention, 10);
     assert_eq!(look(&mut retention), Some(Offset(20)));
     let (answer, receiver) = oneshot::channel();
@@ -87,21 +96,22 @@ fn a_log_waits_for_the_answer_to_its_last_move() {
     assert_eq!(look(&mut retention), None, "it is on its way");
     drop(answer);
     assert_eq!(look(&mut retention), Some(Offset(20)), "it failed: again");
-    assert_eq!(retention.plan(id(2), at(10), ALL, NO_BOUND, &segments), RetentionPlan::default(), "without limits");
+    assert_eq!(
+        retention.plan(id(2), at(10), ALL, NO_BOUND, (&segments, &Ages::default())),
+        RetentionPlan::default(),
+        "without limits"
+    );
 }
 
 #[test]
-fn age_counts_from_the_second_pass_on_and_not_after_a_jump() {
+fn only_a_confirmed_age_counts() {
     let mut retention = Retention::default();
     retention.set(id(1), limits(None, Some(1000)));
     let segments = segments(wall(0));
     pass(&mut retention, 10);
-    assert_eq!(retention.plan(id(1), at(10), ALL, NO_BOUND, &segments).log_start, None, "the clock was looked at once");
-    pass(&mut retention, 20);
-    let plan = retention.plan(id(1), at(20), ALL, NO_BOUND, &segments);
+    assert_eq!(retention.plan(id(1), at(10), ALL, NO_BOUND, (&segments, &Ages::default())), RetentionPlan::default());
+    let plan = retention.plan(id(1), at(10), ALL, NO_BOUND, (&segments, &aged(&segments, 10)));
     assert_eq!((plan.log_start, plan.end_segment), (Some(Offset(10)), true));
-    retention.due(at(30), || Some(wall(90_000)));
-    assert_eq!(retention.plan(id(1), at(30), ALL, NO_BOUND, &segments), RetentionPlan::default());
 }
 
 #[test]
@@ -111,7 +121,7 @@ fn a_clock_that_the_others_do_not_have_decides_nothing() {
     let segments = segments(wall(0));
     for seconds in (10..100).step_by(10) {
         retention.due(at(seconds), || None);
-        let plan = retention.plan(id(1), at(seconds), ALL, NO_BOUND, &segments);
+        let plan = retention.plan(id(1), at(seconds), ALL, NO_BOUND, (&segments, &aged(&segments, seconds)));
         assert_eq!((plan.log_start, plan.end_segment), (Some(Offset(10)), false), "by size all the same");
     }
 }
@@ -123,10 +133,13 @@ fn a_slow_topic_ends_its_active_segment_after_its_age() {
     for seconds in (10..100).step_by(10) {
         pass(&mut retention, seconds);
         // Records keep coming.
-        let plan = retention.plan(id(1), at(seconds), ALL, NO_BOUND, &segments(wall(seconds)));
+        let plan = retention.plan(id(1), at(seconds), ALL, NO_BOUND, (&segments(wall(seconds)), &Ages::default()));
         assert_eq!(plan.end_segment, seconds >= 70, "at {seconds}");
     }
     let mut next = segments(wall(100));
     next[2].generation = 9;
-    assert!(!retention.plan(id(1), at(100), ALL, NO_BOUND, &next).end_segment, "another segment is active");
+    assert!(
+        !retention.plan(id(1), at(100), ALL, NO_BOUND, (&next, &Ages::default())).end_segment,
+        "another segment is active"
+    );
 }

@@ -168,6 +168,13 @@ impl NodeContext {
         status.map(|status| status.peers.clone())
     }
 
+    /// The nodes of a log's voters, as its replica here knew them within the last second.
+    pub(crate) fn voters_of(&self, handle: &ReplicaHandle) -> Option<Vec<NodeId>> {
+        let statuses =
+            self.shards[shard_of(handle.replica, self.shards.len())].status.lock().expect("no holder panics");
+        Some(statuses.get(&handle.replica)?.membership.voters.iter().map(|voter| voter.node()).collect())
+    }
+
     /// All replicas on this node.
     pub fn all_replicas(&self) -> Vec<Arc<ReplicaHandle>> {
         self.replicas.all()

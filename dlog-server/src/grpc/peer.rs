@@ -45,6 +45,10 @@ impl Peer for PeerService {
         respond(self.0.unread(request.into_inner()).await)
     }
 
+    async fn ages(&self, request: Request<v1::AgesRequest>) -> Result<Response<v1::AgesResponse>, Status> {
+        respond(self.0.ages(request.get_ref()))
+    }
+
     async fn access_report(
         &self,
         request: Request<v1::AccessReportRequest>,

@@ -278,7 +278,9 @@ impl<D: Disk> Cleaner<D> {
         rolled: bool,
     ) -> Result<(Stage<D>, Step), StorageError> {
         let (state, log_start) = (self.reader.compaction(), self.reader.log_start());
+        let dated = |(first, segment)| (first, leader.ages.dated(segment, leader.now, leader.wall));
         let (clean, segments) = (self.reader.clean_part()?, self.reader.dirty_segments());
+        let segments = Vec::from_iter(segments.into_iter().map(dated));
         if self.reader.compaction() != state {
             return Ok((Stage::Idle, Step::Idle));
         }

@@ -45,8 +45,12 @@ impl Spans {
 
     /// The spans with records, for a pass that ends at the time `at`.
     pub fn finish(&self, at: TimestampMs) -> Vec<Span> {
-        let stamped =
-            |span: &Span| if span.compacted == TIME_UNTRUSTED { Span { compacted: at, ..*span } } else { *span };
+        // An arrival that is unknown, or in the future, counts from now.
+        let stamped = |span: &Span| Span {
+            compacted: if span.compacted == TIME_UNTRUSTED { at } else { span.compacted },
+            arrived: span.arrived.min(at),
+            ..*span
+        };
         let mut spans: Vec<Span> =
             self.0.iter().filter(|(_, survives)| *survives).map(|(span, _)| stamped(span)).collect();
         while spans.len() > COMPACTION_SPANS_MAX {

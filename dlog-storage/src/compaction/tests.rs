@@ -150,11 +150,13 @@ impl Bench {
 
     /// One step. A proposal is committed, or refused.
     fn step(&mut self, refuses: bool) -> Step {
-        let last = self.log.last();
+        let (last, wall) = (self.log.last(), TimestampMs(self.ms as i64));
+        let segments = Vec::from_iter(self.log.reader().dirty_segments().into_iter().map(|(_, segment)| segment));
         let leader = Leader {
             aborts: Arc::new(self.aborts.clone()),
             now: self.now(),
-            wall: self.is_clock_trusted.then_some(TimestampMs(self.ms as i64)),
+            wall: self.is_clock_trusted.then_some(wall),
+            ages: Arc::new(crate::Ages::of_one(&segments, self.now(), wall)),
             term: self.maker.term,
             commit: last.index,
             bound: self.open.values().copied().min().unwrap_or(last.next_offset),

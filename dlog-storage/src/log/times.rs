@@ -1,7 +1,7 @@
 //! The arrival times of a [`Log`]'s records. The modification time of each segment's file is the
 //! arrival time of its last records, independent of the records' own timestamps.
 //!
-//! Retention by age uses this time. So after a write without new records (an election, a replay, a
+//! It is this replica's opinion about their age ([`crate::ages`]). So after a write without new records (an election, a replay, a
 //! repair), the file's earlier time is restored. Records that are copied from another replica get
 //! their arrival time on that replica ([`Arrival`]).
 
@@ -9,11 +9,11 @@ use super::{Live, Log};
 use crate::disk::Disk;
 use crate::error::StorageError;
 use crate::reader::LogReader;
-use dlog_core::{LogIndex, Term, TimestampMs};
+use dlog_core::{LogIndex, Offset, Term, TimestampMs};
 
 /// The time of a segment without a file. It is so high that retention by age never removes the
 /// segment.
-pub(super) const TIME_UNKNOWN: TimestampMs = TimestampMs(i64::MAX);
+pub(crate) const TIME_UNKNOWN: TimestampMs = TimestampMs(i64::MAX);
 
 /// The time by which some replica had all records up to an entry. Another replica with the same
 /// entry has the same records, so the time is right for it too.
@@ -111,11 +111,18 @@ impl<D: Disk> Log<D> {
 impl<D: Disk> LogReader<D> {
     /// The arrival times of the entries from `first` to `last`, one for each segment that has some
     /// of them. Entries that are in no segment yet are left out. Never waits for the disk.
-    pub fn arrivals(&self, first: LogIndex, last: (LogIndex, Term)) -> Vec<Arrival> {
+    ///
+    /// `vouch` gets a segment's end and time, and returns the time to pass on, if any.
+    pub fn arrivals(
+        &self,
+        first: LogIndex,
+        last: (LogIndex, Term),
+        vouch: impl Fn(Offset, TimestampMs) -> Option<TimestampMs>,
+    ) -> Vec<Arrival> {
         let (view, mut arrivals, mut at) = (self.shared.view(), Vec::new(), None);
         for segment in view.segments_from(|_| false).take_while(|segment| segment.segment.start.index < last.0) {
             if segment.segment.start.next_offset < segment.last.next_offset {
-                at = Some(segment.written).filter(|written| *written != TIME_UNKNOWN);
+                at = vouch(segment.last.next_offset, segment.written).filter(|written| *written != TIME_UNKNOWN);
             }
             let end = segment.last;
             if let Some(at) = at.filter(|_| end.index >= first) {

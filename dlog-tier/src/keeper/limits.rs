@@ -81,6 +81,7 @@ impl<S: Store, D: Disk> Work<'_, S, D> {
             // The bytes of a partly tiered segment would count twice.
             segments.push(if facts.start < tiered { SegmentFacts { start: tiered, bytes: 0, ..facts } } else { facts });
         }
+        self.date_unknown(&mut segments);
         let whole = LogFacts {
             log_start: self.leader.log_start,
             high_watermark: self.leader.bound,
@@ -89,9 +90,23 @@ impl<S: Store, D: Disk> Work<'_, S, D> {
         };
         self.round.log_start = plan(&whole, limits, self.leader.wall).log_start;
     }
+
+    /// Dates the objects that were uploaded without a trusted clock. Their records had arrived by
+    /// the time of any later part, and by the time that this keeper first saw them.
+    fn date_unknown(&mut self, parts: &mut [SegmentFacts]) {
+        let (now, Some(wall)) = (self.leader.now, self.leader.wall) else { return };
+        let (seen, mut later) = (std::mem::take(&mut self.keeper.undated), wall);
+        for part in parts.iter_mut().rev().filter(|part| part.start < part.end) {
+            if part.written.0 <= 0 || part.written > wall {
+                let since = *self.keeper.undated.entry(part.end).or_insert(*seen.get(&part.end).unwrap_or(&now));
+                part.written = later.min(TimestampMs(wall.0 - now.since(since).as_millis() as i64));
+            }
+            later = part.written;
+        }
+    }
 }
 
 fn facts_of(object: &Object) -> SegmentFacts {
     let (start, end) = (object.offsets().start, object.offsets().end);
-    SegmentFacts { start, end, bytes: object.bytes, written: object.arrived(), ended: true, generation: 0 }
+    SegmentFacts { start, end, bytes: object.bytes, written: object.name.arrival, ended: true, generation: 0 }
 }

@@ -61,6 +61,7 @@ struct Bench {
     frames: Frames,
     settings: Settings,
     now: MonotonicTime,
+    wall: Option<TimestampMs>,
     open_from: Option<Offset>,
     may_delete: bool,
     may_drop: bool,
@@ -91,6 +92,7 @@ impl Bench {
             frames,
             settings,
             now,
+            wall: None,
             open_from,
             may_delete: true,
             may_drop: true,
@@ -106,7 +108,8 @@ impl Bench {
             let (reader, aborts) = (self.log.reader(), AbortIndex::default());
             let leader = Leader {
                 now: self.now,
-                wall: None,
+                wall: self.wall,
+                ages: &Ages::default(),
                 term: TERM,
                 commit: reader.last().index,
                 log_start: reader.log_start(),
@@ -319,4 +322,21 @@ fn retention_spares_the_objects_of_a_topic_that_had_the_same_ids() {
     bench.log.set_log_start(Offset(100));
     (0..3).for_each(|_| drop(bench.after(DELAY)));
     assert_eq!(Vec::from_iter(bench.store.objects.borrow().keys()), [&key]);
+}
+
+#[test]
+fn objects_do_not_expire_by_a_time_that_one_machine_gave_them() {
+    const HOUR: Duration = Duration::from_secs(3600);
+    // The segments' and the store's times are decades old.
+    for wall_at_upload in [None, Some(TimestampMs(1_800_000_000_000))] {
+        let mut bench = Bench::new(30);
+        (bench.settings.whole.ms, bench.wall) = (Some(HOUR.as_millis() as u64), wall_at_upload);
+        assert!(bench.settle().is_none());
+        for (hours, has_expired) in [(0, false), (2, true)] {
+            bench.now = MonotonicTime::default().plus(HOUR * hours);
+            bench.wall = Some(TimestampMs(1_800_000_000_000 + (HOUR * hours).as_millis() as i64));
+            assert!(bench.settle().is_none());
+            assert_eq!(bench.log.reader().log_start() > Offset::ZERO, has_expired, "{hours} h, {wall_at_upload:?}");
+        }
+    }
 }

@@ -1,12 +1,12 @@
-//! The wall clock of one node is an hour ahead, then an hour behind, while it runs: nobody elects,
-//! nothing is lost, and retention by age drops nothing, for a clock that no majority has may not
-//! decide. (Its monotonic clock goes on, as on a real machine.)
+//! The wall clock of one node is wrong, while it runs or before a restart. Nobody elects, nothing is
+//! lost, and retention by age drops nothing, for a clock that no majority has may not decide.
 
-use dlog_cluster_tests::cluster::partitions;
+use dlog_cluster_tests::cluster::{entries, partitions};
 use dlog_cluster_tests::{Cluster, Input, NodeOptions, Producing, Turn, acks, skip, wait};
 use serde_json::Value;
+use std::fs::File;
 use std::path::{Path, PathBuf};
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 
 const TOPIC: &str = "by-the-clock";
 const PARTITIONS: u32 = 3;
@@ -81,12 +81,61 @@ fn that_are_wrong_elect_nobody_and_drop_nothing() {
     }
     set_clock(&file, "+0");
     wait::until("the clocks agree again", wait::LONG, || (complaints(&cluster) == 0).then_some(()));
+    assert_eq!(cluster.wait_reason("retention_waits")["subject"], wrong, "its clock has to settle");
     let produced = producing.finish(Duration::from_secs(120));
     produced.assert_all_acked(input.len());
     let rows = cluster.consume(TOPIC, None);
     acks::assert_kept(&produced.acks, &rows, |line| input.events[line - 1].line.clone());
     assert_eq!(rows.len(), input.len(), "nothing was dropped by age");
     assert_eq!(picture(&cluster), before, "terms, leaders and log starts at the end");
+    cluster.wait_healthy();
+    cluster.finish();
+}
+
+/// Gives the segments of a stopped node the times that a clock a month behind would have given them.
+fn make_a_month_old(cluster: &Cluster, node: usize) {
+    let then = SystemTime::now() - Duration::from_secs(30 * 86_400);
+    let dirs = cluster.log_dirs().into_values().flatten().filter(|dir| dir.starts_with(cluster.data_dir(node)));
+    for file in dirs.flat_map(|dir| entries(&dir)).filter(|file| file.extension().is_some_and(|end| end == "segment")) {
+        File::open(file).and_then(|file| file.set_modified(then)).expect("our own file");
+    }
+}
+
+/// Waits until a node has deleted something by age: whatever else it would delete has gone then.
+fn wait_for_retention_on(cluster: &Cluster, node: &str, topic: &str) {
+    cluster.dlog(["partition", "transfer", &format!("{topic}/0"), "--to", node]).ok();
+    for _ in 0..2 {
+        cluster.dlog(["produce", topic]).stdin("old in a moment\n").ok();
+        wait::until("the record expires", wait::LONG, || {
+            let partition = partitions(&cluster.describe(topic)).remove(0);
+            (partition["log_start"] == partition["high_watermark"]).then_some(())
+        });
+    }
+}
+
+/// n1's clock was wrong while the records came. n3 was down, and gets its copy from n1 alone.
+#[test]
+fn that_were_wrong_before_a_restart_delete_nothing_even_through_a_copy() {
+    const SHORT: &str = "short";
+    let turn = Turn::take("clocks-restart");
+    let mut cluster = Cluster::start(&turn, 3);
+    cluster.create_topic(TOPIC, 1, &["--config", "retention.ms=7d", "--config", "segment.bytes=64KiB"]);
+    cluster.create_topic(SHORT, 1, &["--config", "retention.ms=1ms"]);
+    cluster.wait_healthy();
+    assert_eq!(cluster.nodes[2].terminate(), 0);
+    for _ in 0..5 {
+        cluster.dlog(["produce", TOPIC, "-"]).stdin(Input::sample().first(1000).bytes()).ok();
+    }
+    assert_eq!([cluster.nodes[0].terminate(), cluster.nodes[1].terminate()], [0, 0]);
+    make_a_month_old(&cluster, 0);
+    [0, 2].into_iter().for_each(|node| cluster.nodes[node].start());
+    [0, 2].into_iter().for_each(|node| cluster.nodes[node].wait_ready());
+    assert_eq!(cluster.leader_of(TOPIC, 0), "n1", "only it has the records");
+
+    // Retention goes on while n2 is down.
+    wait_for_retention_on(&cluster, "n1", SHORT);
+    assert_eq!(cluster.consume(TOPIC, None).len(), 5000);
+    cluster.restart(1);
     cluster.wait_healthy();
     cluster.finish();
 }

@@ -442,7 +442,7 @@ impl Options {
     fn tier(&mut self, random: &mut fastrand::Rng) {
         self.be_small(1, random.u32(1..=2));
         self.faults.retain(|(fault, _)| *fault != Fault::ClockJump);
-        self.faults.extend([(Fault::Kill, 3), (Fault::Transfer, 8)]);
+        self.faults.extend([(Fault::Kill, 3), (Fault::Transfer, 8), (Fault::WrongClock, 10)]);
         (self.safety_ms, self.fault_ms) = (random.u64(3_000..=6_000), random.u64(400..=1_200));
         (self.value_bytes_max, self.store.log.segment_bytes) = (200, 2 << 10);
         (self.readers, self.think_us) = (1, random.u64(15_000..=80_000));

@@ -246,3 +246,16 @@ fn an_idle_id_expires_unless_it_is_used_meanwhile() {
     assert_eq!(world.ask(check(1, 0, true)), Err(TransactionError::UnknownId));
     assert!(world.state.0.is_empty());
 }
+
+#[test]
+fn an_id_that_was_used_by_a_wrong_clock_counts_from_the_next_agreement() {
+    let mut world = World::new();
+    world.now.is_wall_trusted = false;
+    assert_eq!(world.ask(init(None, 7)).map(drop), Ok(()));
+    let kept_ms = transactions::IDLE_KEPT.as_millis() as i64;
+    for (wall_ms, ids) in [(5 * kept_ms, 1), (6 * kept_ms - 1, 1), (6 * kept_ms, 0)] {
+        world.now = Now { wall_ms, is_wall_trusted: true, ..world.now };
+        world.send(Request::Transaction(Ask::Forget(transactions::expired(&world.state, wall_ms))));
+        assert_eq!(transactions::idle(&world.state).len(), ids, "at {wall_ms}");
+    }
+}

@@ -1,13 +1,13 @@
-//! [`ClockAgreement`]: decides whether retention by age may use this node's wall clock.
+//! [`ClockAgreement`]: decides whether anything may expire by this node's wall clock.
 //!
-//! `dlog_storage::retention` detects a wall clock that jumps while the process runs, by comparing
-//! it with the monotonic clock. This module detects a clock that was set wrong while the node was
-//! down: a majority of the nodes, including this one, must have the same time. Otherwise a leader
-//! whose clock is years ahead would delete all records.
+//! A majority of the nodes, including this one, must have the same time. Otherwise a leader whose
+//! clock is years ahead would delete all records. Nodes compare their clocks only now and then, so
+//! a [`ClockGuard`] detects the jumps in between.
 
-use super::wall_clock;
+use super::{Clock, wall_clock};
 use dlog_core::TimestampMs;
-use std::sync::{Mutex, PoisonError};
+use dlog_storage::retention::{ClockGuard, ClockVerdict, SETTLE_MS};
+use std::sync::{Mutex, MutexGuard, PoisonError};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Default)]
 pub enum Verdict {
@@ -21,25 +21,69 @@ pub enum Verdict {
 }
 
 /// The result of the last comparison, shared between the task that compares and the readers.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub struct ClockAgreement {
-    verdict: Mutex<Verdict>,
+    monotonic: Clock,
+    state: Mutex<State>,
+}
+
+#[derive(Debug, Default)]
+struct State {
+    verdict: Verdict,
+    /// How far the median of the nodes' clocks is ahead of this one, in milliseconds.
+    correction_ms: i64,
+    guard: ClockGuard,
+}
+
+impl Default for ClockAgreement {
+    fn default() -> ClockAgreement {
+        ClockAgreement { monotonic: Clock::start(), state: Mutex::default() }
+    }
 }
 
 impl ClockAgreement {
-    /// The wall clock; `None` if retention by age must not use it.
+    /// The time by which things expire; `None` if nothing may. It is the median of the nodes'
+    /// clocks, so that one of them can't move it, even by less than what counts as a difference.
     pub fn wall_clock(&self) -> Option<TimestampMs> {
-        (self.verdict() == Verdict::Agrees).then(wall_clock)
+        self.judge(|| (wall_clock(), self.monotonic.now().0 / 1_000_000))
+    }
+
+    /// The clocks are read under the lock, since the guard needs them in order.
+    fn judge(&self, clocks: impl FnOnce() -> (TimestampMs, u64)) -> Option<TimestampMs> {
+        let mut state = self.state();
+        if state.verdict != Verdict::Agrees {
+            return None;
+        }
+        let (wall, monotonic_ms) = clocks();
+        let verdict = state.guard.look(wall, monotonic_ms);
+        if let ClockVerdict::Jumped(by_ms) = verdict {
+            tracing::warn!(
+                by_ms,
+                settle_s = SETTLE_MS / 1000,
+                "the wall clock jumped: retention by age is suspended until it is stable again; check the clock"
+            );
+        }
+        (verdict == ClockVerdict::Steady).then(|| TimestampMs(wall.0.saturating_add(state.correction_ms)))
     }
 
     /// The result of the last comparison.
     pub fn verdict(&self) -> Verdict {
-        *self.verdict.lock().unwrap_or_else(PoisonError::into_inner)
+        self.state().verdict
     }
 
     /// Stores the result of a comparison. Returns the result before it.
-    pub(crate) fn note(&self, verdict: Verdict) -> Verdict {
-        std::mem::replace(&mut self.verdict.lock().unwrap_or_else(PoisonError::into_inner), verdict)
+    pub(crate) fn note(&self, verdict: Verdict, correction_ms: i64) -> Verdict {
+        let mut state = self.state();
+        state.correction_ms = correction_ms;
+        let before = std::mem::replace(&mut state.verdict, verdict);
+        drop(state);
+        // The guard must see the clock before a jump.
+        self.wall_clock();
+        before
+    }
+
+    fn state(&self) -> MutexGuard<'_, State> {
+        self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
@@ -51,9 +95,18 @@ mod tests {
     fn the_clock_decides_only_where_it_agrees() {
         let agreement = ClockAgreement::default();
         assert_eq!(agreement.wall_clock(), None, "nothing was compared yet");
-        assert_eq!(agreement.note(Verdict::Agrees), Verdict::Unknown);
-        assert!(agreement.wall_clock().is_some());
-        assert_eq!(agreement.note(Verdict::Differs(7)), Verdict::Agrees);
+        assert_eq!(agreement.note(Verdict::Agrees, -50_000), Verdict::Unknown);
+        assert!(agreement.wall_clock().is_some_and(|agreed| agreed.0 <= wall_clock().0 - 50_000));
+        assert_eq!(agreement.note(Verdict::Differs(7), 0), Verdict::Agrees);
         assert_eq!(agreement.wall_clock(), None);
+    }
+
+    #[test]
+    fn a_jump_between_two_comparisons_is_noticed() {
+        let agreement = ClockAgreement::default();
+        agreement.note(Verdict::Agrees, 0);
+        let ahead = TimestampMs(wall_clock().0 + 30 * 86_400_000);
+        assert_eq!(agreement.judge(|| (ahead, 1_000)), None);
+        assert_eq!(agreement.judge(|| (TimestampMs(ahead.0 + 1_000), 2_000)), None, "it has to settle");
     }
 }

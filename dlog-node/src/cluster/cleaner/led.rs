@@ -106,6 +106,7 @@ impl Led {
         let leader = Leader {
             now,
             wall: turn.wall,
+            ages: handle.ages(),
             term: self.term,
             commit: progress.commit,
             bound: progress.stable_bound(),

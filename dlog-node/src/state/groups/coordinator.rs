@@ -59,10 +59,6 @@ impl Environment for Task {
         &*self.state
     }
 
-    fn trusts_wall_clock(&self) -> bool {
-        self.clock_agreement.wall_clock().is_some()
-    }
-
     fn topic_exists(&self, topic: TopicId) -> bool {
         !self.catalogue.borrow().was_topic_deleted(topic)
     }
@@ -78,7 +74,9 @@ impl Task {
                 driver.request(request, waiting);
             }
             let leads = leading_term(&progress.borrow());
-            let now = Now { monotonic: self.clock.now(), wall_ms: wall_clock().0 };
+            let agreed = self.clock_agreement.wall_clock();
+            let wall_ms = agreed.unwrap_or_else(wall_clock).0;
+            let now = Now { monotonic: self.clock.now(), wall_ms, is_wall_trusted: agreed.is_some() };
             match (std::mem::replace(&mut led_term, leads), leads) {
                 (None, Some(_)) => self.led.begins(self.handle.log, &self.state),
                 (Some(_), None) => self.led.ends(self.handle.log, now.monotonic, false),

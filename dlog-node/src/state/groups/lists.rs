@@ -70,7 +70,7 @@ impl Groups {
                 match context.groups.ask_number(&context, number, request.clone()).await {
                     Ok(answer) => Some((number, answer.ok()?, state)),
                     Err(_) => {
-                        let now = Now { monotonic: asked?, wall_ms: wall_clock().0 };
+                        let now = Now { monotonic: asked?, wall_ms: wall_clock().0, is_wall_trusted: false };
                         let nobody = Waiting(oneshot::channel().0);
                         let read = move || Some((number, list_stored(now, &*state, request, nobody)?, state));
                         tokio::task::spawn_blocking(read).await.ok()?

@@ -125,6 +125,8 @@ impl World {
         Leader {
             now,
             wall: (self.random.u8(0..16) > 0).then(|| self.wall_clock(node)),
+            // No minimum lag is drawn, and nothing here expires by its arrival.
+            ages: Default::default(),
             term: status.term,
             commit: status.progress.commit,
             bound: status.progress.stable_bound(),

@@ -5,11 +5,14 @@ use super::World;
 use crate::node::Inbound;
 use crate::schedule::MILLISECOND;
 use dlog_core::{LogId, TimestampMs};
+use dlog_storage::LoseUnsynced;
 
 /// What an unmoved wall clock shows when the run begins, in milliseconds.
 const WALL_AT_START: i64 = 1_700_000_000_000;
 /// The furthest jump: six hours.
 const JUMP_MS_MAX: i64 = 6 * 3_600_000;
+/// The furthest that a clock is wrong after a start: a month.
+const WRONG_MS_MAX: i64 = 30 * 86_400_000;
 /// A monotonic clock begins somewhere below this, in nanoseconds.
 pub(super) const MONOTONIC_START_MAX: u64 = 1 << 40;
 
@@ -22,8 +25,29 @@ pub(super) fn wants_append_time(log: LogId) -> Option<TimestampMs> {
 impl World {
     /// What a node's wall clock shows.
     pub(super) fn wall_clock(&self, node: usize) -> TimestampMs {
-        let since = (self.schedule.now() / MILLISECOND) as i64;
-        TimestampMs(WALL_AT_START + since + self.nodes[node].wall_ahead_ms)
+        TimestampMs(self.true_time().0 + self.nodes[node].wall_ahead_ms)
+    }
+
+    /// The time that checkers go by.
+    pub(super) fn true_time(&self) -> TimestampMs {
+        TimestampMs(WALL_AT_START + (self.schedule.now() / MILLISECOND) as i64)
+    }
+
+    /// A node's wall clock, if it is right. This stands for the nodes' comparison of their clocks.
+    pub(super) fn agreed_clock(&self, node: usize) -> Option<TimestampMs> {
+        (self.nodes[node].wall_ahead_ms == 0).then(|| self.wall_clock(node))
+    }
+
+    /// A machine boots without a time source, or with one again. It is the same one in a whole run.
+    pub(crate) fn restart_with_another_clock(&mut self) {
+        let node = self.options.seed as usize % self.nodes.len();
+        // At once, so that a short run has time for writes by both clocks.
+        self.start_after(node, MILLISECOND);
+        self.kill(node, LoseUnsynced::Nothing);
+        let most = [5_000, JUMP_MS_MAX, WRONG_MS_MAX][self.fault_random.usize(0..3)];
+        let ahead_ms = &mut self.nodes[node].wall_ahead_ms;
+        *ahead_ms = if *ahead_ms == 0 { self.fault_random.i64(-most..=most / 2) } else { 0 };
+        self.counts.clock_jumps += 1;
     }
 
     /// Files get their times from their disk. Only tiered runs check what expires by age.

@@ -55,11 +55,6 @@ impl Environment for View {
         self
     }
 
-    /// A simulated clock jumps by hours, and committed offsets are kept for days.
-    fn trusts_wall_clock(&self) -> bool {
-        true
-    }
-
     /// The groups' topic is not one of the catalogue's.
     fn topic_exists(&self, _: TopicId) -> bool {
         true
@@ -179,7 +174,9 @@ impl World {
         let (node, log, time) = (node_of(replica), task.log, self.schedule.now());
         process.inbox.extend(task.stalled.take_if(|(until, _)| *until <= time).map(|(_, inbound)| inbound));
         let view = View(self.nodes[node].states.of(replica));
-        let now = Now { monotonic: self.nodes[node].clock(time), wall_ms: self.wall_clock(node).0 };
+        // A simulated clock jumps by hours, and committed offsets are kept for days.
+        let now =
+            Now { monotonic: self.nodes[node].clock(time), wall_ms: self.wall_clock(node).0, is_wall_trusted: true };
         let leader = process.progress.get(&replica).filter(|progress| progress.role == Role::Leader);
         let status = ReplicaStatus { leads: leader.map(|progress| progress.term), applied: view.0.applied() };
         let asker = Asker::Coordinator { replica, life: self.nodes[node].life };

@@ -5,14 +5,16 @@ use super::uploads::Upload;
 use super::{Event, Phase, World};
 use crate::clients::Asker;
 use crate::harness::SHARD;
-use crate::node::{Inbound, Lost};
+use crate::node::{Inbound, Lost, node_of};
 use crate::object_store::SimStore;
 use crate::options::{StoreFaults, TieringOptions};
 use crate::report::Failure;
 use crate::schedule::MILLISECOND;
 use dlog_consensus::Status;
 use dlog_core::{LogId, LogIndex, ReplicaId};
+use dlog_replication::quorum::majority;
 use dlog_shard::{CommitterMessage, SegmentCommand};
+use dlog_storage::ages::{self, Ages};
 use dlog_storage::retention::{self, LogFacts};
 use dlog_storage::{LogReader, SimDisk};
 use dlog_tier::{Keeper, Leader, Origin, Round, Settings};
@@ -37,6 +39,7 @@ pub struct Tier {
 
 struct Running {
     keeper: Keeper,
+    ages: Ages,
     /// The life of its process.
     life: u64,
     stage: Stage,
@@ -64,7 +67,7 @@ impl World {
         let has_faults = self.phase == Phase::Safety;
         let is_switched = self.client_random.u32(0..1000) < options.switched_per_mille;
         self.tier.is_off = has_faults && self.tier.is_off != is_switched;
-        self.tier.store.advance(self.wall_clock(0), if has_faults { options.faults } else { StoreFaults::default() });
+        self.tier.store.advance(self.true_time(), if has_faults { options.faults } else { StoreFaults::default() });
         for log in self.directory.logs() {
             for node in 0..self.nodes.len() {
                 self.keep(node, log, &options)?;
@@ -83,26 +86,48 @@ impl World {
         let process = self.nodes[node].process.as_ref().filter(|_| self.nodes[node].paused_until <= now);
         let Some(&replica) = process.and_then(|process| process.by_log.get(&log)) else { return Ok(()) };
         let before = self.tier.keepers.remove(&replica).filter(|running| running.life == life);
-        let Running { mut keeper, stage, .. } =
-            before.unwrap_or_else(|| Running { keeper: Keeper::new(self.random.u64(..)), life, stage: Stage::Idle });
+        let new =
+            || Running { keeper: Keeper::new(self.random.u64(..)), ages: Ages::default(), life, stage: Stage::Idle };
+        let Running { mut keeper, mut ages, stage, .. } = before.unwrap_or_else(new);
+        self.ask_for_ages(node, replica, &mut ages);
         let stage = match stage {
-            Stage::Idle => self.begin_round((node, log), &mut keeper, options)?,
+            Stage::Idle => self.begin_round((node, log), (&mut keeper, &ages), options)?,
             Stage::Until(end, round) if end <= now => self.end_round((node, log), replica, &round),
             stage => stage,
         };
-        self.tier.keepers.insert(replica, Running { keeper, life, stage });
+        self.tier.keepers.insert(replica, Running { keeper, ages, life, stage });
         Ok(())
+    }
+
+    /// A round of questions to the voters that can be reached, which answer at once.
+    fn ask_for_ages(&self, node: usize, replica: ReplicaId, ages: &mut Ages) {
+        let view = |replica: ReplicaId| {
+            let process = self.nodes[node_of(replica)].process.as_ref()?;
+            let machine = process.shard.replicator.host().get(replica)?;
+            Some((machine, process.shard.store.readers.get(&replica)?.segments()?))
+        };
+        let Some((machine, segments)) = view(replica) else { return };
+        let (voters, bound) = (&machine.membership().voters, machine.progress().read_bound);
+        for end in ages.questions(&segments, bound, majority(voters.len()), self.wall_clock(node)) {
+            let of_voter = |voter: &ReplicaId| {
+                let other = node_of(*voter);
+                let is_reached = !self.network.is_cut(node, other) && !self.network.is_cut(other, node);
+                let (_, segments) = view(*voter).filter(|(it, _)| is_reached && it.progress().read_bound >= end)?;
+                ages::opinion(&segments, end, self.agreed_clock(other)?)
+            };
+            ages.answer(end, voters.iter().filter_map(of_voter).collect(), self.nodes[node].clock(self.schedule.now()));
+        }
     }
 
     fn begin_round(
         &mut self,
         (node, log): (usize, LogId),
-        keeper: &mut Keeper,
+        (keeper, ages): (&mut Keeper, &Ages),
         options: &TieringOptions,
     ) -> Result<Stage, Failure> {
         let Some((status, reader)) = self.leader_at(node, log) else { return Ok(Stage::Idle) };
         self.observe(node, status.replica)?;
-        let round = self.round(node, keeper, (&status, &reader), options);
+        let round = self.round(node, (keeper, ages), (&status, &reader), options);
         self.note_round(log, &status, &round);
         match &round.failure {
             None | Some(dlog_tier::Failure::Store(_) | dlog_tier::Failure::Object(_)) => {}
@@ -116,7 +141,7 @@ impl World {
                 return Err(Failure::correctness(format!("tiering can't read: {error}")).about(log));
             }
         }
-        let (limits, checks) = ((options.whole, self.wall_clock(node)), &mut self.checkers.of(log).tier);
+        let (limits, checks) = ((options.whole, self.true_time()), &mut self.checkers.of(log).tier);
         if let Some(to) = round.log_start {
             let allowed = checks.expired(to, limits, &reader.segments().unwrap_or_default());
             allowed.map_err(|what| Failure::correctness(what).about(log))?;
@@ -136,7 +161,7 @@ impl World {
     fn round(
         &mut self,
         node: usize,
-        keeper: &mut Keeper,
+        (keeper, ages): (&mut Keeper, &Ages),
         (status, reader): (&Status, &LogReader<SimDisk>),
         &TieringOptions { whole, local, delete_delay, object_bytes_max, .. }: &TieringOptions,
     ) -> Round {
@@ -158,7 +183,8 @@ impl World {
         let trusts_clock = self.phase != Phase::Quiet && self.random.u8(0..16) > 0;
         let leader = Leader {
             now: self.nodes[node].clock(self.schedule.now()),
-            wall: trusts_clock.then(|| self.wall_clock(node)),
+            wall: self.agreed_clock(node).filter(|_| trusts_clock),
+            ages,
             term: status.term,
             commit: status.progress.commit,
             log_start: status.progress.log_start,
@@ -169,7 +195,8 @@ impl World {
         };
         let round = keeper.round(&self.tier.store, reader, &settings, &leader);
         // The shard's own retention knows only the local segments.
-        let segments = reader.segments().unwrap_or_default();
+        let dated = |segment| ages.dated(segment, leader.now, leader.wall);
+        let segments = Vec::from_iter(reader.segments().into_iter().flatten().map(dated));
         let facts =
             LogFacts { log_start: leader.log_start, high_watermark: leader.bound, segments: &segments, active_ms: 0 };
         let plan = retention::plan(&facts, whole, leader.wall);

@@ -47,7 +47,7 @@ impl World {
         let Some(process) = &self.nodes[node].process else { return Ok(()) };
         let Some(machine) = process.shard.replicator.host().get(replica) else { return Ok(()) };
         let text = |what| Failure::correctness(format!("replica {replica}: {what}")).about(log);
-        let (now, checks) = (self.wall_clock(node), &mut self.checkers.of(log).tier);
+        let (now, checks) = (self.true_time(), &mut self.checkers.of(log).tier);
         checks.applied(&machine.tier(), &machine.progress(), now).map_err(text)?;
         let Some(reader) = process.shard.store.readers.get(&replica) else { return Ok(()) };
         checks.begins(reader.local_start(), reader.log_start()).map_err(text)
