@@ -30,6 +30,24 @@ groups:
           summary: "{{ $labels.instance }} sees {{ $value }} partitions without a leader"
           runbook: docs/operating/runbook-nodes.md#there-is-no-leader
 
+      - alert: DlogWritesStalled
+        expr: dlog_partitions_stalled > 0
+        for: 30s
+        labels:
+          severity: page
+        annotations:
+          summary: "Writes wait for seconds in {{ $value }} partitions that {{ $labels.instance }} leads"
+          runbook: docs/operating/runbook-nodes.md#writes-wait-for-seconds
+
+      - alert: DlogLinkBlocked
+        expr: dlog_links_blocked > 0
+        for: 1m
+        labels:
+          severity: ticket
+        annotations:
+          summary: "Large messages from {{ $labels.instance }} don't reach {{ $value }} of its peers"
+          runbook: docs/operating/runbook-nodes.md#a-link-loses-large-messages
+
       - alert: DlogUnderReplicated
         expr: dlog_partitions_under_replicated > 0
         for: 10m

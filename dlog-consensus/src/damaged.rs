@@ -204,6 +204,7 @@ impl DamagedReplica {
             pending_requests: 0,
             producers: 0,
             unpersisted_since: None,
+            waited_ticks: 0,
             failed_fetches: 0,
             sent_snapshots: 0,
             failed_snapshots: 0,

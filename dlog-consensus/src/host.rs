@@ -306,6 +306,11 @@ impl Host {
         self.report_members(now, node, |peer| Input::Unreachable { peer }, out);
     }
 
+    /// Large messages don't reach a node. Informs every replica whose log has a member on that node.
+    pub fn blocked(&mut self, now: MonotonicTime, node: NodeId, out: &mut HostOutputs) {
+        self.report_members(now, node, |peer| Input::Blocked { peer }, out);
+    }
+
     /// The process of a node has ended. Informs every replica whose log has a member on that node.
     pub fn ended(&mut self, now: MonotonicTime, node: NodeId, out: &mut HostOutputs) {
         self.report_members(now, node, |peer| Input::Ended { peer }, out);

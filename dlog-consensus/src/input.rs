@@ -135,6 +135,8 @@ pub enum Input {
     Campaign,
     /// The connection to this peer broke. Messages in flight to it may be lost.
     Unreachable { peer: ReplicaId },
+    /// Small messages reach this peer, but large ones don't. It counts for a few seconds.
+    Blocked { peer: ReplicaId },
     /// The process of this peer has ended: its port is closed, and it has no open connection to
     /// this node. So its followers and its leader needn't wait for a timeout. If the report is
     /// wrong, the next message from the peer corrects it.

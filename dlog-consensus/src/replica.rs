@@ -26,6 +26,7 @@ pub(crate) mod repairing;
 pub(crate) mod reporting;
 mod room;
 pub(crate) mod snapshots;
+mod stall;
 pub(crate) mod state_receiving;
 pub(crate) mod state_sending;
 mod tiering;
@@ -61,6 +62,7 @@ use reads::Reads;
 use repairing::Giving;
 use reporting::refuse_halted;
 use snapshots::Sending;
+use stall::Stall;
 use state_receiving::Incoming;
 use state_sending::StateSending;
 use std::sync::Arc;
@@ -142,6 +144,7 @@ pub struct Replica {
     installed_snapshots: u64,
     changes: Changes,
     handover: Option<Handover>,
+    stall: Stall,
     /// The repair of this replica's damage. `giving` serves the repairs of other replicas.
     repair: Repair,
     giving: Giving,
@@ -230,6 +233,7 @@ impl Replica {
             installed_snapshots: 0,
             changes: Changes::default(),
             handover: None,
+            stall: Stall::default(),
             repair: Repair::default(),
             giving: Giving::default(),
             halted: false,
@@ -293,6 +297,7 @@ impl Replica {
                 self.driver.call(|raw| raw.report_unreachable(peer.0));
                 self.give_up_snapshot(peer);
             }
+            Input::Blocked { peer } => self.on_blocked(peer),
             Input::Ended { peer } => self.on_ended(peer),
             Input::Applied { index } => self.on_applied(index),
             Input::StateTaken { index, state } => self.on_state_taken(index, state),
@@ -349,9 +354,10 @@ impl Replica {
         self.ask_again();
         self.expire_snapshots();
         self.tick_states(out);
+        self.watch_progress();
         // A follower's timer stops while it writes: if it won an election with frames that aren't
         // durable, the crate would panic. A replica with a stuck disk couldn't lead anyway.
-        let rests = self.driver.is_writing() || self.driver.disk.stuck;
+        let rests = self.driver.is_writing() || self.driver.disk.stuck || self.has_given_way();
         if self.driver.is_leader() || !rests {
             self.driver.call(|raw| raw.tick());
         }

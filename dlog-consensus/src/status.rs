@@ -54,6 +54,8 @@ pub struct Status {
     pub producers: usize,
     /// When the oldest write was made that isn't durable yet.
     pub unpersisted_since: Option<MonotonicTime>,
+    /// For how many ticks an entry of a leader has waited to be committed and durable, at least.
+    pub waited_ticks: u64,
     /// Failed reads of frames for peers, since the start.
     pub failed_fetches: u64,
     /// Snapshots sent, since the start. Peers need them if this log has dropped their next entries.
@@ -88,6 +90,8 @@ pub struct PeerStatus {
     pub in_sync: bool,
     /// Whether the member's disk has room for producers' records, as far as known.
     pub has_room: bool,
+    /// Whether large messages don't reach the member.
+    pub is_blocked: bool,
 }
 
 /// A membership change, as the leader sees it. [`Status::peers`] has the progress of the replicas

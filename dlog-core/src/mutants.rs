@@ -125,6 +125,7 @@ mutants! {
     ResetRaisesLogStart "reset-raises-log-start" "A snapshot moves its receiver's log start to the local start."
     EmptySegmentExpiresTier "empty-segment-expires-tier" "A first local segment without records expires, and the tier with it."
     OneClockDeletes "one-clock-deletes" "Records are as old as any one replica says."
+    StalledLeaderStays "stalled-leader-stays" "A leader whose entries reach no majority goes on leading."
     UploadAboveStable "upload-above-stable" "Records of open transactions are uploaded."
 
     // Tables.

@@ -16,6 +16,7 @@ pub mod joining;
 pub mod lag;
 pub mod leaders;
 pub mod leadership;
+pub mod links;
 pub mod planner;
 pub mod reach;
 pub mod readiness;

@@ -143,6 +143,7 @@ impl Starting {
             catalogue: catalogue.clone(),
             peers,
             presence: Arc::default(),
+            links: Arc::default(),
             auth,
             producer_ids: Arc::default(),
             tables: Arc::default(),
@@ -253,7 +254,7 @@ impl Node {
 }
 
 /// Starts the background tasks for leaders, voters, replicas, the clock and the log.
-fn background_tasks(context: &Arc<NodeContext>) -> [JoinHandle<()>; 18] {
+fn background_tasks(context: &Arc<NodeContext>) -> [JoinHandle<()>; 19] {
     [
         tokio::spawn(auth_rules::follow_catalogue(Arc::clone(context))),
         tokio::spawn(Arc::clone(&context.auth).follow_provider()),
@@ -266,6 +267,7 @@ fn background_tasks(context: &Arc<NodeContext>) -> [JoinHandle<()>; 18] {
         tokio::spawn(planner::keep_placed(Arc::clone(context))),
         tokio::spawn(clocks::compare(Arc::clone(context))),
         tokio::spawn(crate::cluster::ages::keep_asking(Arc::clone(context))),
+        tokio::spawn(crate::cluster::links::keep_probing(Arc::clone(context))),
         tokio::spawn(lag::keep_measuring(Arc::clone(context))),
         tokio::spawn(sampling::keep(Arc::clone(context))),
         tokio::spawn(courier::run(Arc::clone(context))),
@@ -302,7 +304,8 @@ fn meet_peers(
     let inboxes: Vec<Inbox> = context.shards.iter().map(|shard| shard.inbox.clone()).collect();
     let (own, book, hello, outboxes) = (context.node_id(), Arc::clone(book), Arc::clone(hello), Arc::clone(outboxes));
     let (names, grouped_log) = (context.replicas.names.clone(), Arc::clone(&context.grouped_log));
-    let (auth, presence) = (Arc::clone(&context.auth), Arc::clone(&context.presence));
+    let (auth, presence, links) =
+        (Arc::clone(&context.auth), Arc::clone(&context.presence), Arc::clone(&context.links));
     let arrivals = Arrivals {
         replicas: Arc::clone(&context.replicas),
         clock: context.clock,
@@ -323,6 +326,7 @@ fn meet_peers(
                     book: Arc::clone(&book),
                     hello: Arc::clone(&hello),
                     presence: Arc::clone(&presence),
+                    links: Arc::clone(&links),
                     inboxes: inboxes.clone(),
                     arrivals: arrivals.clone(),
                     catalogue: catalogue.clone(),

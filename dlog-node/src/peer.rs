@@ -8,6 +8,7 @@ pub mod copies;
 pub mod dial;
 pub mod hello;
 pub mod introduction;
+pub mod links;
 pub mod outgoing;
 pub mod pool;
 pub mod presence;

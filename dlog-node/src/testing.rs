@@ -218,6 +218,7 @@ impl PlayedNode {
             catalogue: catalogue_watch,
             peers,
             presence: Arc::default(),
+            links: Arc::default(),
             auth: Auth::new(None, None),
             groups: groups_in(dir),
             producer_ids: Arc::default(),

@@ -21,6 +21,7 @@ pub mod health;
 pub mod intent;
 pub mod leadership;
 pub mod level;
+pub mod links;
 pub mod local_replicas;
 pub mod node_state;
 pub mod outcome;

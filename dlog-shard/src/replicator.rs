@@ -192,6 +192,12 @@ impl<C> Replicator<C> {
         self.host.unreachable(now, node, &mut self.outputs);
     }
 
+    /// Handles that small messages reach a node, but large ones don't.
+    pub fn blocked(&mut self, now: MonotonicTime, node: NodeId) {
+        self.pass_proposals(now);
+        self.host.blocked(now, node, &mut self.outputs);
+    }
+
     /// Handles that the process of another node has ended.
     pub fn ended(&mut self, now: MonotonicTime, node: NodeId) {
         self.pass_proposals(now);

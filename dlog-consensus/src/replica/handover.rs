@@ -22,7 +22,7 @@ impl Replica {
     pub(super) fn on_campaign(&mut self) {
         // A candidate already waits for votes. A new campaign would discard them.
         let idle = self.driver.raft().state != StateRole::Candidate && !self.driver.is_writing();
-        let fit = !self.repair.is_repairing() && !self.driver.disk.stuck;
+        let fit = !self.repair.is_repairing() && !self.driver.disk.stuck && !self.has_given_way();
         let may = self.leader().is_none() && idle && fit;
         // A voter that loses its vote with the current change doesn't campaign, because it would
         // have to hand leadership over again.
@@ -74,14 +74,14 @@ impl Replica {
         }
     }
 
-    /// The best voter to hand leadership over to. The criteria in order: it was heard lately, it
+    /// The best voter to hand leadership over to. The criteria in order: it can be reached, it
     /// knows that it is a voter, its disk has room for records, it has most of the log, it has the
     /// lowest id. Voters that lose their vote with the current change are left out.
     pub(super) fn successor(&self) -> Option<ReplicaId> {
         let others = self.membership.voters.iter().copied().filter(|voter| *voter != self.replica);
         let rank = |voter: &ReplicaId| {
             let silent = self.peers.silent_ticks(*voter).unwrap_or(u64::MAX);
-            let lately = silent <= u64::from(self.options.election_ticks);
+            let lately = silent <= u64::from(self.options.election_ticks) && !self.is_blocked(*voter);
             let able = (self.is_ready_to_lead(*voter), self.may_lead_records(*voter));
             (lately, able, self.matched(*voter), std::cmp::Reverse(*voter))
         };

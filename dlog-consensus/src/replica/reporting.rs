@@ -101,6 +101,7 @@ impl Replica {
             pending_requests: self.pending.len() + self.early.len() + self.held.len() + self.reads.len(),
             producers: self.producers.table().len(),
             unpersisted_since: self.driver.writing_since(),
+            waited_ticks: self.waited_ticks(),
             failed_fetches: self.failed_fetches,
             as_of: self.as_of,
             sent_snapshots: self.sending.sent(),
@@ -125,6 +126,7 @@ impl Replica {
                 silent_ticks: if ours { Some(0) } else { self.peers.silent_ticks(member) },
                 in_sync: if ours { self.peers.keeps_up(matched) } else { self.peers.in_sync(member, matched) },
                 has_room: self.has_room(member),
+                is_blocked: self.is_blocked(member),
             })
         };
         self.membership.members().into_iter().filter_map(status).collect()

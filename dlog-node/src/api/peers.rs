@@ -161,6 +161,10 @@ impl PeerApi {
         Ok(crate::cluster::ages::opinions(self.context(&request.cluster_id)?, &request.logs))
     }
 
+    pub fn echo(&self, request: v1::EchoRequest) -> Result<v1::EchoResponse, ErrorDetail> {
+        Ok(crate::cluster::links::echo(self.context(&request.cluster_id)?, request))
+    }
+
     pub async fn check_transaction(
         &self,
         request: v1::CheckTransactionRequest,

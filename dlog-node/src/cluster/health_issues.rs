@@ -2,6 +2,7 @@
 //! health.
 
 pub mod fullness;
+pub mod stalls;
 mod tier;
 
 use crate::base::clock::agreement::Verdict;
@@ -37,7 +38,7 @@ pub fn health_issues(context: &NodeContext) -> Vec<NodeTrouble> {
     let all = insecure(context).into_iter().chain(clock(context)).chain(of_disk).chain(slow_disk(context));
     let all = all.chain(certificate_ends(context)).chain(bad_certificate(context)).chain(tokens_end(context));
     let retention_waits = context.replicas.retention_waits.lock().expect("no holder panics").clone();
-    let all = all.chain(unusable_provider(context)).chain(retention_waits);
+    let all = all.chain(unusable_provider(context)).chain(retention_waits).chain(stalls::issues(context));
     let all =
         all.chain(damaged(context)).chain(different(context)).chain(lost(context)).chain(fullness::issues(context));
     all.chain(compaction(context)).chain(super::transactions::stuck(context)).chain(tier::issues(context)).collect()

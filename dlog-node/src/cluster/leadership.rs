@@ -74,13 +74,18 @@ fn transfer_due(context: &NodeContext, balancer: &mut Balancer, chosen: &BTreeSe
 
 fn wanted_transfers(context: &NodeContext) -> Vec<WantedTransfer> {
     let catalogue = context.catalogue();
+    // A node that is drained must hand over to somebody.
+    let is_choosy = catalogue.may_lead(context.node_id());
+    let avoided = if is_choosy { context.links.avoided(context.clock.now()) } else { Vec::new() };
     let mut wanted_transfers = Vec::new();
     for shard in &context.shards {
         let all = shard.status.lock().expect("no holder panics");
         for (replica, status) in all.iter().filter(|(_, status)| status.progress.role == Role::Leader) {
-            let in_sync =
-                |preferred| status.peers.iter().any(|peer| peer.replica == preferred && peer.in_sync && peer.has_room);
-            wanted_transfers.extend(WantedTransfer::of(&catalogue, status.log, *replica, in_sync));
+            let fits = |preferred: ReplicaId| {
+                let mut peers = status.peers.iter().filter(|peer| peer.in_sync && peer.has_room);
+                peers.any(|peer| peer.replica == preferred) && !avoided.contains(&preferred.node())
+            };
+            wanted_transfers.extend(WantedTransfer::of(&catalogue, status.log, *replica, fits));
         }
     }
     wanted_transfers

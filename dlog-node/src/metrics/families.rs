@@ -134,6 +134,8 @@ families! {
     LED = Gauge "dlog_replicas_led", "Replicas on this node that lead.";
     FULL = Gauge "dlog_full_partitions", "Partitions led here that refuse records because they hold their retention.bytes.";
     LEADERLESS = Gauge "dlog_replicas_without_leader", "Replicas on this node that know of no leader.";
+    WRITES_STALLED = Gauge "dlog_partitions_stalled", "Partitions led here in which a write has waited for 3 s or more.";
+    LINKS_BLOCKED = Gauge "dlog_links_blocked", "Peers that small messages reach, but large ones don't.";
     UNDER_REPLICATED = Gauge "dlog_partitions_under_replicated", "Partitions led here of which some replica is not in sync.";
     UNLISTED = Gauge "dlog_partitions_unlisted", "Replicas on this node that have no per-partition series, because of the limit on series.";
 

@@ -6,6 +6,7 @@ use super::address_book::AddressBook;
 use super::arrivals::Arrivals;
 use super::dial::{Dialed, Down, dial, ended};
 use super::hello::{Admitted, HelloCheck};
+use super::links::LinkWatch;
 use super::presence::Presence;
 use crate::auth::{Auth, Transport};
 use crate::base::grouped_log::GroupedLog;
@@ -46,6 +47,7 @@ pub struct Outgoing {
     pub hello: Arc<HelloCheck>,
     /// The peers that have a stream open to this node.
     pub presence: Arc<Presence>,
+    pub links: Arc<LinkWatch>,
     /// All shards, which are informed when the stream breaks.
     pub inboxes: Vec<Inbox>,
     /// The arrival times of old entries.
@@ -105,6 +107,7 @@ impl Outgoing {
     /// Tells the log and the shards that the node can't be reached.
     fn note_down(&self, link: &mut Link, down: &Down) {
         self.log_down(link, down);
+        self.links.note_down(self.node, self.priority);
         // All its messages were delivered before its streams count as closed.
         let has_ended = down.no_listener && self.priority == Priority::Consensus && !self.presence.has(self.node);
         for inbox in &self.inboxes {
@@ -143,6 +146,7 @@ impl Outgoing {
         let Dialed { transport, hello, halves: (mut notices, mut bundles) } = dialed;
         let peer = self.admit(address, &transport, &hello)?;
         link.is_up = true;
+        self.links.note_up(self.node, self.priority);
         let _connected = (self.priority == Priority::Consensus).then(|| {
             tracing::info!(node = hello.name.as_str(), address, "connected to a node");
             self.book.connect(self.node, peer.boot, address)

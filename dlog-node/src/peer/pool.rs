@@ -14,9 +14,9 @@ use dlog_protocol::v1::peer_client::PeerClient;
 use dlog_protocol::v1::transactions_client::TransactionsClient;
 use dlog_protocol::v1::{
     AccessReportRequest, AccessReportResponse, AgesRequest, AgesResponse, CheckTransactionRequest,
-    CheckTransactionResponse, DigestsRequest, DigestsResponse, ForwardRequest, LogEnds, LogPlace, NodeReportRequest,
-    NodeReportResponse, ProbeTierRequest, ProbeTierResponse, TierReportRequest, TierReportResponse, UnreadRequest,
-    UnreadResponse, WriteMarkerRequest,
+    CheckTransactionResponse, DigestsRequest, DigestsResponse, EchoRequest, EchoResponse, ForwardRequest, LogEnds,
+    LogPlace, NodeReportRequest, NodeReportResponse, ProbeTierRequest, ProbeTierResponse, TierReportRequest,
+    TierReportResponse, UnreadRequest, UnreadResponse, WriteMarkerRequest,
 };
 use dlog_replication::CommandOutcome;
 use dlog_storage::ClusterId;
@@ -48,6 +48,7 @@ enum Lane {
     Common,
     Checks,
     Markers,
+    Probes,
 }
 
 /// How every connection between nodes is set up.
@@ -198,6 +199,22 @@ impl PeerPool {
     pub async fn ages(&self, node: NodeId, logs: Vec<LogEnds>, timeout: Duration) -> Result<AgesResponse, ErrorDetail> {
         let request = AgesRequest { cluster_id: self.cluster.0.to_vec().into(), logs };
         answered(node, timeout, self.client(node)?.ages(request)).await
+    }
+
+    /// Sends `node` this many bytes, and gets them back.
+    ///
+    /// # Errors
+    /// As [`PeerPool::digests`].
+    pub async fn echo(&self, node: NodeId, bytes: usize, timeout: Duration) -> Result<EchoResponse, ErrorDetail> {
+        let request = EchoRequest { cluster_id: self.cluster.0.to_vec().into(), padding: vec![0; bytes].into() };
+        answered(node, timeout, self.channel_of(node, Lane::Probes).map(services::peer_client)?.echo(request)).await
+    }
+
+    /// Lets the next probe use a new connection. A lost packet holds up all behind it.
+    pub fn forget_probes(&self, node: NodeId) {
+        if let Some(address) = self.book.get(node) {
+            self.channels.lock().expect("no holder panics").remove(&(address, Lane::Probes));
+        }
     }
 
     /// Asks the coordinator on `node` about a transaction.

@@ -69,6 +69,8 @@ pub enum ShardMessage {
     StateInstalled { replica: ReplicaId, index: LogIndex, result: Result<(), String> },
     /// The stream to a node has failed, so messages to it may be lost.
     Unreachable { node: dlog_core::NodeId },
+    /// Small messages reach a node, but large ones don't.
+    Blocked { node: dlog_core::NodeId },
     /// The process of another node has ended: it accepts no connections, and has no open stream to
     /// this node.
     Ended { node: dlog_core::NodeId },

@@ -227,6 +227,7 @@ impl ReplicatorShell {
                 self.step(replica, Input::StateInstalled { index, result });
             }
             ShardMessage::Unreachable { node } => self.replicator.unreachable(now, node),
+            ShardMessage::Blocked { node } => self.replicator.blocked(now, node),
             ShardMessage::Ended { node } => self.replicator.ended(now, node),
             ShardMessage::Start(start) => self.start(start),
             // The size of batches is checked at admission, so the replica doesn't need the new

@@ -7,6 +7,7 @@ use crate::base::config::NodeConfig;
 use crate::base::errors::not_leader;
 use crate::base::grouped_log::GroupedLog;
 use crate::metrics::Metrics;
+use crate::peer::links::LinkWatch;
 use crate::peer::pool::PeerPool;
 use crate::peer::presence::Presence;
 use crate::shard::replicas::{ReplicaHandle, ReplicaProgress, Replicas};
@@ -61,6 +62,7 @@ pub struct NodeContext {
     pub(crate) peers: Arc<PeerPool>,
     /// The peers that have a stream open to this node.
     pub(crate) presence: Arc<Presence>,
+    pub(crate) links: Arc<LinkWatch>,
     /// The memory that clients may use.
     pub(crate) memory: Arc<Memory>,
     pub(crate) metrics: Arc<Metrics>,

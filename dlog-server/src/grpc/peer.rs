@@ -49,6 +49,10 @@ impl Peer for PeerService {
         respond(self.0.ages(request.get_ref()))
     }
 
+    async fn echo(&self, request: Request<v1::EchoRequest>) -> Result<Response<v1::EchoResponse>, Status> {
+        respond(self.0.echo(request.into_inner()))
+    }
+
     async fn access_report(
         &self,
         request: Request<v1::AccessReportRequest>,

@@ -103,6 +103,13 @@ impl Hosts {
         self.hosts[to].rules(&format!("add rule ip cuts heard ip saddr {} drop", self.hosts[from].address));
     }
 
+    /// Packets above 1,400 bytes from `from` don't reach `to` any more, as in a tunnel with a wrong MTU.
+    #[track_caller]
+    pub fn narrow(&self, from: usize, to: usize) {
+        let from = &self.hosts[from].address;
+        self.hosts[to].rules(&format!("add rule ip cuts heard ip saddr {from} meta length > 1400 drop"));
+    }
+
     /// Everybody hears everybody again.
     #[track_caller]
     pub fn heal(&self) {

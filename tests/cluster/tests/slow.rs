@@ -9,6 +9,7 @@ mod disk_full;
 mod few_handles;
 mod filters;
 mod flood;
+mod half_broken;
 mod held_back;
 mod http_load;
 mod idle;

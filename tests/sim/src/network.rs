@@ -5,6 +5,9 @@
 use crate::options::NetworkOptions;
 use crate::schedule::MICROSECOND;
 
+/// The most bytes of entries that a narrow way passes.
+const NARROW_BYTES: usize = 1_400;
+
 /// The links between all nodes.
 #[derive(Debug)]
 pub struct Network {
@@ -13,6 +16,8 @@ pub struct Network {
     nodes: usize,
     /// At `from * nodes + to`: nothing arrives on this way.
     cut: Vec<bool>,
+    /// Ways that lose large messages.
+    narrow: Cuts,
 }
 
 /// Ways that are cut: from a node, to a node.
@@ -21,7 +26,7 @@ pub type Cuts = Vec<(usize, usize)>;
 impl Network {
     /// So many nodes, all connected.
     pub fn new(options: NetworkOptions, nodes: usize, random: fastrand::Rng) -> Network {
-        Network { options, random, nodes, cut: vec![false; nodes * nodes] }
+        Network { options, random, nodes, cut: vec![false; nodes * nodes], narrow: Cuts::new() }
     }
 
     /// The delays after which copies of a message arrive, in nanoseconds: none, one or two.
@@ -58,9 +63,26 @@ impl Network {
         }
     }
 
+    /// These ways lose large messages from now on.
+    pub fn narrow(&mut self, ways: &[(usize, usize)]) {
+        self.narrow.extend(ways);
+    }
+
+    /// Whether a message with this many bytes of entries is lost for its size.
+    pub fn loses(&self, from: usize, to: usize, bytes: usize) -> bool {
+        bytes > NARROW_BYTES && self.narrow.contains(&(from, to))
+    }
+
+    /// Whether small messages pass both ways between two nodes, but large ones don't.
+    pub fn is_narrow(&self, one: usize, other: usize) -> bool {
+        let ways = [(one, other), (other, one)];
+        ways.iter().any(|way| self.narrow.contains(way)) && !ways.iter().any(|(from, to)| self.is_cut(*from, *to))
+    }
+
     /// Connects all.
     pub fn heal(&mut self) {
         self.cut.fill(false);
+        self.narrow.clear();
     }
 
     /// From here on messages arrive, once, though late.

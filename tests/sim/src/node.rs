@@ -14,6 +14,7 @@ use dlog_core::{
 };
 use dlog_core::{Term, tier};
 use dlog_replication::leadership::Balancer;
+use dlog_replication::links::Links;
 use dlog_replication::{Catalogue, Intent, LocalReplicas};
 use dlog_shard::{CommitterOutput, Loaded, Next};
 use dlog_storage::state_store::memory::MemoryStateStore;
@@ -85,6 +86,8 @@ pub enum Inbound {
     Loaded(ReplicaId, Loaded),
     /// A connection broke.
     Unreachable(NodeId),
+    /// Large messages don't reach a node.
+    Blocked(NodeId),
     /// Nobody listens any more where a node did.
     Ended(NodeId),
     /// Somebody wants another leader of a log.
@@ -320,6 +323,7 @@ pub struct Process {
     pub reconcile_due: bool,
     /// What should be led elsewhere.
     pub balancer: Balancer,
+    pub links: Links,
     /// What the reconciler takes for standing here.
     pub local: LocalReplicas,
     /// As published to readers.

@@ -54,11 +54,13 @@ pub enum Shape {
     Members,
     /// Logs are copies with gaps, and are compacted or tiered.
     Mirror,
+    /// Links lose large messages or one direction, and the last such fault stays for long.
+    HalfBroken,
 }
 
 impl Shape {
     /// All of them.
-    pub const ALL: [Shape; 15] = [
+    pub const ALL: [Shape; 16] = [
         Shape::Mixed,
         Shape::PowerLoss,
         Shape::Splits,
@@ -74,6 +76,7 @@ impl Shape {
         Shape::Tables,
         Shape::Members,
         Shape::Mirror,
+        Shape::HalfBroken,
     ];
 
     /// The name on the command line.
@@ -94,6 +97,7 @@ impl Shape {
             Shape::Transactions => "transactions",
             Shape::Tiering => "tiering",
             Shape::Tables => "tables",
+            Shape::HalfBroken => "half-broken",
         }
     }
 
@@ -361,6 +365,7 @@ impl Options {
             Shape::Transactions => self.transact(random),
             Shape::Tiering => self.tier(random),
             Shape::Mirror => self.mirror(random),
+            Shape::HalfBroken => self.break_by_halves(random),
             Shape::Moves => self.move_replicas(random),
         }
     }
@@ -459,6 +464,16 @@ impl Options {
             1..=3 => (self.nodes, self.operate_ms, self.moving) = (4, random.u64(400..=1_200), true),
             _ => {}
         }
+    }
+
+    fn break_by_halves(&mut self, random: &mut fastrand::Rng) {
+        self.be_small(random.u32(1..=3), 1);
+        self.nodes = [3, 3, 5][random.usize(0..3)];
+        self.topics[0].replicas = [3, self.nodes as u32][random.usize(0..2)];
+        self.faults = vec![(Fault::HalfBroken, 6), (Fault::Transfer, 2), (Fault::Kill, 1), (Fault::SlowDisk, 1)];
+        (self.fault_ms, self.core_first) = (random.u64(1_500..=6_000), true);
+        self.think_us = random.u64(100_000..=300_000);
+        self.value_bytes_max = self.value_bytes_max.min(2_000);
     }
 
     fn mirror(&mut self, random: &mut fastrand::Rng) {

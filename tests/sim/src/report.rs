@@ -109,6 +109,8 @@ pub struct Counts {
     pub hopeless: u64,
     /// Jumps of wall clocks.
     pub clock_jumps: u64,
+    /// Times that links were half broken.
+    pub half_broken: u64,
     /// Committed batches with an earlier append time than the one before.
     pub stamps_back: u64,
     /// Elections won.
@@ -276,6 +278,7 @@ impl fmt::Display for Report {
         write!(f, " full_disks={} no_room={} less_room={}", c.full_disks, c.no_room, c.less_room)?;
         write!(f, " room_again={} disk_full={} ballasts={}", c.room_again, c.disk_full, c.ballasts)?;
         write!(f, " stuck={} hopeless={}", c.stuck, c.hopeless)?;
+        write!(f, " half_broken={}", c.half_broken)?;
         write!(f, " clock_jumps={} stamps_back={}", c.clock_jumps, c.stamps_back)?;
         match &self.failure {
             Some(failure) => write!(f, "\n  {failure}"),

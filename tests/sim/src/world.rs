@@ -13,6 +13,7 @@ mod faults;
 mod full_disks;
 mod full_topics;
 mod groups;
+mod half_broken;
 mod keepers;
 mod key_clients;
 mod key_indexes;

@@ -66,6 +66,7 @@ fn bound_of_mutant(mutant: Mutant) -> (Place, u64) {
         Mutant::RecentKeysKept => (Place::Cluster(Shape::Tables), 100),
         Mutant::EmptySegmentExpiresTier => (tiering, 300),
         Mutant::OneClockDeletes => (tiering, 600),
+        Mutant::StalledLeaderStays => (Place::Cluster(Shape::HalfBroken), 150),
         Mutant::QueuedIsDurable => (mixed, 80),
         Mutant::NoCheckpointUnreported => (mixed, 300),
         Mutant::TruncationForgotten => (Place::Cluster(Shape::Behind), 60),

@@ -16,6 +16,8 @@ pub enum Fault {
     Partition,
     /// The same, but the links come and go.
     Flapping,
+    /// Links of one node lose large messages, or one direction. Only runs of that shape draw it.
+    HalfBroken,
     /// A process stands still, then goes on.
     Pause,
     /// A disk is slow for a while.

@@ -55,6 +55,7 @@ impl World {
             }
             Fault::Partition => self.cut_links(false),
             Fault::Flapping => self.cut_links(true),
+            Fault::HalfBroken => self.break_by_halves(),
             Fault::Pause => {
                 let pause = self.fault_random.u64(50..4_000) * MILLISECOND;
                 self.nodes[node].paused_until = self.schedule.now() + pause;
@@ -142,11 +143,7 @@ impl World {
         self.counts.partitions += 1;
         self.network.heal();
         // Half of the time it is a leader that meets it.
-        let leads = |node: &usize| {
-            self.nodes[*node].process.as_ref().is_some_and(|one| leads_data(one.shard.replicator.host()))
-        };
-        let leaders: Vec<usize> = (0..nodes).filter(leads).collect();
-        let leader = self.fault_random.choice(leaders).filter(|_| self.fault_random.bool());
+        let leader = self.some_leader().filter(|_| self.fault_random.bool());
         self.cuts = draw_cuts(&mut self.fault_random, nodes, leader);
         self.network.sever(&self.cuts);
         self.break_streams();
@@ -158,6 +155,15 @@ impl World {
         } else {
             self.schedule.after(length, Event::Connect { partition });
         }
+    }
+
+    /// Any node that leads a log that clients write to.
+    pub(super) fn some_leader(&mut self) -> Option<usize> {
+        let leads = |node: &usize| {
+            self.nodes[*node].process.as_ref().is_some_and(|one| leads_data(one.shard.replicator.host()))
+        };
+        let leaders: Vec<usize> = (0..self.nodes.len()).filter(leads).collect();
+        self.fault_random.choice(leaders)
     }
 
     /// Both ends of a cut link see their connection break.

@@ -8,6 +8,7 @@ use crate::node::{ApplyMessage, Inbound, NewReplica, Process, id_of};
 use crate::report::Failure;
 use crate::schedule::{MICROSECOND, MILLISECOND};
 use bytes::Bytes;
+use dlog_consensus::PeerStatus;
 use dlog_consensus::{Membership, ReplicaOptions, StateImage};
 use dlog_core::write::{Create, LogPoint};
 use dlog_core::{Frame, LogId, LogIndex, LogKind, MonotonicTime, ReplicaId, Term};
@@ -292,12 +293,14 @@ impl World {
     /// Leadership goes where the catalogue prefers it, once that replica has been in sync for a
     /// while.
     pub(crate) fn balance(&mut self, node: usize) {
+        let avoided = self.probe_links(node);
         let Some(process) = &mut self.nodes[node].process else { return };
         let mut wishes = Vec::new();
         for replica in process.shard.replicator.host().led() {
             let Some(machine) = process.shard.replicator.host().get(replica) else { continue };
             let status = machine.status();
-            let fits = |preferred| status.peers.iter().any(|p| p.replica == preferred && p.in_sync && p.has_room);
+            let is_well = |p: &&PeerStatus| p.in_sync && p.has_room && !avoided.contains(&p.replica.node());
+            let fits = |preferred| status.peers.iter().filter(is_well).any(|p| p.replica == preferred);
             wishes.extend(WantedTransfer::of(&process.catalogue, machine.log(), replica, fits));
         }
         for WantedTransfer { replica, preferred, .. } in process.balancer.look(&wishes, &BTreeSet::new(), 1) {

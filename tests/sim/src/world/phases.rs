@@ -1,6 +1,7 @@
 //! From faults to health: when each phase ends, how long it may take, and what must hold at the
 //! end.
 
+use super::half_broken::STAYS_FOR;
 use super::{Event, Phase, World};
 use crate::clients::producers::Producer;
 use crate::harness::SHARD;
@@ -42,6 +43,8 @@ impl World {
                 self.heal(if core { Phase::Core } else { Phase::Healed });
             }
             Phase::Safety | Phase::Over => {}
+            Phase::Core if self.stays_half_broken() && since < STAYS_FOR => self.check_writes_go_on()?,
+            Phase::Core if self.stays_half_broken() => self.heal(Phase::Healed),
             Phase::Core | Phase::Healed if self.goes_on() => match self.phase {
                 Phase::Core => self.heal(Phase::Healed),
                 _ => self.enter(Phase::Quiet),
@@ -73,7 +76,10 @@ impl World {
         self.enter(phase);
         self.partition += 1;
         self.network.become_reliable();
-        let down = if phase == Phase::Core { self.draw_core() } else { BTreeSet::new() };
+        let down = if phase == Phase::Core && !self.stays_half_broken() { self.draw_core() } else { BTreeSet::new() };
+        if self.stays_half_broken() {
+            self.break_by_halves();
+        }
         for node in 0..self.nodes.len() {
             let now = self.schedule.now();
             if self.nodes[node].full_until > 0 {
@@ -229,7 +235,7 @@ impl World {
     }
 
     /// What the replicas are at, for a failure's text.
-    fn picture(&self) -> String {
+    pub(super) fn picture(&self) -> String {
         let phase_ms = (self.schedule.now() - self.phase_since) / MILLISECOND;
         let mut text = format!("phase {:?} isn't over after {phase_ms} ms", self.phase);
         for pending in self.operators.pending() {

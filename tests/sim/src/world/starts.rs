@@ -128,6 +128,7 @@ impl World {
             coordinators: Coordinators::default(),
             reconcile_due: false,
             balancer: Balancer::default(),
+            links: Default::default(),
             local,
             progress: BTreeMap::new(),
             aborts: BTreeMap::new(),

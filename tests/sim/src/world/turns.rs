@@ -154,6 +154,7 @@ impl World {
                     return self.delete_replica(node, now, process, replica, ended);
                 }
             }
+            Inbound::Blocked(node) => replicator.blocked(now, node),
             Inbound::Unreachable(node) => replicator.unreachable(now, node),
             Inbound::Ended(node) => replicator.ended(now, node),
             Inbound::Transfer(log) => {
@@ -336,6 +337,9 @@ impl World {
         if to == node {
             // An old membership names an earlier replica of this node. A server has no stream to
             // itself, and drops the message too.
+            return Ok(());
+        }
+        if self.network.loses(node, to, message.entries.iter().map(|entry| entry.payload.len()).sum()) {
             return Ok(());
         }
         let [one, other] = self.network.deliveries(node, to);

@@ -187,6 +187,12 @@ fn tiered_records_stay_readable_until_they_expire() {
 }
 
 #[test]
+fn a_well_majority_writes_beside_half_broken_links() {
+    let reports = run_all(Shape::HalfBroken, 20, 2_000);
+    assert_happened("half-broken", &reports, &[("half-broken links", sum(&reports, |c| c.half_broken))]);
+}
+
+#[test]
 fn power_loss_of_all_loses_nothing_acked() {
     let reports = run_all(Shape::PowerLoss, 100, 2_000);
     let (losses, acked) = (sum(&reports, |c| c.all_power_losses), sum(&reports, |c| c.acked));

@@ -1,0 +1,90 @@
+//! [`LinkWatch`]: what this node knows about its links to its peers. The streams report to it, and
+//! so do the probes of `cluster::links`.
+
+use crate::shard::outbox::Priority;
+use dlog_core::{MonotonicTime, NodeId};
+use dlog_replication::links::{Links, avoids};
+use std::collections::BTreeMap;
+use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::time::{Duration, Instant};
+
+/// When a peer starts, stops or is cut off, its two streams follow each other within this time.
+const TOGETHER: Duration = Duration::from_secs(1);
+
+#[derive(Debug, Default)]
+pub struct LinkWatch(Mutex<State>);
+
+#[derive(Debug, Default)]
+struct State {
+    links: Links,
+    /// The peers whose stream for small messages is up.
+    peers: BTreeMap<NodeId, Peer>,
+}
+
+#[derive(Debug)]
+struct Peer {
+    up_since: Instant,
+    /// When the stream for entries first failed since that was last looked at.
+    bulk_failed: Option<Instant>,
+    /// How many of its own links it suspects.
+    suspect_links: usize,
+}
+
+impl LinkWatch {
+    pub fn note_up(&self, node: NodeId, priority: Priority) {
+        if priority == Priority::Consensus {
+            self.state().peers.insert(node, Peer { up_since: Instant::now(), bulk_failed: None, suspect_links: 0 });
+        }
+    }
+
+    pub fn note_down(&self, node: NodeId, priority: Priority) {
+        let peers = &mut self.state().peers;
+        match (priority, peers.get_mut(&node)) {
+            (Priority::Consensus, _) => drop(peers.remove(&node)),
+            (Priority::Bulk, Some(peer)) if peer.up_since.elapsed() >= TOGETHER => {
+                peer.bulk_failed.get_or_insert_with(Instant::now);
+            }
+            (Priority::Bulk, _) => {}
+        }
+    }
+
+    /// Counts the streams for entries that have failed alone. Returns the peers that small messages
+    /// reach, and since when.
+    pub fn look(&self, now: MonotonicTime) -> Vec<(NodeId, Instant)> {
+        let State { links, peers } = &mut *self.state();
+        for (node, peer) in peers.iter_mut() {
+            if peer.bulk_failed.take_if(|at| at.elapsed() >= TOGETHER).is_some() {
+                links.note_failure(*node, now);
+            }
+        }
+        peers.iter().map(|(node, peer)| (*node, peer.up_since)).collect()
+    }
+
+    /// A large probe has failed. It counts only if small messages have passed since `up_since`.
+    pub fn note_failed_probe(&self, node: NodeId, up_since: Instant, now: MonotonicTime) {
+        let mut state = self.state();
+        if state.peers.get(&node).is_some_and(|peer| peer.up_since == up_since) {
+            state.links.note_failure(node, now);
+        }
+    }
+
+    pub fn note_suspect_links(&self, node: NodeId, count: usize) {
+        self.state().peers.entry(node).and_modify(|peer| peer.suspect_links = count);
+    }
+
+    pub fn links(&self) -> Links {
+        self.state().links.clone()
+    }
+
+    /// The peers to which no leadership should return yet.
+    pub fn avoided(&self, now: MonotonicTime) -> Vec<NodeId> {
+        let state = self.state();
+        let own = state.links.suspect(now);
+        let avoided = state.peers.iter().filter(|(node, peer)| avoids(&own, **node, peer.suspect_links));
+        avoided.map(|(node, _)| *node).collect()
+    }
+
+    fn state(&self) -> MutexGuard<'_, State> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}

@@ -1,0 +1,3 @@
+//! Machines that work, but wrongly or slowly. These tests need root.
+
+mod links;
