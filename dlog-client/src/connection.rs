@@ -7,6 +7,7 @@ use crate::options::ClientOptions;
 use crate::stream_permits::{self, StreamPermit, StreamPermits};
 use dlog_core::limits::{GRPC_CONNECTION_WINDOW_BYTES, GRPC_FRAME_BYTES, GRPC_STREAM_WINDOW_BYTES};
 use dlog_core::{ErrorCode, ErrorDetail, Stage};
+use dlog_protocol::names;
 use dlog_protocol::tls::{self, TlsClient};
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -195,7 +196,8 @@ impl Connections {
         match tokio::time::timeout(within, tls::connect(&endpoint, self.tls.as_ref())).await {
             Ok(Ok(channel)) => Ok(channel),
             Ok(Err(error)) => Err(failed(innermost(&error))),
-            Err(_) => Err(failed(format!("no answer within {within:?}"))),
+            // A slow lookup goes on, so that a later attempt has its result.
+            Err(_) => Err(failed(names::trouble_of(address).unwrap_or_else(|| format!("no answer within {within:?}")))),
         }
     }
 }

@@ -15,6 +15,7 @@ pub mod convert;
 mod filter;
 pub mod gaps;
 mod grant;
+pub mod names;
 pub mod peer_stream;
 #[cfg(feature = "scram")]
 pub mod scram;

@@ -17,6 +17,7 @@ pub use chain::{Chain, Fingerprint};
 pub use foreign::{ForeignClient, Trusted};
 pub use pem::certificates;
 
+use crate::names;
 use crate::wire::Wire;
 use hyper_util::rt::TokioIo;
 use pem::private_key;
@@ -144,8 +145,7 @@ impl TlsClient {
     /// Those of the connection; [`io::ErrorKind::InvalidData`] if the node's certificate isn't from
     /// this CA, or is revoked.
     pub async fn connect(&self, address: &str) -> io::Result<Wire> {
-        let stream = TcpStream::connect(address).await?;
-        stream.set_nodelay(true)?;
+        let stream = names::connect(address).await?;
         let name = ServerName::try_from(NODE_NAME).expect("a valid name");
         match TlsConnector::from(Arc::clone(&self.config)).connect(name, stream).await {
             Ok(stream) => {
@@ -158,11 +158,7 @@ impl TlsClient {
                     false => Ok(wire),
                 }
             }
-            Err(error) if self.falls_back && knows_no_tls(&error) => {
-                let stream = TcpStream::connect(address).await?;
-                stream.set_nodelay(true)?;
-                Ok(Wire::Plain(stream))
-            }
+            Err(error) if self.falls_back && knows_no_tls(&error) => names::connect(address).await.map(Wire::Plain),
             Err(error) => Err(explained(address, &error)),
         }
     }
@@ -201,6 +197,38 @@ fn knows_no_tls(error: &io::Error) -> bool {
     }
 }
 
+/// Connects to a node. The connection is unencrypted without `tls`.
+///
+/// # Errors
+/// As [`TlsClient::connect`].
+pub async fn open(address: &str, tls: Option<&TlsClient>) -> io::Result<Wire> {
+    match tls {
+        Some(tls) => tls.connect(address).await,
+        None => names::connect(address).await.map(Wire::Plain),
+    }
+}
+
+/// Takes the place of tonic's own connector, which looks names up by itself.
+struct Connector(Option<TlsClient>);
+
+impl Service<Uri> for Connector {
+    type Response = TokioIo<Wire>;
+    type Error = io::Error;
+    type Future = Pin<Box<dyn Future<Output = io::Result<TokioIo<Wire>>> + Send>>;
+
+    fn poll_ready(&mut self, _: &mut Context<'_>) -> Poll<io::Result<()>> {
+        Poll::Ready(Ok(()))
+    }
+
+    fn call(&mut self, uri: Uri) -> Self::Future {
+        let tls = self.0.clone();
+        Box::pin(async move {
+            let address = format!("{}:{}", uri.host().unwrap_or_default(), uri.port_u16().unwrap_or(80));
+            open(&address, tls.as_ref()).await.map(TokioIo::new)
+        })
+    }
+}
+
 impl Service<Uri> for TlsClient {
     type Response = TokioIo<Wire>;
     type Error = io::Error;
@@ -211,20 +239,13 @@ impl Service<Uri> for TlsClient {
     }
 
     fn call(&mut self, uri: Uri) -> Self::Future {
-        let client = self.clone();
-        Box::pin(async move {
-            let address = uri.authority().map(|authority| authority.as_str()).unwrap_or_default();
-            client.connect(address).await.map(TokioIo::new)
-        })
+        Connector(Some(self.clone())).call(uri)
     }
 }
 
 /// A connection for gRPC that is opened on first use. It is unencrypted without `tls`.
 pub fn connect_lazy(endpoint: &Endpoint, tls: Option<&TlsClient>) -> Channel {
-    match tls {
-        Some(tls) => endpoint.connect_with_connector_lazy(tls.clone()),
-        None => endpoint.connect_lazy(),
-    }
+    endpoint.connect_with_connector_lazy(Connector(tls.cloned()))
 }
 
 /// Opens a connection for gRPC. It is unencrypted without `tls`.
@@ -232,10 +253,7 @@ pub fn connect_lazy(endpoint: &Endpoint, tls: Option<&TlsClient>) -> Channel {
 /// # Errors
 /// Those of the connection.
 pub async fn connect(endpoint: &Endpoint, tls: Option<&TlsClient>) -> Result<Channel, tonic::transport::Error> {
-    match tls {
-        Some(tls) => endpoint.connect_with_connector(tls.clone()).await,
-        None => endpoint.connect().await,
-    }
+    endpoint.connect_with_connector(Connector(tls.cloned())).await
 }
 
 /// Accepts TLS connections with a node's certificate. A caller may show a certificate of the same
@@ -335,7 +353,7 @@ pub async fn shown_by(address: &str) -> io::Result<Chain> {
     let config = config.map_err(io::Error::other)?.dangerous();
     let config = config.with_custom_certificate_verifier(Arc::new(foreign::AnyName(None))).with_no_client_auth();
     let name = ServerName::try_from(NODE_NAME).expect("a valid name");
-    let stream = TcpStream::connect(address).await?;
+    let stream = names::connect(address).await?;
     let stream = TlsConnector::from(Arc::new(config)).connect(name, stream).await?;
     let shown = stream.get_ref().1.peer_certificates().unwrap_or_default();
     Chain::new(shown).ok_or_else(|| io::Error::other("its certificate can't be read"))

@@ -13,11 +13,13 @@ use dlog_core::TimestampMs;
 use dlog_tier::{Listed, StoreError};
 use object_store::aws::AmazonS3Builder;
 use object_store::azure::MicrosoftAzureBuilder;
+use object_store::client::{DnsFuture, DnsResolver};
 use object_store::gcp::GoogleCloudStorageBuilder;
 use object_store::list::{PaginatedListOptions, PaginatedListStore};
 use object_store::path::Path;
 use object_store::{ClientOptions, GetOptions, ObjectStoreExt, PutMode, RetryConfig};
 use std::ops::Range;
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 use variables::Provider;
 
@@ -106,10 +108,29 @@ impl Cloud {
     }
 }
 
+/// Looks up the store's name as all others, so that a slow name server stops no request.
+#[derive(Debug)]
+struct Lookups;
+
+impl DnsResolver for Lookups {
+    fn resolve(&self, host: &str) -> DnsFuture {
+        static TURN: AtomicUsize = AtomicUsize::new(0);
+        let found = dlog_protocol::names::resolve_host(host.to_owned());
+        Box::pin(async move {
+            let mut addresses = found.await?;
+            // Clouds have many servers behind a name, and the built-in resolver spreads the load too.
+            let first = TURN.fetch_add(1, Ordering::Relaxed) % addresses.len().max(1);
+            addresses.rotate_left(first);
+            Ok(addresses)
+        })
+    }
+}
+
 fn client(bucket: &Bucket) -> object_store::Result<Box<dyn Client>> {
     let is_plain = bucket.endpoint.as_ref().is_some_and(|endpoint| endpoint.starts_with("http://"));
     let options = ClientOptions::new()
         .with_timeout_disabled()
+        .with_dns_resolver(std::sync::Arc::new(Lookups))
         .with_allow_http(is_plain)
         .with_no_system_certificates(is_plain && bucket.credentials == Credentials::Env);
     // One quick retry hides a connection that the server has just closed. Callers back off from the rest.

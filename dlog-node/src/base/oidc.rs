@@ -5,7 +5,7 @@ use anyhow::{Context, ensure};
 use dlog_core::limits::MIB;
 use jsonwebtoken::jwk::{Jwk, PublicKeyUse};
 use jsonwebtoken::{Algorithm, AlgorithmFamily, DecodingKey};
-use reqwest::{Certificate, Client, Url, redirect};
+use reqwest::{Certificate, Client, Url, dns, redirect};
 use serde_json::Value;
 use std::net::IpAddr;
 use std::path::{Path, PathBuf};
@@ -93,6 +93,7 @@ impl OidcConfig {
 
     async fn get(&self, url: &Url) -> anyhow::Result<Vec<u8>> {
         let mut builder = Client::builder().redirect(redirect::Policy::none()).timeout(TIMEOUT).user_agent("dlog");
+        builder = builder.dns_resolver(Lookups);
         if is_loopback(url) {
             builder = builder.no_proxy();
         }
@@ -153,5 +154,16 @@ impl Key {
             jsonwebtoken::crypto::verify(signature, signed.as_bytes(), &self.key, algorithm).unwrap_or(false)
         };
         fits && jwt.rsplit_once('.').is_some_and(verifies)
+    }
+}
+
+/// Looks up the provider's name as all others, so that a slow name server doesn't stop logins.
+struct Lookups;
+
+impl dns::Resolve for Lookups {
+    fn resolve(&self, name: dns::Name) -> dns::Resolving {
+        // The port is taken from the URL.
+        let address = format!("{}:0", name.as_str());
+        Box::pin(async move { Ok(Box::new(dlog_protocol::names::resolve(&address).await?.into_iter()) as dns::Addrs) })
     }
 }

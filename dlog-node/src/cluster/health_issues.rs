@@ -38,7 +38,11 @@ pub fn health_issues(context: &NodeContext) -> Vec<NodeTrouble> {
     let all = insecure(context).into_iter().chain(clock(context)).chain(of_disk).chain(slow_disk(context));
     let all = all.chain(certificate_ends(context)).chain(bad_certificate(context)).chain(tokens_end(context));
     let retention_waits = context.replicas.retention_waits.lock().expect("no holder panics").clone();
-    let all = all.chain(unusable_provider(context)).chain(retention_waits).chain(stalls::issues(context));
+    let all = all
+        .chain(unusable_provider(context))
+        .chain(retention_waits)
+        .chain(stalls::issues(context))
+        .chain(lookups(context));
     let all =
         all.chain(damaged(context)).chain(different(context)).chain(lost(context)).chain(fullness::issues(context));
     all.chain(compaction(context)).chain(super::transactions::stuck(context)).chain(tier::issues(context)).collect()
@@ -120,6 +124,21 @@ fn bad_certificate(context: &NodeContext) -> Option<NodeTrouble> {
         ),
         next: "copy ca.crt, tls.crt and tls.key into its folder again; it needs no restart".into(),
         warning: false,
+    })
+}
+
+/// One warning for all names that resolve slowly or not at all, since they share their cause.
+fn lookups(context: &NodeContext) -> Option<NodeTrouble> {
+    let troubles = dlog_protocol::names::troubles();
+    let (name, trouble) = troubles.first()?;
+    let others = if troubles.len() > 1 { format!(", and so with {} more", troubles.len() - 1) } else { String::new() };
+    Some(NodeTrouble {
+        code: "name_lookup".into(),
+        subject: context.config.name.clone(),
+        detail: format!("it has trouble with the name {}{others}: {trouble}", text::escape(name)),
+        next: "check that name, and each name server in /etc/resolv.conf; the node uses the last known addresses"
+            .into(),
+        warning: true,
     })
 }
 

@@ -3,10 +3,10 @@
 
 use crate::state::context::NodeContext;
 use dlog_core::NodeId;
+use dlog_protocol::names;
 use dlog_replication::health::Reason;
 use std::collections::BTreeMap;
 use std::time::Duration;
-use tokio::net::TcpStream;
 use tokio::task::JoinSet;
 
 /// The longest wait for a connection. It is shorter than the wait for the nodes' reports, which are
@@ -31,10 +31,10 @@ pub async fn unreachable(context: &NodeContext) -> BTreeMap<NodeId, Reason> {
 }
 
 async fn connect(address: &str) -> Result<(), String> {
-    match tokio::time::timeout(CONNECT_TIMEOUT, TcpStream::connect(address)).await {
+    match tokio::time::timeout(CONNECT_TIMEOUT, names::connect(address)).await {
         Ok(Ok(_)) => Ok(()),
         Ok(Err(error)) => Err(error.to_string()),
-        Err(_) => Err("no answer".to_string()),
+        Err(_) => Err(names::trouble_of(address).unwrap_or_else(|| "no answer".to_string())),
     }
 }
 

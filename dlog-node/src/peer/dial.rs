@@ -5,12 +5,10 @@ use super::pool::CONNECT_TIMEOUT;
 use crate::auth::{Auth, Transport};
 use dlog_core::error::ErrorCode;
 use dlog_protocol::peer_stream::{self, Halves};
-use dlog_protocol::tls::TlsClient;
+use dlog_protocol::tls::{self, TlsClient};
 use dlog_protocol::v1::{Hello, PeerBundle, PeerNotice, StreamPriority};
-use dlog_protocol::wire::Wire;
 use std::io;
 use std::time::Duration;
-use tokio::net::TcpStream;
 use tokio::time::timeout;
 
 /// The peer must answer the hello within this.
@@ -80,12 +78,10 @@ pub async fn dial(
 /// A connection to a peer's listener that carries messages.
 async fn connect(address: &str, tls: Option<&TlsClient>) -> Result<(Transport, Halves), Down> {
     let begun = async {
-        let wire = match tls {
-            Some(tls) => tls.connect(address).await?,
-            None => Wire::Plain(TcpStream::connect(address).await?),
-        };
+        let wire = tls::open(address, tls).await?;
         io::Result::Ok((Transport::of(&wire, None), peer_stream::begin(wire).await?))
     };
+    // A slow lookup goes on, so that a later attempt has its result.
     let begun = timeout(CONNECT_TIMEOUT, begun).await.map_err(|_| format!("the connection to {address} timed out"))?;
     begun.map_err(|error| Down {
         text: format!("{address}: {error}"),

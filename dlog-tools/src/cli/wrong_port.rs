@@ -4,7 +4,6 @@
 use dlog_client::{Error, ErrorCode, Stage};
 use std::time::Duration;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
-use tokio::net::TcpStream;
 
 /// Limits how long the check delays the error.
 const CHECK_TIMEOUT: Duration = Duration::from_millis(500);
@@ -28,7 +27,7 @@ pub async fn explain(servers: &[String], error: &Error) -> Option<String> {
 
 /// Whether it has a page that the ports for clients and nodes don't have.
 async fn speaks_http(server: &str) -> std::io::Result<bool> {
-    let mut stream = TcpStream::connect(server).await?;
+    let mut stream = dlog_protocol::names::connect(server).await?;
     stream.write_all(b"GET /livez HTTP/1.0\r\n\r\n").await?;
     let mut answer = [0; 12];
     stream.read_exact(&mut answer).await?;

@@ -16,7 +16,6 @@ use std::ops::RangeInclusive;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
-use tokio::net::TcpStream;
 use tokio::sync::Mutex;
 
 const ANSWER_BYTES_MAX: usize = 256 * MIB;
@@ -83,8 +82,7 @@ fn not_kafka() -> io::Error {
 
 impl Connection {
     async fn open(address: &str, settings: &Settings) -> io::Result<Connection> {
-        let stream = TcpStream::connect(address).await?;
-        stream.set_nodelay(true)?;
+        let stream = dlog_protocol::names::connect(address).await?;
         let host = address.rsplit_once(':').map_or(address, |(host, _)| host.trim_matches(['[', ']']));
         let wire = match &settings.tls {
             Some(tls) => tls.connect(host, stream).await.map_err(|error| match error.kind() {

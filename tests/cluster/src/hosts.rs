@@ -22,7 +22,7 @@ const NETWORK: &str = "198.18.0";
 const CLIENTS: u8 = 254;
 const TOOLS: [&str; 4] = ["ip", "nft", "nsenter", "unshare"];
 
-/// Whether this is the test as it runs inside a network of its own. If not, it is run again in one,
+/// Whether this is the test as it runs with a network and mounts of its own. If not, it is run again so,
 /// and has ended well when this returns; where the machine can't do that, it is skipped. `test` is
 /// its whole name, as `cargo test NAME` takes it.
 #[track_caller]
@@ -37,13 +37,13 @@ pub fn enter(test: &str) -> bool {
         skip(test, &format!("{missing:?} are missing (packages iproute2, nftables and util-linux)"));
         return false;
     }
-    if !Command::new("unshare").args(["--net", "true"]).output().is_ok_and(|ran| ran.status.success()) {
+    if !Command::new("unshare").args(["--net", "--mount", "true"]).output().is_ok_and(|ran| ran.status.success()) {
         skip(test, "this user may not make a network namespace; run it as root");
         return false;
     }
     let own = env::current_exe().unwrap_or_else(|e| panic!("can't tell where this test runs from: {e}"));
     let mut again = Command::new("unshare");
-    again.args(["--net", "--"]).arg(own).args(["--exact", test, "--nocapture"]).env(INSIDE, "1");
+    again.args(["--net", "--mount", "--"]).arg(own).args(["--exact", test, "--nocapture"]).env(INSIDE, "1");
     let ran = again.output().unwrap_or_else(|e| panic!("can't run {again:?}: {e}"));
     let said = format!("{}{}", String::from_utf8_lossy(&ran.stdout), String::from_utf8_lossy(&ran.stderr));
     assert!(ran.status.success() && said.contains("1 passed"), "{test} failed in its network:\n{said}");

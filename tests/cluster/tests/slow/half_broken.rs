@@ -1,3 +1,4 @@
 //! Machines that work, but wrongly or slowly. These tests need root.
 
 mod links;
+mod names;

@@ -37,8 +37,8 @@ const PLACES: &[Place] = &[
     Place { name: SHARD, uses: &[CORE, STORAGE, CONSENSUS], runtime: false },
     Place { name: GROUPS, uses: &[CORE], runtime: false },
     Place { name: TIER, uses: &[CORE, STORAGE], runtime: false },
-    Place { name: STORE, uses: &[CORE, TIER], runtime: true },
     Place { name: PROTOCOL, uses: &[CORE], runtime: true },
+    Place { name: STORE, uses: &[CORE, TIER, PROTOCOL], runtime: true },
     Place { name: CLIENT, uses: &[CORE, PROTOCOL], runtime: true },
     Place { name: MEMORY, uses: &[CORE], runtime: true },
     Place {
