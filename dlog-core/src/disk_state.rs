@@ -26,6 +26,28 @@ pub struct Space {
     pub free_bytes: u64,
     /// The size of the reserve, in bytes.
     pub reserve_bytes: u64,
+    /// The inodes, if they are scarce.
+    pub inodes: Option<Inodes>,
+}
+
+/// The inodes of a file system that has a fixed number of them. Each file and folder takes one.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Inodes {
+    pub free: u64,
+    /// So many stay free, as the reserve of bytes does.
+    pub reserve: u64,
+}
+
+impl Inodes {
+    /// `None` for a total of 0, which file systems report that create inodes as they need them.
+    pub fn of(free: u64, total: u64) -> Option<Inodes> {
+        (total > 0).then(|| Inodes { free, reserve: (total / 20).clamp(16, 1024).min(total / 8) })
+    }
+
+    /// Whether an operator should know of them.
+    pub fn are_scarce(&self) -> bool {
+        self.free < 3 * self.reserve
+    }
 }
 
 /// The state of a node's disk. The default is a healthy disk with free space.
@@ -47,6 +69,9 @@ impl Space {
 /// Writes both sizes, such as "96 MiB are free, 512 MiB are kept in reserve".
 impl fmt::Display for Space {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        if let Some(Inodes { free, reserve }) = self.inodes {
+            write!(f, "only {free} inodes are free (see `df -i`), {reserve} are kept in reserve; of its bytes, ")?;
+        }
         let [free, reserve] = units::show_bytes_distinct([self.free_bytes, self.reserve_bytes]);
         write!(f, "{free} are free, {reserve} are kept in reserve")
     }
@@ -58,7 +83,7 @@ mod tests {
 
     #[test]
     fn figures_are_for_people() {
-        let space = Space { level: SpaceLevel::Full, free_bytes: 96 << 20, reserve_bytes: 1 << 30 };
+        let space = Space { level: SpaceLevel::Full, free_bytes: 96 << 20, reserve_bytes: 1 << 30, inodes: None };
         assert_eq!(space.to_string(), "96 MiB are free, 1024 MiB are kept in reserve");
         let space = Space { free_bytes: 0, reserve_bytes: 12 << 30, ..space };
         assert_eq!(space.to_string(), "0 bytes are free, 12 GiB are kept in reserve");

@@ -50,7 +50,7 @@ pub mod write;
 pub use acks::Acks;
 pub use batch::{BatchBuilder, BatchError, BatchHeader, BatchLimits, ProducerSequence};
 pub use codec::{Codec, CodecError};
-pub use disk_state::{DiskState, Space, SpaceLevel};
+pub use disk_state::{DiskState, Inodes, Space, SpaceLevel};
 pub use earlier_boots::{EARLIER_BOOTS_MAX, EarlierBoots};
 pub use error::{ErrorCode, ErrorDetail, ErrorReason, Outcome, Stage};
 pub use fault::{Fault, RepairPlace, Repaired};

@@ -22,6 +22,7 @@ pub mod reach;
 pub mod readiness;
 pub mod reconciler;
 pub mod registration;
+pub mod removed_files;
 pub mod report;
 pub mod sampling;
 pub mod snapshots;

@@ -84,6 +84,7 @@ impl Starting {
     /// Why the node can't start, and what to do.
     pub fn new(config: NodeConfig, metrics: Metrics) -> anyhow::Result<Starting> {
         config.validate()?;
+        crate::base::limits::warn_if_limited();
         let (lock, auth) = (prepare(&config)?, Auth::new(config.certificates.clone(), config.oidc.clone()));
         Ok(Starting {
             config,
@@ -157,8 +158,14 @@ impl Starting {
             listener: 0,
         });
         let (peers, own_address) = (PeerTable::new(boots::load(&disk, "")?), context.config.peer_advertise.clone());
-        let hello =
-            Arc::new(HelloCheck::new(identity.clone(), own_address, peers, disk, threads.handles(), threads.synced()));
+        let hello = Arc::new(HelloCheck::new(
+            identity.clone(),
+            own_address,
+            peers,
+            disk.clone(),
+            threads.handles(),
+            threads.synced(),
+        ));
         let meet = Arc::new(meet_peers(&context, &book, &hello, &outboxes));
         let _ = formed.set(Formed::new(Arc::clone(&context), Arc::clone(&hello), greeter(&book, &meet)));
         book.nodes().into_iter().for_each(|node| meet(node));
@@ -166,9 +173,12 @@ impl Starting {
         let (registered_sender, registered) = watch::channel(false);
         let introduced = introduce(&context, &book, &hello, &registered);
         let (shards, grouped_log) = (context.shards.clone(), Arc::clone(&context.grouped_log));
-        let reconciler = Reconciler { shards, local, book, meet, outboxes: Arc::clone(&outboxes), grouped_log };
+        let data_dir = context.config.data_dir.clone();
+        let reconciler =
+            Reconciler { data_dir, shards, local, book, meet, outboxes: Arc::clone(&outboxes), grouped_log };
         let mut tasks = vec![
             introduced,
+            tokio::spawn(crate::cluster::removed_files::keep_looking(Arc::clone(&context), disk)),
             tokio::spawn(reconciler.run(catalogue)),
             tokio::spawn(confirmations::propose(Arc::clone(&context), confirmed)),
             tokio::spawn(Arc::clone(&hello).save_reports_periodically()),

@@ -11,6 +11,9 @@ fn main() -> ExitCode {
     std::panic::set_hook(Box::new(move |info| {
         // A broken invariant: whatever this process believes now must not be acked or sent.
         default_hook(info);
+        if info.payload_as_str().is_some_and(|text| text.contains("spawn") && text.contains("thread")) {
+            dlog_node::base::fatal::note(dlog_node::base::limits::MORE_THREADS);
+        }
         std::process::abort();
     }));
     let cli = match Cli::read(std::env::args_os()) {

@@ -387,6 +387,7 @@ impl<D: Disk> Committer<D> {
                 port.send(CommitterOutput::NoCheckpoint(error));
             }
             FlusherReport::Closed(segments) => self.close(segments)?,
+            FlusherReport::NotClosed(_) => self.closed = true,
         }
         Ok(())
     }
@@ -394,7 +395,8 @@ impl<D: Disk> Committer<D> {
     /// Closes the journal after the segments, and notes the clean stop.
     fn close(&mut self, segments: ClosedSegments) -> Result<(), StorageError> {
         self.closed = true;
-        self.journal.close(segments)
+        // Without that note, the next start recovers as after a crash.
+        StorageError::or_if_full(self.journal.close(segments), ())
     }
 
     /// Commits one group of the queued writes.

@@ -114,8 +114,10 @@ impl<D: Disk> Flusher<D> {
         while let Some(message) = port.receive() {
             if let FlusherMessage::Stop(tables) = message {
                 self.closed = true;
-                let closed = self.segments.close(tables)?;
-                port.send(FlusherOutput::Report(FlusherReport::Closed(closed)));
+                match self.segments.close(tables) {
+                    Err(error) if error.is_full() => report(FlusherReport::NotClosed(error), port),
+                    closed => report(FlusherReport::Closed(closed?), port),
+                }
                 return Ok(Next::Never);
             }
             self.take(message, port)?;

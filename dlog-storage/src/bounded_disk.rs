@@ -4,13 +4,15 @@
 //! number of file handles doesn't depend on the number of logs, and there is always a handle for
 //! the next file.
 
+mod rescue;
+
 use crate::disk::{Disk, DiskFile};
 use crate::error::lacks_handles;
-use dlog_core::TimestampMs;
+use dlog_core::{Inodes, TimestampMs};
 use std::collections::BTreeMap;
 use std::io::{self, ErrorKind};
 use std::ops::{Bound, Range};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock};
 
 /// How many files are tried before one is synced in order to close it. Thousands may be unsynced, and a
 /// search through all of them for each new file would cost more than the sync.
@@ -37,6 +39,9 @@ struct Shared<D: Disk> {
     disk: D,
     open_max: usize,
     files: Mutex<Files<D>>,
+    /// Shared by removals and renames, and exclusive for a rescue.
+    removals: RwLock<()>,
+    rescued: Mutex<Vec<String>>,
 }
 
 /// All files that users hold.
@@ -81,7 +86,8 @@ impl<D: Disk> BoundedDisk<D> {
     /// names, may exceed this bound.
     pub fn over(disk: D, open_max: usize) -> BoundedDisk<D> {
         let files = Files { next: 0, named: BTreeMap::new(), open: BTreeMap::new(), asked: 0 };
-        BoundedDisk { shared: Arc::new(Shared { disk, open_max, files: Mutex::new(files) }) }
+        let (removals, rescued) = Default::default();
+        BoundedDisk { shared: Arc::new(Shared { disk, open_max, files: Mutex::new(files), removals, rescued }) }
     }
 
     /// The most files that this disk keeps open.
@@ -185,17 +191,29 @@ impl<D: Disk> Shared<D> {
         true
     }
 
+    /// The files with this name, or below this folder.
+    fn slots_at(&self, path: &str) -> Vec<Arc<Slot<D>>> {
+        let is_it = |other: &str| other.strip_prefix(path).is_some_and(|rest| rest.is_empty() || rest.starts_with('/'));
+        let files = lock(&self.files);
+        let from = files.named.range((Bound::Included((Arc::from(path), 0)), Bound::Unbounded));
+        let begin_so = from.take_while(|((other, _), _)| other.starts_with(path));
+        begin_so.filter(|((other, _), _)| is_it(other)).map(|(_, slot)| Arc::clone(slot)).collect()
+    }
+
+    /// Runs an operation that takes these names from their files.
+    fn take_names(&self, paths: &[&str], take: impl FnOnce(&D) -> io::Result<()>) -> io::Result<()> {
+        let _no_rescue = self.removals.read().unwrap_or_else(PoisonError::into_inner);
+        paths.iter().try_for_each(|path| self.keep_open(path))?;
+        take(&self.disk)?;
+        // A file may have been opened in between, and must not look as if another program removed it.
+        paths.iter().flat_map(|path| self.slots_at(path)).for_each(|slot| lock(&slot.state).nameless = true);
+        Ok(())
+    }
+
     /// Opens all files with this name, or below this folder, and keeps them open, because the name
     /// is about to change.
     fn keep_open(&self, path: &str) -> io::Result<()> {
-        let is_it = |other: &str| other.strip_prefix(path).is_some_and(|rest| rest.is_empty() || rest.starts_with('/'));
-        let held: Vec<Arc<Slot<D>>> = {
-            let files = lock(&self.files);
-            let from = files.named.range((Bound::Included((Arc::from(path), 0)), Bound::Unbounded));
-            let begin_so = from.take_while(|((other, _), _)| other.starts_with(path));
-            begin_so.filter(|((other, _), _)| is_it(other)).map(|(_, slot)| Arc::clone(slot)).collect()
-        };
-        for slot in held {
+        for slot in self.slots_at(path) {
             let mut state = lock(&slot.state);
             if state.file.is_none() {
                 match self.open(&slot, &mut state, |disk| disk.open(&slot.path)) {
@@ -239,19 +257,15 @@ impl<D: Disk> Disk for BoundedDisk<D> {
     }
 
     fn rename(&self, from: &str, to: &str) -> io::Result<()> {
-        self.shared.keep_open(from)?;
-        self.shared.keep_open(to)?;
-        self.shared.disk.rename(from, to)
+        self.shared.take_names(&[from, to], |disk| disk.rename(from, to))
     }
 
     fn remove(&self, path: &str) -> io::Result<()> {
-        self.shared.keep_open(path)?;
-        self.shared.disk.remove(path)
+        self.shared.take_names(&[path], |disk| disk.remove(path))
     }
 
     fn remove_gently(&self, path: &str) -> io::Result<()> {
-        self.shared.keep_open(path)?;
-        self.shared.disk.remove_gently(path)
+        self.shared.take_names(&[path], |disk| disk.remove_gently(path))
     }
 
     fn remove_dir(&self, path: &str) -> io::Result<()> {
@@ -264,6 +278,14 @@ impl<D: Disk> Disk for BoundedDisk<D> {
 
     fn free_bytes(&self) -> io::Result<u64> {
         self.shared.disk.free_bytes()
+    }
+
+    fn inodes(&self) -> io::Result<Option<Inodes>> {
+        self.shared.disk.inodes()
+    }
+
+    fn rescue_removed(&self, folder: &str) -> io::Result<()> {
+        self.shared.rescue_below(folder)
     }
 
     fn now(&self) -> TimestampMs {

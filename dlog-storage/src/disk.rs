@@ -13,7 +13,7 @@
 //! - After an error of `sync_data` it is unknown which unsynced bytes of that file are on the disk.
 //!   The process must end.
 
-use dlog_core::TimestampMs;
+use dlog_core::{Inodes, TimestampMs};
 use std::io;
 use std::ops::Range;
 
@@ -45,6 +45,19 @@ pub trait Disk: Clone + Send + Sync + 'static {
     fn sync_dir(&self, path: &str) -> io::Result<()>;
     /// The free bytes, as far as the disk knows.
     fn free_bytes(&self) -> io::Result<u64>;
+    /// The inodes, if the disk has a fixed number of them.
+    fn inodes(&self) -> io::Result<Option<Inodes>> {
+        Ok(None)
+    }
+    /// Whether an open file still has this name.
+    fn is_named(&self, _file: &Self::File, _path: &str) -> io::Result<bool> {
+        Ok(true)
+    }
+    /// Writes the open files below a folder again, durably, that another program has removed. Only
+    /// a disk that knows its open files can do so.
+    fn rescue_removed(&self, _folder: &str) -> io::Result<()> {
+        Ok(())
+    }
     /// The time that a file gets if it is changed now, to within a tick of the system's clock.
     fn now(&self) -> TimestampMs;
     /// The time of a file's last change. `NotFound` if there is no such file.

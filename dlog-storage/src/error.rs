@@ -21,8 +21,8 @@ pub enum StorageError {
     },
     /// No space is left. The caller may retry when there is space.
     #[error(
-        "{op} {path}: the disk is full ({source}); free some space or shorten retention, then writes resume \
-         automatically"
+        "{op} {path}: the disk is full ({source}); free some space or inodes (see `df -h` and `df -i`) or shorten \
+         retention, then writes resume automatically"
     )]
     Full {
         /// The operation that failed.
@@ -121,6 +121,8 @@ pub enum StorageError {
 fn cure(source: &io::Error) -> &'static str {
     if lacks_handles(source) {
         "raise the hard limit of file handles (`ulimit -Hn`, LimitNOFILE= for systemd)"
+    } else if source.kind() == io::ErrorKind::FileTooLarge {
+        "remove the limit on the size of files (`ulimit -f`, LimitFSIZE= for systemd)"
     } else {
         "check the disk and the folder's permissions"
     }

@@ -38,6 +38,17 @@ impl<D: Disk> LogReader<D> {
         self.shared.view().segments_from(|_| false).map(|at| at.segment.name()).collect()
     }
 
+    /// The ended segments whose files aren't in the log's folder. Retention may have just removed
+    /// them, so [`LogReader::faults_in`] has the last word.
+    pub fn missing_segments(&self) -> Vec<SegmentName> {
+        let mut ended = Vec::from_iter(self.shared.view().ended.iter().map(|at| at.segment.name()));
+        if !ended.is_empty() {
+            let files = self.shared.disk.list(&self.shared.dir).unwrap_or_default();
+            ended.retain(|name| files.binary_search(&name.file()).is_err());
+        }
+        ended
+    }
+
     /// The size of a segment in bytes; `None` if the log doesn't have the segment.
     pub fn segment_bytes(&self, name: SegmentName) -> Option<u64> {
         self.find(name).map(|at| at.end)

@@ -55,6 +55,20 @@ pub fn is_unfinished(name: &str) -> bool {
     name == whole_file::unfinished(IDENTITY_FILE)
 }
 
+/// Saves the identity of a running node again if its file is gone. Then it returns the file's name.
+///
+/// # Errors
+/// The disk's errors.
+pub fn restore<D: Disk>(disk: &D, root: &str, identity: &Identity) -> Result<Option<&'static str>, StorageError> {
+    let is_gone =
+        |name| disk.modified(&whole_file::join(root, name)).is_err_and(|e| e.kind() == std::io::ErrorKind::NotFound);
+    // If all is being removed, an identity alone would claim data that is gone.
+    match is_gone(IDENTITY_FILE) && !is_gone("shard-0") {
+        true => save(disk, root, identity).map(|()| Some(IDENTITY_FILE)),
+        false => Ok(None),
+    }
+}
+
 /// Replaces the identity durably.
 ///
 /// # Errors

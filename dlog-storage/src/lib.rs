@@ -43,6 +43,7 @@ pub mod shard_store;
 pub mod sim_disk;
 pub mod space;
 pub mod space_keeper;
+mod spares;
 pub mod stall;
 mod state_logs;
 pub mod state_store;
@@ -70,7 +71,7 @@ pub use log_state::{LogIdentity, LogOptions, LogState, SegmentName, SegmentState
 pub use obelisk::ObeliskSequencer;
 pub use os_disk::OsDisk;
 pub use reader::{BatchRead, LogReader};
-pub use recovery::{ShardPicture, inspect_shard};
+pub use recovery::{ShardPicture, inspect_shard, rescue_shard};
 pub use shard_store::{
     ClosedSegments, DirectWriteOptions, DurableGroup, JournalNeed, JournalSide, SegmentSide, SegmentStats,
     ShardIdentity, ShardStore, StoreOptions, StoreStats, WrittenOut,

@@ -3,7 +3,7 @@
 
 use crate::bounded_disk::BoundedDisk;
 use crate::disk::{Disk, DiskFile};
-use dlog_core::TimestampMs;
+use dlog_core::{Inodes, TimestampMs};
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, IoSlice};
 use std::os::unix::fs::FileExt;
@@ -129,6 +129,24 @@ impl Disk for OsFolder {
     fn free_bytes(&self) -> io::Result<u64> {
         let space = rustix::fs::statvfs(self.root.as_path())?;
         Ok(space.f_bavail.saturating_mul(space.f_frsize))
+    }
+
+    fn inodes(&self) -> io::Result<Option<Inodes>> {
+        let space = rustix::fs::statvfs(self.root.as_path())?;
+        Ok(Inodes::of(space.f_favail, space.f_files))
+    }
+
+    /// It asks only for the inode's number: once a file's time is read, its next sync costs more.
+    #[cfg(target_os = "linux")]
+    fn is_named(&self, file: &OsFile, path: &str) -> io::Result<bool> {
+        use rustix::fs::{AtFlags, CWD, StatxFlags, statx};
+        use rustix::io::Errno;
+        let named = match statx(CWD, self.path(path)?, AtFlags::empty(), StatxFlags::INO) {
+            Err(Errno::NOENT) => return Ok(false),
+            Err(Errno::NOSYS) => return Ok(true),
+            named => named?,
+        };
+        Ok(statx(&file.file, "", AtFlags::EMPTY_PATH, StatxFlags::INO)?.stx_ino == named.stx_ino)
     }
 
     fn now(&self) -> TimestampMs {

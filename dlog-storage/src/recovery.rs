@@ -81,7 +81,21 @@ pub(crate) struct ShardPaths {
     pub logs: String,
 }
 
+/// Saves the open segments and journal files of a shard that another program has removed.
+///
+/// # Errors
+/// The disk's errors.
+pub fn rescue_shard<D: Disk>(disk: &D, shard: ShardId) -> Result<(), StorageError> {
+    ShardPaths::new("", shard).rescue(disk)
+}
+
 impl ShardPaths {
+    pub fn rescue<D: Disk>(&self, disk: &D) -> Result<(), StorageError> {
+        let rescue =
+            |dir: &String| disk.rescue_removed(dir).map_err(|e| StorageError::io("save a removed file in", dir, e));
+        [&self.journal, &self.logs].into_iter().try_for_each(rescue)
+    }
+
     /// The folder `shard-<n>` below `root` (empty: the disk's own root).
     pub fn new(root: &str, shard: ShardId) -> ShardPaths {
         let dir = if root.is_empty() { format!("shard-{shard}") } else { format!("{root}/shard-{shard}") };

@@ -100,7 +100,7 @@ impl DiskSpace {
         let at_least = level(left, full, exhausted);
         let at_most = level(left, self.options.ample_from(), exhausted.saturating_add(self.options.band()));
         self.level = self.level.min(at_most).max(at_least);
-        Space { level: self.level, free_bytes: left, reserve_bytes: full }
+        Space { level: self.level, free_bytes: left, reserve_bytes: full, inodes: None }
     }
 
     /// The level at the last check.

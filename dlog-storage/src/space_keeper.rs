@@ -10,8 +10,9 @@ use crate::error::StorageError;
 use crate::recovery::ShardPaths;
 use crate::shard_store::{ShardIdentity, ShardStore, StoreOptions};
 use crate::space::{DiskSpace, SpaceOptions};
+use crate::spares::{SPARES_MAX, Spares};
 use dlog_core::write::RestoredReplica;
-use dlog_core::{ShardId, Space, SpaceLevel};
+use dlog_core::{Inodes, ShardId, Space, SpaceLevel};
 
 /// Runs a write that a start needs. If there is no room, it removes the ballast of these shards and
 /// tries again: a node whose disk was filled while the node was down can free space only after it
@@ -30,7 +31,9 @@ pub fn with_room<D: Disk, T>(
     };
     let mut given = false;
     for shard in shards {
-        given |= Ballast::open(disk.clone(), &ShardPaths::new("", shard).dir, u64::MAX)?.give_back()?;
+        let dir = ShardPaths::new("", shard).dir;
+        given |= Ballast::open(disk.clone(), &dir, u64::MAX)?.give_back()?
+            | Spares::open(disk.clone(), &dir)?.give_back()?;
     }
     if !given {
         return Err(error);
@@ -59,6 +62,9 @@ pub struct SpaceKeeper<D: Disk> {
     disk: D,
     space: DiskSpace,
     ballast: Ballast<D>,
+    /// The inodes at the last check, and their level, which follows the same rules as that of the bytes.
+    inodes: Option<(Inodes, DiskSpace)>,
+    spares: Spares<D>,
     /// A write found no room, and the ballast hasn't been rebuilt since.
     denied: bool,
     /// A write found no room, and no write that needs room has succeeded since. Writes of the
@@ -75,8 +81,17 @@ impl<D: Disk> SpaceKeeper<D> {
     pub fn open(disk: D, shard: ShardId, options: SpaceOptions) -> Result<SpaceKeeper<D>, StorageError> {
         let dir = ShardPaths::new("", shard).dir;
         let ballast = Ballast::open(disk.clone(), &dir, options.ballast_bytes)?;
-        let space = DiskSpace::new(options);
-        let mut keeper = SpaceKeeper { disk, space, ballast, denied: false, refused: false, now: Space::default() };
+        let (space, spares) = (DiskSpace::new(options), Spares::open(disk.clone(), &dir)?);
+        let mut keeper = SpaceKeeper {
+            disk,
+            space,
+            ballast,
+            inodes: None,
+            spares,
+            denied: false,
+            refused: false,
+            now: Space::default(),
+        };
         keeper.look(0)?;
         Ok(keeper)
     }
@@ -93,8 +108,21 @@ impl<D: Disk> SpaceKeeper<D> {
             (_, true) => SpaceLevel::Full,
             _ => SpaceLevel::Ample,
         };
-        self.now.level = self.now.level.max(at_least);
+        self.now.level = self.now.level.max(at_least).max(self.look_at_inodes()?);
+        self.now.inodes = self.inodes.map(|(inodes, _)| inodes).filter(Inodes::are_scarce);
         Ok(self.now)
+    }
+
+    fn look_at_inodes(&mut self) -> Result<SpaceLevel, StorageError> {
+        let found = self.disk.inodes().map_err(|error| StorageError::io("ask for the free inodes of", "", error))?;
+        let Some(inodes) = found else { return Ok(SpaceLevel::Ample) };
+        let new = || DiskSpace::new(SpaceOptions { reserve_bytes: inodes.reserve, ballast_bytes: 0 });
+        let level = self.inodes.map(|(_, level)| level).filter(|level| level.options().reserve_bytes == inodes.reserve);
+        Ok(self.inodes.insert((inodes, level.unwrap_or_else(new))).1.look(inodes.free, 0).level)
+    }
+
+    fn spares_wanted(&self) -> u64 {
+        self.inodes.map_or(0, |(inodes, _)| inodes.reserve.min(SPARES_MAX))
     }
 
     /// The room at the last check.
@@ -113,7 +141,7 @@ impl<D: Disk> SpaceKeeper<D> {
         (self.denied, self.refused) = (true, true);
         self.now.level = SpaceLevel::Exhausted;
         let bytes = self.ballast.bytes();
-        let given = self.ballast.give_back()?;
+        let given = self.ballast.give_back()? | self.spares.give_back()?;
         if given {
             tracing::warn!(
                 bytes,
@@ -133,7 +161,10 @@ impl<D: Disk> SpaceKeeper<D> {
     pub fn wants_ballast(&self) -> bool {
         let missing = self.ballast.missing();
         let after = self.now.free_bytes.saturating_sub(missing);
-        (missing > 0 || self.denied) && after >= self.space.options().ample_from()
+        // The ballast's own file needs an inode too.
+        let spares = self.spares.missing(self.spares_wanted());
+        let has_inodes = self.inodes.is_none_or(|(inodes, level)| inodes.free > spares + level.options().ample_from());
+        (missing > 0 || spares > 0 || self.denied) && after >= self.space.options().ample_from() && has_inodes
     }
 
     /// Extends the ballast by about `bytes` if the whole ballast fits above the reserve. Returns
@@ -146,11 +177,12 @@ impl<D: Disk> SpaceKeeper<D> {
         if !self.wants_ballast() {
             return Ok(true);
         }
-        match self.ballast.grow(bytes) {
+        match self.spares.grow(self.spares_wanted()).and_then(|()| self.ballast.grow(bytes)) {
             Ok(true) => (self.denied, self.refused) = (false, false),
             Ok(false) => {}
             Err(StorageError::Full { .. }) => {
                 self.ballast.give_back()?;
+                self.spares.give_back()?;
                 (self.denied, self.refused) = (true, true);
                 return Ok(false);
             }

@@ -11,6 +11,7 @@ pub mod create;
 mod delete;
 mod describe;
 mod finish_upgrade;
+mod inodes;
 mod node_risks;
 pub mod reassign;
 mod relocate;

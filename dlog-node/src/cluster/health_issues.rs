@@ -15,7 +15,7 @@ use crate::state::context::NodeContext;
 use crate::state::groups::TopicLag;
 use crate::state::view::INSECURE;
 use dlog_consensus::{Role, Status};
-use dlog_core::{LogId, Space, text};
+use dlog_core::{Inodes, LogId, Space, text};
 use dlog_protocol::tls::certificates::WARN_AHEAD;
 use dlog_protocol::v1::NodeTrouble;
 use dlog_replication::health::REASONS_PER_CODE_MAX;
@@ -38,11 +38,9 @@ pub fn health_issues(context: &NodeContext) -> Vec<NodeTrouble> {
     let all = insecure(context).into_iter().chain(clock(context)).chain(of_disk).chain(slow_disk(context));
     let all = all.chain(certificate_ends(context)).chain(bad_certificate(context)).chain(tokens_end(context));
     let retention_waits = context.replicas.retention_waits.lock().expect("no holder panics").clone();
-    let all = all
-        .chain(unusable_provider(context))
-        .chain(retention_waits)
-        .chain(stalls::issues(context))
-        .chain(lookups(context));
+    let files_removed = context.replicas.files_removed.lock().expect("no holder panics").clone();
+    let all = all.chain(unusable_provider(context)).chain(retention_waits).chain(files_removed);
+    let all = all.chain(stalls::issues(context)).chain(lookups(context));
     let all =
         all.chain(damaged(context)).chain(different(context)).chain(lost(context)).chain(fullness::issues(context));
     all.chain(compaction(context)).chain(super::transactions::stuck(context)).chain(tier::issues(context)).collect()
@@ -247,7 +245,8 @@ fn disk(context: &NodeContext) -> Option<NodeTrouble> {
 pub(super) fn space(context: &NodeContext) -> Option<Space> {
     let reserve_bytes = context.shards.first()?.disk_health.state().space.reserve_bytes;
     let (free_bytes, _) = process::disk(&context.config.data_dir)?;
-    Some(Space { free_bytes, reserve_bytes, ..Space::default() })
+    let inodes = crate::base::limits::inodes(&context.config.data_dir).filter(Inodes::are_scarce);
+    Some(Space { free_bytes, reserve_bytes, inodes, ..Space::default() })
 }
 
 /// The warning for a disk that is nearly full. Call it only if the disk has no other problem.
@@ -263,7 +262,7 @@ fn nearly_full(context: &NodeContext) -> Option<NodeTrouble> {
 }
 
 fn is_nearly_full(space: Space) -> bool {
-    space.free_bytes < space.reserve_bytes.saturating_mul(RESERVES_NEARLY_FULL)
+    space.free_bytes < space.reserve_bytes.saturating_mul(RESERVES_NEARLY_FULL) || space.inodes.is_some()
 }
 
 fn slow_disk(context: &NodeContext) -> Option<NodeTrouble> {

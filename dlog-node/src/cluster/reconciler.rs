@@ -2,6 +2,7 @@
 //! catalogue.
 
 use crate::base::grouped_log::GroupedLog;
+use crate::base::limits::room_for_replicas;
 use crate::base::names::name_of_log;
 use crate::peer::address_book::AddressBook;
 use crate::shard::inbox::{NewReplica, ShardMessage};
@@ -12,10 +13,54 @@ use dlog_core::{NodeId, ReplicaId};
 use dlog_replication::reconcile::LocalAction;
 use dlog_replication::{Catalogue, LocalReplicas, TopicSettings};
 use dlog_storage::retention::RetentionLimits;
+use std::collections::{BTreeMap, VecDeque};
+use std::path::PathBuf;
 use std::sync::Arc;
+use std::time::{Duration, Instant};
 use tokio::sync::watch;
 
+/// How long the files of a new replica may take to appear, and so the pause before held replicas are
+/// tried again.
+const CREATION_TIME: Duration = Duration::from_secs(1);
+
+/// The replicas that wait for inodes. A replica in the journal whose files can't be created would
+/// stop all checkpoints, and the next start.
+#[derive(Default)]
+struct Held {
+    /// The start of each, and what has followed it.
+    actions: BTreeMap<ReplicaId, Vec<LocalAction>>,
+    /// When the last replicas were started.
+    started: VecDeque<Instant>,
+}
+
+impl Held {
+    /// The actions to carry out now, given for how many replicas the disk has room.
+    fn release(&mut self, new: Vec<LocalAction>, room: Option<u64>) -> Vec<LocalAction> {
+        self.started.retain(|at| at.elapsed() < CREATION_TIME);
+        let mut released = Vec::new();
+        for action in std::mem::take(&mut self.actions).into_values().flatten().chain(new) {
+            match &action {
+                LocalAction::Start(start) if room.is_some_and(|room| self.started.len() as u64 >= room) => {
+                    self.actions.insert(start.replica, vec![action]);
+                    continue;
+                }
+                LocalAction::Start(_) => self.started.push_back(Instant::now()),
+                LocalAction::Delete { replica, .. } => drop(self.actions.remove(replica)),
+                LocalAction::Configure { replica, .. } | LocalAction::Intend { replica, .. } => {
+                    if let Some(held) = self.actions.get_mut(replica) {
+                        held.push(action);
+                        continue;
+                    }
+                }
+            }
+            released.push(action);
+        }
+        released
+    }
+}
+
 pub struct Reconciler {
+    pub data_dir: PathBuf,
     pub shards: Vec<ShardHandle>,
     /// The local replicas, and the deleted ones that must never start again.
     pub local: LocalReplicas,
@@ -33,6 +78,7 @@ impl Reconciler {
     /// Runs until the catalogue's publisher is gone.
     pub async fn run(mut self, mut catalogue: watch::Receiver<Arc<Catalogue>>) {
         let mut before = Arc::clone(&catalogue.borrow());
+        let mut held = Held::default();
         loop {
             let now = Arc::clone(&catalogue.borrow_and_update());
             for node in now.nodes() {
@@ -43,7 +89,7 @@ impl Reconciler {
                 self.book.forget(node.node);
                 self.outboxes.forget(node.node);
             }
-            for action in self.local.follow(&now) {
+            for action in held.release(self.local.follow(&now), room_for_replicas(&self.data_dir)) {
                 self.note(&action, &before, &now);
                 self.carry_out(action);
             }
@@ -51,7 +97,8 @@ impl Reconciler {
                 shard.inbox.send(ShardMessage::SettingsAsOf(now.applied()));
             }
             before = now;
-            if catalogue.changed().await.is_err() {
+            let patience = if held.actions.is_empty() { Duration::MAX } else { CREATION_TIME };
+            if let Ok(Err(_)) = tokio::time::timeout(patience, catalogue.changed()).await {
                 return;
             }
         }

@@ -51,6 +51,7 @@ pub async fn local_report(context: &NodeContext, request: &NodeReportRequest) ->
         uptime_ms: context.clock.now().0 / 1_000_000,
         wall_clock_ms: Some(wall_clock().0),
         level: dlog_replication::LEVEL,
+        room_replicas: crate::base::limits::room_for_replicas(&context.config.data_dir),
         replicas: wanted.iter().filter_map(replica).collect(),
         ..if request.replicas_only { NodeReportResponse::default() } else { totals(context) }
     }

@@ -181,7 +181,7 @@ mod tests {
     fn a_full_disk_is_shown_with_its_figures() {
         let health = Arc::new(DiskHealth::default());
         let mut watch = DiskWatch::new(Arc::clone(&health), BOUNDS);
-        let space = Space { level: SpaceLevel::Full, free_bytes: 96 << 20, reserve_bytes: 512 << 20 };
+        let space = Space { level: SpaceLevel::Full, free_bytes: 96 << 20, reserve_bytes: 512 << 20, inodes: None };
         assert_eq!(watch.set_space(space).space, space);
         let issue = health.issue().expect("a trouble");
         assert!(issue.code == "disk_full" && issue.detail.contains("96 MiB are free, 512 MiB"), "{issue:?}");

@@ -91,6 +91,9 @@ impl Port {
             FlusherReport::NoRoom(error) if !std::mem::replace(&mut self.is_stuck, true) => {
                 tracing::error!(%error, "segments can't be written; reads of new records wait until there is space");
             }
+            FlusherReport::NotClosed(error) => {
+                tracing::warn!(%error, "stopping without a last checkpoint; the next start recovers from the journal");
+            }
             FlusherReport::Written => self.is_stuck = false,
             _ => {}
         }

@@ -19,7 +19,7 @@ use dlog_core::table::Coverage;
 use dlog_core::transaction::AbortIndex;
 use dlog_core::{LogId, LogIndex, NodeId, Offset, ReplicaId};
 use dlog_protocol::v1::NodeTrouble;
-use dlog_storage::{Ages, LogReader, OsDisk, StorageError, WrittenOut};
+use dlog_storage::{Ages, LogReader, OsDisk, SegmentName, StorageError, WrittenOut};
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, LazyLock, Mutex, OnceLock, RwLock};
@@ -159,10 +159,12 @@ impl ReplicaHandle {
 
     /// Reports a failed read. If the reason is damage, its repair begins.
     pub(crate) fn report(&self, error: &StorageError) {
-        if let Some(segment) = error.segment() {
-            let replica = self.replica;
-            self.inbox.send(ShardMessage::Repair(RepairMessage::Met { replica, segment }));
-        }
+        error.segment().into_iter().for_each(|segment| self.report_segment(segment));
+    }
+
+    /// Has a segment examined, and repaired if it is damaged.
+    pub(crate) fn report_segment(&self, segment: SegmentName) {
+        self.inbox.send(ShardMessage::Repair(RepairMessage::Met { replica: self.replica, segment }));
     }
 
     /// The reader of its segments; `None` until the first frames are in a segment.
@@ -186,6 +188,8 @@ pub struct Replicas {
     pub(crate) compaction_requests: Mutex<BTreeSet<LogId>>,
     /// Why retention by age waits, if it has for a while.
     pub(crate) retention_waits: Mutex<Option<NodeTrouble>>,
+    /// What another program has removed from the data directory lately.
+    pub(crate) files_removed: Mutex<Option<NodeTrouble>>,
     pub(crate) errands: Errands,
     pub(crate) tier: Arc<Tier>,
 }

@@ -278,5 +278,8 @@ fn channels(
 }
 
 fn spawn<T: Send + 'static>(name: String, body: impl FnOnce() -> T + Send + 'static) -> anyhow::Result<JoinHandle<T>> {
-    std::thread::Builder::new().name(name).spawn(body).context("can't start a thread")
+    std::thread::Builder::new()
+        .name(name)
+        .spawn(body)
+        .with_context(|| format!("can't start a thread; {}", crate::base::limits::MORE_THREADS))
 }

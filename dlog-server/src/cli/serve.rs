@@ -22,6 +22,7 @@ pub fn run(args: ServeArgs) -> anyhow::Result<Exit> {
 
 fn serve(args: ServeArgs) -> anyhow::Result<Exit> {
     let config = args.into_config().map_err(|error| ExitError::usage(format!("{error:#}")))?;
+    dlog_node::base::limits::check_threads(config.node.shards, socket_threads())?;
     let runtime = tokio::runtime::Builder::new_multi_thread()
         .enable_all()
         .worker_threads(socket_threads())

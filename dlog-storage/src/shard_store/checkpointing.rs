@@ -13,7 +13,7 @@ use crate::quarantine;
 use bytes::Bytes;
 use dlog_core::mutants::{self, Mutant};
 use dlog_core::{LogIndex, ReplicaId};
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 /// A replica's producers as of an index.
 pub type ProducerTable = (ReplicaId, LogIndex, Bytes);
@@ -154,6 +154,8 @@ impl<D: Disk> SegmentSide<D> {
     }
 
     fn finish(&mut self, checkpoint: &Checkpoint) -> Result<(), StorageError> {
+        // Syncing a file without a name has saved nothing, and the journal is about to be reused.
+        self.paths.rescue(&self.disk).map_err(|error| self.poison.judge(error))?;
         let target = self.slots.target(self.checkpoints_since_start == 0);
         let bytes = checkpoint.encode(self.identity.cluster, self.identity.shard);
         let written = write_slot(&self.disk, &self.paths.dir, target, &bytes);
@@ -163,10 +165,30 @@ impl<D: Disk> SegmentSide<D> {
         self.checkpoints_since_start += 1;
         self.tidy_producers(checkpoint).map_err(|error| self.poison.judge(error))?;
         self.remove_retired(checkpoint.sequence).map_err(|error| self.poison.judge(error))?;
+        // No checkpoint waits to sync such a folder now.
+        if self.may_have_empty_dirs && self.unsynced_dirs.is_empty() {
+            self.remove_empty_dirs()?;
+        }
         if self.checkpoints_since_start == 3 {
             self.tidy_quarantine().map_err(|error| self.poison.judge(error))?;
         }
         Ok(())
+    }
+
+    /// Removes the folders of logs that have no replica here any more.
+    fn remove_empty_dirs(&mut self) -> Result<(), StorageError> {
+        let (logs, mut any) = (&self.paths.logs, false);
+        let used = BTreeSet::from_iter(self.replicas.values().map(|known| self.paths.log(known.meta.state.log)));
+        let Ok(names) = self.disk.list(logs) else { return Ok(()) };
+        for dir in names.iter().map(|name| format!("{logs}/{name}")).filter(|dir| !used.contains(dir)) {
+            // A folder with anything in it stays.
+            any |= self.disk.remove_dir(&dir).is_ok();
+        }
+        self.may_have_empty_dirs = false;
+        match any {
+            true => self.disk.sync_dir(logs).map_err(|error| self.poison.set(StorageError::sync(logs, error))),
+            false => Ok(()),
+        }
     }
 
     /// Removes producer files that neither this checkpoint, the previous one nor the journal after

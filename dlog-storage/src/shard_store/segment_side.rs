@@ -90,6 +90,8 @@ pub struct SegmentSide<D: Disk> {
     pub(super) write_back: WriteBack,
     /// Folders whose names must be synced before a checkpoint.
     pub(super) unsynced_dirs: BTreeSet<String>,
+    /// Folders of logs without a replica may be left, and each takes an inode.
+    pub(super) may_have_empty_dirs: bool,
     /// The unfinished checkpoint.
     pub(super) making: Option<Making>,
     /// A larger table has a file of its own.
@@ -135,6 +137,7 @@ impl<D: Disk> SegmentSide<D> {
                 options.unsynced_logs,
             ),
             unsynced_dirs: BTreeSet::new(),
+            may_have_empty_dirs: true,
             making: None,
             table_bytes_max: options.checkpoint_table_bytes,
             started_later: BTreeSet::new(),
@@ -262,26 +265,37 @@ impl<D: Disk> SegmentSide<D> {
         log.map_or(Ok(()), Log::sync).map_err(|error| self.poison.set(error))
     }
 
+    /// A replica that finds no room doesn't hold up the others, since their deletions make room.
     pub(super) fn apply_pending(&mut self) -> Result<(), StorageError> {
-        while let Some((replica, mut tasks)) = self.pending.pop_first() {
-            while let Some(task) = tasks.pop_front() {
-                let done = match &task {
-                    Task::Write(op) => self.apply(replica, op),
-                    Task::Adopt(placement, frames) => self.adopt(replica, placement, frames),
-                    Task::Compacted(state) => {
-                        self.set_state(replica, |log| log.set_compaction(**state));
-                        continue;
-                    }
-                    Task::Tiered(state) => {
-                        self.set_state(replica, |log| log.set_tier(**state));
-                        continue;
-                    }
-                };
-                if let Err(error) = done {
-                    tasks.push_front(task);
-                    self.pending.insert(replica, tasks);
+        let mut lacked = None;
+        for (replica, mut tasks) in std::mem::take(&mut self.pending) {
+            let mut done = self.apply_tasks(replica, &mut tasks);
+            let deletion = || tasks.iter().position(|task| matches!(task, Task::Write(WriteOp::Delete { .. })));
+            if let Some(at) = done.as_ref().is_err_and(StorageError::is_full).then(deletion).flatten() {
+                tasks.drain(..at);
+                done = self.apply_tasks(replica, &mut tasks);
+            }
+            if let Err(error) = done {
+                self.pending.insert(replica, tasks);
+                if !error.is_full() {
                     return Err(self.poison.judge(error));
                 }
+                lacked.get_or_insert(error);
+            }
+        }
+        lacked.map_or(Ok(()), Err)
+    }
+
+    /// After an error, the task that failed is still the first.
+    fn apply_tasks(&mut self, replica: ReplicaId, tasks: &mut VecDeque<Task>) -> Result<(), StorageError> {
+        while let Some(task) = tasks.front() {
+            match task {
+                Task::Write(op) => self.apply(replica, op)?,
+                Task::Adopt(placement, frames) => self.adopt(replica, placement, frames)?,
+                Task::Compacted(state) => self.set_state(replica, |log| log.set_compaction(**state)),
+                Task::Tiered(state) => self.set_state(replica, |log| log.set_tier(**state)),
+            }
+            if let Some(Task::Write(_) | Task::Adopt(..)) = tasks.pop_front() {
                 self.moved.insert(replica);
             }
         }
@@ -313,6 +327,15 @@ impl<D: Disk> SegmentSide<D> {
             self.unsynced_dirs.extend([log_dir, self.paths.logs.clone()]);
             return Ok(());
         }
+        if let (WriteOp::Delete { .. }, None) = (op, &known.log) {
+            // Its creation found no room, but may have made folders.
+            if self.disk.remove_dir(&self.paths.replica(known.meta.state.log, replica)).is_ok() {
+                self.unsynced_dirs.insert(log_dir);
+            }
+            self.replicas.remove(&replica);
+            self.may_have_empty_dirs = true;
+            return Ok(());
+        }
         let log = known.log.as_mut().ok_or_else(|| unknown(replica))?;
         match op {
             WriteOp::Append(frames) => {
@@ -331,6 +354,7 @@ impl<D: Disk> SegmentSide<D> {
                 self.state_synced.remove(&replica);
                 known.log.expect("just seen").delete()?;
                 self.unsynced_dirs.insert(log_dir);
+                self.may_have_empty_dirs = true;
             }
             WriteOp::Direct { generation, position, frames } => log.adopt(*generation, *position, frames)?,
             WriteOp::Create(_)

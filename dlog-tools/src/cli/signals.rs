@@ -28,7 +28,9 @@ impl StopSignals {
     pub fn listen() -> anyhow::Result<StopSignals> {
         // Once a signal has a listener, it never ends the process by itself again.
         let listen = |kind: SignalKind| signal(kind).with_context(|| format!("can't listen for signal {kind:?}"));
-        for changes_nothing in [SignalKind::user_defined1(), SignalKind::user_defined2()] {
+        // At the limit on a file's size, the write then fails with a message.
+        let file_too_large = SignalKind::from_raw(rustix::process::Signal::XFSZ.as_raw());
+        for changes_nothing in [SignalKind::user_defined1(), SignalKind::user_defined2(), file_too_large] {
             drop(listen(changes_nothing)?);
         }
         let hangup = match ignores_hangup() {

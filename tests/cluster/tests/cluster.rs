@@ -47,6 +47,7 @@ mod places;
 mod produce_input;
 mod put_back;
 mod quiet;
+mod removed_files;
 mod replicas;
 mod retention;
 mod sealed_library;

@@ -98,13 +98,14 @@ fn prepare(catalogue: &Catalogue, caller: &Caller, NewTopic { request, assignmen
 }
 
 /// Lets new partitions avoid the nodes that don't answer, since a partition with its only replica
-/// on such a node would have no leader.
+/// on such a node would have no leader. Refuses those for which a node has too few inodes.
 pub(super) async fn avoid_silent_nodes(context: &Arc<NodeContext>, commands: &mut [Prepared]) {
     // Below level 2, nodes of the older version would ignore the field and place differently.
     if commands.iter().all(Result::is_err) || context.catalogue().level() < 2 {
         return;
     }
     let answers = report::gather(context, &report::of_logs(vec![LogId::GROUP_ZERO.0])).await;
+    let room = answers.iter().filter_map(|(node, report)| Some((*node, report.as_ref()?.room_replicas?))).collect();
     let silent = Vec::from_iter(answers.into_iter().filter(|(_, report)| report.is_none()).map(|(node, _)| node.0));
     for (_, body) in commands.iter_mut().flatten() {
         match body {
@@ -113,6 +114,7 @@ pub(super) async fn avoid_silent_nodes(context: &Arc<NodeContext>, commands: &mu
             _ => {}
         }
     }
+    super::inodes::refuse_unfit(&context.catalogue(), room, commands);
 }
 
 fn made(outcome: CommandOutcome) -> Result<(TopicId, bool), ErrorDetail> {

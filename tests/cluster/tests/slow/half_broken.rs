@@ -1,4 +1,5 @@
 //! Machines that work, but wrongly or slowly. These tests need root.
 
+mod inodes;
 mod links;
 mod names;

@@ -361,7 +361,7 @@ fn a_full_producer_table_keeps_open_transactions_and_room_for_others() {
 fn full_disks_take_a_marker() {
     let (mut cluster, leader) = three_at_rest(14);
     begin(&mut cluster, leader, "a", (1, 0, 0), 1);
-    let space = Space { level: SpaceLevel::Exhausted, free_bytes: 100, reserve_bytes: 1000 };
+    let space = Space { level: SpaceLevel::Exhausted, free_bytes: 100, reserve_bytes: 1000, inodes: None };
     cluster.ids().into_iter().for_each(|id| cluster.step(id, Input::Disk(DiskState { space, stuck: false })));
     for _ in 0..4 {
         cluster.tick_all();

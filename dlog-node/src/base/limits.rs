@@ -1,0 +1,84 @@
+//! What a node takes from its system, apart from disk space and [file descriptors](super::handles).
+//! Where running out ends the process without a message of its own, the limit is named at the start.
+
+use anyhow::anyhow;
+use dlog_core::{Inodes, units};
+use rustix::process::{Resource, getrlimit};
+use std::path::Path;
+use std::sync::RwLock;
+
+/// What to do if a thread can't be started.
+pub const MORE_THREADS: &str = "raise the limit of threads (`ulimit -u`, TasksMax= and LimitNPROC= for systemd, \
+    --pids-limit for a container), or that of memory (`ulimit -v`)";
+/// Threads beside those of the shards and the network: for the state store, background work, and
+/// calls that block.
+const THREADS_FIXED: usize = 20;
+const THREADS_PER_SHARD: usize = 3;
+/// The memory that the manual asks for.
+const MEMORY_BYTES_MIN: u64 = 512 << 20;
+/// A replica has two folders, a segment and its index, and soon a second segment with its index.
+const INODES_PER_REPLICA: u64 = 6;
+
+/// Checks that a node's threads can run, by starting as many. RocksDB ends the process without a
+/// reason if it gets none.
+///
+/// # Errors
+/// If they can't.
+pub fn check_threads(shards: u16, for_sockets: usize) -> anyhow::Result<()> {
+    let needed = THREADS_FIXED + THREADS_PER_SHARD * usize::from(shards) + for_sockets;
+    let gate = RwLock::new(());
+    std::thread::scope(|scope| {
+        let closed = gate.write();
+        let start = |_| std::thread::Builder::new().spawn_scoped(scope, || drop(gate.read()));
+        let (started, failed): (Vec<_>, Vec<_>) = (0..needed).map(start).partition(Result::is_ok);
+        drop(closed);
+        let count = started.into_iter().flatten().flat_map(|thread| thread.join()).count();
+        let error = failed.into_iter().find_map(Result::err);
+        error.map_or(Ok(()), |error| {
+            Err(anyhow!("a node needs {needed} threads and gets {count} ({error}): {MORE_THREADS}"))
+        })
+    })
+}
+
+/// Logs the limits at which the system would end the node.
+pub(crate) fn warn_if_limited() {
+    let limits = [
+        (Resource::As, "address space, in bytes", "`ulimit -v`, LimitAS="),
+        (Resource::Data, "memory, in bytes", "`ulimit -d`, LimitDATA="),
+        (Resource::Cpu, "processor time, in seconds", "`ulimit -t`, LimitCPU="),
+        (Resource::Fsize, "size of a file, in bytes", "`ulimit -f`, LimitFSIZE="),
+    ];
+    for (resource, what, setting) in limits {
+        if let Some(limit) = getrlimit(resource).current {
+            tracing::warn!(
+                limit,
+                "the node ends when it reaches its limit of {what}: remove it ({setting} for systemd)"
+            );
+        }
+    }
+    if let Some(limit) = memory_of_cgroup().filter(|limit| *limit < MEMORY_BYTES_MIN) {
+        let [limit, wanted] = units::show_bytes_distinct([limit, MEMORY_BYTES_MIN]);
+        tracing::warn!(
+            limit,
+            wanted,
+            "the system may kill the node for lack of memory: raise its limit (MemoryMax= for systemd, --memory for a container)"
+        );
+    }
+}
+
+fn memory_of_cgroup() -> Option<u64> {
+    let groups = std::fs::read_to_string("/proc/self/cgroup").ok()?;
+    let own = Path::new("/sys/fs/cgroup").join(groups.lines().find_map(|line| line.strip_prefix("0::/"))?);
+    own.ancestors().filter_map(|dir| std::fs::read_to_string(dir.join("memory.max")).ok()?.trim().parse().ok()).min()
+}
+
+/// The inodes of the file system that holds `dir`; `None` if it has no fixed number.
+pub(crate) fn inodes(dir: &Path) -> Option<Inodes> {
+    let stat = rustix::fs::statvfs(dir).ok()?;
+    Inodes::of(stat.f_favail, stat.f_files)
+}
+
+/// How many more replicas have inodes there, above the reserve.
+pub(crate) fn room_for_replicas(dir: &Path) -> Option<u64> {
+    inodes(dir).map(|inodes| inodes.free.saturating_sub(inodes.reserve) / INODES_PER_REPLICA)
+}

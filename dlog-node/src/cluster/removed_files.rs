@@ -1,0 +1,63 @@
+//! Looks for files that another program has removed from the data directory. Open ones are saved.
+//! Other segments are reported as damage, so that they are fetched while other replicas have them.
+
+use crate::state::context::NodeContext;
+use dlog_core::{ShardId, text};
+use dlog_protocol::v1::NodeTrouble;
+use dlog_storage::{OsDisk, StorageError, identity, rescue_shard};
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+const LOOK_EVERY: Duration = Duration::from_secs(2);
+/// The replicas whose folders are listed at one look, unless something was found.
+const REPLICAS_PER_LOOK: usize = 64;
+/// How long health tells of saved files. The program that removed them will run again.
+const REPORTED_FOR: Duration = Duration::from_secs(24 * 3600);
+const NEXT: &str =
+    "find the program that removes files there, such as tmpfiles or a cron job, and exclude the directory";
+
+/// Runs until the node stops.
+pub async fn keep_looking(context: Arc<NodeContext>, disk: OsDisk) {
+    let mut last_saved: Option<(Instant, NodeTrouble)> = None;
+    for look in 0.. {
+        tokio::time::sleep(LOOK_EVERY).await;
+        let (node, disk) = (Arc::clone(&context), disk.clone());
+        let Ok((saved, failure)) = tokio::task::spawn_blocking(move || look_once(&node, &disk, look)).await else {
+            return;
+        };
+        let trouble = |detail, warning| NodeTrouble {
+            code: "files_removed".into(),
+            subject: context.config.name.clone(),
+            detail,
+            next: NEXT.into(),
+            warning,
+        };
+        if let Some(first) = saved.first() {
+            tracing::error!(count = saved.len(), first, "another program has removed files; they were written again");
+            let detail =
+                format!("another program has removed {} from its data directory; it was saved", text::escape(first));
+            last_saved = Some((Instant::now(), trouble(detail, true)));
+        }
+        let unsaved = failure.map(|error| trouble(format!("a file was removed, and can't be saved: {error}"), false));
+        let recent = last_saved.clone().filter(|(at, _)| at.elapsed() < REPORTED_FOR).map(|(_, trouble)| trouble);
+        *context.replicas.files_removed.lock().expect("no holder panics") = unsaved.or(recent);
+    }
+}
+
+/// Returns the files that were saved since the last look, and the first failure.
+fn look_once(context: &NodeContext, disk: &OsDisk, look: usize) -> (Vec<String>, Option<StorageError>) {
+    let rescues = Vec::from_iter((0..context.identity.shards).map(|shard| rescue_shard(disk, ShardId(shard))));
+    let mut failure = rescues.into_iter().find_map(Result::err);
+    let mut saved = disk.take_rescued();
+    match identity::restore(disk, "", &context.identity) {
+        Ok(restored) => saved.extend(restored.map(str::to_owned)),
+        Err(error) => failure = failure.or(Some(error)),
+    }
+    let all = context.replicas.all();
+    let turns = if saved.is_empty() { all.len().div_ceil(REPLICAS_PER_LOOK).max(1) } else { 1 };
+    for handle in all.iter().skip(look % turns).step_by(turns) {
+        let missing = handle.reader().map(|reader| reader.missing_segments());
+        missing.into_iter().flatten().for_each(|segment| handle.report_segment(segment));
+    }
+    (saved, failure)
+}
