@@ -132,7 +132,7 @@ impl Starting {
             engine;
         let peers = Arc::new(PeerPool::new(identity.cluster, identity.node, Arc::clone(&book), Arc::clone(&auth)));
         exposure::begin(&config, &auth, &catalogue.borrow(), &identity);
-        let known = catalogue.clone();
+        let (known, (registered_sender, registered)) = (catalogue.clone(), watch::channel(false));
         let context = Arc::new(NodeContext {
             group_zero: GroupZero::new(identity.node, Arc::clone(&replicas), Arc::clone(&peers), known, applied),
             memory: Arc::new(Memory::new(config.shards.into())),
@@ -145,6 +145,8 @@ impl Starting {
             peers,
             presence: Arc::default(),
             links: Arc::default(),
+            running_since: std::time::Instant::now(),
+            registered: registered.clone(),
             auth,
             producer_ids: Arc::default(),
             tables: Arc::default(),
@@ -170,7 +172,6 @@ impl Starting {
         let _ = formed.set(Formed::new(Arc::clone(&context), Arc::clone(&hello), greeter(&book, &meet)));
         book.nodes().into_iter().for_each(|node| meet(node));
         let meet = Box::new(move |node| meet(node));
-        let (registered_sender, registered) = watch::channel(false);
         let introduced = introduce(&context, &book, &hello, &registered);
         let (shards, grouped_log) = (context.shards.clone(), Arc::clone(&context.grouped_log));
         let data_dir = context.config.data_dir.clone();

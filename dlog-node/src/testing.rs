@@ -219,6 +219,8 @@ impl PlayedNode {
             peers,
             presence: Arc::default(),
             links: Arc::default(),
+            running_since: std::time::Instant::now() - crate::state::context::FIRST_MOMENTS,
+            registered: watch::channel(true).1,
             auth: Auth::new(None, None),
             groups: groups_in(dir),
             producer_ids: Arc::default(),

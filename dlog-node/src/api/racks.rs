@@ -31,7 +31,7 @@ pub fn serves(context: &NodeContext, follower: &Arc<ReplicaHandle>, rack: &str) 
 pub fn other_replica(context: &NodeContext, log: LogId) -> Option<NodeId> {
     let catalogue = context.catalogue();
     let nodes = catalogue.partition_of_log(log)?.intended.iter().map(|replica| replica.node());
-    nodes.filter(|node| *node != context.node_id()).max_by_key(|node| (context.hears_from(*node), random().u32(..)))
+    nodes.filter(|node| *node != context.node_id()).max_by_key(|node| (context.presence.has(*node), random().u32(..)))
 }
 
 /// The replicas in a rack that aren't moving away, and whose nodes aren't drained.

@@ -27,7 +27,11 @@ use dlog_replication::Catalogue;
 use dlog_storage::{ClusterId, Identity};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::{Duration, Instant};
 use tokio::sync::watch;
+
+/// A node that has started has met its peers within this time, if they are up.
+pub(crate) const FIRST_MOMENTS: Duration = Duration::from_secs(5);
 
 /// The shared state of one node. Services share it as `Arc<NodeContext>`. A process may run several
 /// nodes, and so have several contexts. Clones share all mutable state.
@@ -63,6 +67,10 @@ pub struct NodeContext {
     /// The peers that have a stream open to this node.
     pub(crate) presence: Arc<Presence>,
     pub(crate) links: Arc<LinkWatch>,
+    /// When the node had recovered its directory, and began to meet its peers.
+    pub(crate) running_since: Instant,
+    /// True once the catalogue here has this start's registration.
+    pub(crate) registered: watch::Receiver<bool>,
     /// The memory that clients may use.
     pub(crate) memory: Arc<Memory>,
     pub(crate) metrics: Arc<Metrics>,
@@ -127,9 +135,12 @@ impl NodeContext {
         self.replicas.names.of_log(log)
     }
 
-    /// Whether another node has a stream of messages open to this one.
-    pub fn hears_from(&self, node: NodeId) -> bool {
-        self.presence.has(node)
+    /// Whether another node has a stream of messages open to this one. Just after a start, a peer
+    /// that wasn't heard yet isn't known to be down.
+    pub fn may_be_up(&self, node: NodeId) -> bool {
+        let is_expected =
+            || self.running_since.elapsed() < FIRST_MOMENTS || self.peers.book().connection(node).is_some();
+        self.presence.has(node) || (self.presence.absent_for(node).is_none() && is_expected())
     }
 
     /// The catalogue as of now.

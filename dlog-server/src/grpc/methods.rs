@@ -48,6 +48,16 @@ pub(crate) fn entry(path: &str) -> Option<Entry> {
     })
 }
 
+/// Whether a call waits until a node that has just started knows the present. All do, except those
+/// that show what is wrong, and ids, which need no other node.
+pub(crate) fn needs_present(path: &str) -> bool {
+    let is_exempt = matches!(
+        path.strip_prefix('/').and_then(|path| path.split_once('/')),
+        Some(("dlog.v1.Cluster", "Health" | "NodeStats" | "Diagnose") | ("dlog.v1.Ids", _))
+    );
+    !is_exempt && SERVICES.contains(&service_of(path))
+}
+
 impl Entry {
     /// The permission that is required in addition to a login.
     pub(crate) fn permission(self) -> Option<Permission<'static>> {

@@ -13,11 +13,6 @@ use std::time::{Duration, Instant};
 /// How long a connection must be idle before it is closed, so that this rarely crosses a request.
 const IDLE_BEFORE_CLOSE: Duration = Duration::from_millis(50);
 
-/// The versions by which KafkaJS is known. It doesn't name itself, and sends ApiVersions on its first
-/// connection only.
-const OF_KAFKAJS: [(ApiKey, u8); 4] =
-    [(ApiKey::ApiVersions, 2), (ApiKey::Metadata, 6), (ApiKey::Produce, 7), (ApiKey::FindCoordinator, 2)];
-
 /// The age of one connection.
 #[derive(Debug)]
 pub struct Age {
@@ -39,8 +34,7 @@ impl Age {
 
     /// Notes a request of a client that hasn't described itself.
     pub fn note_request(&self, request: &[u8]) {
-        let is_known = OF_KAFKAJS.iter().any(|(key, version)| request.starts_with(&[0, *key as u8, 0, *version]));
-        self.repeats_no_request.fetch_or(is_known, Ordering::Relaxed);
+        self.repeats_no_request.fetch_or(is_of_kafkajs(request) == Some(true), Ordering::Relaxed);
     }
 
     /// Waits for the length of the next request.
@@ -74,5 +68,51 @@ impl Age {
     /// Whether it must be closed after the answer, so that a client that still uses it connects again.
     pub fn is_too_old(&self) -> bool {
         self.is_too_old.load(Ordering::Relaxed)
+    }
+}
+
+/// Whether a request shows KafkaJS, which doesn't name itself, and sends ApiVersions on its first
+/// connection only. sarama sends the same versions of other requests, so these count only with KafkaJS's
+/// default client id, or if they are about a transaction.
+fn is_of_kafkajs(request: &[u8]) -> Option<bool> {
+    let ([0, key, 0, version, ..], rest) = request.split_first_chunk::<8>()? else { return None };
+    let (client, body) = split_string(rest)?;
+    let is_transactional = match (ApiKey::try_from(i16::from(*key)).ok()?, version) {
+        (ApiKey::ApiVersions, 2) | (ApiKey::AddPartitionsToTxn, 1) => true,
+        (ApiKey::Metadata, 6) => false,
+        (ApiKey::Produce, 7) | (ApiKey::InitProducerId, 1) => !split_string(body)?.0.is_empty(),
+        (ApiKey::FindCoordinator, 2) => split_string(body)?.1 == [1],
+        _ => return None,
+    };
+    Some(is_transactional || client == b"kafkajs")
+}
+
+/// Splits off a string, which is empty if it is null.
+fn split_string(bytes: &[u8]) -> Option<(&[u8], &[u8])> {
+    let (length, rest) = bytes.split_first_chunk()?;
+    rest.split_at_checked(usize::try_from(i16::from_be_bytes(*length)).unwrap_or(0))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_client_without_transactions_is_not_taken_for_kafkajs() {
+        let cases: [(ApiKey, u8, &str, &[u8], bool); 8] = [
+            (ApiKey::Metadata, 6, "sarama", b"", false),
+            (ApiKey::FindCoordinator, 2, "sarama", b"\0\x01g\0", false),
+            (ApiKey::Produce, 7, "sarama", b"\xff\xff", false),
+            (ApiKey::InitProducerId, 1, "sarama", b"\xff\xff", false),
+            (ApiKey::Metadata, 6, "kafkajs", b"", true),
+            (ApiKey::ApiVersions, 2, "shop", b"", true),
+            (ApiKey::FindCoordinator, 2, "shop", b"\0\x01t\x01", true),
+            (ApiKey::Produce, 7, "shop", b"\0\x01t", true),
+        ];
+        for (key, version, client, body, is_known) in cases {
+            let head = [0, key as u8, 0, version, 0, 0, 0, 1, 0, client.len() as u8];
+            let request = [&head, client.as_bytes(), body].concat();
+            assert_eq!(is_of_kafkajs(&request), Some(is_known), "{key:?} of {client}");
+        }
     }
 }

@@ -216,6 +216,9 @@ impl Connection {
             return Ok(Some((self.api_versions(request, broker.as_ref())?, memory)));
         }
         let mut broker = broker.ok_or(Fault::Later("the node isn't running yet"))?;
+        if !broker.context().may_answer() {
+            broker.context().until_informed().await.map_err(|_| Fault::Later("the node is still catching up"))?;
+        }
         stats::count_request(&broker.context().metrics().kafka, request.key());
         let auth = broker.context().auth();
         broker.caller = match request.key() {

@@ -216,7 +216,7 @@ pub fn brokers(
 ) -> Vec<MetadataResponseBroker> {
     let own = context.node_id();
     let all: BTreeSet<NodeId> = catalogue.nodes().map(|info| info.node).chain([own]).collect();
-    let nodes = usable(&all, |node| node == own || context.hears_from(node), named);
+    let nodes = usable(&all, |node| node == own || context.may_be_up(node), named);
     let broker = |node: NodeId| {
         let (host, port) = endpoint(context, node)?;
         let rack = catalogue.node(node).and_then(|info| info.rack.clone());

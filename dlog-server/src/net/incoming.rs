@@ -22,6 +22,7 @@ use std::time::{Duration, Instant};
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, ReadBuf};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::mpsc;
+use tokio::time::timeout;
 use tokio_stream::wrappers::ReceiverStream;
 use tokio_util::sync::WaitForCancellationFutureOwned;
 use tonic::Extensions;
@@ -32,8 +33,11 @@ use tonic::transport::server::Connected;
 const PREFACE_BYTES: usize = 24;
 /// Enough bytes to recognise the length field of a Kafka request, or a method of HTTP/1.
 const SHORT_START_BYTES: usize = 4;
-/// The time within which a connection must send its first bytes.
-const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(5);
+/// The time within which a TLS handshake must end, and another node must send its first bytes.
+pub const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(5);
+/// The time within which a client must send its first bytes. It is Kafka's, since programs connect
+/// long before their first request, and some never connect again.
+const SILENCE_MAX: Duration = Duration::from_secs(600);
 /// The most refused connections that get the reason at the same time. The next one replaces one
 /// of them.
 const REFUSED_MAX: usize = 16;
@@ -50,6 +54,7 @@ impl ListenerLimits {
             pending_max: limits::HANDSHAKES_MAX,
             first_bytes: PREFACE_BYTES,
             is_short_start: None,
+            silence_max: SILENCE_MAX,
             handshake_timeout: HANDSHAKE_TIMEOUT,
             sends_reason: false,
             few_handles: None,
@@ -58,7 +63,13 @@ impl ListenerLimits {
 
     /// The limits for refused connections that get the reason.
     fn of_refused(self) -> ListenerLimits {
-        ListenerLimits { connections: REFUSED_MAX, per_address: usize::MAX, pending_max: REFUSED_MAX, ..self }
+        ListenerLimits {
+            connections: REFUSED_MAX,
+            per_address: usize::MAX,
+            pending_max: REFUSED_MAX,
+            silence_max: HANDSHAKE_TIMEOUT,
+            ..self
+        }
     }
 }
 
@@ -227,11 +238,13 @@ async fn greet(
             Some((certificates, callers)) if begins_with_tls(&stream).await? => {
                 let encrypted = if callers == Callers::Nodes {
                     // Other nodes don't wait in the clients' queue of handshakes.
-                    certificates.peers.accept(stream).await
+                    timeout(limits.handshake_timeout, certificates.peers.accept(stream)).await
                 } else {
                     clients_of = Some(Arc::clone(&certificates));
-                    handshake::aside(async move { certificates.clients.accept(stream).await }).await
+                    let accepting = handshake::aside(async move { certificates.clients.accept(stream).await });
+                    timeout(limits.handshake_timeout, accepting).await
                 };
+                let encrypted = encrypted.inspect_err(|_| limiter.stats().count_rejected(RejectReason::Silent))?;
                 limiter.stats().handshake(encrypted.is_ok());
                 encrypted?
             }
@@ -247,7 +260,7 @@ async fn greet(
         (&mut stream).take(rest as u64).read_to_end(&mut first).await?;
         io::Result::Ok((first.len() == limits.first_bytes).then_some(stream))
     };
-    let stream = match tokio::time::timeout(limits.handshake_timeout, reading).await {
+    let stream = match timeout(limits.silence_max, reading).await {
         Ok(Ok(Some(stream))) => stream,
         Ok(_) => return,
         Err(_) => return limiter.stats().count_rejected(RejectReason::Silent),
@@ -406,8 +419,19 @@ mod tests {
     }
 
     #[tokio::test]
+    async fn a_client_may_be_silent_for_longer_than_a_handshake_takes() {
+        let limits = ListenerLimits { handshake_timeout: Duration::ZERO, ..ListenerLimits::of_clients() };
+        let (address, mut incoming, _limiter) = listen(limits).await;
+        let mut late = TcpStream::connect(address).await.expect("there is room");
+        let _later = speaking(address).await;
+        let _accepted = incoming.next().await.expect("open").expect("accepted");
+        tokio::io::AsyncWriteExt::write_all(&mut late, &[b'P'; PREFACE_BYTES]).await.expect("it is still open");
+        assert_eq!(incoming.next().await.expect("open").expect("accepted").info().remote, late.local_addr().ok());
+    }
+
+    #[tokio::test]
     async fn whoever_says_nothing_is_cut_off() {
-        let limits = ListenerLimits { handshake_timeout: Duration::from_millis(20), ..ListenerLimits::of_clients() };
+        let limits = ListenerLimits { silence_max: Duration::from_millis(20), ..ListenerLimits::of_clients() };
         let (address, mut incoming, limiter) = listen(limits).await;
         let mut silent = TcpStream::connect(address).await.expect("there is room");
         assert!(is_closed(&mut silent).await);

@@ -31,6 +31,8 @@ pub struct ListenerLimits {
     /// for an answer before it sends as many bytes as `first_bytes`.
     pub is_short_start: Option<fn(&[u8]) -> bool>,
     /// The longest time until these bytes must have arrived.
+    pub silence_max: Duration,
+    /// The longest time that a TLS handshake may take.
     pub handshake_timeout: Duration,
     /// Whether some refused clients get the reason, as the answer to their first request.
     pub sends_reason: bool,

@@ -188,8 +188,11 @@ pub fn limiter_for_clients(config: &NodeConfig, stats: Arc<ConnectionStats>) -> 
 
 /// The limiter for up to `connections` connections of other nodes.
 pub fn limiter_for_peers(connections: usize, stats: Arc<ConnectionStats>) -> Arc<ConnectionLimiter> {
-    let per_address = PEER_CONNECTIONS_PER_ADDRESS_MAX;
-    ConnectionLimiter::new(ListenerLimits { connections, per_address, ..ListenerLimits::of_clients() }, stats)
+    let (per_address, silence_max) = (PEER_CONNECTIONS_PER_ADDRESS_MAX, incoming::HANDSHAKE_TIMEOUT);
+    ConnectionLimiter::new(
+        ListenerLimits { connections, per_address, silence_max, ..ListenerLimits::of_clients() },
+        stats,
+    )
 }
 
 /// Serves other nodes on bound sockets until `shutdown`: their calls by gRPC, and their streams of

@@ -158,13 +158,26 @@ fn while_allowed(caller: Caller, entry: Entry, answer: ResponseFuture) -> Respon
     })
 }
 
-impl<R, A> Service<Request<Body>> for Routes<R, A>
-where
-    R: Service<Request<Body>, Response = Response<Body>, Error = Infallible> + NamedService,
-    R::Future: Send + 'static,
-    A: Service<Request<Body>, Response = Response<Body>, Error = Infallible> + NamedService,
-    A::Future: Send + 'static,
+/// A reflection service.
+pub(super) trait Reflection:
+    Service<Request<Body>, Response = Response<Body>, Error = Infallible, Future: Send>
+    + NamedService
+    + Clone
+    + Send
+    + 'static
 {
+}
+
+impl<S> Reflection for S where
+    S: Service<Request<Body>, Response = Response<Body>, Error = Infallible, Future: Send>
+        + NamedService
+        + Clone
+        + Send
+        + 'static
+{
+}
+
+impl<R: Reflection, A: Reflection> Service<Request<Body>> for Routes<R, A> {
     type Response = Response<Body>;
     type Error = Infallible;
     type Future = BoxFuture<Response<Body>, Infallible>;
@@ -174,7 +187,24 @@ where
         Poll::Ready(Ok(()))
     }
 
-    fn call(&mut self, mut request: Request<Body>) -> Self::Future {
+    fn call(&mut self, request: Request<Body>) -> Self::Future {
+        // The gateway's requests are held too, since it makes calls of its own.
+        let uninformed = self.client_services.readiness.context().filter(|context| !context.may_answer());
+        let Some(context) = uninformed.filter(|_| methods::needs_present(request.uri().path())).cloned() else {
+            return self.route(request);
+        };
+        let mut routes = self.clone();
+        Box::pin(async move {
+            match context.until_informed().await {
+                Ok(()) => routes.route(request).await,
+                Err(error) => refuse(&error).await,
+            }
+        })
+    }
+}
+
+impl<R: Reflection, A: Reflection> Routes<R, A> {
+    fn route(&mut self, mut request: Request<Body>) -> ResponseFuture {
         let connection = ConnectionInfo::of(request.extensions());
         if !is_grpc(&request) {
             let answer =

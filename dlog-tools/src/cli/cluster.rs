@@ -111,7 +111,7 @@ async fn status(args: StatusArgs) -> anyhow::Result<Exit> {
 async fn health(args: HealthArgs) -> anyhow::Result<Exit> {
     let health = match args.wait {
         true => wait_for_health(&args.client).await?,
-        false => ask(&args.client.connect().await?).await?,
+        false => ask(&args.client, args.client.timeout()).await?,
     };
     if args.output.is_json() {
         out::json(&show::cluster::health_json(&health))?;
@@ -121,8 +121,10 @@ async fn health(args: HealthArgs) -> anyhow::Result<Exit> {
     Ok(if health.healthy { Exit::Done } else { Exit::Unhealthy })
 }
 
-async fn ask(client: &Client) -> anyhow::Result<HealthResponse> {
-    client.admin().health().await.context("can't get the cluster's health")
+/// It asks for nothing else first, since a node that has just started holds other requests.
+async fn ask(args: &ClientArgs, timeout: Duration) -> anyhow::Result<HealthResponse> {
+    let health = |options, login| async move { Client::lazy(options, login)?.admin().health().await };
+    args.first_request(timeout, "can't get the health of the cluster at", health).await
 }
 
 /// Polls until the cluster is healthy or the time is over, and returns the last answer.
@@ -135,10 +137,7 @@ async fn wait_for_health(args: &ClientArgs) -> anyhow::Result<HealthResponse> {
     loop {
         let left = deadline.saturating_duration_since(Instant::now()).max(Duration::from_millis(1));
         // A new client each time, because the set of running nodes may have changed completely.
-        let answer = match args.connect_within(left.min(TIMEOUT_DEFAULT)).await {
-            Ok(client) => ask(&client).await,
-            Err(error) => Err(error),
-        };
+        let answer = ask(args, left.min(TIMEOUT_DEFAULT)).await;
         let code = answer.as_ref().err().and_then(|error| error.downcast_ref().map(dlog_client::Error::code));
         if answer.as_ref().is_ok_and(|health| health.healthy) || is_refused(code) {
             return answer;

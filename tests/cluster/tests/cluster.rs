@@ -20,6 +20,7 @@ mod disk_stuck;
 mod encryption;
 mod errors_teach;
 mod filters;
+mod first_answers;
 mod full_topics;
 mod gaps;
 mod graceful_stop;

@@ -131,7 +131,7 @@ impl<'a> Replication<'a> {
     ) -> Replication<'a> {
         let others: Vec<NodeId> = context.catalogue().nodes().map(|info| info.node).collect();
         let heard: BTreeSet<NodeId> =
-            others.into_iter().filter(|node| context.hears_from(*node)).chain([context.node_id()]).collect();
+            others.into_iter().filter(|node| context.may_be_up(*node)).chain([context.node_id()]).collect();
         let lagging = answers.of(context, &leading & &heard).await;
         Replication { leaders, heard, lagging }
     }

@@ -17,8 +17,9 @@ use tokio::sync::oneshot;
 use tokio::task::JoinSet;
 
 /// Kafka's clients ask each node for its part of a list, and would miss a coordinator that moves to a
-/// node which has answered. So its last node goes on listing it for this long.
-const OVERLAP: Duration = Duration::from_secs(5);
+/// node which has answered. So its last node goes on listing it for this long. That is enough for a client
+/// to reach all nodes, and no longer, since a group that two nodes list breaks exporters of metrics.
+const OVERLAP: Duration = Duration::from_millis(750);
 
 /// The logs that this node has led.
 #[derive(Default)]

@@ -177,13 +177,22 @@ fn of_silence_and_garbage() {
         wait::until_ok("the silent were sent away", Duration::from_secs(60), || {
             let now = besieged.scrape();
             let open = now.sum("dlog_connections", "\"client\"") + now.sum("dlog_connections", "\"peer\"");
-            if open <= 40.0 { Ok(now) } else { Err(format!("{open} connections are open")) }
+            // Clients may stay silent for minutes, in the newcomers' places.
+            if open <= limits::HANDSHAKES_MAX as f64 + 40.0 {
+                Ok(now)
+            } else {
+                Err(format!("{open} connections are open"))
+            }
         })
     });
     let turned = gone.sum("dlog_connections_turned_away_total", "");
-    assert!(turned >= (silent.len() - 100) as f64, "{turned} of {} were turned away", silent.len());
+    assert!(
+        turned >= silent.len().saturating_sub(limits::HANDSHAKES_MAX + 100) as f64,
+        "{turned} of {} were turned away",
+        silent.len()
+    );
     assert_eq!(gone.sum("dlog_connections_turned_away_total", "full\""), 0.0, "nobody found the house full");
-    for stream in silent.iter_mut().step_by(97) {
+    for stream in silent.iter_mut().skip(share(wished[0])).step_by(97) {
         stream.set_read_timeout(Some(Duration::from_secs(10))).expect("a socket");
         assert_eq!(stream.read(&mut [0; 16]).unwrap_or(0), 0, "its socket was closed");
     }
