@@ -364,6 +364,10 @@ impl<D: Disk> Log<D> {
     pub fn sync(&mut self) -> Result<(), StorageError> {
         self.usable()?;
         self.unsynced_bytes = 0;
+        // An ended segment is closed below. If another program has removed it, its frames would be gone.
+        if let Err(e) = self.shared.disk.rescue_removed(&self.shared.dir) {
+            return Err(self.poison(StorageError::io("save a removed file in", &self.shared.dir, e)));
+        }
         for at in 0..self.segments.len() {
             let live = &mut self.segments[at];
             let Some(open) = live.open.clone() else { continue };

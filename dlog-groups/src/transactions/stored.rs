@@ -149,7 +149,9 @@ pub fn expired(state: &impl StateView, wall_ms: i64) -> Vec<(String, i64)> {
     let mut kept = 0;
     ids.retain(|(used_ms, _, bytes)| {
         kept += bytes;
-        kept > IDLE_BYTES_MAX || !(0..IDLE_KEPT.as_millis() as i64).contains(&wall_ms.saturating_sub(*used_ms))
+        // An id that is used while this runs lies a little in the future, and must not be named.
+        let kept_ms = IDLE_KEPT.as_millis() as i64;
+        kept > IDLE_BYTES_MAX || !(-kept_ms..kept_ms).contains(&wall_ms.saturating_sub(*used_ms))
     });
     ids.into_iter().map(|(used_ms, name, _)| (name, used_ms)).collect()
 }

@@ -20,6 +20,8 @@ use tokio::task::JoinSet;
 const ASK_EVERY: Duration = Duration::from_secs(1);
 /// Health warns once retention has waited for this many rounds. A restart takes fewer.
 const ROUNDS_UNTIL_WARNING: u32 = 10;
+/// Idle logs are looked at in one of this many rounds, since their voters may have changed.
+const ROUNDS_PER_REVIEW: u64 = 10;
 /// The most ends that one round asks about, which bounds a message. Older segments come first.
 const ENDS_PER_ROUND: usize = 200_000;
 
@@ -33,8 +35,8 @@ struct Question {
 /// Runs until the node stops.
 pub async fn keep_asking(context: Arc<NodeContext>) {
     let mut waited = 0;
-    loop {
-        let waiting = ask(&context).await;
+    for round in 0.. {
+        let waiting = ask(&context, round % ROUNDS_PER_REVIEW == 0).await;
         let warning = warning(&context, &waiting);
         waited = if warning.is_some() { waited + 1 } else { 0 };
         *context.replicas.retention_waits.lock().expect("no holder panics") =
@@ -48,7 +50,8 @@ pub fn opinions(context: &NodeContext, asked: &[LogEnds]) -> AgesResponse {
     let of_log = |asked: &LogEnds| {
         let handle = context.replicas.get(LogId(asked.log))?;
         // The bound first: the segments then have all records below it.
-        let (bound, segments) = (handle.progress().read_bound, handle.reader()?.segments()?);
+        let bound = handle.progress().read_bound;
+        let segments = Vec::from_iter(handle.reader()?.local_segments().iter().map(|local| local.facts));
         // The segments' times are from this node's own clock, so it needs no correction.
         let wall = wall_clock();
         context.clock_agreement.wall_clock()?;
@@ -59,8 +62,8 @@ pub fn opinions(context: &NodeContext, asked: &[LogEnds]) -> AgesResponse {
 }
 
 /// One round. Returns the logs with questions that are still open.
-async fn ask(context: &Arc<NodeContext>) -> Vec<LogId> {
-    let questions = questions(context);
+async fn ask(context: &Arc<NodeContext>, reviews: bool) -> Vec<LogId> {
+    let questions = questions(context, reviews);
     let mut by_node: BTreeMap<NodeId, Vec<LogEnds>> = BTreeMap::new();
     for question in &questions {
         let asked = LogEnds { log: question.handle.log.0, ends: question.ends.iter().map(|end| end.0).collect() };
@@ -94,15 +97,29 @@ async fn ask(context: &Arc<NodeContext>) -> Vec<LogId> {
     questions.into_iter().filter_map(stays_open).collect()
 }
 
-fn questions(context: &NodeContext) -> Vec<Question> {
+fn questions(context: &NodeContext, reviews: bool) -> Vec<Question> {
     // Nodes of the release before can't answer, so until then each replica trusts its own times.
     let asks_others = context.catalogue().level() >= LEVEL_OF_AGES;
-    let mut room = ENDS_PER_ROUND;
+    let (now, agreed, mut room) = (context.clock.now(), context.clock_agreement.wall_clock(), ENDS_PER_ROUND);
     let question = |handle: Arc<ReplicaHandle>| {
+        let progress = handle.progress();
+        if progress.read_bound <= progress.log_start
+            || (!reviews && handle.ages().age(progress.read_bound, now).is_some())
+        {
+            return None;
+        }
         let voters = if asks_others { context.voters_of(&handle)? } else { vec![context.node_id()] };
-        let (bound, segments) = (handle.progress().read_bound, handle.reader()?.segments()?);
-        let mut ends =
-            handle.change_ages(|ages| ages.questions(&segments, bound, majority(voters.len()), wall_clock()));
+        // The clean part's end first: a pass that ends in between must make no segment look like a span.
+        let (clean_to, segments) = (handle.reader()?.compaction().to(), handle.reader()?.segments()?);
+        let mut ends = handle.change_ages(|ages| {
+            let mut ends = ages.questions(&segments, progress.read_bound, majority(voters.len()), wall_clock());
+            // The times of compacted spans were confirmed before they were stored, and are the same everywhere.
+            for end in ends.extract_if(.., |end| *end <= clean_to) {
+                let stored = agreed.and_then(|wall| opinion(&segments, end, wall));
+                ages.answer(end, Vec::from_iter(stored).repeat(voters.len()), now);
+            }
+            ends
+        });
         // Every log gets one question, so that those without an answer can't starve the others.
         ends.truncate(room.max(1));
         room = room.saturating_sub(ends.len());

@@ -19,17 +19,14 @@ impl<D: Disk> BoundedDisk<D> {
 
 impl<D: Disk> Shared<D> {
     pub(super) fn rescue_below(&self, folder: &str) -> io::Result<()> {
-        let prefix = format!("{folder}/");
-        let open =
-            Vec::from_iter(lock(&self.files).open.values().filter(|slot| slot.path.starts_with(&prefix)).cloned());
-        for slot in open {
+        for slot in self.slots_at(folder) {
             if !self.has_lost_name(&slot)? {
                 continue;
             }
             // This disk itself may be removing the file, and hasn't noted that yet.
             let _no_removals = self.removals.write().unwrap_or_else(PoisonError::into_inner);
             if self.has_lost_name(&slot)? {
-                self.rescue(folder, &slot.path)?;
+                self.rescue(&slot.path)?;
             }
         }
         Ok(())
@@ -44,7 +41,7 @@ impl<D: Disk> Shared<D> {
     }
 
     /// Copies a file to its name, and makes all its users go on with the copy.
-    fn rescue(&self, folder: &str, path: &str) -> io::Result<()> {
+    fn rescue(&self, path: &str) -> io::Result<()> {
         let slots = self.slots_at(path);
         let mut states = Vec::from_iter(slots.iter().map(|slot| lock(&slot.state)));
         states.retain(|state| !state.nameless);
@@ -53,7 +50,7 @@ impl<D: Disk> Shared<D> {
             std::thread::yield_now();
         }
         let Some(lost) = states.iter().find_map(|state| state.file.clone()) else { return Ok(()) };
-        self.make_folders(folder, path)?;
+        self.make_folders(path)?;
         match self.disk.remove(path) {
             Err(error) if error.kind() != ErrorKind::NotFound => return Err(error),
             _ => {}
@@ -75,14 +72,13 @@ impl<D: Disk> Shared<D> {
         Ok(())
     }
 
-    /// Creates the folders from `folder` down to a file. If that one's parent is gone too, so is the
-    /// whole shard, and half a shard would only mislead.
-    fn make_folders(&self, folder: &str, path: &str) -> io::Result<()> {
-        self.with_handle(|disk| disk.list(parent(folder)))?;
+    /// Creates the folders above a file. If the topmost is gone, so is the whole shard, and half a
+    /// shard would only mislead.
+    fn make_folders(&self, path: &str) -> io::Result<()> {
+        self.with_handle(|disk| disk.list(path.split('/').next().unwrap_or_default()))?;
         self.disk.create_dir(parent(path))?;
         let made = std::iter::successors(Some(parent(path)), |dir| Some(parent(dir)));
-        made.take_while(|dir| dir.starts_with(folder))
-            .try_for_each(|dir| self.with_handle(|disk| disk.sync_dir(parent(dir))))
+        made.take_while(|dir| dir.contains('/')).try_for_each(|dir| self.with_handle(|disk| disk.sync_dir(parent(dir))))
     }
 }
 

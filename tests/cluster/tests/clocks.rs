@@ -2,7 +2,7 @@
 //! lost, and retention by age drops nothing, for a clock that no majority has may not decide.
 
 use dlog_cluster_tests::cluster::{entries, partitions};
-use dlog_cluster_tests::{Cluster, Input, NodeOptions, Producing, Turn, acks, skip, wait};
+use dlog_cluster_tests::{Cluster, Input, Node, NodeOptions, Producing, Turn, acks, skip, wait};
 use serde_json::Value;
 use std::fs::File;
 use std::path::{Path, PathBuf};
@@ -111,6 +111,24 @@ fn wait_for_retention_on(cluster: &Cluster, node: &str, topic: &str) {
             (partition["log_start"] == partition["high_watermark"]).then_some(())
         });
     }
+}
+
+/// After a restart only the leader has loaded the compacted part, so nobody else can date it.
+#[test]
+fn that_are_right_let_a_compacted_topic_expire_after_a_restart() {
+    let turn = Turn::take("clocks-compacted");
+    let mut cluster = Cluster::start(&turn, 3);
+    cluster.create_topic(TOPIC, 1, &["--config", "cleanup.policy=compact,delete"]);
+    cluster.dlog(["produce", TOPIC, "--key-json", "/k"]).stdin("{\"k\":1}\n".repeat(10)).ok();
+    cluster.dlog(["topic", "compact", TOPIC, "--wait"]).ok();
+    cluster.nodes.iter_mut().for_each(|node| assert_eq!(node.terminate(), 0));
+    cluster.nodes.iter_mut().for_each(Node::start);
+    cluster.wait_healthy();
+    cluster.dlog(["topic", "alter", TOPIC, "--config", "retention.ms=1s"]).ok();
+    wait::until("it expires", wait::LONG, || {
+        (partitions(&cluster.describe(TOPIC))[0]["log_start"] == 10).then_some(())
+    });
+    cluster.finish();
 }
 
 /// n1's clock was wrong while the records came. n3 was down, and gets its copy from n1 alone.

@@ -237,6 +237,7 @@ fn an_idle_id_expires_unless_it_is_used_meanwhile() {
     let mut world = World::with_producer();
     let week_later = world.now.wall_ms + transactions::IDLE_KEPT.as_millis() as i64;
     assert_eq!(transactions::expired(&world.state, week_later - 1), []);
+    assert_eq!(transactions::expired(&world.state, world.now.wall_ms - 1), [], "it was used during the search");
     let expired = transactions::expired(&world.state, week_later);
     world.pass(1);
     assert_eq!(world.ask(init(None, 9)), Ok(Said::Producer(at(1))));

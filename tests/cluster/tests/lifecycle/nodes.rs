@@ -3,8 +3,10 @@
 use super::life::{Life, NODES, USER};
 use super::model::Topic;
 use super::{addresses, survivor};
+use dlog_cluster_tests::cluster::entries;
 use dlog_cluster_tests::http::Http;
 use dlog_cluster_tests::{Node, binary, wait};
+use std::path::PathBuf;
 
 /// The names of the nodes that hold a partition.
 pub fn replicas_of(life: &Life, topic: &str, partition: u32) -> Vec<String> {
@@ -63,8 +65,25 @@ pub fn restart(life: &mut Life) {
     life.start_all();
     let node = life.some_node();
     life.note(format!("stop n{}", node + 1));
+    if life.nodes()[node].options().binary == binary::dlog() {
+        life.note("after its open segments were removed");
+        remove_open_segments(&mut life.nodes()[node]);
+    }
     assert_eq!(life.nodes()[node].terminate(), 0);
     life.start_all();
+}
+
+/// Removes the newest segment of each replica, if the node has it open and so can save it.
+fn remove_open_segments(node: &mut Node) {
+    let handles = entries(format!("/proc/{}/fd", node.process().pid()).as_ref());
+    let is_segment = |file: &PathBuf| file.extension().is_some_and(|end| end == "segment");
+    for file in handles.iter().filter_map(|handle| std::fs::read_link(handle).ok()) {
+        let newest = |dir| entries(dir).into_iter().filter(is_segment).max();
+        if is_segment(&file) && file.parent().and_then(newest).as_ref() == Some(&file) {
+            // Retention may have been faster.
+            let _ = std::fs::remove_file(file);
+        }
+    }
 }
 
 /// The node stays down until an operation needs it.

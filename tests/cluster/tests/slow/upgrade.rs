@@ -3,6 +3,7 @@
 //! refused.
 
 use crate::tier::{self, Folder};
+use dlog_cluster_tests::cluster::partitions;
 use dlog_cluster_tests::{Cluster, Input, NodeOptions, Producing, Turn, Verb, acks, binary, skip, wait};
 use rustix::process::Signal;
 use serde_json::json;
@@ -191,6 +192,28 @@ fn the_old_version_can_come_back_until_the_upgrade_is_finished() {
     let rows = cluster.consume(TOPIC, None);
     input.assert_exact("what the cluster gives", &rows);
     acks::assert_kept(&produced.acks, &rows, |line| input.events[line - 1].line.clone());
+    cluster.finish();
+}
+
+#[test]
+fn old_and_new_nodes_together_keep_their_retention_and_their_leaders() {
+    let (new, old) = match binary::released() {
+        Ok(old) => (binary::dlog(), old),
+        Err(why) => return skip("upgrade", &why),
+    };
+    let turn = Turn::take("mixed-retention");
+    let cluster = form(turn.dir(), [&old, &new, &old]);
+    cluster.create_topic(TOPIC, 3, &["--config", "retention.ms=1ms"]);
+    wait::until("each node leads a partition", wait::LONG, || (cluster.leaders(TOPIC).len() == 3).then_some(()));
+    let each = |key: &str| Vec::from_iter(partitions(&cluster.describe(TOPIC)).iter().map(|it| it[key].clone()));
+    let terms = each("term");
+    for partition in ["0", "1", "2"] {
+        cluster.dlog(["produce", TOPIC, "-p", partition]).stdin("old in a moment\n").ok();
+    }
+    // That takes two passes of retention, and so longer than a round of probes.
+    wait::until("each leader deletes its record", wait::LONG, || (each("log_start") == [1, 1, 1]).then_some(()));
+    assert_eq!(each("term"), terms);
+    assert_eq!(warnings(&cluster), ["versions_differ", "upgrade_unfinished"]);
     cluster.finish();
 }
 

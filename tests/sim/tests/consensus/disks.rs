@@ -6,7 +6,8 @@ use dlog_core::error::{ErrorCode, Outcome};
 use dlog_core::{DiskState, FrameKind, LogId, LogIndex, Offset, ReplicaId, RequestId, Space, SpaceLevel};
 use dlog_sim::harness::cluster::{Cluster, named, replica};
 
-const STUCK: DiskState = DiskState { space: Space::default(), stuck: true };
+const STUCK: DiskState =
+    DiskState { space: Space { level: SpaceLevel::Ample, free_bytes: 0, reserve_bytes: 0, inodes: None }, stuck: true };
 
 fn room(level: SpaceLevel) -> DiskState {
     DiskState { space: Space { level, free_bytes: 700, reserve_bytes: 1000, inodes: None }, stuck: false }
