@@ -16,8 +16,8 @@ use crate::cluster::cleaner::CleanerThread;
 use crate::cluster::readiness::{Readiness, Running};
 use crate::cluster::reconciler::Reconciler;
 use crate::cluster::{
-    auth_rules, clocks, compare, confirmations, indexing, joining, lag, leaders, leadership, planner, registration,
-    sampling, tier_watch, tiering, transactions, upgrade, voters,
+    ages, auth_rules, clocks, compare, confirmations, indexing, joining, lag, leaders, leadership, links, planner,
+    registration, removed_files, sampling, tier_watch, tiering, transactions, upgrade, voters,
 };
 use crate::metrics::Metrics;
 use crate::peer::address_book::AddressBook;
@@ -160,26 +160,18 @@ impl Starting {
             listener: 0,
         });
         let (peers, own_address) = (PeerTable::new(boots::load(&disk, "")?), context.config.peer_advertise.clone());
-        let hello = Arc::new(HelloCheck::new(
-            identity.clone(),
-            own_address,
-            peers,
-            disk.clone(),
-            threads.handles(),
-            threads.synced(),
-        ));
+        let hello = HelloCheck::new(identity, own_address, peers, disk.clone(), threads.handles(), threads.synced());
+        let hello = Arc::new(hello);
         let meet = Arc::new(meet_peers(&context, &book, &hello, &outboxes));
         let _ = formed.set(Formed::new(Arc::clone(&context), Arc::clone(&hello), greeter(&book, &meet)));
         book.nodes().into_iter().for_each(|node| meet(node));
         let meet = Box::new(move |node| meet(node));
         let introduced = introduce(&context, &book, &hello, &registered);
-        let (shards, grouped_log) = (context.shards.clone(), Arc::clone(&context.grouped_log));
-        let data_dir = context.config.data_dir.clone();
         let reconciler =
-            Reconciler { data_dir, shards, local, book, meet, outboxes: Arc::clone(&outboxes), grouped_log };
+            Reconciler { context: Arc::clone(&context), local, book, meet, outboxes: Arc::clone(&outboxes) };
         let mut tasks = vec![
             introduced,
-            tokio::spawn(crate::cluster::removed_files::keep_looking(Arc::clone(&context), disk)),
+            tokio::spawn(removed_files::keep_looking(Arc::clone(&context), disk)),
             tokio::spawn(reconciler.run(catalogue)),
             tokio::spawn(confirmations::propose(Arc::clone(&context), confirmed)),
             tokio::spawn(Arc::clone(&hello).save_reports_periodically()),
@@ -187,9 +179,7 @@ impl Starting {
             tokio::spawn(upgrade::keep_level(Arc::clone(&context), Arc::clone(&hello))),
         ];
         tasks.extend(background_tasks(&context));
-        let running =
-            Running { context: Arc::clone(&context), outboxes: Arc::clone(&outboxes), registered: registered.clone() };
-        readiness.set_running(running);
+        readiness.set_running(Running { context: Arc::clone(&context), outboxes: Arc::clone(&outboxes) });
         let cleaner = CleanerThread::spawn(&context)?;
         Ok(Node { context, registered, tasks, threads, cleaner, outboxes, hello, _lock: lock })
     }
@@ -277,8 +267,8 @@ fn background_tasks(context: &Arc<NodeContext>) -> [JoinHandle<()>; 19] {
         tokio::spawn(voters::keep_healthy(Arc::clone(context))),
         tokio::spawn(planner::keep_placed(Arc::clone(context))),
         tokio::spawn(clocks::compare(Arc::clone(context))),
-        tokio::spawn(crate::cluster::ages::keep_asking(Arc::clone(context))),
-        tokio::spawn(crate::cluster::links::keep_probing(Arc::clone(context))),
+        tokio::spawn(ages::keep_asking(Arc::clone(context))),
+        tokio::spawn(links::keep_probing(Arc::clone(context))),
         tokio::spawn(lag::keep_measuring(Arc::clone(context))),
         tokio::spawn(sampling::keep(Arc::clone(context))),
         tokio::spawn(courier::run(Arc::clone(context))),

@@ -234,8 +234,7 @@ impl PlayedNode {
             listener: 0,
         });
         let readiness = Arc::<Readiness>::default();
-        let registered = watch::channel(true).1;
-        readiness.set_running(Running { context: Arc::clone(&context), outboxes: Arc::default(), registered });
+        readiness.set_running(Running { context: Arc::clone(&context), outboxes: Arc::default() });
         PlayedNode { context, readiness, catalogue, shard }
     }
 

@@ -353,7 +353,7 @@ fn row_15_a_deleted_replica() {
             store.known_tombstones().map(|(replica, mark)| (replica, mark.until.0)).collect::<Vec<_>>(),
             [(REPLICA, 9)]
         );
-        assert!(disk.list("shard-3/logs/1").expect("there").is_empty());
+        assert!(disk.list("shard-3/logs").expect("there").is_empty(), "not even the log's folder is left");
     }
 }
 

@@ -13,6 +13,7 @@ pub const MORE_THREADS: &str = "raise the limit of threads (`ulimit -u`, TasksMa
 /// Threads beside those of the shards and the network: for the state store, background work, and
 /// calls that block.
 const THREADS_FIXED: usize = 20;
+/// A shard's committer, flusher and reader.
 const THREADS_PER_SHARD: usize = 3;
 /// The memory that the manual asks for.
 const MEMORY_BYTES_MIN: u64 = 512 << 20;

@@ -8,7 +8,6 @@ use crate::state::context::NodeContext;
 use dlog_core::LogId;
 use std::sync::{Arc, Mutex, OnceLock};
 use std::time::{Duration, Instant};
-use tokio::sync::watch;
 
 /// How often a starting node prints what it waits for.
 const REPORT_INTERVAL: Duration = Duration::from_secs(5);
@@ -18,8 +17,6 @@ pub(crate) struct Running {
     pub context: Arc<NodeContext>,
     /// The outgoing queues to other nodes.
     pub outboxes: Arc<Outboxes>,
-    /// True once the node is part of its cluster.
-    pub registered: watch::Receiver<bool>,
 }
 
 /// The readiness of a node, for its ports.
@@ -66,13 +63,13 @@ impl Readiness {
     /// # Errors
     /// The reason if it doesn't.
     pub fn check(&self) -> Result<(), String> {
-        let Some(Running { context, registered, .. }) = self.running() else {
+        let Some(Running { context, .. }) = self.running() else {
             return Err(self.waits.lock().expect("no holder panics").0.clone());
         };
         if context.is_stopping() {
             return Err("the node is shutting down".into());
         }
-        if !*registered.borrow() {
+        if !*context.registered.borrow() {
             return Err("the node isn't registered yet: is a majority of the metadata group's nodes up?".into());
         }
         if let Some(issue) = context.shards.iter().find_map(|shard| shard.disk_health.issue()) {

@@ -1,20 +1,19 @@
 //! Creates and deletes this node's replicas as the catalogue intends, after each change of the
 //! catalogue.
 
-use crate::base::grouped_log::GroupedLog;
 use crate::base::limits::room_for_replicas;
 use crate::base::names::name_of_log;
 use crate::peer::address_book::AddressBook;
 use crate::shard::inbox::{NewReplica, ShardMessage};
 use crate::shard::outbox::Outboxes;
 use crate::shard::{ShardHandle, shard_of};
+use crate::state::context::NodeContext;
 use dlog_consensus::Membership;
 use dlog_core::{NodeId, ReplicaId};
 use dlog_replication::reconcile::LocalAction;
 use dlog_replication::{Catalogue, LocalReplicas, TopicSettings};
 use dlog_storage::retention::RetentionLimits;
 use std::collections::{BTreeMap, VecDeque};
-use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 use tokio::sync::watch;
@@ -60,8 +59,7 @@ impl Held {
 }
 
 pub struct Reconciler {
-    pub data_dir: PathBuf,
-    pub shards: Vec<ShardHandle>,
+    pub context: Arc<NodeContext>,
     /// The local replicas, and the deleted ones that must never start again.
     pub local: LocalReplicas,
     /// The peers' addresses, updated from the catalogue.
@@ -70,8 +68,6 @@ pub struct Reconciler {
     pub meet: Box<dyn Fn(NodeId) + Send>,
     /// The queues to other nodes. Those of removed nodes are closed.
     pub outboxes: Arc<Outboxes>,
-    /// Logs the creation and deletion of replicas.
-    pub grouped_log: Arc<GroupedLog>,
 }
 
 impl Reconciler {
@@ -89,11 +85,11 @@ impl Reconciler {
                 self.book.forget(node.node);
                 self.outboxes.forget(node.node);
             }
-            for action in held.release(self.local.follow(&now), room_for_replicas(&self.data_dir)) {
+            for action in held.release(self.local.follow(&now), room_for_replicas(&self.context.config.data_dir)) {
                 self.note(&action, &before, &now);
                 self.carry_out(action);
             }
-            for shard in &self.shards {
+            for shard in &self.context.shards {
                 shard.inbox.send(ShardMessage::SettingsAsOf(now.applied()));
             }
             before = now;
@@ -105,17 +101,21 @@ impl Reconciler {
     }
 
     fn shard(&self, replica: ReplicaId) -> &ShardHandle {
-        &self.shards[shard_of(replica, self.shards.len())]
+        &self.context.shards[shard_of(replica, self.context.shards.len())]
     }
 
     /// Only the earlier catalogue knows the name of a deleted topic.
     fn note(&self, action: &LocalAction, before: &Catalogue, now: &Catalogue) {
         match action {
             LocalAction::Start(start) => {
-                self.grouped_log.note("creating replicas of partitions on this node", name_of_log(now, start.log));
+                self.context
+                    .grouped_log
+                    .note("creating replicas of partitions on this node", name_of_log(now, start.log));
             }
             LocalAction::Delete { log, .. } => {
-                self.grouped_log.note("deleting replicas of partitions on this node", name_of_log(before, *log));
+                self.context
+                    .grouped_log
+                    .note("deleting replicas of partitions on this node", name_of_log(before, *log));
             }
             LocalAction::Configure { .. } | LocalAction::Intend { .. } => {}
         }

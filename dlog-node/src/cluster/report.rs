@@ -42,7 +42,8 @@ pub async fn local_report(context: &NodeContext, request: &NodeReportRequest) ->
         // ended.
         let compaction = compacts(&catalogue, handle.log).then(|| compaction(handle));
         let report = replica_report(&status, &handle.progress(), handle.log_start().0, handle.stored_bytes());
-        Some(ReplicaReport { compaction, ..report })
+        let is_in_all_lists = context.groups.is_in_all_lists(handle.log, context.clock.now());
+        Some(ReplicaReport { compaction, is_in_all_lists, ..report })
     };
     NodeReportResponse {
         node_id: context.node_id().0,
@@ -144,6 +145,7 @@ fn replica_report(status: &Status, progress: &ReplicaProgress, log_start: u64, b
         membership_index: 0,
         changing: !membership.voters_outgoing.is_empty(),
         compaction: None,
+        is_in_all_lists: false,
         held_bytes: status.held_bytes,
         waits_for: status.change.iter().flat_map(|change| &change.waits_for).map(|replica| replica.0).collect(),
     }

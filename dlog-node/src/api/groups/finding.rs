@@ -24,6 +24,9 @@ const WAIT: Duration = Duration::from_secs(2);
 const LOOK_EVERY: Duration = Duration::from_millis(10);
 /// How long a list waits for coordinators without a leader. It is enough for an election.
 const LEADERS_WAIT: Duration = Duration::from_secs(2);
+/// For this long, a coordinator that a client may have missed is listed by both of its nodes. Then the
+/// client gets an error instead, since duplicates break exporters of metrics.
+const LISTED_TWICE_FOR: Duration = Duration::from_millis(750);
 const LIST_AGAIN_AFTER: Duration = Duration::from_millis(100);
 
 /// Returns the node of the coordinator with this number. Creates all coordinators if there are
@@ -114,14 +117,23 @@ where
         let is_elsewhere = |number| {
             view.leader(log_of(number)).is_some_and(|leader| ReplicaId(leader.replica).node() != context.node_id())
         };
-        let lists = list_here(asked).await;
+        let mut lists = list_here(asked).await;
         let lately_led = context.groups.lately_led(asked);
         let is_complete = (0..COORDINATORS).all(|number| match lists.contains_key(&number) {
             true => is_elsewhere(number) || context.leading_replica(log_of(number)).is_ok(),
             false => is_elsewhere(number) && !lately_led.contains_key(&number),
         });
         if is_complete || Instant::now() >= deadline {
-            return (lists.into_values().flatten().collect(), is_complete);
+            let mut may_be_missed = false;
+            lists.retain(|number, _| {
+                let log = log_of(*number);
+                let Some(end) = context.groups.led_until(log).filter(|_| is_elsewhere(*number)) else { return true };
+                let is_listed_there = view.leader(log).is_some_and(|leader| leader.is_in_all_lists);
+                let is_listed_here = !is_listed_there && asked < end.plus(LISTED_TWICE_FOR);
+                may_be_missed |= !is_listed_there && !is_listed_here;
+                is_listed_here
+            });
+            return (lists.into_values().flatten().collect(), is_complete && !may_be_missed);
         }
         tokio::time::sleep(LIST_AGAIN_AFTER).await;
     }

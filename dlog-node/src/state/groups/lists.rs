@@ -17,15 +17,23 @@ use tokio::sync::oneshot;
 use tokio::task::JoinSet;
 
 /// Kafka's clients ask each node for its part of a list, and would miss a coordinator that moves to a
-/// node which has answered. So its last node goes on listing it for this long. That is enough for a client
-/// to reach all nodes, and no longer, since a group that two nodes list breaks exporters of metrics.
-const OVERLAP: Duration = Duration::from_millis(750);
+/// node which has answered. So its last node feels responsible for this long.
+const OVERLAP: Duration = Duration::from_secs(5);
 
 /// The logs that this node has led.
 #[derive(Default)]
-pub struct Led(Mutex<BTreeMap<LogId, Leadership>>);
+pub struct Led(Mutex<Logs>);
+
+#[derive(Default)]
+struct Logs {
+    led: BTreeMap<LogId, Leadership>,
+    /// When a Kafka client last asked for a list.
+    listed: Option<MonotonicTime>,
+}
 
 struct Leadership {
+    /// When this node last gave a list before it began.
+    missed: Option<MonotonicTime>,
     /// `None` while it lasts.
     end: Option<MonotonicTime>,
     /// `None` once the replica is deleted.
@@ -34,11 +42,12 @@ struct Leadership {
 
 impl Led {
     pub(super) fn begins(&self, log: LogId, state: &Arc<LogState>) {
-        self.0.lock().expect("no holder panics").insert(log, Leadership { end: None, state: Some(Arc::clone(state)) });
+        let Logs { led, listed } = &mut *self.0.lock().expect("no holder panics");
+        led.insert(log, Leadership { missed: *listed, end: None, state: Some(Arc::clone(state)) });
     }
 
     pub(super) fn ends(&self, log: LogId, now: MonotonicTime, is_deleted: bool) {
-        if let Some(led) = self.0.lock().expect("no holder panics").get_mut(&log) {
+        if let Some(led) = self.0.lock().expect("no holder panics").led.get_mut(&log) {
             led.end.get_or_insert(now);
             led.state.take_if(|_| is_deleted);
         }
@@ -49,10 +58,22 @@ impl Groups {
     /// The coordinators that belong in this node's answer to a Kafka client that asked at `asked`, with
     /// their states if these still exist.
     pub(crate) fn lately_led(&self, asked: MonotonicTime) -> BTreeMap<u32, Option<Arc<LogState>>> {
-        let led = self.led.0.lock().expect("no holder panics");
+        let Logs { led, listed } = &mut *self.led.0.lock().expect("no holder panics");
+        *listed = Some(asked).max(*listed);
         let led = (0..COORDINATORS).filter_map(|number| Some((number, led.get(&log_of(number))?)));
         let lately = led.filter(|(_, led)| led.end.is_none_or(|end| asked < end.plus(OVERLAP)));
         lately.map(|(number, led)| (number, led.state.clone())).collect()
+    }
+
+    /// When this node stopped leading a coordinator's log, unless it leads it now.
+    pub(crate) fn led_until(&self, log: LogId) -> Option<MonotonicTime> {
+        self.led.0.lock().expect("no holder panics").led.get(&log)?.end
+    }
+
+    /// Whether this node leads a coordinator's log, and none of its recent lists lacks it.
+    pub(crate) fn is_in_all_lists(&self, log: LogId, now: MonotonicTime) -> bool {
+        let logs = self.led.0.lock().expect("no holder panics");
+        logs.led.get(&log).is_some_and(|led| led.end.is_none() && led.missed.is_none_or(|at| now >= at.plus(OVERLAP)))
     }
 
     /// Sends a request for a list to each coordinator on this node. With `asked`, those of

@@ -105,6 +105,17 @@ fn a_list_of_groups_is_complete_or_an_error() {
     let count_if_in_time = joined(lists).filter(|_| began.elapsed().as_secs() < 5);
     assert_eq!(count_if_in_time.unwrap_or(GROUPS), GROUPS);
 
+    // No group is listed twice for long, although n3 has just led some.
+    let entries = |lists: &[ListGroupsResponse]| lists.iter().map(|list| list.groups.len()).sum::<usize>();
+    let mut twice_since = None;
+    wait::until("each group is listed once", wait::LONG, || {
+        let (asked, lists) = (Instant::now(), Vec::from_iter(cluster.nodes.iter().map(list)));
+        if entries(&lists) > GROUPS {
+            assert!((asked - *twice_since.get_or_insert(asked)).as_secs() < 3, "groups are listed twice for seconds");
+        }
+        (entries(&lists) == GROUPS && joined(lists) == Some(GROUPS)).then_some(())
+    });
+
     cluster.nodes[2].kill();
     assert_eq!(wait::until("a list without an error", wait::LONG, || count(&cluster.nodes[..2])), GROUPS);
 

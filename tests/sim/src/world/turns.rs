@@ -162,9 +162,7 @@ impl World {
                     replicator.step(now, *replica, Input::TransferLeadership { to: None });
                 }
             }
-            Inbound::Prefer { replica, to } => {
-                replicator.step(now, replica, Input::TransferLeadership { to: Some(to) });
-            }
+            Inbound::Prefer { replica: at, to } => replicator.step(now, at, Input::TransferLeadership { to: Some(to) }),
             Inbound::Start(start) => return self.start_replica(node, now, process, start),
             Inbound::Delete(replica, ended) => return self.delete_replica(node, now, process, replica, ended),
             Inbound::Intend(replica, intent) => replicator.intend(now, replica, *intent),
