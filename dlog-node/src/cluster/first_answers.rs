@@ -7,12 +7,18 @@
 use crate::state::context::{FIRST_MOMENTS, NodeContext};
 use dlog_core::LogId;
 use dlog_core::error::{ErrorCode, ErrorDetail, Stage};
+use dlog_replication::quorum::majority;
+use std::time::Duration;
 use tokio::time::{Instant, timeout_at};
+
+/// Nodes that are started together listen within this time of each other.
+const TOGETHER: Duration = Duration::from_secs(1);
 
 impl NodeContext {
     /// Whether [`NodeContext::until_informed`] would return at once, and without an error.
     pub fn may_answer(&self) -> bool {
-        *self.registered.borrow() || (self.running_since.elapsed() >= FIRST_MOMENTS && !self.hears_of_leader())
+        let patience = || if self.majority_has_ended() { TOGETHER } else { FIRST_MOMENTS };
+        *self.registered.borrow() || (self.running_since.elapsed() >= patience() && !self.hears_of_leader())
     }
 
     /// Waits until the node may answer a client, for five seconds at most.
@@ -21,7 +27,8 @@ impl NodeContext {
     /// `unavailable` if there is a majority, and this node hasn't caught up with it by then.
     pub async fn until_informed(&self) -> Result<(), ErrorDetail> {
         let (deadline, mut registered) = (Instant::now() + FIRST_MOMENTS, self.registered.clone());
-        for until in [Instant::from_std(self.running_since + FIRST_MOMENTS), deadline] {
+        let start = Instant::from_std(self.running_since);
+        for until in [start + TOGETHER, start + FIRST_MOMENTS, deadline] {
             let _ = timeout_at(until, registered.wait_for(|registered| *registered)).await;
             if self.may_answer() {
                 return Ok(());
@@ -29,6 +36,14 @@ impl NodeContext {
         }
         let text = "this node has just started, and is still catching up with the cluster; try again, or use another";
         Err(ErrorDetail::rejected(ErrorCode::Unavailable, Stage::Service, text))
+    }
+
+    /// Whether so many of group 0's voters are known not to run that no majority is left.
+    fn majority_has_ended(&self) -> bool {
+        let catalogue = self.catalogue();
+        let voters = &catalogue.metadata_voters().intended;
+        !voters.is_empty()
+            && voters.iter().filter(|node| !self.links.has_ended(**node)).count() < majority(voters.len())
     }
 
     /// Whether another node leads group 0. A leader itself can't be behind, even if its disk is too

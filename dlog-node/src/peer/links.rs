@@ -4,7 +4,7 @@
 use crate::shard::outbox::Priority;
 use dlog_core::{MonotonicTime, NodeId};
 use dlog_replication::links::{Links, avoids};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
@@ -19,6 +19,8 @@ struct State {
     links: Links,
     /// The peers whose stream for small messages is up.
     peers: BTreeMap<NodeId, Peer>,
+    /// The peers at whose addresses no process has listened since they were last up.
+    ended: BTreeSet<NodeId>,
 }
 
 #[derive(Debug)]
@@ -33,7 +35,9 @@ struct Peer {
 impl LinkWatch {
     pub fn note_up(&self, node: NodeId, priority: Priority) {
         if priority == Priority::Consensus {
-            self.state().peers.insert(node, Peer { up_since: Instant::now(), bulk_failed: None, suspect_links: 0 });
+            let mut state = self.state();
+            state.ended.remove(&node);
+            state.peers.insert(node, Peer { up_since: Instant::now(), bulk_failed: None, suspect_links: 0 });
         }
     }
 
@@ -48,10 +52,18 @@ impl LinkWatch {
         }
     }
 
+    pub fn note_ended(&self, node: NodeId) {
+        self.state().ended.insert(node);
+    }
+
+    pub fn has_ended(&self, node: NodeId) -> bool {
+        self.state().ended.contains(&node)
+    }
+
     /// Counts the streams for entries that have failed alone. Returns the peers that small messages
     /// reach, and since when.
     pub fn look(&self, now: MonotonicTime) -> Vec<(NodeId, Instant)> {
-        let State { links, peers } = &mut *self.state();
+        let State { links, peers, .. } = &mut *self.state();
         for (node, peer) in peers.iter_mut() {
             if peer.bulk_failed.take_if(|at| at.elapsed() >= TOGETHER).is_some() {
                 links.note_failure(*node, now);

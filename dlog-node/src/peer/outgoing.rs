@@ -110,6 +110,9 @@ impl Outgoing {
         self.links.note_down(self.node, self.priority);
         // All its messages were delivered before its streams count as closed.
         let has_ended = down.no_listener && self.priority == Priority::Consensus && !self.presence.has(self.node);
+        if has_ended {
+            self.links.note_ended(self.node);
+        }
         for inbox in &self.inboxes {
             inbox.send(ShardMessage::Unreachable { node: self.node });
             if has_ended {
