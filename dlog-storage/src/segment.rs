@@ -421,6 +421,10 @@ impl<D: Disk> OpenSegment<D> {
     /// reader that completes the index writes it. The file isn't synced: a torn one fails its
     /// checksum and is rebuilt. If another thread is writing the file, nothing is done.
     pub(crate) fn save_index(&self, disk: &D) -> Result<(), StorageError> {
+        // A missing index is rebuilt, so it must not take the inodes that a checkpoint or a start needs.
+        if disk.inodes().is_ok_and(|inodes| inodes.is_some_and(|inodes| inodes.are_scarce())) {
+            return Ok(());
+        }
         let mut entries = {
             let index = lock(&self.index);
             if index.known_from > SEGMENT_HEADER_BYTES as u64 {

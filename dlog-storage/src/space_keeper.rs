@@ -10,9 +10,12 @@ use crate::error::StorageError;
 use crate::recovery::ShardPaths;
 use crate::shard_store::{ShardIdentity, ShardStore, StoreOptions};
 use crate::space::{DiskSpace, SpaceOptions};
-use crate::spares::{SPARES_MAX, Spares};
+use crate::spares::{FOR_START_MAX, Spares};
 use dlog_core::write::RestoredReplica;
 use dlog_core::{Inodes, ShardId, Space, SpaceLevel};
+
+/// The inodes that are left for the temporary files of a checkpoint and of the state store.
+const INODES_FOR_CHECKPOINTS: u64 = 3;
 
 /// Runs a write that a start needs. If there is no room, it removes the ballast of these shards and
 /// tries again: a node whose disk was filled while the node was down can free space only after it
@@ -33,7 +36,7 @@ pub fn with_room<D: Disk, T>(
     for shard in shards {
         let dir = ShardPaths::new("", shard).dir;
         given |= Ballast::open(disk.clone(), &dir, u64::MAX)?.give_back()?
-            | Spares::open(disk.clone(), &dir)?.give_back()?;
+            | Spares::open(disk.clone(), &dir)?.give_back(0)?;
     }
     if !given {
         return Err(error);
@@ -109,6 +112,7 @@ impl<D: Disk> SpaceKeeper<D> {
             _ => SpaceLevel::Ample,
         };
         self.now.level = self.now.level.max(at_least).max(self.look_at_inodes()?);
+        self.keep_spares_for_start()?;
         self.now.inodes = self.inodes.map(|(inodes, _)| inodes).filter(Inodes::are_scarce);
         Ok(self.now)
     }
@@ -121,8 +125,20 @@ impl<D: Disk> SpaceKeeper<D> {
         Ok(self.inodes.insert((inodes, level.unwrap_or_else(new))).1.look(inodes.free, 0).level)
     }
 
+    fn spares_for_start(&self) -> u64 {
+        self.inodes.map_or(0, |(inodes, _)| inodes.reserve.min(FOR_START_MAX))
+    }
+
+    /// Takes back the inodes that the next start needs, even on a disk that is full. It leaves a few
+    /// for the temporary files of checkpoints.
+    fn keep_spares_for_start(&mut self) -> Result<(), StorageError> {
+        let (wanted, free) = (self.spares_for_start(), self.inodes.map_or(0, |(inodes, _)| inodes.free));
+        let lacking = self.spares.missing(wanted).saturating_sub(free.saturating_sub(INODES_FOR_CHECKPOINTS));
+        StorageError::or_if_full(self.spares.grow(wanted - lacking), ())
+    }
+
     fn spares_wanted(&self) -> u64 {
-        self.inodes.map_or(0, |(inodes, _)| inodes.reserve.min(SPARES_MAX))
+        2 * self.spares_for_start()
     }
 
     /// The room at the last check.
@@ -141,7 +157,7 @@ impl<D: Disk> SpaceKeeper<D> {
         (self.denied, self.refused) = (true, true);
         self.now.level = SpaceLevel::Exhausted;
         let bytes = self.ballast.bytes();
-        let given = self.ballast.give_back()? | self.spares.give_back()?;
+        let given = self.ballast.give_back()? | self.spares.give_back(self.spares_for_start())?;
         if given {
             tracing::warn!(
                 bytes,
@@ -182,7 +198,7 @@ impl<D: Disk> SpaceKeeper<D> {
             Ok(false) => {}
             Err(StorageError::Full { .. }) => {
                 self.ballast.give_back()?;
-                self.spares.give_back()?;
+                self.spares.give_back(self.spares_for_start())?;
                 (self.denied, self.refused) = (true, true);
                 return Ok(false);
             }

@@ -9,8 +9,9 @@ use std::io::ErrorKind;
 
 /// The name of their folder in that of the shard.
 const SPARES: &str = "spares";
-/// Enough for the files that a start creates, and a few segments.
-pub(crate) const SPARES_MAX: u64 = 24;
+/// The spare files that only a start may use, for the files that it creates. A running node gets as
+/// many again.
+pub(crate) const FOR_START_MAX: u64 = 12;
 
 /// The spare files of one shard. They have no content, so nothing syncs them.
 pub(crate) struct Spares<D: Disk> {
@@ -46,10 +47,10 @@ impl<D: Disk> Spares<D> {
         Ok(())
     }
 
-    /// Removes all. Returns whether there were any.
-    pub(crate) fn give_back(&mut self) -> Result<bool, StorageError> {
-        let had = !self.have.is_empty();
-        for path in std::mem::take(&mut self.have).iter().map(|name| join(&self.dir, name)) {
+    /// Removes all but `keep` files. Returns whether it removed any.
+    pub(crate) fn give_back(&mut self, keep: u64) -> Result<bool, StorageError> {
+        let given = self.have.split_off(self.have.len().min(keep as usize));
+        for path in given.iter().map(|name| join(&self.dir, name)) {
             match self.disk.remove(&path) {
                 Err(error) if error.kind() != ErrorKind::NotFound => {
                     return Err(StorageError::io("remove", &path, error));
@@ -57,6 +58,6 @@ impl<D: Disk> Spares<D> {
                 _ => {}
             }
         }
-        Ok(had)
+        Ok(!given.is_empty())
     }
 }

@@ -30,14 +30,17 @@ fn are_named_and_the_way_back_works() {
     cluster.create_topic("kept", 1, &[]);
     cluster.dlog(["produce", "kept"]).stdin("before\n").ok();
     let spares = cluster.data_dir(0).join("shard-0/spares");
-    wait::until("inodes are held back", wait::LONG, || std::fs::read_dir(&spares).ok()?.flatten().nth(15));
+    wait::until("inodes are held back", wait::LONG, || std::fs::read_dir(&spares).ok()?.flatten().nth(23));
 
     take_all(&small.join("other"));
     let full = cluster.wait_reason("disk_full");
     assert!(full["detail"].as_str().is_some_and(|detail| detail.contains("inodes")), "{full}");
-    assert_eq!(cluster.nodes[0].terminate(), 0);
-    cluster.nodes[0].start();
-    assert_eq!(cluster.dlog(["consume", "kept", "--timeout", "30s"]).ok().text(), "before\n");
+    // Neither a stop nor a start may use up what the next start needs.
+    for _ in 0..3 {
+        assert_eq!(cluster.nodes[0].terminate(), 0);
+        cluster.nodes[0].start();
+        assert_eq!(cluster.dlog(["consume", "kept", "--timeout", "30s"]).ok().text(), "before\n");
+    }
     cluster.dlog(["topic", "delete", "wide", "--yes"]).ok();
     cluster.dlog(["produce", "kept", "--timeout", "60s"]).stdin("after\n").ok();
     assert_eq!(cluster.dlog(["consume", "kept"]).ok().text(), "before\nafter\n");
