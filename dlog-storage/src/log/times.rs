@@ -1,9 +1,9 @@
 //! The arrival times of a [`Log`]'s records. The modification time of each segment's file is the
 //! arrival time of its last records, independent of the records' own timestamps.
 //!
-//! It is this replica's opinion about their age ([`crate::ages`]). So after a write without new records (an election, a replay, a
-//! repair), the file's earlier time is restored. Records that are copied from another replica get
-//! their arrival time on that replica ([`Arrival`]).
+//! This replica's opinion about their age follows from it ([`crate::ages`]). So after a write without
+//! new records (an election, a replay, a repair), the file's earlier time is restored. Records that
+//! are copied from another replica get the arrival time that it passes on ([`Arrival`]).
 
 use super::{Live, Log};
 use crate::disk::Disk;
