@@ -229,20 +229,6 @@ impl Service<Uri> for Connector {
     }
 }
 
-impl Service<Uri> for TlsClient {
-    type Response = TokioIo<Wire>;
-    type Error = io::Error;
-    type Future = Pin<Box<dyn Future<Output = io::Result<TokioIo<Wire>>> + Send>>;
-
-    fn poll_ready(&mut self, _: &mut Context<'_>) -> Poll<io::Result<()>> {
-        Poll::Ready(Ok(()))
-    }
-
-    fn call(&mut self, uri: Uri) -> Self::Future {
-        Connector(Some(self.clone())).call(uri)
-    }
-}
-
 /// A connection for gRPC that is opened on first use. It is unencrypted without `tls`.
 pub fn connect_lazy(endpoint: &Endpoint, tls: Option<&TlsClient>) -> Channel {
     endpoint.connect_with_connector_lazy(Connector(tls.cloned()))

@@ -113,7 +113,7 @@ fn questions(context: &NodeContext, reviews: bool) -> Vec<Question> {
         let (clean_to, segments) = (handle.reader()?.compaction().to(), handle.reader()?.segments()?);
         let mut ends = handle.change_ages(|ages| {
             let mut ends = ages.questions(&segments, progress.read_bound, majority(voters.len()), wall_clock());
-            // The times of compacted spans were confirmed before they were stored, and are the same everywhere.
+            // A compacted span stores confirmed times, so there is no need to ask the others.
             for end in ends.extract_if(.., |end| *end <= clean_to) {
                 let stored = agreed.and_then(|wall| opinion(&segments, end, wall));
                 ages.answer(end, Vec::from_iter(stored).repeat(voters.len()), now);
