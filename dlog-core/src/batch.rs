@@ -133,7 +133,7 @@ pub struct ProducerSequence {
 
 impl ProducerSequence {
     /// Whether this is a restore of a backup. It takes its ids from the upper half of the range,
-    /// and a cluster gives ids from 0 on.
+    /// and a cluster gives ids from the lower one.
     pub const fn is_restore(&self) -> bool {
         self.id.0 > i64::MAX / 2
     }

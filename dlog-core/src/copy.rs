@@ -20,7 +20,7 @@ use crate::limits::BATCH_BYTES_MAX;
 use crate::transaction::{Marker, ProducerEpoch};
 use crate::{BatchHeader, Frame, FrameKind, Offset, ProducerId, Term, TimestampMs, batch};
 use bytes::Bytes;
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 /// The topic setting that names a mirror's source, as `CLUSTER ID/TOPIC ID`.
 pub const SOURCE: &str = "mirror.source";
@@ -28,6 +28,12 @@ pub const SOURCE: &str = "mirror.source";
 pub const NO_SOURCE: &str = "none";
 /// The topic setting that ends a mirror, and admits producers.
 pub const PROMOTED: &str = "mirror.promoted";
+/// The topic setting that lists a mirror's settings that don't follow its source, with commas.
+pub const OWN: &str = "mirror.own";
+/// Its value if all follow the source.
+pub const NONE_OWN: &str = "none";
+/// The settings that describe a mirror.
+pub const SETTINGS: [&str; 3] = [SOURCE, PROMOTED, OWN];
 /// The longest gap before one batch. A frame counts its offsets in 32 bits.
 pub const GAP_MAX: u64 = 1 << 31;
 /// The most batches of one call.
@@ -43,6 +49,11 @@ pub fn source(settings: &BTreeMap<String, String>) -> Option<&str> {
 /// The source of a mirror that isn't promoted.
 pub fn active_source(settings: &BTreeMap<String, String>) -> Option<&str> {
     source(settings).filter(|_| settings.get(PROMOTED).is_none_or(|promoted| promoted != "true"))
+}
+
+/// The names in a value of [`OWN`].
+pub fn own_names(value: &str) -> BTreeSet<&str> {
+    value.split(',').map(str::trim).filter(|name| ![NONE_OWN, ""].contains(name)).collect()
 }
 
 /// The marker that makes a log end at `end`, which is above 0. Its time stamp is the earliest, so

@@ -66,6 +66,19 @@ id!(
     /// blocks by the catalogue.
     ProducerId(i64), "producer:"
 );
+
+impl ProducerId {
+    /// The ids among which a cluster chooses its first, from level 6 on. All that follow are below
+    /// 2^53, where JavaScript begins to round.
+    pub const RANDOM: std::ops::Range<i64> = 1 << 40..1 << 52;
+
+    /// Whether its cluster has counted from 0, as Kafka does and dlog did up to version 0.4. Every
+    /// such cluster has a producer with this id.
+    pub const fn is_counted(self) -> bool {
+        self.0 < Self::RANDOM.start
+    }
+}
+
 id!(
     /// A request that waits for a reply, unique within one process.
     RequestId(u64), "request:"

@@ -10,6 +10,7 @@ mod added;
 mod assignment;
 mod audit;
 mod coordinators;
+mod copies;
 mod deleted;
 mod deleted_tiered;
 mod ids;
@@ -27,6 +28,7 @@ mod voters;
 
 pub use crate::changes::StateChange;
 pub use crate::command::AuditEntry;
+pub use copies::CopyInfo;
 pub use deleted_tiered::DeletedObjects;
 pub use ids::PRODUCER_IDS_MAX;
 pub use nodes::{CLIENT_LISTENERS_MAX, DIRECTORY_ID_BYTES, NodeInfo};
@@ -38,11 +40,12 @@ pub use voters::MetadataVoters;
 use crate::access::{Access, ChangeAccess};
 use crate::bootstrap;
 use crate::changes::Changes;
-use crate::command::{AdmitNode, AlterTopic, Command, CommandBody, CommandId, FoundCluster, SetReplicas};
-use crate::level::LEVEL_OF_DELETED_TOPICS;
+use crate::command::{AdmitNode, AlterTopic, Command, CommandBody, CommandId, DeleteTopic, FoundCluster, SetReplicas};
+use crate::level::{LEVEL_OF_DELETED_TOPICS, LEVEL_OF_RANDOM_PRODUCERS};
 use crate::node_state::NodeState;
 use crate::outcome::{CommandOutcome, Rejection, RejectionCode};
 use audit::Audit;
+use copies::Copies;
 use deleted::DeletedLogs;
 use deleted_tiered::DeletedTiered;
 use dlog_core::{Frame, FrameKind, LogId, LogIndex, NodeId, PartitionIndex, ReplicaId, Term, TopicId};
@@ -86,6 +89,7 @@ pub struct Catalogue {
     topics: Topics,
     deleted: DeletedLogs,
     deleted_tiered: DeletedTiered,
+    copies: Copies,
     ids: Ids,
     requests: Requests,
     /// Shared, because a node copies the catalogue for each batch of commands.
@@ -176,20 +180,13 @@ impl Catalogue {
                 self.topics.create(index, topic, (first_log, self.ids.first_term()), plan, replicas, changes);
                 Ok(CommandOutcome::TopicCreated { topic, partitions: sets.len() as u32, created: true })
             }
-            CommandBody::DeleteTopic(delete) => {
-                let topic = self.topics.check_delete(delete)?;
-                let tiered = self.topic(topic).filter(|info| info.was_tiered).cloned();
-                let logs = self.topics.delete(topic, changes);
-                if let Some(info) = tiered.filter(|_| self.level >= LEVEL_OF_DELETED_TOPICS) {
-                    self.deleted_tiered.insert(index, &info, &logs, changes);
-                }
-                logs.into_iter().for_each(|run| self.deleted.insert(run, index, changes));
-                self.ids.begin_above(Term(delete.greatest_term), changes);
-                Ok(CommandOutcome::TopicDeleted { topic })
-            }
+            CommandBody::DeleteTopic(delete) => self.delete_topic(index, delete, changes),
             CommandBody::AddPartitions(add) => self.add_partitions(index, add, changes),
             CommandBody::AlterTopic(alter) => self.alter_topic(alter, changes),
-            CommandBody::AllocateProducerIds(allocate) => self.ids.allocate_producers(allocate, changes),
+            CommandBody::AllocateProducerIds(allocate) => {
+                let seed = self.cluster.filter(|_| self.level >= LEVEL_OF_RANDOM_PRODUCERS);
+                self.ids.allocate_producers(allocate, seed, changes)
+            }
             CommandBody::PreferLeader(prefer) => self.topics.prefer(prefer, changes),
             CommandBody::SetReplicas(set) => self.arrange(index, set, Arranger::Operator, changes),
             CommandBody::Rearrange(set) => {
@@ -207,6 +204,7 @@ impl Catalogue {
             CommandBody::CreateCoordinators(_) => self.create_coordinators(index, changes),
             CommandBody::ChangeAccess(change) => self.change_access(change, changes),
             CommandBody::SetTierStore(set) => self.set_tier_store(set, changes),
+            CommandBody::NoteCopies(notes) => Ok(self.note_copies(notes, changes)),
             CommandBody::RaiseLevel(raise) => {
                 self.raise_level(raise.level, changes);
                 Ok(CommandOutcome::LevelRaised { level: self.level })
@@ -219,6 +217,26 @@ impl Catalogue {
         Ok(CommandOutcome::AccessChanged { version: self.access.version() })
     }
 
+    fn delete_topic(
+        &mut self,
+        index: LogIndex,
+        delete: &DeleteTopic,
+        changes: &mut Changes,
+    ) -> Result<CommandOutcome, Rejection> {
+        let topic = self.topics.check_delete(delete)?;
+        let info = self.topic(topic).cloned();
+        let logs = self.topics.delete(topic, changes);
+        if let Some(info) = info {
+            self.note_deletion(&info, changes);
+            if info.was_tiered && self.level >= LEVEL_OF_DELETED_TOPICS {
+                self.deleted_tiered.insert(index, &info, &logs, changes);
+            }
+        }
+        logs.into_iter().for_each(|run| self.deleted.insert(run, index, changes));
+        self.ids.begin_above(Term(delete.greatest_term), changes);
+        Ok(CommandOutcome::TopicDeleted { topic })
+    }
+
     fn alter_topic(&mut self, alter: &AlterTopic, changes: &mut Changes) -> Result<CommandOutcome, Rejection> {
         let (info, settings) = self.topics.check_alter(alter)?;
         let mut altered = info.with_settings(settings, self.level)?;
@@ -228,6 +246,7 @@ impl Catalogue {
         }
         self.check_store(&altered.settings)?;
         let topic = altered.topic;
+        self.note_alteration(&altered, changes);
         self.topics.replace(altered, changes);
         Ok(CommandOutcome::TopicAltered { topic })
     }

@@ -23,14 +23,17 @@
 //! | 27 | [`AddPartitions`] |
 //! | 28 | [`ChangeAccess`] |
 //! | 29 | [`SetTierStore`] |
+//! | 30 | [`NoteCopies`] |
 //!
 //! The logs of group 0 contain these tags, so they are never reused. A new kind of command gets the
 //! next tag and a level (`level.rs`). It is proposed only once every node of the cluster knows it,
 //! because other nodes would reject it.
 
+mod copies;
 mod tiering;
 
 pub use crate::node_state::SetNodeState;
+pub use copies::{CopyLoss, CopyNote, NoteCopies};
 pub use tiering::SetTierStore;
 
 use crate::access::ChangeAccess;
@@ -122,6 +125,9 @@ pub enum CommandBody {
     /// Chooses the object store of tiered topics.
     #[prost(message, tag = "29")]
     SetTierStore(SetTierStore),
+    /// Tells of copied topics.
+    #[prost(message, tag = "30")]
+    NoteCopies(NoteCopies),
 }
 
 /// Adds the bootstrap set to the catalogue. So the catalogue has every node of the cluster before
@@ -430,7 +436,10 @@ struct Envelope {
     id_low: u64,
     #[prost(message, optional, tag = "3")]
     audit: Option<AuditEntry>,
-    #[prost(oneof = "CommandBody", tags = "10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22, 23, 26, 27, 28, 29")]
+    #[prost(
+        oneof = "CommandBody",
+        tags = "10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22, 23, 26, 27, 28, 29, 30"
+    )]
     body: Option<CommandBody>,
 }
 

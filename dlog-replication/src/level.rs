@@ -42,6 +42,8 @@
 //!
 //! Level 6 allows:
 //! - asking a log's replicas how old its records are
+//! - producer ids that begin at random
+//! - notes on copies: [`NoteCopies`](crate::command::NoteCopies), and the setting `mirror.own`
 
 use crate::command::CommandBody;
 use crate::settings::level_of;
@@ -78,6 +80,10 @@ pub const LEVEL_OF_COPIES: u32 = 5;
 pub const LEVEL_OF_PASSWORDS: u32 = 5;
 /// The level from which records are as old as a majority of their replicas says.
 pub const LEVEL_OF_AGES: u32 = 6;
+/// The level from which a cluster's producer ids differ from those of other clusters.
+pub const LEVEL_OF_RANDOM_PRODUCERS: u32 = 6;
+/// The level from which the cluster keeps notes on copied topics and offsets.
+pub const LEVEL_OF_COPY_NOTES: u32 = 6;
 
 impl CommandBody {
     /// The level that the catalogue must have before such a command may be proposed.
@@ -96,6 +102,7 @@ impl CommandBody {
             CommandBody::CreateCoordinators(_) | CommandBody::AddPartitions(_) | CommandBody::ChangeAccess(_) => 3,
             CommandBody::DeleteTopic(delete) if delete.greatest_term != 0 => 3,
             CommandBody::SetTierStore(_) => LEVEL_OF_TIERING,
+            CommandBody::NoteCopies(_) => LEVEL_OF_COPY_NOTES,
             // `RaiseLevel` is proposed only once every node has reported that it supports it.
             _ => 0,
         }

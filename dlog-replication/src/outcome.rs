@@ -88,6 +88,8 @@ pub enum CommandOutcome {
     },
     /// The store has the requested id.
     TierStoreSet,
+    /// The catalogue has the notes on those copies that still exist.
+    CopiesNoted,
     /// Nothing was changed.
     Rejected(Rejection),
 }
@@ -267,6 +269,7 @@ impl CommandOutcome {
                 | (CommandOutcome::LevelRaised { .. }, CommandBody::RaiseLevel(_))
                 | (CommandOutcome::AccessChanged { .. }, CommandBody::ChangeAccess(_))
                 | (CommandOutcome::TierStoreSet, CommandBody::SetTierStore(_))
+                | (CommandOutcome::CopiesNoted, CommandBody::NoteCopies(_))
         )
     }
 }
@@ -297,6 +300,7 @@ impl From<&CommandOutcome> for OutcomeValue {
             CommandOutcome::LevelRaised { level } => OutcomeValue { kind: 22, id: u64::from(*level), ..empty },
             CommandOutcome::AccessChanged { version } => OutcomeValue { kind: 24, id: *version, ..empty },
             CommandOutcome::TierStoreSet => OutcomeValue { kind: 25, ..empty },
+            CommandOutcome::CopiesNoted => OutcomeValue { kind: 26, ..empty },
             CommandOutcome::Rejected(rejection) => {
                 OutcomeValue { kind: 7, code: rejection.code as u32, message: rejection.message.clone(), ..empty }
             }
@@ -327,6 +331,7 @@ impl OutcomeValue {
             23 => CommandOutcome::PartitionsAdded { topic: TopicId(self.id), before: self.count },
             24 => CommandOutcome::AccessChanged { version: self.id },
             25 => CommandOutcome::TierStoreSet,
+            26 => CommandOutcome::CopiesNoted,
             _ => return None,
         })
     }

@@ -4,6 +4,7 @@
 //! topic setting of Kafka is accepted and reads back as it was given, since tools send them unasked.
 //! [`TopicSettings::notes`] tells which have no effect, or another value in effect.
 
+mod mirrors;
 mod policy;
 mod stored;
 mod table;
@@ -145,6 +146,7 @@ impl TopicSettings {
         for (setting, value) in changes.settings.all_own() {
             altered.put(setting, Some(value));
         }
+        altered.track_own(self, changes);
         Ok(altered)
     }
 
@@ -217,21 +219,28 @@ impl TopicSettings {
     /// Bytes of segments that are kept for each partition; the oldest are deleted first. `None`:
     /// all are kept. It has no effect if the policy doesn't delete, or if new records are discarded.
     pub fn retention_bytes(&self) -> Option<u64> {
-        self.size_limit().filter(|_| !self.discards_new())
+        self.size_limit().filter(|_| !self.discards_new() && !self.is_suspended("retention.bytes"))
     }
 
     /// A partition that holds this many bytes refuses records; `None`: it never does.
     pub fn bound_bytes(&self) -> Option<u64> {
-        self.discards_new().then(|| self.size_limit()).flatten()
+        let is_suspended = self.is_suspended(DISCARD) && self.is_suspended("retention.bytes");
+        self.size_limit().filter(|_| self.discards_new() && !is_suspended)
     }
 
-    fn size_limit(&self) -> Option<u64> {
+    /// `retention.bytes`, if the policy deletes.
+    pub fn size_limit(&self) -> Option<u64> {
         self.limit("retention.bytes").filter(|_| self.cleanup_policy().deletes())
     }
 
     /// A segment is deleted when its newest record is older than this, in milliseconds; `None`:
     /// never. As with [`retention_bytes`](Self::retention_bytes), the policy must delete.
     pub fn retention_ms(&self) -> Option<u64> {
+        self.age_limit().filter(|_| !self.is_suspended("retention.ms"))
+    }
+
+    /// `retention.ms`, if the policy deletes.
+    pub fn age_limit(&self) -> Option<u64> {
         self.limit("retention.ms").filter(|_| self.cleanup_policy().deletes())
     }
 

@@ -1,12 +1,14 @@
-//! Appends that keep their offsets.
+//! The calls of a mirror and a restore: appends that keep their offsets, and notes on the copies.
 
 use super::leader::Target;
 use super::{Admin, topic_name};
+use crate::client::Retry;
 use crate::connection::Connection;
 use crate::error::Error;
 use dlog_core::copy::Backlog;
 use dlog_core::{Offset, PartitionIndex, TopicId};
 use dlog_protocol::{TopicRef, services, v1};
+use std::time::Duration;
 use tokio::time::Instant;
 
 /// The partition that receives a copy.
@@ -43,6 +45,47 @@ impl Admin {
     #[doc(hidden)]
     pub async fn confirm_source(&self, target: &CopyTarget) -> Result<(), Error> {
         self.call_copy(target, v1::CopyRequest::default()).await.map(drop)
+    }
+
+    /// Adds to the cluster's notes on copies.
+    ///
+    /// # Errors
+    /// `unsupported` until the upgrade to version 0.5 is finished.
+    #[doc(hidden)]
+    pub async fn note_copies(&self, notes: Vec<v1::CopyNote>) -> Result<(), Error> {
+        ask!(self, "noting the copies", Retry::Always, copies_client.note_copies(v1::NoteCopiesRequest { notes }))
+            .map(drop)
+    }
+
+    /// The cluster's notes on copies.
+    ///
+    /// # Errors
+    /// As [`Admin::note_copies`].
+    #[doc(hidden)]
+    pub async fn describe_copies(&self) -> Result<v1::DescribeCopiesResponse, Error> {
+        let request = v1::DescribeCopiesRequest {};
+        ask!(self, "describing the copies", Retry::Always, copies_client.describe_copies(request))
+            .map_err(Error::of_read)
+    }
+
+    /// Commits offsets that a mirror may replace later.
+    ///
+    /// # Errors
+    /// As [`Admin::note_copies`] and [`Admin::set_positions`].
+    #[doc(hidden)]
+    pub async fn commit_copied(&self, request: v1::CommitPositionsRequest) -> Result<(), Error> {
+        ask!(self, "committing positions", Retry::Always, groups_client.commit_copied(request)).map(drop)
+    }
+
+    /// A group's offsets, and which of them are copied.
+    ///
+    /// # Errors
+    /// As [`Admin::note_copies`] and [`Admin::describe_group`].
+    #[doc(hidden)]
+    pub async fn describe_copied(&self, group: &str) -> Result<v1::DescribeCopiedResponse, Error> {
+        let request = v1::DescribeGroupRequest { group: group.to_owned() };
+        ask!(self, "describing the group", Retry::Always, groups_client.describe_copied(request))
+            .map_err(Error::of_read)
     }
 
     async fn call_copy(&self, target: &CopyTarget, request: v1::CopyRequest) -> Result<Offset, Error> {

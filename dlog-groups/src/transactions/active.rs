@@ -101,6 +101,10 @@ impl<C> Active<C> {
             }
             Request::Init { timeout, producer, spare, .. } => {
                 self.init(now, timeout, producer, outcome)?;
+                if self.id.producer.id.is_counted() && spare.is_some_and(|spare| !spare.is_counted()) {
+                    // The id ends as if its epochs were used up.
+                    self.id.producer.epoch = self.epoch_max + 1;
+                }
                 after_markers(Answer::Producer(self.next_producer(now, spare)?))
             }
             Request::Register { producer, targets, .. } => after_markers(self.register(now, producer, &targets)?),

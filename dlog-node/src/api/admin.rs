@@ -40,6 +40,7 @@ use dlog_core::ProducerId;
 use dlog_core::error::{ErrorCode, ErrorDetail, Stage};
 use dlog_core::limits::PRODUCER_ID_BLOCK;
 use dlog_replication::command::{AllocateProducerIds, DeleteTopic};
+use dlog_replication::level::LEVEL_OF_RANDOM_PRODUCERS;
 use dlog_replication::settings::SettingError;
 use dlog_replication::{Catalogue, Command, CommandBody, CommandId, CommandOutcome, Rejection};
 use std::time::Duration;
@@ -80,6 +81,9 @@ fn refuse_setting(error: SettingError) -> ErrorDetail {
 /// # Errors
 /// As [`ProducerIds::take`](crate::state::producer_ids::ProducerIds::take) and group 0.
 pub async fn allocate_producer_ids(context: &NodeContext, count: u32) -> Result<(ProducerId, u32), ErrorDetail> {
+    if context.catalogue().level() >= LEVEL_OF_RANDOM_PRODUCERS {
+        context.producer_ids.drop_counted().await;
+    }
     context.producer_ids.take(count, || take_block(context)).await
 }
 
@@ -127,6 +131,14 @@ pub(crate) async fn execute(
         false => {
             Err(invalid_argument("the request id was already used for a request of another kind; generate a new one"))
         }
+    }
+}
+
+/// Executes a command that the audit log leaves out.
+pub(super) async fn execute_unaudited(context: &NodeContext, body: CommandBody) -> Result<(), ErrorDetail> {
+    match context.group_zero.execute(&command(body), COMMAND_TIMEOUT).await? {
+        CommandOutcome::Rejected(why) => Err(rejection(&why)),
+        _ => Ok(()),
     }
 }
 

@@ -172,6 +172,7 @@ pub fn check(context: &NodeContext, caller: &Caller, submission: &Submission) ->
     let may_restore =
         || context.auth.is_open() || caller.has(Permission::topic(Operation::AlterConfigs, topic.name.as_str()));
     let origin = admission::check_batch(&submission.batch, topic, may_restore).map_err(refused)?;
+    check_producer(&catalogue, topic, &submission.batch).map_err(refused)?;
     check_transaction(context, caller, submission).map_err(refused)?;
     caller.charge(Direction::Produce, submission.batch.len());
     let append_time = (topic.settings.timestamp_type() == TimestampType::Append).then(wall_clock);
@@ -187,6 +188,18 @@ pub(super) fn check_leader(context: &NodeContext, catalogue: &Catalogue, log: Lo
     }
     admission::single_node_rule(&context.config, catalogue.nodes().len())?;
     context.leading_replica(log).map(drop)
+}
+
+/// Refuses a producer that may come from the cluster that the topic was copied from. No client retries
+/// after this error; after `unknown_producer_id` they would, with the same id.
+fn check_producer(catalogue: &Catalogue, topic: &TopicInfo, batch: &[u8]) -> Result<(), ErrorDetail> {
+    let producer = BatchHeader::decode(batch).ok().and_then(|header| header.producer());
+    let Some(producer) = producer.filter(|producer| catalogue.is_ambiguous(producer.id, topic)) else { return Ok(()) };
+    let text = format!(
+        "restart this producer: {} was copied from another cluster, and its id {} may be of that one",
+        topic.name, producer.id.0
+    );
+    Err(ErrorDetail::rejected(ErrorCode::UnsafeRefused, Stage::Admission, text))
 }
 
 /// Checks that a transactional batch names an id that the caller may use.

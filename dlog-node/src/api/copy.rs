@@ -1,5 +1,7 @@
 //! Appends batches at their own offsets, for a mirror or a restore. See [`dlog_core::copy`].
 
+pub mod notes;
+
 use super::admission::Origin;
 use super::append::{Checked, Submission, check_leader, hand_over};
 use super::cluster::metadata::Metadata;

@@ -205,6 +205,46 @@ impl GroupApi {
         }
     }
 
+    /// Commits offsets for a mirror.
+    ///
+    /// # Errors
+    /// `unsupported` below level 6, and those of [`GroupApi::commit`].
+    pub async fn commit_copied(
+        &self,
+        caller: &Caller,
+        request: v1::CommitPositionsRequest,
+    ) -> Result<v1::CommitPositionsResponse, ErrorDetail> {
+        let topics = request.positions.iter().map(|position| &position.topic).chain(request.topic_ids.keys());
+        self.check(caller, Operation::Read, &request.group, topics)?;
+        super::copy::notes::check_level(&self.context).await?;
+        match self.coordinator(&request.group).await? {
+            Some(mut node) => forwarded(node.commit_copied(self.context.peers.request(request)).await),
+            None => committed_offsets::commit_copied(self, request).await,
+        }
+    }
+
+    /// Describes a group for a mirror, without the topics that the caller may not see.
+    ///
+    /// # Errors
+    /// `unsupported` below level 6, and those of [`GroupApi::describe`].
+    pub async fn describe_copied(
+        &self,
+        caller: &Caller,
+        request: v1::DescribeGroupRequest,
+    ) -> Result<v1::DescribeCopiedResponse, ErrorDetail> {
+        self.check(caller, Operation::Describe, &request.group, [])?;
+        super::copy::notes::check_level(&self.context).await?;
+        if self.is_unused().await? {
+            return Err(unknown_group(&request.group));
+        }
+        let mut described = match self.coordinator(&request.group).await? {
+            Some(mut node) => forwarded(node.describe_copied(self.context.peers.request(request)).await)?,
+            None => committed_offsets::describe_copied(self, &request.group).await?,
+        };
+        described.positions.retain(|one| one.position.as_ref().is_some_and(|at| caller.sees_topic(&at.topic)));
+        Ok(described)
+    }
+
     /// Lists the groups that the caller may see.
     ///
     /// # Errors

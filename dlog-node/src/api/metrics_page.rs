@@ -5,7 +5,7 @@ use crate::auth::Auth;
 use crate::base::clock::agreement::Verdict;
 use crate::base::clock::{Clock, wall_clock};
 use crate::base::version;
-use crate::cluster::health_issues::{compacted_here, fullness};
+use crate::cluster::health_issues::{compacted_here, fullness, mirrors};
 use crate::cluster::readiness::{Readiness, Running};
 use crate::metrics::connections::{ConnectionStats, RejectReason};
 use crate::metrics::families::{self, Family, GROUP_LAGS_MAX, PARTITIONS_MAX};
@@ -72,6 +72,7 @@ impl Page {
             replicas(&mut samples, context);
             groups(&mut samples, context);
             tier(&mut samples, context);
+            copies(&mut samples, context);
         }
         render(samples.0, format)
     }
@@ -144,6 +145,14 @@ fn groups(samples: &mut Samples, context: &NodeContext) {
     let oldest = context.groups.busy_transactions().iter().filter_map(|id| id.began_ms).min();
     let seconds = oldest.map_or(0.0, |since| (now_ms - since).max(0) as f64 / 1000.0);
     samples.add(families::TRANSACTION_OLDEST, Vec::new(), Value::Real(seconds));
+}
+
+fn copies(samples: &mut Samples, context: &NodeContext) {
+    for mirror in mirrors::led_here(context).into_iter().take(PARTITIONS_MAX) {
+        let labels = || vec![("topic", mirror.topic.to_string())];
+        samples.add(families::MIRROR_AGE, labels(), Value::Real(mirror.age_ms as f64 / 1000.0));
+        samples.add(families::MIRROR_LOST, labels(), Value::Whole(mirror.lost_offsets));
+    }
 }
 
 fn tier(samples: &mut Samples, context: &NodeContext) {

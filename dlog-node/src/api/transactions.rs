@@ -13,7 +13,7 @@ use dlog_core::MonotonicTime;
 use dlog_core::error::{ErrorCode, ErrorDetail, Stage};
 use dlog_groups::transactions::{self, Answer, Described, Request, TransactionError};
 use dlog_groups::{GroupError, coordinator_of};
-use dlog_replication::level::LEVEL_OF_TRANSACTIONS;
+use dlog_replication::level::{LEVEL_OF_RANDOM_PRODUCERS, LEVEL_OF_TRANSACTIONS};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use tokio::task::JoinSet;
@@ -61,8 +61,15 @@ pub async fn ask(
         return Ok(Err(TransactionError::InvalidTimeout(most)));
     }
     let answer = ask_coordinator(context, coordinator, request.clone()).await?;
-    match (&answer, &mut request) {
-        (Err(TransactionError::NeedsProducerId), Request::Init { spare, .. } | Request::End { spare, .. }) => {
+    let needs_id = match &answer {
+        // A transactional id from before level 6 gives up its counted producer id, which copied topics refuse.
+        Ok(Answer::Producer(given)) => {
+            given.id.is_counted() && context.catalogue().level() >= LEVEL_OF_RANDOM_PRODUCERS
+        }
+        other => matches!(other, Err(TransactionError::NeedsProducerId)),
+    };
+    match &mut request {
+        Request::Init { spare, .. } | Request::End { spare, .. } if needs_id => {
             *spare = Some(admin::allocate_producer_ids(context, 1).await?.0);
             ask_coordinator(context, coordinator, request).await
         }

@@ -2,6 +2,7 @@
 //! health.
 
 pub mod fullness;
+pub mod mirrors;
 pub mod stalls;
 mod tier;
 
@@ -40,7 +41,7 @@ pub fn health_issues(context: &NodeContext) -> Vec<NodeTrouble> {
     let retention_waits = context.replicas.retention_waits.lock().expect("no holder panics").clone();
     let files_removed = context.replicas.files_removed.lock().expect("no holder panics").clone();
     let all = all.chain(unusable_provider(context)).chain(retention_waits).chain(files_removed);
-    let all = all.chain(stalls::issues(context)).chain(lookups(context));
+    let all = all.chain(stalls::issues(context)).chain(lookups(context)).chain(mirrors::issues(context));
     let all =
         all.chain(damaged(context)).chain(different(context)).chain(lost(context)).chain(fullness::issues(context));
     all.chain(compaction(context)).chain(super::transactions::stuck(context)).chain(tier::issues(context)).collect()

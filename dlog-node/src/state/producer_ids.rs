@@ -24,6 +24,14 @@ struct Block {
 }
 
 impl ProducerIds {
+    /// Gives up the rest of a block from before level 6, whose ids other clusters have too.
+    pub async fn drop_counted(&self) {
+        let mut left = self.left.lock().await;
+        if ProducerId(left.next).is_counted() {
+            left.count = 0;
+        }
+    }
+
     /// Returns `count` consecutive unique ids. `take_block` asks the catalogue; it is called only
     /// if there aren't enough left, by one caller at a time.
     ///

@@ -7,6 +7,7 @@ use crate::command::AllocateProducerIds;
 use crate::outcome::{CommandOutcome, Rejection, RejectionCode};
 use dlog_core::limits::PRODUCER_ID_BLOCK;
 use dlog_core::{LogId, ProducerId, Term, TopicId};
+use std::ops::Range;
 
 /// The most producer ids in one block, so that no command with a wrong count can use up the ids.
 pub const PRODUCER_IDS_MAX: u32 = 100_000;
@@ -113,9 +114,12 @@ impl Ids {
         first
     }
 
+    /// With the id of the `cluster`, which is a hash of random numbers, the ids go on from a place
+    /// that follows from it. So a producer that comes from another cluster has none of them.
     pub(crate) fn allocate_producers(
         &mut self,
         allocate: &AllocateProducerIds,
+        cluster: Option<[u8; 16]>,
         changes: &mut Changes,
     ) -> Result<CommandOutcome, Rejection> {
         let count = allocate.count;
@@ -123,7 +127,11 @@ impl Ids {
             let message = format!("{count} producer ids were asked for; allowed are 1 to {PRODUCER_IDS_MAX}");
             return Err(Rejection::new(RejectionCode::InvalidArgument, message));
         }
-        let first = self.next_producer;
+        let Range { start, end } = ProducerId::RANDOM;
+        let first = match cluster.filter(|_| self.next_producer.is_counted()) {
+            Some(cluster) => ProducerId(start + (u128::from_be_bytes(cluster) % (end - start) as u128) as i64),
+            None => self.next_producer,
+        };
         let Some(next) = first.0.checked_add(i64::from(count)) else {
             return Err(Rejection::new(RejectionCode::LimitReached, "the producer ids of this cluster are used up"));
         };

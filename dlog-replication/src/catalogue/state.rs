@@ -13,6 +13,7 @@
 //! | `partition/` + topic id, u64 BE + partition, u32 BE | [`PartitionValue`] |
 //! | `deleted/` + first log id, u64 BE | [`DeletedValue`]: a run of log ids whose topics are deleted |
 //! | `deleted-topic/` + group 0 index, u64 BE | [`DeletedTopic`]: a tiered topic that was deleted; level 5 |
+//! | `copy/` + topic name | [`CopyInfo`](super::CopyInfo): notes on a mirrored or restored topic; level 6 |
 //! | `request/` + group 0 index, u64 BE | [`RequestValue`]: a recent command and its outcome |
 //! | `change/` + group 0 index, u64 BE | [`AuditEntry`](super::AuditEntry) |
 //! | `access` | whether the cluster is closed, a version, the default quota; missing means open |
@@ -46,6 +47,7 @@ pub(crate) enum Key {
     Partition(TopicId, PartitionIndex),
     Deleted(LogId),
     DeletedTopic(LogIndex),
+    Copy(String),
     Request(LogIndex),
     Audit(LogIndex),
     Access(AccessKey),
@@ -56,6 +58,7 @@ const TOPIC: &[u8] = b"topic/";
 const PARTITION: &[u8] = b"partition/";
 const DELETED: &[u8] = b"deleted/";
 const DELETED_TOPIC: &[u8] = b"deleted-topic/";
+const COPY: &[u8] = b"copy/";
 const REQUEST: &[u8] = b"request/";
 const AUDIT: &[u8] = b"change/";
 
@@ -72,6 +75,7 @@ impl StateKey for Key {
             Key::Partition(topic, index) => [PARTITION, &topic.0.to_be_bytes(), &index.0.to_be_bytes()].concat(),
             Key::Deleted(log) => [DELETED, &log.0.to_be_bytes()].concat(),
             Key::DeletedTopic(index) => [DELETED_TOPIC, &index.0.to_be_bytes()].concat(),
+            Key::Copy(name) => [COPY, name.as_bytes()].concat(),
             Key::Request(index) => [REQUEST, &index.0.to_be_bytes()].concat(),
             Key::Audit(index) => [AUDIT, &index.0.to_be_bytes()].concat(),
             Key::Access(key) => key.encode(),
@@ -114,6 +118,9 @@ impl Key {
         }
         if let Some(rest) = bytes.strip_prefix(DELETED_TOPIC) {
             return Some(Key::DeletedTopic(LogIndex(u64_of(rest)?)));
+        }
+        if let Some(rest) = bytes.strip_prefix(COPY) {
+            return Some(Key::Copy(str::from_utf8(rest).ok()?.to_owned()));
         }
         if let Some(rest) = bytes.strip_prefix(REQUEST) {
             return Some(Key::Request(LogIndex(u64_of(rest)?)));

@@ -80,6 +80,7 @@ impl Catalogue {
             Key::Partition(topic, index) => self.topics.load_partition(topic, index, decode(value)?),
             Key::Deleted(first) => self.deleted.load(first, decode(value)?),
             Key::DeletedTopic(index) => decode(value).map(|topic| self.deleted_tiered.load(index, topic)),
+            Key::Copy(name) => decode(value).map(|info| _ = self.copies.insert(name, Arc::new(info))),
             Key::Request(index) => self.requests.load(index, decode(value)?),
             Key::Audit(index) => decode(value).map(|entry| self.audit.load(index, entry)),
             Key::Access(key) => Arc::make_mut(&mut self.access).load(key, value),
@@ -108,6 +109,7 @@ impl Catalogue {
         self.topics.save_all(&mut changes);
         self.deleted.save_all(&mut changes);
         self.deleted_tiered.save_all(&mut changes);
+        self.copies.iter().for_each(|(name, info)| changes.put(Key::Copy(name.clone()), &**info));
         self.requests.save_all(&mut changes);
         self.access.save_all(&mut changes);
         self.audit.save_all(&mut changes);

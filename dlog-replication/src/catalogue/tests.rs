@@ -1,5 +1,6 @@
 //! The catalogue as a state machine: it applies a command once, and equals what it stores.
 
+mod copies;
 mod histories;
 mod nodes;
 mod tiering;

@@ -118,7 +118,7 @@ pub(super) fn check_policy(settings: &TopicSettings) -> Result<(), Rejection> {
         format!("{REMOTE_STORAGE}=true: a tiered topic can't refuse records when it is full")
     } else if policy.compacts() || !policy.deletes() {
         format!("cleanup.policy={policy}: it needs the policy delete")
-    } else if settings.bound_bytes().is_none() {
+    } else if settings.size_limit().is_none() {
         "unlimited retention.bytes: set that to the size at which a partition is full".to_owned()
     } else {
         return Ok(());

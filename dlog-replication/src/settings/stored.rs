@@ -6,7 +6,7 @@
 use super::table::{SETTINGS, SYNCED, Setting};
 use super::values::{Number, UNLIMITED, Values};
 use super::{CleanupPolicy, DISCARD, MIN_IN_SYNC, SettingError};
-use crate::level::{LEVEL_OF_COPIES, LEVEL_OF_TABLES};
+use crate::level::{LEVEL_OF_COPIES, LEVEL_OF_COPY_NOTES, LEVEL_OF_TABLES};
 use dlog_core::batch::TimestampType;
 use dlog_core::copy;
 use dlog_core::partitioner::Partitioner;
@@ -57,7 +57,8 @@ impl Setting {
             Some(..=5) => 0,
             Some(_) => 3,
             None if self.name == PARTITIONER => LEVEL_OF_TABLES,
-            None if [copy::SOURCE, copy::PROMOTED].contains(&self.name) => LEVEL_OF_COPIES,
+            None if self.name == copy::OWN => LEVEL_OF_COPY_NOTES,
+            None if self.is_of_mirror() => LEVEL_OF_COPIES,
             None => LEVEL_OF_TEXTS,
         }
     }
@@ -157,6 +158,16 @@ impl TopicSettings {
     /// The source of a mirror that isn't promoted.
     pub fn mirrors(&self) -> Option<&str> {
         copy::active_source(&self.further)
+    }
+
+    /// The source of a mirror that is promoted.
+    pub fn promoted_from(&self) -> Option<&str> {
+        copy::source(&self.further).filter(|_| self.mirrors().is_none())
+    }
+
+    /// The value of a setting without a field of its own, if it is set.
+    pub(super) fn text(&self, name: &str) -> Option<&str> {
+        self.further.get(name).map(String::as_str)
     }
 
     /// Checks decoded settings, since the bytes of a command may have any values.

@@ -51,7 +51,7 @@ const CODECS: [(&str, &str); 6] = [
 
 /// Those with an effect come first. The arguments of a number are its least value, its greatest
 /// value and its default.
-pub static SETTINGS: [Setting; 41] = [
+pub static SETTINGS: [Setting; 42] = [
     new("cleanup.policy", Values::Policy).field(6).broker("log.cleanup.policy"),
     size("max.batch.bytes", 0, INT, BATCH_BYTES_DEFAULT as i64)
         .limits(BATCH_BYTES_MIN as i64, BATCH_BYTES_MAX as i64)
@@ -86,6 +86,7 @@ pub static SETTINGS: [Setting; 41] = [
     // Mirroring.
     new(copy::SOURCE, Values::Text(copy::NO_SOURCE)),
     switch(copy::PROMOTED, false),
+    new(copy::OWN, Values::Text(copy::NONE_OWN)),
     // Tiered storage.
     switch(REMOTE_STORAGE, false),
     size("local.retention.bytes", -2, LONG, -1)
@@ -176,7 +177,12 @@ impl Setting {
 
     /// Whether it makes a topic a table or a mirror. Other topics don't list it.
     pub(super) fn marks_kind(&self) -> bool {
-        [PARTITIONER, copy::SOURCE, copy::PROMOTED].contains(&self.name)
+        self.name == PARTITIONER || self.is_of_mirror()
+    }
+
+    /// Whether it describes a mirror.
+    pub fn is_of_mirror(&self) -> bool {
+        copy::SETTINGS.contains(&self.name)
     }
 
     const fn kafka(self, kafka_name: &'static str) -> Setting {

@@ -198,6 +198,8 @@ impl Services {
             }
             (_, "ListOffsets") => return self.encode(offsets::list(self.context(), caller, decode(message)?).await),
             (_, "Copy") => return self.encode(copy::append(self.context(), caller, decode(message)?).await),
+            (_, "NoteCopies") => return self.encode(copy::notes::note(self.context(), caller, decode(message)?).await),
+            (_, "DescribeCopies") => return self.encode(copy::notes::describe(self.context(), caller).await),
             (KV, "Get") => return self.encode(kv::get(self.context(), caller, decode(message)?).await),
             (KV, "List") => return self.encode(kv::list(self.context(), caller, decode(message)?).await),
             (KV, "AppendIf") => return self.encode(produce::append_if(&self.log, caller, decode(message)?).await),

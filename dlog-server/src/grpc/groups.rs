@@ -40,6 +40,20 @@ impl Groups for GroupsService {
         respond(self.0.context(), self.0.commit(&caller(&request), request.into_inner()).await)
     }
 
+    async fn commit_copied(
+        &self,
+        request: Request<v1::CommitPositionsRequest>,
+    ) -> Result<Response<v1::CommitPositionsResponse>, Status> {
+        respond(self.0.context(), self.0.commit_copied(&caller(&request), request.into_inner()).await)
+    }
+
+    async fn describe_copied(
+        &self,
+        request: Request<v1::DescribeGroupRequest>,
+    ) -> Result<Response<v1::DescribeCopiedResponse>, Status> {
+        respond(self.0.context(), self.0.describe_copied(&caller(&request), request.into_inner()).await)
+    }
+
     async fn list_groups(
         &self,
         request: Request<v1::ListGroupsRequest>,

@@ -96,6 +96,15 @@ pub fn to_dlog(name: &str, value: &str) -> Result<String, KafkaError> {
 
 /// All settings of a topic.
 pub fn of_topic(info: &TopicInfo) -> Vec<Config> {
+    configs(info, settings())
+}
+
+/// The settings that only dlog has. They are shown only to a client that names them, such as a mirror.
+pub fn only_of_dlog(info: &TopicInfo) -> Vec<Config> {
+    configs(info, SETTINGS.iter().filter(|setting| !setting.is_of_kafka() && !setting.is_of_mirror()))
+}
+
+fn configs(info: &TopicInfo, settings: impl Iterator<Item = &'static Setting>) -> Vec<Config> {
     let config = |setting: &Setting| {
         let (own, default) = (info.settings.own(setting), default_of(setting, info.replicas));
         (own.is_some() || !setting.is_hidden).then(|| Config {
@@ -108,7 +117,7 @@ pub fn of_topic(info: &TopicInfo) -> Vec<Config> {
             documentation: no_effect(setting),
         })
     };
-    settings().filter_map(config).collect()
+    settings.filter_map(config).collect()
 }
 
 /// The settings of a node that Kafka's tools read.

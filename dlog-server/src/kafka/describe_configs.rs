@@ -58,7 +58,12 @@ fn describe(broker: &Broker, resource: &DescribeConfigsResource) -> Result<Vec<C
         configs::TOPIC => {
             let catalogue = broker.context().catalogue();
             let info = catalogue.topic_by_name(&resource.resource_name);
-            Ok(configs::of_topic(info.ok_or_else(|| configs::missing_topic(&resource.resource_name))?))
+            let info = info.ok_or_else(|| configs::missing_topic(&resource.resource_name))?;
+            let mut all = configs::of_topic(info);
+            if resource.configuration_keys.as_ref().is_some_and(|keys| !keys.is_empty()) {
+                all.extend(configs::only_of_dlog(info));
+            }
+            Ok(all)
         }
         // An empty name means the settings for all nodes together. dlog has none.
         configs::NODE if resource.resource_name.is_empty() => Ok(Vec::new()),

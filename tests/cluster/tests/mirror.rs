@@ -1,6 +1,7 @@
 //! `dlog mirror` from one dlog to another. `tests/interop/long_mirror.py` has Kafka as the source.
 
 mod logins;
+mod producers;
 mod restore;
 mod states;
 

@@ -53,7 +53,7 @@ fn position(requested: &GroupPosition) -> Result<CommittedOffset, ErrorDetail> {
     if requested.metadata.len() > METADATA_BYTES_MAX {
         return Err(refusal(&GroupError::Metadata));
     }
-    Ok(CommittedOffset { offset, epoch: -1, metadata: requested.metadata.clone(), at_ms: 0 })
+    Ok(CommittedOffset { offset, epoch: -1, metadata: requested.metadata.clone(), at_ms: 0, is_copied: false })
 }
 
 /// Converts committed offsets to the form for clients, by topic and partition. Empty ones and those
@@ -80,6 +80,34 @@ pub(super) async fn commit(
     request: v1::CommitPositionsRequest,
 ) -> Result<v1::CommitPositionsResponse, ErrorDetail> {
     store(service, request, Request::Commit).await.map(|()| v1::CommitPositionsResponse {})
+}
+
+/// Commits offsets that a mirror has read at its source.
+pub(super) async fn commit_copied(
+    service: &GroupApi,
+    request: v1::CommitPositionsRequest,
+) -> Result<v1::CommitPositionsResponse, ErrorDetail> {
+    let as_copied = |mut commit: Commit| {
+        commit.positions.iter_mut().for_each(|(_, position)| position.is_copied = true);
+        Request::Commit(commit)
+    };
+    store(service, request, as_copied).await.map(|()| v1::CommitPositionsResponse {})
+}
+
+/// A group's offsets, and which of them a mirror has committed.
+pub(super) async fn describe_copied(
+    service: &GroupApi,
+    group: &str,
+) -> Result<v1::DescribeCopiedResponse, ErrorDetail> {
+    let Answer::Described(described) = service.ask(group, Request::Describe { group: group.to_owned() }).await? else {
+        return Err(unexpected());
+    };
+    let (catalogue, known) = stored(service, group).await?;
+    let copied = BTreeSet::from_iter(known.iter().filter(|(_, it)| it.is_copied).map(|(partition, _)| *partition));
+    let positions = named(&catalogue, known).into_iter().map(|(position, partition, committed_ms)| {
+        v1::CopiedPosition { position: Some(position), committed_ms, is_copied: copied.contains(&partition) }
+    });
+    Ok(v1::DescribeCopiedResponse { has_members: !described.members.is_empty(), positions: positions.collect() })
 }
 
 /// Stores offsets that are committed if their transaction is.

@@ -22,6 +22,7 @@ use crate::cli::{ClientArgs, Output, runtime};
 use crate::format::exit::{Exit, ExitError};
 use crate::format::out;
 use anyhow::{Context, bail, ensure};
+use dlog_client::v1::CopyNote;
 use dlog_client::{Client, ErrorCode, Isolation};
 use dlog_core::{TopicId, TopicName};
 use filling::PartitionRestore;
@@ -187,9 +188,28 @@ impl Restore {
     async fn one_topic(self: Arc<Self>, plan: TopicPlan, meter: Arc<Meter>) -> anyhow::Result<(TopicId, Vec<Damage>)> {
         let cannot = || format!("can't restore topic {}", plan.name);
         let id = self.prepare(&plan).await.with_context(cannot)?;
+        if !plan.is_done() {
+            self.note_origin(&plan.name, id).await.with_context(cannot)?;
+        }
         let damaged =
             if plan.is_done() { Vec::new() } else { self.fill(&plan, id, &meter).await.with_context(cannot)? };
         Ok((id, damaged))
+    }
+
+    /// Makes a topic refuse producers of the backup's cluster that it couldn't tell from others.
+    async fn note_origin(&self, name: &str, id: TopicId) -> anyhow::Result<()> {
+        if self.client.cluster_id().is_some_and(|id| id.to_string() == self.archive.cluster_id) {
+            return Ok(());
+        }
+        let note = CopyNote { topic: name.to_owned(), topic_id: id.0, is_restored: true, ..CopyNote::default() };
+        match self.client.admin().note_copies(vec![note]).await {
+            Err(error) if error.code() == ErrorCode::Unsupported => {
+                static WARNING: std::sync::Once = std::sync::Once::new();
+                WARNING.call_once(|| out::note(format!("warning: {}", crate::cli::COUNTED_PRODUCERS)));
+                Ok(())
+            }
+            noted => Ok(noted?),
+        }
     }
 
     /// Creates the topic, or gives it the partitions and settings that the restore needs.

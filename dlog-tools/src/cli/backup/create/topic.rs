@@ -125,7 +125,7 @@ impl TopicBackup<'_> {
         };
         topic.config.retain(|key, _| !topic.config_defaults.contains(key) || SETTINGS_OF_0_2.contains(&key.as_str()));
         // A restored topic is no mirror.
-        topic.config.retain(|key, _| ![copy::SOURCE, copy::PROMOTED].contains(&key.as_str()));
+        topic.config.retain(|key, _| !copy::SETTINGS.contains(&key.as_str()));
         let added = topic.partitions.len() as u32..found.shape.partitions;
         topic.partitions.extend(added.map(Extent::empty));
         Ok(topic)

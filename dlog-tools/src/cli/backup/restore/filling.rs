@@ -37,8 +37,8 @@ pub struct PartitionRestore {
     pub meter: Arc<Meter>,
 }
 
-/// The sequence of a producer that begins at this offset. The cluster assigns producer ids from 0
-/// upwards, so these ids don't collide with them.
+/// The sequence of a producer that begins at this offset. A cluster assigns far lower producer
+/// ids, so these don't collide with them.
 fn begin(at: u64) -> ProducerSequence {
     ProducerSequence { id: ProducerId(i64::MAX - at as i64), epoch: 0, base_sequence: 0 }
 }

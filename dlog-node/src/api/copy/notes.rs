@@ -1,0 +1,100 @@
+//! Writes and reads the catalogue's notes on copied topics.
+
+use crate::api::admin;
+use crate::api::cluster::metadata::Metadata;
+use crate::auth::{Caller, Operation, Permission};
+use crate::base::clock::wall_clock;
+use crate::base::errors::invalid_argument;
+use crate::state::context::NodeContext;
+use dlog_core::TopicId;
+use dlog_core::error::{ErrorCode, ErrorDetail, Stage};
+use dlog_core::limits::COMMAND_BYTES_MAX;
+use dlog_protocol::v1;
+use dlog_replication::CommandBody;
+use dlog_replication::catalogue::CopyInfo;
+use dlog_replication::command::{CopyLoss, CopyNote, NoteCopies};
+use dlog_replication::level::LEVEL_OF_COPY_NOTES;
+use std::sync::Arc;
+use tokio::time::Instant;
+
+/// Fails until the upgrade to version 0.5 is finished.
+pub(crate) async fn check_level(context: &Arc<NodeContext>) -> Result<(), ErrorDetail> {
+    if Metadata::new(Arc::clone(context)).has_level(LEVEL_OF_COPY_NOTES).await? {
+        return Ok(());
+    }
+    let text = "notes on copies need version 0.5 on all nodes; then run `dlog cluster finish-upgrade`";
+    Err(ErrorDetail::rejected(ErrorCode::Unsupported, Stage::Service, text))
+}
+
+/// Stores notes. They come every few seconds, so they stay out of the audit log.
+///
+/// # Errors
+/// `unsupported` below level 6; `permission_denied` for a topic, after the others were noted.
+pub async fn note(
+    context: &Arc<NodeContext>,
+    caller: &Caller,
+    request: v1::NoteCopiesRequest,
+) -> Result<v1::NoteCopiesResponse, ErrorDetail> {
+    // An age counts back from the request's arrival, not from the end of the waits below.
+    let now_ms = wall_clock().0;
+    check_level(context).await?;
+    if request.notes.iter().any(|note| context.catalogue().topic(TopicId(note.topic_id)).is_none()) {
+        Metadata::new(Arc::clone(context)).catch_up(Instant::now()).await?;
+    }
+    let catalogue = context.catalogue();
+    let mut notes = Vec::new();
+    let mut result = Ok(v1::NoteCopiesResponse {});
+    for note in request.notes {
+        let is_there = catalogue.topic(TopicId(note.topic_id)).is_some_and(|topic| topic.name.as_str() == note.topic);
+        match caller.may(Permission::topic(Operation::AlterConfigs, &note.topic)) {
+            Ok(()) => notes.extend(is_there.then(|| stored(note, now_ms))),
+            Err(error) => result = Err(error),
+        }
+    }
+    if !notes.is_empty() {
+        let body = CommandBody::NoteCopies(NoteCopies { now_ms, notes });
+        if body.encoded_len() > COMMAND_BYTES_MAX / 2 {
+            return Err(invalid_argument("the notes are larger than 1 MiB; send fewer at once"));
+        }
+        admin::execute_unaudited(context, body).await?;
+    }
+    result
+}
+
+/// The notes on the topics that the caller may see.
+///
+/// # Errors
+/// `unsupported` below level 6.
+pub async fn describe(context: &Arc<NodeContext>, caller: &Caller) -> Result<v1::DescribeCopiesResponse, ErrorDetail> {
+    check_level(context).await?;
+    Metadata::new(Arc::clone(context)).catch_up(Instant::now()).await?;
+    let catalogue = context.catalogue();
+    let seen = catalogue.copies().filter(|(name, _)| caller.sees_topic(name));
+    Ok(v1::DescribeCopiesResponse { copies: seen.map(described).collect(), now_ms: wall_clock().0 })
+}
+
+fn stored(note: v1::CopyNote, now_ms: i64) -> CopyNote {
+    let loss = |v1::CopyLoss { partition, from, to, is_skipped }| CopyLoss { partition, from, to, is_skipped };
+    CopyNote {
+        topic: note.topic_id,
+        current_ms: note.age_ms.map_or(0, |age| now_ms.saturating_sub_unsigned(age).max(1)),
+        ends: note.ends,
+        losses: note.losses.into_iter().map(loss).collect(),
+        forgets_expired: note.forgets_expired,
+        is_restored: note.is_restored,
+    }
+}
+
+fn described((name, info): (&str, &CopyInfo)) -> v1::CopyDescription {
+    let loss = |&CopyLoss { partition, from, to, is_skipped }| v1::CopyLoss { partition, from, to, is_skipped };
+    v1::CopyDescription {
+        topic: name.to_owned(),
+        topic_id: info.topic,
+        since_ms: info.since_ms,
+        current_ms: info.current_ms,
+        longest_wait_ms: info.longest_wait_ms,
+        ends: info.ends.clone(),
+        losses: info.losses.iter().map(loss).collect(),
+        promoted_from: info.promoted_from.clone(),
+    }
+}
