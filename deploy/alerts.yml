@@ -195,6 +195,22 @@ groups:
           summary: "{{ $value }} records of {{ $labels.topic }} were deleted before consumer group {{ $labels.group }} read them"
           runbook: docs/operating/runbook-clients.md#a-consumer-group-is-stuck
 
+      - alert: DlogMirrorStale
+        expr: max by (topic) (dlog_mirror_age_seconds) > 300
+        labels:
+          severity: ticket
+        annotations:
+          summary: "The copy of {{ $labels.topic }} is {{ $value | humanizeDuration }} old"
+          runbook: docs/operating/runbook-clients.md#a-mirror-has-stopped
+
+      - alert: DlogMirrorLostRecords
+        expr: max by (topic) (dlog_mirror_lost_offsets) > 0
+        labels:
+          severity: ticket
+        annotations:
+          summary: "The copy of {{ $labels.topic }} lacks {{ $value }} offsets of its source"
+          runbook: docs/operating/runbook-clients.md#a-mirror-has-stopped
+
       - alert: DlogStoreFails
         expr: sum by (instance) (rate(dlog_tier_errors_total[2m])) > 0
         for: 10m

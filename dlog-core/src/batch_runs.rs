@@ -42,8 +42,9 @@ impl SplitBatch {
         (spans.len() == 1 || spans.iter().all(fits)).then_some(SplitBatch { header, bytes, spans })
     }
 
-    /// Locates the records of a batch from which Kafka's compaction may have removed some.
-    pub(crate) fn with_holes(batch: &Bytes) -> Result<SplitBatch, BatchError> {
+    /// Locates the records of a batch from which Kafka's compaction may have removed some. A record that
+    /// is too large for a batch is an error, unless it is to be left out.
+    pub(crate) fn with_holes(batch: &Bytes, leaves_out_large: bool) -> Result<SplitBatch, BatchError> {
         let records = decode_records(batch)?;
         let (header, bytes) = (*records.header(), records.bytes().clone());
         let (mut spans, mut at, mut before) = (Vec::new(), 0, -1);
@@ -54,9 +55,12 @@ impl SplitBatch {
                 return Err(BatchError::OffsetDelta { number, found: span.offset_delta });
             }
             header.base_timestamp.0.checked_add(span.timestamp_delta).ok_or(wrong(RecordError::Timestamp))?;
-            crate::record::within("content", span.content().len(), CONTENT_BYTES_MAX).map_err(wrong)?;
             before = span.offset_delta;
-            spans.push(span);
+            match crate::record::within("content", span.content().len(), CONTENT_BYTES_MAX) {
+                Ok(()) => spans.push(span),
+                Err(_) if leaves_out_large => {}
+                Err(error) => return Err(wrong(error)),
+            }
         }
         expect_end(&bytes, at).map(|()| SplitBatch { header, bytes, spans })
     }

@@ -4,17 +4,31 @@ use crate::changes::Change;
 use crate::machine::StateView;
 use crate::request::{CommittedOffset, Partition};
 use crate::state::{OFFSETS, decode_offset, encode_offset, group_of, offset_key, offsets_prefix, partition_of};
-use dlog_core::TopicId;
+use dlog_core::{PartitionIndex, TopicId};
 use std::collections::BTreeSet;
 use std::time::Duration;
 
 /// How long a group without members keeps its committed offsets: longer than a holiday weekend.
 pub const KEPT: Duration = Duration::from_secs(7 * 24 * 3600);
 
-/// Returns the known committed offsets in these partitions, or in all; each of them once.
+/// The bit in a partition's number that makes it a mark's. No partition has so high a number.
+const MARK: u32 = 1 << 31;
+
+/// The place of a partition's *mark*: the offset that a mirror has committed there last. While both are
+/// equal, nobody else has moved the group. A mark is committed with its offset, and expires like one.
+pub fn mark_of((topic, index): Partition) -> Partition {
+    (topic, PartitionIndex(index.0 | MARK))
+}
+
+fn is_mark((_, index): &Partition) -> bool {
+    index.0 & MARK != 0
+}
+
+/// Returns the known committed offsets in these partitions, or in all; each of them once. Marks come
+/// only if they are named.
 pub(crate) fn read(state: &impl StateView, group: &str, of: Option<&[Partition]>) -> Vec<(Partition, CommittedOffset)> {
     match of {
-        None => all(state, group),
+        None => all(state, group).into_iter().filter(|(partition, _)| !is_mark(partition)).collect(),
         Some(partitions) => {
             let known =
                 |partition: &Partition| Some((*partition, decode_offset(&state.get(&offset_key(group, *partition))?)?));
@@ -31,7 +45,11 @@ fn all(state: &impl StateView, group: &str) -> Vec<(Partition, CommittedOffset)>
 /// The committed offsets of all groups, by group.
 pub fn of_all_groups(state: &impl StateView) -> Vec<(String, Partition, CommittedOffset)> {
     let known = |(key, value): &(bytes::Bytes, bytes::Bytes)| {
-        Some((group_of(key)?.to_owned(), partition_of(key)?, decode_offset(value)?))
+        Some((
+            group_of(key)?.to_owned(),
+            partition_of(key).filter(|partition| !is_mark(partition))?,
+            decode_offset(value)?,
+        ))
     };
     state.scan(OFFSETS).iter().filter_map(known).collect()
 }

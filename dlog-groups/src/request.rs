@@ -167,8 +167,6 @@ pub struct CommittedOffset {
     pub metadata: String,
     /// When it was committed, in milliseconds since the Unix epoch. The coordinator sets it.
     pub at_ms: i64,
-    /// Whether a mirror has committed it, and so may replace it.
-    pub is_copied: bool,
 }
 
 impl CommittedOffset {

@@ -80,8 +80,6 @@ struct OffsetValue {
     metadata: String,
     #[prost(int64, tag = "4")]
     at_ms: i64,
-    #[prost(bool, tag = "5")]
-    is_copied: bool,
 }
 
 #[derive(Clone, PartialEq, prost::Message)]
@@ -160,13 +158,13 @@ pub(crate) fn decode_staged<'a>(key: &'a [u8], value: &[u8]) -> Option<(&'a str,
 }
 
 pub(crate) fn encode_offset(position: &CommittedOffset) -> Vec<u8> {
-    let CommittedOffset { offset, epoch, metadata, at_ms, is_copied } = position.clone();
-    OffsetValue { offset, epoch, metadata, at_ms, is_copied }.encode_to_vec()
+    let CommittedOffset { offset, epoch, metadata, at_ms } = position.clone();
+    OffsetValue { offset, epoch, metadata, at_ms }.encode_to_vec()
 }
 
 pub(crate) fn decode_offset(value: &[u8]) -> Option<CommittedOffset> {
-    let OffsetValue { offset, epoch, metadata, at_ms, is_copied } = OffsetValue::decode(value).ok()?;
-    Some(CommittedOffset { offset, epoch, metadata, at_ms, is_copied })
+    let OffsetValue { offset, epoch, metadata, at_ms } = OffsetValue::decode(value).ok()?;
+    Some(CommittedOffset { offset, epoch, metadata, at_ms })
 }
 
 #[cfg(test)]
@@ -180,7 +178,7 @@ mod tests {
         assert_eq!((group_of(&key), partition_of(&key)), (Some("g"), Some(partition)));
         assert_eq!(group_of(&key[..11]), None);
         assert!(key.starts_with(&offsets_prefix("g")) && !key.starts_with(&offsets_prefix("")));
-        let position = CommittedOffset { offset: 9, epoch: -1, metadata: "m".to_owned(), at_ms: 5, is_copied: true };
+        let position = CommittedOffset { offset: 9, epoch: -1, metadata: "m".to_owned(), at_ms: 5 };
         assert_eq!(decode_offset(&encode_offset(&position)), Some(position));
     }
 }

@@ -39,7 +39,3 @@ pub mod waiting;
 pub mod wrong_port;
 
 pub use args::{ClientArgs, Output};
-
-/// The risk of a promotion or a restore below level 6.
-const COUNTED_PRODUCERS: &str = "this cluster's upgrade to 0.5 isn't finished, so it can't tell the old cluster's \
-    producers from its own, and may lose their records; restart every producer, or run `dlog cluster finish-upgrade` first";

@@ -1,6 +1,7 @@
 //! A small Kafka client that only reads, for the mirror. It needs the protocol of Kafka 2.1, and
 //! leaves retries to its caller.
 
+mod access;
 mod cluster;
 mod connection;
 mod fetcher;
@@ -8,7 +9,8 @@ mod groups;
 mod properties;
 mod settings;
 
-pub use cluster::{Bounds, Kafka, Metadata, Route, Setting, Topic};
+pub use access::{Access, Acl, Quota};
+pub use cluster::{Bounds, Kafka, Metadata, Origin, Route, Setting, Topic};
 pub use fetcher::{Fetched, Fetcher};
 pub use groups::Group;
 pub use settings::Settings;

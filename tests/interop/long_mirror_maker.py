@@ -139,6 +139,26 @@ class MirrorMaker(unittest.TestCase):
             self.assertEqual(before + after[repeated:], records)
             print(f"partition {partition}: billing read no record again, and audit {repeated}", flush=True)
 
+    def test_the_way_back_into_empty_topics(self):
+        self.fill_kafka()
+        for command in (("run", "--once"), ("promote",)):
+            nodes.dlog(self.new, "mirror", *command, "--source", self.old)
+        before = consume(self.new, "billing", "orders")
+        self.write(self.new, "orders", 20)
+        admin = AdminClient({"bootstrap.servers": self.old})
+        for future in admin.delete_topics(list(TOPICS)).values():
+            future.result(TIMEOUT)
+        own = ("config.storage.", "offset.storage.", "status.storage.", "checkpoints.topic.", "offset-syncs.topic.", "")
+        single = [f"{prefix}replication.factor = 1" for prefix in own]
+        real_kafka.mirror_maker(self.stack, self.folder, self.new, self.old, *single)
+        self.until(lambda: set(TOPICS) <= set(admin.list_topics(timeout=TIMEOUT).topics), "the topics are back")
+        for topic in TOPICS:
+            original = consume(self.new, "compare", topic, commit=False)
+            self.until(lambda: consume(self.old, "compare", topic, commit=False) == original, f"{topic} is copied once")
+        everything = consume(self.new, "compare", "orders", commit=False)
+        for partition, after in consume(self.old, "billing", "orders", commit=False).items():
+            self.assertGreaterEqual(len(before[partition]) + len(after), len(everything[partition]), "none is skipped")
+
 
 if __name__ == "__main__":
     unittest.main()

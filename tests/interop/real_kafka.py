@@ -1,5 +1,7 @@
 """Starts Kafka brokers and MirrorMaker 2. `stack` is an ExitStack, which ends them."""
 
+import socket
+import struct
 import subprocess
 from pathlib import Path
 
@@ -22,15 +24,44 @@ def wait_for_start(process, log, line):
     assert process.poll() is None, log.read_text()
 
 
-def broker(stack, folder, *settings, listeners=(), env=None):
-    """Returns its address without TLS, and those of `listeners`, such as SSL."""
+def broker(stack, folder, *settings, listeners=(), advertised=None, env=None):
+    """Returns its address without TLS, and those of `listeners`, such as SSL. `advertised` has other ports."""
     names = ("CONTROLLER", "PLAINTEXT", *listeners)
     ports, log = free_ports(len(names)), folder / "kafka.log"
     listen = ",".join(f"{name}://127.0.0.1:{port}" for name, port in zip(names, ports, strict=True))
     command = [ROOT / "scripts/kafka-broker.sh", folder / "kafka", str(ports[1]), str(ports[0]), f"listeners={listen}"]
+    if advertised:
+        told = {**dict(zip(names[1:], ports[1:], strict=True)), **advertised}
+        command.append("advertised.listeners=" + ",".join(f"{name}://127.0.0.1:{port}" for name, port in told.items()))
     process = start(stack, log, *command, *settings, env=env)
     wait_for_start(process, log, "Kafka Server started")
     return [f"127.0.0.1:{port}" for port in ports[1:]]
+
+
+def text(value):
+    return struct.pack(">h", len(value.encode())) + value.encode()
+
+
+def ask(address, key, version, body):
+    """A request that librdkafka can't send. Returns the answer's body."""
+    message = struct.pack(">hhi", key, version, 1) + text("test") + body
+    with socket.create_connection(address.split(":"), 60) as connection, connection.makefile("rb") as stream:
+        connection.sendall(struct.pack(">i", len(message)) + message)
+        return stream.read(int.from_bytes(stream.read(4), "big"))[4:]
+
+
+def set_quota(address, kind, name, **rates):
+    changes = b"".join(text(key) + struct.pack(">d?", rate, False) for key, rate in rates.items())
+    body = struct.pack(">ii", 1, 1) + text(kind) + text(name) + struct.pack(">i", len(rates)) + changes + b"\0"
+    assert ask(address, 49, 0, body)[8:10] == b"\0\0"
+
+
+def commit(address, group, topic, partition, offset):
+    """For a single broker. The group may have the empty name."""
+    ask(address, 10, 0, text(group))
+    body = text(group) + struct.pack(">i", -1) + text("") + struct.pack(">qi", -1, 1) + text(topic)
+    body += struct.pack(">iiq", 1, partition, offset) + text("")
+    until(lambda: ask(address, 8, 2, body).endswith(b"\0\0"), "the offset is committed")
 
 
 class WithZooKeeper:

@@ -77,7 +77,7 @@ impl Admin {
         ask!(self, "committing positions", Retry::Always, groups_client.commit_copied(request)).map(drop)
     }
 
-    /// A group's offsets, and which of them are copied.
+    /// A group's offsets, each with the one that a mirror has committed last.
     ///
     /// # Errors
     /// As [`Admin::note_copies`] and [`Admin::describe_group`].

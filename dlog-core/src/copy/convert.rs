@@ -6,6 +6,7 @@ use crate::batch_runs::SplitBatch;
 use crate::{BatchError, BatchHeader, BatchLimits, Offset, ProducerId};
 use bytes::Bytes;
 use std::collections::BTreeSet;
+use std::ops::Range;
 
 /// The position of the format's version, which is the same in all versions.
 const MAGIC_AT: usize = 16;
@@ -16,10 +17,28 @@ const MAGIC_AT: usize = 16;
 pub struct Unfit {
     pub offset: Offset,
     pub error: BatchError,
+    /// What can be copied of it all the same.
+    rest: Converted,
+}
+
+impl Unfit {
+    /// Passes the batch, but not the offset `limit`. Returns its other records, and the offsets that are
+    /// given up.
+    pub fn skip(self, limit: Offset) -> (Converted, Vec<Range<u64>>) {
+        let next = self.rest.next.min(limit).max(self.offset.plus(1));
+        let mut skipped = Vec::new();
+        let mut from = self.offset.0;
+        let kept = self.rest.batches.iter().map(|(header, _)| header.base_offset.0..header.next_offset().0);
+        for kept in kept.chain(std::iter::once(next.0..next.0)) {
+            skipped.extend((from < kept.start).then_some(from..kept.start));
+            from = kept.end;
+        }
+        (Converted { next, ..self.rest }, skipped)
+    }
 }
 
 /// The committed records of a fetch.
-#[derive(Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Converted {
     pub batches: Vec<(BatchHeader, Bytes)>,
     /// Where the next fetch begins.
@@ -51,10 +70,30 @@ pub fn convert(mut rest: &[u8], from: Offset, mut aborts: Vec<(Offset, ProducerI
         match taken {
             Ok(next) => converted.next = converted.next.max(next),
             Err(_) if converted.next > from => break,
-            Err(error) => return Err(Unfit { offset: from, error }),
+            Err(error) => return Err(Unfit { offset: from, error, rest: salvage(batch, from) }),
         }
     }
     Ok(converted)
+}
+
+/// The records of an unfit batch that are intact and small enough.
+fn salvage(batch: &[u8], from: Offset) -> Converted {
+    let Ok(header) = check(batch) else {
+        // In the older formats, the first field is the offset of the last record.
+        let last = batch.first_chunk().map_or(0, |bytes| u64::from_be_bytes(*bytes));
+        let more = BatchHeader::decode(batch).map_or(0, |header| header.last_offset_delta);
+        return Converted { batches: Vec::new(), next: Offset(last.saturating_add(u64::from(more) + 1)) };
+    };
+    let split = SplitBatch::with_holes(&without_producer(header, batch).1, true);
+    let batches = split.map_or_else(|_| Vec::new(), |split| split.runs(|offset| offset >= from));
+    Converted { batches, next: header.next_offset() }
+}
+
+fn without_producer(old: BatchHeader, batch: &[u8]) -> (BatchHeader, Bytes) {
+    let attributes = Attributes { transactional: false, delete_horizon: false, ..old.attributes };
+    let new = BatchHeader { attributes, producer_id: -1, producer_epoch: -1, base_sequence: -1, ..old };
+    let mut copy = batch.to_vec();
+    (batch::write_header(&mut copy, new), Bytes::from(copy))
 }
 
 fn take_batch<'a>(rest: &mut &'a [u8]) -> Option<&'a [u8]> {
@@ -79,7 +118,7 @@ fn check(batch: &[u8]) -> Result<BatchHeader, BatchError> {
 }
 
 /// The records of an intact batch from `from` on, in batches that a node takes. They have no producer,
-/// since the copy's cluster gives the same ids to others.
+/// since the copy's cluster may give the same ids to others.
 ///
 /// # Errors
 /// If the batch must be split, and its records can't be decoded or one is too large.
@@ -87,14 +126,11 @@ pub fn convert_batch(old: BatchHeader, batch: &[u8], from: Offset) -> Result<Vec
     if old.is_control() || old.record_count == 0 || old.next_offset() <= from {
         return Ok(Vec::new());
     }
-    let attributes = Attributes { transactional: false, delete_horizon: false, ..old.attributes };
-    let new = BatchHeader { attributes, producer_id: -1, producer_epoch: -1, base_sequence: -1, ..old };
-    let mut copy = batch.to_vec();
-    let (header, copy) = (batch::write_header(&mut copy, new), Bytes::from(copy));
+    let (header, copy) = without_producer(old, batch);
     let fits = copy.len() <= BatchLimits::HARD.bytes && header.check_counts(BatchLimits::HARD).is_ok();
     // A delete horizon stands in the place of the first record's time stamp.
     if fits && old.base_offset >= from && !old.attributes.delete_horizon {
         return Ok(vec![(header, copy)]);
     }
-    Ok(SplitBatch::with_holes(&copy)?.runs(|offset| offset >= from))
+    Ok(SplitBatch::with_holes(&copy, false)?.runs(|offset| offset >= from))
 }

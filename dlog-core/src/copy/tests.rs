@@ -83,6 +83,28 @@ fn the_batches_before_a_cut_or_unfit_one_are_copied() {
 }
 
 #[test]
+fn skipping_an_unfit_batch_gives_up_no_more_than_it_must() {
+    let skipped = |batch: &[u8]| {
+        let (rest, skipped) = convert(batch, Offset(1), Vec::new()).expect_err("unfit").skip(Offset(9));
+        let kept = Vec::from_iter(rest.batches.iter().map(|(header, _)| header.base_offset.0));
+        (kept, Vec::from_iter(skipped.into_iter().flatten()), rest.next.0)
+    };
+    let mut mixed = source(&[1, 2, 3], 3, Attributes::default());
+    let header = BatchHeader::decode(&mixed).expect("a header");
+    mixed.truncate(BATCH_HEADER_BYTES);
+    for (delta, bytes) in (0..).zip([3, 8 * MIB, 3]) {
+        let record = Record::new(TimestampMs(1), vec![1; bytes]);
+        record.encode(&mut mixed, record.body_bytes(delta, delta), delta, delta);
+    }
+    let batch_length = (mixed.len() - BATCH_LENGTH_END) as u32;
+    write_header(&mut mixed, BatchHeader { batch_length, ..header });
+    assert_eq!(skipped(&mixed), (vec![1, 3], vec![2], 4));
+    let mut damaged = plain(&[1, 700]);
+    damaged[BATCH_HEADER_BYTES] = 0;
+    assert_eq!(skipped(&damaged), (vec![], Vec::from_iter(1..9), 9));
+}
+
+#[test]
 fn a_long_gap_takes_several_calls() {
     let far = 2 * GAP_MAX + 9;
     let batches = convert(&[plain(&[0]), plain(&[far])].concat(), Offset::ZERO, Vec::new()).expect("fit").batches;

@@ -21,9 +21,6 @@ pub struct CopyInfo {
     /// The topic that all fields but `promoted_from` are about. It may have been deleted.
     #[prost(uint64, tag = "1")]
     pub topic: u64,
-    /// When a mirror first told of it; 0 if none has.
-    #[prost(int64, tag = "2")]
-    pub since_ms: i64,
     /// The copy has all that its source had at this time; 0 if it has never caught up.
     #[prost(int64, tag = "3")]
     pub current_ms: i64,
@@ -39,7 +36,7 @@ pub struct CopyInfo {
     #[prost(bool, tag = "7")]
     pub has_foreign_producers: bool,
     /// The `mirror.source` of a promoted topic with this name that was deleted.
-    #[prost(string, tag = "8")]
+    #[prost(string, tag = "2")]
     pub promoted_from: String,
 }
 
@@ -49,9 +46,6 @@ pub(crate) type Copies = BTreeMap<String, Arc<CopyInfo>>;
 impl CopyInfo {
     fn take(&mut self, note: &CopyNote, topic: &TopicInfo, now_ms: i64) {
         self.promoted_from.clear();
-        if self.since_ms == 0 {
-            self.since_ms = now_ms;
-        }
         if note.current_ms != 0 {
             let before = if self.current_ms == 0 { topic.requested_at.0 } else { self.current_ms };
             self.longest_wait_ms = self.longest_wait_ms.max(now_ms.saturating_sub(before).max(0) as u64);
@@ -61,7 +55,7 @@ impl CopyInfo {
         if !note.ends.is_empty() {
             self.ends = note.ends.iter().copied().take(topic.partitions as usize).collect();
         }
-        self.losses.retain(|loss| loss.is_skipped || !note.forgets_expired);
+        self.losses.retain(|loss| !note.forgotten.contains(loss));
         self.losses.extend(note.losses.iter().filter(|loss| loss.partition < topic.partitions && loss.from < loss.to));
         self.losses.sort_by_key(|loss| (loss.partition, loss.is_skipped, loss.from));
         self.join_losses(false);

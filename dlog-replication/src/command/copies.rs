@@ -26,9 +26,9 @@ pub struct CopyNote {
     pub ends: Vec<u64>,
     #[prost(message, repeated, tag = "4")]
     pub losses: Vec<CopyLoss>,
-    /// Whether the operator has accepted the earlier losses that the source no longer has either.
-    #[prost(bool, tag = "5")]
-    pub forgets_expired: bool,
+    /// Earlier losses that the operator has accepted.
+    #[prost(message, repeated, tag = "5")]
+    pub forgotten: Vec<CopyLoss>,
     /// Whether the topic is restored from a backup of another cluster.
     #[prost(bool, tag = "6")]
     pub is_restored: bool,

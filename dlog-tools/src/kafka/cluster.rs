@@ -2,28 +2,40 @@
 
 use super::connection::Link;
 use super::{Error, Settings, address, check, text};
-use futures_util::future::{join_all, try_join_all};
+use futures_util::future::join_all;
 use kafka_protocol::messages::describe_configs_request::DescribeConfigsResource;
 use kafka_protocol::messages::list_offsets_request::{ListOffsetsPartition, ListOffsetsTopic};
 use kafka_protocol::messages::{DescribeConfigsRequest, ListOffsetsRequest, MetadataRequest, MetadataResponse};
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
+use tokio::sync::oneshot;
 use tokio::time::Instant;
 use uuid::Uuid;
 
-/// Kafka's number for a topic as a resource, and as the source of a setting.
+/// Kafka's number for a topic as a resource.
 const TOPIC_RESOURCE: i8 = 2;
+/// Kafka's numbers for the sources of a setting.
 const SET_FOR_TOPIC: i8 = 1;
-/// The time stamps and isolation levels that ask for the three [`Bounds`]. Each is at least the one
-/// before, since they are asked for in this order.
-const QUESTIONS: [(i64, i8); 3] = [(-2, 0), (-1, 1), (-1, 0)];
+const BUILT_IN: i8 = 5;
+/// The time stamps and isolation levels that ask for the log start, the high watermark and the last
+/// stable offset. In this order, the last is below the second only if a transaction is open.
+const QUESTIONS: [(i64, i8); 3] = [(-2, 0), (-1, 0), (-1, 1)];
+
+/// The partitions that wait for their bounds from one leader.
+#[derive(Default)]
+struct Waiting {
+    routes: Mutex<Vec<(Route, oneshot::Sender<Result<Bounds, Error>>)>>,
+    /// Its holder asks for all of them.
+    turn: tokio::sync::Mutex<()>,
+}
 
 pub struct Kafka {
     settings: Arc<Settings>,
     timeout: Duration,
     links: Mutex<BTreeMap<String, Arc<Link>>>,
     known: tokio::sync::Mutex<Known>,
+    waiting: Mutex<BTreeMap<Arc<str>, Arc<Waiting>>>,
 }
 
 #[derive(Default)]
@@ -37,7 +49,7 @@ pub struct Metadata {
     pub cluster_id: String,
     pub topics: BTreeMap<String, Arc<Topic>>,
     pub(super) brokers: Vec<String>,
-    answered_by: String,
+    pub(super) answered_by: String,
 }
 
 pub struct Topic {
@@ -65,17 +77,35 @@ pub struct Bounds {
 }
 
 /// The value in effect of a topic's setting.
+#[derive(Clone, Debug)]
 pub struct Setting {
     pub name: String,
     pub value: String,
-    /// Whether it is set for the topic, and no default.
-    pub is_own: bool,
+    pub origin: Origin,
+}
+
+/// Where a setting's value comes from.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Origin {
+    Topic,
+    Broker,
+    Default,
 }
 
 impl Kafka {
-    /// `timeout` is that of one request.
+    /// `timeout` is how long a broker may be silent during a request.
     pub fn new(settings: Settings, timeout: Duration) -> Kafka {
-        Kafka { settings: Arc::new(settings), timeout, links: Mutex::default(), known: Default::default() }
+        Kafka {
+            settings: Arc::new(settings),
+            timeout,
+            links: Mutex::default(),
+            known: Default::default(),
+            waiting: Mutex::default(),
+        }
+    }
+
+    pub fn timeout(&self) -> Duration {
+        self.timeout
     }
 
     pub(super) fn own_link(&self, address: &str) -> Link {
@@ -140,8 +170,12 @@ impl Kafka {
             let request = DescribeConfigsRequest::default().with_resources(resources);
             for of in self.link(&metadata.answered_by).ask(1..=4, &request).await?.results {
                 let settings = of.configs.into_iter().filter(|it| keys.contains(&it.name.as_str())).filter_map(|it| {
-                    let is_own = it.config_source == SET_FOR_TOPIC;
-                    Some(Setting { name: it.name.to_string(), value: it.value?.to_string(), is_own })
+                    let origin = match it.config_source {
+                        SET_FOR_TOPIC => Origin::Topic,
+                        BUILT_IN => Origin::Default,
+                        _ => Origin::Broker,
+                    };
+                    Some(Setting { name: it.name.to_string(), value: it.value?.to_string(), origin })
                 });
                 let settings = check("DescribeConfigs", of.error_code).map(|()| settings.collect());
                 found.insert(of.resource_name.to_string(), settings);
@@ -150,13 +184,42 @@ impl Kafka {
         Ok(found)
     }
 
+    /// The bounds of one partition. Callers that wait together share their requests.
+    ///
+    /// # Errors
+    /// The broker's.
+    pub async fn bounds_of(&self, route: &Route) -> Result<Bounds, Error> {
+        let waiting =
+            Arc::clone(self.waiting.lock().expect("no holder panics").entry(Arc::clone(&route.leader)).or_default());
+        loop {
+            let (reply, mut answer) = oneshot::channel();
+            waiting.routes.lock().expect("no holder panics").push((route.clone(), reply));
+            let _turn = tokio::select! {
+                biased;
+                answered = &mut answer => match answered {
+                    Ok(bounds) => return bounds,
+                    // The caller that was asking for it was cancelled.
+                    Err(_) => continue,
+                },
+                turn = waiting.turn.lock() => turn,
+            };
+            let mut all = std::mem::take(&mut *waiting.routes.lock().expect("no holder panics"));
+            // Kafka refuses a partition that is named twice.
+            all.sort_by(|(one, _), (other, _)| (&one.topic, one.partition).cmp(&(&other.topic, other.partition)));
+            all.dedup_by(|(one, _), (other, _)| (&one.topic, one.partition) == (&other.topic, other.partition));
+            let found = self.bounds(&Vec::from_iter(all.iter().map(|(route, _)| route))).await;
+            all.into_iter().zip(found).for_each(|((_, reply), bounds)| _ = reply.send(bounds));
+            if let Ok(bounds) = answer.try_recv() {
+                return bounds;
+            }
+        }
+    }
+
     /// The bounds of these partitions, in their order.
     pub async fn bounds(&self, routes: &[&Route]) -> Vec<Result<Bounds, Error>> {
         let mut led = BTreeMap::<&str, Vec<&Route>>::new();
         routes.iter().for_each(|route| led.entry(&route.leader).or_default().push(route));
-        let asking = Vec::from_iter(
-            led.values().map(|routes| try_join_all(QUESTIONS.map(|question| self.offsets(routes, question)))),
-        );
+        let asking = Vec::from_iter(led.values().map(|routes| self.offsets(routes)));
         let answers = join_all(asking).await;
         let answers = BTreeMap::from_iter(led.keys().copied().zip(answers));
         let bounds = |route: &&Route| {
@@ -167,32 +230,41 @@ impl Kafka {
                 check("ListOffsets", code)?;
                 u64::try_from(offset).map_err(|_| Error::Transient("the source doesn't know its offsets yet".into()))
             };
-            Ok(Bounds { log_start: offset(0)?, last_stable: offset(1)?, high_watermark: offset(2)? })
+            let last_stable = offset(2)?;
+            Ok(Bounds { log_start: offset(0)?, last_stable, high_watermark: offset(1)?.max(last_stable) })
         };
         routes.iter().map(bounds).collect()
     }
 
-    /// The error code and the offset of each of one leader's partitions.
-    async fn offsets(
-        &self,
-        routes: &[&Route],
-        (timestamp, isolation): (i64, i8),
-    ) -> Result<BTreeMap<(String, u32), (i16, i64)>, Error> {
-        let partition = |route: &&Route| {
-            let partition = ListOffsetsPartition::default().with_partition_index(route.partition as i32);
-            partition.with_current_leader_epoch(route.epoch).with_timestamp(timestamp)
+    /// For each of the [`QUESTIONS`], the error code and the offset of each of one leader's partitions.
+    async fn offsets(&self, routes: &[&Route]) -> Result<Vec<BTreeMap<(String, u32), (i16, i64)>>, Error> {
+        let request = |(timestamp, isolation): (i64, i8)| {
+            let partition = |route: &&Route| {
+                let partition = ListOffsetsPartition::default().with_partition_index(route.partition as i32);
+                partition.with_current_leader_epoch(route.epoch).with_timestamp(timestamp)
+            };
+            let topic = |of: &[&Route]| {
+                ListOffsetsTopic::default()
+                    .with_name(text(&of[0].topic))
+                    .with_partitions(of.iter().map(partition).collect())
+            };
+            let request = ListOffsetsRequest::default().with_replica_id((-1).into()).with_isolation_level(isolation);
+            request.with_topics(routes.chunk_by(|one, next| one.topic == next.topic).map(topic).collect())
         };
-        let topic = |of: &[&Route]| {
-            ListOffsetsTopic::default()
-                .with_name(text(&of[0].topic))
-                .with_partitions(of.iter().map(partition).collect())
-        };
-        let request = ListOffsetsRequest::default().with_replica_id((-1).into()).with_isolation_level(isolation);
-        let request = request.with_topics(routes.chunk_by(|one, next| one.topic == next.topic).map(topic).collect());
-        let answer = self.link(&routes[0].leader).ask(4..=7, &request).await?;
-        let all =
-            answer.topics.iter().flat_map(|topic| topic.partitions.iter().map(move |it| (topic.name.to_string(), it)));
-        Ok(all.map(|(topic, it)| ((topic, it.partition_index as u32), (it.error_code, it.offset))).collect())
+        let link = self.link(&routes[0].leader);
+        let mut found = Vec::new();
+        // One after the other, because not every broker answers the requests of a connection in turn.
+        for question in QUESTIONS {
+            let answer = link.ask(4..=7, &request(question)).await?;
+            let all = answer
+                .topics
+                .iter()
+                .flat_map(|topic| topic.partitions.iter().map(move |it| (topic.name.to_string(), it)));
+            found.push(
+                all.map(|(topic, it)| ((topic, it.partition_index as u32), (it.error_code, it.offset))).collect(),
+            );
+        }
+        Ok(found)
     }
 }
 

@@ -1,4 +1,4 @@
-//! [`Link`]: the connection to one broker, with TLS and a login. It has one request in flight.
+//! [`Link`]: the connection to one broker, with TLS and a login. Its callers take turns.
 
 use super::settings::{Sasl, Settings};
 use super::{Error, text};
@@ -8,7 +8,7 @@ use dlog_protocol::scram::{self, ClientExchange, Mechanism};
 use dlog_protocol::wire::Wire;
 use kafka_protocol::messages::api_versions_response::ApiVersion;
 use kafka_protocol::messages::{
-    ApiVersionsRequest, RequestHeader, ResponseHeader, SaslAuthenticateRequest, SaslHandshakeRequest,
+    ApiKey, ApiVersionsRequest, RequestHeader, ResponseHeader, SaslAuthenticateRequest, SaslHandshakeRequest,
 };
 use kafka_protocol::protocol::{Decodable, Encodable, HeaderVersion, Request};
 use std::io;
@@ -17,17 +17,27 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::sync::Mutex;
+use tokio::time::Instant;
 
 const ANSWER_BYTES_MAX: usize = 256 * MIB;
 /// The first bytes of other protocols read as a greater length.
 const FIRST_ANSWER_BYTES_MAX: usize = 64 * KIB;
+/// The most requests in flight. They fit into a socket's buffer, so that neither side waits for the other.
+const IN_FLIGHT_MAX: usize = 32;
 
 pub struct Link {
     address: String,
     settings: Arc<Settings>,
     timeout: Duration,
-    /// Empty during a request, so that one which is cancelled closes its connection.
-    idle: Mutex<Option<Connection>>,
+    idle: Mutex<Idle>,
+}
+
+#[derive(Default)]
+struct Idle {
+    /// Taken during a request, so that one which is cancelled closes its connection.
+    connection: Option<Connection>,
+    /// When the broker was last found silent. Those who waited then don't wait as long again.
+    silent_at: Option<Instant>,
 }
 
 struct Connection {
@@ -35,6 +45,8 @@ struct Connection {
     /// Empty until the broker has told them.
     versions: Vec<ApiVersion>,
     correlation: i32,
+    /// How long the broker may be silent.
+    timeout: Duration,
 }
 
 impl Link {
@@ -42,33 +54,99 @@ impl Link {
         Link { address: address.to_owned(), settings: Arc::clone(settings), timeout, idle: Mutex::default() }
     }
 
+    pub fn timeout(&self) -> Duration {
+        self.timeout
+    }
+
     /// Sends a request in the newest of these versions that the broker knows.
     pub async fn ask<R: Request>(&self, versions: RangeInclusive<i16>, request: &R) -> Result<R::Response, Error> {
-        let asking = async {
-            let mut idle = self.idle.lock().await;
-            loop {
-                let (mut connection, is_new) = match idle.take() {
-                    Some(connection) => (connection, false),
-                    None => (Connection::open(&self.address, &self.settings).await?, true),
-                };
-                match connection.ask(versions.clone(), request).await {
-                    // Brokers close connections that are idle, or whose login is old.
-                    Err(_) if !is_new => {}
-                    answer => return answer.inspect(|_| *idle = Some(connection)),
+        Ok(self.ask_all(versions, std::slice::from_ref(request)).await?.remove(0))
+    }
+
+    /// The same for many small requests, which don't wait for each other's answers.
+    pub async fn ask_all<R: Request>(
+        &self,
+        versions: RangeInclusive<i16>,
+        requests: &[R],
+    ) -> Result<Vec<R::Response>, Error> {
+        let began = Instant::now();
+        let mut idle = self.idle.lock().await;
+        loop {
+            let (mut connection, is_new) = self.take(&mut idle, began).await?;
+            let version = match connection.version::<R>(versions.clone()) {
+                Ok(version) => version,
+                Err(error) => {
+                    idle.connection = Some(connection);
+                    return Err(self.failed(&mut idle, &error));
                 }
+            };
+            match connection.exchange(version, requests).await {
+                Ok(answers) => {
+                    idle.connection = Some(connection);
+                    return Ok(answers);
+                }
+                // Brokers close connections that are idle, or whose login is old.
+                Err(error) if !is_new && error.kind() != io::ErrorKind::TimedOut => {}
+                Err(error) => return Err(self.failed(&mut idle, &error)),
             }
-        };
-        let answer = tokio::time::timeout(self.timeout, asking).await;
-        answer.unwrap_or_else(|_| Err(io::Error::other("no answer within --timeout"))).map_err(|error| {
-            let at = format!("the source at {}", self.address);
-            match error.kind() {
-                io::ErrorKind::InvalidData => Error::Refused(format!("{at}: {error}")),
-                io::ErrorKind::UnexpectedEof | io::ErrorKind::ConnectionReset => Error::Transient(format!(
-                    "{at} has closed the connection; if it always does, check security.protocol in --source-config"
-                )),
-                _ => Error::Transient(format!("{at}: {error}")),
-            }
-        })
+        }
+    }
+
+    /// The newest version of a request that the broker knows.
+    pub async fn newest<R: Request>(&self) -> Result<Option<i16>, Error> {
+        let began = Instant::now();
+        let mut idle = self.idle.lock().await;
+        let (connection, _) = self.take(&mut idle, began).await?;
+        Ok(idle
+            .connection
+            .insert(connection)
+            .versions
+            .iter()
+            .find(|api| api.api_key == R::KEY)
+            .map(|api| api.max_version))
+    }
+
+    /// A connection for a caller that has waited since `began`, and whether it is new.
+    async fn take(&self, idle: &mut Idle, began: Instant) -> Result<(Connection, bool), Error> {
+        if let Some(connection) = idle.connection.take() {
+            return Ok((connection, false));
+        }
+        if idle.silent_at > Some(began) {
+            return Err(self.failed(&mut Idle::default(), &silent()));
+        }
+        let opened = Connection::open(&self.address, &self.settings, self.timeout).await;
+        opened.map(|connection| (connection, true)).map_err(|error| self.failed(idle, &error))
+    }
+
+    fn failed(&self, idle: &mut Idle, error: &io::Error) -> Error {
+        let at = format!("the source at {}", self.address);
+        idle.silent_at = (error.kind() == io::ErrorKind::TimedOut).then(Instant::now);
+        match error.kind() {
+            io::ErrorKind::InvalidData => Error::Refused(format!("{at}: {error}")),
+            io::ErrorKind::UnexpectedEof | io::ErrorKind::ConnectionReset => Error::Transient(format!(
+                "{at} has closed the connection; if it always does, check security.protocol in --source-config"
+            )),
+            _ => Error::Transient(format!("{at}: {error}")),
+        }
+    }
+}
+
+fn silent() -> io::Error {
+    io::Error::new(io::ErrorKind::TimedOut, "no answer within --timeout")
+}
+
+async fn within<T>(timeout: Duration, step: impl Future<Output = io::Result<T>>) -> io::Result<T> {
+    tokio::time::timeout(timeout, step).await.unwrap_or_else(|_| Err(silent()))
+}
+
+fn explain_tls(error: io::Error) -> io::Error {
+    match error.kind() {
+        io::ErrorKind::InvalidData if error.to_string().contains("UnsupportedCertVersion") => refused(
+            "TLS: its certificate is of X.509 version 1, which dlog can't check. Issue it again with an extension \
+             (`openssl x509 -req -extfile`), use another listener, or copy with MirrorMaker",
+        ),
+        io::ErrorKind::InvalidData => refused(format!("TLS: {error}; check the ssl.* keys of --source-config")),
+        _ => error,
     }
 }
 
@@ -81,18 +159,15 @@ fn not_kafka() -> io::Error {
 }
 
 impl Connection {
-    async fn open(address: &str, settings: &Settings) -> io::Result<Connection> {
-        let stream = dlog_protocol::names::connect(address).await?;
+    async fn open(address: &str, settings: &Settings, timeout: Duration) -> io::Result<Connection> {
+        let stream = within(timeout, dlog_protocol::names::connect(address)).await?;
         let host = address.rsplit_once(':').map_or(address, |(host, _)| host.trim_matches(['[', ']']));
         let wire = match &settings.tls {
-            Some(tls) => tls.connect(host, stream).await.map_err(|error| match error.kind() {
-                io::ErrorKind::InvalidData => refused(format!("TLS: {error}; check the ssl.* keys of --source-config")),
-                _ => error,
-            })?,
+            Some(tls) => within(timeout, tls.connect(host, stream)).await.map_err(explain_tls)?,
             None => Wire::Plain(stream),
         };
-        let mut connection = Connection { wire, versions: Vec::new(), correlation: 0 };
-        connection.versions = connection.exchange(0, &ApiVersionsRequest::default()).await?.api_keys;
+        let mut connection = Connection { wire, versions: Vec::new(), correlation: 0, timeout };
+        connection.versions = connection.exchange(0, &[ApiVersionsRequest::default()]).await?.remove(0).api_keys;
         if let Some(sasl) = &settings.sasl {
             connection.log_in(sasl).await?;
         }
@@ -124,37 +199,70 @@ impl Connection {
     }
 
     async fn ask<R: Request>(&mut self, ours: RangeInclusive<i16>, request: &R) -> io::Result<R::Response> {
+        Ok(self.exchange(self.version::<R>(ours)?, std::slice::from_ref(request)).await?.remove(0))
+    }
+
+    fn version<R: Request>(&self, ours: RangeInclusive<i16>) -> io::Result<i16> {
         let theirs = self.versions.iter().find(|api| api.api_key == R::KEY);
-        let common = theirs.and_then(|api| ours.rev().find(|it| (api.min_version..=api.max_version).contains(it)));
-        let too_old = || refused(format!("it lacks request {} as the brokers of Kafka 2.1 and later have it", R::KEY));
-        self.exchange(common.ok_or_else(too_old)?, request).await
+        let common =
+            theirs.and_then(|api| ours.clone().rev().find(|it| (api.min_version..=api.max_version).contains(it)));
+        common.ok_or_else(|| {
+            let name = ApiKey::try_from(R::KEY).map_or_else(|()| R::KEY.to_string(), |key| format!("{key:?}"));
+            let offered =
+                theirs.map_or_else(|| "none".to_owned(), |api| format!("{} to {}", api.min_version, api.max_version));
+            let is_needed =
+                [ApiKey::Metadata, ApiKey::Fetch, ApiKey::ListOffsets].iter().any(|key| *key as i16 == R::KEY);
+            let next = if is_needed { "; MirrorMaker can copy from such a source" } else { "" };
+            refused(format!("dlog needs version {} of the request {name}, and it offers {offered}{next}", ours.start()))
+        })
     }
 
-    async fn exchange<R: Request>(&mut self, version: i16, request: &R) -> io::Result<R::Response> {
-        self.correlation = self.correlation.wrapping_add(1);
-        let header = RequestHeader::default().with_request_api_key(R::KEY).with_request_api_version(version);
-        let header = header.with_correlation_id(self.correlation).with_client_id(Some(text("dlog-mirror")));
-        let mut message = BytesMut::zeroed(4);
-        header.encode(&mut message, R::header_version(version)).map_err(refused)?;
-        request.encode(&mut message, version).map_err(refused)?;
-        let mut answer = self.transfer(message).await?;
-        let header = ResponseHeader::decode(&mut answer, R::Response::header_version(version));
-        header.ok().filter(|header| header.correlation_id == self.correlation).ok_or_else(not_kafka)?;
-        R::Response::decode(&mut answer, version).map_err(|_| not_kafka())
+    async fn exchange<R: Request>(&mut self, version: i16, requests: &[R]) -> io::Result<Vec<R::Response>> {
+        let mut answers = Vec::new();
+        for some in requests.chunks(IN_FLIGHT_MAX) {
+            let mut messages = BytesMut::new();
+            for (number, request) in (1..).zip(some) {
+                messages.unsplit(encode(self.correlation.wrapping_add(number), version, request)?);
+            }
+            within(self.timeout, self.wire.write_all(&messages)).await?;
+            within(self.timeout, self.wire.flush()).await?;
+            for _ in some {
+                self.correlation = self.correlation.wrapping_add(1);
+                let mut answer = self.receive().await?;
+                let header = ResponseHeader::decode(&mut answer, R::Response::header_version(version));
+                header.ok().filter(|header| header.correlation_id == self.correlation).ok_or_else(not_kafka)?;
+                answers.push(R::Response::decode(&mut answer, version).map_err(|_| not_kafka())?);
+            }
+        }
+        Ok(answers)
     }
 
-    /// Sends a message that begins with room for its length, and reads the answer.
-    async fn transfer(&mut self, mut message: BytesMut) -> io::Result<Bytes> {
-        let length = message.len() as u32 - 4;
-        message[..4].copy_from_slice(&length.to_be_bytes());
-        self.wire.write_all(&message).await?;
-        self.wire.flush().await?;
-        let length = self.wire.read_u32().await? as usize;
+    /// Reads an answer. On a thin link that may take any time, as long as bytes arrive.
+    async fn receive(&mut self) -> io::Result<Bytes> {
+        let length = within(self.timeout, self.wire.read_u32()).await? as usize;
         if length > if self.versions.is_empty() { FIRST_ANSWER_BYTES_MAX } else { ANSWER_BYTES_MAX } {
             return Err(not_kafka());
         }
         let mut answer = vec![0; length];
-        self.wire.read_exact(&mut answer).await?;
+        let mut filled = 0;
+        while filled < length {
+            match within(self.timeout, self.wire.read(&mut answer[filled..])).await? {
+                0 => return Err(io::ErrorKind::UnexpectedEof.into()),
+                bytes => filled += bytes,
+            }
+        }
         Ok(answer.into())
     }
+}
+
+/// A request with its length before it.
+fn encode<R: Request>(correlation: i32, version: i16, request: &R) -> io::Result<BytesMut> {
+    let header = RequestHeader::default().with_request_api_key(R::KEY).with_request_api_version(version);
+    let header = header.with_correlation_id(correlation).with_client_id(Some(text("dlog-mirror")));
+    let mut message = BytesMut::zeroed(4);
+    header.encode(&mut message, R::header_version(version)).map_err(refused)?;
+    request.encode(&mut message, version).map_err(refused)?;
+    let length = message.len() as u32 - 4;
+    message[..4].copy_from_slice(&length.to_be_bytes());
+    Ok(message)
 }

@@ -25,6 +25,8 @@ const POLL_BYTES: usize = MIB;
 const PARTITION_BYTES: i32 = 2 * MIB as i32;
 /// How long a broker holds a poll.
 const POLL: Duration = Duration::from_millis(100);
+/// How long a broker may take for a backlog. It answers at once, unless it reads from an object store.
+const BACKLOG_WAIT: Duration = Duration::from_secs(5);
 /// The time in which the partitions that a poll has served can join the next one.
 const REJOIN: Duration = Duration::from_millis(2);
 const READ_COMMITTED: i8 = 1;
@@ -47,6 +49,7 @@ struct Limits {
 struct Wanted {
     route: Route,
     offset: Offset,
+    was_throttled: bool,
     reply: oneshot::Sender<Result<Fetched, Error>>,
 }
 
@@ -56,6 +59,8 @@ pub struct Fetched {
     /// The first offset and the producer of each aborted transaction.
     pub aborts: Vec<(Offset, ProducerId)>,
     pub last_stable: Offset,
+    /// Whether a quota has delayed it.
+    pub was_throttled: bool,
     /// Keep it as long as the records, or a copy of them.
     pub memory: Option<OwnedSemaphorePermit>,
 }
@@ -67,7 +72,7 @@ impl Fetcher {
         Fetcher { loops: Mutex::default(), limits: Arc::new(limits) }
     }
 
-    /// Fetches committed records. If it `polls`, it returns only once there are some.
+    /// Fetches committed records. If it `polls`, it returns only once the source has some.
     ///
     /// # Errors
     /// The broker's, also if the leader's epoch has changed.
@@ -84,7 +89,7 @@ impl Fetcher {
         let sender = self.loops.lock().expect("no holder panics").entry(key).or_insert_with(start).clone();
         let (reply, answer) = oneshot::channel();
         // A loop that has ended drops the reply.
-        let _ = sender.send(Wanted { route: route.clone(), offset, reply });
+        let _ = sender.send(Wanted { route: route.clone(), offset, was_throttled: false, reply });
         answer.await.unwrap_or_else(|_| Err(Error::Refused("the fetch was cancelled".into())))
     }
 }
@@ -130,7 +135,8 @@ impl FetchLoop {
                 Ok((answers, throttle)) => {
                     let bytes = answers.iter().map(bytes_of).sum();
                     self.limits.keep_rate(bytes, began).await;
-                    waiting = self.hand_out(waiting, answers, memory);
+                    waiting.iter_mut().for_each(|wanted| wanted.was_throttled |= !throttle.is_zero());
+                    waiting = self.hand_out(waiting, answers, memory, !throttle.is_zero());
                     let pause = throttle.max(if self.polls { REJOIN } else { Duration::ZERO });
                     if !pause.is_zero() {
                         sleep(pause).await;
@@ -158,8 +164,9 @@ impl FetchLoop {
         // From version 13 on, a topic is named only by its id.
         let newest = if topics.iter().any(|topic| topic.topic_id.is_nil()) { 12 } else { 13 };
         let request = FetchRequest::default().with_isolation_level(READ_COMMITTED).with_topics(topics);
+        let wait = if self.polls { POLL } else { BACKLOG_WAIT.min(self.link.timeout() / 2).max(POLL) };
         let request =
-            request.with_min_bytes(1).with_max_bytes(bytes_max as i32).with_max_wait_ms(POLL.as_millis() as i32);
+            request.with_min_bytes(1).with_max_bytes(bytes_max as i32).with_max_wait_ms(wait.as_millis() as i32);
         let answer = self.link.ask(10..=newest, &request).await?;
         check("Fetch", answer.error_code)?;
         let all = answer.responses.iter().flat_map(|topic| topic.partitions.iter().map(move |data| (topic, data)));
@@ -167,20 +174,27 @@ impl FetchLoop {
             all.map(|(of, data)| ((of.topic.as_str(), of.topic_id, data.partition_index as u32), data)).collect();
         let answer_for = |Wanted { route, .. }: &Wanted| {
             let keys = [("", route.topic_id, route.partition), (&route.topic, uuid::Uuid::nil(), route.partition)];
-            keys.iter().find_map(|key| found.get(key).copied()).cloned().unwrap_or_default()
+            keys.iter()
+                .find_map(|key| found.get(key).copied())
+                .cloned()
+                .unwrap_or_else(|| PartitionData::default().with_last_stable_offset(-1))
         };
         Ok((waiting.iter().map(answer_for).collect(), Duration::from_millis(answer.throttle_time_ms.max(0) as u64)))
     }
 
-    /// Returns the partitions that go on waiting: for new records, or for room in an answer.
+    /// Returns the partitions that go on waiting: for new records, for room in an answer, or for a quota.
     fn hand_out(
         &self,
         waiting: Vec<Wanted>,
         answers: Vec<PartitionData>,
         mut memory: OwnedSemaphorePermit,
+        is_throttled: bool,
     ) -> Vec<Wanted> {
-        let (mut unserved, may_wait) = (Vec::new(), self.polls || answers.iter().any(|data| bytes_of(data) > 0));
+        let mut unserved = Vec::new();
+        let is_full = is_throttled || answers.iter().any(|data| bytes_of(data) > 0);
         for (wanted, data) in waiting.into_iter().zip(answers) {
+            // A poll may never have room for a large batch, so its partition moves to the other loop.
+            let may_wait = if self.polls { data.last_stable_offset <= wanted.offset.0 as i64 } else { is_full };
             if may_wait && data.error_code == 0 && bytes_of(&data) == 0 {
                 unserved.push(wanted);
                 continue;
@@ -190,6 +204,7 @@ impl FetchLoop {
             let fetched = Fetched {
                 aborts: aborts.map(|abort| (offset(abort.first_offset), ProducerId(abort.producer_id.0))).collect(),
                 last_stable: offset(data.last_stable_offset),
+                was_throttled: wanted.was_throttled,
                 memory: memory.split(bytes_of(&data).min(memory.num_permits())),
                 records: data.records.unwrap_or_default(),
             };

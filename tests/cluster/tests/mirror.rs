@@ -1,8 +1,11 @@
 //! `dlog mirror` from one dlog to another. `tests/interop/long_mirror.py` has Kafka as the source.
 
+mod groups;
 mod logins;
+mod losses;
 mod producers;
 mod restore;
+mod standby;
 mod states;
 
 use crate::gaps::{self, numbers, run};
@@ -98,6 +101,12 @@ fn states(ran: &Ran) -> Vec<String> {
     ran.json()["topics"].as_array().expect("a list").iter().map(state).collect()
 }
 
+/// The codes of a report's findings.
+fn codes(ran: &Ran) -> Vec<String> {
+    let code = |finding: &Value| finding["code"].as_str().expect("a code").to_owned();
+    ran.json()["findings"].as_array().expect("a list").iter().map(code).collect()
+}
+
 #[test]
 fn every_reader_finds_the_sources_offsets_and_a_group_goes_on() {
     let turn = Turn::take("mirror");
@@ -108,11 +117,15 @@ fn every_reader_finds_the_sources_offsets_and_a_group_goes_on() {
     assert_eq!(run(&target, "topic list -o json").json(), json!([]));
 
     let report = mirror(&source, &target, "run --once --config max.batch.bytes=2MiB").expect_code(0).json();
-    let partition =
-        json!({"partition": 0, "log_start": 40, "end": 100, "source_log_start": 40, "source_end": 100, "lag": 0});
+    let partition = json!({
+        "partition": 0, "log_start": 40, "end": 100, "source_log_start": 40, "source_end": 100,
+        "source_high_watermark": 100, "lag": 0,
+    });
+    let current_ms = report["topics"][4]["current_ms"].as_u64().expect("a time");
+    assert_eq!(report["verdict"], "complete");
     assert_eq!(
         report["topics"][4],
-        json!({"name": "trimmed", "state": "mirroring", "detail": null, "partitions": [partition]})
+        json!({"name": "trimmed", "state": "mirroring", "detail": null, "current_ms": current_ms, "partitions": [partition]})
     );
     assert_eq!(report["groups"], json!([{"group": "g", "state": "equal"}]));
     let config = target.describe("ledger")["config"].take();
@@ -198,6 +211,9 @@ fn two_mirrors_copy_each_record_once_while_they_and_nodes_are_killed() {
         run(&source, line);
     }
     source.dlog(["produce", "t", "-p", "2"]).stdin("trimmed\nkept\n").ok();
+    wait::until("the new partition is copied", wait::LONG, || {
+        (offsets(&target, "t")[2]["high_watermark"] == 2).then_some(())
+    });
     run(&source, "topic trim t -p 2 --to 1 --yes");
     run(&source, "consume t --group g");
     wait::until_ok("all is followed", wait::LONG, || {

@@ -10,10 +10,10 @@ use dlog_core::TopicId;
 use dlog_core::error::{ErrorCode, ErrorDetail, Stage};
 use dlog_core::limits::COMMAND_BYTES_MAX;
 use dlog_protocol::v1;
-use dlog_replication::CommandBody;
 use dlog_replication::catalogue::CopyInfo;
 use dlog_replication::command::{CopyLoss, CopyNote, NoteCopies};
 use dlog_replication::level::LEVEL_OF_COPY_NOTES;
+use dlog_replication::{Catalogue, CommandBody};
 use std::sync::Arc;
 use tokio::time::Instant;
 
@@ -70,7 +70,10 @@ pub async fn describe(context: &Arc<NodeContext>, caller: &Caller) -> Result<v1:
     Metadata::new(Arc::clone(context)).catch_up(Instant::now()).await?;
     let catalogue = context.catalogue();
     let seen = catalogue.copies().filter(|(name, _)| caller.sees_topic(name));
-    Ok(v1::DescribeCopiesResponse { copies: seen.map(described).collect(), now_ms: wall_clock().0 })
+    Ok(v1::DescribeCopiesResponse {
+        copies: seen.map(|(name, info)| described(&catalogue, name, info)).collect(),
+        now_ms: wall_clock().0,
+    })
 }
 
 fn stored(note: v1::CopyNote, now_ms: i64) -> CopyNote {
@@ -80,17 +83,17 @@ fn stored(note: v1::CopyNote, now_ms: i64) -> CopyNote {
         current_ms: note.age_ms.map_or(0, |age| now_ms.saturating_sub_unsigned(age).max(1)),
         ends: note.ends,
         losses: note.losses.into_iter().map(loss).collect(),
-        forgets_expired: note.forgets_expired,
+        forgotten: note.forgotten.into_iter().map(loss).collect(),
         is_restored: note.is_restored,
     }
 }
 
-fn described((name, info): (&str, &CopyInfo)) -> v1::CopyDescription {
+fn described(catalogue: &Catalogue, name: &str, info: &CopyInfo) -> v1::CopyDescription {
     let loss = |&CopyLoss { partition, from, to, is_skipped }| v1::CopyLoss { partition, from, to, is_skipped };
     v1::CopyDescription {
         topic: name.to_owned(),
         topic_id: info.topic,
-        since_ms: info.since_ms,
+        created_ms: catalogue.topic(TopicId(info.topic)).map_or(0, |topic| topic.requested_at.0),
         current_ms: info.current_ms,
         longest_wait_ms: info.longest_wait_ms,
         ends: info.ends.clone(),

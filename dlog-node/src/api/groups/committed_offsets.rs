@@ -8,6 +8,7 @@ use crate::base::errors;
 use dlog_core::error::{ErrorCode, ErrorDetail, Stage};
 use dlog_core::transaction::{InTransaction, ProducerEpoch};
 use dlog_core::{PartitionIndex, TopicId, TopicName};
+use dlog_groups::committed_offsets::mark_of;
 use dlog_groups::coordinator::outside;
 use dlog_groups::request::{Commit, CommittedOffset, METADATA_BYTES_MAX, Membership, Partition};
 use dlog_groups::{Answer, GroupError, Request};
@@ -53,7 +54,7 @@ fn position(requested: &GroupPosition) -> Result<CommittedOffset, ErrorDetail> {
     if requested.metadata.len() > METADATA_BYTES_MAX {
         return Err(refusal(&GroupError::Metadata));
     }
-    Ok(CommittedOffset { offset, epoch: -1, metadata: requested.metadata.clone(), at_ms: 0, is_copied: false })
+    Ok(CommittedOffset { offset, epoch: -1, metadata: requested.metadata.clone(), at_ms: 0 })
 }
 
 /// Converts committed offsets to the form for clients, by topic and partition. Empty ones and those
@@ -88,13 +89,16 @@ pub(super) async fn commit_copied(
     request: v1::CommitPositionsRequest,
 ) -> Result<v1::CommitPositionsResponse, ErrorDetail> {
     let as_copied = |mut commit: Commit| {
-        commit.positions.iter_mut().for_each(|(_, position)| position.is_copied = true);
+        let mark = |(partition, position): &(Partition, CommittedOffset)| {
+            (mark_of(*partition), CommittedOffset { metadata: String::new(), ..*position })
+        };
+        commit.positions.extend(Vec::from_iter(commit.positions.iter().map(mark)));
         Request::Commit(commit)
     };
     store(service, request, as_copied).await.map(|()| v1::CommitPositionsResponse {})
 }
 
-/// A group's offsets, and which of them a mirror has committed.
+/// A group's offsets, each with the one that a mirror has committed last.
 pub(super) async fn describe_copied(
     service: &GroupApi,
     group: &str,
@@ -103,9 +107,17 @@ pub(super) async fn describe_copied(
         return Err(unexpected());
     };
     let (catalogue, known) = stored(service, group).await?;
-    let copied = BTreeSet::from_iter(known.iter().filter(|(_, it)| it.is_copied).map(|(partition, _)| *partition));
-    let positions = named(&catalogue, known).into_iter().map(|(position, partition, committed_ms)| {
-        v1::CopiedPosition { position: Some(position), committed_ms, is_copied: copied.contains(&partition) }
+    // Offsets and marks are read at one time, so that no commit of a mirror comes between them.
+    let partitions = Some(known.iter().flat_map(|(partition, _)| [*partition, mark_of(*partition)]).collect());
+    let Answer::Offsets(both) = service.ask(group, Request::Offsets { group: group.to_owned(), partitions }).await?
+    else {
+        return Err(unexpected());
+    };
+    let both = BTreeMap::from_iter(both);
+    let known = known.iter().filter_map(|(partition, _)| Some((*partition, both.get(partition)?.clone()))).collect();
+    let positions = named(&catalogue, known).into_iter().map(|(position, partition, _)| v1::CopiedPosition {
+        position: Some(position),
+        copied_offset: both.get(&mark_of(partition)).and_then(|mark| Some(mark.next_offset()?.0)),
     });
     Ok(v1::DescribeCopiedResponse { has_members: !described.members.is_empty(), positions: positions.collect() })
 }

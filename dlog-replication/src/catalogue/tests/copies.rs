@@ -78,9 +78,9 @@ fn notes_add_up_until_the_promotion() {
     note(&mut catalogue, 100, first);
     let late = CopyNote { current_ms: 80, losses: vec![loss(3, 6, false)], ends: vec![4, 9], ..CopyNote::default() };
     let info = note(&mut catalogue, 500, late);
-    assert_eq!((info.since_ms, info.current_ms, info.longest_wait_ms), (100, 90, 410));
+    assert_eq!((info.current_ms, info.longest_wait_ms), (90, 410));
     assert_eq!(info.losses, [loss(0, 6, false), loss(7, 8, true)]);
-    let info = note(&mut catalogue, 600, CopyNote { forgets_expired: true, ..CopyNote::default() });
+    let info = note(&mut catalogue, 600, CopyNote { forgotten: vec![loss(0, 6, false)], ..CopyNote::default() });
     assert_eq!(info.losses, [loss(7, 8, true)]);
     let many = Vec::from_iter((10..400).map(|at| loss(2 * at, 2 * at + 1, true)));
     assert_eq!(

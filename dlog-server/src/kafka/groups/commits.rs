@@ -31,7 +31,7 @@ macro_rules! offsets {
             let partitions = topic.partitions.iter().map(|one| {
                 let metadata = one.committed_metadata.as_ref().map(StrBytes::to_string).unwrap_or_default();
                 let (offset, epoch) = (one.committed_offset, one.committed_leader_epoch);
-                (one.partition_index, CommittedOffset { offset, epoch, metadata, at_ms: 0, is_copied: false })
+                (one.partition_index, CommittedOffset { offset, epoch, metadata, at_ms: 0 })
             });
             (topic.name.as_str(), partitions.collect())
         }))

@@ -205,7 +205,7 @@ impl Restore {
         match self.client.admin().note_copies(vec![note]).await {
             Err(error) if error.code() == ErrorCode::Unsupported => {
                 static WARNING: std::sync::Once = std::sync::Once::new();
-                WARNING.call_once(|| out::note(format!("warning: {}", crate::cli::COUNTED_PRODUCERS)));
+                WARNING.call_once(|| out::note(format!("warning: {}", crate::format::COUNTED_PRODUCERS)));
                 Ok(())
             }
             noted => Ok(noted?),

@@ -5,11 +5,17 @@ use crate::cli::topic;
 use crate::format::exit::ExitError;
 use crate::format::units;
 use crate::kafka::Settings;
-use dlog_core::TopicName;
+use crate::mirror::facts::Config;
+use crate::mirror::plan::{Options, Purpose};
+use crate::mirror::selection::{Pattern, Selection};
+use crate::mirror::settings;
+use dlog_core::copy;
 use std::path::PathBuf;
 
 #[derive(clap::Subcommand, Debug)]
 pub enum MirrorCommand {
+    /// Read the source, and list what a move needs; the exit code is 10 if there is an obstacle
+    Check(CheckArgs),
     /// Create the source's topics, and copy their records and committed offsets until stopped
     Run(RunArgs),
     /// Show the state and the lag of each topic and group
@@ -30,21 +36,39 @@ pub struct SourceArgs {
     source_config: Option<PathBuf>,
     /// Only this topic, or those with a prefix, like 'orders*'; can be repeated [default: all that don't
     /// begin with __]
-    #[arg(long, value_name = "PATTERN", value_parser = topic_pattern)]
+    #[arg(long, value_name = "PATTERN", value_parser = Pattern::parse_topic)]
     topic: Vec<Pattern>,
     /// Leave these topics out; can be repeated
-    #[arg(long, value_name = "PATTERN", value_parser = topic_pattern)]
+    #[arg(long, value_name = "PATTERN", value_parser = Pattern::parse_topic)]
     exclude: Vec<Pattern>,
     /// Only the committed offsets of these groups; can be repeated [default: all]
-    #[arg(long, value_name = "PATTERN", value_parser = pattern)]
+    #[arg(long, value_name = "PATTERN", value_parser = group_pattern)]
     group: Vec<Pattern>,
+    /// Leave these groups out; can be repeated
+    #[arg(long, value_name = "PATTERN", value_parser = Pattern::parse)]
+    exclude_group: Vec<Pattern>,
     /// Copy no committed offsets
     #[arg(long, conflicts_with = "group")]
-    pub(super) no_groups: bool,
+    no_groups: bool,
     #[command(flatten)]
     pub(super) client: ClientArgs,
     #[command(flatten)]
     pub(super) output: Output,
+}
+
+#[derive(clap::Args, Debug)]
+pub struct ConfigArgs {
+    /// A setting for all topics, in place of the source's; the topics keep it. Can be repeated
+    #[arg(long, value_name = "KEY=VALUE", value_parser = topic::setting)]
+    config: Vec<(String, String)>,
+}
+
+#[derive(clap::Args, Debug)]
+pub struct CheckArgs {
+    #[command(flatten)]
+    pub(super) source: SourceArgs,
+    #[command(flatten)]
+    pub(super) config: ConfigArgs,
 }
 
 #[derive(clap::Args, Debug)]
@@ -53,16 +77,22 @@ pub struct RunArgs {
     pub(super) source: SourceArgs,
     /// Replicas of the topics that it creates [default: as for `dlog topic create`]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..))]
-    pub(super) replicas: Option<u32>,
-    /// A setting for all topics, in place of the source's; can be repeated
-    #[arg(long, value_name = "KEY=VALUE", value_parser = topic::setting)]
-    pub(super) config: Vec<(String, String)>,
+    replicas: Option<u32>,
+    #[command(flatten)]
+    config: ConfigArgs,
     /// The most bytes a second to read from the source, like 100MiB
     #[arg(long, value_name = "SIZE", value_parser = rate)]
     pub(super) rate: Option<u64>,
     /// Stop when all is copied that the source has now
     #[arg(long)]
     pub(super) once: bool,
+    /// Skip records that dlog can't take, and list them. With --once, also stop reporting those that
+    /// the source has deleted before they were copied
+    #[arg(long)]
+    pub(super) accept_loss: bool,
+    /// Also copy the topics that were promoted and then deleted in dlog
+    #[arg(long)]
+    recopy: bool,
     /// Show what would be copied, without changing anything
     #[arg(long)]
     pub(super) dry_run: bool,
@@ -72,40 +102,24 @@ pub struct RunArgs {
 pub struct PromoteArgs {
     #[command(flatten)]
     pub(super) source: SourceArgs,
+    #[command(flatten)]
+    config: ConfigArgs,
+    /// Promote also if something is lost or unknown: copy all that can be copied, and list the rest
+    #[arg(long)]
+    pub(super) accept_loss: bool,
     /// Check whether it is safe, without changing anything
     #[arg(long)]
     pub(super) dry_run: bool,
     /// Promote the topics as they are, without asking the source; for a source that is lost
-    #[arg(long)]
+    #[arg(long, conflicts_with = "config")]
     pub(super) force: bool,
     /// Don't ask for confirmation of --force
     #[arg(short, long)]
     pub(super) yes: bool,
 }
 
-/// A name, or a prefix and `*`.
-#[derive(Clone, Debug)]
-struct Pattern(String);
-
-impl Pattern {
-    fn matches(&self, name: &str) -> bool {
-        self.0.strip_suffix('*').map_or(self.0 == name, |prefix| name.starts_with(prefix))
-    }
-}
-
-fn pattern(text: &str) -> Result<Pattern, String> {
-    match text.is_empty() || text == ".*" || text.strip_suffix('*').unwrap_or(text).contains('*') {
-        true => Err("write a name, or a prefix and one * at the end; it is no regular expression".into()),
-        false => Ok(Pattern(text.to_owned())),
-    }
-}
-
-fn topic_pattern(text: &str) -> Result<Pattern, String> {
-    let pattern = pattern(text)?;
-    TopicName::new(text.strip_suffix('*').unwrap_or(text))
-        .err()
-        .filter(|_| text != "*")
-        .map_or(Ok(pattern), |why| Err(why.to_string()))
+fn group_pattern(text: &str) -> Result<Pattern, String> {
+    if text.is_empty() { Err("write a name, or a prefix and *".into()) } else { Pattern::parse(text) }
 }
 
 fn rate(text: &str) -> Result<u64, String> {
@@ -129,27 +143,58 @@ impl SourceArgs {
         Ok(settings)
     }
 
-    pub(super) fn has_topic(&self, name: &str) -> bool {
-        // An internal topic must be asked for as such.
-        let is_internal = name.starts_with("__");
-        let names = |pattern: &Pattern| pattern.matches(name) && (!is_internal || pattern.0.starts_with("__"));
-        let is_named = if self.topic.is_empty() { !is_internal } else { self.topic.iter().any(names) };
-        is_named && !self.exclude.iter().any(|pattern| pattern.matches(name))
+    pub(super) fn names_source(&self) -> bool {
+        !self.source.is_empty() || self.source_config.is_some()
     }
 
-    pub(super) fn has_group(&self, name: &str) -> bool {
-        self.group.is_empty() || self.group.iter().any(|pattern| pattern.matches(name))
+    pub(super) fn options(&self, purpose: Purpose) -> Options {
+        let selection = Selection {
+            topics: self.topic.clone(),
+            excluded_topics: self.exclude.clone(),
+            groups: self.group.clone(),
+            excluded_groups: self.exclude_group.clone(),
+            no_groups: self.no_groups,
+        };
+        Options { purpose, selection, ..Options::default() }
     }
+}
 
-    /// Fails if a `--topic` matches none of these names.
-    pub(super) fn check_topics<'a>(
-        &self,
-        names: impl Iterator<Item = &'a str> + Clone,
-        what: &str,
-    ) -> anyhow::Result<()> {
-        match self.topic.iter().find(|pattern| !names.clone().any(|name| pattern.matches(name))) {
-            Some(Pattern(pattern)) => anyhow::bail!("--topic {pattern} matches no {what}"),
-            None => Ok(()),
+impl ConfigArgs {
+    /// The settings by dlog's names.
+    pub(super) fn parsed(&self) -> anyhow::Result<Config> {
+        let mut pairs = Vec::new();
+        for (key, value) in &self.config {
+            let (name, _) = settings::normal(key, value).map_err(ExitError::usage)?;
+            if copy::SETTINGS.contains(&name.as_str()) {
+                return Err(ExitError::usage(format!("--config can't set {key}: the mirror does that")));
+            }
+            pairs.push((name, value.clone()));
         }
+        topic::settings(&pairs)
+    }
+}
+
+impl RunArgs {
+    pub(super) fn options(&self) -> anyhow::Result<Options> {
+        Ok(Options {
+            config: self.config.parsed()?,
+            replicas: self.replicas.unwrap_or(0),
+            dry_run: self.dry_run,
+            accepts_loss: self.accept_loss,
+            recopies: self.recopy,
+            ..self.source.options(Purpose::Run)
+        })
+    }
+}
+
+impl PromoteArgs {
+    pub(super) fn options(&self) -> anyhow::Result<Options> {
+        let config = self.config.parsed()?;
+        Ok(Options {
+            config,
+            dry_run: self.dry_run,
+            accepts_loss: self.accept_loss,
+            ..self.source.options(Purpose::Promote)
+        })
     }
 }

@@ -1,6 +1,6 @@
 //! A standby of a closed cluster: the source's login comes from a properties file.
 
-use super::{assert_same, produce, states};
+use super::{assert_same, codes, produce, states};
 use crate::gaps::numbers;
 use crate::security::Secured;
 use dlog_cluster_tests::Turn;
@@ -37,6 +37,20 @@ fn a_standby_logs_in_by_either_file_and_takes_over_from_a_lost_source() {
     let saved = format!("\u{feff}{}", String::from_iter(java.lines().map(line)).replace("reader", "r\\u0065ader"));
     assert_eq!(mirror("status --topic t", &saved).expect_code(0).json(), clean);
     mirror("verify --topic t", &java).expect_code(0);
+
+    let verified = mirror("verify", &java).expect_code(1).expect_says(&["unreadable", "no permission"]).json();
+    assert_eq!(verified["topics"][0]["records"], 9, "one topic stops no other");
+    standby.user("watcher", "--role viewer --read * --group *");
+    let watched =
+        standby.dlog("mirror status -o json --topic t --source-config ./source.properties --login ./watcher.login");
+    assert_eq!(states(&watched.ok()), ["mirroring"]);
+
+    source.user("blind", "--read t");
+    let blind = source.dlog("login show --login ./blind.login --for java").ok().text().to_owned();
+    assert_eq!(codes(&mirror("promote --topic t", &blind).expect_code(11)), ["groups_hidden"]);
+    assert_eq!(codes(&mirror("promote --topic t --group g", &blind).expect_code(11)), ["group_failed"]);
+    let checked = mirror("check", &java).expect_code(10);
+    assert_eq!(codes(&checked), ["topics_hidden", "unreadable", "access_unknown", "access_unknown", "access_unknown"]);
 
     // The same address, in a form that the certificate doesn't list.
     let other_name = librdkafka.replace("127.0.0.1", "[::ffff:127.0.0.1]");

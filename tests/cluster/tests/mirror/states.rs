@@ -59,7 +59,7 @@ fn a_topic_whose_history_parts_is_stopped_and_keeps_its_records() {
     let found = [(2, "missing"), (3, "extra"), (4, "changed")]
         .map(|(at, why)| json!({"partition": 0, "offset": at, "why": why}));
     let verified = mirror(&source, &target, "verify --topic rew*").expect_code(5).json();
-    assert_eq!(verified, json!({"topics": [{"name": "rewritten", "records": 2, "differences": found}]}));
+    assert_eq!(verified["topics"], json!([{"name": "rewritten", "records": 2, "differences": found}]));
     mirror(&source, &target, "promote").expect_code(11);
     mirror(&source, &target, "run --once --topic rewritten").expect_code(10);
     for topic in ["lower", "rewritten"] {

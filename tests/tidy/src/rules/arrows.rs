@@ -46,7 +46,7 @@ const PLACES: &[Place] = &[
         uses: &[CORE, STORAGE, REPLICATION, CONSENSUS, SHARD, GROUPS, TIER, STORE, PROTOCOL, MEMORY],
         runtime: true,
     },
-    Place { name: TOOLS, uses: &[CORE, PROTOCOL, CLIENT, MEMORY], runtime: true },
+    Place { name: TOOLS, uses: &[CORE, REPLICATION, PROTOCOL, CLIENT, MEMORY], runtime: true },
     Place {
         name: SERVER,
         uses: &[CORE, STORAGE, REPLICATION, CONSENSUS, GROUPS, TIER, STORE, PROTOCOL, CLIENT, MEMORY, NODE, TOOLS],

@@ -5,9 +5,10 @@ use crate::kafka::{Bounds, Error, Route};
 use anyhow::{Context, ensure};
 use bytes::Bytes;
 use dlog_core::batch::{BATCH_HEADER_BYTES, decode_records};
-use dlog_core::copy::convert;
+use dlog_core::copy::{Converted, convert};
 use dlog_core::{BatchHeader, Offset};
 use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher, Hash};
+use std::ops::Range;
 use tokio::sync::OwnedSemaphorePermit;
 use tokio::time::Instant;
 use uuid::Uuid;
@@ -18,12 +19,16 @@ pub struct Reader<'a> {
     /// Fetches keep only the last stable offset up to date.
     pub bounds: Bounds,
     pub position: u64,
+    /// Whether it passes records that dlog can't take. Otherwise they are an error.
+    pub skips_unfit: bool,
 }
 
 /// The batches of one fetch.
 #[derive(Default)]
 pub struct Chunk {
     pub batches: Vec<(BatchHeader, Bytes)>,
+    /// The offsets that were passed as unfit.
+    pub skipped: Vec<Range<u64>>,
     _memory: Option<OwnedSemaphorePermit>,
 }
 
@@ -40,8 +45,8 @@ impl<'a> Reader<'a> {
         let topic = topic.ok_or_else(|| Error::Refused("the source no longer shows the topic".into()))?;
         let route =
             topic.routes.get(partition as usize).cloned().flatten().context("it has no leader at the source")?;
-        let bounds = mirror.source.bounds(&[&route]).await.remove(0)?;
-        Ok(Reader { mirror, route, bounds, position: bounds.log_start })
+        let bounds = mirror.source.bounds_of(&route).await?;
+        Ok(Reader { mirror, route, bounds, position: bounds.log_start, skips_unfit: false })
     }
 
     pub fn is_at_end(&self) -> bool {
@@ -50,20 +55,27 @@ impl<'a> Reader<'a> {
 
     /// Advances the position. At the end it waits for new records.
     pub async fn next(&mut self) -> anyhow::Result<Chunk> {
-        let (Mirror { source, fetcher, timeout, .. }, from, began) =
-            (self.mirror, Offset(self.position), Instant::now());
+        let Mirror { source, fetcher, timeout, progress, .. } = self.mirror;
+        let from = Offset(self.position);
+        let mut empty_since = None;
         loop {
-            let fetched = fetcher.fetch(source, &self.route, from, self.is_at_end()).await?;
-            let converted = convert(&fetched.records, from, fetched.aborts)?;
-            self.bounds.last_stable = self.bounds.last_stable.max(fetched.last_stable.0);
-            if converted.next > from {
-                self.position = converted.next.0;
-                return Ok(Chunk { batches: converted.batches, _memory: fetched.memory });
+            let polls = self.is_at_end();
+            let fetched = fetcher.fetch(source, &self.route, from, polls).await?;
+            if fetched.was_throttled {
+                progress.warn("reading is slow", "the source throttles this login by a quota".to_owned());
             }
-            ensure!(
-                began.elapsed() < *timeout,
-                "the source gives no records from offset {from} on, although it ends later"
-            );
+            self.bounds.last_stable = self.bounds.last_stable.max(fetched.last_stable.0);
+            let (Converted { batches, next }, skipped) = match convert(&fetched.records, from, fetched.aborts) {
+                // The end of a damaged batch may be wrong too.
+                Err(unfit) if self.skips_unfit => unfit.skip(Offset(self.bounds.last_stable)),
+                converted => (converted?, Vec::new()),
+            };
+            if next > from {
+                self.position = next.0;
+                return Ok(Chunk { batches, skipped, _memory: fetched.memory });
+            }
+            let is_overdue = !polls && empty_since.get_or_insert_with(Instant::now).elapsed() >= *timeout;
+            ensure!(!is_overdue, "the source gives no records from offset {from} on, although it ends later");
         }
     }
 }

@@ -3,9 +3,9 @@
 
 use super::Mirror;
 use super::reader::{Digest, Reader, digests};
-use crate::cli::backup::replicas::Replicas;
 use anyhow::Context;
-use dlog_client::{CopyTarget, OffsetsQuery};
+use dlog_client::{BatchStream, CopyTarget, OffsetsQuery};
+use std::ops::Range;
 use tokio::sync::Semaphore;
 use tokio::time::Instant;
 
@@ -26,9 +26,12 @@ pub struct Tail {
 }
 
 impl Mirror {
-    pub(super) fn replicas(&self, target: &CopyTarget) -> anyhow::Result<Replicas> {
-        let (client, topic) = (self.client.clone(), target.topic.parse()?);
-        Ok(Replicas { client, topic, id: target.topic_id, partition: target.partition, timeout: self.timeout })
+    /// The batches of a copy that have records in this range.
+    pub(super) fn read_copy(&self, target: &CopyTarget, offsets: Range<u64>) -> anyhow::Result<BatchStream> {
+        let topic = target.topic.parse()?;
+        let mut stream = BatchStream::new(&self.client, topic, target.topic_id, target.partition, self.timeout);
+        stream.seek(offsets.start, Some(offsets.end));
+        Ok(stream.patient(self.timeout))
     }
 
     /// Whether the source compacts a topic. The copy's own setting may come from `--config`.
@@ -47,7 +50,13 @@ impl Tail {
         let marks = mirror.client.admin().offsets(&target.topic, &[target.partition], query).await?;
         let marks = marks.first().context("dlog hasn't told the partition's offsets")?;
         let (from, end) = (marks.last_records_offset.unwrap_or(marks.log_start), marks.high_watermark);
-        let last = mirror.replicas(target)?.first_batch(from..end).await?.and_then(|batch| digests(&batch).pop());
+        let mut stream = mirror.read_copy(target, from..end)?;
+        let mut last = None;
+        while last.is_none()
+            && let Some(answer) = stream.next().await?
+        {
+            last = answer.batches.first().and_then(|batch| digests(batch).pop());
+        }
         Ok(Tail { end, last, log_start: marks.log_start, compacted_to: marks.compacted_to })
     }
 

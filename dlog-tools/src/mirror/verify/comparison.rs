@@ -1,7 +1,7 @@
 //! [`Comparison`]: decides which differences between two logs count. Each side compacts at its own time,
 //! so one may lack a tombstone, or a record whose key comes again.
 
-use crate::cli::mirror::reader::Digest;
+use crate::mirror::reader::Digest;
 use std::collections::HashMap;
 
 /// The most differences that are listed for a partition.
@@ -16,7 +16,9 @@ pub struct Comparison {
     /// The offset after the last record that was taken.
     pub next: u64,
     /// Records from here on only replace earlier ones.
-    pub end: Option<u64>,
+    end: Option<u64>,
+    /// The end is no later than this.
+    limit: Option<u64>,
     /// The records that both sides have.
     pub records: u64,
     differences: Vec<Difference>,
@@ -25,8 +27,13 @@ pub struct Comparison {
 }
 
 impl Comparison {
-    pub fn new(compacts: bool) -> Comparison {
-        Comparison { compacts, ..Comparison::default() }
+    pub fn new(compacts: bool, limit: Option<u64>) -> Comparison {
+        Comparison { compacts, limit, ..Comparison::default() }
+    }
+
+    /// Fixes the end the first time, and returns it.
+    pub fn end_at(&mut self, end: u64) -> u64 {
+        *self.end.get_or_insert(end.min(self.limit.unwrap_or(u64::MAX)))
     }
 
     /// Takes what the two sides have at the next offset.
@@ -74,7 +81,8 @@ mod tests {
 
     /// A letter is a record with that key, a capital its tombstone, and a dot a gap.
     fn differences(compacts: bool, source: &str, copy: &str) -> Vec<Difference> {
-        let mut comparison = Comparison { end: Some(source.len().min(copy.len()) as u64), ..Comparison::new(compacts) };
+        let mut comparison =
+            Comparison { end: Some(source.len().min(copy.len()) as u64), ..Comparison::new(compacts, None) };
         let at = |log: &str, offset: u64| {
             let letter = log.as_bytes().get(offset as usize).copied().filter(|letter| *letter != b'.')?;
             let (key, is_tombstone) = (Some(letter.to_ascii_lowercase().into()), letter.is_ascii_uppercase());

@@ -10,6 +10,8 @@ use tokio::time::Instant;
 
 const PAUSE_MIN: Duration = Duration::from_millis(100);
 const PAUSE_MAX: Duration = Duration::from_secs(1);
+/// Long enough for a warning.
+const FORGIVEN_TO: Duration = Duration::from_secs(3);
 
 /// Whether an error stays until an operator acts.
 pub fn is_permanent(error: &anyhow::Error) -> bool {
@@ -49,6 +51,11 @@ pub struct Retries {
 impl Retries {
     pub fn failing_for(&self) -> Duration {
         self.failing_since.map_or(Duration::ZERO, |since| since.elapsed())
+    }
+
+    /// Keeps the longest pause, but doesn't count an outage that is over against the patience.
+    pub fn forgive(&mut self) {
+        self.failing_since = self.failing_since.max(Instant::now().checked_sub(FORGIVEN_TO));
     }
 
     /// Waits before the next attempt, or returns the error if there is none.
