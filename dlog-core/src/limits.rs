@@ -127,7 +127,7 @@ pub const GRANTS_MAX: usize = 20_000;
 /// Revoked certificates of a cluster.
 pub const REVOKED_CERTIFICATES_MAX: usize = 1000;
 /// Bytes of a user's name.
-pub const USER_NAME_BYTES_MAX: usize = 64;
+pub const USER_NAME_BYTES_MAX: usize = 255;
 /// Bytes of the name in a grant.
 pub const GRANT_NAME_BYTES_MAX: usize = 255;
 /// Bytes of a token's id.

@@ -26,6 +26,7 @@ pub use transport::Transport;
 
 use crate::base::certificates::Certificates;
 use crate::base::oidc::OidcConfig;
+use crate::base::user_rules::UserRules;
 use crate::metrics::Count;
 use dlog_core::error::{ErrorCode, ErrorDetail, Stage};
 use dlog_protocol::tls::TlsClient;
@@ -74,6 +75,7 @@ pub struct Auth {
     refusals: Mutex<Refusals>,
     guesses: Mutex<Guesses>,
     provider: Option<Provider>,
+    user_rules: UserRules,
     /// The last login with each token that exists, by id.
     token_uses: Mutex<BTreeMap<String, TokenUse>>,
     /// Why the folder's present certificates aren't used.
@@ -88,7 +90,7 @@ pub struct Auth {
 
 impl Auth {
     /// The state of a node that hasn't read its catalogue yet.
-    pub fn new(certificates: Option<Certificates>, oidc: Option<OidcConfig>) -> Arc<Auth> {
+    pub fn new(certificates: Option<Certificates>, oidc: Option<OidcConfig>, user_rules: UserRules) -> Arc<Auth> {
         let rules = Rules {
             mode: if certificates.is_some() { Mode::Unknown } else { Mode::Open },
             access: Arc::default(),
@@ -103,12 +105,22 @@ impl Auth {
             refusals: Mutex::default(),
             guesses: Mutex::new(Guesses::new(Instant::now())),
             provider: oidc.map(Provider::new),
+            user_rules,
             token_uses: Mutex::default(),
             certificate_problem: Mutex::default(),
             logins_accepted: Count::default(),
             logins_refused: Count::default(),
             denied: Operation::all().map(|operation| (operation, Count::default())).collect(),
         })
+    }
+
+    /// Counts and logs a handshake that has failed for the client's certificate. The client gets only an
+    /// alert, which names no cause.
+    pub fn note_handshake(self: &Arc<Auth>, address: Option<std::net::IpAddr>, error: &std::io::Error) {
+        if let Some(why) = dlog_protocol::tls::refused_certificate(error) {
+            Caller::stranger(self, &Transport::Encrypted, address)
+                .refuse_login(format!("the client's certificate: {why}"));
+        }
     }
 
     /// Whether authentication is off.

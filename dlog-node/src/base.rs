@@ -14,4 +14,5 @@ pub mod names;
 pub mod oidc;
 pub mod random;
 pub mod trash;
+pub mod user_rules;
 pub mod version;

@@ -85,7 +85,8 @@ impl Starting {
     pub fn new(config: NodeConfig, metrics: Metrics) -> anyhow::Result<Starting> {
         config.validate()?;
         crate::base::limits::warn_if_limited();
-        let (lock, auth) = (prepare(&config)?, Auth::new(config.certificates.clone(), config.oidc.clone()));
+        let (lock, auth) =
+            (prepare(&config)?, Auth::new(config.certificates.clone(), config.oidc.clone(), config.user_rules.clone()));
         Ok(Starting {
             config,
             metrics: Arc::new(metrics),

@@ -143,6 +143,7 @@ pub fn config(data_dir: &Path) -> NodeConfig {
         transaction_timeout_max: crate::base::config::TRANSACTION_TIMEOUT_MAX,
         tier: None,
         oidc: None,
+        user_rules: Default::default(),
         file_handles: u64::MAX,
     }
 }
@@ -193,7 +194,8 @@ impl PlayedNode {
         Shard::play(Arc::clone(&shard), queue);
 
         let (catalogue, catalogue_watch) = watch::channel(Arc::new(known));
-        let peers = Arc::new(PeerPool::new(CLUSTER, NodeId(1), Arc::default(), Auth::new(None, None)));
+        let peers =
+            Arc::new(PeerPool::new(CLUSTER, NodeId(1), Arc::default(), Auth::new(None, None, Default::default())));
         let handle = ShardHandle {
             inbox,
             status: Arc::default(),
@@ -221,7 +223,7 @@ impl PlayedNode {
             links: Arc::default(),
             running_since: std::time::Instant::now() - crate::state::context::FIRST_MOMENTS,
             registered: watch::channel(true).1,
-            auth: Auth::new(None, None),
+            auth: Auth::new(None, None, Default::default()),
             groups: groups_in(dir),
             producer_ids: Arc::default(),
             tables: Arc::default(),

@@ -187,6 +187,12 @@ fn explained(address: &str, error: &io::Error) -> io::Error {
     io::Error::new(error.kind(), text)
 }
 
+/// What is wrong with the other side's certificate, if a handshake has failed for that.
+pub fn refused_certificate(error: &io::Error) -> Option<String> {
+    let error = error.get_ref()?.downcast_ref::<rustls::Error>()?;
+    matches!(error, rustls::Error::InvalidCertificate(_)).then(|| in_words(error))
+}
+
 /// Whether a handshake failed because the other side closed the connection, or answered with
 /// something else than TLS.
 fn knows_no_tls(error: &io::Error) -> bool {

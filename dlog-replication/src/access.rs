@@ -212,15 +212,19 @@ pub(crate) enum AccessKey {
 
 impl StateKey for AccessKey {
     fn encode(&self) -> Vec<u8> {
+        // A slash ends the user's name in a key, so one in the name is stored as a byte that none has.
+        let escaped = |user: &str| user.replace('/', "\0");
         match self {
             AccessKey::Head => b"access".to_vec(),
             AccessKey::User(name) => [b"user/", name.as_bytes()].concat(),
             AccessKey::Token(id) => [b"token/", id.as_bytes()].concat(),
             AccessKey::Grant(grant) => {
                 let numbers = [grant.resource as u8, grant.operation as u8, grant.is_prefix.into()];
-                [b"grant/", grant.user.as_bytes(), b"/", &numbers, grant.name.as_bytes()].concat()
+                [b"grant/", escaped(&grant.user).as_bytes(), b"/", &numbers, grant.name.as_bytes()].concat()
             }
-            AccessKey::Password(PasswordName { user, mechanism }) => format!("password/{user}/{mechanism}").into(),
+            AccessKey::Password(PasswordName { user, mechanism }) => {
+                format!("password/{}/{mechanism}", escaped(user)).into()
+            }
             AccessKey::DecoyKey => b"access/decoy".to_vec(),
             AccessKey::Revoked(fingerprint) => [b"revoked/", &fingerprint[..]].concat(),
         }
@@ -234,6 +238,7 @@ impl AccessKey {
             Some((&bytes[..slash], &bytes[slash + 1..]))
         }
         let text = |bytes: &[u8]| String::from_utf8(bytes.to_vec()).ok();
+        let name_of = |bytes: &[u8]| Some(text(bytes)?.replace('\0', "/"));
         if bytes == b"access" {
             return Some(AccessKey::Head);
         }
@@ -243,14 +248,14 @@ impl AccessKey {
             (b"access", b"decoy") => AccessKey::DecoyKey,
             (b"password", rest) => {
                 let (user, mechanism) = split(rest)?;
-                AccessKey::Password(PasswordName { user: text(user)?, mechanism: text(mechanism)? })
+                AccessKey::Password(PasswordName { user: name_of(user)?, mechanism: text(mechanism)? })
             }
             (b"revoked", fingerprint) => AccessKey::Revoked(fingerprint.try_into().ok()?),
             (b"grant", rest) => {
                 let (user, [resource, operation, is_prefix @ (0 | 1), name @ ..]) = split(rest)? else { return None };
                 let (resource, operation) = (i32::from(*resource), i32::from(*operation));
                 AccessKey::Grant(Grant {
-                    user: text(user)?,
+                    user: name_of(user)?,
                     operation,
                     resource,
                     name: text(name)?,

@@ -44,6 +44,7 @@
 //! - asking a log's replicas how old its records are
 //! - producer ids that begin at random
 //! - notes on copies: [`NoteCopies`](crate::command::NoteCopies), and the setting `mirror.own`
+//! - names of users with any signs
 
 use crate::command::CommandBody;
 use crate::settings::level_of;
@@ -84,6 +85,8 @@ pub const LEVEL_OF_AGES: u32 = 6;
 pub const LEVEL_OF_RANDOM_PRODUCERS: u32 = 6;
 /// The level from which the cluster keeps notes on copied topics and offsets.
 pub const LEVEL_OF_COPY_NOTES: u32 = 6;
+/// The level from which the name of a user may be nearly any text.
+pub const LEVEL_OF_FREE_NAMES: u32 = 6;
 
 impl CommandBody {
     /// The level that the catalogue must have before such a command may be proposed.
@@ -98,6 +101,7 @@ impl CommandBody {
             }
             CommandBody::AlterTopic(alter) => level_of(alter.settings.as_ref(), &alter.defaults),
             CommandBody::RegisterNode(register) if !register.further_client_addresses.is_empty() => 3,
+            CommandBody::ChangeAccess(change) if change.needs_level_of_free_names() => LEVEL_OF_FREE_NAMES,
             CommandBody::ChangeAccess(change) if change.needs_level_of_passwords() => LEVEL_OF_PASSWORDS,
             CommandBody::CreateCoordinators(_) | CommandBody::AddPartitions(_) | CommandBody::ChangeAccess(_) => 3,
             CommandBody::DeleteTopic(delete) if delete.greatest_term != 0 => 3,

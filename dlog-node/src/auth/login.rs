@@ -164,7 +164,9 @@ impl Caller {
             Some(user) => Err(self.refuse_login(format!(
                 "the {proof} names {user:?}, for whom an admin must run `dlog user create NAME --no-token`"
             ))),
-            None => Err(self.refuse_login(format!("the {proof} needs exactly one CN in its subject, the user's name"))),
+            None => {
+                Err(self.refuse_login(format!("the {proof} names no user: none of --certificate-rules applies to it")))
+            }
         }
     }
 

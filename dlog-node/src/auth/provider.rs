@@ -1,12 +1,12 @@
 //! [`Provider`]: checks the JWTs of an identity provider, and keeps its keys current.
 
 use super::{Auth, lock};
-use crate::base::oidc::{Key, OidcConfig};
+use crate::base::oidc::{Key, KeySet, OidcConfig, claim};
 use dlog_core::limits::KIB;
 use jsonwebtoken::AlgorithmFamily;
 use serde_json::Value;
 use sha2::{Digest, Sha256};
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 use tokio::sync::Notify;
@@ -16,6 +16,8 @@ const JWT_BYTES_MAX: usize = 12 * KIB;
 const EARLY_MS_MAX: i64 = 60_000;
 /// The most tokens whose check is remembered.
 const VERIFIED_MAX: usize = 4096;
+/// The most ids of missing keys that are remembered.
+const MISSING_MAX: usize = 1024;
 /// The least and the most time between two reads of the keys. Anybody can name an unknown key.
 const READ_AFTER: [Duration; 2] = [Duration::from_secs(10), Duration::from_secs(300)];
 
@@ -24,13 +26,24 @@ pub(super) struct Provider {
     config: OidcConfig,
     keys: Mutex<Arc<Keys>>,
     lacks_key: Notify,
+    /// The ids that JWTs have named in vain since the last read of the keys began.
+    wanted: Mutex<HashSet<KeyId>>,
     /// Why the last read of the keys has failed.
     problem: Mutex<Option<String>>,
+}
+
+/// The hash of a key's id, which anybody may choose.
+type KeyId = [u8; 32];
+
+fn key_id(id: Option<&str>) -> KeyId {
+    Sha256::digest(id.unwrap_or_default()).into()
 }
 
 #[derive(Debug, Default)]
 struct Keys {
     all: Vec<Key>,
+    /// The ids that were known or wanted before these keys were read. Waiting won't bring them.
+    settled: HashSet<KeyId>,
     /// The tokens that these keys have signed, by their hashes.
     verified: Mutex<HashMap<[u8; 32], Arc<Claims>>>,
 }
@@ -57,7 +70,13 @@ fn require(holds: bool, or_else: &'static str) -> Result<(), Refusal> {
 
 impl Provider {
     pub(super) fn new(config: OidcConfig) -> Provider {
-        Provider { config, keys: Mutex::default(), lacks_key: Notify::new(), problem: Mutex::default() }
+        Provider {
+            config,
+            keys: Mutex::default(),
+            lacks_key: Notify::new(),
+            wanted: Mutex::default(),
+            problem: Mutex::default(),
+        }
     }
 
     pub(super) fn verify(&self, jwt: &str, now_ms: i64) -> Result<Arc<Claims>, Refusal> {
@@ -76,9 +95,19 @@ impl Provider {
         let mut named = keys.all.iter().filter(|key| header.kid.is_none() || key.id == header.kid).peekable();
         if named.peek().is_none() {
             self.lacks_key.notify_one();
+            let id = key_id(header.kid.as_deref());
+            require(!keys.settled.contains(&id), "names a key (kid) that the provider doesn't have")?;
+            let mut wanted = lock(&self.wanted);
+            if wanted.len() < MISSING_MAX {
+                wanted.insert(id);
+            }
             return Err(Refusal::UnknownKey);
         }
-        require(named.any(|key| key.has_signed(jwt, header.alg)), "has a wrong signature")?;
+        if !named.any(|key| key.has_signed(jwt, header.alg)) {
+            // The provider may have replaced a key, and kept its id.
+            self.lacks_key.notify_one();
+            return Err(Refusal::Invalid("has a wrong signature"));
+        }
         let mut verified = lock(&keys.verified);
         if verified.len() >= VERIFIED_MAX {
             verified.clear();
@@ -88,17 +117,31 @@ impl Provider {
     }
 
     fn check_claims(&self, claims: &Value, now_ms: i64) -> Result<Claims, Refusal> {
-        let OidcConfig { issuer, audience, user_claim, .. } = &self.config;
+        let OidcConfig { issuer, audience, audience_claim, user_claim, .. } = &self.config;
         require(claims["iss"] == *issuer, "is from another issuer (iss) than --oidc-issuer")?;
-        let audiences = claims["aud"].as_array().map_or(std::slice::from_ref(&claims["aud"]), Vec::as_slice);
+        let audiences = claim(claims, audience_claim);
+        let audiences = audiences.as_array().map_or(std::slice::from_ref(audiences), Vec::as_slice);
+        require(
+            !audiences.iter().all(Value::is_null),
+            "names no audience (aud); --oidc-audience-claim can choose another claim",
+        )?;
         require(audiences.iter().any(|one| one == audience), "is for another audience (aud) than --oidc-audience")?;
         let time_ms = |name: &str| claims[name].as_f64().map(|seconds| (seconds * 1000.0) as i64);
         let expires_ms = time_ms("exp").ok_or(Refusal::Invalid("has no time of expiry (exp)"))?;
         require(now_ms < expires_ms, EXPIRED)?;
         let has_begun = claims["nbf"].is_null() || time_ms("nbf").is_some_and(|begins| begins <= now_ms + EARLY_MS_MAX);
         require(has_begun, "isn't valid yet (nbf)")?;
-        let user = claims[user_claim].as_str().ok_or(Refusal::Invalid("lacks the claim of --oidc-user-claim"))?;
+        let user =
+            claim(claims, user_claim).as_str().ok_or(Refusal::Invalid("lacks the claim of --oidc-user-claim"))?;
         Ok(Claims { user: user.to_owned(), expires_ms })
+    }
+
+    /// Takes the keys of a read that began when these ids were `wanted`.
+    fn replace_keys(&self, all: Vec<Key>, wanted: HashSet<KeyId>) {
+        let mut keys = lock(&self.keys);
+        let earlier = keys.settled.iter().copied().filter(|_| keys.settled.len() < MISSING_MAX);
+        let settled = wanted.into_iter().chain(earlier).chain(keys.all.iter().map(|key| key_id(key.id.as_deref())));
+        *keys = Arc::new(Keys { all, settled: settled.collect(), verified: Mutex::default() });
     }
 }
 
@@ -116,16 +159,23 @@ impl Auth {
     /// Runs until the node stops. The last keys stay while the provider is down.
     pub(crate) async fn follow_provider(self: Arc<Auth>) {
         let [least, most] = READ_AFTER;
+        let mut told = Vec::new();
         while let Some(provider) = &self.provider {
+            let wanted = std::mem::take(&mut *lock(&provider.wanted));
             let read = provider.config.read_keys().await;
-            let problem = read.as_ref().err().map(|error| format!("{error:#}"));
+            let problem = read
+                .as_ref()
+                .map_or_else(|error| Some(format!("{error:#}")), |set| Some(set.usable().err()?.to_string()));
             let before = std::mem::replace(&mut *lock(&provider.problem), problem.clone());
-            match read {
-                Ok(all) => *lock(&provider.keys) = Arc::new(Keys { all, verified: Mutex::default() }),
-                Err(_) if before.is_none() => {
-                    tracing::warn!(error = problem, "can't read the identity provider's keys")
+            if problem.is_some() && before.is_none() {
+                tracing::warn!(error = problem, "can't read the identity provider's keys");
+            }
+            if let Ok(KeySet { keys, left_out }) = read {
+                for key in left_out.iter().filter(|key| !told.contains(*key)) {
+                    tracing::warn!(key, "a key of the identity provider is left out");
                 }
-                Err(_) => {}
+                told = left_out;
+                provider.replace_keys(keys, wanted);
             }
             tokio::time::sleep(least).await;
             if problem.is_none() {

@@ -39,19 +39,20 @@ enum Holder {
     Admin(String),
     /// It is from the cluster's CA, without the names of either.
     Nobody,
-    /// It is from the users' CA, with this CN. That CA may issue any names, so the others don't count.
+    /// It is from the users' CA, and names this user. That CA may issue any names, so the others don't count.
     User(Option<String>),
 }
 
 impl Transport {
     /// The transport of a connection after its handshake. If that trusted the users' CA too,
-    /// `clients_of` must have the certificates that it used.
-    pub fn of(wire: &Wire, clients_of: Option<&Certificates>) -> Transport {
+    /// `clients_of` must have the certificates that it used, and the node's authentication.
+    pub fn of(wire: &Wire, clients_of: Option<(&Certificates, &Auth)>) -> Transport {
         let Some((Ok(fields), chain)) = wire.chain().map(|chain| (Fields::of(&chain), chain)) else {
             return if matches!(wire, Wire::Plain(_)) { Transport::Plain } else { Transport::Encrypted };
         };
-        let holder = if clients_of.is_some_and(|own| own.users_ca.is_some() && own.peers.verify(&chain).is_err()) {
-            Holder::User(fields.common_name)
+        let of_users_ca = clients_of.filter(|(own, _)| own.users_ca.is_some() && own.peers.verify(&chain).is_err());
+        let holder = if let Some((_, auth)) = of_users_ca {
+            Holder::User(auth.user_rules.user(&fields))
         } else if chain.is_for(NODE_NAME) && !chain.covers_all_below(NODE_NAME) {
             Holder::Node
         } else if chain.is_for(ADMIN_NAME) && !chain.covers(NODE_NAME) {

@@ -61,6 +61,8 @@ pub struct NodeConfig {
     pub tier: Option<TierConfig>,
     /// The identity provider whose tokens the node accepts.
     pub oidc: Option<super::oidc::OidcConfig>,
+    /// Which users the certificates of the users' CA name.
+    pub user_rules: super::user_rules::UserRules,
 }
 
 /// The settings of tiered storage.

@@ -2,8 +2,9 @@
 //! address in a token.
 
 use anyhow::{Context, ensure};
+use base64::prelude::{BASE64_URL_SAFE_NO_PAD, Engine};
 use dlog_core::limits::MIB;
-use jsonwebtoken::jwk::{Jwk, PublicKeyUse};
+use jsonwebtoken::jwk::Jwk;
 use jsonwebtoken::{Algorithm, AlgorithmFamily, DecodingKey};
 use reqwest::{Certificate, Client, Url, dns, redirect};
 use serde_json::Value;
@@ -18,6 +19,8 @@ const TIMEOUT: Duration = Duration::from_secs(10);
 pub struct OidcConfig {
     pub issuer: String,
     pub audience: String,
+    /// The claim that must have the audience.
+    pub audience_claim: String,
     /// The claim that has the user's name.
     pub user_claim: String,
     keys: KeySource,
@@ -42,24 +45,47 @@ pub struct Key {
     key: DecodingKey,
 }
 
+/// All that a provider has published.
+#[derive(Debug)]
+pub struct KeySet {
+    pub keys: Vec<Key>,
+    /// The id of each key that dlog can't use, and why.
+    pub left_out: Vec<String>,
+}
+
+impl KeySet {
+    /// # Errors
+    /// If it has no key for signatures.
+    pub fn usable(&self) -> anyhow::Result<()> {
+        ensure!(!self.keys.is_empty(), "it has no RSA, ECDSA or Ed25519 key for signatures under \"keys\"");
+        Ok(())
+    }
+}
+
+/// A claim by its name, or else by a JSON pointer or a path with dots.
+pub fn claim<'a>(claims: &'a Value, name: &str) -> &'a Value {
+    let nested = || name.split('.').try_fold(claims, |value, part| value.get(part));
+    claims.get(name).or_else(|| claims.pointer(name)).or_else(nested).unwrap_or(&Value::Null)
+}
+
 impl OidcConfig {
     /// Checks the settings and their files, without contacting the provider.
     ///
     /// # Errors
     /// Names the flag that is wrong.
     pub fn new(
-        [issuer, audience, user_claim]: [String; 3],
+        [issuer, audience, audience_claim, user_claim]: [String; 4],
         jwks: Option<&str>,
         ca: Option<&Path>,
     ) -> anyhow::Result<OidcConfig> {
         let discovery = format!("{}/.well-known/openid-configuration", issuer.trim_end_matches('/'));
-        let discovery = safe_url(&discovery).context("--oidc-issuer")?;
         let keys = match jwks.map(|place| place.trim_start_matches("file://")) {
-            None => KeySource::Discovery(discovery),
+            // With keys from elsewhere the issuer is only compared, and may be any text.
+            None => KeySource::Discovery(safe_url(&discovery).context("--oidc-issuer, without --oidc-jwks")?),
             Some(url) if url.contains("://") => KeySource::Url(safe_url(url).context("--oidc-jwks")?),
             Some(path) => {
-                let checked = std::fs::read(path).map_err(Into::into).and_then(|file| Key::all(&file));
-                checked.map(|_| KeySource::File(path.into())).with_context(|| format!("--oidc-jwks: {path}"))?
+                let checked = std::fs::read(path).map_err(Into::into).and_then(|file| Key::all(&file)?.usable());
+                checked.map(|()| KeySource::File(path.into())).with_context(|| format!("--oidc-jwks: {path}"))?
             }
         };
         let read_ca = |path: &Path| -> anyhow::Result<_> {
@@ -67,14 +93,14 @@ impl OidcConfig {
             Ok(all.iter().map(|der| Certificate::from_der(der)).collect::<Result<_, _>>()?)
         };
         let ca = ca.map(|path| read_ca(path).with_context(|| format!("--oidc-ca: {}", path.display()))).transpose()?;
-        Ok(OidcConfig { issuer, audience, user_claim, keys, ca })
+        Ok(OidcConfig { issuer, audience, audience_claim, user_claim, keys, ca })
     }
 
     /// The provider's present keys.
     ///
     /// # Errors
-    /// If it has no usable one, or doesn't answer in time.
-    pub async fn read_keys(&self) -> anyhow::Result<Vec<Key>> {
+    /// If it doesn't answer in time with a list of keys. An empty list is an answer.
+    pub async fn read_keys(&self) -> anyhow::Result<KeySet> {
         let url = match &self.keys {
             KeySource::File(path) => return Key::all(&tokio::fs::read(path).await.context("--oidc-jwks")?),
             KeySource::Url(url) => url.clone(),
@@ -133,19 +159,25 @@ fn json(document: &[u8]) -> anyhow::Result<Value> {
 }
 
 impl Key {
-    /// Keys of other kinds or for other uses are left out.
-    fn all(document: &[u8]) -> anyhow::Result<Vec<Key>> {
-        let keys = Vec::from_iter(json(document)?["keys"].as_array().into_iter().flatten().filter_map(Key::of));
-        ensure!(!keys.is_empty(), "it has no RSA, ECDSA or Ed25519 key for signatures under \"keys\"");
-        Ok(keys)
+    fn all(document: &[u8]) -> anyhow::Result<KeySet> {
+        let document = json(document)?;
+        let mut set = KeySet { keys: Vec::new(), left_out: Vec::new() };
+        let listed = document["keys"].as_array().context("it has no list of keys under \"keys\"")?;
+        for described in listed.iter().filter(|key| key["use"].as_str().is_none_or(|purpose| purpose == "sig")) {
+            match Key::of(described) {
+                Ok(key) => set.keys.push(key),
+                Err(why) => set.left_out.push(format!("{:.80}: {why:#}", described["kid"].to_string())),
+            }
+        }
+        Ok(set)
     }
 
-    fn of(described: &Value) -> Option<Key> {
-        let jwk: Jwk = serde_json::from_value(described.clone()).ok()?;
-        let key = DecodingKey::from_jwk(&jwk).ok().filter(|key| key.family() != AlgorithmFamily::Hmac)?;
-        let algorithm = described["alg"].as_str().map(str::parse).transpose().ok()?;
-        let signs = jwk.common.public_key_use.is_none_or(|purpose| purpose == PublicKeyUse::Signature);
-        signs.then_some(Key { id: jwk.common.key_id, algorithm, key })
+    fn of(described: &Value) -> anyhow::Result<Key> {
+        let jwk: Jwk = serde_json::from_value(normalized(described)).context("it is malformed, or of another kind")?;
+        let key = DecodingKey::from_jwk(&jwk).context("it is malformed, or of another kind")?;
+        ensure!(key.family() != AlgorithmFamily::Hmac, "it is a shared secret");
+        let algorithm = described["alg"].as_str().map(str::parse).transpose().context("its alg is unsupported")?;
+        Ok(Key { id: jwk.common.key_id, algorithm, key })
     }
 
     pub fn has_signed(&self, jwt: &str, algorithm: Algorithm) -> bool {
@@ -157,6 +189,19 @@ impl Key {
     }
 }
 
+/// Mends what providers get wrong in a key's numbers: padding, the other alphabet of base64, and the zero
+/// byte that Java puts before an RSA modulus.
+fn normalized(described: &Value) -> Value {
+    let mut key = described.clone();
+    for name in ["n", "e", "x", "y"] {
+        let text = described[name].as_str().map(|text| text.trim_end_matches('=').replace('+', "-").replace('/', "_"));
+        let Some(bytes) = text.and_then(|text| BASE64_URL_SAFE_NO_PAD.decode(text).ok()) else { continue };
+        let zeros = if described["kty"] == "RSA" { bytes.iter().take_while(|byte| **byte == 0).count() } else { 0 };
+        key[name] = BASE64_URL_SAFE_NO_PAD.encode(&bytes[zeros..]).into();
+    }
+    key
+}
+
 /// Looks up the provider's name as all others, so that a slow name server doesn't stop logins.
 struct Lookups;
 
@@ -165,5 +210,34 @@ impl dns::Resolve for Lookups {
         // The port is taken from the URL.
         let address = format!("{}:0", name.as_str());
         Box::pin(async move { Ok(Box::new(dlog_protocol::names::resolve(&address).await?.into_iter()) as dns::Addrs) })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use base64::prelude::BASE64_STANDARD;
+    use serde_json::json;
+
+    #[test]
+    fn a_modulus_is_read_in_the_forms_that_providers_write() {
+        let modulus = [0xfb; 256];
+        let key = |n: String| json!({"kty": "RSA", "kid": "a", "n": n, "e": "AQAB"});
+        let right = key(BASE64_URL_SAFE_NO_PAD.encode(modulus));
+        let signed = [&[0][..], &modulus].concat();
+        for n in
+            [BASE64_URL_SAFE_NO_PAD.encode(&signed), BASE64_STANDARD.encode(modulus), BASE64_STANDARD.encode(&signed)]
+        {
+            assert_eq!(normalized(&key(n)), right);
+        }
+        let set = Key::all(json!({"keys": [right, key("?".into())]}).to_string().as_bytes()).expect("a list");
+        assert_eq!((set.keys.len(), set.left_out.len()), (1, 1));
+    }
+
+    #[test]
+    fn a_claim_may_be_nested() {
+        let claims = json!({"a.b": "flat", "a": {"b": "nested", "c": "dotted"}});
+        assert_eq!(["a.b", "/a/b", "a.c"].map(|name| claim(&claims, name)), ["flat", "nested", "dotted"]);
+        assert!(claim(&claims, "x").is_null());
     }
 }

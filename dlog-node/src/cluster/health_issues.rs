@@ -146,7 +146,7 @@ fn unusable_provider(context: &NodeContext) -> Option<NodeTrouble> {
         code: "oidc_unusable".into(),
         subject: context.config.name.clone(),
         detail: format!(
-            "it can't read the identity provider's keys, and keeps those it has: {}",
+            "it can't read the identity provider's keys, and keeps those of the last answer: {}",
             context.auth.provider_problem()?
         ),
         next: "check the provider and the node's --oidc settings; a node that restarts now accepts no JWT".into(),

@@ -2,7 +2,7 @@
 
 use super::{Access, AccessKey, Digest, EVERY_USER, Grant, Password, PasswordName, Quota, Rights, Secret, TokenInfo};
 use crate::changes::Changes;
-use crate::level::LEVEL_OF_PASSWORDS;
+use crate::level::{LEVEL_OF_FREE_NAMES, LEVEL_OF_PASSWORDS};
 use crate::outcome::{Rejection, RejectionCode, shown};
 use dlog_core::limits::{
     GRANTS_MAX, REVOKED_CERTIFICATES_MAX, TOKEN_ID_BYTES, TOKEN_NOTE_BYTES_MAX, TOKENS_MAX, USER_NAME_BYTES_MAX,
@@ -53,8 +53,17 @@ pub struct ChangeAccess {
 
 /// What a user's name may have from [`LEVEL_OF_PASSWORDS`] on.
 const LATER_SIGNS: [char; 2] = ['.', '@'];
+/// The longest name below [`LEVEL_OF_FREE_NAMES`].
+const EARLIER_NAME_BYTES_MAX: usize = 64;
 
 impl ChangeAccess {
+    pub(crate) fn needs_level_of_free_names(&self) -> bool {
+        let is_free = |name: &String| {
+            check_user_name(name, LEVEL_OF_FREE_NAMES).is_ok() && check_user_name(name, LEVEL_OF_PASSWORDS).is_err()
+        };
+        self.create_users.iter().chain(&self.ensure_users).any(is_free)
+    }
+
     pub(crate) fn needs_level_of_passwords(&self) -> bool {
         self.ensure_users.len() + self.delete_passwords.len() + self.set_passwords.len() > 0
             || self.decoy_key.is_some()
@@ -67,15 +76,23 @@ impl ChangeAccess {
 /// # Errors
 /// What is allowed.
 pub fn check_user_name(name: &str, level: u32) -> Result<(), String> {
+    if level >= LEVEL_OF_FREE_NAMES {
+        let is_plain = name.trim() == name && !name.contains(|sign: char| sign.is_control() || sign == '*');
+        return ((1..=USER_NAME_BYTES_MAX).contains(&name.len()) && is_plain).then_some(()).ok_or_else(|| {
+            let rule =
+                format!("use 1 to {USER_NAME_BYTES_MAX} bytes, without *, control characters, or spaces at the ends");
+            format!("{} is no name for a user: {rule}", shown(name))
+        });
+    }
     let has_later_signs = level >= LEVEL_OF_PASSWORDS;
     let is_allowed = |sign: char| {
         sign.is_ascii_alphanumeric() || "_-".contains(sign) || (has_later_signs && LATER_SIGNS.contains(&sign))
     };
-    if (1..=USER_NAME_BYTES_MAX).contains(&name.len()) && name.chars().all(is_allowed) {
+    if (1..=EARLIER_NAME_BYTES_MAX).contains(&name.len()) && name.chars().all(is_allowed) {
         return Ok(());
     }
     let later = if has_later_signs { " . @" } else { "" };
-    Err(format!("{} is no name for a user: use 1 to {USER_NAME_BYTES_MAX} of A-Z a-z 0-9 _ -{later}", shown(name)))
+    Err(format!("{} is no name for a user: use 1 to {EARLIER_NAME_BYTES_MAX} of A-Z a-z 0-9 _ -{later}", shown(name)))
 }
 
 /// Sets limits of a user or of [`EVERY_USER`], as in [`Quota`]. A missing one stays as it is.

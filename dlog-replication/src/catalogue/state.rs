@@ -22,6 +22,8 @@
 //! | `grant/` + user + `/` + resource, operation, 1 for a prefix (a byte each) + name | empty |
 //! | `revoked/` + fingerprint, 32 bytes | empty |
 //!
+//! In the keys of grants and passwords, a `/` in the user's name is stored as the byte 0.
+//!
 //! Keys sort in the order of their numbers. State stores contain the tags and prefixes, so they are
 //! never reused.
 

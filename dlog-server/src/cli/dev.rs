@@ -74,6 +74,7 @@ impl DevArgs {
             file_handles: process::max_fds().unwrap_or(u64::MAX) / u64::from(self.nodes),
             tier: tier.clone(),
             oidc: None,
+            user_rules: Default::default(),
         };
         Ok((1..=self.nodes).map(node).collect())
     }

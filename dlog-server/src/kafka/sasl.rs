@@ -152,8 +152,9 @@ pub(super) fn check_still_valid(caller: &Caller) -> Result<(), Fault> {
 
 /// Logs a handshake without TLS, and returns the advice for the client.
 fn without_tls(context: &NodeContext, connection: &ConnectionInfo) -> &'static str {
+    // librdkafka shows only the first 32 characters.
     let advice = match context.auth().certificates() {
-        Some(_) => "none without TLS: set security.protocol=SASL_SSL",
+        Some(_) => "none without TLS: use SASL_SSL",
         None => "none while authentication is off: set security.protocol=PLAINTEXT",
     };
     if let Some(times) = context.warns(advice) {

@@ -246,6 +246,9 @@ async fn greet(
                 };
                 let encrypted = encrypted.inspect_err(|_| limiter.stats().count_rejected(RejectReason::Silent))?;
                 limiter.stats().handshake(encrypted.is_ok());
+                if let (Err(error), Some((auth, Callers::Clients))) = (&encrypted, &tls) {
+                    auth.note_handshake(info.remote.map(|remote| remote.ip()), error);
+                }
                 encrypted?
             }
             _ => Wire::Plain(stream),
@@ -266,7 +269,7 @@ async fn greet(
         Err(_) => return limiter.stats().count_rejected(RejectReason::Silent),
     };
     let leave = Some(Box::pin(slot.leave().clone().cancelled_owned()));
-    info.transport = Transport::of(&stream, clients_of.as_deref());
+    info.transport = Transport::of(&stream, clients_of.as_deref().zip(tls.as_ref().map(|(auth, _)| &**auth)));
     let mut cut = None;
     if info.transport.is_plain() {
         slot.count_as_plain();

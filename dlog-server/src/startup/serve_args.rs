@@ -15,6 +15,7 @@ use anyhow::{Context, bail, ensure};
 use dlog_node::base::certificates::Certificates;
 use dlog_node::base::config::{DISK_STALL, NodeConfig, SHARDS_MAX};
 use dlog_node::base::listen_on::ListenOn;
+use dlog_node::base::user_rules::UserRules;
 use dlog_node::metrics::process;
 use dlog_storage::StallBounds;
 use dlog_tools::format::addresses::{check_host_port, parse_initial_cluster};
@@ -109,6 +110,10 @@ pub struct ServeArgs {
     /// on every node [default: 1h]
     #[arg(long, env = "DLOG_TRANSACTION_TIMEOUT_MAX", value_name = "DURATION")]
     pub transaction_timeout_max: Option<String>,
+    /// Which user a certificate of users-ca.crt names: the first of these rules that applies. Each is CN,
+    /// URI, DEFAULT (the whole subject), or RULE:PATTERN/REPLACEMENT/ as in Kafka [default: CN,URI,DEFAULT]
+    #[arg(long, env = "DLOG_CERTIFICATE_RULES", value_name = "RULES")]
+    pub certificate_rules: Option<String>,
     #[command(flatten)]
     pub tier: TierArgs,
     #[command(flatten)]
@@ -137,7 +142,14 @@ impl ServeArgs {
         };
         let join = self.join.map(|list| parse_join(&list)).transpose()?.unwrap_or_default();
         let certificates = self.certs.map(|dir| Certificates::read(&dir, &name)).transpose()?;
+        anyhow::ensure!(
+            certificates.is_some() || self.certificate_rules.is_none(),
+            "--certificate-rules needs --certs"
+        );
+        let user_rules =
+            self.certificate_rules.as_deref().map(UserRules::parse).transpose().context("--certificate-rules")?;
         let config = NodeConfig {
+            user_rules: user_rules.unwrap_or_default(),
             oidc: self.oidc.into_config(certificates.is_some())?,
             certificates,
             name,

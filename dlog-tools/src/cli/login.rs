@@ -128,10 +128,22 @@ pub fn run(LoginCommand::Show(args): LoginCommand) -> anyhow::Result<Exit> {
         out::raw(&match args.library {
             None if args.token => format!("{value}\n"),
             Some(Library::Curl) => format!("{key} = {}\n", json!(value)),
+            Some(Library::Java) => format!("{key}={}\n", for_java(&value)),
             _ => format!("{key}={}\n", value.replace('\n', "\\n")),
         })?;
     }
     Ok(Exit::Done)
+}
+
+/// A value for a properties file, which Java reads as Latin-1.
+fn for_java(value: &str) -> String {
+    let unit = |unit: u16| match u8::try_from(unit) {
+        Ok(b'\n') => r"\n".to_owned(),
+        Ok(b'\\') => r"\\".to_owned(),
+        Ok(byte) if byte.is_ascii() => char::from(byte).to_string(),
+        _ => format!("\\u{unit:04x}"),
+    };
+    value.encode_utf16().map(unit).collect()
 }
 
 /// The user's name and token.
@@ -172,6 +184,7 @@ fn settings(
         }
         Library::Java => {
             let module = "org.apache.kafka.common.security.plain.PlainLoginModule";
+            let user = user.replace('\\', r"\\").replace('"', r#"\""#);
             [
                 ("sasl.jaas.config", format!("{module} required username=\"{user}\" password=\"{token}\";")),
                 ("ssl.truststore.type", "PEM".to_owned()),

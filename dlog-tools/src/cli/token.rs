@@ -103,8 +103,10 @@ pub(super) async fn create(args: &CreateArgs, mut change: ChangeAccessRequest) -
         if client.server.is_some() || own.servers().is_empty() { client.servers() } else { own.servers().to_vec() };
     let entries = Vec::from_iter([("token", token.reveal())].into_iter().chain(own.root().map(|root| ("root", root))));
     let text = login::text(&servers, own.ca(), user, &entries);
-    let usual = Some(PathBuf::from(format!("{user}.login"))).filter(|path| !path.exists());
-    let path = args.save.clone().or(usual).unwrap_or_else(|| format!("{user}-{}.login", token.id()).into());
+    // A name such as `team/app` must not choose a folder.
+    let stem = user.replace(|sign: char| !sign.is_alphanumeric() && !"_-.@".contains(sign), "_");
+    let usual = Some(PathBuf::from(format!("{stem}.login"))).filter(|path| !path.exists());
+    let path = args.save.clone().or(usual).unwrap_or_else(|| format!("{stem}-{}.login", token.id()).into());
     ensure!(!path.exists(), "{} exists, and may be the only copy of a login: choose another file", path.display());
     // The file comes first, so that the cluster never has a token that nobody got.
     let file = (path != Path::new("-")).then(|| NewFile::write(&path, &text, true)).transpose()?;

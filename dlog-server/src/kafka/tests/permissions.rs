@@ -219,7 +219,7 @@ async fn no_way_leads_around_a_login_or_a_right() {
 
     let mut plain = Client { stream: TcpStream::connect(&node.address).await.expect("it listens").into() };
     let answer: SaslHandshakeResponse = plain.ask(ApiKey::SaslHandshake, 1, &handshake()).await;
-    let advice = text("none without TLS: set security.protocol=SASL_SSL");
+    let advice = text("none without TLS: use SASL_SSL");
     assert_eq!((answer.error_code, answer.mechanisms), (33, vec![advice.clone()]), "no token is sent in plain text");
     let answer: SaslHandshakeResponse = plain.ask(ApiKey::SaslHandshake, 1, &handshake().with_mechanism(advice)).await;
     assert_eq!(answer.error_code, 33, "the advice is no mechanism");

@@ -75,6 +75,7 @@ impl ServeArgs {
             disk_stuck_after: self.disk_stuck_after.or(file.disk_stuck_after),
             disk_exit_after: self.disk_exit_after.or(file.disk_exit_after),
             transaction_timeout_max: self.transaction_timeout_max.or(file.transaction_timeout_max),
+            certificate_rules: self.certificate_rules.or(file.certificate_rules),
             tier: self.tier.or(file.tier),
             oidc: self.oidc.or(file.oidc, folder),
             places: Sources::default(),

@@ -12,10 +12,13 @@ pub struct OidcArgs {
     /// The audience that a JWT must name in its claim aud
     #[arg(long, env = "DLOG_OIDC_AUDIENCE", value_name = "TEXT")]
     oidc_audience: Option<String>,
+    /// The claim that has the audience, such as client_id for tokens without aud [default: aud]
+    #[arg(long, env = "DLOG_OIDC_AUDIENCE_CLAIM", value_name = "CLAIM")]
+    oidc_audience_claim: Option<String>,
     /// The provider's public keys [default: from its discovery document]
     #[arg(long, env = "DLOG_OIDC_JWKS", value_name = "URL|FILE")]
     oidc_jwks: Option<String>,
-    /// The claim that has the user's name [default: sub]
+    /// The claim that has the user's name; a nested one is a JSON pointer, like /user/name [default: sub]
     #[arg(long, env = "DLOG_OIDC_USER_CLAIM", value_name = "CLAIM")]
     oidc_user_claim: Option<String>,
     /// The CAs of the provider's HTTPS, in PEM form [default: those of the system]
@@ -30,6 +33,7 @@ impl OidcArgs {
         OidcArgs {
             oidc_issuer: self.oidc_issuer.or(file.oidc_issuer),
             oidc_audience: self.oidc_audience.or(file.oidc_audience),
+            oidc_audience_claim: self.oidc_audience_claim.or(file.oidc_audience_claim),
             oidc_jwks: self.oidc_jwks.or(file.oidc_jwks.map(place)),
             oidc_user_claim: self.oidc_user_claim.or(file.oidc_user_claim),
             oidc_ca: self.oidc_ca.or(file.oidc_ca.map(|path| folder.join(path))),
@@ -48,7 +52,8 @@ impl OidcArgs {
             bail!("an identity provider needs both --oidc-issuer and --oidc-audience");
         };
         ensure!(has_certificates, "--oidc-issuer needs --certs, because every login needs TLS");
-        let names = [issuer, audience, self.oidc_user_claim.unwrap_or_else(|| "sub".to_owned())];
+        let audience_claim = self.oidc_audience_claim.unwrap_or_else(|| "aud".to_owned());
+        let names = [issuer, audience, audience_claim, self.oidc_user_claim.unwrap_or_else(|| "sub".to_owned())];
         OidcConfig::new(names, self.oidc_jwks.as_deref(), self.oidc_ca.as_deref()).map(Some)
     }
 }

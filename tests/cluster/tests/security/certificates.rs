@@ -41,7 +41,9 @@ fn a_certificate_gets_its_users_rights_whatever_else_it_claims() {
         secured.dlog("cert revoke ./lost.crt").ok();
         assert_eq!((open.topics(), kafka(&issued).topics()), (None, None));
     }
-    for (names, why) in [(&[][..], "one CN"), (&["shop", "admin"], "one CN"), (&["admin"], "dlog user create")] {
+    for (names, why) in
+        [(&[][..], "O=example"), (&["shop", "admin"], "CN=admin,CN=shop"), (&["admin"], "dlog user create")]
+    {
         let issued = users.issue(names, &[ADMIN_NAME]);
         dlog(&issued, "topic list").expect_code(1).expect_says(&[why, "unauthenticated"]);
         assert_eq!(kafka(&issued).topics(), None);

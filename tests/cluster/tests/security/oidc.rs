@@ -135,10 +135,24 @@ fn connections_last_as_long_as_they_renew_and_keys_change_or_go_missing() {
     assert_eq!(by_http(&secured, &old).0, 200, "the last keys stay");
     std::fs::write(secured.path("keys"), next.jwks()).expect("our own folder");
     wait_accepted(&secured, &next);
-    assert_eq!(by_http(&secured, &old).0, 503, "a withdrawn key isn't remembered");
+    assert_eq!(by_http(&secured, &old).0, 401, "a withdrawn key isn't waited for");
     wait::until("the warning goes", wait::LONG, || (!warns()).then_some(()));
     secured.dlog("user delete shop --yes").ok();
     assert_eq!(renewed.topics(), None);
+    secured.finish();
+}
+
+#[test]
+fn a_replaced_key_is_read_soon_and_withdrawn_ones_admit_nobody() {
+    let turn = Turn::take("oidc-replaced");
+    let (secured, signer) = start(&turn);
+    let replaced = Signer::new(&signer.issuer, "first", ES256);
+    std::fs::write(secured.path("keys"), replaced.jwks()).expect("our own folder");
+    wait_accepted(&secured, &replaced);
+    std::fs::write(secured.path("keys"), r#"{"keys": []}"#).expect("our own folder");
+    let unknown = Signer::new(&signer.issuer, "unknown", ES256).jwt("shop");
+    wait::until("a fresh read lacks the key", wait::LONG, || (by_http(&secured, &unknown).0 == 401).then_some(()));
+    assert_eq!(by_http(&secured, &replaced.jwt("shop")).0, 401);
     secured.finish();
 }
 
