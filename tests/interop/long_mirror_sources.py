@@ -16,11 +16,12 @@ import confluent_kafka
 import kafka_clients
 import nodes
 import real_kafka
-from confluent_kafka import ConsumerGroupTopicPartitions, TopicPartition
 from confluent_kafka.admin import AclBinding, AdminClient, NewTopic
 from kafka_clients import TIMEOUT
 from long_mirror import consume, finish
 from relay import Relay
+
+PROTOCOLS = "listener.security.protocol.map=CONTROLLER:PLAINTEXT,PLAINTEXT:PLAINTEXT,FAR:PLAINTEXT,SSL:SSL"
 
 
 class Sources(unittest.TestCase):
@@ -31,15 +32,15 @@ class Sources(unittest.TestCase):
 
     def start(self, *settings, flags=()):
         """Kafka answers at `self.old` and behind the relay, which is the mirror's source."""
-        protocols = "listener.security.protocol.map=CONTROLLER:PLAINTEXT,PLAINTEXT:PLAINTEXT,FAR:PLAINTEXT"
         self.old, self.relay.target = real_kafka.broker(
-            self.stack, self.folder, protocols, *settings, listeners=("FAR",), advertised={"FAR": self.relay.port}
+            self.stack, self.folder, PROTOCOLS, *settings, listeners=("FAR",), advertised={"FAR": self.relay.port}
         )
         self.cluster = nodes.Nodes(1, flags=lambda _: flags)
         self.addCleanup(self.cluster.stop)
         self.new = self.cluster.servers
-        self.admin = AdminClient({"bootstrap.servers": self.old})
-        self.producer = confluent_kafka.Producer({"bootstrap.servers": self.old, "message.max.bytes": 20_000_000})
+        quiet = {"bootstrap.servers": self.old, "log_level": 0}
+        self.admin = AdminClient(quiet)
+        self.producer = confluent_kafka.Producer({**quiet, "message.max.bytes": 20_000_000})
 
     def create(self, name, partitions=1, config=None):
         finish(self.admin.create_topics([NewTopic(name, partitions, 1, config=config or {})]))
@@ -50,10 +51,6 @@ class Sources(unittest.TestCase):
 
     def flush(self):
         self.assertEqual(self.producer.flush(TIMEOUT), 0)
-
-    def commit(self, group, topic, partition, offset):
-        wanted = ConsumerGroupTopicPartitions(group, [TopicPartition(topic, partition, offset)])
-        finish(self.admin.alter_consumer_group_offsets([wanted]))
 
     def command(self, *arguments):
         return [nodes.DLOG, "mirror", *arguments, "--source", self.relay.address, "--server", self.new]
@@ -82,7 +79,7 @@ class Sources(unittest.TestCase):
         for partition in range(200):
             self.write("wide", partition, *[10_000] * 100)
             self.flush()
-            self.commit(f"group{partition}", "wide", partition, 50)
+            real_kafka.commit(self.old, f"group{partition}", "wide", partition, 50)
         self.relay.round_trip = 0.08
         for arguments in (("run", "--once"), ("status",), ("verify",), ("promote",)):
             before = self.relay.connections
@@ -158,7 +155,7 @@ class Sources(unittest.TestCase):
         self.create("t")
         self.write("t", 0, 1)
         self.flush()
-        self.commit("billing", "t", 0, 1)
+        real_kafka.commit(self.old, "billing", "t", 0, 1)
         acls = [
             ("TOPIC", "orders", "PREFIXED", "User:Order Service", "*", "READ", "ALLOW"),
             ("TOPIC", "pay", "PREFIXED", "User:CN=shop", "*", "WRITE", "ALLOW"),
@@ -167,7 +164,9 @@ class Sources(unittest.TestCase):
         ]
         finish(self.admin.create_acls([AclBinding(*acl) for acl in acls]))
         real_kafka.set_quota(self.old, "user", "Order Service", producer_byte_rate=1_000_000)
-        nodes.until(lambda: len(self.mirror("check", code=10)["commands"]) == 2, "the broker has the ACLs and the quota")
+        nodes.until(
+            lambda: len(self.mirror("check", code=10)["commands"]) == 2, "the broker has the ACLs and the quota"
+        )
         report = self.mirror("check", code=10)
         self.assertEqual({it["code"] for it in report["findings"]}, {"acl_deny", "acl_restricted", "group_failed"})
         wanted = ["user", "create", "Order Service", "--no-token", "--group", "billing", "--read", "orders*"]
@@ -190,7 +189,7 @@ class Sources(unittest.TestCase):
         both = self.folder / "both.pem"
         both.write_text((self.folder / "own.key").read_text() + (self.folder / "own.crt").read_text())
         own = "ssl.keystore.type=PEM", f"ssl.keystore.location={both}"
-        _, ssl = real_kafka.broker(self.stack, self.folder, *own, listeners=("SSL",))
+        _, ssl = real_kafka.broker(self.stack, self.folder, PROTOCOLS, *own, listeners=("SSL",))
         file = self.folder / "source.properties"
         file.write_text(f"bootstrap.servers={ssl}\nsecurity.protocol=SSL\nssl.ca.location={self.folder}/ca.crt")
         with self.assertRaisesRegex(AssertionError, "version 1.*MirrorMaker"):
