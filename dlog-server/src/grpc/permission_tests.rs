@@ -89,8 +89,6 @@ fn table() -> Vec<(&'static str, Vec<Right>, Vec<u8>)> {
         row!("Members/Heartbeat", reads, HeartbeatRequest { group: "g", topics: ["a".to_owned()] }),
         row!("Members/FetchPositions", reads,
             FetchPositionsRequest { group: "g", partitions: v1::TopicPartitions { topic: "a".into(), topic_id: 2, partitions: vec![0] } }),
-        row!("Groups/CommitCopied", reads, CommitPositionsRequest { group: "g", positions: [position.clone()] }),
-        row!("Groups/DescribeCopied", [group(Describe)], DescribeGroupRequest { group: "g" }),
         row!("Groups/ListGroups", []),
         row!("Groups/DescribeGroup", [group(Describe)], DescribeGroupRequest { group: "g" }),
         row!("Groups/DeleteGroup", [group(Delete)], DeleteGroupRequest { group: "g" }),
@@ -105,15 +103,25 @@ fn table() -> Vec<(&'static str, Vec<Right>, Vec<u8>)> {
         row!("Kv/List", [topic(Read)], ListKeysRequest { topic: a() }),
         row!("Kv/AppendIf", [topic(Write)], AppendIfRequest { write: write.clone(), condition: Condition::End(0) }),
         row!("Kv/AppendIf", [topic(Write), topic(Read)], AppendIfRequest { write: write, condition: Condition::Exists(true) }),
-        row!("Copies/Copy", [topic(Write), topic(AlterConfigs)], CopyRequest { topic: a() }),
-        row!("Copies/NoteCopies", [topic(AlterConfigs)],
-            NoteCopiesRequest { notes: [v1::CopyNote { topic: "a".into(), ..v1::CopyNote::default() }] }),
-        row!("Copies/DescribeCopies", []),
         row!("Ids/Next", [], NextIdsRequest { count: 1u32 }),
         row!("Security/WhoAmI", []),
         row!("Security/DescribeAccess", [ADMIN]),
         row!("Security/ChangeAccess", [ADMIN]),
         row!("Security/Audit", [ADMIN]),
+    ].into_iter().chain(of_copies()).collect()
+}
+
+#[rustfmt::skip]
+fn of_copies() -> Vec<(&'static str, Vec<Right>, Vec<u8>)> {
+    let a = || named("a");
+    let position = v1::GroupPosition { topic: "a".into(), ..Default::default() };
+    vec![
+        row!("Copies/Copy", [topic(Write), topic(AlterConfigs)], CopyRequest { topic: a() }),
+        row!("Copies/NoteCopies", [topic(AlterConfigs)],
+            NoteCopiesRequest { notes: [v1::CopyNote { topic: "a".into(), ..v1::CopyNote::default() }] }),
+        row!("Copies/DescribeCopies", []),
+        row!("Groups/CommitCopied", [group(Read), topic(Read)], CommitPositionsRequest { group: "g", positions: [position] }),
+        row!("Groups/DescribeCopied", [group(Describe)], DescribeGroupRequest { group: "g" }),
     ]
 }
 

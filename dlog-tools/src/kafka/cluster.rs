@@ -22,10 +22,12 @@ const BUILT_IN: i8 = 5;
 /// stable offset. In this order, the last is below the second only if a transaction is open.
 const QUESTIONS: [(i64, i8); 3] = [(-2, 0), (-1, 0), (-1, 1)];
 
+type Reply = oneshot::Sender<Result<Bounds, Error>>;
+
 /// The partitions that wait for their bounds from one leader.
 #[derive(Default)]
 struct Waiting {
-    routes: Mutex<Vec<(Route, oneshot::Sender<Result<Bounds, Error>>)>>,
+    routes: Mutex<Vec<(Route, Reply)>>,
     /// Its holder asks for all of them.
     turn: tokio::sync::Mutex<()>,
 }

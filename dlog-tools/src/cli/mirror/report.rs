@@ -157,7 +157,7 @@ pub fn print_check(output: Output, checked: &Checked) -> anyhow::Result<Exit> {
             "findings": findings_json(findings), "commands": commands,
         }))
     } else {
-        let row = vec![*topics, *partitions, *groups, obstacles].iter().map(usize::to_string).collect();
+        let row = [*topics, *partitions, *groups, obstacles].iter().map(usize::to_string).collect();
         let mut text = table::render(&["TOPICS", "PARTITIONS", "GROUPS", "OBSTACLES"], &[row]);
         for finding in findings {
             let label = if finding.severity > Severity::Warning { "obstacle" } else { "warning" };

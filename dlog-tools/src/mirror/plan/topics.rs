@@ -112,7 +112,7 @@ fn set_up(facts: &Facts, topic: &Topic, state: State, options: &Options, plan: &
     if topic.lacks_partitions() {
         let detail = format!("topic {name} has {partitions} partitions at the source, and fewer in dlog");
         plan.find(Finding::new("absent", Severity::Lag, detail, "let `dlog mirror run` copy them").of_topic(&name));
-        plan.steps.extend(topic.has_same_history().then(|| Step::Grow { topic: name, partitions }));
+        plan.steps.extend(topic.has_same_history().then_some(Step::Grow { topic: name, partitions }));
     }
     Ok(alter(facts, topic, options, &changes, plan))
 }

@@ -27,7 +27,7 @@ pub fn copy(life: &mut Life) {
         // The model knows only what the first cluster's retention and compaction remove.
         let keep = "--config retention.ms=unlimited --config retention.bytes=unlimited --config cleanup.policy=delete";
         let line =
-            format!("mirror run --once --timeout 60s --source {source} {keep} --topic {}", names.join(" --topic "));
+            format!("mirror run --once --accept-loss --timeout 60s --source {source} {keep} --topic {}", names.join(" --topic "));
         cluster.dlog(line.split(' ')).args(["--source-config"]).args([&file]).run()
     };
     for topic in &topics {
@@ -40,14 +40,18 @@ pub fn copy(life: &mut Life) {
     let groups = BTreeMap::from_iter(GROUPS.iter().map(|group| (group, committed(cluster, group))));
     for topic in &topics {
         let mut rows = rows_of(cluster.dlog(["consume", topic.name]));
-        rows.retain(|row| !topic.partitions[row.partition as usize].removed.contains(&row.offset));
+        // With a retention of its own, the copy keeps what the first cluster has deleted.
+        rows.retain(|row| {
+            let partition = &topic.partitions[row.partition as usize];
+            row.offset >= partition.log_start && !partition.removed.contains(&row.offset)
+        });
         assert_rows(&format!("the mirror of {}", topic.name), rows, topic.rows());
         for ((number, partition), (group, offsets)) in
             topic.numbered().flat_map(|one| groups.iter().map(move |group| (one, group)))
         {
-            // A new process moves no offset back.
+            // Offsets that were deleted at the source stay.
             let (copy, wanted) = (offsets.get(&(topic.name.to_owned(), number)), partition.committed.get(*group));
-            assert!(copy >= wanted, "{group} in {}/{number}: {copy:?} instead of {wanted:?}", topic.name);
+            assert!(wanted.is_none() || copy == wanted, "{group} in {}/{number}: {copy:?} instead of {wanted:?}", topic.name);
         }
     }
 }
