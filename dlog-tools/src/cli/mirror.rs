@@ -14,7 +14,7 @@ use crate::kafka::Kafka;
 use crate::mirror::plan::{Options, Purpose};
 use crate::mirror::verdict::{GROWING, Severity};
 use crate::mirror::{Mirror, check, follow, once, promote, verify};
-use args::{CheckArgs, PromoteArgs, RunArgs, SourceArgs};
+use args::{CheckArgs, PromoteArgs, RunArgs, SourceArgs, StatusArgs};
 use std::sync::Arc;
 
 pub fn run(command: MirrorCommand) -> anyhow::Result<Exit> {
@@ -63,7 +63,7 @@ async fn run_once(args: RunArgs) -> anyhow::Result<Exit> {
     report::print_state(args.source.output, &report)
 }
 
-async fn status(args: SourceArgs) -> anyhow::Result<Exit> {
+async fn status(StatusArgs { source: args, promoted }: StatusArgs) -> anyhow::Result<Exit> {
     let mirror = open(&args, Options { dry_run: true, ..args.options(Purpose::Watch) }, None).await?;
     if let Err(error) = mirror.reach_source().await {
         if Exit::of_error(&error) == Exit::Failed {
@@ -72,7 +72,11 @@ async fn status(args: SourceArgs) -> anyhow::Result<Exit> {
         }
         return Err(error);
     }
-    report::print_state(args.output, &once::run(&mirror).await?)
+    let mut report = once::run(&mirror).await?;
+    if promoted {
+        report.verdict.demand_promoted(report.facts.topics.iter().map(|topic| topic.name.clone()));
+    }
+    report::print_state(args.output, &report)
 }
 
 async fn verify(args: SourceArgs) -> anyhow::Result<Exit> {

@@ -203,11 +203,8 @@ impl Facts {
             return copied_id
                 .and(found(State::SourceDeleted, "the source has deleted it, or hides it from this login"));
         };
-        // A source that is upgraded to Kafka 2.8 gives its topics their first ids.
-        let is_same =
-            |id: &str| source.id.is_nil() || [source.id.as_bytes(), &[0; 16]].iter().any(|it| kafka_id(it) == id);
         match (copied_id, topic.mirrors()) {
-            (Some(id), _) if !is_same(&id) => {
+            (Some(_), _) if self.is_recreated(topic) => {
                 found(State::SourceRecreated, "the source has deleted it, and created it again")
             }
             (None, Some(other)) => found(State::Conflict, &format!("dlog's topic is a copy of another one, {other}")),
@@ -220,6 +217,15 @@ impl Facts {
             (None, None) => found(State::Absent, ""),
             (Some(_), _) => topic.divergence().map_or(found(State::Mirroring, ""), |why| Some((State::Diverged, why))),
         }
+    }
+
+    /// Whether the source's topic is another than the one that was copied, as far as ids show it.
+    pub fn is_recreated(&self, topic: &Topic) -> bool {
+        let copied = topic.mirrors().or(topic.notes.as_ref().map(|notes| notes.promoted_from.as_str()));
+        let copied_id = copied.and_then(|source| source.strip_prefix(self.cluster.as_deref()?)?.strip_prefix('/'));
+        let Some((copied_id, source)) = copied_id.zip(topic.source.as_ref()) else { return false };
+        // A source that is upgraded to Kafka 2.8 gives its topics their first ids.
+        !source.id.is_nil() && [source.id.as_bytes(), &[0; 16]].iter().all(|id| kafka_id(id) != copied_id)
     }
 
     pub fn is(&self, topic: &Topic, state: State) -> bool {

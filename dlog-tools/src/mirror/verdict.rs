@@ -115,6 +115,21 @@ impl Verdict {
         self.worst() >= Severity::Unknown
     }
 
+    /// Makes this the verdict on switching the source off. All that still depends on it is then a loss.
+    pub fn demand_promoted(&mut self, names: impl Iterator<Item = String>) {
+        for (name, state) in names.zip(&self.states).filter(|(_, state)| **state != State::Promoted) {
+            let detail = format!("topic {name} is not promoted ({})", state.name());
+            let next = "copy and promote it, or leave it out with --exclude";
+            self.findings.push(Finding::new("not_promoted", Severity::Loss, detail, next).of_topic(&name));
+        }
+        let doubts = ["group_at_source", "topics_hidden", "topics_passed_over", "ends_unknown"];
+        for finding in
+            self.findings.iter_mut().filter(|it| it.severity == Severity::Obstacle || doubts.contains(&it.code))
+        {
+            finding.severity = Severity::Unknown;
+        }
+    }
+
     /// Nobody can list what a source that still takes records will lose, so that can't be accepted.
     pub fn obstacles(&self, accepts_loss: bool) -> impl Iterator<Item = &Finding> {
         let blocks =

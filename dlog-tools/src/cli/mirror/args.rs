@@ -19,7 +19,7 @@ pub enum MirrorCommand {
     /// Create the source's topics, and copy their records and committed offsets until stopped
     Run(RunArgs),
     /// Show the state and the lag of each topic and group
-    Status(SourceArgs),
+    Status(StatusArgs),
     /// Copy the rest, and let producers write to the topics
     Promote(PromoteArgs),
     /// Compare all records with the source's; the exit code is 5 if they differ
@@ -96,6 +96,15 @@ pub struct RunArgs {
     /// Show what would be copied, without changing anything
     #[arg(long)]
     pub(super) dry_run: bool,
+}
+
+#[derive(clap::Args, Debug)]
+pub struct StatusArgs {
+    #[command(flatten)]
+    pub(super) source: SourceArgs,
+    /// Exit with 10 unless all topics are promoted and nothing depends on the source any more
+    #[arg(long)]
+    pub(super) promoted: bool,
 }
 
 #[derive(clap::Args, Debug)]

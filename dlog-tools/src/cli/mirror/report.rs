@@ -33,7 +33,7 @@ pub fn tell(findings: &[Finding], is_error: impl Fn(&Finding) -> Option<bool>) {
 
 /// Lag is in the table, and is no reason for a message.
 fn is_alarm(finding: &Finding) -> Option<bool> {
-    (finding.severity != Severity::Lag).then_some(finding.severity >= Severity::Unknown)
+    (finding.severity != Severity::Lag || finding.code == "absent").then_some(finding.severity >= Severity::Unknown)
 }
 
 /// For `status` and `run --once`.

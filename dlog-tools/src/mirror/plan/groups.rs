@@ -25,7 +25,9 @@ pub fn plan(facts: &Facts, group: &Group, options: &Options, plan: &mut Plan) {
         (Ok(positions), Ok(copy), None) => (positions, copy),
         (Err(why), ..) | (_, Err(why), _) | (.., Some(why)) => {
             let detail = format!("group {} is not copied: {why}", quote(name));
-            let next = format!("remove the cause, or leave it out with {}", flag("--exclude-group", name));
+            let is_pending = why.contains("UnstableOffsetCommit");
+            let cause = if is_pending { "let its open transaction end" } else { "remove the cause" };
+            let next = format!("{cause}, or leave it out with {}", flag("--exclude-group", name));
             plan.find(Finding::new("group_failed", Severity::Unknown, detail, next).of_group(name));
             return plan.verdict.groups.push((name.clone(), GroupState::Unknown));
         }
@@ -39,9 +41,11 @@ pub fn plan(facts: &Facts, group: &Group, options: &Options, plan: &mut Plan) {
     if !commits.is_empty() && !copy.has_members {
         plan.steps.push(Step::Commit { group: name.clone(), positions: commits });
     }
-    let findings = pairs.iter().filter_map(|pair| pair.finding(name, copy.has_members, options));
+    let findings =
+        pairs.iter().filter_map(|pair| pair.finding(name, copy.has_members, facts.now_ms.is_some(), options));
     plan.verdict.findings.extend(findings.rev().max_by_key(|finding| finding.severity).map(|it| it.of_group(name)));
-    if group.has_members_at_source && options.purpose == Purpose::Promote {
+    let has_ended = options.purpose == Purpose::Promote || pairs.iter().any(|pair| pair.is_promoted);
+    if group.has_members_at_source && has_ended {
         let detail = format!("group {} has members at the source, whose further commits aren't copied", quote(name));
         let next = "stop them, and run `dlog mirror promote` again";
         plan.find(Finding::new("group_at_source", Severity::Warning, detail, next).of_group(name));
@@ -97,13 +101,13 @@ impl<'a> Pair<'a> {
         (self.follows() && is_due).then(|| GroupPosition { offset, ..self.source.clone() })
     }
 
-    fn finding(&self, group: &str, has_members: bool, options: &Options) -> Option<Finding> {
+    fn finding(&self, group: &str, has_members: bool, keeps_notes: bool, options: &Options) -> Option<Finding> {
         let GroupPosition { topic, partition, .. } = self.source;
         let here = self.known.map_or_else(|| "has none".to_owned(), |known| format!("is at {}", known.offset));
         let detail = format!(
             "group {} is at offset {} of {topic}/{partition} at the source, and {here} in dlog",
             quote(group),
-            self.goal
+            self.source.offset
         );
         let source_has_moved = self.known.and_then(|known| known.copied) != Some(self.goal);
         let (code, severity, next) = match self.state() {
@@ -122,6 +126,11 @@ impl<'a> Pair<'a> {
                     "it has committed on both sides: take the source's offsets after `{reset}`, or keep dlog's with {keep}"
                 );
                 ("group_conflict", Severity::Obstacle, next)
+            }
+            GroupState::Ahead if keeps_notes && self.known.is_some_and(|known| known.copied.is_none()) => {
+                let next = "it began in dlog without a copied offset, and may have skipped the records in between; \
+                            `dlog group seek` moves it back";
+                ("group_uncopied", Severity::Warning, next.to_owned())
             }
             // A group that has moved goes its own way, which only a promotion needs to mention.
             _ if options.purpose != Purpose::Promote || has_members => return None,

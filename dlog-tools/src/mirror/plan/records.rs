@@ -124,7 +124,7 @@ fn expiring(facts: &Facts, topic: &Topic, number: usize, options: &Options) -> O
     }
     let key = if limit.is_some() { "retention.bytes" } else { "retention.ms" };
     let next = format!(
-        "to keep them, first run `{}`",
+        "`{}` keeps them, if it runs before the promotion",
         command("dlog topic alter", &[&topic.name], &format!("--config {key}=unlimited"))
     );
     let severity = if groups.is_empty() { Severity::Warning } else { Severity::Obstacle };
@@ -215,9 +215,10 @@ fn differences(facts: &Facts, topic: &Topic, options: &Options) -> Option<Findin
 }
 
 /// Finds the records that have reached the source too late.
-pub fn after_promotion(topic: &Topic, plan: &mut Plan) {
+pub fn after_promotion(facts: &Facts, topic: &Topic, plan: &mut Plan) {
     let Some(source) = &topic.source else { return };
     let name = &topic.name;
+    let is_recreated = facts.is_recreated(topic);
     let mut unknown = Vec::new();
     for (number, partition) in topic.partitions.iter().enumerate().take(source.partitions) {
         let Some(source) = partition.source else {
@@ -225,14 +226,27 @@ pub fn after_promotion(topic: &Topic, plan: &mut Plan) {
             continue;
         };
         // Without notes, only a source that is ahead of all that dlog has shows it.
-        let end = topic.promoted_end(number).or(partition.copy.as_ref().map(|copy| copy.end));
-        let late = end.map_or(0..0, |end| end.max(source.log_start)..source.high_watermark);
-        if !late.is_empty() {
-            let detail =
-                format!("the source has {} of {name}/{number}, which the promoted topic never got", offsets(&late));
-            let next = "stop the producers that still write there, and send those records to dlog again";
-            plan.find(Finding::new("late", Severity::Loss, detail, next).of_offsets(name, number, late));
+        let Some(end) = topic.promoted_end(number).or(partition.copy.as_ref().map(|copy| copy.end)) else { continue };
+        let has_shrunk = topic.promoted_end(number).is_some_and(|end| source.high_watermark < end);
+        let is_other = is_recreated || has_shrunk;
+        let late = if is_other { 0 } else { end }..source.high_watermark;
+        if late.is_empty() {
+            continue;
         }
+        let mut detail =
+            format!("the source got {} of {name}/{number}, which the promoted topic lacks", offsets(&late));
+        if is_other {
+            detail += "; its topic was created again, or has lost records";
+        }
+        if source.log_start > late.start {
+            detail += &format!("; it has deleted those below {}", source.log_start);
+        }
+        let next = format!(
+            "stop the producers that still write there, and send those records to dlog (markers and aborted \
+             ones need nothing); then delete the topic at the source, or give {}",
+            flag("--exclude", name)
+        );
+        plan.find(Finding::new("late", Severity::Loss, detail, next).of_offsets(name, number, late));
     }
     if !unknown.is_empty() {
         let detail = format!("the source hasn't reported the ends of these partitions of {name}: {}", list(&unknown));

@@ -104,6 +104,17 @@ fn whatever_is_unknown_keeps_a_promotion_from_going_on() {
 }
 
 #[test]
+fn a_group_that_began_in_dlog_without_its_offset_is_told() {
+    let mut facts = copied();
+    for at in facts.groups.all.iter_mut().flat_map(|group| &mut group.copy).flat_map(|copy| copy.positions.values_mut())
+    {
+        (at.offset, at.copied) = (at.offset + 1, None);
+    }
+    let findings = plan(&facts, &Options { purpose: Purpose::Watch, ..Options::default() }).verdict.findings;
+    assert_eq!(Vec::from_iter(findings.iter().map(|finding| finding.code)), ["group_uncopied"]);
+}
+
+#[test]
 fn retention_that_is_about_to_delete_unread_records_is_an_obstacle() {
     let mut facts = copied();
     set_on_both(&mut facts.topics[0], "retention.bytes", "4096");

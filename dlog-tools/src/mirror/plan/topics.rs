@@ -18,7 +18,7 @@ pub fn plan(facts: &Facts, topic: &Topic, options: &Options, plan: &mut Plan) ->
     match state {
         _ if facts.cluster.is_none() => state,
         State::Promoted => {
-            records::after_promotion(topic, plan);
+            records::after_promotion(facts, topic, plan);
             state
         }
         State::Absent | State::Mirroring => {

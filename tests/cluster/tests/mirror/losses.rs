@@ -136,6 +136,17 @@ fn a_promoted_name_is_left_alone_and_late_records_are_told() {
     produce(&target, "renewed", 7..8);
     assert_eq!(numbers(&run(&target, "consume renewed")), [7]);
     drop(running);
+    run(&source, "topic trim late -p 0 --to 15 --yes");
+    mirror(&source, &target, "status --topic late").expect_code(10).expect_says(&[says[0], "deleted those below 15"]);
+    run(&source, "topic delete late --yes");
+    run(&source, "topic create late forgotten");
+    mirror(&source, &target, "status --promoted --topic late").expect_code(0);
+    mirror(&source, &target, "status --topic forgotten").expect_code(0).expect_says(&["absent"]);
+    mirror(&source, &target, "status --promoted").expect_code(10).expect_says(&["forgotten is not promoted"]);
+    produce(&source, "late", 0..12);
+    mirror(&source, &target, "status --topic late")
+        .expect_code(10)
+        .expect_says(&["0 to 11 of late/0", "created again"]);
     assert_eq!(states(&mirror(&source, &target, "run --once --recopy --topic deleted").expect_code(0)), ["mirroring"]);
     assert_eq!(numbers(&run(&target, "consume deleted")), Vec::from_iter(0..10));
     [source, target].into_iter().for_each(Cluster::finish);
