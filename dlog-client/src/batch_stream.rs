@@ -29,6 +29,8 @@ const OPENING: Duration = Duration::from_secs(2);
 const FINDING: Duration = Duration::from_secs(3);
 /// Each of these three waits, for a patient stream.
 const PATIENCE: Duration = Duration::from_secs(5);
+/// How long a stream may fail without a warning.
+const WARN_AFTER: Duration = Duration::from_secs(30);
 
 /// One response. It isn't part of the stable interface.
 #[derive(Debug)]
@@ -58,6 +60,8 @@ pub struct BatchStream {
     turns: Turns,
     tries: Tries,
     stale_since: Option<Instant>,
+    /// The first failure since the last response or warning.
+    failing_since: Option<Instant>,
     open: Option<(NodeInfo, Streaming<v1::ConsumeResponse>, StreamPermit)>,
 }
 
@@ -87,6 +91,7 @@ impl BatchStream {
             turns: Turns::default(),
             tries: Tries::new(Retry::Always, random_seed()),
             stale_since: None,
+            failing_since: None,
             open: None,
         }
     }
@@ -159,6 +164,7 @@ impl BatchStream {
             self.deadline = if is_unbounded { Deadline::never() } else { Deadline::after(self.timeout) };
             self.tries.reset();
             self.turns.succeeded();
+            self.failing_since = None;
         }
         (self.request.from, self.idle_since) = (self.request.from.max(answer.marks.next_offset), Some(Instant::now()));
         Ok(Some(answer))
@@ -171,6 +177,10 @@ impl BatchStream {
         }
         // Another replica may have an intact copy of a damaged batch, or may repair it.
         self.tries.set_elsewhere(self.node.is_none() || self.is_patient);
+        if error.code() == ErrorCode::WrongCluster && self.client.view().is_replaced {
+            return Err(error.of_read());
+        }
+        self.warn_of_outage(&error);
         let error = match error.code() {
             _ if self.is_patient && self.deadline.has_passed() => return Err(error),
             // A node may not know an added partition yet.
@@ -178,6 +188,15 @@ impl BatchStream {
             _ => self.tries.judge(error).inspect_err(|error| _ = self.take_hint(error)).map_err(Error::of_read)?,
         };
         self.pause(error).await
+    }
+
+    /// A stream that follows tries for ever, so its silence must not pass for a quiet topic.
+    fn warn_of_outage(&mut self, error: &Error) {
+        if self.failing_since.get_or_insert_with(Instant::now).elapsed() >= WARN_AFTER {
+            let (topic, partition) = (&self.name, self.request.partition);
+            tracing::warn!("{topic}/{partition} can't be read, and is tried again: {error}");
+            self.failing_since = None;
+        }
     }
 
     /// Waits before the next attempt, which goes to another replica.
@@ -243,7 +262,9 @@ impl BatchStream {
         let (NodeInfo { name, address, .. }, answers, _) = self.open.insert(open);
         let (code, text) = match tokio::time::timeout(within, answers.message()).await {
             Ok(Ok(None)) if !is_at_end => (ErrorCode::Unavailable, "ended the stream too early"),
-            Ok(answer) => return answer.map_err(|failure| Error::new(status::from_status(&failure))),
+            Ok(answer) => {
+                return answer.map_err(|failure| Error::new(self.client.of_open_stream(status::from_status(&failure))));
+            }
             Err(_) => {
                 self.client.connections().avoid(address);
                 (ErrorCode::Timeout, "was silent for too long")

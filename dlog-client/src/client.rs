@@ -16,6 +16,7 @@ pub(crate) use crate::retry::Retry;
 use crate::retry::Tries;
 use crate::security::Security;
 use crate::table::Sequences;
+use crate::tokens::{self, Tokens};
 use dlog_core::{ErrorCode, ErrorDetail, NodeId, Offset, Outcome, PartitionIndex, Stage, TopicId, TopicName};
 use dlog_protocol::bearer::Bearer;
 use dlog_protocol::token::Token;
@@ -51,7 +52,7 @@ struct Inner {
     options: ClientOptions,
     connections: Arc<Connections>,
     /// Invariant: with a token, all connections are encrypted.
-    token: Option<Bearer>,
+    token: Option<Arc<Tokens>>,
     view: Mutex<View>,
     /// Allows one refresh of metadata at a time. When hundreds of partitions fail over together,
     /// the others use the result of the first.
@@ -100,7 +101,7 @@ impl Client {
         }
         let (tls, token) = login.map(|login| (login.tls, login.token)).unzip();
         let connections = Arc::new(Connections::new(&options, tls));
-        Ok(Client::over(connections, options, token.flatten().map(Bearer::Token)))
+        Ok(Client::over(connections, options, token.flatten().map(Bearer::Token).map(Tokens::fixed)))
     }
 
     /// A client for another user, for use in a gateway. It shares this client's connections, but no
@@ -113,13 +114,15 @@ impl Client {
     }
 
     /// As [`Client::as_caller`], with the text of a token, or with a JWT of the cluster's identity
-    /// provider. The client doesn't renew a JWT: make another one before it expires.
+    /// provider. The client doesn't renew it; [`Client::with_tokens`] does.
     ///
     /// # Errors
     /// As [`Client::as_caller`], and `invalid_argument` if the text is neither.
     pub fn as_bearer(&self, token: &str) -> Result<Client, Error> {
-        let token =
-            token.parse::<Bearer>().map_err(|why| Error::rejected(ErrorCode::InvalidArgument, why.to_string()))?;
+        self.with_token(Tokens::fixed(tokens::parse(token)?))
+    }
+
+    pub(crate) fn with_token(&self, token: Arc<Tokens>) -> Result<Client, Error> {
         if !self.connections().are_encrypted() {
             return Err(Error::rejected(ErrorCode::InvalidArgument, "a token is never sent without TLS"));
         }
@@ -127,7 +130,7 @@ impl Client {
         Ok(Client { isolation: self.isolation, selection: self.selection.clone(), ..client })
     }
 
-    fn over(connections: Arc<Connections>, options: ClientOptions, token: Option<Bearer>) -> Client {
+    fn over(connections: Arc<Connections>, options: ClientOptions, token: Option<Arc<Tokens>>) -> Client {
         let inner = Inner {
             view: Mutex::new(View { cluster_id: options.cluster_id, ..View::default() }),
             connections,
@@ -258,9 +261,17 @@ impl Client {
             cluster_id.attach(request.metadata_mut());
         }
         if let Some(token) = &self.inner.token {
-            token.attach(request.metadata_mut());
+            token.current().attach(request.metadata_mut());
         }
         request
+    }
+
+    /// The error of a stream that a node had accepted.
+    pub(crate) fn of_open_stream(&self, error: ErrorDetail) -> ErrorDetail {
+        match &self.inner.token {
+            Some(token) => token.of_open_stream(error),
+            None => error,
+        }
     }
 
     /// A unary request with the time for which the client waits for the answer.
@@ -336,14 +347,18 @@ impl Client {
         loop {
             let addresses = self.addresses(first);
             tries.set_elsewhere(addresses.len() > 1);
-            let mut last = None;
+            let (mut last, mut strangers) = (None, 0);
             for address in &addresses {
                 // A call that is slow, or must not be repeated, gets all of the remaining time.
                 let bound = if retry == Retry::Always { ATTEMPT } else { LONGEST_CALL };
                 let within = deadline.remaining(bound);
                 match self.call(address, within, |connection| call(connection, within)).await {
                     Ok(answer) => return Ok(answer),
-                    Err(error) => last = Some(tries.judge(error)?),
+                    Err(error) => {
+                        strangers += usize::from(error.code() == ErrorCode::WrongCluster);
+                        self.view().is_replaced |= strangers == addresses.len();
+                        last = Some(tries.judge(error)?);
+                    }
                 }
                 if deadline.has_passed() {
                     break;

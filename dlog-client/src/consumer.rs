@@ -11,6 +11,7 @@ mod decrypting;
 pub(crate) mod position;
 pub(crate) mod range;
 pub(crate) mod reader;
+mod steering;
 
 use crate::admin::topic_name;
 use crate::client::Client;
@@ -19,17 +20,17 @@ use crate::deadline::Deadline;
 use crate::encryption::Opener;
 use crate::error::Error;
 use crate::metadata::{NodeInfo, Topic};
-use added::Added;
 pub(crate) use decrypting::check_decryption;
 use dlog_core::limits::{CONSUME_ANSWER_BYTES_MAX, PARTITIONS_PER_TOPIC_MAX};
-use dlog_core::{ErrorCode, NodeId, Offset, PartitionIndex, TimestampMs, TopicId, TopicName};
-use reader::{Chunk, Reader};
+use dlog_core::{ErrorCode, NodeId, Offset, PartitionIndex, TimestampMs, TopicId};
+use reader::Chunk;
 use std::collections::{BTreeMap, VecDeque};
 use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
-use tokio::sync::{Semaphore, mpsc};
+use steering::Plan;
+use tokio::sync::mpsc;
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 use tokio_stream::Stream;
@@ -169,8 +170,9 @@ impl ConsumerOptions {
 /// reading.
 #[derive(Debug)]
 pub struct Consumer {
-    topic: TopicId,
-    name: TopicName,
+    plan: Plan,
+    /// Whether a partition was paused or resumed since the last poll.
+    is_steered: bool,
     chunks: mpsc::Receiver<Result<Chunk, Error>>,
     current: VecDeque<ConsumedRecord>,
     warnings: Vec<String>,
@@ -184,7 +186,7 @@ pub struct Consumer {
     /// Whether the client's selection leaves out records or values.
     is_selective: bool,
     opener: Option<Box<Opener>>,
-    _readers: JoinSet<()>,
+    readers: JoinSet<()>,
 }
 
 impl Consumer {
@@ -238,32 +240,15 @@ impl Consumer {
         warnings.extend(options.prefer_rack.as_ref().and_then(|rack| empty_rack(&client, rack, &topic, &partitions)));
         let wanted = range::Wanted { partitions: &partitions, starts, ends: None, options: &options };
         let ranges = range::find(&client, &topic, wanted, node.as_ref(), deadline, &mut warnings).await?;
-        let (sender, chunks) = mpsc::channel(CHUNKS_AHEAD);
-        let (options, ahead) = (Arc::new(options), Arc::new(Semaphore::new(PARTITIONS_AHEAD)));
-        let mut readers = JoinSet::new();
-        let positions = partitions.iter().zip(&ranges).map(|(partition, range)| (partition.0, range.position.next));
-        let positions = positions.collect();
-        if options.follow && options.partitions.is_empty() && options.to.is_none() {
-            let ahead = ahead.clone();
-            let added = Added {
-                client: client.clone(),
-                topic: topic.clone(),
-                node: node.clone(),
-                options: options.clone(),
-                ahead,
-            };
-            readers.spawn(added.run(sender.downgrade()));
-        }
-        for (partition, range) in partitions.into_iter().zip(ranges) {
-            if !range.position.is_at_end() {
-                let (topic, node, options) = (topic.clone(), node.clone(), options.clone());
-                let reader = Reader::new(client.clone(), topic, partition, range, node, options);
-                readers.spawn(reader.run(ahead.clone(), sender.clone()));
-            }
-        }
+        let ranges = BTreeMap::from_iter(partitions.iter().map(|partition| partition.0).zip(ranges));
+        let positions = ranges.iter().map(|(partition, range)| (*partition, range.position.next)).collect();
+        let is_selective = !client.selection().is_everything();
+        let (paused, left_out) = Default::default();
+        let mut plan = Plan { client, topic, node, options: Arc::new(options), ranges, paused, left_out };
+        let (chunks, readers) = plan.start();
         Ok(Consumer {
-            topic: topic.id,
-            name: topic.name.clone(),
+            plan,
+            is_steered: false,
             chunks,
             current: VecDeque::new(),
             warnings,
@@ -271,16 +256,20 @@ impl Consumer {
             positions,
             chunk_end: None,
             passed: BTreeMap::new(),
-            is_selective: !client.selection().is_everything(),
+            is_selective,
             opener: None,
-            _readers: readers,
+            readers,
         })
+    }
+
+    pub(crate) fn topic_name(&self) -> &str {
+        self.plan.topic.name.as_str()
     }
 
     /// The id of the topic that it reads. A topic that is deleted and created again gets another
     /// id, and the consumer then fails with `unknown_topic`.
     pub fn topic_id(&self) -> TopicId {
-        self.topic
+        self.plan.topic.id
     }
 
     /// Returns the warnings for the caller's user since the last call, such as offsets skipped
@@ -314,6 +303,7 @@ impl Stream for Consumer {
     type Item = Result<ConsumedRecord, Error>;
 
     fn poll_next(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Option<Self::Item>> {
+        self.follow_pauses();
         loop {
             if let Some(next) = self.next_of_chunk() {
                 return Poll::Ready(Some(next));
@@ -332,6 +322,7 @@ impl Stream for Consumer {
                         self.positions.insert(partition, next);
                     }
                     self.current = chunk.records;
+                    self.note_plan(chunk.until, chunk.added);
                 }
                 Some(Err(error)) => {
                     self.failed = true;

@@ -1,6 +1,7 @@
 //! [`GroupConsumer`]: a consumer that stores its progress as the committed offsets of a consumer
 //! group.
 
+mod messages;
 pub(crate) mod reader;
 
 use crate::client::Client;
@@ -25,6 +26,10 @@ use tokio_stream::Stream;
 /// within a second, in the background; with [`GroupConsumer::by_hand`] the program says when
 /// records are done. So each record is processed at least once: after a crash, the last records may
 /// come again.
+///
+/// **Don't poll ahead.** Adapters such as `buffer_unordered`, `for_each_concurrent` and `chunks` request
+/// records before the earlier ones are finished, so a crash would skip those. For them, use
+/// [`GroupConsumer::messages`].
 ///
 /// Dropping the consumer commits the offsets of done records and leaves the group, as long as the
 /// runtime lives. [`GroupConsumer::close`] waits until both have happened.
@@ -99,7 +104,7 @@ impl GroupConsumer {
     /// long as it lives.
     pub async fn commit(&mut self) -> Result<(), Error> {
         self.mark_done();
-        self.ask(Command::Commit).await
+        ask(self.commands.clone(), Command::Commit).await
     }
 
     /// Commits the offsets, then leaves the group. Once this returns, another reader can join. All
@@ -111,7 +116,30 @@ impl GroupConsumer {
         if !self.is_by_hand {
             self.mark_done();
         }
-        self.ask(Command::Close).await
+        ask(self.commands.clone(), Command::Close).await
+    }
+
+    /// As [`Consumer::seek`]. The group commits the new offset within a second, so records before it count
+    /// as done.
+    ///
+    /// # Errors
+    /// As [`Consumer::seek`].
+    pub async fn seek(&mut self, partition: u32, to: Start) -> Result<Offset, Error> {
+        let next = self.consumer.seek(partition, to).await?;
+        self.last.take_if(|(last, _)| *last == partition);
+        self.read.remove(&partition);
+        self.done.lock().unwrap_or_else(PoisonError::into_inner).insert(partition, next);
+        Ok(next)
+    }
+
+    /// As [`Consumer::pause`].
+    pub fn pause(&mut self, partition: u32) {
+        self.consumer.pause(partition);
+    }
+
+    /// As [`Consumer::resume`].
+    pub fn resume(&mut self, partition: u32) {
+        self.consumer.resume(partition);
     }
 
     /// A gap is done as soon as the records before it are.
@@ -122,12 +150,6 @@ impl GroupConsumer {
                 None => _ = self.done.lock().unwrap_or_else(PoisonError::into_inner).insert(partition, next),
             }
         }
-    }
-
-    async fn ask(&self, command: fn(oneshot::Sender<Result<(), Error>>) -> Command) -> Result<(), Error> {
-        let (reply, answer) = oneshot::channel();
-        let _ = self.commands.send(command(reply)).await;
-        answer.await.unwrap_or_else(|_| Err(reader::lost("the group was lost before")))
     }
 
     /// As [`Consumer::take_warnings`].
@@ -145,6 +167,15 @@ impl GroupConsumer {
     pub async fn next(&mut self) -> Option<Result<ConsumedRecord, Error>> {
         std::future::poll_fn(|context| Pin::new(&mut *self).poll_next(context)).await
     }
+}
+
+async fn ask(
+    commands: mpsc::Sender<Command>,
+    command: fn(oneshot::Sender<Result<(), Error>>) -> Command,
+) -> Result<(), Error> {
+    let (reply, answer) = oneshot::channel();
+    let _ = commands.send(command(reply)).await;
+    answer.await.unwrap_or_else(|_| Err(reader::lost("the group was lost before")))
 }
 
 impl Stream for GroupConsumer {

@@ -35,7 +35,8 @@
 //! TLS and authentication, connect with [`Client::connect_with`] and a [`Login`]. To write several
 //! records atomically, use [`Client::transactional_producer`]. The crate's `examples` folder has a
 //! program for each, and the full guide begins in `GUIDE.md`. To hide values from the cluster, see
-//! [`encryption`]. To divide a topic among the instances of a program, use [`Client::shared_consumer`].
+//! [`encryption`]. To divide a topic among the instances of a program, use [`Client::shared_consumer`],
+//! and to handle many records at once, its [`Messages`].
 
 #![deny(missing_docs)]
 // Users read these pages without private items.
@@ -60,6 +61,7 @@ pub mod histogram;
 mod ids;
 mod isolation;
 mod login;
+mod messages;
 mod metadata;
 mod offsets;
 mod options;
@@ -71,6 +73,7 @@ mod selection;
 mod shared;
 mod stream_permits;
 pub mod table;
+mod tokens;
 mod turns;
 
 /// The state machines of this crate, without sockets, tasks and clocks, so that the simulator runs
@@ -96,11 +99,12 @@ pub use admin::{Admin, NewTopic};
 pub use batch_stream::{BatchStream, CheckedBatches};
 #[doc(hidden)]
 pub use bookmark::Bookmark;
+pub use bytes::Bytes;
 pub use client::Client;
 pub use consumer::{ConsumedRecord, Consumer, ConsumerOptions, End, OnGap, ReadLevel, Start};
 pub use dlog_core::filter::{Condition, Filter, FilterError, Selection, Test};
 pub use dlog_core::unique_id::IdParts;
-pub use dlog_core::{Codec, ErrorCode, ErrorReason, Header, Offset, Outcome, Record, Stage, TimestampMs};
+pub use dlog_core::{Codec, ErrorCode, ErrorReason, Header, Offset, Outcome, Record, Stage, TimestampMs, TopicId};
 pub use dlog_protocol::token::{NotAToken, Token};
 pub use dlog_protocol::{Acks, ClusterId, Isolation, v1};
 pub use error::Error;
@@ -108,10 +112,11 @@ pub use group::GroupConsumer;
 #[doc(hidden)]
 pub use isolation::HeldBack;
 pub use login::Login;
+pub use messages::{Message, Messages};
 pub use offsets::OffsetsQuery;
 pub use options::ClientOptions;
 pub use producer::transactional::{Sent, Transaction, TransactionOptions, TransactionalProducer};
-pub use producer::{Delivered, Deliveries, Delivery, Producer, ProducerOptions};
+pub use producer::{Delivered, Deliveries, Delivery, Producer, ProducerOptions, Undelivered};
 pub use security::Security;
 pub use shared::{Event, SharedConsumer, SharedOptions, TopicPartition};
 

@@ -1,6 +1,7 @@
 //! [`Login`]: the addresses of a cluster, its CA, and the caller's credentials.
 
 use crate::error::Error;
+use crate::{Client, ClientOptions};
 use dlog_core::ErrorCode;
 use dlog_protocol::tls::TlsClient;
 use dlog_protocol::token::Token;
@@ -18,6 +19,17 @@ pub struct Login {
     certificate: Option<String>,
     pub(crate) token: Option<Token>,
     pub(crate) tls: TlsClient,
+}
+
+impl Client {
+    /// Connects to the servers of a login file, with the default options.
+    ///
+    /// # Errors
+    /// Those of [`Login::read`] and [`Client::connect_with`].
+    pub async fn from_login(path: impl AsRef<Path>) -> Result<Client, Error> {
+        let login = Login::read(path)?;
+        Client::connect_with(ClientOptions::new(login.servers().to_vec()), login).await
+    }
 }
 
 impl Login {

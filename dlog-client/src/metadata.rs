@@ -53,6 +53,8 @@ pub(crate) struct View {
     pub(crate) topics: BTreeMap<TopicName, Arc<Topic>>,
     /// The address of the node that gave the last unique ids.
     pub(crate) id_source: Option<String>,
+    /// Whether every known address has led to another cluster since this one last answered.
+    pub(crate) is_replaced: bool,
 }
 
 impl Topic {
@@ -98,7 +100,7 @@ impl View {
             let message = format!("a node answered for cluster {cluster_id}, this client works with {known}");
             return Err(Error::rejected(ErrorCode::WrongCluster, message));
         }
-        self.cluster_id = Some(cluster_id);
+        (self.cluster_id, self.is_replaced) = (Some(cluster_id), false);
         for node in &answer.nodes {
             let id = NodeId(node.id);
             let (name, rack) = (node.name.clone(), node.rack.clone());

@@ -7,6 +7,7 @@
 
 mod driver;
 mod encrypting;
+mod finishing;
 mod in_flight;
 mod link;
 pub(crate) mod queue;
@@ -32,6 +33,7 @@ use dlog_core::{
 use dlog_protocol::Acks;
 use dlog_protocol::convert::PRODUCE_TIMEOUT_MS_MAX;
 use driver::{Command, Driver, Pending};
+pub use finishing::Undelivered;
 use link::Links;
 use std::collections::BTreeMap;
 use std::future::Future;
@@ -155,6 +157,7 @@ pub(crate) struct Shared {
     /// The error of the record at which the producer stopped.
     stopped: watch::Sender<Option<Error>>,
     encryption: Option<Encryption>,
+    undelivered: Mutex<Option<Undelivered>>,
 }
 
 /// Where an acknowledged record was written.
@@ -219,6 +222,7 @@ impl Producer {
             stops,
             stopped: watch::Sender::new(None),
             encryption: keys,
+            undelivered: Mutex::default(),
             options,
         };
         let inner = Inner {
@@ -335,7 +339,8 @@ impl Producer {
     }
 
     /// Refuses every later [`Producer::send`] of all clones, and every call that still waits for
-    /// capacity, then flushes. Safe to cancel: the producer stays closed.
+    /// capacity, then flushes. Safe to cancel: the producer stays closed. [`Producer::finish`] also
+    /// says whether all records were written.
     pub async fn close(&self) {
         self.inner.shared.room.close();
         self.flush().await;

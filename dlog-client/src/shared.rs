@@ -3,9 +3,11 @@
 
 mod link;
 pub(crate) mod member;
+mod messages;
 mod options;
 mod readers;
 mod starts;
+mod steering;
 mod transactions;
 
 pub use member::TopicPartition;
@@ -15,10 +17,11 @@ use crate::client::Client;
 use crate::consumer::{ConsumedRecord, Consumer, check_decryption};
 use crate::encryption::Decryption;
 use crate::error::Error;
+use crate::messages::Read;
 use dlog_core::{ErrorCode, Offset};
 use link::Link;
 use member::{Change, Offsets, by_topic};
-use readers::{Read, Readers};
+use readers::Readers;
 use starts::{Found, Starts};
 use std::collections::BTreeMap;
 use std::convert::Infallible;
@@ -62,6 +65,10 @@ pub enum Event {
 /// Offsets are committed as by a [`GroupConsumer`](crate::GroupConsumer). A program may take long for
 /// a record, but partitions move only when it asks for the next. If one waits for five minutes, the
 /// member is [`Event::Lost`].
+///
+/// **Don't poll ahead.** Adapters such as `buffer_unordered`, `for_each_concurrent` and `chunks` request
+/// records before the earlier ones are finished, so a crash would skip those. For them, use
+/// [`SharedConsumer::messages`].
 ///
 /// Dropping the consumer commits the offsets of done records and leaves the group, as long as the
 /// runtime lives. [`SharedConsumer::close`] waits until both have happened.
@@ -232,7 +239,7 @@ impl SharedConsumer {
                 self.start(lookup.map_err(task_ended)?)?
             } else if let Some(Read { partition, next, record }) = ready!(self.readers.poll(context))? {
                 self.advance(partition, next, record)
-            } else if !self.starts.options.follow && self.link.member().is_settled() {
+            } else if self.is_at_end() {
                 return Poll::Ready(Ok(None));
             } else {
                 return Poll::Pending;
@@ -241,6 +248,11 @@ impl SharedConsumer {
                 return Poll::Ready(Ok(event));
             }
         }
+    }
+
+    /// Whether the stream ends, given that no reader has anything left.
+    fn is_at_end(&self) -> bool {
+        !self.starts.options.follow && self.link.member().is_settled()
     }
 
     fn apply(&mut self, change: Change) -> Option<Event> {

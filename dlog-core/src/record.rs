@@ -38,6 +38,25 @@ pub struct Record {
     pub headers: Vec<Header>,
 }
 
+/// Lets bytes and text stand for a record with this value, and without a key or a time stamp.
+macro_rules! record_from {
+    ($($value:ty => $bytes:expr),*) => {$(
+        impl From<$value> for Record {
+            fn from(value: $value) -> Record {
+                Record::new(TimestampMs::NONE, $bytes(value))
+            }
+        }
+    )*};
+}
+
+record_from!(
+    Bytes => Bytes::from,
+    Vec<u8> => Bytes::from,
+    String => Bytes::from,
+    &[u8] => Bytes::copy_from_slice,
+    &str => |text: &str| Bytes::copy_from_slice(text.as_bytes())
+);
+
 /// One header of a record.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Header {

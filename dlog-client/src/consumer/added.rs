@@ -2,7 +2,7 @@
 //! partitions.
 
 use super::range::{self, Range, Wanted};
-use super::reader::{Chunk, Reader};
+use super::reader::{Chunk, NewPartitions, Reader};
 use super::{ConsumerOptions, chosen};
 use crate::client::{Client, TOPIC_AGE};
 use crate::deadline::Deadline;
@@ -30,20 +30,27 @@ impl Added {
     /// when the consumer is gone, or after an error that a retry can't help.
     pub(super) async fn run(mut self, chunks: mpsc::WeakSender<Result<Chunk, Error>>) {
         let mut readers = JoinSet::new();
+        // A consumer starts this task again when it seeks, which must not put the search off.
+        let mut due = self.topic.asked_at + TOPIC_AGE;
         loop {
-            tokio::time::sleep(TOPIC_AGE).await;
+            tokio::time::sleep_until(due).await;
             let Some(chunks) = chunks.upgrade() else { return };
             let mut warnings = Vec::new();
             let found = self.look(&mut warnings).await;
+            due = Instant::now() + TOPIC_AGE;
             for warning in warnings {
                 let told = Chunk { warning: Some(warning), ..Chunk::default() };
                 chunks.send(Ok(told)).await.unwrap_or(());
             }
             match found {
                 Ok(found) => {
-                    for (partition, range) in found {
+                    for (partition, range) in &found {
                         let begins = Chunk { moved: Some((partition.0, range.position.next)), ..Chunk::default() };
                         chunks.send(Ok(begins)).await.unwrap_or(());
+                    }
+                    let added = Some(NewPartitions { topic: self.topic.clone(), ranges: found.clone() });
+                    chunks.send(Ok(Chunk { added, ..Chunk::default() })).await.unwrap_or(());
+                    for (partition, range) in found {
                         let (client, topic, options) = (self.client.clone(), self.topic.clone(), self.options.clone());
                         let reader = Reader::new(client, topic, partition, range, self.node.clone(), options);
                         readers.spawn(reader.run(self.ahead.clone(), chunks.clone()));

@@ -30,7 +30,7 @@ impl Consumer {
     /// [`Selection`](crate::Selection); use [`Decryption::filter`] instead.
     pub fn decrypting(mut self, decryption: Decryption) -> Result<Consumer, Error> {
         check_decryption(self.opener.is_some(), self.is_selective)?;
-        let mut opener = Opener::new(decryption, self.name.as_str());
+        let mut opener = Opener::new(decryption, self.topic_name());
         for (partition, _) in self.positions().into_iter().filter(|(_, next)| *next == Offset::ZERO) {
             opener.begins_at_zero(partition);
         }

@@ -40,6 +40,17 @@ pub(crate) struct Chunk {
     pub(crate) reader: u64,
     /// For a shared consumer, and only without records: how that reader has ended.
     pub(crate) end: Option<Result<(), Error>>,
+    /// A partition, and where its read ends. Compaction can move that.
+    pub(crate) until: Option<(u32, Offset)>,
+    /// Only without records.
+    pub(crate) added: Option<NewPartitions>,
+}
+
+/// Partitions that were added to a topic, with its newer metadata.
+#[derive(Debug)]
+pub(crate) struct NewPartitions {
+    pub(super) topic: Arc<Topic>,
+    pub(super) ranges: Vec<(PartitionIndex, Range)>,
 }
 
 /// One partition's reading.
@@ -175,7 +186,8 @@ impl Reader {
     /// Passes a chunk to the consumer, and waits as long as it takes. If the wait is long, the call ends
     /// when another reader needs its permit, or when there is no room for further records.
     async fn hand_on(&mut self, chunk: Chunk, ahead: &Ahead, chunks: &Chunks) {
-        let mut sent = pin!(chunks.send(Ok(Chunk { reader: self.number, ..chunk })));
+        let until = self.position.until.map(|until| (self.partition.0, until));
+        let mut sent = pin!(chunks.send(Ok(Chunk { reader: self.number, until, ..chunk })));
         while tokio::time::timeout(UNREAD, &mut sent).await.is_err() {
             if !ahead.is_held() || self.stream.should_yield() {
                 self.stream.close();

@@ -331,7 +331,7 @@ impl Driver {
             match output {
                 Output::Tell(reply, result) => {
                     let delivered = |offset| Delivered { partition: self.partition.0, offset };
-                    reply.tell(result.map(delivered));
+                    reply.tell(result.map(delivered).inspect_err(|error| self.shared.count_failure(error)));
                 }
                 Output::Release(bytes) => drop(self.room.as_mut().and_then(|room| room.split(bytes))),
                 Output::Find(find) => {

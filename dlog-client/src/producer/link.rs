@@ -258,7 +258,7 @@ impl Reader {
                     let message = "the node ended the produce stream";
                     break ErrorDetail::unknown(ErrorCode::Unavailable, Stage::Connection, message);
                 }
-                Err(failure) => break status::from_status(&failure),
+                Err(failure) => break self.client.of_open_stream(status::from_status(&failure)),
             }
         };
         if error.stage == Stage::Connection {
@@ -277,7 +277,7 @@ impl Reader {
         next_turns(&self.waiting);
         let result = match response.error.take() {
             None => Ok(response),
-            Some(error) => Err(Error::new(status::from_message(error))),
+            Some(error) => Err(Error::new(self.client.of_open_stream(status::from_message(error)))),
         };
         tell(&waiter.queue, waiter.attempt, result);
     }

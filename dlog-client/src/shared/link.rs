@@ -37,6 +37,15 @@ pub(super) struct Link {
     news: mpsc::Sender<()>,
     /// The error that has ended the membership for good.
     pub(super) failure: OnceLock<Error>,
+    after_heartbeat: OnceLock<Hook>,
+}
+
+struct Hook(Box<dyn Fn() + Send + Sync>);
+
+impl std::fmt::Debug for Hook {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str("Hook")
+    }
 }
 
 fn removed() -> Error {
@@ -47,8 +56,24 @@ impl Link {
     pub(super) fn new(client: Client, group: String, topics: Vec<String>, news: mpsc::Sender<()>) -> Link {
         let member = format!("{:016x}{:016x}", random_seed(), random_seed());
         let request = HeartbeatRequest { group, member, client: own_name(), topics, ..HeartbeatRequest::default() };
-        let (member, committing, commit_now, beat_now, failure) = Default::default();
-        Link { client, request, member, origin: Instant::now(), committing, commit_now, beat_now, news, failure }
+        let (member, committing, commit_now, beat_now, failure, after_heartbeat) = Default::default();
+        Link {
+            client,
+            request,
+            member,
+            origin: Instant::now(),
+            committing,
+            commit_now,
+            beat_now,
+            news,
+            failure,
+            after_heartbeat,
+        }
+    }
+
+    /// Has `hook` called after each heartbeat, also after one that failed.
+    pub(super) fn after_each_heartbeat(&self, hook: impl Fn() + Send + Sync + 'static) {
+        let _ = self.after_heartbeat.set(Hook(Box::new(hook)));
     }
 
     pub(super) fn member(&self) -> MutexGuard<'_, Member> {
@@ -106,6 +131,7 @@ impl Link {
                 Err(error) if error.is_retryable() && answered.elapsed() < patience => pause = RETRY_AFTER,
                 Err(error) => return error,
             }
+            self.after_heartbeat.get().inspect(|Hook(hook)| hook());
             // If the channel is full, the consumer is woken already.
             let _ = self.news.try_send(());
         }

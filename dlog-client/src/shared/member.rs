@@ -170,13 +170,18 @@ impl Member {
         if !self.has_changes || self.lost.is_some() {
             return self.lost.take().map(Change::Lost);
         }
-        let revoked = self.advance(Stage::Revoked, Stage::Finishing);
+        let revoked = self.take_revoked();
         if !revoked.is_empty() {
             return Some(Change::Revoked(revoked));
         }
         (self.has_changes, self.grants) = (false, self.grants + 1);
         let granted = self.advance(Stage::Granted, Stage::Starting(self.grants));
         (!granted.is_empty()).then_some(Change::Granted(self.grants, granted))
+    }
+
+    /// The partitions of a [`Change::Revoked`], without the other changes.
+    pub(super) fn take_revoked(&mut self) -> Vec<TopicPartition> {
+        self.advance(Stage::Revoked, Stage::Finishing)
     }
 
     fn advance(&mut self, from: Stage, to: Stage) -> Vec<TopicPartition> {
@@ -211,6 +216,19 @@ impl Member {
     /// Notes that the program has finished with the revoked partitions. The next commit releases them.
     pub fn release(&mut self) {
         self.advance(Stage::Finishing, Stage::Releasing);
+    }
+
+    /// As [`Member::release`], for one partition.
+    pub(super) fn release_one(&mut self, partition: &TopicPartition) {
+        if let Some(owned) = self.owned.get_mut(partition).filter(|owned| owned.stage == Stage::Finishing) {
+            owned.stage = Stage::Releasing;
+        }
+    }
+
+    /// As [`Member::done`] for any offset. Returns `false` unless the partition is being read.
+    pub(super) fn moves_to(&mut self, partition: &TopicPartition, next: Offset) -> bool {
+        let owned = self.owned.get_mut(partition).filter(|owned| owned.stage == Stage::Reading);
+        owned.map(|owned| owned.uncommitted = Some(next)).is_some()
     }
 
     /// Returns the partitions that are being read, and starts them again.

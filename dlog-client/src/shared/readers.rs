@@ -3,12 +3,15 @@
 use super::member::TopicPartition;
 use super::starts::Beginning;
 use crate::client::Client;
+use crate::consumer::range::Range;
 use crate::consumer::reader::{Chunk, Reader};
-use crate::consumer::{CHUNKS_AHEAD, ConsumedRecord, ConsumerOptions, PARTITIONS_AHEAD};
+use crate::consumer::{CHUNKS_AHEAD, ConsumerOptions, PARTITIONS_AHEAD};
 use crate::encryption::{Decryption, Opener};
 use crate::error::Error;
-use dlog_core::{ErrorCode, Offset, PartitionIndex};
-use std::collections::BTreeMap;
+use crate::messages::Read;
+use crate::metadata::Topic;
+use dlog_core::{ErrorCode, PartitionIndex};
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::task::{Context, Poll, ready};
 use tokio::sync::{Semaphore, mpsc};
@@ -27,45 +30,69 @@ pub(super) struct Readers {
     /// By the number in their chunks. No number is used again, so a stopped reader's chunks are dropped.
     running: BTreeMap<u64, Running>,
     started: u64,
+    paused: BTreeSet<TopicPartition>,
 }
 
 #[derive(Debug)]
 struct Running {
     partition: TopicPartition,
+    topic: Arc<Topic>,
+    /// What the consumer hasn't taken yet.
+    range: Range,
     /// Each reader has its own: after a loss records come again, which an older one would take for a replay.
     opener: Option<Box<Opener>>,
-    task: JoinHandle<()>,
+    /// `None` from the first chunk that comes during a pause until the pause ends.
+    task: Option<Task>,
 }
 
-impl Drop for Running {
+#[derive(Debug)]
+struct Task(JoinHandle<()>);
+
+impl Drop for Task {
     fn drop(&mut self) {
-        self.task.abort();
+        self.0.abort();
     }
-}
-
-/// A partition's progress: the next offset, and the record before it unless that is left out.
-pub(super) struct Read {
-    pub(super) partition: TopicPartition,
-    pub(super) next: Offset,
-    pub(super) record: Option<ConsumedRecord>,
 }
 
 impl Readers {
     pub(super) fn new(client: Client, options: Arc<ConsumerOptions>) -> Readers {
         let ((sender, chunks), ahead) = (mpsc::channel(CHUNKS_AHEAD), Arc::new(Semaphore::new(PARTITIONS_AHEAD)));
-        let (decryption, warnings, current, running, started) = Default::default();
-        Readers { client, options, decryption, warnings, ahead, sender, chunks, current, running, started }
+        let (decryption, warnings, current, running, started, paused) = Default::default();
+        Readers { client, options, decryption, warnings, ahead, sender, chunks, current, running, started, paused }
     }
 
     pub(super) fn has_started(&self) -> bool {
         self.started > 0
     }
 
-    pub(super) fn start(&mut self, Beginning { partition, topic, mut range, .. }: Beginning) {
-        self.started += 1;
+    pub(super) fn start(&mut self, Beginning { partition, topic, range, .. }: Beginning) {
         let mut opener = self.decryption.clone().map(|keys| Box::new(Opener::new(keys, &partition.topic)));
         opener.iter_mut().for_each(|opener| opener.goes_on_at(partition.partition, range.position.next));
-        let (number, index) = (self.started, PartitionIndex(partition.partition));
+        self.run(Running { partition, topic, range, opener, task: None });
+    }
+
+    /// Replaces a partition's reader. A pause goes on.
+    pub(super) fn restart(&mut self, beginning: Beginning) {
+        self.running.retain(|_, running| running.partition != beginning.partition);
+        self.start(beginning);
+    }
+
+    pub(super) fn set_paused(&mut self, partition: &TopicPartition, is_paused: bool) {
+        if is_paused {
+            self.paused.insert(partition.clone());
+            return;
+        }
+        self.paused.remove(partition);
+        let stopped = self.running.iter().find(|(_, it)| it.task.is_none() && it.partition == *partition);
+        if let Some(running) = stopped.map(|(number, _)| *number).and_then(|number| self.running.remove(&number)) {
+            self.run(running);
+        }
+    }
+
+    fn run(&mut self, running: Running) {
+        self.started += 1;
+        let (number, index) = (self.started, PartitionIndex(running.partition.partition));
+        let (topic, mut range) = (Arc::clone(&running.topic), running.range);
         let (client, options) = (self.client.clone(), Arc::clone(&self.options));
         let (ahead, chunks) = (Arc::clone(&self.ahead), self.sender.clone());
         let task = tokio::spawn(async move {
@@ -82,12 +109,13 @@ impl Readers {
             };
             let _ = chunks.send(Ok(Chunk { reader: number, end: Some(end), ..Chunk::default() })).await;
         });
-        self.running.insert(number, Running { partition, opener, task });
+        self.running.insert(number, Running { task: Some(Task(task)), ..running });
     }
 
     /// Stops the readers of these sorted partitions, and drops what they have read ahead.
     pub(super) fn stop(&mut self, partitions: &[TopicPartition]) {
         self.running.retain(|_, running| partitions.binary_search(&running.partition).is_err());
+        self.paused.retain(|partition| partitions.binary_search(partition).is_err());
     }
 
     /// `None` while no partition has anything left to read.
@@ -103,7 +131,15 @@ impl Readers {
 
     fn next_of_chunk(&mut self) -> Result<Option<Read>, Error> {
         let chunk = &mut self.current;
-        let Some(Running { partition, opener, .. }) = self.running.get_mut(&chunk.reader) else { return Ok(None) };
+        let Some(Running { partition, range, opener, task, .. }) = self.running.get_mut(&chunk.reader) else {
+            return Ok(None);
+        };
+        if !chunk.records.is_empty() && self.paused.contains(partition) {
+            (*task, range.is_behind) = (None, true);
+        }
+        if task.is_none() {
+            return Ok(None);
+        }
         self.warnings.extend(chunk.warning.take());
         if let (Some(opener), Some((partition, next))) = (opener.as_mut(), chunk.moved.take()) {
             opener.goes_on_at(partition, next);
@@ -113,6 +149,8 @@ impl Readers {
             (Some(found), None) => (Some(found.offset.plus(1)), Some(found)),
             (None, _) => (chunk.passed.take().map(|(_, next)| next), None),
         };
+        range.position.next = next.unwrap_or(range.position.next);
+        range.position.until = chunk.until.map(|(_, until)| until).or(range.position.until);
         let read = next.map(|next| Read { partition: partition.clone(), next, record });
         if let Some(end) = chunk.end.take() {
             self.running.remove(&chunk.reader);

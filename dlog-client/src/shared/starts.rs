@@ -46,10 +46,7 @@ impl Starts {
         let (deadline, id) = (Deadline::after(self.options.timeout), partitions[0].topic_id);
         let FetchPositionsResponse { positions, unstable } = self.fetch(partitions, deadline).await?;
         let starts = BTreeMap::from_iter(positions.iter().map(|at| (at.partition, Offset(at.offset))));
-        let topic = self.client.refresh(&topic_name(&partitions[0].topic)?, false, Instant::now(), deadline).await?;
-        if topic.id != id {
-            return Err(Error::rejected(ErrorCode::UnknownTopic, format!("topic {} was created again", topic.name)));
-        }
+        let topic = self.topic_of(&partitions[0], deadline).await?;
         let from = |of: &TopicPartition| match self.existing.get(&id) {
             Some(count) if of.partition < *count => self.options.from,
             _ => self.options.from.in_added_partition(),
@@ -68,6 +65,30 @@ impl Starts {
             }));
         }
         Ok(found)
+    }
+
+    /// Looks up a start that the program has chosen.
+    pub(super) async fn at(
+        &self,
+        partition: &TopicPartition,
+        from: Start,
+        warnings: &mut Vec<String>,
+    ) -> Result<Beginning, Error> {
+        let deadline = Deadline::after(self.options.timeout);
+        let topic = self.topic_of(partition, deadline).await?;
+        let options = ConsumerOptions { from, ..ConsumerOptions::clone(&self.options) };
+        let (partitions, starts) = (&[PartitionIndex(partition.partition)], &BTreeMap::new());
+        let wanted = Wanted { partitions, starts, ends: None, options: &options };
+        let range = range::find(&self.client, &topic, wanted, None, deadline, warnings).await?[0];
+        Ok(Beginning { partition: partition.clone(), topic, range, to_commit: None })
+    }
+
+    async fn topic_of(&self, partition: &TopicPartition, deadline: Deadline) -> Result<Arc<Topic>, Error> {
+        let topic = self.client.refresh(&topic_name(&partition.topic)?, false, Instant::now(), deadline).await?;
+        if topic.id != partition.topic_id {
+            return Err(Error::rejected(ErrorCode::UnknownTopic, format!("topic {} was created again", topic.name)));
+        }
+        Ok(topic)
     }
 
     async fn fetch(&self, partitions: &[TopicPartition], deadline: Deadline) -> Result<FetchPositionsResponse, Error> {

@@ -5,11 +5,15 @@ use crate::admin::leader::Target;
 use crate::connection::Connection;
 use crate::{Error, ReadLevel};
 use bytes::Bytes;
-use dlog_core::PartitionIndex;
 use dlog_core::limits::MIB;
 use dlog_core::table::check_prefix;
+use dlog_core::{ErrorCode, PartitionIndex};
 use dlog_protocol::{services, v1};
 use std::collections::BTreeMap;
+use std::pin::Pin;
+use std::task::{Context, Poll, ready};
+use tokio::task::JoinSet;
+use tokio_stream::Stream;
 
 /// The bytes of one page of every partition. Each has at least one entry.
 const PAGES_BYTES: u32 = 4 * MIB as u32;
@@ -39,13 +43,17 @@ pub struct Listing {
     /// By key. The last entry of a page has the `after` of the next one.
     entries: BTreeMap<Bytes, (Entry, Option<Bytes>)>,
     misplaced: u64,
+    /// The call for the last page of `due`, once it is made.
+    reading: JoinSet<Result<v1::ListKeysResponse, Error>>,
+    has_stream_failed: bool,
 }
 
 impl Table {
     /// Lists entries. Nothing is read before the first call of [`Listing::next`].
     pub fn list(&self, options: ListOptions) -> Listing {
         let due = (0..self.partitions()).map(|partition| (partition, options.after.clone())).collect();
-        Listing { table: self.clone(), options, due, entries: BTreeMap::new(), misplaced: 0 }
+        let (entries, misplaced, reading, has_stream_failed) = Default::default();
+        Listing { table: self.clone(), options, due, entries, misplaced, reading, has_stream_failed }
     }
 
     pub(super) async fn page(
@@ -85,11 +93,20 @@ impl Listing {
     /// # Errors
     /// As [`Table::get`]; `invalid_argument` for the prefix.
     pub async fn next(&mut self) -> Result<Option<Entry>, Error> {
+        std::future::poll_fn(|context| self.poll_entry(context)).await
+    }
+
+    fn poll_entry(&mut self, context: &mut Context<'_>) -> Poll<Result<Option<Entry>, Error>> {
         if self.options.limit == Some(0) {
-            return Ok(None);
+            return Poll::Ready(Ok(None));
         }
         while let Some((partition, after)) = self.due.last().cloned() {
-            let mut page = self.table.page(partition, &self.options, after).await?;
+            if self.reading.is_empty() {
+                let (table, options) = (self.table.clone(), self.options.clone());
+                self.reading.spawn(async move { table.page(partition, &options, after).await });
+            }
+            let page = ready!(self.reading.poll_join_next(context)).and_then(Result::ok);
+            let mut page = page.ok_or_else(|| Error::rejected(ErrorCode::Unavailable, "the runtime has ended"))??;
             self.due.pop();
             self.misplaced += u64::from(page.misplaced);
             for entry in page.entries.into_iter().rev() {
@@ -97,15 +114,29 @@ impl Listing {
             }
             self.due.extend(page.next.map(|after| (partition, after)));
         }
-        let Some((_, (entry, next))) = self.entries.pop_first() else { return Ok(None) };
+        let Some((_, (entry, next))) = self.entries.pop_first() else { return Poll::Ready(Ok(None)) };
         self.due.extend(next.map(|after| (entry.partition, after)));
         self.options.limit = self.options.limit.map(|limit| limit - 1);
-        Ok(Some(entry))
+        Poll::Ready(Ok(Some(entry)))
     }
 
     /// How many keys were left out so far, because they were written to the wrong partition before the
     /// topic became a table.
     pub fn misplaced(&self) -> u64 {
         self.misplaced
+    }
+}
+
+/// The entries of [`Listing::next`]. The stream ends after an error.
+impl Stream for Listing {
+    type Item = Result<Entry, Error>;
+
+    fn poll_next(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Option<Self::Item>> {
+        if self.has_stream_failed {
+            return Poll::Ready(None);
+        }
+        let next = ready!(self.poll_entry(context));
+        self.has_stream_failed = next.is_err();
+        Poll::Ready(next.transpose())
     }
 }

@@ -11,9 +11,12 @@ use dlog_core::{ErrorCode, Offset, PartitionIndex};
 use follower::{Follower, Update};
 use std::collections::BTreeSet;
 use std::fmt;
+use std::pin::Pin;
 use std::str::FromStr;
+use std::task::{Context, Poll, ready};
 use tokio::sync::mpsc;
 use tokio::task::JoinSet;
+use tokio_stream::Stream;
 
 /// How many updates wait for the caller.
 const UPDATES_AHEAD: usize = 16;
@@ -79,6 +82,7 @@ impl Table {
                     .run(start),
             );
         }
+        followers.spawn(follower::keep_layout(table, sender));
         let position = Bookmark { is_of_all: true, topic: Some(self.topic.id), ..Bookmark::default() };
         Ok(Watch {
             updates,
@@ -122,19 +126,24 @@ impl Watch {
     /// Waits for the next event. Safe to cancel.
     ///
     /// # Errors
-    /// If the table is deleted, or the login has lost its right. All later calls fail too.
+    /// If the table is deleted, its partitioner or partitions change, another cluster has taken all
+    /// addresses, or the login has lost its right. All later calls fail too.
     pub async fn next(&mut self) -> Result<Event, Error> {
+        std::future::poll_fn(|context| self.poll_event(context)).await
+    }
+
+    fn poll_event(&mut self, context: &mut Context<'_>) -> Poll<Result<Event, Error>> {
         loop {
             self.failure.clone().map_or(Ok(()), Err)?;
             let ended = || Error::rejected(ErrorCode::Unavailable, "the watch's runtime has ended");
-            let (partition, update) = self.updates.recv().await.ok_or_else(ended)?;
+            let (partition, update) = ready!(self.updates.poll_recv(context)).unwrap_or_else(|| (0, Err(ended())));
             let Update { event, next } = update.inspect_err(|error| self.failure = Some(error.clone()))?;
             self.position.offsets.insert(partition, next.0);
             match event {
                 Some(Event::Synced) if !self.unsynced.remove(&partition) || !self.unsynced.is_empty() => {}
                 Some(event) => {
                     self.unsynced.extend((event == Event::Reset(partition)).then_some(partition));
-                    return Ok(event);
+                    return Poll::Ready(Ok(event));
                 }
                 None => {}
             }
@@ -144,6 +153,15 @@ impl Watch {
     /// The place after the events so far. `None` before [`Event::Synced`], and from a reset to the next.
     pub fn cursor(&self) -> Option<Cursor> {
         self.unsynced.is_empty().then(|| Cursor(self.position.clone()))
+    }
+}
+
+/// The events of [`Watch::next`]. The stream ends only after an error.
+impl Stream for Watch {
+    type Item = Result<Event, Error>;
+
+    fn poll_next(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Option<Self::Item>> {
+        if self.failure.is_some() { Poll::Ready(None) } else { self.poll_event(context).map(Some) }
     }
 }
 

@@ -2,6 +2,8 @@
 
 mod exactly_once;
 mod library;
+mod steering;
+mod workers;
 
 use crate::groups::{Follower, GROUP, TOPIC, describe};
 use dlog_cluster_tests::kafka::{Kafka, text};

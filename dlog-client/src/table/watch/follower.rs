@@ -5,9 +5,11 @@ use crate::table::{Entry, ListOptions, Table};
 use crate::{BatchStream, CheckedBatches, Condition, Error, Filter, Selection};
 use bytes::Bytes;
 use dlog_core::limits::KIB;
+use dlog_core::partitioner::Partitioner;
 use dlog_core::table::{Coverage, LogMarks, changes};
 use dlog_core::{ErrorCode, Offset};
-use dlog_protocol::v1::KeyEntry;
+use dlog_protocol::TopicRef;
+use dlog_protocol::v1::{KeyEntry, MetadataRequest};
 use std::convert::Infallible;
 use std::time::Duration;
 use tokio::sync::mpsc;
@@ -30,6 +32,43 @@ pub(super) struct Follower {
     pub partition: u32,
     pub prefix: Bytes,
     pub updates: mpsc::Sender<(u32, Result<Update, Error>)>,
+}
+
+/// Ends a watch when keys may go to partitions that it doesn't read.
+pub(super) async fn keep_layout(table: Table, updates: mpsc::Sender<(u32, Result<Update, Error>)>) {
+    loop {
+        tokio::time::sleep(IDLE_MAX).await;
+        if let Err(error) = check_layout(&table, false).await {
+            return updates.send((0, Err(error))).await.unwrap_or(());
+        }
+    }
+}
+
+/// Waits until a node says whether keys still belong where they did at the start of the watch.
+async fn check_layout(table: &Table, fresh: bool) -> Result<(), Error> {
+    let Table { client, topic, .. } = table;
+    let topics = vec![(&TopicRef::Name(topic.name.clone())).into()];
+    let request = MetadataRequest { topics, fresh, ..MetadataRequest::default() };
+    let answer = loop {
+        match client.metadata(request.clone(), client.deadline()).await {
+            Ok(answer) => break answer,
+            Err(error) if error.is_retryable() => {}
+            // The followers decide which errors end the watch.
+            Err(_) if !fresh => return Ok(()),
+            Err(error) => return Err(error),
+        }
+    };
+    // The followers also notice a topic that was deleted.
+    let Some(now) = answer.topics.iter().find(|now| now.id == topic.id.0) else { return Ok(()) };
+    if now.partitions.len() == topic.partitions.len() && Partitioner::named(&now.partitioner) == topic.partitioner {
+        return Ok(());
+    }
+    if !fresh {
+        // This node may be behind.
+        return Box::pin(check_layout(table, true)).await;
+    }
+    let text = format!("the partitioner or the partitions of {} have changed; open the table again", topic.name);
+    Err(Error::rejected(ErrorCode::InvalidArgument, text))
 }
 
 impl Follower {
@@ -88,8 +127,9 @@ impl Follower {
             let (compacted_to, tombstones_below) = (Offset(marks.compacted_to), Offset(marks.tombstones_below));
             let removed = LogMarks { compacted_to, tombstones_below, ..LogMarks::default() };
             let Some(after) = coverage.after_read(Offset(stream.request.from), removed) else { return Ok(()) };
+            let mut is_checked = false;
             for (_, batch) in batches {
-                self.send_changes(&batch, from).await;
+                self.send_changes(&batch, from, &mut is_checked).await?;
             }
             coverage = after;
             if after.indexed_to > from {
@@ -101,14 +141,21 @@ impl Follower {
         }
     }
 
-    async fn send_changes(&self, batch: &Bytes, from: Offset) {
-        for (key, record) in changes(batch, from) {
-            if key.starts_with(&self.prefix) && self.table.partition_of(&key) == self.partition {
+    /// `is_checked` says that the layout was checked since this batch was read.
+    async fn send_changes(&self, batch: &Bytes, from: Offset, is_checked: &mut bool) -> Result<(), Error> {
+        for (key, record) in changes(batch, from).filter(|(key, _)| key.starts_with(&self.prefix)) {
+            if self.table.partition_of(&key) != self.partition {
+                // The key may be older than the table. Otherwise no cursor must pass it.
+                if !std::mem::replace(is_checked, true) {
+                    check_layout(&self.table, true).await?;
+                }
+            } else {
                 let (event, next) =
                     (if record.record.value.is_some() { Event::Put } else { Event::Delete }, record.offset.plus(1));
                 self.send(Some(event(Entry::new(self.partition, KeyEntry::of_record(key, record)))), next).await;
             }
         }
+        Ok(())
     }
 
     fn stream(&self, from: Offset) -> BatchStream {

@@ -26,8 +26,10 @@ pub fn copy(life: &mut Life) {
     let mirror = |names: &[&str]| {
         // The model knows only what the first cluster's retention and compaction remove.
         let keep = "--config retention.ms=unlimited --config retention.bytes=unlimited --config cleanup.policy=delete";
-        let line =
-            format!("mirror run --once --accept-loss --timeout 60s --source {source} {keep} --topic {}", names.join(" --topic "));
+        let line = format!(
+            "mirror run --once --accept-loss --timeout 60s --source {source} {keep} --topic {}",
+            names.join(" --topic ")
+        );
         cluster.dlog(line.split(' ')).args(["--source-config"]).args([&file]).run()
     };
     for topic in &topics {
@@ -51,7 +53,11 @@ pub fn copy(life: &mut Life) {
         {
             // Offsets that were deleted at the source stay.
             let (copy, wanted) = (offsets.get(&(topic.name.to_owned(), number)), partition.committed.get(*group));
-            assert!(wanted.is_none() || copy == wanted, "{group} in {}/{number}: {copy:?} instead of {wanted:?}", topic.name);
+            assert!(
+                wanted.is_none() || copy == wanted,
+                "{group} in {}/{number}: {copy:?} instead of {wanted:?}",
+                topic.name
+            );
         }
     }
 }

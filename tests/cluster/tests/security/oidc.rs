@@ -177,6 +177,31 @@ fn a_grpc_stream_ends_with_its_jwt() {
 }
 
 #[test]
+fn a_producer_and_a_consumer_outlive_their_jwts() {
+    let turn = Turn::take("oidc-renewed");
+    let ((secured, signer), runtime) = (start(&turn), runtime());
+    secured.user("base", "");
+    secured.dlog("user grant shop --write own").ok();
+    let path = secured.path("base.login");
+    let all = async {
+        let supply = move || std::future::ready(Ok::<_, String>(signer.changed("shop", &json!({"exp": now() + 5}))));
+        let client = Client::from_login(path).await?.with_tokens(supply).await?;
+        let (producer, until) = (client.producer(Default::default())?, now() + 13);
+        let mut consumer = client.consumer(ConsumerOptions { follow: true, ..ConsumerOptions::new("own") }).await?;
+        while now() < until {
+            let written = producer.write("own", "again").await?;
+            assert_eq!(consumer.next().await.expect("it follows")?.offset, written.offset);
+            tokio::time::sleep(std::time::Duration::from_millis(20)).await;
+        }
+        let refused = client.with_tokens(async || Err("the provider is down")).await.expect_err("no token");
+        assert!(refused.code() == ErrorCode::Unauthenticated && refused.to_string().contains("is down"), "{refused}");
+        Ok::<_, dlog_client::Error>(())
+    };
+    runtime.block_on(all).expect("no request fails");
+    secured.finish();
+}
+
+#[test]
 fn unsafe_or_incomplete_settings_end_the_start() {
     let turn = Turn::take("oidc-flags");
     super::new_ca(&turn.dir().join("certs"), 1);

@@ -3,10 +3,11 @@
 use super::{open, run};
 use crate::gaps::{self, COMPACTED};
 use bytes::Bytes;
-use dlog_client::table::{Entry, Event, ListOptions, Table, Watch, WatchFrom};
+use dlog_client::table::{Entry, Event, If, ListOptions, Table, Watch, WatchFrom};
 use dlog_cluster_tests::{Cluster, Turn, wait};
 use std::collections::BTreeMap;
 use tokio::runtime::Runtime;
+use tokio_stream::StreamExt;
 
 type Copy = BTreeMap<Bytes, Entry>;
 
@@ -69,5 +70,44 @@ fn a_watcher_ends_with_the_right_table_though_its_tombstones_are_gone() {
 
     run(&cluster, "topic delete t --yes");
     assert_eq!(runtime.block_on(watch.next()).expect_err("deleted").code(), dlog_client::ErrorCode::UnknownTopic);
+    cluster.finish();
+}
+
+/// The error with which a watch ends.
+async fn failure(watch: Watch) -> dlog_client::Error {
+    let mut errors = watch.filter_map(Result::err);
+    tokio::time::timeout(wait::LONG, errors.next()).await.expect("it ends").expect("an error")
+}
+
+#[test]
+fn a_watch_ends_when_its_layout_or_its_cluster_is_another() {
+    let (turn, runtime) = (Turn::take("table-watch-ends"), Runtime::new().expect("a runtime"));
+    let mut cluster = Cluster::start(&turn, 1);
+    let [hashed, grown, replaced] = ["hashed", "grown", "replaced"].map(|name| {
+        run(&cluster, &format!("kv create {name} --partitions 2"));
+        runtime.block_on(async { open(&cluster, name).await.watch("", WatchFrom::Latest).await }).expect("a watch")
+    });
+    run(&cluster, "topic alter hashed --config kv.partitioner=crc32");
+    for change in ["--config kv.partitioner=none", "--partitions 4", "--config kv.partitioner=murmur2"] {
+        run(&cluster, &format!("topic alter grown {change}"));
+    }
+    let use_table = async {
+        let table = open(&cluster, "hashed").await;
+        for key in 0..20 {
+            table.put(format!("k{key}"), "value").await?;
+        }
+        let revision = table.get("k0").await?.expect("it is there").revision;
+        assert!(table.delete_if("k0", If::Revision(revision.plus(1))).await?.is_err());
+        assert!(table.delete_if("k0", If::Revision(revision)).await?.is_ok());
+        table.list(ListOptions::default()).collect::<Result<Vec<Entry>, _>>().await
+    };
+    assert_eq!(runtime.block_on(use_table).expect("no request fails").len(), 19);
+    for watch in [hashed, grown] {
+        assert!(runtime.block_on(failure(watch)).to_string().contains("have changed"));
+    }
+    cluster.nodes[0].kill();
+    std::fs::remove_dir_all(cluster.data_dir(0)).expect("our own folder");
+    cluster.restart(0);
+    assert_eq!(runtime.block_on(failure(replaced)).code(), dlog_client::ErrorCode::WrongCluster);
     cluster.finish();
 }
