@@ -175,7 +175,7 @@ pub struct Consumer {
     is_steered: bool,
     chunks: mpsc::Receiver<Result<Chunk, Error>>,
     current: VecDeque<ConsumedRecord>,
-    warnings: Vec<String>,
+    pub(crate) warnings: Vec<String>,
     failed: bool,
     /// The next offset of each partition, as of the chunk before the current one.
     positions: BTreeMap<u32, Offset>,

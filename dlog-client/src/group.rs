@@ -9,6 +9,7 @@ use crate::consumer::{ConsumedRecord, Consumer, ConsumerOptions, Start};
 use crate::deadline::Deadline;
 use crate::encryption::Decryption;
 use crate::error::Error;
+use crate::metadata::Topic;
 use dlog_core::Offset;
 use reader::{Command, Offsets, Reader};
 use std::collections::BTreeMap;
@@ -57,12 +58,16 @@ impl GroupConsumer {
             (Arc::<Mutex<Offsets>>::default(), mpsc::channel(1), mpsc::channel(1));
         let reader = Reader::join(client.clone(), group, &topic, Arc::clone(&done)).await?;
         let (from, deadline) = (options.from, Deadline::after(options.timeout));
-        let consumer = Consumer::of_topic(client, topic, options, reader.committed(), deadline).await?;
+        let mut consumer =
+            Consumer::of_topic(client, Arc::clone(&topic), options, reader.committed(), deadline).await?;
         // A start such as "latest" moves. Unless it is committed, the next run would skip the
         // records that come meanwhile, and the earlier ones would count as lag.
         if from != Start::Earliest {
             let mut starts = consumer.positions();
             starts.retain(|partition, _| !reader.committed().contains_key(partition));
+            for (partition, next) in starts.iter().filter(|_| !reader.committed().is_empty()) {
+                consumer.warnings.extend(skipped(&topic, *partition, from, *next));
+            }
             *done.lock().unwrap_or_else(PoisonError::into_inner) = starts;
         }
         tokio::spawn(reader.run(received, lose));
@@ -167,6 +172,15 @@ impl GroupConsumer {
     pub async fn next(&mut self) -> Option<Result<ConsumedRecord, Error>> {
         std::future::poll_fn(|context| Pin::new(&mut *self).poll_next(context)).await
     }
+}
+
+/// The warning for a partition that has no committed offset while others of its topic have. It was probably
+/// added while the group didn't run.
+pub(crate) fn skipped(topic: &Topic, partition: u32, from: Start, next: Offset) -> Option<String> {
+    let name = &topic.name;
+    (from == Start::Latest && next > Offset::ZERO).then(|| {
+        format!("the group has no offset in {name}/{partition}, and skips its records below {next}; `dlog group seek` goes back")
+    })
 }
 
 async fn ask(

@@ -47,9 +47,11 @@ pub fn key_hash(key: &[u8]) -> u32 {
 }
 
 pub fn not_a_table(topic: &str, stage: Stage) -> ErrorDetail {
-    let alter = text::command("dlog topic alter", &[topic], "--config kv.partitioner=murmur2");
-    let text =
-        format!("topic {topic} is not a table; `dlog kv create` makes one, and `{alter}` converts a compacted topic");
+    let alter = text::command("dlog topic alter", &[topic], "--config kv.partitioner=murmur2 --dry-run");
+    let text = format!(
+        "topic {topic} is not a table; `dlog kv create` makes one. `{alter}` shows what converting a compacted topic \
+         would hide; take crc32 if librdkafka has written it"
+    );
     ErrorDetail::rejected(ErrorCode::InvalidArgument, stage, text).with_reason(ErrorReason::NotATable)
 }
 

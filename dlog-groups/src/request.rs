@@ -297,6 +297,18 @@ impl Described {
     pub fn is_shared(&self) -> bool {
         self.members.iter().any(|member| member.shared.is_some())
     }
+
+    /// The names of the topics that its members subscribe to.
+    pub fn topics(&self) -> std::collections::BTreeSet<String> {
+        let of_member = |member: &DescribedMember| match &member.shared {
+            Some(shared) => shared.subscription.all_names().cloned().collect(),
+            None if [CONSUMER, crate::group::SOLE_READER].contains(&self.kind.as_str()) => {
+                crate::subscription::topics(&member.metadata).unwrap_or_default()
+            }
+            None => Vec::new(),
+        };
+        self.members.iter().flat_map(of_member).collect()
+    }
 }
 
 #[derive(Clone, Debug, PartialEq)]

@@ -151,6 +151,7 @@ impl Starting {
             auth,
             producer_ids: Arc::default(),
             tables: Arc::default(),
+            rack_read_at: Arc::default(),
             ids: Arc::new(Ids::new(identity.node, disk.clone(), clock)),
             groups: Arc::new(Groups::new(coordinators)),
             metrics,
@@ -248,10 +249,11 @@ impl Node {
                 }
             }
             if led == 0 || tokio::time::Instant::now() >= deadline {
-                return;
+                break;
             }
             tokio::time::sleep(STOP_CHECK_INTERVAL).await;
         }
+        crate::api::racks::send_readers_away(&self.context).await;
     }
 }
 

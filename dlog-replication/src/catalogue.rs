@@ -175,6 +175,7 @@ impl Catalogue {
                 self.ids.check_topic(plan.partitions)?;
                 let sets = self.nodes_of_new((plan.partitions, plan.replicas), &create.assignment, &create.avoid)?;
                 self.check_store(&plan.settings)?;
+                self.ids.scatter_topics(create.id_seed);
                 let (topic, first_log) = self.ids.take_topic(plan.partitions, changes);
                 let replicas = self.nodes.take_replicas(&sets, changes);
                 self.topics.create(index, topic, (first_log, self.ids.first_term()), plan, replicas, changes);
@@ -425,7 +426,7 @@ impl Catalogue {
         self.topics.by_name(name)
     }
 
-    /// Whether a topic with this id existed and was deleted. `false` for an id that this catalogue
+    /// Whether no topic has this id or will get it, as after a deletion. `false` for an id that this catalogue
     /// hasn't assigned yet.
     pub fn was_topic_deleted(&self, topic: TopicId) -> bool {
         topic < self.ids.next_topic() && self.topics.get(topic).is_none()

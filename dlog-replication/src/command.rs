@@ -248,6 +248,10 @@ pub struct CreateTopic {
     /// partitions where they are. Level 4.
     #[prost(message, repeated, tag = "9")]
     pub assignment: Vec<NodeSet>,
+    /// If not 0, a cluster that still counts its topics from 1 goes on at an id that follows from this
+    /// random number. Level 6.
+    #[prost(uint64, tag = "10")]
+    pub id_seed: u64,
 }
 
 /// The nodes of one partition.

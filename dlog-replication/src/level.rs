@@ -42,7 +42,7 @@
 //!
 //! Level 6 allows:
 //! - asking a log's replicas how old its records are
-//! - producer ids that begin at random
+//! - producer ids and topic ids that begin at random
 //! - notes on copies: [`NoteCopies`](crate::command::NoteCopies), and the setting `mirror.own`
 //! - names of users with any signs
 
@@ -83,6 +83,8 @@ pub const LEVEL_OF_PASSWORDS: u32 = 5;
 pub const LEVEL_OF_AGES: u32 = 6;
 /// The level from which a cluster's producer ids differ from those of other clusters.
 pub const LEVEL_OF_RANDOM_PRODUCERS: u32 = 6;
+/// The level from which a cluster's topic ids differ from those of other clusters.
+pub const LEVEL_OF_RANDOM_TOPICS: u32 = 6;
 /// The level from which the cluster keeps notes on copied topics and offsets.
 pub const LEVEL_OF_COPY_NOTES: u32 = 6;
 /// The level from which the name of a user may be nearly any text.
@@ -93,6 +95,7 @@ impl CommandBody {
     pub fn level(&self) -> u32 {
         match self {
             CommandBody::AdmitNode(_) | CommandBody::SetNodeState(_) | CommandBody::Rearrange(_) => 1,
+            CommandBody::CreateTopic(create) if create.id_seed != 0 => LEVEL_OF_RANDOM_TOPICS,
             CommandBody::CreateTopic(create) if !create.assignment.is_empty() => 4,
             CommandBody::AddPartitions(add) if !add.assignment.is_empty() => 4,
             CommandBody::AlterTopic(alter) if alter.replicas != 0 => LEVEL_OF_RESIZING,

@@ -176,11 +176,16 @@ impl TopicSettings {
         let note = |(setting, value): (&Setting, String)| {
             let note = match setting.ignored {
                 Some(why) => format!("no effect: {why}"),
+                None if self.is_retention_of_table(setting.name, &value) => "no effect: keys never expire".to_owned(),
                 None => format!("acts as {}", setting.values.beyond_limit(&value)?),
             };
             Some((setting.name.to_owned(), note))
         };
         self.all_own().filter_map(note).collect()
+    }
+
+    fn is_retention_of_table(&self, name: &str, value: &str) -> bool {
+        self.partitioner().is_some() && ["retention.ms", "retention.bytes"].contains(&name) && value != UNLIMITED
     }
 
     /// The value of a setting of the table.

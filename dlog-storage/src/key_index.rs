@@ -14,7 +14,10 @@ use crate::state_store::rocks::told;
 use dlog_core::limits::MIB;
 use dlog_core::table::Coverage;
 use dlog_core::{ClusterId, Offset, ReplicaId};
-use rocksdb::{BlockBasedIndexType, BlockBasedOptions, Cache, DB, Options, ReadOptions, Snapshot, WriteBatch};
+use rocksdb::{
+    BlockBasedIndexType, BlockBasedOptions, BottommostLevelCompaction, Cache, CompactOptions, DB, Options, ReadOptions,
+    Snapshot, WriteBatch,
+};
 use std::path::Path;
 
 const VERSION: u8 = 1;
@@ -22,7 +25,6 @@ const VERSION: u8 = 1;
 const WRITE_BUFFER_BYTES: usize = 16 * MIB;
 /// The cache holds index and filter blocks too, so memory doesn't grow with the number of keys.
 const CACHE_BYTES: usize = 64 * MIB;
-const OPEN_FILES_MAX: i32 = 128;
 /// Files are rewritten at this age, so that replaced values don't stay for ever.
 const FILE_SECONDS_MAX: u64 = 24 * 3600;
 
@@ -81,11 +83,12 @@ impl IndexChanges {
 }
 
 impl KeyIndex {
-    /// Opens or creates the index in a folder. After any error of the index, remove the folder.
+    /// Opens or creates the index in a folder. After an error of the index, open it again. Remove the folder
+    /// before, unless the cause was a lack of space or of file descriptors.
     ///
     /// # Errors
     /// If it is damaged, or is of another version or cluster.
-    pub fn open(path: &Path, cluster: ClusterId) -> Result<KeyIndex, StorageError> {
+    pub fn open(path: &Path, cluster: ClusterId, files_max: u16) -> Result<KeyIndex, StorageError> {
         let mut blocks = BlockBasedOptions::default();
         blocks.set_block_cache(&Cache::new_lru_cache(CACHE_BYTES));
         blocks.set_cache_index_and_filter_blocks(true);
@@ -96,7 +99,7 @@ impl KeyIndex {
         options.create_if_missing(true);
         options.set_block_based_table_factory(&blocks);
         options.set_write_buffer_size(WRITE_BUFFER_BYTES);
-        options.set_max_open_files(OPEN_FILES_MAX);
+        options.set_max_open_files(files_max.into());
         options.set_table_cache_num_shard_bits(2);
         options.set_periodic_compaction_seconds(FILE_SECONDS_MAX);
         options.set_keep_log_file_num(2);
@@ -134,19 +137,46 @@ impl KeyIndex {
     /// # Errors
     /// Those of RocksDB.
     pub fn retain(&self, keeps: impl Fn(ReplicaId) -> bool) -> Result<(), StorageError> {
-        let (mut keys, mut has_removed) = (self.db.raw_iterator(), false);
+        let (mut keys, mut removed) = (self.db.raw_iterator(), Vec::new());
         keys.seek([0]);
         while let Some(replica) = keys.key().and_then(<[u8]>::first_chunk).map(|id| ReplicaId(u64::from_be_bytes(*id)))
         {
             if !keeps(replica) {
                 self.done("write", self.db.write_without_wal(IndexChanges::clear(replica).batch))?;
-                has_removed = true;
+                removed.push(replica);
             }
             keys.seek(end_of(key_of(replica, &[])));
         }
         self.done("read", keys.status())?;
-        // RocksDB gives the space back only once a file has the deletion.
-        if has_removed { self.done("flush", self.db.flush()) } else { Ok(()) }
+        // An iterator keeps the old files.
+        drop(keys);
+        removed.into_iter().try_for_each(|replica| self.erase(replica))
+    }
+
+    /// Rewrites a replica's files, so that none has a value which was replaced or deleted.
+    ///
+    /// # Errors
+    /// Those of RocksDB.
+    pub fn erase(&self, replica: ReplicaId) -> Result<(), StorageError> {
+        self.flush()?;
+        let mut options = CompactOptions::default();
+        options.set_bottommost_level_compaction(BottommostLevelCompaction::ForceOptimized);
+        options.set_exclusive_manual_compaction(false);
+        self.db.compact_range_opt(Some(key_of(replica, &[])), Some(end_of(key_of(replica, &[]))), &options);
+        Ok(())
+    }
+
+    /// Writes the recent changes to a file, so that a crash doesn't lose them.
+    ///
+    /// # Errors
+    /// Those of RocksDB.
+    pub fn flush(&self) -> Result<(), StorageError> {
+        self.done("flush", self.db.flush())
+    }
+
+    /// Ends a running [`KeyIndex::erase`]. Call it only before the index is dropped.
+    pub fn stop(&self) {
+        self.db.cancel_all_background_work(false);
     }
 
     pub fn view(&self, replica: ReplicaId) -> IndexView<'_> {
@@ -209,7 +239,7 @@ mod tests {
 
     /// Three neighbouring replicas with the same keys. Each entry is its key.
     fn filled(path: &Path) -> KeyIndex {
-        let index = KeyIndex::open(path, CLUSTER).expect("created");
+        let index = KeyIndex::open(path, CLUSTER, 128).expect("created");
         for replica in [254, 255, 256] {
             let mut changes = IndexChanges::new(ReplicaId(replica));
             KEYS.iter().for_each(|key| changes.set(key, Some(key)));
@@ -248,8 +278,8 @@ mod tests {
         assert_eq!(listed(&earlier, b"", b""), KEYS);
         drop(earlier);
         drop(index);
-        assert!(KeyIndex::open(dir.path(), ClusterId([8; 16])).is_err());
-        let index = KeyIndex::open(dir.path(), CLUSTER).expect("opened");
+        assert!(KeyIndex::open(dir.path(), ClusterId([8; 16]), 128).is_err());
+        let index = KeyIndex::open(dir.path(), CLUSTER, 128).expect("opened");
         for (replica, wanted) in [(254, (Some(COVERAGE), 6)), (255, (None, 0)), (256, (Some(COVERAGE), 6))] {
             let view = index.view(ReplicaId(replica));
             assert_eq!((view.coverage().expect("readable"), listed(&view, b"", b"").len()), wanted);

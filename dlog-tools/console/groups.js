@@ -3,8 +3,9 @@
 import { ROWS, ask, hasRole, list, may, segment } from "./api.js";
 import { h } from "./dom.js";
 import { age, count, offsetText, visible, word } from "./format.js";
-import { command, empty, figure, finder, heading, pager, sought, state, table, topicLink } from "./parts.js";
+import { button, command, empty, figure, finder, heading, pager, sought, state, table, topicLink } from "./parts.js";
 import { chart, plotColumn } from "./plot.js";
+import { seek } from "./seek.js";
 import { topicHead } from "./topics.js";
 
 const phase = (group) => state({ stable: "good", empty: "quiet" }[group.state] ?? "warn", group.state === "empty" ? "no reader" : group.state);
@@ -84,9 +85,9 @@ export const group = (query, name) => ({
       readers.get(at.member) ?? "–", offsetText(at.committed), offsetText(at.high_watermark), count(at.lag), age(at.lag_seconds),
     ]);
     const oldest = positions.reduce((most, at) => Math.max(most, at.lag_seconds ?? 0), 0);
-    const topic = positions[0]?.topic;
+    const movable = [...new Set(positions.map((at) => at.topic))].filter((topic) => may("read", topic));
     return [
-      heading(visible(name)),
+      heading(visible(name), movable.length > 0 && button("Reset offsets", () => seek(name, movable))),
       h("dl.figures", {},
         figure("State", phase(found)), figure("Members", count(members.length)),
         figure("Records behind", [count(lag), " ", trend(recent.lag, lag)]), figure("Oldest unread", lag ? age(oldest) : "–")),
@@ -98,7 +99,6 @@ export const group = (query, name) => ({
         h("h2", {}, members.length > ROWS ? `The first ${ROWS} members` : "Members"),
         table("Members", ["Member:name", "Partitions:name", "Changing to:name.extra"], members.slice(0, ROWS).map(memberCells)),
       ],
-      topic && may("read", topic) && [h("h2", {}, "Move its position"), command(`dlog group seek ${word(name)} --topic ${word(topic)} --to @-1h --dry-run`)],
     ];
   },
 });

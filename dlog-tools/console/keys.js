@@ -1,8 +1,9 @@
 // The keys of a table. Every write names the revision that the user saw, so it overwrites nothing else.
 
 import { ask, may, request, segment } from "./api.js";
-import { h, refresh, tell } from "./dom.js";
-import { moment, offsetText, visible } from "./format.js";
+import { h, redraw, refresh, tell } from "./dom.js";
+import { moment, offsetText, some, visible } from "./format.js";
+import { drawJson, linesOf } from "./json.js";
 import { button, dialog, empty, field, here, table } from "./parts.js";
 import { topicHead } from "./topics.js";
 
@@ -22,7 +23,7 @@ function shown(bytes) {
 async function write(name, key, method, entry, raw) {
   // A browser would resolve these in the path.
   if (key === "." || key === "..") throw new Error("Use `dlog kv` for this key.");
-  const headers = entry ? { "if-match": `"${entry.revision}"` } : { "if-none-match": "*" };
+  const headers = entry ? { "if-match": entry.etag } : { "if-none-match": "*" };
   await request(`topics/${segment(name)}/keys/${encoded(key)}`, { method, headers, raw });
   tell(method === "PUT" ? "Saved." : "Deleted.");
   refresh();
@@ -41,8 +42,24 @@ const remove = (name, entry) =>
 // A text area would change carriage returns, and a put drops headers.
 const isEditable = ({ value, headers }) => isText(value) && !value.includes("\r") && !headers.length;
 
+// The opened values by their ETag and partition, each with its lines if it is JSON.
+const opened = new Map();
+
+function valueCell({ value, etag, partition }) {
+  const id = `${partition} ${etag}`;
+  const onclick = () => {
+    if (!opened.delete(id)) opened.set(id, isText(value) && linesOf(value));
+    redraw();
+  };
+  const whole = () => (opened.get(id) ? drawJson(opened.get(id)) : visible(isText(value) ? value : `base64:${value.base64}`));
+  return [
+    h("button.cut", { type: "button", "aria-label": value === "" && "An empty value", "aria-expanded": String(opened.has(id)), onclick }, shown(value)),
+    opened.has(id) && h("div.details", {}, h("pre", { tabindex: 0 }, whole())),
+  ];
+}
+
 const row = (name) => (entry) => [
-  shown(entry.key), shown(entry.value), offsetText(entry.revision), moment(entry.timestamp),
+  shown(entry.key), valueCell(entry), offsetText(entry.revision), moment(entry.timestamp),
   may("write", name) && [
     isEditable(entry) && [button("Edit", () => edit(name, entry), "plain"), " · "],
     button("Delete", () => remove(name, entry), "plain"),
@@ -57,14 +74,16 @@ export function keys({ prefix = "", after = "" }, name) {
     title: name,
     every: () => 1000,
     load: () => ask(`topics/${segment(name)}/keys?${query}`),
-    draw: ({ entries, next }) => [
+    draw: ({ entries, next, topic_id: id, misplaced }) => [
       topicHead(name, "Keys"),
       h("div.bar", {},
         field("Prefix", "prefix", { type: "search", value: prefix, oninput }),
         may("write", name) && button("Add a key", () => edit(name))),
       entries.length
-        ? table("Keys", ["Key", "Value", "Revision:number.extra", "Written:extra", "Change:number"], entries.map(row(name)))
+        ? table("Keys", ["Key:name.key", "Value:wide-cell", "Revision:number.extra", "Written:moment.extra", "Change:number"],
+          entries.map((entry) => row(name)({ ...entry, etag: `"${entry.revision}@${id}"` })))
         : empty(prefix ? "No key has this prefix." : "This table has no keys."),
+      misplaced > 0 && h("p.bad", {}, `Left out, because of a wrong partition: ${some(misplaced, "key")}.`),
       (after || next) && h("p.foot", {},
         after && h("a", { href: here({ after: "" }) }, "First page"),
         next && h("a", { href: here({ after: encoded(next) }) }, "Next page")),

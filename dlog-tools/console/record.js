@@ -1,6 +1,7 @@
 // One record: its row, all of it when the row is opened, and the form that sends one.
 
 import { address, ask, may, post, segment } from "./api.js";
+import { columnCells } from "./columns.js";
 import { h, redraw, refresh, tell } from "./dom.js";
 import { bytes, hex, moment, visible } from "./format.js";
 import { drawJson, linesOf } from "./json.js";
@@ -116,13 +117,14 @@ function details(record) {
       h("a", { href: address(`#/topics/${segment(topic)}/records`, { partition: String(partition), from: String(offset), open: 1 }) }, "Link")));
 }
 
-export function row(record) {
+export function row(record, columns) {
   return h("li", { "data-key": `${record.partition}/${record.offset}` },
     h("button.record", { type: "button", "aria-expanded": String(Boolean(record.isOpen)), onclick: safely(() => toggle(record).then(redraw)) },
       h("span.quiet", {}, moment(record.timestamp)),
       h("span.quiet", {}, `${record.partition} / ${record.offset}`),
       h("code.key", {}, record.key == null ? "–" : shown(record.key, 100)),
-      h("code.text", {}, isEncrypted(record) && record.value != null ? tag("encrypted") : shown(record.value, ROW_BYTES)),
+      columns.length && !isEncrypted(record) ? columnCells(record, columns)
+        : h("code.text", {}, isEncrypted(record) && record.value != null ? tag("encrypted") : shown(record.value, ROW_BYTES)),
       h("span.quiet.size", {}, bytes(record.value_bytes))),
     record.isOpen && details(record));
 }

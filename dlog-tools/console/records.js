@@ -2,6 +2,7 @@
 // is held open, since a browser has only six connections to a host for all its tabs.
 
 import { ROWS, address, ask, list, request, segment } from "./api.js";
+import { COLUMN_BYTES, chooseColumns, columnNames, columnsOf } from "./columns.js";
 import { h, redraw, refresh, tell } from "./dom.js";
 import { count, moment, some, visible } from "./format.js";
 import { button, choice, empty, here } from "./parts.js";
@@ -48,13 +49,14 @@ async function download(path, filter, shown, cursor) {
 
 export function records(query, topic) {
   const { from = "", contains } = query;
+  const columns = columnsOf(query);
   const path = `topics/${segment(topic)}/records`;
   const filter = { contains, where: conditions(query) };
   const [isSearch, isHead] = [Boolean(contains || filter.where.length), !from && !query.page];
   let isLive = isHead && Boolean(query.live), isStopped = false;
   let shown = [], partitions, countedAt, partition, last, end, refusal, typo, searched = 0, skipped = 0;
 
-  const read = (span) => ask(path, { partition, value_max: ROW_BYTES, ...filter, ...span });
+  const read = (span) => ask(path, { partition, value_max: columns.length ? COLUMN_BYTES : ROW_BYTES, ...filter, ...span });
   const isFilling = () => !last || (last.left > 0 && shown.length < PAGE && !isStopped && isSearch && !isLive);
 
   async function readOn() {
@@ -158,16 +160,17 @@ export function records(query, topic) {
     // The same place, read in the other direction.
     const place = query.page ?? (/^(@|\d)/.test(from) && from);
     const back = place && h("a", { href: here({ from: from ? "" : "earliest", page: place, open: "" }) }, from ? "Earlier records" : "Later records");
-    const names = [h("span", {}, "Time"), h("span", {}, "Partition / offset"), h("span", {}, "Key"), h("span", {}, "Value"), h("span.size", {}, "Size")];
+    const names = [h("span", {}, "Time"), h("span", {}, "Partition / offset"), h("span", {}, "Key"), columns.length ? columnNames(columns) : h("span", {}, "Value"), h("span.size", {}, "Size")];
     return [
       topicHead(topic, "Records"),
       bar(),
       h("p.foot", {}, h("span", {}, progress()),
         isFilling() && button("Stop", () => { isStopped = true; redraw(); }, "plain"),
         searchHelp(),
+        shown.length > 0 && chooseColumns(columns, () => Promise.all(shown.slice(0, 5).map((one) => ask(`${path}/${one.partition}/${one.offset}`, { value_max: COLUMN_BYTES })))),
         shown.length > 0 && button("Download as NDJSON", () => download(path, filter, shown, last.next).catch((error) => tell(error.message)), "plain"),
         back, next()),
-      shown.length ? h("div.card", {}, h("div.record.names", { "aria-hidden": "true" }, names), h("ol.records", {}, shown.map(row))) : none(),
+      shown.length ? h("div.card", {}, h("div.record.names", { "aria-hidden": "true" }, names), h("ol.records", {}, shown.map((record) => row(record, columns)))) : none(),
       further && shown.length > 15 && h("p.foot", {}, h("span"), next()),
     ];
   }

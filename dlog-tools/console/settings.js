@@ -1,9 +1,9 @@
 // A topic's settings. Those that were set come before those that have their defaults.
 
-import { ask, may, segment } from "./api.js";
-import { h } from "./dom.js";
-import { age, bytes, visible, word } from "./format.js";
-import { command, state, table } from "./parts.js";
+import { address, ask, may, request, segment } from "./api.js";
+import { h, refresh, tell } from "./dom.js";
+import { age, bytes, visible } from "./format.js";
+import { button, dialog, field, prose, state, table } from "./parts.js";
 import { topicHead } from "./topics.js";
 
 function meaning(key, value) {
@@ -13,14 +13,43 @@ function meaning(key, value) {
   return key.endsWith(".ms") ? age(value / 1000) : bytes(Number(value));
 }
 
+const alter = async (name, body, dry_run) =>
+  (await request(address(`topics/${segment(name)}`, { dry_run }), { method: "PATCH", body })).json();
+
+// These delete or hide records without another question.
+const RISKS = [
+  [/^(retention\.(ms|bytes)|cleanup\.policy)$/, "Records that this no longer keeps are deleted for good."],
+  [/^kv\.partitioner$/, "A table hides keys in other partitions than this gives them. `dlog topic alter --dry-run` counts those."],
+];
+
+async function preview(topic, key, value) {
+  const change = { [key]: value };
+  const [before, after] = [topic.config[key], (await alter(topic.name, change, true)).config[key]].map((text = "default") =>
+    [h("code", {}, visible(text)), meaning(key, text) && ` (${meaning(key, text)})`]);
+  const risk = RISKS.find(([keys]) => keys.test(key));
+  dialog("Change this setting?", [h("p", {}, h("code", {}, key), ": ", before, " → ", after), risk && h("p.bad", {}, prose(risk[1]))], "Change", async () => {
+    await alter(topic.name, change);
+    tell("Changed.");
+    refresh();
+  });
+}
+
+const edit = (topic, key) => dialog(key ? `Edit ${key}` : "Add a setting", [
+  !key && field("Setting", "key", { required: true }),
+  field("Value", "value", { value: topic.config[key] }),
+  h("p.quiet", {}, "Units such as 7d and 10GiB work. An empty value restores the default."),
+], "Preview", (said) => preview(topic, key ?? said.key.trim(), said.value.trim()));
+
 // Nodes of version 0.2 don't name the defaults, and then nothing is marked.
-function rows({ config, config_defaults: defaults, config_notes: notes = {} }) {
+function rows(topic) {
+  const { config, config_defaults: defaults, config_notes: notes = {} } = topic;
   const isSet = (key) => Boolean(defaults) && !defaults.includes(key);
   return Object.keys(config).sort((a, b) => isSet(b) - isSet(a)).map((key) => [
     h("code", {}, key),
     [h(isSet(key) ? "code.set" : "code", {}, visible(config[key])), notes[key] && h("small.note", {}, notes[key])],
     h("span.quiet", {}, meaning(key, config[key])),
     isSet(key) ? state("set", "set here") : defaults && h("span.quiet", {}, "default"),
+    may("admin", topic.name) && h("button.plain", { type: "button", "aria-label": `Edit ${key}`, onclick: () => edit(topic, key) }, "Edit"),
   ]);
 }
 
@@ -30,7 +59,7 @@ export const settings = (_, name) => ({
   load: () => ask(`topics/${segment(name)}`),
   draw: (topic) => [
     topicHead(name, "Settings"),
-    table("Settings", ["Setting", "Value", "That is:extra", "Source:short.extra"], rows(topic)),
-    may("admin", name) && [h("h2", {}, "Change a setting"), command(`dlog topic alter ${word(name)} --config retention.ms=7d --dry-run`)],
+    table("Settings", ["Setting", "Value", "That is:extra", "Source:short.extra", "Change:short.unnamed"], rows(topic)),
+    may("admin", name) && h("p.foot", {}, button("Add a setting", () => edit(topic))),
   ],
 });

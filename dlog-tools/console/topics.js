@@ -98,10 +98,10 @@ function compaction(rows) {
 }
 
 function tiering(rows) {
-  const span = (from, end) => (from < end ? `${from} – ${end - 1}` : "none");
+  const span = (from, end) => (end == null ? state("warn", "unknown") : from < end ? `${from} – ${end - 1}` : "none");
   const row = (one) => [
     one.partition, span(one.local_start, one.high_watermark), span(one.log_start, one.tiered_end), count(one.objects),
-    one.bytes == null ? state("warn", "unknown") : bytes(one.bytes), one.enabled ? bytes(one.behind_bytes) : "uploads are off",
+    one.bytes == null ? state("warn", "unknown") : bytes(one.bytes), one.enabled ? (one.behind_bytes == null ? "–" : bytes(one.behind_bytes)) : "uploads are off",
   ];
   return rows.length > 0 && [
     h("h2", {}, "Tiered storage"),

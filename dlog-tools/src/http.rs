@@ -28,6 +28,7 @@ mod reconnect;
 mod response;
 mod routes;
 mod search;
+mod seek;
 mod session;
 pub mod settings;
 mod shared;
@@ -110,6 +111,8 @@ pub struct Gateway {
     key_lists: Arc<Semaphore>,
     /// A permit for each partition of each watch of a table.
     key_watches: Arc<Semaphore>,
+    /// A permit for each page or large response that watches hold.
+    watch_turns: Arc<Semaphore>,
     readers: Arc<Semaphore>,
     light_readers: Arc<Semaphore>,
     searches: Arc<Semaphore>,
@@ -152,6 +155,7 @@ impl Gateway {
             watched: Semaphore::new(ends::PARTITIONS_MAX),
             key_lists: limit(READERS_MAX),
             key_watches: limit(keys::WATCHED_PARTITIONS_MAX as usize),
+            watch_turns: limit(keys::WATCH_TURNS),
             readers: limit(READERS_MAX),
             light_readers: limit(LIGHT_READERS_MAX),
             searches: limit(SEARCHES_MAX),

@@ -72,6 +72,7 @@ class Closed(InBrowser):
             ("topics/salaries/records", record, ""),
             ("topics/salaries/records/0/0", None, ""),
             ("nodes/n1/undrain", {}, "operator"),
+            ("group/seek?name=pay&topic=salaries&to=latest", {}, ""),
             ("topics?dry_run", {"name": "new"}, ""),
         ]:
             # The admin asks first: its cached responses must not reach the others.

@@ -4,7 +4,6 @@ import base64
 import http.server
 import json
 import random
-import shlex
 import signal
 import subprocess
 import threading
@@ -61,7 +60,7 @@ class Tour(InBrowser):
         browser.expect("1 record.")
         browser.keys("/eed" + ENTER)
         browser.expect("Found 1 in all 1 record", "needle")
-        browser.keys(TAB * 6 + ENTER)
+        browser.keys(TAB * 7 + ENTER)
         browser.expect("Send again")
         self.assertEqual(browser.log(), [])
         asked = browser.run("return performance.getEntriesByType('resource').map(entry => entry.name)")
@@ -113,7 +112,69 @@ class Tour(InBrowser):
         browser.press("Delete")
         browser.expect("No key has this prefix")
         self.assertEqual(kv("list"), "mail/footer\n")
-        self.assertEqual([line for line in browser.log() if "412" not in line], [])
+
+        kv("put", "long", json.dumps({"text": "x" * 170}))
+        browser.open(f"http://{nodes.servers}/#/topics/flags/keys?prefix=long")
+        browser.expect("xxx")
+        browser.click("button.cut")
+        browser.expect('"text": "xxx')
+        browser.look("keys-long")
+        self.assertTrue(
+            browser.run("const it = document.querySelector('.wide'); return it.scrollWidth <= it.clientWidth")
+        )
+        browser.press("Edit")
+        revision = json.loads(kv("get", "long", "-o", "json"))["revision"]
+        dlog(nodes.servers, "topic", "delete", "flags", "--yes")
+        kv("create", "--partitions", "2")
+        for _ in range(revision + 1):
+            kv("put", "long", "newer")
+        browser.press("Save")
+        browser.expect("has revision")
+        self.assertEqual(kv("get", "long"), "newer", "the same revision of another table is no match")
+        self.assertEqual([line for line in browser.log() if "412" not in line and "404" not in line], [])
+
+    def test_an_operator_resets_offsets_edits_settings_and_chooses_columns(self):
+        browser, nodes = self.browser, Nodes(1)
+        self.addCleanup(nodes.stop)
+        page = f"http://{nodes.servers}/#"
+        dlog(nodes.servers, "topic", "create", "orders")
+        order = {"pad": "x" * 100, "id": 12345678901234567890, "to": {"city": HOSTILE[1]}, "notes": "y" * 500, "end": 7}
+        dlog(nodes.servers, "produce", "orders", stdin=f"{json.dumps(order)}\n".encode() * 3 + b"no JSON\n")
+        dlog(nodes.servers, "consume", "orders", "--group", "billing")
+
+        browser.open(f"{page}/groups/billing")
+        browser.press("Reset offsets")
+        browser.type("input[name=to]", "1")
+        browser.press("Preview")
+        browser.expect("reads 3 again")
+        browser.look("seek")
+        self.assertEqual(call(f"http://{nodes.servers}/v1/groups/billing")[1]["lag"], 0)
+        browser.press("Reset")
+        browser.expect("The offsets are reset")
+        self.assertEqual(len(dlog(nodes.servers, "consume", "orders", "--group", "billing").splitlines()), 3)
+
+        browser.open(f"{page}/topics/orders/settings")
+        browser.click("button[aria-label='Edit retention.ms']")
+        browser.run("document.querySelector('input[name=value]').value = '7d'")
+        browser.press("Preview")
+        browser.expect("604800000", "deleted for good")
+        browser.look("setting")
+        browser.press("Change")
+        browser.expect("Changed.", "set here")
+
+        browser.open(f"{page}/topics/orders/records")
+        browser.expect("no JSON")
+        browser.press("Columns")
+        browser.click("input[name='/id']")
+        browser.click("input[name='/to/city']")
+        browser.type("input[name=more]", "end")
+        browser.look("columns-choice")
+        browser.press("Show")
+        cells = "return [...document.querySelectorAll('li .columns code')].map(cell => cell.textContent).slice(0, 6)"
+        wanted = ["–"] * 3 + [str(order["id"]), HOSTILE[1], "7"]
+        browser.wait(lambda: browser.run(cells) == wanted, "the rows have the fields")
+        browser.look("columns")
+        self.assertEqual(browser.log(), [])
 
     def shop(self):
         """Three nodes with orders that keep coming, and a group that has stopped reading them."""
@@ -149,8 +210,8 @@ class Tour(InBrowser):
     def test_an_operator_sees_what_is_wrong_and_what_to_do(self):
         browser = self.browser
         nodes, page, stop_ordering = self.shop()
-        self.see(f"{page}#/topics/orders/settings", "settings", "retention.ms", "dlog topic alter orders")
-        self.assertEqual(self.rows()[0], ["retention.ms", "86400000", "24 h", "set here"])
+        self.see(f"{page}#/topics/orders/settings", "settings", "retention.ms", "Add a setting")
+        self.assertEqual(self.rows()[0], ["retention.ms", "86400000", "24 h", "set here", "Edit"])
         self.assertEqual({row[3] for row in self.rows()[1:]}, {"default"})
         browser.press("Records")
         browser.click("li:nth-child(2) button.record")
@@ -168,7 +229,7 @@ class Tour(InBrowser):
         browser.wait(lambda: any(call(f"{page}v1/recent?group=billing")[1]["lag"]), "the lag was noted")
         self.see(f"{page}#/groups", "groups", "billing", "grows")
         self.see(f"{page}#/topics/orders/groups", "topic-groups", "billing", "Behind in this topic")
-        self.see(f"{page}#/groups/billing", "group", "grows", "dlog group seek billing")
+        self.see(f"{page}#/groups/billing", "group", "grows", "Reset offsets")
         self.see(f"{page}#/topics?sort=rate", "topics", "payments")
         self.assertEqual(browser.run("return document.querySelector('td').innerText.trim()"), "orders")
         self.see(f"{page}#/topics/orders/partitions", "partitions", "n1 n2 n3")
@@ -291,7 +352,11 @@ class OneNode(InBrowser):
         browser.open(f"{page}dlog/#/groups")
         browser.click("td a")
         browser.expect(name, f"{HOSTILE[0]} at gnp.\\u202eexe")
-        self.assertEqual(shlex.split(browser.run("return document.querySelector('.command code').innerText"))[3], name)
+        browser.press("Reset offsets")
+        browser.type("input[name=to]", "earliest")
+        browser.press("Preview")
+        browser.expect(f"The group {name} moves")
+        browser.press("Cancel")
         self.assert_nothing_ran()
         browser.press("Topics")
         browser.expect(HOSTILE[1] + "\\ud800", f"Next: {HOSTILE[0]}")
@@ -398,7 +463,7 @@ class OneNode(InBrowser):
         self.assertEqual(self.rows()[1][:5], ["prod.shop.Orders / 0", "–", "2", "1200", "1,198"])
         browser.open(f"{self.page}#/groups?contains=.")
         browser.press("..")
-        browser.expect("dlog group seek '..'")
+        browser.expect("Reset offsets")
         share = ["consume", "prod.shop.Orders", "prod.shop.carts", "-g", "dc-1/pay", "--share", "--follow"]
         member = subprocess.Popen([DLOG, *share, "--server", servers], stdout=subprocess.DEVNULL)
         self.addCleanup(member.wait)

@@ -1,6 +1,7 @@
 """Java 4, librdkafka, franz-go and `dlog consume --share` in one group, while members and nodes die."""
 
 import collections
+import contextlib
 import itertools
 import json
 import os
@@ -14,6 +15,7 @@ import unittest
 import confluent_kafka
 import nodes
 from java_workers import JAVA, SECONDS
+from relay import Relay
 
 PARTITIONS = 12
 LIBRDKAFKA = """
@@ -38,6 +40,33 @@ def commands(servers):
         "franz-go": [f"{os.environ['DLOG_KAFKA_GO']}/client", "franz-go", "member", "t", "g", *settings],
         "dlog": [nodes.DLOG, "consume", "t", "-g", "g", "--share", "-F", "-f", r"%p %o\n", "--server", servers],
     }
+
+
+class Slow(unittest.TestCase):
+    def test_members_keep_committing_while_answers_take_two_seconds(self):
+        stack = self.enterContext(contextlib.ExitStack())
+        relay = Relay(stack)
+        cluster = nodes.Nodes(1, lambda _: ("--advertise", relay.address))
+        stack.callback(cluster.stop)
+        relay.point_at(cluster.servers)
+        nodes.dlog(cluster.servers, "topic", "create", "t")
+        groups = ["java", "librdkafka", "franz-go"]
+        relay.round_trip = 2
+        for name in groups:
+            command = [name if word == "g" else word for word in commands(relay.address)[name]]
+            command += [f"group.id={name}"] if name == "librdkafka" else []
+            process = stack.enter_context(subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.DEVNULL))
+            stack.callback(process.kill)
+
+        def lags():
+            listed = json.loads(nodes.dlog(cluster.servers, "group", "list", "-o", "json", "--timeout", "60s"))
+            return {group["group"]: group["lag"] for group in listed}
+
+        for _ in range(4):
+            nodes.dlog(cluster.servers, "produce", "t", "--timeout", "60s", stdin=b"x\n")
+            began = time.monotonic()
+            nodes.until(lambda: lags() == dict.fromkeys(groups, 0), "all have committed", 120)
+            print(f"all have committed after {time.monotonic() - began:.0f} s", flush=True)
 
 
 class Shared(unittest.TestCase):

@@ -20,6 +20,7 @@ from measure_transactions import start_kafka
 from nodes import Nodes, dlog, until
 
 MEMBERS, PARTITIONS, WRITE_EVERY = 50, 100, 0.2
+QUICK = ("--kafka-heartbeat-interval", "500ms")
 
 
 class Member(threading.Thread):
@@ -135,11 +136,11 @@ def main(parts):
     resource.setrlimit(resource.RLIMIT_NOFILE, (resource.getrlimit(resource.RLIMIT_NOFILE)[1],) * 2)
     with contextlib.ExitStack() as stack:
         for members in (100, 1000) if "settle" in parts else ():
-            stack.callback((cluster := Nodes(1)).stop)
+            stack.callback((cluster := Nodes(1, lambda _: QUICK)).stop)
             asyncio.run(settle(cluster, members))
             stack.close()
         if "leave" in parts:
-            stack.callback((cluster := Nodes(3)).stop)
+            stack.callback((cluster := Nodes(3, lambda _: QUICK)).stop)
             leave("dlog", cluster.servers)
             stack.close()
             leave("Kafka", start_kafka(Path(stack.enter_context(tempfile.TemporaryDirectory())), stack))

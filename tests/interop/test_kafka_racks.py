@@ -143,6 +143,7 @@ class NearestReplica(unittest.TestCase):
         began = time.monotonic()
         nodes.until(is_so, f"{idle} send nothing {what}")
         print(f"{', '.join(self.read)}: {time.monotonic() - began:.1f} s {what}", flush=True)
+        return time.monotonic() - began
 
     def test_each_record_arrives_once_whatever_happens_to_the_follower(self):
         cluster, follower = self.cluster, self.follower
@@ -155,6 +156,13 @@ class NearestReplica(unittest.TestCase):
         self.served_without([follower], "while it is cut off")
         cluster.links[follower].works.set()
         self.served_without(self.others, "after the cut")
+
+        cluster.processes[follower].terminate()
+        cluster.processes[follower].wait()
+        # Each reader was sent away, so none waits for a timeout.
+        self.assertLess(self.served_without([], "after it has stopped"), 8)
+        cluster.start_again(follower)
+        self.served_without(self.others, "after its restart")
 
         cluster.kill(follower)
         self.served_without([], "while it is dead")

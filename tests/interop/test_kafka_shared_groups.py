@@ -73,6 +73,18 @@ class Shared(unittest.TestCase):
         self.assertNotIn("secret", self.nodes.admin("group describe app.pattern --members -o json"))
         self.assertEqual(self.member("other", "app.log1").poll(TIMEOUT).error().name(), "GROUP_AUTHORIZATION_FAILED")
 
+    def test_members_of_either_protocol_take_over_from_the_other(self):
+        self.nodes.admin("topic create app.rolling --partitions 1")
+        member, written = None, []
+        for protocol in "classic", "consumer", "classic":
+            successor = self.member("app.rolling", "app.rolling", **{"group.protocol": protocol})
+            if member:
+                self.assertIsNone(successor.poll(2), "it waits without an error")
+                member.close()
+            member = successor
+            written += self.write("app.rolling", f"{len(written)}", 1)
+            self.poll_until(lambda: self.read == written, member)  # noqa: B023
+
     def test_a_static_member_restarts_with_its_partitions(self):
         def static(instance):
             return self.member("app.static", "app.static", **{"group.instance.id": instance})

@@ -8,6 +8,7 @@ use crate::consumer::range::{self, Range, Wanted};
 use crate::consumer::{ConsumerOptions, Start};
 use crate::deadline::Deadline;
 use crate::error::Error;
+use crate::group::skipped;
 use crate::metadata::Topic;
 use dlog_core::{ErrorCode, Offset, PartitionIndex, TopicId};
 use dlog_protocol::services;
@@ -30,7 +31,8 @@ pub(super) struct Beginning {
     pub(super) partition: TopicPartition,
     pub(super) topic: Arc<Topic>,
     pub(super) range: Range,
-    /// A start such as "latest" moves. Unless it is committed, the next owner would skip records.
+    /// Every start moves, with new records or with retention. Unless it is committed, the next owner would
+    /// skip records in silence.
     pub(super) to_commit: Option<Offset>,
 }
 
@@ -59,8 +61,10 @@ impl Starts {
             let wanted = Wanted { partitions: &indexes, starts: &starts, ends: None, options: &options };
             let ranges = range::find(&self.client, &topic, wanted, None, deadline, &mut found.warnings).await?;
             found.beginnings.extend(alike.iter().zip(ranges).map(|(partition, range)| {
-                let moves = self.options.from != Start::Earliest && !starts.contains_key(&partition.partition);
-                let to_commit = moves.then_some(range.position.next);
+                let to_commit = (!starts.contains_key(&partition.partition)).then_some(range.position.next);
+                if to_commit.is_some() && !starts.is_empty() {
+                    found.warnings.extend(skipped(&topic, partition.partition, options.from, range.position.next));
+                }
                 Beginning { partition: (*partition).clone(), topic: Arc::clone(&topic), range, to_commit }
             }));
         }

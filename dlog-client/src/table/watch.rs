@@ -8,13 +8,14 @@ use crate::{Error, OffsetsQuery, ReadLevel};
 use bytes::Bytes;
 use dlog_core::table::{Coverage, check_prefix};
 use dlog_core::{ErrorCode, Offset, PartitionIndex};
-use follower::{Follower, Update};
+use follower::{Follower, Turn, Update};
 use std::collections::BTreeSet;
 use std::fmt;
 use std::pin::Pin;
 use std::str::FromStr;
+use std::sync::Arc;
 use std::task::{Context, Poll, ready};
-use tokio::sync::mpsc;
+use tokio::sync::{Semaphore, mpsc};
 use tokio::task::JoinSet;
 use tokio_stream::Stream;
 
@@ -60,6 +61,8 @@ pub struct Watch {
     position: Bookmark,
     unsynced: BTreeSet<u32>,
     failure: Option<Error>,
+    /// That of the last event, which the caller may still hold.
+    turn: Turn,
     _followers: JoinSet<()>,
 }
 
@@ -70,6 +73,18 @@ impl Table {
     /// As [`Table::get`]; `invalid_argument` for the prefix or the cursor; `unknown_topic` for a cursor of
     /// another table.
     pub async fn watch(&self, prefix: impl Into<Bytes>, from: WatchFrom) -> Result<Watch, Error> {
+        self.watch_in_turns(prefix, from, None).await
+    }
+
+    /// As [`Table::watch`], for dlog's own gateway. A partition needs a permit of `turns` from before it reads
+    /// a page or a large response until the call after its last event.
+    #[doc(hidden)]
+    pub async fn watch_in_turns(
+        &self,
+        prefix: impl Into<Bytes>,
+        from: WatchFrom,
+        turns: Option<Arc<Semaphore>>,
+    ) -> Result<Watch, Error> {
         let (prefix, table) = (prefix.into(), self.clone().with_read(ReadLevel::Linearizable));
         check_prefix(&prefix).map_err(invalid)?;
         // Offsets need less permission than keys.
@@ -78,8 +93,14 @@ impl Table {
         let ((sender, updates), mut followers) = (mpsc::channel(UPDATES_AHEAD), JoinSet::new());
         for (partition, start) in (0..).zip(starts) {
             followers.spawn(
-                Follower { table: table.clone(), partition, prefix: prefix.clone(), updates: sender.clone() }
-                    .run(start),
+                Follower {
+                    table: table.clone(),
+                    partition,
+                    prefix: prefix.clone(),
+                    updates: sender.clone(),
+                    turns: turns.clone(),
+                }
+                .run(start),
             );
         }
         followers.spawn(follower::keep_layout(table, sender));
@@ -89,6 +110,7 @@ impl Table {
             position,
             unsynced: (0..self.partitions()).collect(),
             failure: None,
+            turn: None,
             _followers: followers,
         })
     }
@@ -134,10 +156,12 @@ impl Watch {
 
     fn poll_event(&mut self, context: &mut Context<'_>) -> Poll<Result<Event, Error>> {
         loop {
+            self.turn = None;
             self.failure.clone().map_or(Ok(()), Err)?;
             let ended = || Error::rejected(ErrorCode::Unavailable, "the watch's runtime has ended");
             let (partition, update) = ready!(self.updates.poll_recv(context)).unwrap_or_else(|| (0, Err(ended())));
-            let Update { event, next } = update.inspect_err(|error| self.failure = Some(error.clone()))?;
+            let Update { event, next, turn } = update.inspect_err(|error| self.failure = Some(error.clone()))?;
+            self.turn = turn;
             self.position.offsets.insert(partition, next.0);
             match event {
                 Some(Event::Synced) if !self.unsynced.remove(&partition) || !self.unsynced.is_empty() => {}

@@ -13,6 +13,7 @@ mod describe;
 mod finish_upgrade;
 mod inodes;
 mod node_risks;
+mod partitioner;
 pub mod reassign;
 mod relocate;
 pub mod tier;

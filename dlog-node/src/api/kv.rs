@@ -135,19 +135,25 @@ async fn look<T: Send + 'static>(
         // This makes the whole shard write its segments at once, so only a request that waits does it.
         replica.expect_readers(NEXT_READ_WITHIN);
         let _awaiting = replica.await_news();
-        if replica.is_gone() || timeout_at(deadline, indexed.changed()).await.is_err() {
-            return Err(not_yet(replica, end));
+        let is_hopeless = replica.is_gone() || context.tables.trouble().is_some();
+        if is_hopeless || timeout_at(deadline, indexed.changed()).await.is_err() {
+            return Err(not_yet(context, replica, end));
         }
     }
 }
 
-fn not_yet(replica: &ReplicaHandle, end: Offset) -> ErrorDetail {
+fn not_yet(context: &NodeContext, replica: &ReplicaHandle, end: Offset) -> ErrorDetail {
     let indexed_to = replica.indexed.borrow().map_or(Offset::ZERO, |coverage| coverage.indexed_to);
-    let text = match replica.progress().open_from.filter(|open_from| *open_from < end) {
-        Some(from) => {
+    let is_full = context.shards.iter().any(|shard| shard.disk_health.state().space.is_full());
+    let text = match (replica.progress().open_from.filter(|open_from| *open_from < end), context.tables.trouble()) {
+        (Some(from), _) => {
             format!("an open transaction holds back the table from offset {from} on; see `dlog transaction list`")
         }
-        None => format!("this replica's index has reached offset {indexed_to} of {end}; try again in a moment"),
+        (_, Some(_)) => "this node's index has failed; see `dlog cluster health`".to_owned(),
+        _ => {
+            let next = if is_full { "its disk is full, so it may need free space" } else { "try again in a moment" };
+            format!("this replica's index has reached offset {indexed_to} of {end}; {next}")
+        }
     };
     ErrorDetail::rejected(ErrorCode::NotYetAvailable, Stage::Storage, text)
 }

@@ -7,6 +7,10 @@ use dlog_core::{LogId, NodeId, ReplicaId};
 use dlog_replication::level::LEVEL_OF_FOLLOWER_FETCHING;
 use dlog_replication::{Catalogue, NodeState};
 use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+/// A reader that is still here calls [`serves`] within this time.
+const QUIET: Duration = Duration::from_millis(1500);
 
 /// The in-sync follower to which a leader sends a consumer. `None` if the leader is in the rack itself.
 pub fn follower_for(context: &NodeContext, leader: &ReplicaHandle, rack: &str) -> Option<NodeId> {
@@ -24,7 +28,18 @@ pub fn follower_for(context: &NodeContext, leader: &ReplicaHandle, rack: &str) -
 /// Whether a follower should go on serving a consumer. Ask at least every second while it does.
 pub fn serves(context: &NodeContext, follower: &Arc<ReplicaHandle>, rack: &str) -> bool {
     let is_near = staying_in(&context.catalogue(), follower.log, rack).any(|near| near == follower.replica);
-    is_near && follower.progress().leader.is_some() && follower.keeps_up()
+    *context.rack_read_at.lock().expect("no holder panics") = Some(Instant::now());
+    is_near && !context.is_stopping() && follower.progress().leader.is_some() && follower.keeps_up()
+}
+
+/// Waits until a stopping node's readers have gone to the leaders. franz-go would stay with a follower that
+/// no longer answers.
+pub(crate) async fn send_readers_away(context: &NodeContext) {
+    let has_readers = || context.rack_read_at.lock().expect("no holder panics").is_some_and(|at| at.elapsed() < QUIET);
+    let began = Instant::now();
+    while has_readers() && began.elapsed() < 3 * QUIET {
+        tokio::time::sleep(QUIET / 10).await;
+    }
 }
 
 /// A random other replica, which may know the leader. One that this node hears from is preferred.

@@ -55,6 +55,7 @@ pub struct NodeConfig {
     pub disk_stall: StallBounds,
     /// The longest timeout that a producer may choose for its transactions.
     pub transaction_timeout_max: Duration,
+    pub kafka_members: MemberTimes,
     /// The node's limit on file descriptors: that of the process, or its share of it.
     pub file_handles: u64,
     /// The store of tiered storage, if the node has one.
@@ -117,6 +118,33 @@ pub const DISK_STALL: StallBounds =
     StallBounds { stuck_after: Duration::from_secs(10), hopeless_after: Duration::from_secs(60) };
 /// The default for the longest timeout of a transaction. It is the one that Flink asks for.
 pub const TRANSACTION_TIMEOUT_MAX: Duration = Duration::from_secs(3600);
+
+/// The times of members with `group.protocol=consumer`, which can't choose their own.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct MemberTimes {
+    pub heartbeat_interval: Duration,
+    pub session_timeout: Duration,
+}
+
+/// Kafka's defaults. librdkafka closes the connection with its commits if a heartbeat outlasts the interval.
+pub const KAFKA_MEMBERS: MemberTimes =
+    MemberTimes { heartbeat_interval: Duration::from_secs(5), session_timeout: Duration::from_secs(45) };
+
+impl MemberTimes {
+    fn check(self) -> anyhow::Result<()> {
+        let MemberTimes { heartbeat_interval, session_timeout } = self;
+        ensure!(
+            (Duration::from_millis(100)..=Duration::from_secs(15)).contains(&heartbeat_interval),
+            "--kafka-heartbeat-interval is {heartbeat_interval:?}; it must be between 100ms and 15s"
+        );
+        ensure!(
+            (3 * heartbeat_interval..=Duration::from_secs(1800)).contains(&session_timeout),
+            "--kafka-session-timeout is {session_timeout:?}; it must be between three heartbeat intervals and 30m"
+        );
+        Ok(())
+    }
+}
+
 /// The shortest disk timeout: several ticks of the thread that checks it.
 const DISK_STALL_MIN: Duration = Duration::from_millis(500);
 /// File descriptors for the requests to the store that run at once.
@@ -159,6 +187,7 @@ impl NodeConfig {
             "--transaction-timeout-max is {:?}; it must be between 1s and 7d",
             self.transaction_timeout_max
         );
+        self.kafka_members.check()?;
         let clients = self.clients.iter().map(|client| &client.listen);
         let listeners: Vec<&ListenOn> = clients.chain([&self.peer_listen]).chain(&self.ops_listen).collect();
         for (i, a) in listeners.iter().enumerate() {

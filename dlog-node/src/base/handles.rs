@@ -21,6 +21,8 @@ const SHARED_MIN: u64 = 20;
 const PEERS_MAX: usize = 4 * limits::NODES_MAX;
 /// Connections to the listener for metrics and probes.
 const OPERATORS_MAX: usize = 64;
+/// Files of the tables' index.
+const INDEX_MAX: u16 = 128;
 /// The most connections of Kafka's clients, beside those of any kind. A consumer has up to three,
 /// and each costs only some KiB.
 const KAFKA_MAX: usize = 16_384;
@@ -38,6 +40,8 @@ pub struct Handles {
     pub operators: usize,
     /// Files of shards that are open at a time.
     pub files: usize,
+    /// Files of the tables' index that are open at a time.
+    pub index: u16,
 }
 
 impl Handles {
@@ -60,9 +64,10 @@ impl Handles {
         let kafka = (part(8) - clients).min(KAFKA_MAX);
         let (peers, operators) = (part(2).min(PEERS_MAX), part(1).min(OPERATORS_MAX));
         let rest = usize::try_from(shared).unwrap_or(usize::MAX) - clients - kafka - peers - operators;
+        let index = u16::try_from(rest / 4).unwrap_or(u16::MAX).min(INDEX_MAX);
         // If there are plenty, half stay free. So if an operator sees few free handles, there are
         // too many connections.
-        Ok(Handles { clients, kafka, peers, operators, files: rest.min(part(8)) })
+        Ok(Handles { clients, kafka, peers, operators, files: (rest - usize::from(index)).min(part(8)), index })
     }
 }
 
@@ -84,8 +89,9 @@ mod tests {
     fn all_get_enough_and_together_not_too_many() {
         for (limit, shards) in [(112, 1), (256, 1), (1024, 4), (4096, 1), (8192, 2), (65536, 64), (u64::MAX, 1)] {
             let handles = Handles::of(limit, shards).expect("enough");
-            let Handles { clients, kafka, peers, operators, files } = handles;
-            let sum = [clients, kafka, peers, operators, files].iter().map(|part| *part as u64).sum::<u64>();
+            let Handles { clients, kafka, peers, operators, files, index } = handles;
+            let sum =
+                [clients, kafka, peers, operators, files, index.into()].iter().map(|part| *part as u64).sum::<u64>();
             assert!(sum + RESERVED + RESERVED_PER_SHARD * u64::from(shards) <= limit, "{limit}: {handles:?}");
             assert!(files as u64 > FILES_PER_SHARD * u64::from(shards) && operators > 0 && peers > 0, "{handles:?}");
         }

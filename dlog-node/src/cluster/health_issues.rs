@@ -24,6 +24,8 @@ use jiff::{SignedDuration, Timestamp};
 use std::sync::Arc;
 use std::time::Duration;
 
+/// The code of a node whose tables have no index.
+pub const INDEX_FAILED: &str = "index_failed";
 /// How long before a node's certificate expires the cluster is unhealthy.
 const UNHEALTHY_AHEAD: SignedDuration = SignedDuration::from_hours(3 * 24);
 /// A disk is nearly full while less than this many reserves are free. So an operator has time to
@@ -40,7 +42,8 @@ pub fn health_issues(context: &NodeContext) -> Vec<NodeTrouble> {
     let all = all.chain(certificate_ends(context)).chain(bad_certificate(context)).chain(tokens_end(context));
     let retention_waits = context.replicas.retention_waits.lock().expect("no holder panics").clone();
     let files_removed = context.replicas.files_removed.lock().expect("no holder panics").clone();
-    let all = all.chain(unusable_provider(context)).chain(retention_waits).chain(files_removed);
+    let all =
+        all.chain(unusable_provider(context)).chain(failed_index(context)).chain(retention_waits).chain(files_removed);
     let all = all.chain(stalls::issues(context)).chain(lookups(context)).chain(mirrors::issues(context));
     let all =
         all.chain(damaged(context)).chain(different(context)).chain(lost(context)).chain(fullness::issues(context));
@@ -138,6 +141,19 @@ fn lookups(context: &NodeContext) -> Option<NodeTrouble> {
         next: "check that name, and each name server in /etc/resolv.conf; the node uses the last known addresses"
             .into(),
         warning: true,
+    })
+}
+
+fn failed_index(context: &NodeContext) -> Option<NodeTrouble> {
+    Some(NodeTrouble {
+        code: INDEX_FAILED.into(),
+        subject: context.config.name.clone(),
+        detail: format!(
+            "it has no index for its tables, so it serves no key or condition: {}",
+            context.tables.trouble()?
+        ),
+        next: "let the node create and write the folder kv in its data directory; it tries every ten seconds".into(),
+        warning: false,
     })
 }
 

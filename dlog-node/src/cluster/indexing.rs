@@ -1,7 +1,9 @@
 //! Keeps the index of the tables whose replicas are here. The folder `kv` exists only while there are
-//! any. After an error it is removed, and built again from the logs.
+//! any. After damage it is removed, and built again from the logs.
 
 mod indexer;
+pub mod leaders;
+mod upkeep;
 
 use crate::shard::replicas::ReplicaHandle;
 use crate::state::context::NodeContext;
@@ -14,7 +16,7 @@ use std::io::ErrorKind;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::Semaphore;
-use tokio::task::{JoinHandle, spawn_blocking};
+use tokio::task::{JoinHandle, JoinSet, spawn_blocking};
 use tokio::time::{Instant, sleep};
 use tokio_util::sync::{CancellationToken, DropGuard};
 
@@ -25,6 +27,8 @@ const TURNS: usize = 2;
 const LOOK_EVERY: Duration = Duration::from_millis(10);
 /// The least time between two removals of the index, so that a bad disk isn't kept busy.
 const REBUILD_EVERY: Duration = Duration::from_secs(10);
+/// RocksDB names the kind of an error only in its text.
+const SHORTAGES: [&str; 2] = ["No space left on device", "Too many open files"];
 
 /// A task is never aborted: its last write could reach the index after its replica was removed from it.
 type Tasks = BTreeMap<ReplicaId, (DropGuard, JoinHandle<()>)>;
@@ -32,15 +36,24 @@ type Tasks = BTreeMap<ReplicaId, (DropGuard, JoinHandle<()>)>;
 pub async fn run(context: Arc<NodeContext>) {
     let (mut catalogue, mut rebuild_at) = (context.catalogue.clone(), Instant::now());
     loop {
-        if let Err(error) = keep_open(&context).await {
-            tracing::warn!(error, "the index of the tables has failed, and is built again");
+        let failure = keep_open(&context).await.err();
+        context.tables.set_trouble(failure.clone());
+        // Building it again would need more of what is lacking.
+        let is_kept = failure.as_ref().is_some_and(|error| SHORTAGES.iter().any(|text| error.contains(text)));
+        if let Some(error) = failure {
+            tracing::warn!(
+                error,
+                "the index of the tables has failed, and is {} again",
+                if is_kept { "opened" } else { "built" }
+            );
             tokio::time::sleep_until(rebuild_at).await;
             rebuild_at = Instant::now() + REBUILD_EVERY;
         }
         let (tables, path) = (Arc::clone(&context.tables), context.config.data_dir.join(FOLDER));
         let removed = spawn_blocking(move || {
             tables.set(None);
-            std::fs::remove_dir_all(path).err().filter(|error| error.kind() != ErrorKind::NotFound)
+            let removed = if is_kept { Ok(()) } else { std::fs::remove_dir_all(path) };
+            removed.err().filter(|error| error.kind() != ErrorKind::NotFound)
         });
         if let Ok(Some(error)) = removed.await {
             tracing::warn!(%error, "can't remove the folder {FOLDER} of the data directory");
@@ -57,8 +70,13 @@ async fn keep_open(context: &Arc<NodeContext>) -> Result<(), String> {
         return Ok(());
     }
     let (tables, path, cluster) = (context.tables.clone(), context.config.data_dir.join(FOLDER), context.cluster_id());
-    let opened = spawn_blocking(move || KeyIndex::open(&path, cluster).map(|index| tables.set(Some(index)))).await;
+    let files = context.config.handles().map_err(|error| error.to_string())?.index;
+    let opened =
+        spawn_blocking(move || KeyIndex::open(&path, cluster, files).map(|index| tables.set(Some(index)))).await;
     opened.map_err(|error| error.to_string())?.map_err(|error| error.to_string())?;
+    context.tables.set_trouble(None);
+    let mut upkeep = JoinSet::new();
+    upkeep.spawn(upkeep::run(Arc::clone(context)));
     let (mut catalogue, mut failure) = (context.catalogue.clone(), context.tables.failure.subscribe());
     let (mut tasks, turns, mut is_first) = (Tasks::new(), Arc::new(Semaphore::new(TURNS)), true);
     loop {

@@ -1,17 +1,19 @@
-//! The lag of consumer groups: how many records they have yet to read. Once a group has committed
-//! an offset in a topic, all partitions of that topic count.
+//! The lag of consumer groups: how many records they have yet to read. All partitions of a topic count
+//! once a group has committed an offset in it, and while a member subscribes to it.
 
+use super::report::REPORT_TIMEOUT;
 use super::unread::{self, Place};
 use crate::state::context::NodeContext;
-use crate::state::groups::TopicLag;
+use crate::state::groups::{Groups, TopicLag};
 use dlog_core::{Offset, PartitionIndex, TopicId};
-use dlog_groups::committed_offsets;
-use dlog_groups::request::{CommittedOffset, Partition};
+use dlog_groups::request::{CommittedOffset, Listed, Partition};
+use dlog_groups::{Answer, Request, committed_offsets};
 use dlog_protocol::v1::UnreadRecords;
 use dlog_replication::Catalogue;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
+use tokio::task::JoinSet;
 
 /// How often the lag is measured for `/metrics` and the cluster's health.
 const MEASURE_EVERY: Duration = Duration::from_secs(10);
@@ -41,14 +43,37 @@ type Committed = BTreeMap<(String, TopicId), BTreeMap<PartitionIndex, Offset>>;
 pub async fn measure(context: &Arc<NodeContext>) -> Arc<Vec<TopicLag>> {
     let states = context.groups.led_states(context);
     let read = move || committed(states.iter().flat_map(|(_, state)| committed_offsets::of_all_groups(&**state)));
-    let known = tokio::task::spawn_blocking(read).await.unwrap_or_default();
-    let catalogue = context.catalogue();
+    let mut known = tokio::task::spawn_blocking(read).await.unwrap_or_default();
+    let (subscribed, catalogue) = (subscribed(context).await, context.catalogue());
+    for (group, name) in subscribed {
+        if let Some(info) = catalogue.topic_by_name(&name) {
+            known.entry((group, info.topic)).or_default();
+        }
+    }
     let found = unread::find(context, places(&catalogue, &known)).await;
     // This takes a step for each group and each partition of its topics.
     let lags = tokio::task::spawn_blocking(move || sum(&catalogue, known, &found));
     let lags = Arc::new(lags.await.unwrap_or_default());
     *context.groups.lags.lock().expect("no holder panics") = Arc::clone(&lags);
     lags
+}
+
+/// Each group with each topic of its members. One that hangs in its first records has committed nothing.
+async fn subscribed(context: &Arc<NodeContext>) -> Vec<(String, String)> {
+    let mut asked = JoinSet::new();
+    for Listed { group, .. } in
+        Groups::list_here(context, None).await.into_values().flatten().filter(|it| it.members > 0)
+    {
+        let context = Arc::clone(context);
+        asked.spawn(async move {
+            let answer = context.ask_group(&group, Request::Describe { group: group.clone() });
+            let Ok(Ok(Ok(Answer::Described(described)))) = tokio::time::timeout(REPORT_TIMEOUT, answer).await else {
+                return Vec::new();
+            };
+            described.topics().into_iter().map(|topic| (group.clone(), topic)).collect()
+        });
+    }
+    asked.join_all().await.concat()
 }
 
 fn committed(positions: impl Iterator<Item = (String, Partition, CommittedOffset)>) -> Committed {

@@ -25,7 +25,7 @@ pub async fn balance(context: Arc<NodeContext>) {
     checks.set_missed_tick_behavior(MissedTickBehavior::Delay);
     while !context.is_stopping() {
         tokio::select! {
-            _ = checks.tick() => transfer_due(&context, &mut balancer, &BTreeSet::new(), 1),
+            _ = checks.tick() => transfer_due(&context, &mut balancer, BTreeSet::new(), 1).await,
             changed = changes.changed() => {
                 if changed.is_err() {
                     return;
@@ -37,7 +37,7 @@ pub async fn balance(context: Arc<NodeContext>) {
                     for shard in &context.shards {
                         shard.refresh_status().await;
                     }
-                    transfer_due(&context, &mut balancer, &chosen, 0);
+                    transfer_due(&context, &mut balancer, chosen, 0).await;
                 }
             }
         }
@@ -62,8 +62,10 @@ impl Preferred {
 /// Hands over logs that another node should lead: at once if an operator has `chosen` the leader,
 /// otherwise once the other replica has been in sync for long enough. `counts` says how many checks
 /// this one counts for.
-fn transfer_due(context: &NodeContext, balancer: &mut Balancer, chosen: &BTreeSet<LogId>, counts: u32) {
-    for WantedTransfer { log, replica, preferred } in balancer.look(&wanted_transfers(context), chosen, counts) {
+async fn transfer_due(context: &Arc<NodeContext>, balancer: &mut Balancer, mut chosen: BTreeSet<LogId>, counts: u32) {
+    let mut wanted = wanted_transfers(context);
+    chosen.extend(super::indexing::leaders::prefer_indexed(context, &mut wanted).await);
+    for WantedTransfer { log, replica, preferred } in balancer.look(&wanted, &chosen, counts) {
         let shard = crate::shard::shard_of(replica, context.shards.len());
         let names = &context.replicas.names;
         let what = format!("transferring leadership to {}", names.of_node(preferred.node()));

@@ -62,6 +62,8 @@ pub struct NodeContext {
     /// The unique ids that the node gives to clients.
     pub(crate) ids: Arc<Ids>,
     pub(crate) tables: Arc<Tables>,
+    /// When a consumer of this node's rack last fetched from a follower here.
+    pub(crate) rack_read_at: Arc<std::sync::Mutex<Option<std::time::Instant>>>,
     /// Unary calls to other nodes.
     pub(crate) peers: Arc<PeerPool>,
     /// The peers that have a stream open to this node.

@@ -64,6 +64,7 @@ fn commands() -> Vec<(CommandBody, &'static str)> {
         namespace: text("default"),
         avoid: vec![2, 4],
         assignment: Vec::new(),
+        id_seed: 0,
     };
     vec![
         (CommandBody::CreateTopic(create), "62220a066576656e74731004180322021802280130e8073a0764656661756c7442020204"),
@@ -170,6 +171,7 @@ proptest! {
             namespace: String::new(),
             avoid: vec![numbers[0]; numbers[1] as usize % 3],
             assignment: vec![NodeSet { nodes: numbers.to_vec() }; numbers[2] as usize % 3],
+            id_seed: id as u64,
         };
         let command = Command::new(CommandId(id), CommandBody::CreateTopic(create));
         prop_assert_eq!(Command::decode(&command.encode()), Ok(command));

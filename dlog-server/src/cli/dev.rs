@@ -71,6 +71,7 @@ impl DevArgs {
             disk_reserve: None,
             disk_stall: dlog_node::base::config::DISK_STALL,
             transaction_timeout_max: dlog_node::base::config::TRANSACTION_TIMEOUT_MAX,
+            kafka_members: dlog_node::base::config::KAFKA_MEMBERS,
             file_handles: process::max_fds().unwrap_or(u64::MAX) / u64::from(self.nodes),
             tier: tier.clone(),
             oidc: None,

@@ -104,11 +104,24 @@ fn not_here(error: &ErrorDetail) -> ResponseError {
     }
 }
 
+/// As [`number`]. A member that waits for those of the other protocol says nothing, so the log does.
+fn refusal_of_join(broker: &Broker, group: &str, error: &GroupError) -> ResponseError {
+    if matches!(error, GroupError::Shared | GroupError::NotShared)
+        && let Some(times) = broker.context().warns(&format!("a member of {group} waits"))
+    {
+        let group = &*dlog_core::text::escape(group);
+        tracing::warn!(times, group, "a consumer waits until the members with another group.protocol have left");
+    }
+    number(error)
+}
+
 /// Kafka's error code for a coordinator's refusal.
 fn number(error: &GroupError) -> ResponseError {
     match error {
         GroupError::InvalidName => ResponseError::InvalidGroupId,
-        GroupError::UnknownGroup | GroupError::NotShared => ResponseError::GroupIdNotFound,
+        GroupError::UnknownGroup => ResponseError::GroupIdNotFound,
+        // Every library tries again, so a member takes over when the last of the other protocol has left.
+        GroupError::Shared | GroupError::NotShared => ResponseError::CoordinatorLoadInProgress,
         GroupError::UnknownMember => ResponseError::UnknownMemberId,
         GroupError::IdRequired(_) => ResponseError::MemberIdRequired,
         GroupError::Fenced => ResponseError::FencedInstanceId,
@@ -116,7 +129,7 @@ fn number(error: &GroupError) -> ResponseError {
         GroupError::OldEpoch => ResponseError::FencedMemberEpoch,
         GroupError::InstanceInUse => ResponseError::UnreleasedInstanceId,
         GroupError::Rebalancing => ResponseError::RebalanceInProgress,
-        GroupError::Protocol | GroupError::InUse(_) | GroupError::Shared => ResponseError::InconsistentGroupProtocol,
+        GroupError::Protocol | GroupError::InUse(_) => ResponseError::InconsistentGroupProtocol,
         GroupError::Session => ResponseError::InvalidSessionTimeout,
         GroupError::Full => ResponseError::GroupMaxSizeReached,
         GroupError::HasMembers | GroupError::InTransaction => ResponseError::NonEmptyGroup,

@@ -214,17 +214,18 @@ async fn send(broker: &Broker, order: &Order, version: i16, mut submission: Subm
     };
     let (log, deadline) = (checked.log, submission.deadline.max(Instant::now() + CHECK_WAIT_MIN));
     checked.origin = Origin::Producer;
-    submission.batch = match checked.check_records(submission.batch, deadline).await {
-        Ok(batch) => batch,
-        Err(error) => {
-            let (is_invalid, error) = (is_invalid_record(&error), ErrorDetail::from(error));
-            let mut refusal = Refusal::of(broker, Some(log), &error);
-            if is_invalid {
-                refusal.error = ResponseError::InvalidRecord.code();
+    submission.batch =
+        match checked.check_records(submission.batch, deadline).await.inspect_err(|error| warn_of_key(broker, error)) {
+            Ok(batch) => batch,
+            Err(error) => {
+                let (is_invalid, error) = (is_invalid_record(&error), ErrorDetail::from(error));
+                let mut refusal = Refusal::of(broker, Some(log), &error);
+                if is_invalid {
+                    refusal.error = ResponseError::InvalidRecord.code();
+                }
+                return refused(Some(log), &error, refusal);
             }
-            return refused(Some(log), &error, refusal);
-        }
-    };
+        };
     let waits = producer.and_then(|producer| order.waits(log, producer));
     // As in Kafka, a producer that was silent for a day may go on with its next sequence number. An
     // error would end the producer. In the new protocol, every transaction begins with 0.
@@ -269,6 +270,15 @@ fn transaction_error(submission: &Submission, error: &ErrorDetail) -> Option<Res
         (Stage::Apply, ErrorCode::PermissionDenied) => Some(ResponseError::TransactionalIdAuthorizationFailed),
         (_, ErrorCode::UnknownProducerId) if registers(submission) => Some(ResponseError::OutOfOrderSequenceNumber),
         _ => None,
+    }
+}
+
+/// librdkafka shows no reason for a refused record, so the log has to.
+fn warn_of_key(broker: &Broker, error: &NotAdmitted) {
+    if let NotAdmitted::Key(reason) = error
+        && let Some(times) = broker.context().warns("a table has refused a key")
+    {
+        tracing::warn!(times, reason, "a table has refused a batch of a Kafka producer");
     }
 }
 

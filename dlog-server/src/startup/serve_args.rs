@@ -13,7 +13,7 @@ pub mod tier;
 use crate::startup::server::Settings;
 use anyhow::{Context, bail, ensure};
 use dlog_node::base::certificates::Certificates;
-use dlog_node::base::config::{DISK_STALL, NodeConfig, SHARDS_MAX};
+use dlog_node::base::config::{DISK_STALL, KAFKA_MEMBERS, MemberTimes, NodeConfig, SHARDS_MAX};
 use dlog_node::base::listen_on::ListenOn;
 use dlog_node::base::user_rules::UserRules;
 use dlog_node::metrics::process;
@@ -110,6 +110,13 @@ pub struct ServeArgs {
     /// on every node [default: 1h]
     #[arg(long, env = "DLOG_TRANSACTION_TIMEOUT_MAX", value_name = "DURATION")]
     pub transaction_timeout_max: Option<String>,
+    /// Time between the heartbeats of Kafka's consumers with group.protocol=consumer [default: 5s]
+    #[arg(long, env = "DLOG_KAFKA_HEARTBEAT_INTERVAL", value_name = "DURATION")]
+    pub kafka_heartbeat_interval: Option<String>,
+    /// How long such a consumer keeps its partitions without a heartbeat. Set the same on every node
+    /// [default: 45s]
+    #[arg(long, env = "DLOG_KAFKA_SESSION_TIMEOUT", value_name = "DURATION")]
+    pub kafka_session_timeout: Option<String>,
     /// Which user a certificate of users-ca.crt names: the first of these rules that applies. Each is CN,
     /// URI, DEFAULT (the whole subject), or RULE:PATTERN/REPLACEMENT/ as in Kafka [default: CN,URI,DEFAULT]
     #[arg(long, env = "DLOG_CERTIFICATE_RULES", value_name = "RULES")]
@@ -173,6 +180,7 @@ impl ServeArgs {
                 units::duration,
             )?
             .unwrap_or(dlog_node::base::config::TRANSACTION_TIMEOUT_MAX),
+            kafka_members: member_times(self.kafka_heartbeat_interval, self.kafka_session_timeout)?,
             disk_stall: StallBounds {
                 stuck_after: parsed("--disk-stuck-after", self.disk_stuck_after, units::duration)?
                     .unwrap_or(DISK_STALL.stuck_after),
@@ -229,6 +237,15 @@ fn parse_join(list: &str) -> anyhow::Result<Vec<String>> {
     }
     ensure!(!addresses.is_empty(), "--join is empty; it must be HOST:PEERPORT,… of nodes of the cluster");
     Ok(addresses)
+}
+
+fn member_times(interval: Option<String>, session: Option<String>) -> anyhow::Result<MemberTimes> {
+    let interval = parsed("--kafka-heartbeat-interval", interval, units::duration)?;
+    let session = parsed("--kafka-session-timeout", session, units::duration)?;
+    Ok(MemberTimes {
+        heartbeat_interval: interval.unwrap_or(KAFKA_MEMBERS.heartbeat_interval),
+        session_timeout: session.unwrap_or(KAFKA_MEMBERS.session_timeout),
+    })
 }
 
 #[cfg(test)]
@@ -320,6 +337,7 @@ mod tests {
             (ServeArgs { disk_stuck_after: Some("1ms".into()), ..args() }, "--disk-stuck-after"),
             (ServeArgs { disk_exit_after: Some("5s".into()), ..args() }, "--disk-exit-after"),
             (ServeArgs { transaction_timeout_max: Some("8d".into()), ..args() }, "--transaction-timeout-max"),
+            (ServeArgs { kafka_session_timeout: Some("10s".into()), ..args() }, "--kafka-session-timeout"),
         ] {
             let error = format!("{:#}", bad.into_config().expect_err(flag));
             assert!(error.contains(flag), "{error}");

@@ -242,8 +242,21 @@ pub fn run(args: ConsumeArgs) -> anyhow::Result<Exit> {
             .close()
             .await
             .context("the printed records may not have been committed, and may be delivered again")?;
-        result.with_context(|| format!("can't continue reading topic {topic}"))
+        result
+            .with_context(|| format!("can't continue reading topic {topic}"))
+            .inspect_err(|error| tell_gap(&args, error))
     })
+}
+
+/// Every member that takes the partition over would end in the same way.
+fn tell_gap(args: &ConsumeArgs, error: &anyhow::Error) {
+    let code = error.chain().find_map(|cause| cause.downcast_ref::<dlog_client::Error>()).map(dlog_client::Error::code);
+    if let (Some(group), Some(dlog_client::ErrorCode::OffsetOutOfRange)) = (&args.group, code) {
+        let seek = dlog_core::text::command("dlog group seek", &[group], "--topic TOPIC:PARTITION --to earliest");
+        out::note(format!(
+            "the group's offset is outside the log: go on with --on-gap earliest, or move it with `{seek}`"
+        ));
+    }
 }
 
 struct Printer<W: Write> {

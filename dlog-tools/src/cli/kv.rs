@@ -27,7 +27,7 @@ pub enum KvCommand {
     /// Delete a key; exit code 5 if a condition fails
     #[command(visible_alias = "rm")]
     Delete(WriteArgs),
-    /// List keys in byte order
+    /// List keys in byte order; without a table, list the tables
     #[command(visible_alias = "ls")]
     List(ListArgs),
     /// Print the entries and then all changes, as one JSON event per line
@@ -92,8 +92,13 @@ pub struct GetArgs {
 
 #[derive(clap::Args, Debug)]
 pub struct ListArgs {
+    /// Name of the table
+    #[arg(value_name = "TABLE")]
+    name: Option<TopicName>,
     #[command(flatten)]
-    table: TableArgs,
+    client: ClientArgs,
+    #[command(flatten)]
+    output: Output,
     /// Only keys with this prefix
     #[arg(long, value_parser = bytes(check_prefix))]
     prefix: Option<Bytes>,
@@ -205,13 +210,29 @@ async fn get(args: GetArgs) -> anyhow::Result<Exit> {
     Ok(Exit::Done)
 }
 
+async fn list_tables(args: ListArgs) -> anyhow::Result<Exit> {
+    if args.prefix.is_some() || args.after.is_some() || args.count.is_some() || args.values {
+        return Err(ExitError::usage("--prefix, --after, --count and --values need a TABLE"));
+    }
+    let topics = args.client.connect().await?.admin().list_partitions(None).await.context("can't list the tables")?;
+    for table in topics.iter().filter(|topic| topic::tables::partitioner(&topic.config).is_some()) {
+        match args.output.is_json() {
+            true => out::json(&serde_json::json!({ "table": table.name }))?,
+            false => out::line(&table.name)?,
+        }
+    }
+    Ok(Exit::Done)
+}
+
 async fn list(args: ListArgs) -> anyhow::Result<Exit> {
+    let Some(name) = args.name.clone() else { return list_tables(args).await };
+    let table = TableArgs { name, client: args.client, output: args.output };
     let mut options = ListOptions::default();
     (options.prefix, options.after) = (args.prefix.unwrap_or_default(), args.after.unwrap_or_default());
     (options.limit, options.values) = (args.count, args.values);
-    let mut listing = args.table.open().await?.with_read(args.read.level()).list(options);
+    let mut listing = table.open().await?.with_read(args.read.level()).list(options);
     while let Some(entry) = listing.next().await.context("can't list the keys")? {
-        match (args.table.output.is_json(), args.values) {
+        match (table.output.is_json(), args.values) {
             (true, values) => out::json(&EntryJson::new(entry, values))?,
             (false, true) => out::raw(&format!("{}\t{}\n", escaped(&entry.key), escaped(&entry.value)))?,
             (false, false) => out::line(&escaped(&entry.key))?,
@@ -237,10 +258,10 @@ async fn watch(args: WatchArgs) -> anyhow::Result<Exit> {
     Ok(Exit::Done)
 }
 
-/// Bytes as text for one cell of a line.
+/// Bytes as text for one cell of a line. Different bytes give different text.
 fn escaped(bytes: &[u8]) -> String {
     bytes
         .utf8_chunks()
-        .map(|chunk| format!("{}{}", text::escape(chunk.valid()), chunk.invalid().escape_ascii()))
+        .map(|chunk| format!("{}{}", text::escape(&chunk.valid().replace('\\', r"\\")), chunk.invalid().escape_ascii()))
         .collect()
 }

@@ -7,8 +7,13 @@ use anyhow::Context;
 use std::future::Future;
 use std::hash::{BuildHasher, RandomState};
 use std::pin::Pin;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Once};
+use std::time::Duration;
+use tokio::signal::unix::{Signal, SignalKind, signal};
+
+/// How long a command may take to end after SIGTERM. Kubernetes waits 30 s.
+const TERMINATE_WITHIN: Duration = Duration::from_secs(25);
 
 /// The functions below box their commands, or tokio's `block_on` would be compiled for each of them.
 type Command<'a> = Pin<Box<dyn Future<Output = anyhow::Result<Exit>> + 'a>>;
@@ -76,10 +81,39 @@ pub fn run_local(
     })
 }
 
-/// Returns at Ctrl-C, on any thread. Never returns if the signal handler can't be installed.
+/// Returns at Ctrl-C or SIGTERM, on any thread. Never returns if their handlers can't be installed.
 pub async fn interrupted() {
-    if tokio::signal::ctrl_c().await.is_err() {
-        std::future::pending::<()>().await;
+    match Interrupts::listen() {
+        Ok(mut interrupts) => interrupts.next().await,
+        Err(_) => std::future::pending().await,
+    }
+}
+
+/// Ctrl-C, and SIGTERM, with which systemd, Docker and Kubernetes stop a command.
+pub struct Interrupts([Signal; 2]);
+
+impl Interrupts {
+    pub fn listen() -> std::io::Result<Interrupts> {
+        static WATCHED: Once = Once::new();
+        let mut terminate = signal(SignalKind::terminate())?;
+        // Nobody sends a second SIGTERM to a command whose output is blocked.
+        WATCHED.call_once(|| {
+            tokio::spawn(async move {
+                terminate.recv().await;
+                tokio::time::sleep(TERMINATE_WITHIN).await;
+                std::process::exit(Exit::Interrupted as i32);
+            });
+        });
+        Ok(Interrupts([signal(SignalKind::interrupt())?, signal(SignalKind::terminate())?]))
+    }
+
+    /// Waits for a signal that this hasn't returned for yet.
+    pub async fn next(&mut self) {
+        let [interrupt, terminate] = &mut self.0;
+        tokio::select! {
+            _ = interrupt.recv() => {}
+            _ = terminate.recv() => {}
+        }
     }
 }
 

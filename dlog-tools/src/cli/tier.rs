@@ -75,7 +75,16 @@ async fn status(StatusArgs { topic, show: args }: StatusArgs) -> anyhow::Result<
         }
         false => out::print(&show::status_text(&partitions))?,
     }
-    Ok(Exit::Done)
+    Ok(tell_unknown(&partitions))
+}
+
+fn tell_unknown(partitions: &[PartitionTier]) -> Exit {
+    let count = partitions.iter().filter(|tier| !show::is_known(tier)).count();
+    if count == 0 {
+        return Exit::Done;
+    }
+    out::note(format!("error: the state of {count} partitions is unknown\nnext: see `dlog cluster health`"));
+    Exit::Unhealthy
 }
 
 async fn reset(args: ResetArgs) -> anyhow::Result<Exit> {
@@ -97,6 +106,7 @@ async fn reset(args: ResetArgs) -> anyhow::Result<Exit> {
         false => "the store is accepted; the leaders upload what they still have",
     });
     let partitions = admin.describe_tier(None).await.context("can't get the status of tiered partitions")?;
+    tell_unknown(&partitions);
     for PartitionTier { topic, partition, log_start, local_start, .. } in partitions {
         if let Some(last) = (log_start..local_start).next_back() {
             let trim =

@@ -3,6 +3,7 @@
 mod alter;
 mod compact;
 mod replicas;
+pub(super) mod tables;
 mod trim;
 
 use super::args::{Confirm, ShowArgs};
@@ -151,7 +152,13 @@ async fn create(args: CreateArgs) -> anyhow::Result<Exit> {
 
 async fn create_one(client: &Client, topic: NewTopic) -> anyhow::Result<()> {
     let (name, dry_run) = (topic.name.clone(), topic.dry_run);
+    let (config, may_exist) = (topic.config.clone(), topic.if_not_exists);
     let answer = client.admin().create_topic(topic).await.with_context(|| format!("can't create topic {name}"))?;
+    // Only a topic that is planned has no id.
+    if may_exist && !answer.created && answer.topic_id != 0 && tables::partitioner(&config).is_some() {
+        client.table(&name).await.with_context(|| format!("can't create table {name}"))?;
+    }
+    tables::warn_of_retention(&name, &config, &config);
     if dry_run {
         out::print(&show::topic::placement_text(&answer.placements))?;
         out::note(format!("nothing was changed; without --dry-run topic {name} would be created like this"));

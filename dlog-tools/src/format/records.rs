@@ -9,5 +9,6 @@ pub mod malformed;
 pub mod range;
 pub mod ranges;
 pub mod report;
+pub mod seeking;
 pub mod text;
 pub mod time;

@@ -15,7 +15,8 @@ macro_rules! files {
 
 files! {
     "index.html" "app.css" "icon.svg" "api.js" "app.js" "dom.js" "format.js" "groups.js" "json.js" "keys.js"
-    "login.js" "nodes.js" "overview.js" "parts.js" "plot.js" "record.js" "records.js" "search.js" "settings.js"
+    "login.js" "nodes.js" "overview.js" "parts.js" "plot.js" "record.js" "records.js" "search.js" "seek.js"
+    "columns.js" "settings.js"
     "start.js" "topics.js"
 }
 

@@ -116,6 +116,17 @@ impl Cursor {
         self.found.front().map_or(self.scanned, |next| next.number)
     }
 
+    /// Makes the leader load the batch with which this cursor begins. A failure shows in the real fetch.
+    pub async fn warm_up(&self, admin: &Admin, options: &ReadOptions) {
+        let first = if options.newest_first {
+            self.unread.end.saturating_sub(self.window).max(self.unread.start)
+        } else {
+            self.unread.start
+        };
+        let _ =
+            admin.read_stored_batches(&options.topic, self.partition, first..first + 1, 1, &Selection::default()).await;
+    }
+
     /// Reads the next batches.
     pub async fn fetch(&mut self, admin: &Admin, options: &ReadOptions) -> Result<Fetched, Problem> {
         let selection = if options.selects_here { &Selection::default() } else { &options.selection };

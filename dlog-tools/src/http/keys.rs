@@ -2,7 +2,7 @@
 
 mod events;
 
-pub use events::WATCHED_PARTITIONS_MAX;
+pub use events::{WATCH_TURNS, WATCHED_PARTITIONS_MAX};
 
 use super::problem::{Extension, Problem};
 use super::query::percent_decoded_bytes;
@@ -35,6 +35,12 @@ pub struct KeysJson {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     next: Option<Field>,
+    /// The id of the table's topic. An entry's ETag is "REVISION@TOPIC_ID"
+    topic_id: u64,
+    /// How many keys were left out, because they are in the wrong partition; absent if none
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    misplaced: Option<u64>,
 }
 
 /// A revision, and its table if the tag names one.
@@ -109,6 +115,9 @@ pub async fn delete(call: Call) -> HttpResult {
 
 async fn write(mut call: Call, is_put: bool) -> HttpResult {
     let (key, (condition, topic)) = (&key(&call)?, condition(&call.headers, is_put)?);
+    if is_put && call.headers.contains_key("content-range") {
+        return Err(Problem::invalid("a put replaces the whole value, so it takes no Content-Range"));
+    }
     let value = &if is_put { Some(call.body.whole().await?) } else { None };
     call.body.reserve_decoded(value.as_ref().map_or(0, Bytes::len)).await?;
     let change = with_table(&call, |table| async move {
@@ -167,5 +176,9 @@ async fn page(table: Table, options: &ListOptions, limit: usize) -> Result<KeysJ
         (last, bytes) = (Some(entry.key.clone()), bytes + entry.key.len() + entry.value.len() + headers.sum::<usize>());
         page.entries.push(EntryJson::new(entry, options.values));
     }
-    Ok(page)
+    Ok(KeysJson {
+        topic_id: table.topic_id().0,
+        misplaced: Some(listing.misplaced()).filter(|count| *count > 0),
+        ..page
+    })
 }

@@ -7,6 +7,7 @@ use super::response::Text;
 use super::routes::Call;
 use super::{Gateway, TIMEOUT};
 use bytes::Bytes;
+use dlog_client::Admin;
 use dlog_core::limits::{KIB, MIB};
 use dlog_core::{BatchHeader, Codec};
 use dlog_memory::Reservation;
@@ -35,6 +36,11 @@ const SEARCH_BYTES: usize = 64 * MIB;
 /// The offsets in the first fetches of all partitions together. A search can't end before these, and
 /// a leader scans them however large their records are.
 const SEARCH_FIRST_OFFSETS: usize = 512;
+
+/// A first fetch that takes this long has probably waited for the object store.
+const SLOW_FETCH: Duration = Duration::from_millis(25);
+/// How many partitions load their first batch at the same time.
+const WARM_AT_ONCE: usize = 16;
 
 /// The offsets of each partition that are still to be read.
 pub type Ranges = BTreeMap<u32, Range<u64>>;
@@ -69,6 +75,14 @@ fn is_light(batches: &[(Bytes, bool)]) -> bool {
         BatchHeader::decode(batch).is_ok_and(|header| header.codec() == Codec::None || header.is_control())
     };
     batches.iter().map(|(batch, _)| batch.len()).sum::<usize>() <= LIGHT_BYTES_MAX && batches.iter().all(is_plain)
+}
+
+/// A page needs the first record of every partition, and each may take several calls of the object store.
+async fn warm_up(cursors: &[Cursor], admin: &Admin, options: &ReadOptions) {
+    let cold = Vec::from_iter(cursors.iter().filter(|cursor| cursor.time().is_none() && !cursor.is_done()));
+    for some in cold.chunks(WARM_AT_ONCE) {
+        futures_util::future::join_all(some.iter().map(|cursor| cursor.warm_up(admin, options))).await;
+    }
 }
 
 /// Runs a scan that may take long and much memory, once a permit is free.
@@ -136,7 +150,7 @@ impl Page {
         let (share, room) = (count.min(2 * count / open.len() + 1), bytes_max / open.len());
         let window = if options.is_search() { SEARCH_FIRST_OFFSETS.div_ceil(open.len()) } else { share };
         let mut cursors: Vec<_> = open.into_iter().map(|(at, range)| Cursor::new(*at, range.clone(), window)).collect();
-        let (begun, mut bytes, mut looked_at) = (Instant::now(), 0, 0);
+        let (begun, mut bytes, mut looked_at, mut is_warm) = (Instant::now(), 0, 0, false);
         let turn = |cursor: &&mut Cursor| {
             (cursor.time().map(|ms| if options.newest_first { !ms } else { ms }), cursor.partition)
         };
@@ -164,16 +178,21 @@ impl Page {
                 break;
             }
             let most = if cursor.time().is_some() { count - page.records.len() } else { share };
+            let (is_first, asked_at) = (cursor.time().is_none(), Instant::now());
             let fetched = cursor.fetch(&admin, options).await?;
+            let is_cold = is_first && asked_at.elapsed() >= SLOW_FETCH;
             let is_light = is_light(&fetched.batches);
             if page.must_be_light && !is_light {
                 return Ok(None);
             }
-            let (mut moved, options) = (std::mem::take(cursor), Arc::clone(options));
-            let scan = move || moved.scan(&fetched, &options, most, room).map(|bytes| (moved, bytes));
+            let (mut moved, shared) = (std::mem::take(cursor), Arc::clone(options));
+            let scan = move || moved.scan(&fetched, &shared, most, room).map(|bytes| (moved, bytes));
             let scanned = if is_light { scan() } else { unpack(gateway, scan).await? }.map_err(damaged)?;
             (*cursor, looked_at) = (scanned.0, looked_at + scanned.1);
             page.reached = cursor.time();
+            if is_cold && !std::mem::replace(&mut is_warm, true) {
+                warm_up(&cursors, &admin, options).await;
+            }
         }
         ranges.extend(cursors.iter().map(|cursor| (cursor.partition, cursor.rest(options))));
         page.scanned = cursors.iter().map(Cursor::passed).sum();

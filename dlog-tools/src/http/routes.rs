@@ -84,6 +84,7 @@ routes! {
     GET    "groups"                                            List   cluster::groups,    list_groups;
     GET    "groups/{group}"                                    Read   cluster::group,     describe_group;
     GET    "group"                                             Read   cluster::group_by_query, describe_group_by_query;
+    POST   "group/seek"                                        Change super::seek::seek,  seek_group;
     GET    "partitions"                                        List   topics::partitions, list_all_partitions;
     POST   "producers"                                         Change write::producer,    create_producer;
     POST   "ids"                                               Read   ids::next,          create_ids;

@@ -45,8 +45,12 @@ impl Follower {
     }
 
     /// Ends it with Ctrl-C.
-    pub fn interrupt(mut self) -> Vec<String> {
-        self.signal(Signal::INT);
+    pub fn interrupt(self) -> Vec<String> {
+        self.end_with(Signal::INT)
+    }
+
+    pub fn end_with(mut self, signal: Signal) -> Vec<String> {
+        self.signal(signal);
         let status = wait::until("the consumer ends", wait::LONG, || self.child.try_wait().expect("it is ours"));
         assert_eq!(status.code(), Some(130), "{:?}", std::fs::read_to_string(self.printed.with_extension("stderr")));
         self.lines()

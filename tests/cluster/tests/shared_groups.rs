@@ -1,6 +1,7 @@
 //! `dlog consume --share`: members come, go and die, and so do their coordinators.
 
 mod exactly_once;
+mod lag;
 mod library;
 mod steering;
 mod workers;

@@ -2,7 +2,9 @@
 
 mod commands;
 mod http;
+mod index;
 mod producers;
+mod settings;
 mod slow;
 mod watches;
 

@@ -7,31 +7,53 @@ use bytes::Bytes;
 use dlog_core::limits::KIB;
 use dlog_core::partitioner::Partitioner;
 use dlog_core::table::{Coverage, LogMarks, changes};
-use dlog_core::{ErrorCode, Offset};
+use dlog_core::{Codec, ErrorCode, Offset};
 use dlog_protocol::TopicRef;
 use dlog_protocol::v1::{KeyEntry, MetadataRequest};
 use std::convert::Infallible;
+use std::sync::Arc;
 use std::time::Duration;
-use tokio::sync::mpsc;
+use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
 use tokio::time::Instant;
 
 /// How long one call lasts that brings nothing. The next one makes its replica ask the leader, so a
 /// replica that is cut off can't keep the watch.
 const IDLE_MAX: Duration = Duration::from_secs(5);
 const ANSWER_BYTES: u32 = 256 * KIB as u32;
+/// A response of no more bytes needs no turn.
+const SMALL_BYTES: usize = 16 * KIB;
+/// How long events may wait for the caller before their stream ends, which would go on reading ahead.
+const UNREAD_MAX: Duration = Duration::from_millis(250);
+/// How long a turn may wait for its response. A partition without a leader must not keep it.
+const TURN_WAIT_MAX: Duration = Duration::from_secs(3);
 
 /// An event of one partition, and the offset at which a watch would go on after it.
 #[derive(Debug)]
 pub(super) struct Update {
     pub event: Option<Event>,
     pub next: Offset,
+    pub turn: Turn,
 }
+
+/// The permit for the memory that a page or a response takes.
+pub(super) type Turn = Option<Arc<OwnedSemaphorePermit>>;
 
 pub(super) struct Follower {
     pub table: Table,
     pub partition: u32,
     pub prefix: Bytes,
     pub updates: mpsc::Sender<(u32, Result<Update, Error>)>,
+    pub turns: Option<Arc<Semaphore>>,
+}
+
+/// Waits until the caller has room for some events.
+async fn hand_on<T>(stream: &mut BatchStream, sending: impl Future<Output = T>) -> T {
+    let mut sending = std::pin::pin!(sending);
+    if let Ok(sent) = tokio::time::timeout(UNREAD_MAX, &mut sending).await {
+        return sent;
+    }
+    stream.close();
+    sending.await
 }
 
 /// Ends a watch when keys may go to partitions that it doesn't read.
@@ -85,14 +107,51 @@ impl Follower {
             };
             match self.follow(coverage).await {
                 Err(error) if error.code() != ErrorCode::OffsetOutOfRange => return Err(error),
-                _ => self.send(Some(Event::Reset(self.partition)), Offset::ZERO).await,
+                _ => self.send(Some(Event::Reset(self.partition)), Offset::ZERO, &None).await,
             }
         }
     }
 
-    async fn send(&self, event: Option<Event>, next: Offset) {
+    async fn send(&self, event: Option<Event>, next: Offset, turn: &Turn) {
         // The watch ends its tasks when it is dropped.
-        let _ = self.updates.send((self.partition, Ok(Update { event, next }))).await;
+        let _ = self.updates.send((self.partition, Ok(Update { event, next, turn: turn.clone() }))).await;
+    }
+
+    async fn turn(&self) -> Turn {
+        self.turns.clone()?.acquire_owned().await.ok().map(Arc::new)
+    }
+
+    /// The next response, with a turn unless it is small. Without a free turn it is dropped, and read again.
+    async fn read(
+        &self,
+        stream: &mut BatchStream,
+        mut is_behind: bool,
+    ) -> Result<Option<(CheckedBatches, Turn)>, Error> {
+        let Some(turns) = &self.turns else { return Ok(stream.next().await?.map(|answer| (answer, None))) };
+        let from = stream.request.from;
+        loop {
+            let turn = if is_behind {
+                // An open stream would read ahead during the wait.
+                (turns.available_permits() == 0).then(|| stream.close());
+                self.turn().await
+            } else {
+                None
+            };
+            let within = if is_behind { TURN_WAIT_MAX } else { Duration::MAX };
+            let answer = tokio::time::timeout(within, stream.next()).await;
+            is_behind = answer.is_ok();
+            if let Ok(answer) = answer {
+                let Some(answer) = answer? else { return Ok(None) };
+                let is_small = answer.batches.iter().all(|(header, _)| header.codec() == Codec::None)
+                    && answer.batches.iter().map(|(_, batch)| batch.len()).sum::<usize>() <= SMALL_BYTES;
+                if is_small {
+                    return Ok(Some((answer, None)));
+                } else if let Some(turn) = turn.or_else(|| Arc::clone(turns).try_acquire_owned().ok().map(Arc::new)) {
+                    return Ok(Some((answer, Some(turn))));
+                }
+            }
+            stream.seek(from, None);
+        }
     }
 
     /// Sends the entries that haven't changed since the first page. The log has the others.
@@ -100,13 +159,14 @@ impl Follower {
         let options = ListOptions { prefix: self.prefix.clone(), values: true, ..ListOptions::default() };
         let (mut after, mut first) = (Bytes::new(), None);
         loop {
+            let turn = self.turn().await;
             let page = match self.table.page(self.partition, &options, after.clone()).await {
                 Err(error) if error.is_retryable() => continue,
                 page => page?,
             };
             let indexed_to = *first.get_or_insert(Offset(page.indexed_to));
             for entry in page.entries.into_iter().filter(|entry| entry.revision < indexed_to.0) {
-                self.send(Some(Event::Put(Entry::new(self.partition, entry))), indexed_to).await;
+                self.send(Some(Event::Put(Entry::new(self.partition, entry))), indexed_to, &turn).await;
             }
             match page.next {
                 Some(next) => after = next,
@@ -120,16 +180,20 @@ impl Follower {
     /// Sends changes until a deletion may have been missed.
     async fn follow(&self, mut coverage: Coverage) -> Result<(), Error> {
         let (mut stream, mut advanced_at) = (self.stream(coverage.indexed_to), Instant::now());
+        let mut is_behind = !coverage.covers(coverage.indexed_to);
         loop {
             let from = coverage.indexed_to;
-            self.send(coverage.covers(from).then_some(Event::Synced), from).await;
-            let Some(CheckedBatches { batches, marks }) = stream.next().await? else { return Ok(()) };
+            hand_on(&mut stream, self.send(coverage.covers(from).then_some(Event::Synced), from, &None)).await;
+            let Some((CheckedBatches { batches, marks }, turn)) = self.read(&mut stream, is_behind).await? else {
+                return Ok(());
+            };
+            is_behind = turn.is_some() && marks.next_offset < marks.high_watermark;
             let (compacted_to, tombstones_below) = (Offset(marks.compacted_to), Offset(marks.tombstones_below));
             let removed = LogMarks { compacted_to, tombstones_below, ..LogMarks::default() };
             let Some(after) = coverage.after_read(Offset(stream.request.from), removed) else { return Ok(()) };
             let mut is_checked = false;
             for (_, batch) in batches {
-                self.send_changes(&batch, from, &mut is_checked).await?;
+                hand_on(&mut stream, self.send_changes(&batch, from, &turn, &mut is_checked)).await?;
             }
             coverage = after;
             if after.indexed_to > from {
@@ -142,7 +206,7 @@ impl Follower {
     }
 
     /// `is_checked` says that the layout was checked since this batch was read.
-    async fn send_changes(&self, batch: &Bytes, from: Offset, is_checked: &mut bool) -> Result<(), Error> {
+    async fn send_changes(&self, batch: &Bytes, from: Offset, turn: &Turn, is_checked: &mut bool) -> Result<(), Error> {
         for (key, record) in changes(batch, from).filter(|(key, _)| key.starts_with(&self.prefix)) {
             if self.table.partition_of(&key) != self.partition {
                 // The key may be older than the table. Otherwise no cursor must pass it.
@@ -152,7 +216,7 @@ impl Follower {
             } else {
                 let (event, next) =
                     (if record.record.value.is_some() { Event::Put } else { Event::Delete }, record.offset.plus(1));
-                self.send(Some(event(Entry::new(self.partition, KeyEntry::of_record(key, record)))), next).await;
+                self.send(Some(event(Entry::new(self.partition, KeyEntry::of_record(key, record)))), next, turn).await;
             }
         }
         Ok(())

@@ -25,13 +25,15 @@ pub async fn alter(
     let id = request_id(request.request_id.as_deref())?;
     let wanted = TopicRef::try_from(request.topic.clone())?;
     lookup::check_permission(caller, Operation::AlterConfigs, &context.catalogue(), &wanted)?;
-    if !request.dry_run && lookup::topic(&context.catalogue(), &wanted).is_err() {
-        // A node that lags may not know the topic yet, whose replicas decide which values it can have.
+    let is_unknown = lookup::topic(&context.catalogue(), &wanted).is_err();
+    if !request.dry_run && (is_unknown || request.config.contains_key(dlog_core::table::PARTITIONER)) {
+        // A node that lags may not know the topic or its settings yet, which decide the values it can have.
         barrier(context, COMMAND_TIMEOUT).await?;
     }
     let catalogue = context.catalogue();
     let info = lookup::topic(&catalogue, &wanted)?;
     let Some(alter) = to_command(info, catalogue.level(), &request)? else { return response(&catalogue, info.topic) };
+    super::partitioner::check_change(context, &catalogue, info, &request.config).await?;
     // A name also means a newer topic of that name, which this node may not know yet.
     let body =
         CommandBody::AlterTopic(AlterTopic { topic: if let TopicRef::Id(id) = wanted { id.0 } else { 0 }, ..alter });

@@ -46,6 +46,7 @@ pub async fn change_replicas(
     let catalogue = context.catalogue();
     let topic = lookup::topic(&catalogue, &wanted)?;
     let body = to_command(topic, catalogue.level(), &request)?;
+    super::partitioner::check_change(context, &catalogue, topic, &request.config).await?;
     let (outcomes, altered) = batch::run(context, caller, vec![Ok((None, body.clone()))], true).await;
     batch::only(outcomes)?;
     let logs = catalogue.partitions_of(topic.topic).map(|partition| partition.log.0).collect();

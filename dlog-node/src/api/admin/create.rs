@@ -13,6 +13,7 @@ use dlog_core::{LogId, TopicId, TopicName};
 use dlog_protocol::v1::{CreateTopicRequest, CreateTopicResponse, Placement};
 use dlog_replication::catalogue::{PartitionInfo, TopicInfo};
 use dlog_replication::command::{CreateTopic, NodeSet};
+use dlog_replication::level::LEVEL_OF_RANDOM_TOPICS;
 use dlog_replication::{Catalogue, CommandBody, CommandOutcome, TopicSettings};
 use std::sync::Arc;
 use std::time::Duration;
@@ -92,6 +93,7 @@ fn prepare(catalogue: &Catalogue, caller: &Caller, NewTopic { request, assignmen
         if_not_exists: request.if_not_exists,
         requested_at_ms: wall_clock().0,
         assignment,
+        id_seed: if catalogue.level() >= LEVEL_OF_RANDOM_TOPICS { crate::base::random::random().u64(1..) } else { 0 },
         ..CreateTopic::default()
     };
     Ok((id, CommandBody::CreateTopic(create)))

@@ -102,7 +102,7 @@ pub(super) async fn describe(
         return Err(unexpected());
     };
     let known = committed_offsets::of_group(service, &group).await?;
-    let (positions, unstarted) = lags(service, known).await;
+    let (positions, unstarted) = lags(service, known, &described.topics()).await;
     let lag = |of: &GroupLag| {
         let offset = of.position.as_ref()?.offset.max(of.log_start?);
         Some(of.high_watermark?.saturating_sub(offset).saturating_sub(of.removed))
@@ -122,11 +122,16 @@ pub(super) async fn describe(
 }
 
 /// The lag in each partition of a group's topics: those with a committed offset, and those without.
-async fn lags(service: &GroupApi, known: Vec<(GroupPosition, Partition, i64)>) -> (Vec<GroupLag>, Vec<GroupLag>) {
+async fn lags(
+    service: &GroupApi,
+    known: Vec<(GroupPosition, Partition, i64)>,
+    subscribed: &BTreeSet<String>,
+) -> (Vec<GroupLag>, Vec<GroupLag>) {
     let catalogue = service.context.catalogue();
     let started: BTreeSet<Partition> = known.iter().map(|(_, partition, _)| *partition).collect();
-    let topics: BTreeMap<&String, TopicId> =
+    let mut topics: BTreeMap<&String, TopicId> =
         known.iter().map(|(committed_offset, (topic, _), _)| (&committed_offset.topic, *topic)).collect();
+    topics.extend(subscribed.iter().filter_map(|name| Some((name, catalogue.topic_by_name(name)?.topic))));
     let mut unstarted = Vec::new();
     for (name, topic) in topics {
         for info in catalogue.partitions_of(topic).filter(|info| !started.contains(&(topic, info.index))) {

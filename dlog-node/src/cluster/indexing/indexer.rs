@@ -13,6 +13,7 @@ use dlog_storage::key_index::{IndexChanges, KeyIndex};
 use dlog_storage::{BatchRead, StorageError};
 use prost::Message;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 use tokio::sync::Semaphore;
 use tokio_util::sync::CancellationToken;
@@ -21,8 +22,9 @@ use tokio_util::sync::CancellationToken;
 const READ_BYTES: usize = 256 * KIB;
 /// The bytes of one write to the index. Compressed batches may need several.
 const WRITE_BYTES: usize = 4 * MIB;
-/// On a full disk, an index goes on only if it lacks no more offsets. Its table then stays readable.
-const LAG_ON_FULL_DISK_MAX: u64 = 10_000;
+/// What all indexes may add on a full disk, so that their tables stay readable. It covers the two write
+/// buffers that a crash loses.
+const BYTES_ON_FULL_DISK_MAX: usize = 40 * MIB;
 /// The pause after a failed read, and on a full disk.
 const RETRY_AFTER: Duration = Duration::from_secs(1);
 
@@ -73,8 +75,11 @@ impl Indexer {
     /// Indexes one read, or waits until that may work.
     async fn step(&mut self, coverage: Coverage, bound: Offset) -> Option<Coverage> {
         let (from, replica, shards) = (coverage.indexed_to, self.reader.replica.replica, &self.context.shards);
-        let is_full = || shards[shard_of(replica, shards.len())].disk_health.state().space.is_full();
-        if bound > from.plus(LAG_ON_FULL_DISK_MAX) && is_full() {
+        let is_full = shards[shard_of(replica, shards.len())].disk_health.state().space.is_full();
+        let added = &self.context.tables.bytes_on_full_disk;
+        if !is_full {
+            added.store(0, Ordering::Relaxed);
+        } else if added.load(Ordering::Relaxed) >= BYTES_ON_FULL_DISK_MAX {
             return self.pause().await.map(|()| coverage);
         }
         let turn = self.turns.acquire().await;
@@ -84,7 +89,8 @@ impl Indexer {
             (Some(after), Ok(Read::Batches(read))) => {
                 self.is_cached = read.from_cache;
                 let write = move |index: &KeyIndex| write(index, replica, read, from, after);
-                self.context.tables.with(write).await.map(|()| after)
+                added.fetch_add(self.context.tables.with(write).await?, Ordering::Relaxed);
+                Some(after)
             }
             (after, read) => {
                 drop(turn);
@@ -122,24 +128,26 @@ impl Indexer {
     }
 }
 
-/// Writes the records of a read that began at `from`.
+/// Writes the records of a read that began at `from`. Returns their bytes in the index.
 fn write(
     index: &KeyIndex,
     replica: ReplicaId,
     mut read: BatchRead,
     from: Offset,
     after: Coverage,
-) -> Result<(), StorageError> {
+) -> Result<usize, StorageError> {
     drop_hidden(&mut read);
-    let mut batch = IndexChanges::new(replica);
+    let (mut batch, mut bytes) = (IndexChanges::new(replica), 0);
     for (key, record) in read.batches.iter().flat_map(|batch| changes(batch, from)) {
         if batch.bytes() >= WRITE_BYTES {
             let so_far =
                 Coverage { indexed_to: record.offset, complete_at: after.complete_at.max(after.indexed_to), ..after };
+            bytes += batch.bytes();
             index.write(std::mem::replace(&mut batch, IndexChanges::new(replica)), so_far)?;
         }
         let entry = record.record.value.is_some().then(|| KeyEntry::of_record(Bytes::new(), record).encode_to_vec());
         batch.set(&key, entry.as_deref());
     }
-    index.write(batch, after)
+    bytes += batch.bytes();
+    index.write(batch, after).map(|()| bytes)
 }

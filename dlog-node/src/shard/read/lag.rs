@@ -12,8 +12,10 @@ use std::ops::Range;
 use std::time::Duration;
 use tokio::time::Instant;
 
-/// The most hidden bytes that a measurement passes. The rest counts as lag.
-const LAG_BYTES_MAX: usize = 8 * MIB;
+/// The most hidden bytes that a measurement passes. The rest counts as lag until a later one has gone on.
+const LAG_BYTES_MAX: usize = 64 * MIB;
+/// How many long runs of hidden offsets a replica remembers.
+const RUNS_MAX: usize = 16;
 /// How long a result is kept that no measurement asks for.
 const UNUSED_KEPT: Duration = Duration::from_secs(60);
 
@@ -62,10 +64,7 @@ impl PartitionReader {
     /// As [`PartitionReader::blocking_first_visible`], through the store and on into the segments.
     async fn first_visible(self, Range { start: mut next, end }: Range<Offset>) -> Option<Offset> {
         let _turn = self.replica.tiering.objects.background_turn().await?;
-        for _ in 0..LAG_BYTES_MAX / STEP_BYTES {
-            if next >= end {
-                break;
-            }
+        while next < end {
             let (visible, after) = self.read_visible(next..end, Instant::now()).await.ok()?;
             if let Some(first) = visible.first() {
                 return Some(first.start);
@@ -83,6 +82,19 @@ impl PartitionReader {
         if self.is_only_in_store(range.start) {
             return (range.start, self.replica.tiering.objects.time_near(self.replica.tiered(), range.start));
         }
+        let runs = || self.replica.tiering.hidden_runs.lock().expect("no holder panics");
+        let known = runs().iter().filter(|run| run.contains(&range.start)).map(|run| run.end).max();
+        let (next, time, passed) = self.pass_hidden(known.unwrap_or(range.start).min(range.end)..range.end);
+        if passed > STEP_BYTES {
+            let mut runs = runs();
+            runs.push_front(range.start..next);
+            runs.truncate(RUNS_MAX);
+        }
+        (next, time)
+    }
+
+    /// Also returns the bytes of the hidden batches that it has read.
+    fn pass_hidden(&self, range: Range<Offset>) -> (Offset, Option<TimestampMs>, usize) {
         let (aborts, mut next) = (self.aborts(), range.start);
         let (mut bytes_max, mut passed) = (1, 0);
         while next < range.end
@@ -91,16 +103,17 @@ impl PartitionReader {
             && let Ok(Local::Batches(mut read)) = from_segments(reader, next..range.end, bytes_max, aborts.as_deref())
             && read.next > next
         {
-            passed += read.bytes();
+            let bytes = read.bytes();
             drop_hidden(&mut read);
             if let Some(first) = read.batches.first()
                 && let Ok(header) = BatchHeader::decode(first)
             {
                 let time = Some(batch::greatest_timestamp(&header, first)).filter(|at| *at != TimestampMs::NONE);
-                return (next.max(header.base_offset), time);
+                return (next.max(header.base_offset), time, passed);
             }
+            passed += bytes;
             (next, bytes_max) = (read.next, (2 * passed).min(STEP_BYTES));
         }
-        (next, None)
+        (next, None, passed)
     }
 }

@@ -31,6 +31,8 @@ pub(crate) struct Tiering {
     pub fetches: Mutex<Fetches>,
     keeping: Mutex<Keeping>,
     pub searches: Mutex<Searches>,
+    /// Long runs of aborted records that a measurement of lag has passed, the newest first.
+    pub hidden_runs: Mutex<std::collections::VecDeque<Range<Offset>>>,
 }
 
 /// What the replica's keeper has told.
@@ -50,6 +52,7 @@ impl Tiering {
             fetches: Mutex::default(),
             keeping: Mutex::default(),
             searches: Mutex::default(),
+            hidden_runs: Mutex::default(),
         }
     }
 

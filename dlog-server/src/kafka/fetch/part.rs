@@ -64,6 +64,8 @@ impl Part {
             Ok((log, None)) => {
                 part.refuse(ResponseError::NotLeaderOrFollower);
                 part.leader = other_leader(broker, log);
+                // A redirect has no error, and clients would compute their lag from zeros.
+                (part.answer.high_watermark, part.answer.last_stable, part.answer.log_start) = (-1, -1, -1);
             }
             Err(error) => part.answer.error = error,
         }

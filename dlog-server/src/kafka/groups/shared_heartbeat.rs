@@ -9,7 +9,7 @@ use dlog_groups::request::Partition;
 use dlog_groups::shared::{Assignor, Beat, JOINS, PAUSES, Subscription};
 use dlog_groups::{Answer, Request};
 use dlog_node::api::groups::finding::catalogue_for;
-use dlog_node::api::groups::members::{INTERVAL_MS, check_level, look_up};
+use dlog_node::api::groups::members::{check_level, look_up};
 use dlog_node::auth::{Operation, Permission};
 use dlog_replication::Catalogue;
 use kafka_protocol::ResponseError;
@@ -22,8 +22,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 const KEY: ApiKey = ApiKey::ConsumerGroupHeartbeat;
-/// Kafka's default. No answer names it, and librdkafka assumes this value.
-const SESSION: Duration = Duration::from_secs(45);
 /// From this version on, a member chooses its id.
 const OWN_ID_SINCE: i16 = 1;
 
@@ -74,14 +72,14 @@ async fn exchange(broker: &Broker, client: Client<'_>, request: &Asked) -> Resul
     Ok(Response::default()
         .with_member_epoch(given.epoch)
         // It isn't shorter while partitions move, since librdkafka also takes it as the timeout.
-        .with_heartbeat_interval_ms(INTERVAL_MS as i32)
+        .with_heartbeat_interval_ms(context.config().kafka_members.heartbeat_interval.as_millis() as i32)
         .with_assignment((is_full || !given.is_known).then(|| assignment(broker, &given.partitions))))
 }
 
 async fn ask(broker: &Broker, beat: Beat) -> Result<Answer, Refusal> {
     let group = beat.group.clone();
     let answer = broker.context().ask_group(&group, Request::Beat(Box::new(beat))).await?;
-    answer.map_err(|error| Refusal(super::number(&error), error.to_string()))
+    answer.map_err(|error| Refusal(super::refusal_of_join(broker, &group, &error), error.to_string()))
 }
 
 fn check(request: &Asked) -> Result<(), Refusal> {
@@ -125,7 +123,7 @@ fn beat(broker: &Broker, client: &Client<'_>, request: &Asked) -> Beat {
         host: client.host(),
         rack: request.rack_id.as_ref().map(StrBytes::to_string),
         assignor: request.server_assignor.as_ref().and_then(|name| Assignor::by_name(name)),
-        session: SESSION,
+        session: broker.context().config().kafka_members.session_timeout,
         rebalance: u64::try_from(request.rebalance_timeout_ms).ok().map(Duration::from_millis),
         owned,
         ..Beat::default()
@@ -149,10 +147,11 @@ async fn subscribe(
     }
     let (caller, is_open) = (broker.caller.clone(), broker.context().auth().is_open());
     dlog_memory::heavy::run_if(true, async move {
-        let pattern = Pattern::new(&subscription.pattern);
-        let pattern = pattern.map_err(|text| Refusal(ResponseError::InvalidRegularExpression, text))?;
-        let matches = catalogue.topics().map(|info| info.name.as_str()).filter(|name| pattern.matches(name));
-        let readable = matches.filter(|name| is_open || caller.has(Permission::topic(Operation::Read, name)));
+        let names = catalogue.topics().map(|info| info.name.as_str());
+        let matches = Pattern::new(&subscription.pattern).and_then(|pattern| pattern.select(names));
+        let matches = matches.map_err(|text| Refusal(ResponseError::InvalidRegularExpression, text))?;
+        let readable =
+            matches.into_iter().filter(|name| is_open || caller.has(Permission::topic(Operation::Read, name)));
         subscription.matches = readable.map(str::to_owned).collect();
         Ok(look_up(&catalogue, subscription))
     })

@@ -75,6 +75,8 @@ impl ServeArgs {
             disk_stuck_after: self.disk_stuck_after.or(file.disk_stuck_after),
             disk_exit_after: self.disk_exit_after.or(file.disk_exit_after),
             transaction_timeout_max: self.transaction_timeout_max.or(file.transaction_timeout_max),
+            kafka_heartbeat_interval: self.kafka_heartbeat_interval.or(file.kafka_heartbeat_interval),
+            kafka_session_timeout: self.kafka_session_timeout.or(file.kafka_session_timeout),
             certificate_rules: self.certificate_rules.or(file.certificate_rules),
             tier: self.tier.or(file.tier),
             oidc: self.oidc.or(file.oidc, folder),

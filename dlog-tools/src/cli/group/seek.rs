@@ -3,13 +3,11 @@
 use crate::cli::{ClientArgs, similar};
 use crate::format::exit::Exit;
 use crate::format::records::range::From;
+use crate::format::records::seeking::{self, Move};
 use crate::format::{out, units};
-use anyhow::{Context, bail};
-use dlog_client::ErrorCode;
-use dlog_client::v1::{GroupPosition, PartitionOffsets};
+use anyhow::Context;
 use dlog_core::TopicName;
 use dlog_core::text::escape;
-use std::collections::BTreeMap;
 
 #[derive(clap::Args, Debug)]
 pub struct SeekArgs {
@@ -46,42 +44,16 @@ fn place(text: &str) -> Result<From, String> {
     From::parse(text, units::now_ms())
 }
 
-/// The group's new offset in a partition, limited to the existing records.
-fn offset(to: From, marks: &PartitionOffsets) -> u64 {
-    to.start().offset_in(marks).clamp(marks.log_start, marks.high_watermark.max(marks.log_start))
-}
-
 pub async fn seek(args: SeekArgs) -> anyhow::Result<Exit> {
     let (group, (topic, partition)) = (escape(&args.group), &args.topic);
-    let client = args.client.connect().await?;
-    let admin = client.admin();
-    let query = args.to.start().query();
-    let partitions: Vec<u32> = partition.iter().copied().collect();
-    let marks = admin.offsets(topic.as_str(), &partitions, query).await;
-    let marks = similar::explain(&admin, topic.as_str(), marks).await;
-    let marks = marks.with_context(|| format!("can't get the offsets of topic {topic}"))?;
-    let cannot = || format!("can't move group {group}");
-    let before = match admin.describe_group(&args.group).await {
-        Err(error) if error.code() == ErrorCode::UnknownGroup => Default::default(),
-        described => described.with_context(cannot)?,
-    };
-    if let Some(member) = before.members.first() {
-        bail!(
-            "can't move group {group} while it has an active member: {} at {} reads as it; stop that \
-             consumer first",
-            escape(&member.client),
-            escape(&member.host)
-        );
+    let (admin, cannot) = (args.client.connect().await?.admin(), || format!("can't move group {group}"));
+    let moves = seeking::plan(&admin, &args.group, topic.as_str(), partition.as_slice(), args.to).await;
+    let moves = similar::explain(&admin, topic.as_str(), moves).await.with_context(cannot)?;
+    for Move { before, after } in &moves {
+        let was = before.map_or_else(|| "no offset".to_owned(), |offset| offset.to_string());
+        out::line(&format!("{topic}/{}  {was} → {}", after.partition, after.offset))?;
     }
-    let known = before.positions.into_iter().filter_map(|lag| lag.position).filter(|at| at.topic == topic.as_str());
-    let known: BTreeMap<u32, u64> = known.map(|at| (at.partition, at.offset)).collect();
-    let mut positions = Vec::new();
-    for marks in &marks {
-        let (partition, offset) = (marks.partition, offset(args.to, marks));
-        let was = known.get(&partition).map_or_else(|| "no offset".to_owned(), u64::to_string);
-        out::line(&format!("{topic}/{partition}  {was} → {offset}"))?;
-        positions.push(GroupPosition { topic: topic.to_string(), partition, offset, metadata: String::new() });
-    }
+    let positions = moves.into_iter().map(|one| one.after).collect();
     if args.dry_run {
         out::note(format!("nothing was changed; without --dry-run, group {group} would move to these offsets"));
         return Ok(Exit::Done);
@@ -94,6 +66,8 @@ pub async fn seek(args: SeekArgs) -> anyhow::Result<Exit> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use dlog_client::v1::PartitionOffsets;
+    use seeking::offset;
 
     #[test]
     fn a_topic_may_name_one_partition() {

@@ -2,6 +2,7 @@
 
 use super::pipeline::{Outlet, RunResult};
 use crate::cli::args::transactional_id;
+use crate::cli::runtime;
 use crate::format::exit::Exit;
 use crate::format::records::ranges::Ranges;
 use crate::format::{out, units};
@@ -12,7 +13,6 @@ use dlog_client::{Transaction, TransactionOptions, TransactionalProducer};
 use dlog_core::text::{self, escape};
 use serde_json::{Value, json};
 use std::time::Duration;
-use tokio::signal::unix::{Signal, SignalKind, signal};
 
 /// No node allows a longer timeout.
 const TIMEOUT_MAX: Duration = Duration::from_secs(7 * 24 * 3600);
@@ -92,11 +92,11 @@ pub struct Ended {
 }
 
 /// Remembers a Ctrl-C from before the first line until the commit.
-pub struct Interrupts(Signal);
+pub struct Interrupts(runtime::Interrupts);
 
 impl Interrupts {
     pub fn listen() -> anyhow::Result<Interrupts> {
-        signal(SignalKind::interrupt()).map(Interrupts).context("can't listen for Ctrl-C")
+        runtime::Interrupts::listen().map(Interrupts).context("can't listen for Ctrl-C")
     }
 
     /// Whether there was one since the last call. Ctrl-C also ends the program that writes the
@@ -104,7 +104,7 @@ impl Interrupts {
     /// signals.
     async fn was_interrupted(&mut self) -> bool {
         let mut was_interrupted = false;
-        while tokio::time::timeout(Duration::from_millis(1), self.0.recv()).await == Ok(Some(())) {
+        while tokio::time::timeout(Duration::from_millis(1), self.0.next()).await.is_ok() {
             was_interrupted = true;
         }
         was_interrupted
@@ -138,7 +138,7 @@ async fn commit(transaction: Transaction<'_>, mut interrupts: Interrupts, run: &
             Ok(()) => return State::Committed,
             Err(error) => error,
         },
-        _ = interrupts.0.recv() => return State::Unknown,
+        _ = interrupts.0.next() => return State::Unknown,
     };
     let state = if error.outcome() == Outcome::Unknown { State::Unknown } else { State::Aborted };
     run.error = Some((0, anyhow::Error::new(error).context("can't commit the transaction")));
@@ -150,7 +150,7 @@ async fn abort(id: &str, transaction: Transaction<'_>, mut interrupts: Interrupt
     let may_be_open = tokio::select! {
         biased;
         result = transaction.abort() => result.is_err_and(|error| error.is_retryable()),
-        _ = interrupts.0.recv() => true,
+        _ = interrupts.0.next() => true,
     };
     if may_be_open {
         let command = text::command("dlog transaction abort", &[id], "");

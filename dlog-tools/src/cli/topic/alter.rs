@@ -1,6 +1,6 @@
 //! `dlog topic alter`: changes the settings of topics or their number of replicas, or adds partitions.
 
-use super::{replicas, setting, settings};
+use super::{replicas, setting, settings, tables};
 use crate::cli::each::each;
 use crate::cli::{ClientArgs, similar};
 use crate::format::exit::Exit;
@@ -93,6 +93,8 @@ async fn alter_one(
     let (admin, dry_run, has_settings) = (client.admin(), args.dry_run, !config.is_empty());
     let before = admin.describe_topic(name).await;
     let before = similar::explain(&admin, name, before).await.with_context(cannot)?;
+    tables::warn_of_conversion(client, &before, &config).await;
+    let asked = config.clone();
     let after = match args.replicas {
         Some(count) => {
             let plan = admin.change_replicas(name, count, config, dry_run).await.with_context(cannot)?;
@@ -104,6 +106,7 @@ async fn alter_one(
     if !has_settings {
         return Ok(());
     }
+    tables::warn_of_retention(name, &asked, &after);
     let changes = changes(&before.config.into_iter().collect(), &after);
     if dry_run {
         for change in &changes {

@@ -28,13 +28,17 @@ pub struct TierJson<'a> {
     partition: u32,
     /// Whether remote.storage.enable is true
     enabled: bool,
-    /// The first readable offset
-    log_start: u64,
+    /// The first readable offset; like all figures null if no replica answers
+    #[schema(required)]
+    log_start: Option<u64>,
     /// The first offset on the leader's disk
-    local_start: u64,
+    #[schema(required)]
+    local_start: Option<u64>,
     /// The offset after the last record in the object store, at least `log_start`
-    tiered_end: u64,
-    high_watermark: u64,
+    #[schema(required)]
+    tiered_end: Option<u64>,
+    #[schema(required)]
+    high_watermark: Option<u64>,
     /// The number of objects in use; null while the store can't be listed
     #[schema(required)]
     objects: Option<u64>,
@@ -42,22 +46,29 @@ pub struct TierJson<'a> {
     #[schema(required)]
     bytes: Option<u64>,
     /// The size of ended segments that wait for upload
-    behind_bytes: u64,
+    #[schema(required)]
+    behind_bytes: Option<u64>,
+}
+
+/// Whether a replica has reported the partition. Without a report, nodes send zeros and no objects.
+pub fn is_known(tier: &PartitionTier) -> bool {
+    tier.objects.is_some() || tier.high_watermark > 0
 }
 
 impl TierJson<'_> {
     pub fn new(tier: &PartitionTier) -> TierJson<'_> {
+        let known = |figure| is_known(tier).then_some(figure);
         TierJson {
             topic: &tier.topic,
             partition: tier.partition,
             enabled: tier.enabled,
-            log_start: tier.log_start,
-            local_start: tier.local_start,
-            tiered_end: tier.tiered_end,
-            high_watermark: tier.high_watermark,
+            log_start: known(tier.log_start),
+            local_start: known(tier.local_start),
+            tiered_end: known(tier.tiered_end),
+            high_watermark: known(tier.high_watermark),
             objects: tier.objects,
             bytes: tier.bytes,
-            behind_bytes: tier.behind_bytes,
+            behind_bytes: known(tier.behind_bytes),
         }
     }
 }
@@ -72,16 +83,17 @@ pub fn check_text(nodes: &[TierCheck]) -> String {
 pub fn status_text(partitions: &[PartitionTier]) -> String {
     let known = |cell: Option<String>| cell.unwrap_or_else(|| "?".to_owned());
     let row = |tier: &PartitionTier| {
+        let figure = |cell| known(is_known(tier).then_some(cell));
         vec![
             format!("{}/{}", tier.topic, tier.partition),
             (if tier.enabled { "on" } else { "off" }).to_owned(),
-            tier.log_start.to_string(),
-            tier.local_start.to_string(),
-            tier.tiered_end.to_string(),
-            tier.high_watermark.to_string(),
+            figure(tier.log_start.to_string()),
+            figure(tier.local_start.to_string()),
+            figure(tier.tiered_end.to_string()),
+            figure(tier.high_watermark.to_string()),
             known(tier.objects.map(|objects| objects.to_string())),
             known(tier.bytes.map(units::show_bytes)),
-            units::show_bytes(tier.behind_bytes),
+            figure(units::show_bytes(tier.behind_bytes)),
         ]
     };
     let headings = [

@@ -8,11 +8,17 @@ use crate::http::problem::Problem;
 use crate::http::response::{EVENTS, HttpResponse, HttpResult, Sink, json_line};
 use crate::http::routes::Call;
 use bytes::Bytes;
-use dlog_client::table::{Cursor, Event, Watch, WatchFrom};
+use dlog_client::table::{Cursor, Event, Table, Watch, WatchFrom};
 use std::sync::Arc;
+use std::time::Duration;
+use tokio::sync::Semaphore;
 
 /// The most partitions of all watches together. Each has a stream, which reads ahead.
 pub const WATCHED_PARTITIONS_MAX: u32 = 256;
+/// How many pages of up to 4 MiB all watches hold together.
+pub const WATCH_TURNS: usize = 6;
+/// How long a client may leave an event unread while others wait for a turn. It can resume by its last id.
+const UNREAD_MAX: Duration = Duration::from_secs(1);
 /// The id of an event without a cursor. A client that comes back with it has a part of the entries.
 const UNSYNCED: &str = "unsynced";
 
@@ -32,8 +38,12 @@ pub async fn watch(mut call: Call, prefix: Bytes) -> HttpResult {
     }
     let permit = Arc::clone(&call.gateway.key_watches).try_acquire_many_owned(partitions);
     let (permit, start) = (permit.map_err(|_| Problem::busy("watched partitions"))?, &(prefix, from));
-    let (_, watch) =
-        with_table(&call, |table| async move { table.watch(start.0.clone(), start.1.clone()).await }).await?;
+    let turns = Arc::clone(&call.gateway.watch_turns);
+    let open = |table: Table| {
+        let turns = Some(Arc::clone(&turns));
+        async move { table.watch_in_turns(start.0.clone(), start.1.clone(), turns).await }
+    };
+    let (_, watch) = with_table(&call, open).await?;
     let ((answer, sink), closing) = (HttpResponse::stream(EVENTS, &call.gateway.memory), call.gateway.closing.clone());
     let resets = (0..partitions).filter(|_| resets).map(|partition| text(Event::Reset(partition), None)).collect();
     tokio::spawn(async move {
@@ -41,7 +51,7 @@ pub async fn watch(mut call: Call, prefix: Bytes) -> HttpResult {
         tokio::select! {
             () = sink.closed() => {}
             () = closing.cancelled() => {}
-            () = send(watch, resets, &sink) => {}
+            () = send(watch, resets, &sink, &turns) => {}
         }
     });
     Ok(answer)
@@ -52,8 +62,20 @@ fn text(event: Event, cursor: Option<Cursor>) -> String {
     format!("id: {id}\ndata: {}\n", json_line(&event_json(event, cursor.as_ref())))
 }
 
-async fn send(mut watch: Watch, mut next: String, sink: &Sink) {
-    while sink.send(next).await {
+/// Returns `false` if the client is gone, or holds up the others.
+async fn is_taken(text: String, sink: &Sink, turns: &Semaphore) -> bool {
+    let mut sending = std::pin::pin!(sink.send(text));
+    loop {
+        match tokio::time::timeout(UNREAD_MAX, &mut sending).await {
+            Ok(is_sent) => return is_sent,
+            Err(_) if turns.available_permits() == 0 => return false,
+            Err(_) => {}
+        }
+    }
+}
+
+async fn send(mut watch: Watch, mut next: String, sink: &Sink, turns: &Semaphore) {
+    while is_taken(next, sink, turns).await {
         next = match tokio::time::timeout(HEARTBEAT_INTERVAL, watch.next()).await {
             Ok(Ok(event)) => text(event, watch.cursor()),
             Ok(Err(error)) => {

@@ -108,6 +108,18 @@ pub fn describe_group_by_query(call: Operation) -> Operation {
         .returns::<GroupJson>()
 }
 
+pub fn seek_group(call: Operation) -> Operation {
+    call.summary("Move the committed offsets of a group without members")
+        .common([dry_run()])
+        .parameters([
+            required_text("name", "The name of the group", "billing"),
+            required_text("topic", "The name of the topic", "orders"),
+            required_text("to", "earliest, latest, an offset, -N for the last N records, or @TIME", "earliest"),
+            number("partition", 0, None, "Only this partition"),
+        ])
+        .returns::<crate::http::seek::SeekJson>()
+}
+
 pub fn list_all_partitions(call: Operation) -> Operation {
     call.summary("The partitions of all topics").common(partition_listing()).returns_page::<PartitionJson>()
 }

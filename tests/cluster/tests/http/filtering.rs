@@ -66,7 +66,7 @@ fn pages_and_exports(node: &Node) {
     // The second is too long for a node, so the gateway applies it.
     for nothing in ["where=key=none".to_owned(), format!("no_values&contains={}", "x".repeat(2000))] {
         let none = page(node, &nothing);
-        assert_eq!((&none["records"], &none["next"]), (&json!([]), &json!("0:1000,1:1000,*@1")));
+        assert_eq!((&none["records"], &none["next"]), (&json!([]), &json!(cursor(node, 1000))));
     }
 
     let lines = Http::to(node).ask(
@@ -80,6 +80,11 @@ fn pages_and_exports(node: &Node) {
     assert_eq!((listed[0].get("value"), &listed[0]["value_bytes"]), (None, &json!(bytes)));
     assert_eq!(json_of(node, "GET /v1/topics/t/records/0/98?no_values", "", 200), listed[0]);
     assert_eq!(keys(&page(node, "no_values&newest=150")["records"]), Vec::from_iter((1850..2000).rev()));
+}
+
+/// The cursor at this offset of partition 0, and at the end of partition 1.
+fn cursor(node: &Node, offset: u64) -> String {
+    format!("0:{offset},1:1000,*@{}", json_of(node, "GET /v1/topics/t", "", 200)["id"])
 }
 
 fn refusals(node: &Node) {
@@ -96,12 +101,12 @@ fn refusals(node: &Node) {
 
 fn events(node: &Node) {
     let mut events = follow(node, "");
-    assert_eq!(events.event().0, "0:1000,1:1000,*@1");
+    assert_eq!(events.event().0, cursor(node, 1000));
     write(node, 2000..2050);
-    assert_eq!(keys_until(&mut events, "0:1050,1:1000,*@1"), [0; 0], "the id moves on without a match");
+    assert_eq!(keys_until(&mut events, &cursor(node, 1050)), [0; 0], "the id moves on without a match");
     write(node, 2050..2099);
-    for mut events in [events, follow(node, "0:1050,1:1000,*@1")] {
-        assert_eq!(keys_until(&mut events, "0:1099,1:1000,*@1"), [2098]);
+    for mut events in [events, follow(node, &cursor(node, 1050))] {
+        assert_eq!(keys_until(&mut events, &cursor(node, 1099)), [2098]);
     }
 }
 

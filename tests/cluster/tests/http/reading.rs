@@ -85,7 +85,7 @@ fn a_follower_resumes_after_its_last_event() {
     let page = Http::to(node).ask("GET /v1/topics/t/records", "Accept: */*, text/event-stream;q=0.1\r\n", "");
     assert!(numbers(&page.json(200)["records"]).is_empty());
     let (mut last, mut seen) = (follow(node, "").event().0, Vec::new());
-    assert_eq!(last, "0:0,1:0,*@1", "it has a position before its first record");
+    assert_eq!(last, format!("0:0,1:0,*@{}", cluster.describe("t")["id"]), "it has a position before its first record");
     let write = |number: usize| {
         json_of(node, &format!("POST /v1/topics/t/records?raw&partition={}", number % 2), &number.to_string(), 200)
     };

@@ -39,9 +39,10 @@ fn a_cached_topic_hides_neither_added_partitions_nor_its_successor() {
         run(&cluster, &format!("topic alter t --partitions {}", partition + 1));
         write(&cluster, partition, 0..1);
     };
-    assert_eq!(runtime.block_on(count(&client)), (0, 1));
+    let id = cluster.describe("t")["id"].as_u64().expect("an id");
+    assert_eq!(runtime.block_on(count(&client)), (0, id));
     grow(1);
-    assert_eq!(runtime.block_on(count(&client)), (1, 1));
+    assert_eq!(runtime.block_on(count(&client)), (1, id));
     grow(2);
     assert_eq!(ends(&[]), [0, 1, 1]);
     grow(3);
@@ -49,7 +50,7 @@ fn a_cached_topic_hides_neither_added_partitions_nor_its_successor() {
 
     recreate(&cluster, 1);
     write(&cluster, 0, 0..2);
-    assert_eq!(runtime.block_on(count(&client)), (2, 2));
+    assert_eq!(runtime.block_on(count(&client)), (2, id + 1));
     recreate(&cluster, 1);
     assert_eq!(ends(&[0]), [0]);
 

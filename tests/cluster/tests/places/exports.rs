@@ -40,7 +40,8 @@ fn a_complete_export_has_the_records_that_it_announces() {
     let search = get(&cluster, "contains=1199&summary", LINES);
     let lines = parsed(&search.body).expect("JSON in each line");
     assert_eq!((search.header("dlog-records"), lines.len()), (None, 13));
-    assert_eq!(lines[12], json!({"summary": {"records": 12, "next": "0:6000,1:6000,*@1"}}));
+    let next = format!("0:6000,1:6000,*@{}", cluster.describe("t")["id"]);
+    assert_eq!(lines[12], json!({"summary": {"records": 12, "next": next}}));
     cluster.finish();
 }
 

@@ -12,6 +12,7 @@ use dlog_client::{Client, NewTopic, OffsetsQuery};
 use dlog_core::TopicId;
 use dlog_core::copy::{SOURCE, active_source};
 use dlog_core::limits::BATCH_BYTES_MAX;
+use dlog_core::table::PARTITIONER;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
@@ -40,6 +41,9 @@ pub struct TopicPlan {
     pub unfinished: bool,
     /// The names of the settings that the cluster's topic has.
     pub settings_there: Vec<String>,
+    /// Whether the cluster's topic is this table already, and has records. The rest were then written to a
+    /// table, so none of their keys is misplaced.
+    pub stays_table: bool,
     /// How many replicas each partition gets.
     pub replicas: u32,
     /// Partitions that are added to a topic that exists.
@@ -106,6 +110,7 @@ impl Planner {
             missing: topic.partitions.iter().map(|partition| partition.records).collect(),
             unfinished: there.is_none(),
             settings_there: Vec::new(),
+            stays_table: false,
             replicas: topic.replicas.min(self.nodes),
             new_partitions: 0,
             deleted_records: Some(0),
@@ -172,6 +177,10 @@ impl Planner {
             plan.missing[saved.partition as usize] = saved.records.saturating_sub(present);
         }
         plan.new_partitions = plan.missing.len().saturating_sub(marks.len()) as u32;
+        let partitioner = config.get(PARTITIONER).filter(|name| *name != "none");
+        plan.stays_table = partitioner.is_some()
+            && partitioner == plan.own_settings().get(PARTITIONER)
+            && marks.iter().any(|marks| marks.high_watermark > 0);
         plan.settings_there = config.into_keys().collect();
         self.conflict(plan, id, marks).await
     }
@@ -272,8 +281,9 @@ impl TopicPlan {
         let max_batch_bytes = BATCH_BYTES_MAX.to_string();
         let mut config = self.own_settings();
         // These are named only if needed, because nodes of earlier versions don't know them.
-        for (key, value) in [(DISCARD, "old"), (dlog_core::table::PARTITIONER, "none")] {
-            if config.contains_key(key) || self.settings_there.iter().any(|there| there == key) {
+        for (key, value) in [(DISCARD, "old"), (PARTITIONER, "none")] {
+            let is_set = config.contains_key(key) || self.settings_there.iter().any(|there| there == key);
+            if is_set && !(key == PARTITIONER && self.stays_table) {
                 config.insert(key.to_owned(), value.to_owned());
             }
         }

@@ -1,0 +1,48 @@
+//! Plans a change of a group's committed offsets, for the command line and for HTTP.
+
+use super::range::From;
+use dlog_client::v1::GroupPosition;
+use dlog_client::{Admin, Error, ErrorCode};
+use dlog_core::text::escape;
+use dlog_core::{ErrorDetail, Stage};
+use std::collections::BTreeMap;
+
+/// One partition's committed offset, and its new one.
+pub struct Move {
+    pub before: Option<u64>,
+    pub after: GroupPosition,
+}
+
+/// The moves in these partitions, or in all if there are none. Each is limited to the existing records.
+///
+/// # Errors
+/// `group_in_use` while the group has members, and those of the cluster.
+pub async fn plan(admin: &Admin, group: &str, topic: &str, partitions: &[u32], to: From) -> Result<Vec<Move>, Error> {
+    let marks = admin.offsets(topic, partitions, to.start().query()).await?;
+    let before = match admin.describe_group(group).await {
+        Err(error) if error.code() == ErrorCode::UnknownGroup => Default::default(),
+        described => described?,
+    };
+    if let Some(member) = before.members.first() {
+        let (client, host) = (escape(&member.client), escape(&member.host));
+        let text = format!("the group has an active member: {client} at {host} reads as it; stop that consumer first");
+        return Err(ErrorDetail::rejected(ErrorCode::GroupInUse, Stage::Client, text).into());
+    }
+    let known = before.positions.into_iter().filter_map(|lag| lag.position).filter(|at| at.topic == topic);
+    let known = BTreeMap::from_iter(known.map(|at| (at.partition, at.offset)));
+    let moves = marks.iter().map(|marks| {
+        let after = GroupPosition {
+            topic: topic.into(),
+            partition: marks.partition,
+            offset: offset(to, marks),
+            metadata: String::new(),
+        };
+        Move { before: known.get(&marks.partition).copied(), after }
+    });
+    Ok(moves.collect())
+}
+
+/// The group's new offset in a partition, limited to the existing records.
+pub fn offset(to: From, marks: &dlog_client::v1::PartitionOffsets) -> u64 {
+    to.start().offset_in(marks).clamp(marks.log_start, marks.high_watermark.max(marks.log_start))
+}
