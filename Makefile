@@ -224,6 +224,7 @@ bench-transactions: optimised ## measure transactions of Java and librdkafka, be
 
 bench-groups: optimised ## measure shared groups beside Kafka (needs Java and Maven)
 	$(WITH_OPTIMISED) scripts/interop.sh --measure groups $(BENCH)
+	$(WITH_OPTIMISED) $(CARGO) test --release --workspace --locked --test cluster messages_beside -- --ignored --nocapture
 
 bench-mirror: optimised ## measure dlog mirror beside MirrorMaker 2 (needs Java and Maven)
 	$(WITH_OPTIMISED) scripts/interop.sh --measure mirror $(BENCH)

@@ -1,6 +1,19 @@
-//! [`ConsumedRecord`]: what consumers return.
+//! [`ConsumedRecord`] and [`TopicPartition`]: what consumers return.
 
-use dlog_core::{Offset, Record};
+use dlog_core::{Offset, Record, TopicId};
+use std::sync::Arc;
+
+/// A partition of a topic.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[non_exhaustive]
+pub struct TopicPartition {
+    /// The topic's id. A topic that is deleted and created again has another one.
+    pub topic_id: TopicId,
+    /// The partition, numbered from 0.
+    pub partition: u32,
+    /// The topic's name.
+    pub topic: Arc<str>,
+}
 
 /// A record with its partition and offset.
 #[derive(Clone, Debug, PartialEq, Eq)]

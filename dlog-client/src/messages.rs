@@ -6,9 +6,8 @@ mod message;
 pub(crate) use ledger::{Commits, Ledger, Shared};
 pub use message::Message;
 
-use crate::consumed::ConsumedRecord;
+use crate::consumed::{ConsumedRecord, TopicPartition};
 use crate::error::Error;
-use crate::shared::TopicPartition;
 use dlog_core::{ErrorCode, Offset};
 use std::fmt;
 use std::pin::Pin;

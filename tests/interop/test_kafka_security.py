@@ -129,7 +129,7 @@ class Closed(unittest.TestCase):
         for change, says in [
             ({"permission": "DENY"}, "no DENY"),
             ({"host": "10.0.0.1"}, "every host"),
-            ({"user": "no body"}, "no name for a user"),
+            ({"user": "no\nbody"}, "no name for a user"),
             ({"operation": "CLUSTER_ACTION"}, "ClusterAction"),
             ({"name": "orders*"}, "PREFIXED"),
         ]:

@@ -2,9 +2,9 @@
 
 use super::reader::{Command, Offsets};
 use super::{GroupConsumer, ask};
+use crate::consumed::TopicPartition;
 use crate::error::Error;
 use crate::messages::{Commits, Ledger, Message, Messages, Pending, Read, Shared, Source};
-use crate::shared::TopicPartition;
 use dlog_core::{Offset, TopicId};
 use std::pin::Pin;
 use std::sync::{Arc, Mutex, PoisonError};

@@ -1,8 +1,8 @@
 //! [`Ledger`]: which messages are unfinished, and so how far each partition may be committed.
 
 use super::{Message, Read};
+use crate::consumed::TopicPartition;
 use crate::error::Error;
-use crate::shared::TopicPartition;
 use bytes::Bytes;
 use dlog_core::limits::MIB;
 use dlog_core::{ErrorCode, Offset, Record};

@@ -6,23 +6,12 @@
 //!                        the program is told   it asks again   its offset is committed
 //! ```
 
+pub use crate::consumed::TopicPartition;
 use dlog_core::{MonotonicTime, Offset, TopicId};
 use dlog_protocol::v1::{HeartbeatRequest, HeartbeatResponse, TopicPartitions};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
-
-/// A partition of a topic.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-#[non_exhaustive]
-pub struct TopicPartition {
-    /// The topic's id. A topic that is deleted and created again has another one.
-    pub topic_id: TopicId,
-    /// The partition, numbered from 0.
-    pub partition: u32,
-    /// The topic's name.
-    pub topic: Arc<str>,
-}
 
 /// The next offset of each partition.
 pub(super) type Offsets = BTreeMap<TopicPartition, Offset>;

@@ -11,6 +11,9 @@ const RECORD_BYTES: usize = ELEMENT_BYTES / 2;
 /// What a partition in a member's heartbeat costs.
 const OWNED_BYTES: usize = 64;
 
+/// What a byte of a note on a copy costs. An empty loss has two, and is decoded and then converted.
+const NOTE_BYTES: usize = 32;
+
 /// A field of a message.
 pub struct Field<'a> {
     pub number: u32,
@@ -61,6 +64,7 @@ fn count(method: &str, message: &[u8], bytes_max: usize) -> usize {
         // `partitions`, of at least one byte each.
         ("ListOffsets" | "FetchPositions", 2) => field.content.len().max(1) * ELEMENT_BYTES,
         ("Heartbeat", 8) => ELEMENT_BYTES + field.content.len() * OWNED_BYTES,
+        ("NoteCopies", 1) => ELEMENT_BYTES + field.content.len() * NOTE_BYTES,
         _ => ELEMENT_BYTES,
     };
     let mut bytes = REQUEST_BYTES;
@@ -123,7 +127,10 @@ mod tests {
                 "Heartbeat.8.3",
                 "FetchPositions.2.3",
                 "AppendIf.1.4",
-                "AppendIf.1.4.4"
+                "AppendIf.1.4.4",
+                "NoteCopies.1.3",
+                "NoteCopies.1.4",
+                "NoteCopies.1.5"
             ]
         );
     }

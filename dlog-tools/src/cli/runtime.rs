@@ -18,14 +18,14 @@ const TERMINATE_WITHIN: Duration = Duration::from_secs(25);
 /// The functions below box their commands, or tokio's `block_on` would be compiled for each of them.
 type Command<'a> = Pin<Box<dyn Future<Output = anyhow::Result<Exit>> + 'a>>;
 
-/// Runs a command that handles Ctrl-C itself. Its traces are shown only if `RUST_LOG` asks for
-/// them.
+/// Runs a command that handles Ctrl-C itself. Unless `RUST_LOG` asks for more, its only traces are
+/// the warnings of a read that keeps failing.
 pub fn run(command: impl Future<Output = anyhow::Result<Exit>>) -> anyhow::Result<Exit> {
     block_on(Box::pin(command))
 }
 
 fn block_on(command: Command<'_>) -> anyhow::Result<Exit> {
-    init_tracing("off");
+    init_tracing("off,dlog_client::batch_stream=warn");
     let runtime =
         tokio::runtime::Builder::new_multi_thread().enable_all().build().context("can't start the runtime")?;
     let result = runtime.block_on(command);

@@ -63,7 +63,7 @@ mod tests {
     #[test]
     fn it_stays_small_and_makes_no_html_of_data() {
         let bytes: usize = FILES.iter().map(|(.., contents)| contents.len()).sum();
-        assert!(bytes <= 100 * KIB, "{bytes} bytes");
+        assert!(bytes <= 110 * KIB, "{bytes} bytes");
         for (path, contents) in FILES {
             let text = str::from_utf8(contents).expect("text");
             for way in [

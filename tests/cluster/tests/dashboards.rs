@@ -108,6 +108,7 @@ fn speak_of_what_a_node_tells() {
     // Only a node with certificates tells when they end.
     let cluster = crate::security::Secured::closed(&turn, 3).cluster;
     cluster.create_topic("measured", 3, &["--replicas", "3"]);
+    cluster.create_topic("copied", 1, &["--config", "mirror.source=elsewhere/AAAAAAAAAAAAAAAAAAAAAA"]);
     // A node tells of the groups that it coordinates; a list has their lags measured at once.
     cluster.dlog(["group", "seek", "readers", "--topic", "measured", "--to", "earliest"]).ok();
     cluster.dlog(["group", "list"]).ok();

@@ -213,15 +213,16 @@ TOPICS = [
 GROUPS = [
     Known(
         "A group has members of one protocol at a time, and is a classic one while it is empty.",
-        "dlog does not translate between the protocols. Stop all members before you change `group.protocol`.",
-        "shared_groups.both_protocols/classic newcomer: allowed -> 23",
+        "dlog does not translate between the protocols. Members of the other one get "
+        "`COORDINATOR_LOAD_IN_PROGRESS`, and so wait until the group is empty.",
+        "shared_groups.both_protocols/classic newcomer: allowed -> 14",
+        "shared_groups.both_protocols/among workers: 69 -> 14",
         "shared_groups.describe/empty: allowed -> 69",
         "shared_groups.refused/MemberEpoch=5: 69 -> 25",
     ),
     Known(
-        "With `group.protocol=consumer`, heartbeats come every 500 ms, and repeat an unconfirmed assignment.",
-        "So partitions move sooner than with Kafka's 5 s, and a lost answer does no harm.",
-        "shared_groups.moves/interval: 5000 -> 500",
+        "With `group.protocol=consumer`, answers repeat an unconfirmed assignment.",
+        "So a lost one does no harm.",
         "shared_groups.moves/unreported/partitions: null -> 2",
     ),
     Known(

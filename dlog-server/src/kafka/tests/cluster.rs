@@ -206,7 +206,7 @@ async fn check_quotas(client: &mut Client, user: &str) {
         (quota("user", Some(user), produce, Some(f64::NAN)), 42),
         (quota("user", Some("new"), produce, Some(1.0)).with_validate_only(true), 0),
         (quota("user", Some("gone"), produce, None), 0),
-        (quota("user", Some("no body"), produce, Some(1.0)), 42),
+        (quota("user", Some("no\nbody"), produce, Some(1.0)), 42),
         (quota("user", Some("*"), produce, Some(1.0)), 42),
         (quota("client-id", Some(user), produce, Some(1.0)), 42),
     ] {

@@ -129,6 +129,7 @@ fn every_command_is_listed_here() {
             "cluster close",
             "sql serve",
             "sql export",
+            "mirror check",
             "mirror run",
             "mirror status",
             "mirror promote",

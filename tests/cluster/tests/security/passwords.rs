@@ -130,7 +130,7 @@ fn kafkas_requests_answer_for_each_user_and_only_to_an_admin() {
         (of(USER), None),
         (of("few").with_iterations(4095), Some(UnacceptableCredential)),
         (of("many").with_iterations(16_385), Some(UnacceptableCredential)),
-        (of("no name"), Some(UnacceptableCredential)),
+        (of("no*name"), Some(UnacceptableCredential)),
         (of("saltless").with_salt("".into()), Some(UnacceptableCredential)),
         (of("long-hash").with_mechanism(1), Some(UnacceptableCredential)),
         (of("sha-1").with_mechanism(3), Some(UnsupportedSaslMechanism)),
