@@ -62,8 +62,10 @@ class Slow(unittest.TestCase):
             listed = json.loads(nodes.dlog(cluster.servers, "group", "list", "-o", "json", "--timeout", "60s"))
             return {group["group"]: group["lag"] for group in listed}
 
+        producer = confluent_kafka.Producer({"bootstrap.servers": relay.address, "log_level": 0})
         for _ in range(4):
-            nodes.dlog(cluster.servers, "produce", "t", "--timeout", "60s", stdin=b"x\n")
+            producer.produce("t", b"x")
+            self.assertEqual(producer.flush(60), 0)
             began = time.monotonic()
             nodes.until(lambda: lags() == dict.fromkeys(groups, 0), "all have committed", 120)
             print(f"all have committed after {time.monotonic() - began:.0f} s", flush=True)

@@ -42,7 +42,7 @@ macro_rules! row {
 }
 
 #[rustfmt::skip]
-fn table() -> Vec<(&'static str, Vec<Right>, Vec<u8>)> {
+fn table(id_of_a: u64) -> Vec<(&'static str, Vec<Right>, Vec<u8>)> {
     let (a, reads) = (|| named("a"), [group(Read), topic(Read)]);
     let position = v1::GroupPosition { topic: "a".into(), ..Default::default() };
     let (id, t) = (|operation| (operation, Resource::TransactionalId, "t"), || "t".to_owned());
@@ -88,7 +88,7 @@ fn table() -> Vec<(&'static str, Vec<Right>, Vec<u8>)> {
         row!("Groups/CommitPositions", reads, CommitPositionsRequest { group: "g", positions: [position.clone()] }),
         row!("Members/Heartbeat", reads, HeartbeatRequest { group: "g", topics: ["a".to_owned()] }),
         row!("Members/FetchPositions", reads,
-            FetchPositionsRequest { group: "g", partitions: v1::TopicPartitions { topic: "a".into(), topic_id: 2, partitions: vec![0] } }),
+            FetchPositionsRequest { group: "g", partitions: v1::TopicPartitions { topic: "a".into(), topic_id: id_of_a, partitions: vec![0] } }),
         row!("Groups/ListGroups", []),
         row!("Groups/DescribeGroup", [group(Describe)], DescribeGroupRequest { group: "g" }),
         row!("Groups/DeleteGroup", [group(Delete)], DeleteGroupRequest { group: "g" }),
@@ -176,14 +176,14 @@ fn the_table_has_every_published_method() {
     let services = files.iter().flat_map(|file| &file.service).filter(|service| service.name() != "Peer");
     let published = services
         .flat_map(|service| service.method.iter().map(|method| format!("{}/{}", service.name(), method.name())));
-    assert_eq!(BTreeSet::from_iter(published), table().iter().map(|row| row.0.to_owned()).collect());
+    assert_eq!(BTreeSet::from_iter(published), table(0).iter().map(|row| row.0.to_owned()).collect());
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn every_method_needs_a_login_and_exactly_its_rights() {
     let node = ClosedNode::start().await;
     let (plain, encrypted, unknown) = (channel(&node, false), channel(&node, true), Token::draw());
-    for (method, needed, message) in table() {
+    for (method, needed, message) in table(node.id_of("a").0) {
         let (path, token) = (format!("/dlog.v1.{method}"), node.user(&needed).await);
         let anonymous = tokio::join!(
             call(&encrypted, &path, None, &message),
@@ -246,7 +246,8 @@ async fn no_way_leads_around_a_right() {
         answers.map(|answer| answer.expect("it goes on").error.unwrap_or_default().code_name).collect().await;
     assert_eq!(codes, ["permission_denied", "permission_denied", ""]);
 
-    let by_id = v1::DeleteTopicRequest { topic: Some((&TopicRef::Id(TopicId(1))).into()), ..Default::default() };
+    let by_id =
+        v1::DeleteTopicRequest { topic: Some((&TopicRef::Id(node.id_of("hidden"))).into()), ..Default::default() };
     let error =
         call(&channel, "/dlog.v1.Admin/DeleteTopic", Some(&token), &by_id.encode_to_vec()).await.expect_err("foreign");
     assert!(error.code == ErrorCode::UnknownTopic && !error.message.contains("hidden"), "{error}");

@@ -81,6 +81,10 @@ impl ClosedNode {
         ClosedNode { node, admin, tls, address, _dir: dir }
     }
 
+    pub(crate) fn id_of(&self, topic: &str) -> dlog_core::TopicId {
+        self.node.node().context().catalogue().topic_by_name(topic).expect("it exists").topic
+    }
+
     /// Makes a user with these permissions. Its name is its token's id.
     pub(crate) async fn user(&self, rights: &[Right]) -> Token {
         let token = Token::draw();

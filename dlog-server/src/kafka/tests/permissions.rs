@@ -233,7 +233,7 @@ async fn no_way_leads_around_a_login_or_a_right() {
     client.stream.write_all(plain_message(&token).as_bytes()).await.expect("open");
     assert_eq!(client.stream.read_u32().await.expect("an answer"), 0);
 
-    let id = crate::kafka::topic_ids::uuid_of(node.node.node().context().cluster_id(), dlog_core::TopicId(1));
+    let id = crate::kafka::topic_ids::uuid_of(node.node.node().context().cluster_id(), node.id_of("hidden"));
     let by_id = metadata_request::MetadataRequestTopic::default().with_name(None).with_topic_id(id);
     let mut fetch_by_id = fetch(13, 0);
     fetch_by_id.topics[0].topic_id = id;

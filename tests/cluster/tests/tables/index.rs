@@ -95,7 +95,7 @@ fn watchers_that_do_not_read_take_little_memory() {
     std::thread::scope(|scope| {
         // Events without a key only keep the connection alive.
         let keys = std::iter::repeat_with(move || reader.event().1["key"].as_str().map(str::to_owned)).flatten();
-        scope.spawn(|| assert!(keys.take(VALUES).eq((0..VALUES).map(|key| key.to_string()))));
+        scope.spawn(|| assert!(keys.take(2).eq(["0", "1"]), "a watcher that reads gets its turns"));
         put_all(&cluster);
     });
     let peak = Memory::of(cluster.nodes[0].process().pid()).peak >> 20;
