@@ -426,8 +426,8 @@ impl Catalogue {
         self.topics.by_name(name)
     }
 
-    /// Whether no topic has this id or will get it, as after a deletion. `false` for an id that this catalogue
-    /// hasn't assigned yet.
+    /// Whether the topic with this id was deleted, or the id was skipped. `false` for an id that a
+    /// later topic may still get.
     pub fn was_topic_deleted(&self, topic: TopicId) -> bool {
         topic < self.ids.next_topic() && self.topics.get(topic).is_none()
     }

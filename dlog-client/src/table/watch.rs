@@ -76,8 +76,8 @@ impl Table {
         self.watch_in_turns(prefix, from, None).await
     }
 
-    /// As [`Table::watch`], for dlog's own gateway. A partition needs a permit of `turns` from before it reads
-    /// a page or a large response until the call after its last event.
+    /// As [`Table::watch`], for dlog's own gateway. Each page or large response takes a permit of
+    /// `turns`. The permit is free again when the caller has taken all its events, and asks for more.
     #[doc(hidden)]
     pub async fn watch_in_turns(
         &self,

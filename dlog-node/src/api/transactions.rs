@@ -62,7 +62,7 @@ pub async fn ask(
     }
     let answer = ask_coordinator(context, coordinator, request.clone()).await?;
     let needs_id = match &answer {
-        // A transactional id from before level 6 gives up its counted producer id, which copied topics refuse.
+        // Copied topics refuse producer ids from before level 6, so such an id is replaced.
         Ok(Answer::Producer(given)) => {
             given.id.is_counted() && context.catalogue().level() >= LEVEL_OF_RANDOM_PRODUCERS
         }

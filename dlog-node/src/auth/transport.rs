@@ -39,7 +39,8 @@ enum Holder {
     Admin(String),
     /// It is from the cluster's CA, without the names of either.
     Nobody,
-    /// It is from the users' CA, and names this user. That CA may issue any names, so the others don't count.
+    /// It is from the users' CA, and names this user. Its other names are ignored, because that
+    /// CA may issue any name.
     User(Option<String>),
 }
 
