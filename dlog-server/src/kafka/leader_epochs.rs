@@ -50,7 +50,8 @@ async fn end_of(
     };
     // The answer must not be below what the client has read. The last entries may not be in their
     // segment yet.
-    let end = replica.read_index(deadline).await.map_err(to_kafka)?;
+    let asked = replica.ask_for_end().map_err(to_kafka)?;
+    let end = replica.end_once_known(asked, deadline).await.map_err(to_kafka)?;
     replica.readable(end, deadline).await.map_err(to_kafka)?;
     // The first entry of the current term may not be in a segment yet.
     let found = replica.term_end(wanted).filter(|_| wanted < current);

@@ -100,7 +100,7 @@ struct Found {
 impl Asked {
     async fn find(self, what: i64, isolation: Isolation, deadline: Instant) -> Result<Option<Found>, ErrorDetail> {
         let Asked { replica, end, term } = self;
-        let mut end = end.answer(deadline).await?;
+        let mut end = replica.end_once_known(end, deadline).await?;
         // A new log has no term of its own until the leader's first entry is written.
         let first_term = (end == Offset(0)).then_some(term);
         if isolation == Isolation::Committed {

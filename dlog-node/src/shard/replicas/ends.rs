@@ -15,6 +15,9 @@ use tokio::time::Instant;
 /// How far a follower may be behind and still keep up, and the time between two checks of that.
 const LAG_MAX: Duration = Duration::from_secs(2);
 
+/// The pause between two questions to a leader that was just elected.
+const NEW_LEADER_PAUSE: Duration = Duration::from_millis(5);
+
 /// The checks of [`ReplicaHandle::keeps_up`].
 #[derive(Debug, Default)]
 pub(super) struct LagCheck {
@@ -70,6 +73,26 @@ impl ReplicaHandle {
     /// `not_leader` and other answers of the replica; `timeout` at the deadline.
     pub async fn read_index(&self, deadline: Instant) -> Result<Offset, ErrorDetail> {
         self.ask_for_end()?.answer(deadline).await
+    }
+
+    /// Waits for the answer to `asked`. A new leader refuses until its first entry is committed, and
+    /// is asked again, because Kafka's requests have no error for that in all versions.
+    ///
+    /// # Errors
+    /// As [`Self::read_index`].
+    pub async fn end_once_known(&self, mut asked: EndAsked, deadline: Instant) -> Result<Offset, ErrorDetail> {
+        loop {
+            match asked.answer(deadline).await {
+                Err(error) if error.code == ErrorCode::NotYetAvailable => {
+                    if Instant::now() + NEW_LEADER_PAUSE >= deadline {
+                        return Err(unconfirmed());
+                    }
+                    tokio::time::sleep(NEW_LEADER_PAUSE).await;
+                    asked = self.ask_for_end()?;
+                }
+                answer => return answer,
+            }
+        }
     }
 
     /// As [`Self::read_index`], but calls that wait together share one round of heartbeats.
