@@ -40,14 +40,17 @@ type Committed = BTreeMap<(String, TopicId), BTreeMap<PartitionIndex, Offset>>;
 
 /// Measures the lag of all groups that this node coordinates, by group and topic.
 /// [`Groups::lags`](crate::state::groups::Groups::lags) returns the result until the next measurement.
-pub async fn measure(context: &Arc<NodeContext>) -> Arc<Vec<TopicLag>> {
+/// Beside it are the groups whose topics are unknown, so that their sums may be too low.
+pub async fn measure(context: &Arc<NodeContext>) -> (Arc<Vec<TopicLag>>, Vec<String>) {
     let states = context.groups.led_states(context);
     let read = move || committed(states.iter().flat_map(|(_, state)| committed_offsets::of_all_groups(&**state)));
     let mut known = tokio::task::spawn_blocking(read).await.unwrap_or_default();
     let (subscribed, catalogue) = (subscribed(context).await, context.catalogue());
-    for (group, name) in subscribed {
-        if let Some(info) = catalogue.topic_by_name(&name) {
-            known.entry((group, info.topic)).or_default();
+    let mut unknown = Vec::new();
+    for (group, topics) in subscribed {
+        unknown.extend(topics.is_none().then(|| group.clone()));
+        for info in topics.iter().flatten().filter_map(|name| catalogue.topic_by_name(name)) {
+            known.entry((group.clone(), info.topic)).or_default();
         }
     }
     let found = unread::find(context, places(&catalogue, &known)).await;
@@ -55,11 +58,12 @@ pub async fn measure(context: &Arc<NodeContext>) -> Arc<Vec<TopicLag>> {
     let lags = tokio::task::spawn_blocking(move || sum(&catalogue, known, &found));
     let lags = Arc::new(lags.await.unwrap_or_default());
     *context.groups.lags.lock().expect("no holder panics") = Arc::clone(&lags);
-    lags
+    (lags, unknown)
 }
 
-/// Each group with each topic of its members. One that hangs in its first records has committed nothing.
-async fn subscribed(context: &Arc<NodeContext>) -> Vec<(String, String)> {
+/// Each group with the topics of its members, if it tells them in time. One that hangs in its first
+/// records has committed nothing.
+async fn subscribed(context: &Arc<NodeContext>) -> Vec<(String, Option<BTreeSet<String>>)> {
     let mut asked = JoinSet::new();
     for Listed { group, .. } in
         Groups::list_here(context, None).await.into_values().flatten().filter(|it| it.members > 0)
@@ -67,13 +71,14 @@ async fn subscribed(context: &Arc<NodeContext>) -> Vec<(String, String)> {
         let context = Arc::clone(context);
         asked.spawn(async move {
             let answer = context.ask_group(&group, Request::Describe { group: group.clone() });
-            let Ok(Ok(Ok(Answer::Described(described)))) = tokio::time::timeout(REPORT_TIMEOUT, answer).await else {
-                return Vec::new();
+            let topics = match tokio::time::timeout(REPORT_TIMEOUT, answer).await {
+                Ok(Ok(Ok(Answer::Described(described)))) => Some(described.topics()),
+                _ => None,
             };
-            described.topics().into_iter().map(|topic| (group.clone(), topic)).collect()
+            (group, topics)
         });
     }
-    asked.join_all().await.concat()
+    asked.join_all().await
 }
 
 fn committed(positions: impl Iterator<Item = (String, Partition, CommittedOffset)>) -> Committed {

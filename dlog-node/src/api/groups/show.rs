@@ -33,8 +33,9 @@ pub(super) async fn list_here(service: &GroupApi, topic: &str) -> v1::ListGroups
     if groups.is_empty() {
         return v1::ListGroupsResponse { groups: Vec::new(), coordinators };
     }
-    let mut lags: BTreeMap<String, Option<u64>> = BTreeMap::new();
-    for lag in lag::measure(&service.context).await.iter().filter(|lag| topic.is_empty() || lag.topic == topic) {
+    let (measured, unknown) = lag::measure(&service.context).await;
+    let mut lags: BTreeMap<String, Option<u64>> = unknown.into_iter().map(|group| (group, None)).collect();
+    for lag in measured.iter().filter(|lag| topic.is_empty() || lag.topic == topic) {
         let sum = lags.entry(lag.group.clone()).or_insert(Some(0));
         *sum = if lag.is_partial { None } else { sum.map(|sum| sum + lag.records) };
     }
