@@ -35,6 +35,7 @@ mod table;
 mod tiering;
 mod topics;
 mod transactions;
+mod workers;
 
 use dlog_cluster_tests::{Random, Turn, binary};
 use life::Life;
@@ -73,6 +74,7 @@ const OPERATIONS: &[(&str, usize, Action)] = &[
     ("commit-filtered", 1, filters::read_in_a_group),
     ("commit-decrypting", 1, encryption::read_in_a_group),
     ("commit-kafka", 3, groups::read_by_kafka),
+    ("workers", 2, workers::finish_a_topic),
     ("table-write", 2, table::write),
     ("table-replica", 1, table::replace_a_replica),
     ("seek", 1, groups::seek),
