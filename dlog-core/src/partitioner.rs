@@ -1,4 +1,4 @@
-//! The two ways in which Kafka's clients give a key its partition.
+//! The ways in which Kafka's clients give a key its partition.
 
 /// The seed that Kafka's Java client uses.
 const SEED: u32 = 0x9747_b28c;
@@ -44,23 +44,30 @@ pub fn partition_for_key_by_crc32(key: &[u8], partitions: u32) -> u32 {
     crc32fast::hash(key) % partitions
 }
 
+/// The 32-bit FNV-1a hash.
+fn fnv1a(key: &[u8]) -> u32 {
+    key.iter().fold(0x811c_9dc5, |hash, byte| (hash ^ u32::from(*byte)).wrapping_mul(0x0100_0193))
+}
+
 /// A value of the setting `kv.partitioner`, other than `none`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Partitioner {
     #[default]
     Murmur2,
     Crc32,
+    Fnv1a,
 }
 
 impl Partitioner {
     pub fn named(name: &str) -> Option<Partitioner> {
-        [Partitioner::Murmur2, Partitioner::Crc32].into_iter().find(|known| known.name() == name)
+        [Partitioner::Murmur2, Partitioner::Crc32, Partitioner::Fnv1a].into_iter().find(|known| known.name() == name)
     }
 
     pub fn name(self) -> &'static str {
         match self {
             Partitioner::Murmur2 => "murmur2",
             Partitioner::Crc32 => "crc32",
+            Partitioner::Fnv1a => "fnv1a",
         }
     }
 
@@ -68,6 +75,19 @@ impl Partitioner {
         match self {
             Partitioner::Murmur2 => partition_for_key(key, partitions),
             Partitioner::Crc32 => partition_for_key_by_crc32(key, partitions),
+            // sarama takes the hash as a signed number, and drops the sign of the remainder.
+            Partitioner::Fnv1a => fnv1a(key).cast_signed().unsigned_abs() % partitions,
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn fnv1a_gives_the_partitions_that_sarama_gave() {
+        let keys: [&[u8]; 5] = [b"a", b"key", b"order-17", b"\xff\x00", b"foobar"];
+        assert_eq!(keys.map(|key| Partitioner::Fnv1a.partition(key, 1_000)), [76, 28, 194, 234, 576]);
     }
 }

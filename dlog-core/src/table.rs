@@ -88,6 +88,7 @@ impl KeyRule {
             _ if self.takes(key) => return Ok(()),
             Partitioner::Murmur2 => "Java's default; in librdkafka, set partitioner=murmur2",
             Partitioner::Crc32 => "librdkafka's default",
+            Partitioner::Fnv1a => "sarama's default",
         };
         let (name, right, wrong) =
             (self.partitioner.name(), self.partitioner.partition(key, self.partitions), self.partition);

@@ -20,6 +20,7 @@ mod nodes;
 pub mod placement;
 mod replicas;
 mod requests;
+mod sessions;
 pub(crate) mod state;
 mod storing;
 mod tiering;
@@ -33,6 +34,7 @@ pub use deleted_tiered::DeletedObjects;
 pub use ids::PRODUCER_IDS_MAX;
 pub use nodes::{CLIENT_LISTENERS_MAX, DIRECTORY_ID_BYTES, NodeInfo};
 pub use requests::REQUESTS_MAX;
+pub use sessions::SetGroupSession;
 pub use storing::LoadError;
 pub use topics::{NAMESPACE_DEFAULT, PartitionInfo, REPLICAS_DEFAULT, TopicInfo};
 pub use voters::MetadataVoters;
@@ -54,6 +56,7 @@ use nodes::Nodes;
 use nodes::admission::Admission;
 use placement::PlacementError;
 use requests::Requests;
+use sessions::Sessions;
 use state::{ClusterValue, Key, LevelValue};
 use std::sync::Arc;
 use topics::Topics;
@@ -90,6 +93,7 @@ pub struct Catalogue {
     deleted: DeletedLogs,
     deleted_tiered: DeletedTiered,
     copies: Copies,
+    sessions: Sessions,
     ids: Ids,
     requests: Requests,
     /// Shared, because a node copies the catalogue for each batch of commands.
@@ -206,6 +210,7 @@ impl Catalogue {
             CommandBody::ChangeAccess(change) => self.change_access(change, changes),
             CommandBody::SetTierStore(set) => self.set_tier_store(set, changes),
             CommandBody::NoteCopies(notes) => Ok(self.note_copies(notes, changes)),
+            CommandBody::SetGroupSession(set) => self.set_group_session(set, changes),
             CommandBody::RaiseLevel(raise) => {
                 self.raise_level(raise.level, changes);
                 Ok(CommandOutcome::LevelRaised { level: self.level })

@@ -24,6 +24,7 @@
 //! | 28 | [`ChangeAccess`] |
 //! | 29 | [`SetTierStore`] |
 //! | 30 | [`NoteCopies`] |
+//! | 31 | [`SetGroupSession`] |
 //!
 //! The logs of group 0 contain these tags, so they are never reused. A new kind of command gets the
 //! next tag and a level (`level.rs`). It is proposed only once every node of the cluster knows it,
@@ -32,6 +33,7 @@
 mod copies;
 mod tiering;
 
+pub use crate::catalogue::SetGroupSession;
 pub use crate::node_state::SetNodeState;
 pub use copies::{CopyLoss, CopyNote, NoteCopies};
 pub use tiering::SetTierStore;
@@ -128,6 +130,9 @@ pub enum CommandBody {
     /// Tells of copied topics.
     #[prost(message, tag = "30")]
     NoteCopies(NoteCopies),
+    /// Sets the session timeout of one consumer group.
+    #[prost(message, tag = "31")]
+    SetGroupSession(SetGroupSession),
 }
 
 /// Adds the bootstrap set to the catalogue. So the catalogue has every node of the cluster before
@@ -442,7 +447,7 @@ struct Envelope {
     audit: Option<AuditEntry>,
     #[prost(
         oneof = "CommandBody",
-        tags = "10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22, 23, 26, 27, 28, 29, 30"
+        tags = "10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22, 23, 26, 27, 28, 29, 30, 31"
     )]
     body: Option<CommandBody>,
 }

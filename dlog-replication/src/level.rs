@@ -45,6 +45,8 @@
 //! - producer ids and topic ids that begin at random
 //! - notes on copies: [`NoteCopies`](crate::command::NoteCopies), and the setting `mirror.own`
 //! - names of users with any signs
+//! - tables with `kv.partitioner=fnv1a`
+//! - session timeouts of single groups: [`SetGroupSession`](crate::command::SetGroupSession)
 
 use crate::command::CommandBody;
 use crate::settings::level_of;
@@ -89,6 +91,10 @@ pub const LEVEL_OF_RANDOM_TOPICS: u32 = 6;
 pub const LEVEL_OF_COPY_NOTES: u32 = 6;
 /// The level from which the name of a user may be nearly any text.
 pub const LEVEL_OF_FREE_NAMES: u32 = 6;
+/// The level from which a table may hash its keys with FNV-1a.
+pub const LEVEL_OF_FNV: u32 = 6;
+/// The level from which a group may have a session timeout of its own.
+pub const LEVEL_OF_GROUP_SESSIONS: u32 = 6;
 
 impl CommandBody {
     /// The level that the catalogue must have before such a command may be proposed.
@@ -110,6 +116,7 @@ impl CommandBody {
             CommandBody::DeleteTopic(delete) if delete.greatest_term != 0 => 3,
             CommandBody::SetTierStore(_) => LEVEL_OF_TIERING,
             CommandBody::NoteCopies(_) => LEVEL_OF_COPY_NOTES,
+            CommandBody::SetGroupSession(_) => LEVEL_OF_GROUP_SESSIONS,
             // `RaiseLevel` is proposed only once every node has reported that it supports it.
             _ => 0,
         }

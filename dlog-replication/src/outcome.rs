@@ -90,6 +90,8 @@ pub enum CommandOutcome {
     TierStoreSet,
     /// The catalogue has the notes on those copies that still exist.
     CopiesNoted,
+    /// The group has the requested session timeout.
+    GroupSessionSet,
     /// Nothing was changed.
     Rejected(Rejection),
 }
@@ -270,6 +272,7 @@ impl CommandOutcome {
                 | (CommandOutcome::AccessChanged { .. }, CommandBody::ChangeAccess(_))
                 | (CommandOutcome::TierStoreSet, CommandBody::SetTierStore(_))
                 | (CommandOutcome::CopiesNoted, CommandBody::NoteCopies(_))
+                | (CommandOutcome::GroupSessionSet, CommandBody::SetGroupSession(_))
         )
     }
 }
@@ -301,6 +304,7 @@ impl From<&CommandOutcome> for OutcomeValue {
             CommandOutcome::AccessChanged { version } => OutcomeValue { kind: 24, id: *version, ..empty },
             CommandOutcome::TierStoreSet => OutcomeValue { kind: 25, ..empty },
             CommandOutcome::CopiesNoted => OutcomeValue { kind: 26, ..empty },
+            CommandOutcome::GroupSessionSet => OutcomeValue { kind: 27, ..empty },
             CommandOutcome::Rejected(rejection) => {
                 OutcomeValue { kind: 7, code: rejection.code as u32, message: rejection.message.clone(), ..empty }
             }
@@ -332,6 +336,7 @@ impl OutcomeValue {
             24 => CommandOutcome::AccessChanged { version: self.id },
             25 => CommandOutcome::TierStoreSet,
             26 => CommandOutcome::CopiesNoted,
+            27 => CommandOutcome::GroupSessionSet,
             _ => return None,
         })
     }

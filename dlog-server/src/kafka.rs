@@ -32,6 +32,7 @@ mod errors;
 mod fetch;
 mod fetch_answer;
 mod framing;
+mod group_configs;
 mod groups;
 mod handlers;
 mod incremental_alter_configs;

@@ -1,11 +1,12 @@
 """librdkafka with `group.protocol=consumer`, alone and beside `dlog consume --share`, on a closed cluster."""
 
 import subprocess
+import time
 import unittest
 
 import confluent_kafka
 import nodes
-from confluent_kafka.admin import AdminClient
+from confluent_kafka.admin import AdminClient, AlterConfigOpType, ConfigEntry, ConfigResource
 from kafka_clients import TIMEOUT
 
 
@@ -98,6 +99,36 @@ class Shared(unittest.TestCase):
         again = static("one")
         self.poll_until(lambda: len(self.read) == 4, again)
         self.assertCountEqual(again.assignment(), before)
+
+    def test_a_group_has_a_session_timeout_of_its_own(self):
+        name, admin = "consumer.session.timeout.ms", AdminClient(self.settings)
+
+        def alter(value, group="app.brief", setting=name):
+            how = AlterConfigOpType.SET if value else AlterConfigOpType.DELETE
+            change = ConfigResource(
+                "group", group, incremental_configs=[ConfigEntry(setting, value, incremental_operation=how)]
+            )
+            error = admin.incremental_alter_configs([change])[change].exception(TIMEOUT)
+            return error and error.args[0].name()
+
+        def shown():
+            group = ConfigResource("group", "app.brief")
+            return admin.describe_configs([group])[group].result(TIMEOUT)[name].value
+
+        self.assertEqual([alter(value) for value in ("1", "1800001", "soon")], ["INVALID_CONFIG"] * 3)
+        self.assertEqual(alter("20000", setting="share.record.lock.duration.ms"), "INVALID_CONFIG")
+        self.assertEqual(alter("20000", group="other"), "GROUP_AUTHORIZATION_FAILED")
+        self.assertIsNone(alter("15000"))
+        nodes.until(lambda: shown() == "15000", "the timeout reads back")
+        self.nodes.admin("topic create app.brief --partitions 1")
+        gone = self.member("app.brief", "app.brief", **{"group.instance.id": "gone"})
+        self.poll_until(gone.assignment, gone)
+        gone.close()
+        left, heir = time.monotonic(), self.member("app.brief", "app.brief")
+        self.poll_until(heir.assignment, heir)
+        self.assertTrue(14 < time.monotonic() - left < 45, "the group's timeout holds, and not the nodes' 45 s")
+        self.assertIsNone(alter(None))
+        nodes.until(lambda: shown() == "45000", "the default is back")
 
 
 if __name__ == "__main__":

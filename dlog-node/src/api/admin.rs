@@ -11,6 +11,7 @@ pub mod create;
 mod delete;
 mod describe;
 mod finish_upgrade;
+pub mod group_session;
 mod inodes;
 mod node_risks;
 mod partitioner;

@@ -93,6 +93,10 @@ pub fn describe(catalogue: &Catalogue, body: &CommandBody) -> String {
         CommandBody::CreateCoordinators(_) => "create the coordinators of consumer groups".to_owned(),
         CommandBody::RaiseLevel(raise) => format!("finish the upgrade to level {}", raise.level),
         CommandBody::ChangeAccess(change) => access(catalogue, change),
+        CommandBody::SetGroupSession(set) => match set.session_ms {
+            0 => format!("reset the session timeout of group {:?}", set.group),
+            millis => format!("set the session timeout of group {:?} to {millis} ms", set.group),
+        },
         CommandBody::SetTierStore(set) => format!("choose the object store {:032x}", set.id()),
         other => format!("{other:?}"),
     }

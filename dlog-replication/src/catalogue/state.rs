@@ -14,6 +14,7 @@
 //! | `deleted/` + first log id, u64 BE | [`DeletedValue`]: a run of log ids whose topics are deleted |
 //! | `deleted-topic/` + group 0 index, u64 BE | [`DeletedTopic`]: a tiered topic that was deleted; level 5 |
 //! | `copy/` + topic name | [`CopyInfo`](super::CopyInfo): notes on a mirrored or restored topic; level 6 |
+//! | `session/` + group name | the group's session timeout in milliseconds, as field 1; level 6 |
 //! | `request/` + group 0 index, u64 BE | [`RequestValue`]: a recent command and its outcome |
 //! | `change/` + group 0 index, u64 BE | [`AuditEntry`](super::AuditEntry) |
 //! | `access` | whether the cluster is closed, a version, the default quota; missing means open |
@@ -50,6 +51,7 @@ pub(crate) enum Key {
     Deleted(LogId),
     DeletedTopic(LogIndex),
     Copy(String),
+    Session(String),
     Request(LogIndex),
     Audit(LogIndex),
     Access(AccessKey),
@@ -61,6 +63,7 @@ const PARTITION: &[u8] = b"partition/";
 const DELETED: &[u8] = b"deleted/";
 const DELETED_TOPIC: &[u8] = b"deleted-topic/";
 const COPY: &[u8] = b"copy/";
+const SESSION: &[u8] = b"session/";
 const REQUEST: &[u8] = b"request/";
 const AUDIT: &[u8] = b"change/";
 
@@ -78,6 +81,7 @@ impl StateKey for Key {
             Key::Deleted(log) => [DELETED, &log.0.to_be_bytes()].concat(),
             Key::DeletedTopic(index) => [DELETED_TOPIC, &index.0.to_be_bytes()].concat(),
             Key::Copy(name) => [COPY, name.as_bytes()].concat(),
+            Key::Session(group) => [SESSION, group.as_bytes()].concat(),
             Key::Request(index) => [REQUEST, &index.0.to_be_bytes()].concat(),
             Key::Audit(index) => [AUDIT, &index.0.to_be_bytes()].concat(),
             Key::Access(key) => key.encode(),
@@ -123,6 +127,9 @@ impl Key {
         }
         if let Some(rest) = bytes.strip_prefix(COPY) {
             return Some(Key::Copy(str::from_utf8(rest).ok()?.to_owned()));
+        }
+        if let Some(rest) = bytes.strip_prefix(SESSION) {
+            return Some(Key::Session(str::from_utf8(rest).ok()?.to_owned()));
         }
         if let Some(rest) = bytes.strip_prefix(REQUEST) {
             return Some(Key::Request(LogIndex(u64_of(rest)?)));

@@ -6,7 +6,7 @@
 use super::table::{SETTINGS, SYNCED, Setting};
 use super::values::{Number, UNLIMITED, Values};
 use super::{CleanupPolicy, DISCARD, MIN_IN_SYNC, SettingError};
-use crate::level::{LEVEL_OF_COPIES, LEVEL_OF_COPY_NOTES, LEVEL_OF_TABLES};
+use crate::level::{LEVEL_OF_COPIES, LEVEL_OF_COPY_NOTES, LEVEL_OF_FNV, LEVEL_OF_TABLES};
 use dlog_core::batch::TimestampType;
 use dlog_core::copy;
 use dlog_core::partitioner::Partitioner;
@@ -189,6 +189,9 @@ impl TopicSettings {
     }
 
     fn level_needed(&self, setting: &Setting) -> u32 {
+        if setting.name == PARTITIONER && self.partitioner() == Some(Partitioner::Fnv1a) {
+            return LEVEL_OF_FNV;
+        }
         if self.further.contains_key(setting.name) { LEVEL_OF_TEXTS.max(setting.level()) } else { setting.level() }
     }
 

@@ -49,6 +49,9 @@ const CODECS: [(&str, &str); 6] = [
     ("zstd", "zstd"),
 ];
 
+const PARTITIONERS: [(&str, &str); 4] =
+    [("none", "none"), ("murmur2", "murmur2"), ("crc32", "crc32"), ("fnv1a", "fnv1a")];
+
 /// Those with an effect come first. The arguments of a number are its least value, its greatest
 /// value and its default.
 pub static SETTINGS: [Setting; 42] = [
@@ -82,7 +85,7 @@ pub static SETTINGS: [Setting; 42] = [
         .broker("log.cleaner.max.compaction.lag.ms"),
     new("min.cleanable.dirty.ratio", Values::Ratio("0.5")).broker("log.cleaner.min.cleanable.ratio"),
     time("min.compaction.lag.ms", 0, LONG, 0).limits(0, CENTURY).field(8).broker("log.cleaner.min.compaction.lag.ms"),
-    new(PARTITIONER, Values::Word(&[("none", "none"), ("murmur2", "murmur2"), ("crc32", "crc32")])),
+    new(PARTITIONER, Values::Word(&PARTITIONERS)),
     // Mirroring.
     new(copy::SOURCE, Values::Text(copy::NO_SOURCE)),
     switch(copy::PROMOTED, false),

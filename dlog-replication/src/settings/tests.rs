@@ -319,6 +319,8 @@ fn a_table_needs_level_5_and_is_listed_only_if_it_is_set() {
         |value: &str, level| TopicSettings::requested(&[("kv.partitioner".into(), value.into())].into(), 3, level);
     assert!(matches!(requested("crc32", 4), Err(SettingError::Level { .. })));
     assert_eq!(requested("none", 4), Ok(TopicSettings::default()));
+    assert!(matches!(requested("fnv1a", 5), Err(SettingError::Level { .. })));
+    assert_eq!(level_of(Some(&requested("fnv1a", 6).expect("allowed")), &[]), 6);
     let table = requested("crc32", 5).expect("allowed");
     assert_eq!((level_of(Some(&table), &[]), level_of(None, &["kv.partitioner".into()])), (5, 5));
     assert_eq!([table, TopicSettings::default()].map(|it| it.listed(5).contains_key("kv.partitioner")), [true, false]);

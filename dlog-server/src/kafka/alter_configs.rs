@@ -3,7 +3,7 @@
 
 use super::alteration::{Alteration, Repeated};
 use super::errors::KafkaError;
-use super::{Broker, configs, metadata};
+use super::{Broker, configs, group_configs, metadata};
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::alter_configs_request::AlterConfigsResource;
 use kafka_protocol::messages::alter_configs_response::AlterConfigsResourceResponse;
@@ -29,6 +29,13 @@ pub async fn answer(broker: &Broker, request: AlterConfigsRequest) -> AlterConfi
 }
 
 async fn replace(broker: &Broker, resource: &AlterConfigsResource, validate_only: bool) -> Result<(), KafkaError> {
+    if resource.resource_type == configs::GROUP {
+        let mut settings = Vec::from_iter(resource.configs.iter().map(|it| (it.name.as_str(), it.value.as_deref())));
+        if settings.is_empty() {
+            settings.push((group_configs::SESSION, None));
+        }
+        return group_configs::alter(broker, &resource.resource_name, &settings, validate_only).await;
+    }
     let mut alteration = Alteration::begin(broker, resource.resource_type, &resource.resource_name)?;
     for config in &resource.configs {
         let missing = || (ResponseError::InvalidRequest.code(), format!("no value was given for {}", config.name));

@@ -41,7 +41,7 @@ impl Alteration {
                 }
             },
             configs::NODE => refused(ResponseError::InvalidRequest, "a node's settings can only be set when it starts"),
-            _ => refused(ResponseError::InvalidRequest, "only topics have settings that can be changed"),
+            _ => refused(ResponseError::InvalidRequest, "only topics and groups have settings that can be changed"),
         }
     }
 
@@ -87,16 +87,16 @@ impl Alteration {
             dry_run: validate_only,
             ..AlterTopicRequest::default()
         };
-        let to_kafka = |error: ErrorDetail| {
-            let number = broker.number(&error);
-            match error.code {
-                ErrorCode::InvalidArgument | ErrorCode::Unsupported | ErrorCode::UnsafeRefused => {
-                    invalid(error.message)
-                }
-                _ => (number, error.message),
-            }
-        };
-        admin::alter(broker.context(), &broker.caller, request).await.map(drop).map_err(to_kafka)
+        admin::alter(broker.context(), &broker.caller, request).await.map(drop).map_err(|error| to_kafka(broker, error))
+    }
+}
+
+/// The error for a change of settings that has failed.
+pub fn to_kafka(broker: &Broker, error: ErrorDetail) -> KafkaError {
+    let number = broker.number(&error);
+    match error.code {
+        ErrorCode::InvalidArgument | ErrorCode::Unsupported | ErrorCode::UnsafeRefused => invalid(error.message),
+        _ => (number, error.message),
     }
 }
 

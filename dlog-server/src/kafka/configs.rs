@@ -12,6 +12,8 @@ use kafka_protocol::ResponseError;
 pub const TOPIC: i8 = 2;
 /// Kafka's resource type for a broker, which is a node here.
 pub const NODE: i8 = 4;
+/// Kafka's resource type for a consumer group.
+pub const GROUP: i8 = 32;
 
 /// Where a value comes from, with Kafka's numbers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -22,6 +24,8 @@ pub enum Source {
     Node = 4,
     /// The default of dlog.
     Default = 5,
+    /// Set for the group.
+    Group = 8,
 }
 
 /// The type of a value, with Kafka's numbers.

@@ -1,8 +1,8 @@
-//! DescribeConfigs: lists all settings of topics and nodes, and where each value comes from. Tools
-//! read all settings, change some, and write all back.
+//! DescribeConfigs: lists all settings of topics, groups and nodes, and where each value comes from.
+//! Tools read all settings, change some, and write all back.
 
 use super::configs::{self, Config, Source};
-use super::{Broker, errors, metadata};
+use super::{Broker, errors, group_configs, metadata};
 use dlog_node::auth::{Operation, Permission};
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::describe_configs_request::DescribeConfigsResource;
@@ -45,11 +45,10 @@ pub async fn answer(broker: &Broker, request: DescribeConfigsRequest, version: i
 }
 
 fn describe(broker: &Broker, resource: &DescribeConfigsResource) -> Result<Vec<Config>, (ResponseError, &'static str)> {
-    let of_topic = Permission::topic(Operation::DescribeConfigs, &resource.resource_name);
-    let permission = if resource.resource_type == configs::TOPIC {
-        of_topic
-    } else {
-        Permission { operation: Operation::DescribeConfigs, ..Permission::VIEWER }
+    let permission = match resource.resource_type {
+        configs::TOPIC => Permission::topic(Operation::DescribeConfigs, &resource.resource_name),
+        configs::GROUP => Permission::group(Operation::DescribeConfigs, &resource.resource_name),
+        _ => Permission { operation: Operation::DescribeConfigs, ..Permission::VIEWER },
     };
     broker
         .may(permission)
@@ -65,6 +64,7 @@ fn describe(broker: &Broker, resource: &DescribeConfigsResource) -> Result<Vec<C
             }
             Ok(all)
         }
+        configs::GROUP => Ok(group_configs::describe(broker, &resource.resource_name)),
         // An empty name means the settings for all nodes together. dlog has none.
         configs::NODE if resource.resource_name.is_empty() => Ok(Vec::new()),
         configs::NODE if resource.resource_name.as_str() == broker.context().node_id().0.to_string() => {
@@ -73,7 +73,7 @@ fn describe(broker: &Broker, resource: &DescribeConfigsResource) -> Result<Vec<C
         configs::NODE => {
             Err((ResponseError::InvalidRequest, "a node reports only its own settings: send the request to that node"))
         }
-        _ => Err((ResponseError::InvalidRequest, "only topics and nodes have settings")),
+        _ => Err((ResponseError::InvalidRequest, "only topics, groups and nodes have settings")),
     }
 }
 

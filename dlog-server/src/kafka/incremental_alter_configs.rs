@@ -4,7 +4,7 @@
 use super::alteration::{Alteration, Repeated};
 use super::configs::invalid;
 use super::errors::KafkaError;
-use super::{Broker, configs, metadata};
+use super::{Broker, configs, group_configs, metadata};
 use dlog_node::auth::Permission;
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::incremental_alter_configs_request::{AlterConfigsResource, AlterableConfig};
@@ -41,11 +41,24 @@ async fn alter(broker: &Broker, resource: &AlterConfigsResource, validate_only: 
         // A node has nothing to delete. Kafka's tools delete throttles after each reassignment.
         return broker.may(Permission::OPERATOR);
     }
+    if resource.resource_type == configs::GROUP {
+        let settings: Vec<_> = resource.configs.iter().map(of_group).collect::<Result<_, _>>()?;
+        return group_configs::alter(broker, &resource.resource_name, &settings, validate_only).await;
+    }
     let mut alteration = Alteration::begin(broker, resource.resource_type, &resource.resource_name)?;
     for config in &resource.configs {
         change(&mut alteration, config)?;
     }
     alteration.finish(broker, validate_only).await
+}
+
+/// The name, and the new value unless it is deleted.
+fn of_group(config: &AlterableConfig) -> Result<(&str, Option<&str>), KafkaError> {
+    match (config.config_operation, config.value.as_deref()) {
+        (DELETE, _) => Ok((&config.name, None)),
+        (SET, Some(value)) => Ok((&config.name, Some(value))),
+        _ => Err(invalid(format!("{:.80} can only be set to a value, or deleted", config.name.as_str()))),
+    }
 }
 
 fn change(alteration: &mut Alteration, config: &AlterableConfig) -> Result<(), KafkaError> {

@@ -186,11 +186,11 @@ TOPICS = [
         "(v/ErrorCode: 42 -> 0|<id of v>: absent -> {error 100}|v+: absent -> {error 3})",
     ),
     Known(
-        "Only topics have settings that can be changed.",
-        "Nodes take theirs at the start. Loggers, groups and client metrics have none, so ListConfigResources is "
-        "missing too.",
+        "Only topics and groups have settings that can be changed.",
+        "A group has only `consumer.session.timeout.ms`, and nodes take theirs at the start. Loggers and client "
+        "metrics have none, and ListConfigResources is missing.",
         "configs.(replace|change)/broker/*/ErrorCode: 0 -> 42",
-        "configs.describe/(loggers|client metrics|group)/*/ErrorCode: 0 -> 42",
+        "configs.describe/(loggers|client metrics)/*/ErrorCode: 0 -> 42",
         "cluster.versions/all/ApiKeys/ListConfigResources: * -> absent",
     ),
     Known(

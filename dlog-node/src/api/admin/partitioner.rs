@@ -21,7 +21,8 @@ pub(super) async fn check_change(
     let wanted = config.get(PARTITIONER).and_then(|name| Partitioner::named(name.trim()));
     let is_other = table.settings.partitioner().zip(wanted).is_some_and(|(now, wanted)| now != wanted);
     // A mirror follows a change that its source has allowed.
-    if !is_other || table.partitions == 1 || config.contains_key(SOURCE) {
+    let is_of_mirror = table.settings.mirrors().is_some() && config.contains_key(SOURCE);
+    if !is_other || table.partitions == 1 || is_of_mirror {
         return Ok(());
     }
     let view = view_of(context, catalogue, [table.topic].into_iter()).await;

@@ -8,6 +8,7 @@ use dlog_core::{LogIndex, PartitionIndex};
 use dlog_groups::request::Partition;
 use dlog_groups::shared::{Assignor, Beat, JOINS, PAUSES, Subscription};
 use dlog_groups::{Answer, Request};
+use dlog_node::api::admin::group_session;
 use dlog_node::api::groups::finding::catalogue_for;
 use dlog_node::api::groups::members::{check_level, look_up};
 use dlog_node::auth::{Operation, Permission};
@@ -123,7 +124,7 @@ fn beat(broker: &Broker, client: &Client<'_>, request: &Asked) -> Beat {
         host: client.host(),
         rack: request.rack_id.as_ref().map(StrBytes::to_string),
         assignor: request.server_assignor.as_ref().and_then(|name| Assignor::by_name(name)),
-        session: broker.context().config().kafka_members.session_timeout,
+        session: group_session::of(broker.context(), &request.group_id),
         rebalance: u64::try_from(request.rebalance_timeout_ms).ok().map(Duration::from_millis),
         owned,
         ..Beat::default()

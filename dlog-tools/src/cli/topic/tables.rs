@@ -35,7 +35,7 @@ pub async fn warn_of_conversion(client: &Client, topic: &TopicDescription, asked
         Ok(0) => {}
         Ok(count) => out::note(format!(
             "warning: {setting} hides {count} keys of {name}, which are in other partitions than it gives them\nnext: \
-             murmur2 fits Java's producers, and crc32 those of librdkafka; {PARTITIONER}=none ends the table"
+             murmur2 fits Java, crc32 librdkafka, and fnv1a sarama; {PARTITIONER}=none ends the table"
         )),
         Err(error) => out::note(format!("warning: {setting} may hide keys of {name}, which can't be read: {error}")),
     }

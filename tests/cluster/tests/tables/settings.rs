@@ -8,7 +8,7 @@ use dlog_cluster_tests::{Cluster, Turn};
 fn partitioners(cluster: &Cluster) {
     run(cluster, "kv create spread --partitions 4");
     gaps::write(cluster, "spread", (0..40).map(|key| (format!("k{key}"), Some(key))));
-    for more in ["", "--dry-run", "--replicas 1"] {
+    for more in ["", "--dry-run", "--replicas 1", "--config mirror.source=none"] {
         fails(cluster, &format!("topic alter spread --config kv.partitioner=crc32 {more}"), 11, "would lose its keys");
     }
     run(cluster, "topic alter spread --config kv.partitioner=none");
