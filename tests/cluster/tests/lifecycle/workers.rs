@@ -13,7 +13,7 @@ const GROUP: &str = "app.workers";
 pub fn finish_a_topic(life: &mut Life) {
     let topic = life.some_topic();
     life.note(format!("workers finish {} out of order", topic.name));
-    let options = ClientOptions::new([life.cluster().servers()]).with_timeout(wait::LONG);
+    let options = ClientOptions::new(life.cluster().servers().split(',')).with_timeout(wait::LONG);
     let mut shared = SharedOptions::new([topic.name]);
     (shared.follow, shared.timeout) = (false, wait::LONG);
     let wanted = Vec::from_iter(topic.rows().iter().map(|row| (row.partition, row.offset)));
