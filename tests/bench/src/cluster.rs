@@ -6,11 +6,12 @@ mod growth;
 mod loads;
 mod pairs;
 mod peers;
+mod pipeline;
 mod programs;
 mod rows;
 mod versus;
 
-pub use rows::{chart, tables};
+pub use rows::{chart, published, tables};
 
 use crate::disk::{Layout, Writers};
 use crate::samples::Samples;
@@ -30,6 +31,12 @@ pub const PARTS: &[Part] = &[
         about: "dlog against three Kafka brokers; needs librdkafka-dev, Java and Maven",
         rounds: 3,
         run: versus::kafka,
+    },
+    Part {
+        name: "pipeline",
+        about: "the same with consumers and busy neighbours; needs Go, Java and Maven",
+        rounds: 2,
+        run: pipeline::kafka,
     },
     Part {
         name: "variants",
@@ -78,6 +85,12 @@ pub const AGAINST: &[Part] = &[
         about: "this version against another binary, with librdkafka",
         rounds: 4,
         run: |bench, samples| versus::versions(bench, other_binary(bench)?, samples),
+    },
+    Part {
+        name: "pipeline",
+        about: "the same with franz-go, consumers and busy neighbours",
+        rounds: 2,
+        run: |bench, samples| pipeline::versions(bench, other_binary(bench)?, samples),
     },
     Part {
         name: "against",

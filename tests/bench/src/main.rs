@@ -49,7 +49,7 @@ struct Options {
     /// A folder on the disk to measure [default: next to this program]
     #[arg(long, value_name = "FOLDER", env = "DLOG_BENCH_DIR")]
     dir: Option<PathBuf>,
-    /// Replace the section "Results" of this page instead of printing it, and draw the chart beside it
+    /// Also replace the section "Results" of this page, and draw the chart beside it
     #[arg(long, value_name = "FILE")]
     out: Option<PathBuf>,
 }
@@ -149,18 +149,23 @@ fn run(options: &Options, parts: &[&Part]) -> Result<()> {
         eprintln!("{}: {}", part.name, part.about);
         (part.run)(&bench, &mut samples)?;
         rounds.push(format!("{} {}", part.name, bench.rounds));
-        results = report::results(&format!("{machine}- Rounds: {}\n", rounds.join(", ")), &options.tables(), &samples);
+        let conditions = format!("{machine}- Rounds: {}\n", rounds.join(", "));
+        results = report::results(&conditions, &options.tables(), &samples);
         // Written after each part, so that a later failure doesn't lose the earlier results.
         if let Some(page) = &options.out {
-            report::update_page(page, &results)?;
+            let published = match options.suite {
+                Suite::Cluster => {
+                    report::without_targets(&report::results(&conditions, &cluster::published(), &samples))
+                }
+                Suite::Storage => results.clone(),
+            };
+            report::update_page(page, &published)?;
             if let Some(chart) = chart::draw(&cluster::chart(), &samples) {
                 std::fs::write(page.with_extension("svg"), chart)?;
             }
         }
     }
-    if options.out.is_none() {
-        print!("{results}");
-    }
+    print!("{results}");
     Ok(())
 }
 
@@ -177,7 +182,7 @@ mod tests {
     fn options_select_parts() {
         assert_eq!(parts("cluster").expect("valid").len(), cluster::PARTS.len());
         assert_eq!(parts("cluster --only tls,events").expect("valid"), ["events", "tls"]);
-        assert_eq!(parts("cluster --against old").expect("valid"), ["versus", "against"]);
+        assert_eq!(parts("cluster --against old").expect("valid"), ["versus", "pipeline", "against"]);
         assert_eq!(parts("storage --long --only recovery").expect("valid"), ["recovery"]);
     }
 

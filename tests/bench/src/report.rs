@@ -98,6 +98,15 @@ pub fn results(conditions: &str, tables: &[Table], samples: &Samples) -> String 
     format!("{text}\n### Conditions\n\n{conditions}")
 }
 
+/// Removes the last column of all tables.
+pub fn without_targets(results: &str) -> String {
+    let shorten = |line: &str| match line.strip_suffix('|').and_then(|cells| cells.rsplit_once('|')) {
+        Some((others, _)) => format!("{others}|\n"),
+        None => format!("{line}\n"),
+    };
+    results.lines().map(shorten).collect()
+}
+
 /// Replaces the results in a page, which is created if it is missing.
 pub fn update_page(path: &Path, results: &str) -> Result<()> {
     let page = match std::fs::read_to_string(path) {
@@ -163,8 +172,8 @@ mod tests {
     /// The headings, and of each row what doesn't depend on the figures.
     fn outline(results: &str) -> Vec<String> {
         let fixed = |line: &str| match Vec::from_iter(line.split('|'))[..] {
-            [_, label, _, reference, _, target, _] => {
-                [label, reference, target].map(|cell| cell.split(':').next().unwrap_or_default()).join("|")
+            [_, label, _, reference, _, .., _] => {
+                [label, reference].map(|cell| cell.split(':').next().unwrap_or_default()).join("|")
             }
             _ => line.to_owned(),
         };
@@ -172,9 +181,9 @@ mod tests {
     }
 
     #[test]
-    fn the_pages_have_only_rows_and_targets_that_the_harness_has() {
+    fn the_pages_have_only_rows_that_the_harness_has() {
         for (page, tables) in [
-            (include_str!("../../../docs/developers/benchmarks.md"), cluster::tables()),
+            (include_str!("../../../docs/developers/benchmarks.md"), cluster::published()),
             (
                 include_str!("../../../docs/developers/benchmarks-storage.md"),
                 [Scale::Usual, Scale::Long].into_iter().flat_map(storage::tables).collect(),

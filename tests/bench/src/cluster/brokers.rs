@@ -7,7 +7,9 @@ use dlog_cluster_tests::process::Process;
 use dlog_cluster_tests::socket::Socket;
 use dlog_cluster_tests::{NodeOptions, Verb, ports, usage, verb, wait};
 use kafka_protocol::messages::create_topics_request::{CreatableTopic, CreatableTopicConfig};
-use kafka_protocol::messages::{CreateTopicsRequest, DeleteTopicsRequest, MetadataRequest, MetadataResponse};
+use kafka_protocol::messages::{
+    CreateTopicsRequest, DeleteTopicsRequest, MetadataRequest, MetadataResponse, TopicName,
+};
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::Duration;
@@ -95,6 +97,12 @@ impl Brokers {
     }
 
     pub fn create_topic(&self, name: &str, partitions: i32, settings: &[(&str, &str)]) {
+        self.begin_topic(name, partitions, settings);
+        self.wait_in_sync(Some(name));
+    }
+
+    /// Creates a topic without waiting for its replicas.
+    pub fn begin_topic(&self, name: &str, partitions: i32, settings: &[(&str, &str)]) {
         let setting = |(name, value): &(&str, &str)| {
             CreatableTopicConfig::default().with_name(text(name)).with_value(Some(text(value)))
         };
@@ -102,12 +110,18 @@ impl Brokers {
         let topic = topic.with_replication_factor(3).with_configs(settings.iter().map(setting).collect());
         let answer = self.brokers[0].connect().ask(5, &CreateTopicsRequest::default().with_topics(vec![topic]));
         assert_eq!(answer.topics[0].error_code, 0, "{answer:?}");
-        self.wait_in_sync(Some(name));
     }
 
     pub fn delete_topics(&self) {
         let topics = self.brokers[0].metadata().topics.into_iter().filter(|topic| !topic.is_internal);
-        let names = topics.filter_map(|topic| topic.name).collect();
+        self.delete(topics.filter_map(|topic| topic.name).collect());
+    }
+
+    pub fn delete_topic(&self, name: &str) {
+        self.delete(vec![text(name).into()]);
+    }
+
+    fn delete(&self, names: Vec<TopicName>) {
         let request = DeleteTopicsRequest::default().with_topic_names(names).with_timeout_ms(60_000);
         let answer = self.brokers[0].connect().ask(4, &request);
         assert!(answer.responses.iter().all(|topic| topic.error_code == 0), "{answer:?}");
@@ -140,6 +154,11 @@ impl Brokers {
         }
         self.wait_in_sync(Some(topic));
         output
+    }
+
+    /// The CPU time that all brokers have used so far.
+    pub fn cpu_time(&self) -> Duration {
+        self.brokers.iter().map(|broker| usage::cpu_time(broker.process.pid())).sum()
     }
 
     /// The most memory that any of the running brokers has had.

@@ -1,4 +1,4 @@
-//! Programs that the harness compiles or fetches: a load by librdkafka, slow syncs, and Kafka.
+//! Programs that the harness compiles or fetches: loads by librdkafka and franz-go, slow syncs, and Kafka.
 
 use crate::Result;
 use crate::scratch::Scratch;
@@ -23,6 +23,16 @@ fn compile(scratch: &Scratch, name: &str, text: &str, flags: &[&str]) -> Result<
 
 pub fn librdkafka(scratch: &Scratch) -> Result<PathBuf> {
     compile(scratch, "librdkafka", include_str!("librdkafka.c"), &["-lrdkafka", "-pthread"])
+}
+
+pub fn pipeline(scratch: &Scratch) -> Result<PathBuf> {
+    let module = Path::new(env!("CARGO_MANIFEST_DIR")).join("../interop/go");
+    let program = std::path::absolute(scratch.path("pipeline"))?;
+    let built = Command::new("go").current_dir(module).args(["build", "-o"]).arg(&program).arg("./pipeline").status();
+    match built.is_ok_and(|status| status.success()) {
+        true => Ok(program),
+        false => Err("this part needs Go 1.26 or newer; --only can leave it out".into()),
+    }
 }
 
 /// The environment of a process whose syncs take [`SYNC_DELAY_MS`] longer while the file `switch` exists.

@@ -1,19 +1,46 @@
 //! The rows of the cluster's page: which samples are compared, and their targets.
 
 use super::events::EVENTS;
+use super::pipeline;
 use super::versus::loads::{BULK, FAILOVER, JAVA, Load, SLOW_DISK, STEADY};
 use crate::report::Target::{self, AtLeast, AtMost};
 use crate::report::{Row, Table};
 
 const NONE: Target = Target::None;
+const WITH_CONSUMERS: &str = "With consumers, against Kafka, which doesn't sync";
 const DISK: &str = "raw disk";
 /// The systems of the part `versus`: their names in samples, and their labels.
 const KAFKA: [&str; 2] = ["kafka", "Kafka"];
 const SYNCED: [&str; 2] = ["synced", "Kafka, synced"];
 const OTHER: [&str; 2] = ["other", "other binary"];
 
+/// The rows of the page. The terminal gets all of [`tables`].
+pub fn published() -> Vec<Table> {
+    let some = |rows: Vec<Row>, words: &[&str]| {
+        Vec::from_iter(rows.into_iter().filter(|row| words.iter().any(|word| row.label.contains(word))))
+    };
+    vec![
+        Table { title: WITH_CONSUMERS, rows: pipeline::rows(KAFKA) },
+        Table { title: "Writing or reading alone, against Kafka, which doesn't sync", rows: chart() },
+        Table {
+            title: "Against Kafka with `flush.messages=1`",
+            rows: some(versus(STEADY, &[SYNCED]), &["One", "32", "6 part"]),
+        },
+        Table {
+            title: "Against Kafka, with syncs delayed by 2 ms",
+            rows: some(versus(SLOW_DISK, &[KAFKA]), &["One", "Bulk"]),
+        },
+        Table {
+            title: "Growth",
+            rows: some(growth(), &["partitions, peak", "partitions, an idle", "partitions, from", "GB, from"]),
+        },
+        Table { title: "With TLS", rows: some(pair("tls", "plain", "plain text"), &["Latency of one", "Bulk writes"]) },
+    ]
+}
+
 pub fn tables() -> Vec<Table> {
     vec![
+        Table { title: WITH_CONSUMERS, rows: pipeline::rows(KAFKA) },
         Table { title: "Against Kafka, which doesn't sync", rows: chart().into_iter().chain(limits()).collect() },
         Table { title: "Against Kafka with `flush.messages=1`", rows: versus(STEADY, &[SYNCED]) },
         Table { title: "librdkafka's share of the CPU", rows: STEADY.iter().map(client_share).collect() },
@@ -28,6 +55,7 @@ pub fn tables() -> Vec<Table> {
         Table { title: "With syncs delayed by 2 ms", rows: overlap() },
         Table { title: "With TLS", rows: pair("tls", "plain", "plain text") },
         Table { title: "Against another binary, with librdkafka", rows: whole(OTHER) },
+        Table { title: "Against another binary, with consumers", rows: pipeline::rows(OTHER) },
         Table { title: "Against another binary", rows: pair("this", "other", "other binary") },
     ]
 }
