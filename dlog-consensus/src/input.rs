@@ -180,6 +180,8 @@ pub enum Input {
     /// Send the commit index to followers that don't have it yet. [`crate::Host`] gives this input
     /// when it is due.
     SendCommitNotice,
+    /// The replica is read while it follows, so it asks its leaders for each commit index at once.
+    HasReaders,
 }
 
 impl Input {

@@ -355,6 +355,16 @@ impl PeerMessage {
         }
     }
 
+    /// Says in an answer to an append that the sender has no readers. Only votes have a priority.
+    pub(crate) fn set_unread(&mut self) {
+        self.priority = 1;
+    }
+
+    /// Removes and returns what [`PeerMessage::set_unread`] has said.
+    pub(crate) fn take_unread(&mut self) -> bool {
+        std::mem::take(&mut self.priority) == 1
+    }
+
     /// Converts the message for the raft crate. Of a snapshot only index and term are kept.
     pub(crate) fn into_raft(self) -> Message {
         let mut message = Message::default();

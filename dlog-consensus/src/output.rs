@@ -128,6 +128,9 @@ pub enum Output {
         /// The reason.
         refusal: Refusal,
     },
+    /// The next records that are committed and durable here, unless the segments have them. The
+    /// progress that includes them follows.
+    Unwritten(Vec<Frame>),
     /// The replica has stopped for good. The reason is for the operator.
     Fatal {
         /// What happened.
@@ -142,9 +145,14 @@ pub struct ReplicaProgress {
     pub high_watermark: Offset,
     /// Raft's commit index. It may be beyond what is durable here.
     pub commit: LogIndex,
-    /// Readers of this replica stop at this offset: records below it are committed and in the
-    /// segments. It never decreases.
+    /// Whatever reads the segments stops at this offset: records below it are committed and in
+    /// them. It never decreases.
     pub read_bound: Offset,
+    /// Consumers stop at this offset: records below it are committed and durable here. Those from
+    /// `read_bound` on came as [`Output::Unwritten`]. It never decreases.
+    pub durable_bound: Offset,
+    /// The bytes of the batches that `durable_bound` has passed since the replica started.
+    pub durable_bytes: u64,
     /// The offset after the last record of this replica's log.
     pub log_end: Offset,
     /// The first readable offset. It never decreases while the replica runs. It may be above the
@@ -168,7 +176,12 @@ impl ReplicaProgress {
         self.open_from.map_or(self.high_watermark, |first| first.min(self.high_watermark))
     }
 
-    /// Where committed readers, compaction and uploads stop.
+    /// Where consumers of committed records stop.
+    pub fn committed_bound(&self) -> Offset {
+        self.durable_bound.min(self.last_stable())
+    }
+
+    /// Where compaction and uploads stop.
     pub fn stable_bound(&self) -> Offset {
         self.read_bound.min(self.last_stable())
     }

@@ -107,6 +107,8 @@ pub(crate) struct Driver {
     pub(crate) disk: DiskState,
     /// The last commit index that a leader has sent to all reachable followers.
     sent_commit: u64,
+    /// Whether this replica has been read while it followed.
+    pub(crate) has_readers: bool,
     /// The free space that a leader's peers have reported in this term.
     pub(crate) peer_space: BTreeMap<ReplicaId, SpaceLevel>,
 }
@@ -155,6 +157,7 @@ impl Driver {
             installed: None,
             disk: DiskState::default(),
             sent_commit: 0,
+            has_readers: false,
             peer_space: BTreeMap::new(),
         })
     }

@@ -29,6 +29,7 @@ pub(crate) mod snapshots;
 mod stall;
 pub(crate) mod state_receiving;
 pub(crate) mod state_sending;
+mod stream;
 mod tiering;
 mod transacting;
 
@@ -66,6 +67,7 @@ use stall::Stall;
 use state_receiving::Incoming;
 use state_sending::StateSending;
 use std::sync::Arc;
+use stream::Stream;
 
 /// The parts from which a loader builds a replica.
 pub(crate) struct Parts {
@@ -145,6 +147,9 @@ pub struct Replica {
     changes: Changes,
     handover: Option<Handover>,
     stall: Stall,
+    stream: Stream,
+    /// See [`ReplicaProgress::durable_bytes`].
+    durable_bytes: u64,
     /// The repair of this replica's damage. `giving` serves the repairs of other replicas.
     repair: Repair,
     giving: Giving,
@@ -234,6 +239,8 @@ impl Replica {
             changes: Changes::default(),
             handover: None,
             stall: Stall::default(),
+            stream: Stream::default(),
+            durable_bytes: 0,
             repair: Repair::default(),
             giving: Giving::default(),
             halted: false,
@@ -303,6 +310,7 @@ impl Replica {
             Input::StateTaken { index, state } => self.on_state_taken(index, state),
             Input::StateInstalled { index, result } => self.on_state_installed(index, result, out),
             Input::Disk(disk) => self.set_disk(disk),
+            Input::HasReaders => self.driver.has_readers = true,
             Input::SendCommitNotice => self.driver.send_commit_notice(),
         }
         self.advance_handover(now, out);
@@ -369,7 +377,9 @@ impl Replica {
         }
         self.expire_producers(now, out);
         self.expire_recent_keys(now);
-        self.driver.note_commit(out);
+        if !self.stream.goes_on(self.ticks) {
+            self.driver.note_commit(out);
+        }
     }
 
     fn on_peer(&mut self, mut message: PeerMessage, out: &mut Vec<Output>) {
@@ -390,6 +400,7 @@ impl Replica {
         }
         self.note_snapshot_answer(&message);
         self.note_space(&mut message);
+        self.stream.hear(&mut message);
         match snapshot {
             Some(snapshot) if self.needs_state(&snapshot) => self.take_state_part(message, snapshot, out),
             snapshot => self.step_message(message, snapshot),

@@ -65,6 +65,7 @@ mutants! {
     // Reads.
     ReadPastWritten "read-past-written" "Readers are let up to the high watermark, written here or not."
     ReadUncommitted "read-uncommitted" "Readers are let up to what is written here, committed or not."
+    SegmentsPastTail "segments-past-tail" "A read of segments goes on into offsets of which only the tail has the committed records."
     ReadContextReused "read-context-reused" "All reads of a replica ask the leader in the same words, so that an old answer does for a new read."
     EndWithoutReadIndex "end-without-read-index" "A leader says where the log ends without asking a majority."
     LeaseRead "lease-read" "A leader answers reads for as long as it takes itself for one."
@@ -137,6 +138,7 @@ mutants! {
 
     // Storage.
     GroupUnsynced "group-unsynced" "A group is written, but not synced, whatever is in it."
+    OvertakesOwnLog "overtakes-own-log" "A small write passes the large ones of its own log."
     PlacedUnsynced "placed-unsynced" "The journal says that frames stand in a segment before that is synced."
     TruncateBeforeGroup "cut-before-group" "A cut takes segments before the group that says so is durable."
     RecycledBeforeCheckpoint "recycled-before-checkpoint" "A file of the journal is used again as soon as it is full, before the checkpoint that does without it."

@@ -23,6 +23,7 @@ pub use pool::Pool;
 pub use reservation::{Deadlines, NoMemory, Reservation, TooSlow};
 
 use dlog_core::limits::{self, KIB, MIB};
+use std::sync::Arc;
 use tokio::sync::Semaphore;
 
 /// The largest reservation. A request or an answer that needs more is refused.
@@ -36,6 +37,8 @@ const POOL_BYTES_PER_SHARD: usize = 64 * MIB;
 /// Reads from logs at once, for each shard. A read learns the size of its first batch only by
 /// reading it, so this limits the memory that isn't reserved yet.
 const READS_PER_SHARD: usize = 4;
+/// Partitions in all fetch sessions, for each shard. Each takes about 1 KiB.
+const SESSION_PARTITIONS_PER_SHARD: usize = 16 << 10;
 
 const _: () = assert!(limits::KAFKA_REQUEST_BYTES_MAX < RESERVATION_BYTES_MAX);
 
@@ -53,6 +56,8 @@ pub struct Memory {
     pub parts: Pool,
     /// Permits for reads from logs that may need the disk.
     pub reads: Semaphore,
+    /// A permit for each partition in a fetch session. A client that gets none goes without a session.
+    pub session_partitions: Arc<Semaphore>,
 }
 
 impl Memory {
@@ -66,6 +71,7 @@ impl Memory {
             answers: Pool::new(answers),
             parts: Pool::new(answers / 4),
             reads: Semaphore::new(shards * READS_PER_SHARD),
+            session_partitions: Arc::new(Semaphore::new(shards * SESSION_PARTITIONS_PER_SHARD)),
         }
     }
 

@@ -82,7 +82,10 @@ impl Shard {
         self.log.append(&[frame]).expect("there is space");
         let appended = Appended { base_offset: base, last_offset: base.plus(u64::from(count) - 1), duplicate: false };
         let (index, end) = (self.at.index, self.at.next_offset);
-        self.change(|p| (p.commit, p.high_watermark, p.read_bound, p.log_end) = (index, end, end, end));
+        self.change(|p| {
+            (p.commit, p.high_watermark, p.read_bound, p.durable_bound, p.log_end) = (index, end, end, end, end);
+            p.durable_bytes += proposal.batch.len() as u64;
+        });
         appended
     }
 
@@ -151,18 +154,7 @@ pub fn config(data_dir: &Path) -> NodeConfig {
 
 /// A leader with an empty log.
 pub fn leading(replica: ReplicaId) -> ReplicaProgress {
-    ReplicaProgress {
-        open_from: None,
-        has_transactions: false,
-        high_watermark: Offset::ZERO,
-        commit: LogIndex::ZERO,
-        read_bound: Offset::ZERO,
-        log_end: Offset::ZERO,
-        log_start: Offset::ZERO,
-        term: TERM,
-        role: Role::Leader,
-        leader: Some(replica),
-    }
+    ReplicaProgress { term: TERM, role: Role::Leader, leader: Some(replica), ..ReplicaProgress::default() }
 }
 
 /// Coordinators with a state store of their own.

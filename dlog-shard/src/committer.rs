@@ -1,26 +1,32 @@
 //! [`Committer`]: makes the writes of a shard's replicas durable, one group and one sync at a time.
 //!
 //! The committer never waits for a group to fill: a group has the writes that queued during the
-//! last sync. A turn commits at most one group, and reports it before it does anything else. If a
-//! sync fails, the process ends, because the disk may have lost any unsynced byte.
+//! last sync, or a fair part of them. A turn commits at most one group, and reports it before it does
+//! anything else. If a sync fails, the process ends, because the disk may have lost any unsynced byte.
+
+mod held;
+mod pace;
+mod queue;
 
 use crate::message::{CommitterMessage, FlusherMessage, FlusherReport, ProducerTable, SegmentCommand};
 use crate::room::Room;
 use crate::{Backlog, Next, Work};
 use dlog_consensus::WriteId;
 use dlog_core::mutants::{self, Mutant};
-use dlog_core::write::ReplicaWrite;
 use dlog_core::{MonotonicTime, ReplicaId, Space, limits};
-use dlog_storage::journal::GroupWeight;
 use dlog_storage::{
     ClosedSegments, Disk, DurableGroup, GroupNumber, JournalSide, SpaceKeeper, StorageError, StoreStats,
 };
-use std::collections::{BTreeMap, VecDeque};
+use held::Held;
+use pace::Pace;
+use queue::{Batch, WriteQueue};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// After this long without work, a seal proves that the last sync succeeded.
-const IDLE_BEFORE_SEAL: Duration = Duration::from_millis(5);
+/// After this long without work, a seal proves that the last sync succeeded, and the flusher gets
+/// the held groups.
+const IDLE_BEFORE_SEAL: Duration = Duration::from_millis(10);
 /// The pause between two slices of a journal file that is prepared in idle time: some 20 MB/s.
 const PREPARE_EVERY: Duration = Duration::from_millis(12);
 /// After this long without a write, the committer makes a checkpoint if there were changes since
@@ -30,18 +36,20 @@ const IDLE_BEFORE_CHECKPOINT: Duration = Duration::from_millis(800);
 const IDLE_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 /// The pause before the next try of a checkpoint that found the disk full.
 const RETRY_CHECKPOINT: Duration = Duration::from_secs(1);
-/// While no reader waits, groups are held until they have this many bytes and go to the flusher
-/// together. Waking the flusher for every record, and the replicas for its report, would cost as
-/// much as the record. Later readers wait for at most this much, and no longer than
-/// [`IDLE_BEFORE_SEAL`].
-const HELD_BYTES_MAX: usize = 64 << 10;
-const _: () = assert!(HELD_BYTES_MAX < limits::SEGMENTS_BEHIND_BYTES_MAX / 2);
 
 /// Sizes and times that depend on those of the files.
 #[derive(Clone, Copy, Debug)]
 pub struct CommitterOptions {
     /// Bytes at which no more writes are collected for a group.
     pub group_bytes: usize,
+    /// How long a group should take while quiet logs are written, and its least bytes for that.
+    pub short_group_time: Duration,
+    pub short_group_bytes: usize,
+    /// Durable groups go to the flusher once they have this many bytes for each of their logs.
+    pub held_log_bytes: usize,
+    /// They go sooner at this many bytes, or after this time.
+    pub held_bytes_max: usize,
+    pub held_for: Duration,
     /// Bytes of the next journal file, or of ballast, that are written in one slice of idle time.
     pub slice_bytes: u64,
     /// While files below log starts wait for it, a checkpoint is made this often though no other
@@ -58,6 +66,12 @@ impl Default for CommitterOptions {
     fn default() -> CommitterOptions {
         CommitterOptions {
             group_bytes: limits::JOURNAL_GROUP_BYTES_TARGET,
+            short_group_time: Duration::from_millis(5),
+            short_group_bytes: 1 << 20,
+            held_log_bytes: 256 << 10,
+            // Acks stop at the whole bound.
+            held_bytes_max: limits::SEGMENTS_BEHIND_BYTES_MAX / 2,
+            held_for: Duration::from_millis(200),
             slice_bytes: 256 << 10,
             removal_every: Duration::from_secs(5),
             ballast_after: Duration::from_secs(5),
@@ -72,7 +86,9 @@ pub trait CommitterPort {
     fn receive(&mut self) -> Option<CommitterMessage>;
     /// Handles an output, at once and in order.
     fn send(&mut self, output: CommitterOutput);
-    /// Whether a reader waits at the end of a log. New records must then be readable soon.
+    /// The time within a turn.
+    fn now(&self) -> MonotonicTime;
+    /// Whether somebody waits for records to reach their segments.
     fn is_awaited(&self) -> bool;
     /// The number of admitted bytes that aren't on the disk yet.
     fn owed_bytes(&self) -> u64;
@@ -131,23 +147,10 @@ pub struct Committed {
     pub synced: bool,
 }
 
-/// A write that waits for its group.
-struct Queued {
-    id: WriteId,
-    write: ReplicaWrite,
-    weight: GroupWeight,
-}
-
-/// The writes of one message, and how many of them aren't durable yet.
-struct Batch {
-    left: usize,
-    received: usize,
-    since: MonotonicTime,
-}
-
 /// A request that waits until the writes before it are durable.
 enum Barrier {
-    Checkpoint(Vec<ProducerTable>),
+    /// With the queue's mark. Later writes may pass it.
+    Checkpoint(Vec<ProducerTable>, u64),
     Stop(Vec<ProducerTable>),
 }
 
@@ -176,20 +179,16 @@ struct Checkpoints {
 
 /// The journal of a shard, and the writes and requests that wait for it.
 ///
-/// Invariant: `writes` are in the order in which replicas wrote them; while there is a `barrier`,
-/// no message is taken.
+/// Invariant: while a stop waits as the `barrier`, no message is taken.
 pub struct Committer<D: Disk> {
     journal: JournalSide<D>,
     room: Room<D>,
     backlog: Arc<Backlog>,
     options: CommitterOptions,
-    writes: VecDeque<Queued>,
-    queued_bytes: usize,
-    batches: VecDeque<Batch>,
+    queue: WriteQueue,
+    pace: Pace,
     barrier: Option<Barrier>,
-    /// Durable groups that the flusher hasn't got yet.
-    held: Vec<DurableGroup>,
-    held_bytes: usize,
+    held: Held,
     unsealed: bool,
     /// The next journal file isn't ready yet.
     preparing: bool,
@@ -223,12 +222,10 @@ impl<D: Disk> Committer<D> {
             room,
             backlog,
             options,
-            writes: VecDeque::new(),
-            queued_bytes: 0,
-            batches: VecDeque::new(),
+            queue: WriteQueue::default(),
+            pace: Pace::new(options, now),
             barrier: None,
-            held: Vec::new(),
-            held_bytes: 0,
+            held: Held::default(),
             unsealed: false,
             preparing: false,
             idle_since: None,
@@ -259,18 +256,19 @@ impl<D: Disk> Committer<D> {
         if self.pauses && !came && !self.waits {
             self.idle(now, port)?;
         }
-        let group = self.commit_group(port)?;
+        let group = self.commit_group(now, port)?;
         self.erase(now, port)?;
         self.waits = group == Group::Waits;
         if group == Group::NoRoom {
             self.ask_for_checkpoint(now, true, port);
         }
-        if matches!(group, Group::NoRoom | Group::Empty) {
+        let is_reached = matches!(self.barrier, Some(Barrier::Checkpoint(_, mark)) if self.queue.has_passed(mark));
+        if is_reached || matches!(group, Group::NoRoom | Group::Empty) {
             self.pass_barrier(port);
         }
         self.ask_for_checkpoint(now, false, port);
         self.look_at_room(now, port)?;
-        self.pauses = group != Group::Durable || (self.writes.is_empty() && self.barrier.is_none());
+        self.pauses = group != Group::Durable || (self.queue.is_empty() && self.barrier.is_none());
         if !self.pauses {
             return Ok(Next::Now);
         }
@@ -299,12 +297,12 @@ impl<D: Disk> Committer<D> {
         self.journal.last_group()
     }
 
-    /// Takes messages until a group is full. True if there was one.
+    /// Takes all messages, so that a small write is seen behind large ones. True if there was one.
     fn take_queued(&mut self, now: MonotonicTime, port: &mut impl CommitterPort) -> Result<bool, StorageError> {
         let mut came = false;
-        // At least one message is taken: it may make room.
-        while self.barrier.is_none() && (!came || self.queued_bytes < self.options.group_bytes) {
-            let Some(message) = port.receive() else { break };
+        while !matches!(self.barrier, Some(Barrier::Stop(_)))
+            && let Some(message) = port.receive()
+        {
             came = true;
             self.take(now, message, port)?;
         }
@@ -318,17 +316,16 @@ impl<D: Disk> Committer<D> {
         port: &mut impl CommitterPort,
     ) -> Result<(), StorageError> {
         match message {
-            CommitterMessage::Writes { writes, received, since } => {
-                self.dirty |= !writes.is_empty();
-                self.idle_since = None;
-                self.batches.push_back(Batch { left: writes.len(), received, since });
-                for (id, write) in writes {
-                    let weight = GroupWeight::of(&write);
-                    self.queued_bytes += weight.bytes;
-                    self.writes.push_back(Queued { id, write, weight });
-                }
+            CommitterMessage::Writes { writes, received, since } if writes.is_empty() => {
+                port.send(CommitterOutput::Finished { received, since, synced: false });
             }
-            CommitterMessage::Producers(tables) => self.barrier = Some(Barrier::Checkpoint(tables)),
+            CommitterMessage::Writes { writes, received, since } => {
+                (self.dirty, self.idle_since) = (true, None);
+                writes.iter().for_each(|(_, write)| self.pace.note_write(write));
+                self.queue.push(writes, received, since);
+            }
+            CommitterMessage::Producers(tables) => self.barrier = Some(Barrier::Checkpoint(tables, self.queue.mark())),
+            CommitterMessage::Awaited => self.hand_on(port),
             CommitterMessage::Segments(command) => {
                 match &command {
                     SegmentCommand::SegmentBytes(replica, bytes) => self.journal.set_segment_bytes(*replica, *bytes),
@@ -400,45 +397,39 @@ impl<D: Disk> Committer<D> {
     }
 
     /// Commits one group of the queued writes.
-    fn commit_group(&mut self, port: &mut impl CommitterPort) -> Result<Group, StorageError> {
-        if self.writes.is_empty() {
-            self.finish_batches(0, false, port);
+    fn commit_group(&mut self, now: MonotonicTime, port: &mut impl CommitterPort) -> Result<Group, StorageError> {
+        if self.queue.is_empty() {
             return Ok(Group::Empty);
         }
         if self.backlog.is_far() {
             self.hand_on(port);
             return Ok(Group::Waits);
         }
-        let queued = self.writes.iter().map(|queued| queued.weight);
-        let (count, weight) = self.journal.next_group(queued, self.options.group_bytes);
+        let limit = self.pace.group_bytes(now);
+        let chosen = self.queue.choose(limit, &self.pace.quiet);
+        let (count, weight) = self.journal.next_group(chosen, self.options.group_bytes);
         if !self.journal.has_room(weight) {
             return Ok(Group::NoRoom);
         }
-        let (mut writes, mut ids) = (Vec::with_capacity(count), Vec::with_capacity(count));
-        for Queued { id, write, weight } in self.writes.drain(..count) {
-            ids.push((id, write.replica, weight));
-            writes.push(write);
-        }
+        let (tickets, mut writes) = self.queue.take(count);
+        // If a replica has several writes, only the last is reported.
+        let mut last = BTreeMap::from_iter(writes.iter().zip(&tickets).map(|(write, it)| (write.replica, it.id)));
         let synced = writes.iter().any(|write| !write.ops.is_empty());
         port.send(CommitterOutput::Begins(Work::JournalSync));
+        let began = port.now();
         let group = match self.journal.commit_from(&mut writes) {
             Err(error) if error.is_full() => {
-                for ((id, _, weight), write) in ids.into_iter().zip(writes).rev() {
-                    self.writes.push_front(Queued { id, write, weight });
-                }
+                self.queue.put_back(tickets, writes);
                 let given = self.room.relieve(&error)?;
                 port.send(CommitterOutput::NoRoom(error));
                 // Only once: after that, no ballast is left.
-                return if given { self.commit_group(port) } else { Ok(Group::NoRoom) };
+                return if given { self.commit_group(now, port) } else { Ok(Group::NoRoom) };
             }
             done => done?,
         };
-        self.queued_bytes -= weight.bytes;
         if mutants::is(Mutant::QueuedIsDurable) {
-            ids.extend(self.writes.iter().map(|queued| (queued.id, queued.write.replica, queued.weight)));
+            last.extend(self.queue.iter().map(|queued| (queued.write.replica, queued.ticket.id)));
         }
-        // If a replica has several writes, only the last is reported.
-        let last: BTreeMap<ReplicaId, WriteId> = ids.iter().map(|(id, replica, _)| (*replica, *id)).collect();
         port.send(CommitterOutput::Committed(Committed {
             group: self.journal.last_group(),
             writes: last.into_iter().collect(),
@@ -447,9 +438,12 @@ impl<D: Disk> Committer<D> {
             bytes: weight.bytes,
             synced,
         }));
-        self.finish_batches(count, synced, port);
-        self.follow(group, port);
+        for Batch { received, since, .. } in tickets.into_iter().filter_map(|ticket| self.queue.finish(ticket)) {
+            port.send(CommitterOutput::Finished { received, since, synced });
+        }
+        self.follow(group, now, port);
         if synced {
+            self.pace.note_group(weight.bytes, port.now().since(began));
             self.unsealed = true;
             port.send(CommitterOutput::Begins(Work::JournalFile));
             StorageError::or_if_full(self.journal.keep_up(), ())?;
@@ -457,34 +451,20 @@ impl<D: Disk> Committer<D> {
         Ok(Group::Durable)
     }
 
-    /// Notes that `count` writes are durable.
-    fn finish_batches(&mut self, mut count: usize, synced: bool, port: &mut impl CommitterPort) {
-        while let Some(batch) = self.batches.front_mut() {
-            if batch.left > count {
-                batch.left -= count;
-                return;
-            }
-            count -= batch.left;
-            port.send(CommitterOutput::Finished { received: batch.received, since: batch.since, synced });
-            self.batches.pop_front();
-        }
-    }
-
-    /// Passes a group to the flusher: at once if a reader waits, otherwise together with later
-    /// groups.
-    fn follow(&mut self, group: DurableGroup, port: &mut impl CommitterPort) {
+    /// Passes a group to the flusher, mostly together with later ones.
+    fn follow(&mut self, group: DurableGroup, now: MonotonicTime, port: &mut impl CommitterPort) {
         let bytes = group.bytes();
         self.backlog.add(bytes);
-        self.held_bytes += bytes;
-        self.held.push(group);
-        if self.held_bytes >= HELD_BYTES_MAX || port.is_awaited() {
+        self.held.add(group, bytes, now);
+        if self.held.is_due(now, &self.options) || port.is_awaited() {
             self.hand_on(port);
         }
     }
 
     fn hand_on(&mut self, port: &mut impl CommitterPort) {
-        self.held_bytes = 0;
-        self.held.drain(..).for_each(|group| port.send(CommitterOutput::Flush(FlusherMessage::Follow(group))));
+        if !self.held.is_empty() {
+            port.send(CommitterOutput::Flush(FlusherMessage::Follow(self.held.take())));
+        }
     }
 
     /// Sends a message that takes effect after all groups so far.
@@ -495,7 +475,7 @@ impl<D: Disk> Committer<D> {
 
     fn pass_barrier(&mut self, port: &mut impl CommitterPort) {
         match self.barrier.take() {
-            Some(Barrier::Checkpoint(tables)) => {
+            Some(Barrier::Checkpoint(tables, _)) => {
                 self.journal.note_tables(&tables);
                 self.flush(FlusherMessage::Checkpoint(tables), port);
             }
@@ -536,7 +516,7 @@ impl<D: Disk> Committer<D> {
             StorageError::or_if_full(self.journal.begin_erasing().map(|()| self.erase_at = None), ())?;
         }
         if let Some(group) = self.journal.go_on_erasing()? {
-            self.follow(group, port);
+            self.follow(group, now, port);
         }
         Ok(())
     }

@@ -161,7 +161,7 @@ impl<D: Disk> Flusher<D> {
 
     fn take(&mut self, message: FlusherMessage, port: &mut impl FlusherPort<D>) -> Result<(), StorageError> {
         match message {
-            FlusherMessage::Follow(group) => self.follow(group, port),
+            FlusherMessage::Follow(groups) => groups.into_iter().for_each(|group| self.follow(group, port)),
             FlusherMessage::Checkpoint(tables) => {
                 if let Err(error) = self.segments.begin_checkpoint(tables) {
                     give_up(error, port)?;

@@ -14,6 +14,7 @@
 pub mod backlog;
 pub mod committer;
 pub mod coordinator_state;
+pub mod fair_queue;
 pub mod fence;
 pub mod flusher;
 pub mod message;
@@ -21,16 +22,19 @@ pub mod read;
 pub mod replicator;
 pub mod restore;
 mod room;
+pub mod tail;
 mod wall;
 pub mod work;
 
 pub use backlog::Backlog;
 pub use committer::{Committed, Committer, CommitterOptions, CommitterOutput, CommitterPort};
+pub use fair_queue::FairQueue;
 pub use fence::TruncationFence;
 pub use flusher::{Flusher, FlusherOutput, FlusherPort};
 pub use message::{CommitterMessage, FlusherMessage, FlusherReport, ProducerTable, SegmentCommand};
 pub use replicator::{MESSAGES_PER_TURN, Replicator, ReplicatorOutput};
 pub use restore::{Loaded, RestoreError, RestoreOptions, StatesFound, restore};
+pub use tail::Tail;
 pub use work::Work;
 
 use std::time::Duration;

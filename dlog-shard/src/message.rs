@@ -27,6 +27,8 @@ pub enum CommitterMessage {
     Producers(Vec<ProducerTable>),
     /// A command for segments, which takes effect after all groups so far.
     Segments(SegmentCommand),
+    /// Somebody has begun to wait for records to reach their segments.
+    Awaited,
     /// A report of the flusher.
     Flusher(FlusherReport),
     /// Another write of the node failed, because this disk is full.
@@ -67,8 +69,8 @@ pub enum SegmentCommand {
 /// they take effect.
 #[derive(Debug)]
 pub enum FlusherMessage {
-    /// The next durable group.
-    Follow(DurableGroup),
+    /// The next durable groups.
+    Follow(Vec<DurableGroup>),
     /// Make a checkpoint with these tables, which include all earlier groups.
     Checkpoint(Vec<ProducerTable>),
     Command(SegmentCommand),

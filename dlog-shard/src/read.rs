@@ -1,6 +1,7 @@
-//! The decisions of a read: whether the disk or the object store has it, and what a reader gets of its
-//! batches. Markers are always *hidden*, and so are aborted batches unless the reader wants them.
+//! The decisions of a read: whether memory, the disk or the object store has it, and what a reader
+//! gets of its batches. Markers are always *hidden*, and so are aborted batches unless the reader wants them.
 
+use crate::tail::{Found, Tail};
 use bytes::Bytes;
 use dlog_core::mutants::{self, Mutant};
 use dlog_core::transaction::{Abort, AbortIndex};
@@ -12,7 +13,7 @@ use std::ops::Range;
 /// The result of a read of a replica's segments.
 #[derive(Debug)]
 pub enum Local {
-    /// There are none if the records are committed, but not written to their segment yet.
+    /// There are none while the segments lack something that the read needs.
     Batches(BatchRead),
     /// The log begins at this later offset.
     BeforeStart(Offset),
@@ -25,7 +26,53 @@ pub enum Local {
 ///
 /// # Errors
 /// If the first batch can't be read, and isn't tiered.
-pub fn from_segments<D: Disk>(
+pub fn from_replica<D: Disk>(
+    (segments, tail): (&LogReader<D>, &Tail),
+    range: Range<Offset>,
+    bytes_max: usize,
+    aborts: Option<&AbortIndex>,
+) -> Result<Local, StorageError> {
+    let written_end = match tail.read(range.clone(), bytes_max) {
+        Found::Batches(_) if range.start < segments.log_start() => range.start,
+        Found::Batches(read) => return with_aborts(read, range.start, segments, aborts).map(Local::Batches),
+        Found::InSegments(_) if mutants::is(Mutant::SegmentsPastTail) => range.end,
+        Found::InSegments(end) => end,
+    };
+    let mut local = from_segments(segments, range.start..written_end, bytes_max, aborts)?;
+    if let Local::Batches(read) = &mut local
+        && read.next == written_end
+        && read.next < range.end
+        && let Some(room) = bytes_max.checked_sub(read.bytes())
+        && let Found::Batches(more) = tail.read(read.next..range.end, room)
+        && more.bytes() <= room
+        && let Ok(more) = with_aborts(more, read.next, segments, aborts)
+    {
+        read.batches.extend(more.batches);
+        read.aborts.extend(more.aborts);
+        read.aborts.sort_unstable_by_key(|abort| (abort.first, abort.marker));
+        read.aborts.dedup();
+        read.next = more.next;
+    }
+    Ok(local)
+}
+
+/// Adds the aborts to a read of the tail. It becomes empty if their list isn't in a segment yet.
+fn with_aborts<D: Disk>(
+    read: BatchRead,
+    from: Offset,
+    segments: &LogReader<D>,
+    index: Option<&AbortIndex>,
+) -> Result<BatchRead, StorageError> {
+    let Some(index) = index.filter(|_| has_transactions(&read)) else { return Ok(read) };
+    let aborts = segments.aborts_of(index, &(from..read.next))?;
+    Ok(aborts.map_or_else(|| BatchRead::none(from), |aborts| BatchRead { aborts, ..read }))
+}
+
+fn has_transactions(read: &BatchRead) -> bool {
+    read.batches.iter().any(|batch| BatchHeader::decode(batch).is_ok_and(|header| header.is_transactional()))
+}
+
+fn from_segments<D: Disk>(
     segments: &LogReader<D>,
     Range { start, end }: Range<Offset>,
     bytes_max: usize,
@@ -60,7 +107,7 @@ pub fn from_object(
         (bytes, read.next) = (bytes + batch.len(), next);
         read.batches.push(batch);
     }
-    if read.batches.iter().any(|batch| BatchHeader::decode(batch).is_ok_and(|header| header.is_transactional())) {
+    if !aborts.is_empty() && has_transactions(&read) {
         read.aborts = aborts.iter().copied().filter(|abort| abort.overlaps(&(range.start..read.next))).collect();
     }
     read

@@ -338,8 +338,8 @@ impl<C> Replicator<C> {
 
     /// Ends the last turn. The flusher closes next, so a later write could wait for it forever.
     pub fn stop(&mut self, now: MonotonicTime, send: &mut impl FnMut(ReplicatorOutput<C>)) {
-        // One last tick writes each commit index that no write has included yet.
-        self.host.tick_all(now, &mut self.outputs);
+        // The second tick without records writes each commit index that no write has included yet.
+        (0..2).for_each(|_| self.host.tick_all(now, &mut self.outputs));
         self.carry_out(now, send);
         send(ReplicatorOutput::Disk(CommitterMessage::Stop(self.host.producer_tables())));
         self.is_stopped = true;

@@ -49,7 +49,9 @@ fn syncs(mb_per_s: u64) -> u64 {
 
         let now = MonotonicTime(0).plus(Duration::from_micros(GROUP_BYTES as u64 / mb_per_s) * number);
         let before = disk.stats().syncs;
-        flusher.turn(now, TimestampMs(0), &mut Port(Some(FlusherMessage::Follow(group)))).expect("a healthy disk");
+        flusher
+            .turn(now, TimestampMs(0), &mut Port(Some(FlusherMessage::Follow(vec![group]))))
+            .expect("a healthy disk");
         syncs += disk.stats().syncs - before;
     }
     syncs

@@ -22,6 +22,7 @@ impl Driver {
                     message.set_space(self.disk.space.level);
                     message.commit = self.known_commit();
                 }
+                MessageKind::AppendResponse if !self.has_readers => message.set_unread(),
                 MessageKind::Append if !self.has_use_for(&mut message) => continue,
                 _ => {}
             }

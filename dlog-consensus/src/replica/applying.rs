@@ -14,19 +14,20 @@ impl Replica {
     /// contain the state after these entries.
     pub(super) fn apply(&mut self, now: MonotonicTime, drained: Drained, out: &mut Vec<Output>) -> Vec<PeerMessage> {
         let log_start = self.log_start;
-        for frame in drained.committed {
+        for frame in &drained.committed {
             match frame.kind {
-                FrameKind::Command => self.untold.push(frame),
+                FrameKind::Command => self.untold.push(frame.clone()),
                 // The membership that configuration entries lead to is in `drained.membership`.
                 FrameKind::NoOp | FrameKind::Configuration => {}
                 _ => {
-                    if let Err(reason) = self.apply_frame(&frame) {
+                    if let Err(reason) = self.apply_frame(frame) {
                         self.halt(format!("frame {} can't be applied: {reason}", frame.index), out);
                         return Vec::new();
                     }
                 }
             }
         }
+        self.report_records(drained.committed, out);
         if self.log_start > log_start {
             self.driver.write_log_start(now, self.log_start, out);
         }
@@ -43,6 +44,18 @@ impl Replica {
             }
         }
         drained.snapshots
+    }
+
+    fn report_records(&mut self, mut frames: Vec<Frame>, out: &mut Vec<Output>) {
+        frames.retain(|frame| frame.kind == FrameKind::Records);
+        if frames.is_empty() {
+            return;
+        }
+        self.stream.note_records(self.ticks);
+        self.durable_bytes += frames.iter().map(|frame| frame.payload.len() as u64).sum::<u64>();
+        let written = self.driver.storage().view.written().index;
+        frames.retain(|frame| frame.index > written);
+        out.extend((!frames.is_empty()).then_some(Output::Unwritten(frames)));
     }
 
     /// Passes committed commands to the state machine, unless a membership isn't durable yet.

@@ -1,6 +1,6 @@
 //! Reports about a replica, and its invariants.
 
-use super::Replica;
+use super::{Replica, stream};
 use crate::input::Input;
 use crate::membership::{Membership, Standing};
 use crate::output::{Output, ReplicaProgress};
@@ -38,16 +38,21 @@ impl Replica {
         let high_watermark = view.offset_after(commit).expect("every frame above the applied one is pinned");
         // Segments are reset only after the snapshot is durable. Until then they may contain frames
         // that were never committed, so the read bound stays where it was.
-        let read_bound = match self.driver.is_installing() || view.awaits_reset {
+        let is_reset = self.driver.is_installing() || view.awaits_reset;
+        let read_bound = match is_reset {
             true => self.progress.read_bound,
             false if mutants::is(Mutant::ReadPastWritten) => high_watermark,
             false if mutants::is(Mutant::ReadUncommitted) => view.written().next_offset,
             false => high_watermark.min(view.written().next_offset),
         };
+        let durable_bound = match is_reset {
+            true => self.progress.durable_bound,
+            false => view.offset_after(view.applied()).expect("the next frame is pinned").max(read_bound),
+        };
         let (log_end, log_start) = (view.last().next_offset, self.log_start);
         let (open_from, has_transactions) = (self.open_from(), self.has_transactions());
         let progress = ReplicaProgress { high_watermark, commit, read_bound, log_end, log_start, ..self.progress };
-        ReplicaProgress { open_from, has_transactions, ..progress }
+        ReplicaProgress { open_from, has_transactions, durable_bound, durable_bytes: self.durable_bytes, ..progress }
     }
 
     pub(super) fn note_progress(&mut self, out: &mut Vec<Output>) {
@@ -63,6 +68,7 @@ impl Replica {
             progress.commit
         );
         assert!(progress.high_watermark >= before.high_watermark && progress.read_bound >= before.read_bound);
+        assert!(progress.durable_bound >= before.durable_bound);
         out.push(Output::Progress(progress));
     }
 
@@ -73,7 +79,8 @@ impl Replica {
 
     /// How long the followers may wait for the newest commit index; `None` if it has been sent.
     pub(crate) fn commit_notice_delay(&self) -> Option<Duration> {
-        (!self.halted && self.driver.needs_commit_notice()).then_some(self.options.commit_notice_after)
+        let delay = || if self.followers_can_wait() { stream::NOTICE_AFTER } else { self.options.commit_notice_after };
+        (!self.halted && self.driver.needs_commit_notice()).then(delay)
     }
 
     /// The replica's current status.

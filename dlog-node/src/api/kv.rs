@@ -27,7 +27,6 @@ use tokio::time::{Instant, timeout_at};
 const WAIT_MS_DEFAULT: u32 = 5_000;
 const WAIT_MS_MAX: u32 = 30_000;
 const CATALOGUE_TIMEOUT: Duration = Duration::from_secs(2);
-const NEXT_READ_WITHIN: Duration = Duration::from_secs(1);
 const PAGE_BYTES_MAX: u32 = MIB as u32;
 /// The most bytes that are read for a page without values.
 const SCANNED_BYTES_MAX: usize = 16 * MIB;
@@ -132,9 +131,6 @@ async fn look<T: Send + 'static>(
                 return Ok(found);
             }
         }
-        // This makes the whole shard write its segments at once, so only a request that waits does it.
-        replica.expect_readers(NEXT_READ_WITHIN);
-        let _awaiting = replica.await_news();
         let is_hopeless = replica.is_gone() || context.tables.trouble().is_some();
         if is_hopeless || timeout_at(deadline, indexed.changed()).await.is_err() {
             return Err(not_yet(context, replica, end));

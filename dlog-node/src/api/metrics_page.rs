@@ -230,7 +230,7 @@ fn partition(samples: &mut Samples, catalogue: &Catalogue, handle: &ReplicaHandl
         (families::HIGH_WATERMARK, progress.high_watermark.0),
         (families::LOG_START, log_start.0),
         (families::LOG_END, progress.log_end.0),
-        (families::LAG, progress.high_watermark.0.saturating_sub(progress.read_bound.0)),
+        (families::LAG, progress.high_watermark.0.saturating_sub(progress.durable_bound.0)),
         (families::SIZE, reader.map_or(0, |reader| reader.bytes())),
         (families::READ_RECORDS, handle.reads.records.get()),
         (families::READ_BYTES, handle.reads.bytes.get()),

@@ -98,7 +98,7 @@ impl Asked {
             None => self.handle.progress().high_watermark,
         };
         if self.readable {
-            self.handle.readable(high_watermark, deadline).await?;
+            self.handle.in_segments(high_watermark, deadline).await?;
         }
         let end = match isolation {
             Isolation::Committed if is_confirmed => self.handle.stable_end(high_watermark, deadline).await?,

@@ -97,6 +97,8 @@ mod tests {
             high_watermark: Offset::ZERO,
             commit: LogIndex::ZERO,
             read_bound: Offset::ZERO,
+            durable_bound: Offset::ZERO,
+            durable_bytes: 0,
             log_end: Offset::ZERO,
             log_start: Offset::ZERO,
             term: Term(3),

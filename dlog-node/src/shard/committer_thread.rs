@@ -9,7 +9,7 @@ use super::sync_times::SyncTimes;
 use crate::base::clock::Clock;
 use crate::metrics::Metrics;
 use crate::shard::synced::SyncedGroups;
-use dlog_core::{ShardId, Space, SpaceLevel};
+use dlog_core::{MonotonicTime, ShardId, Space, SpaceLevel};
 use dlog_shard::{Committed, Committer, CommitterMessage, CommitterOutput, CommitterPort, FlusherMessage};
 use dlog_storage::{OsDisk, StorageError};
 use std::sync::{Arc, mpsc};
@@ -125,6 +125,10 @@ impl CommitterPort for Port {
                 }
             }
         }
+    }
+
+    fn now(&self) -> MonotonicTime {
+        self.channels.clock.now()
     }
 
     fn is_awaited(&self) -> bool {

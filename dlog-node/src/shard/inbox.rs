@@ -25,6 +25,10 @@ pub type ReplyResult = Result<Reply, ErrorDetail>;
 
 /// A message to the replicator.
 pub enum ShardMessage {
+    /// A follower has got its first reader.
+    HasReaders { replica: ReplicaId },
+    /// See [`Inbox::await_segments`].
+    SegmentsAwaited,
     /// A producer's batch for a replica led here. `permit` is released with the reply.
     Propose { replica: ReplicaId, proposal: Proposal, permit: AdmissionPermit, reply: oneshot::Sender<ReplyResult> },
     /// A command for the state machine of a log. If `term` is given, the command is refused in any
@@ -187,8 +191,7 @@ pub struct Inbox {
     readers: Arc<AtomicUsize>,
 }
 
-/// Registers a reader that may wait for new records of a shard. Until it is dropped, the shard
-/// makes new records readable at once.
+/// Until this is dropped, a shard writes new records to their segments at once.
 #[derive(Debug)]
 pub struct Awaiting(Arc<AtomicUsize>);
 
@@ -213,9 +216,11 @@ impl Inbox {
         is_sent
     }
 
-    /// Registers a reader until the returned value is dropped.
-    pub fn await_news(&self) -> Awaiting {
-        self.readers.fetch_add(1, Ordering::Relaxed);
+    /// Registers a reader of segments until the returned value is dropped.
+    pub fn await_segments(&self) -> Awaiting {
+        if self.readers.fetch_add(1, Ordering::Relaxed) == 0 {
+            self.send(ShardMessage::SegmentsAwaited);
+        }
         Awaiting(Arc::clone(&self.readers))
     }
 

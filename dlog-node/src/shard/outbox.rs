@@ -5,7 +5,8 @@ use super::convert::weight;
 use super::heartbeats::Heartbeat;
 use crate::shard::inbox::{Inbox, ShardMessage};
 use dlog_consensus::{MessageKind, PeerMessage};
-use dlog_core::{NodeId, limits};
+use dlog_core::{LogId, NodeId, limits};
+use dlog_shard::FairQueue;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, RwLock};
@@ -90,8 +91,9 @@ pub struct Outbox {
 /// The receiving end of a queue. Taking an item releases its bytes.
 pub struct OutboxEnd {
     receiver: mpsc::UnboundedReceiver<Vec<OutboxItem>>,
-    /// The rest of the turn that is being sent.
-    turn: std::vec::IntoIter<OutboxItem>,
+    /// The items that were received and not taken yet.
+    items: FairQueue<OutboxItem>,
+    priority: Priority,
     queued: Arc<AtomicUsize>,
 }
 
@@ -99,26 +101,31 @@ impl OutboxEnd {
     /// The next item; `None` once the node shuts down.
     pub async fn next(&mut self) -> Option<OutboxItem> {
         loop {
-            if let Some(item) = self.turn.next() {
-                return Some(self.taken(item));
+            if let Some(item) = self.try_next() {
+                return Some(item);
             }
-            self.turn = self.receiver.recv().await?.into_iter();
+            let turn = self.receiver.recv().await?;
+            self.add(turn);
         }
     }
 
     /// The next item if one is there.
     pub fn try_next(&mut self) -> Option<OutboxItem> {
-        loop {
-            if let Some(item) = self.turn.next() {
-                return Some(self.taken(item));
-            }
-            self.turn = self.receiver.try_recv().ok()?.into_iter();
+        while let Ok(turn) = self.receiver.try_recv() {
+            self.add(turn);
         }
+        self.items.pop().inspect(|item| _ = self.queued.fetch_sub(item.weight(), Ordering::Relaxed))
     }
 
-    fn taken(&self, item: OutboxItem) -> OutboxItem {
-        self.queued.fetch_sub(item.weight(), Ordering::Relaxed);
-        item
+    fn add(&mut self, turn: Vec<OutboxItem>) {
+        for item in turn {
+            // Only appends are long enough to be worth passing. All others count as one log.
+            let log = match &item {
+                OutboxItem::Message(message) if self.priority == Priority::Bulk => message.log,
+                _ => LogId::GROUP_ZERO,
+            };
+            self.items.push(log, item.weight(), item);
+        }
     }
 }
 
@@ -138,7 +145,7 @@ impl Outboxes {
         let (sender, receiver) = mpsc::unbounded_channel();
         let queued = Arc::<AtomicUsize>::default();
         map.insert((node, priority), Outbox { sender, queued: Arc::clone(&queued) });
-        Some(OutboxEnd { receiver, turn: Vec::new().into_iter(), queued })
+        Some(OutboxEnd { receiver, items: FairQueue::default(), priority, queued })
     }
 
     /// Bytes that wait in each queue.
@@ -196,7 +203,7 @@ mod tests {
     use super::*;
     use bytes::Bytes;
     use dlog_consensus::WireEntry;
-    use dlog_core::{FrameKind, LogId, LogIndex, ReplicaId, Term};
+    use dlog_core::{FrameKind, LogIndex, ReplicaId, Term};
 
     fn turn_of(messages: impl IntoIterator<Item = PeerMessage>) -> TurnMessages {
         let mut turn = TurnMessages::default();
@@ -252,6 +259,16 @@ mod tests {
         outboxes.send(turn_of([append(size)]), &inbox);
         assert!(end.try_next().is_some(), "taking gives the bytes back");
         assert!(queue.try_recv().is_err());
+    }
+
+    #[test]
+    fn a_small_append_passes_those_of_other_logs() {
+        let outboxes = Outboxes::default();
+        let mut end = outboxes.open(NodeId(2), Priority::Bulk).expect("first");
+        outboxes.send(turn_of([append(9000), append(8000), append(2)]), &Inbox::new().0);
+        assert_eq!(payload(end.try_next()), Some(9000));
+        outboxes.send(turn_of([PeerMessage { log: LogId(2), ..append(100) }]), &Inbox::new().0);
+        assert_eq!(Vec::from_iter(std::iter::from_fn(|| payload(end.try_next()))), [100, 8000, 2]);
     }
 
     #[test]

@@ -29,7 +29,7 @@ use dlog_core::Offset;
 use dlog_core::error::ErrorDetail;
 use dlog_core::transaction::AbortIndex;
 use dlog_protocol::Isolation;
-use dlog_shard::read::{Local, from_segments};
+use dlog_shard::read::{Local, from_replica};
 use dlog_storage::{BatchRead, LogReader, OsDisk, StorageError};
 use std::ops::Range;
 use std::sync::Arc;
@@ -90,7 +90,7 @@ impl PartitionReader {
 
     /// The offset at which reads must stop.
     pub fn bound(&self, progress: &ReplicaProgress) -> Offset {
-        if self.isolation == Isolation::Committed { progress.stable_bound() } else { progress.read_bound }
+        if self.isolation == Isolation::Committed { progress.committed_bound() } else { progress.durable_bound }
     }
 
     /// The end of the log for this reader. The bound follows it closely.
@@ -107,8 +107,8 @@ impl PartitionReader {
         is_cached: bool,
     ) -> Result<Read, ErrorDetail> {
         if !self.is_only_in_store(range.start) {
-            let (range, aborts) = (range.clone(), self.aborts());
-            let read = move |segments: &_| from_segments(segments, range, bytes_max, aborts.as_deref());
+            let (range, aborts, tail) = (range.clone(), self.aborts(), Arc::clone(&self.replica.tail));
+            let read = move |segments: &_| from_replica((segments, &tail), range, bytes_max, aborts.as_deref());
             match self.with_segments(is_cached, read).await? {
                 None => return Ok(Read::Wait(Wait::Segment)),
                 Some(Local::Batches(read)) => return Ok(Read::of(read)),

@@ -15,13 +15,16 @@ use crate::tier::Tier;
 use compaction::Cleaning;
 pub use compaction::CompactionStatus;
 pub use dlog_consensus::ReplicaProgress;
+use dlog_consensus::Role;
 use dlog_core::table::Coverage;
 use dlog_core::transaction::AbortIndex;
 use dlog_core::{LogId, LogIndex, NodeId, Offset, ReplicaId};
 use dlog_protocol::v1::NodeTrouble;
+use dlog_shard::Tail;
 use dlog_storage::{Ages, LogReader, OsDisk, SegmentName, StorageError, WrittenOut};
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, LazyLock, Mutex, OnceLock, RwLock};
 use std::thread::Thread;
 use tiered::Tiering;
@@ -47,6 +50,8 @@ pub struct ReplicaHandle {
     /// Records read from this replica.
     pub reads: Traffic,
     reader: OnceLock<LogReader<OsDisk>>,
+    pub(crate) tail: Arc<Tail>,
+    has_readers: AtomicBool,
     difference: Mutex<Option<Difference>>,
     cleaning: Mutex<Cleaning>,
     lag_check: Mutex<ends::LagCheck>,
@@ -83,6 +88,8 @@ impl ReplicaHandle {
             inbox,
             reads,
             reader: cell,
+            tail: Arc::default(),
+            has_readers: AtomicBool::new(false),
             difference,
             cleaning,
             lag_check,
@@ -134,20 +141,10 @@ impl ReplicaHandle {
         self.progress.has_changed().is_err()
     }
 
-    /// Tells the shard that a reader waits for new records, until the result is dropped.
-    pub fn await_news(&self) -> impl Send + Sync + use<> {
-        self.inbox.await_news()
-    }
-
-    /// Holds [`Self::await_news`] for this long. Without a waiting reader, the shard writes its
-    /// segments some milliseconds late, which delays a read that follows a write.
-    pub(crate) fn expect_readers(&self, during: std::time::Duration) {
-        if !self.inbox.is_awaited() {
-            let awaiting = self.await_news();
-            tokio::spawn(async move {
-                tokio::time::sleep(during).await;
-                drop(awaiting);
-            });
+    /// Notes that a consumer reads here. A follower then hears of each commit at once, until it restarts.
+    pub fn note_reader(&self, progress: &ReplicaProgress) {
+        if progress.role == Role::Follower && !self.has_readers.swap(true, Ordering::Relaxed) {
+            self.inbox.send(ShardMessage::HasReaders { replica: self.replica });
         }
     }
 

@@ -26,7 +26,7 @@ use dlog_core::write::{Create, LogPoint};
 use dlog_core::{Frame, LogId, LogIndex, MonotonicTime, Offset, ReplicaId, RequestId};
 use dlog_shard::{CommitterMessage, MESSAGES_PER_TURN, Next, Replicator, SegmentCommand};
 use dlog_storage::retention::RetentionLimits;
-use outputs::Port;
+use outputs::{Port, Published};
 use repairs::Repairs;
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, mpsc};
@@ -125,11 +125,11 @@ impl ReplicatorShell {
         reader: Option<dlog_storage::LogReader<dlog_storage::OsDisk>>,
     ) {
         let (sender, receiver) = watch::channel(progress);
-        self.port.progress.insert(replica, sender);
         self.port.logs.insert(replica, log);
         let handle = ReplicaHandle::new(log, replica, self.port.inbox.clone(), receiver, reader)
             .with_tier(&self.port.replicas.tier);
         handle.set_aborts(self.replicator.host().get(replica).map(|found| found.aborts()).unwrap_or_default());
+        self.port.published.insert(replica, Published { progress: sender, tail: Arc::clone(&handle.tail) });
         self.port.replicas.insert(Arc::new(handle));
     }
 
@@ -245,9 +245,9 @@ impl ReplicatorShell {
             ShardMessage::TakeProducers => {
                 self.replicator.take_producers(now, &mut |output| self.port.carry_out(output));
             }
-            ShardMessage::HandOver { reply } => {
-                let _ = reply.send(self.replicator.hand_over(now));
-            }
+            ShardMessage::HandOver { reply } => _ = reply.send(self.replicator.hand_over(now)),
+            ShardMessage::HasReaders { replica } => self.step(replica, Input::HasReaders),
+            ShardMessage::SegmentsAwaited => drop(self.port.channels.disk.send(CommitterMessage::Awaited)),
             ShardMessage::Stop => self.stopping = true,
         }
     }
@@ -338,7 +338,7 @@ impl ReplicatorShell {
 
     /// Ends the active segment of a log if it is due, and returns a leader's new log start.
     fn plan_retention(&mut self, now: MonotonicTime, replica: ReplicaId) -> Option<(Arc<ReplicaHandle>, Offset)> {
-        let progress = *self.port.progress.get(&replica)?.borrow();
+        let progress = *self.port.published.get(&replica)?.progress.borrow();
         let handle = self.port.replicas.get(*self.port.logs.get(&replica)?)?;
         let segments = handle.reader()?.segments()?;
         let bound = self.replicator.host().get(replica)?.bound();

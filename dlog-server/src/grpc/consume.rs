@@ -156,14 +156,13 @@ impl Consumer {
 
     /// Sends all requested records.
     async fn serve(&self, answers: &Sender) -> Result<(), Ended> {
-        let _awaiting = self.reader.replica.await_news();
         let mut watch = self.reader.replica.watch();
         let confirmed = self.confirmed_end().await?;
         self.check_start(&mut watch, confirmed).await?;
         let mut until = self.input.until;
         let reads_to_the_end = until.is_none() && !self.input.follow;
         if reads_to_the_end {
-            let all = watch.wait_for(|progress| progress.read_bound >= progress.high_watermark);
+            let all = watch.wait_for(|progress| progress.durable_bound >= progress.high_watermark);
             let _ = tokio::time::timeout(JUST_COMMITTED, all).await;
             until = Some(self.bound(&watch.borrow()));
         }
@@ -175,6 +174,7 @@ impl Consumer {
             if self.reader.replica.is_gone() {
                 return Err(self.gone().into());
             }
+            self.reader.replica.note_reader(&progress);
             let bound = self.bound(&progress);
             match next_step(next, until, bound) {
                 Step::End => return Ok(()),
@@ -207,8 +207,8 @@ impl Consumer {
                         self.send_marks(outgoing.complete(self.answer(Vec::new(), next)), answers).await?;
                         outgoing.sent();
                     }
-                    Err(_) if bound < progress.read_bound => return Err(held_back(bound).into()),
-                    Err(_) => return Err(self.not_yet(next, progress.read_bound).into()),
+                    Err(_) if bound < progress.durable_bound => return Err(held_back(bound).into()),
+                    Err(_) => return Err(self.not_yet(next, progress.durable_bound).into()),
                 },
             }
         }
@@ -217,7 +217,7 @@ impl Consumer {
     /// The offset at which the stream's reads must stop.
     fn bound(&self, progress: &ReplicaProgress) -> Offset {
         match self.input.past_open_transactions {
-            true => progress.read_bound,
+            true => progress.durable_bound,
             false => self.reader.bound(progress),
         }
     }

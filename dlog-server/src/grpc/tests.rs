@@ -437,7 +437,7 @@ async fn a_linearizable_read_has_all_that_was_acked_before() {
     }
     // This replica lags: the third record is acked and not known here.
     node.follow();
-    node.change(|p| (p.high_watermark, p.read_bound) = (Offset(2), Offset(2)));
+    node.change(|p| (p.high_watermark, p.durable_bound) = (Offset(2), Offset(2)));
     let linearizable =
         |from_offset, max_wait_ms| ConsumeRequest { linearizable: true, max_wait_ms, ..from(from_offset) };
     assert_eq!(consume(&node, from(0)).await, (2, None), "a committed read ends at what this replica has");
@@ -454,7 +454,7 @@ async fn a_linearizable_read_has_all_that_was_acked_before() {
     let offsets = log.list_offsets(ListOffsetsRequest { linearizable: true, ..offsets });
     let (read, told, ()) = tokio::join!(consume(&node, linearizable(0, 10_000)), offsets, async {
         tokio::task::yield_now().await;
-        node.change(|p| (p.high_watermark, p.read_bound) = (Offset(3), Offset(3)));
+        node.change(|p| (p.high_watermark, p.durable_bound) = (Offset(3), Offset(3)));
     });
     assert_eq!(read, (3, None));
     assert_eq!(told.expect("answers").into_inner().partitions[0].high_watermark, 3);

@@ -36,7 +36,7 @@ pub fn begins_request(first: [u8; 4]) -> bool {
 }
 
 /// The state that the requests of a connection share.
-#[derive(Debug, Default)]
+#[derive(Default)]
 pub(super) struct Session {
     /// The client's description of itself.
     pub(super) client: String,
@@ -46,6 +46,7 @@ pub(super) struct Session {
     /// first.
     pub(super) reads_memory: bool,
     pub(super) redirects: super::fetch::Redirects,
+    pub(super) fetch: Option<Box<super::fetch::FetchSession>>,
     pub(super) order: order::Order,
 }
 

@@ -55,7 +55,7 @@ pub struct TopicAnswer {
 pub fn write(
     request: &Request,
     committed_only: bool,
-    throttle_ms: i32,
+    (throttle_ms, session_id): (i32, i32),
     topics: Vec<TopicAnswer>,
     leaders: &[NodeEndpoint],
 ) -> Result<EncodedResponse, Fault> {
@@ -64,8 +64,7 @@ pub fn write(
     out.open.put_i32(throttle_ms);
     if version >= 7 {
         out.open.put_i16(0);
-        // The session id. 0 means none, so the client names all partitions each time.
-        out.open.put_i32(0);
+        out.open.put_i32(session_id);
     }
     out.count(topics.len());
     for topic in topics {

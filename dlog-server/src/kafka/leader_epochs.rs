@@ -52,7 +52,7 @@ async fn end_of(
     // segment yet.
     let asked = replica.ask_for_end().map_err(to_kafka)?;
     let end = replica.end_once_known(asked, deadline).await.map_err(to_kafka)?;
-    replica.readable(end, deadline).await.map_err(to_kafka)?;
+    replica.in_segments(end, deadline).await.map_err(to_kafka)?;
     // The first entry of the current term may not be in a segment yet.
     let found = replica.term_end(wanted).filter(|_| wanted < current);
     let (term, next) = found.unwrap_or((wanted, None));

@@ -106,6 +106,7 @@ mod overlap;
 mod permissions;
 mod racks;
 mod refused_batches;
+mod sessions;
 mod topics;
 mod transactions;
 

@@ -13,7 +13,7 @@ use crate::recovery::{ShardPaths, Slots};
 use crate::replica_meta::ReplicaMeta;
 use dlog_core::limits::{CHECKPOINT_LOGS_PER_FILE, CHECKPOINT_SPARE_FILES};
 use dlog_core::write::{ReplicaWrite, WriteOp};
-use dlog_core::{GroupNumber, LogId, LogIndex, ReplicaId};
+use dlog_core::{Frame, FrameKind, GroupNumber, LogId, LogIndex, ReplicaId};
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -33,6 +33,19 @@ impl DurableGroup {
     /// to segments.
     pub fn bytes(&self) -> usize {
         self.writes.iter().map(|write| GroupWeight::of(write).bytes).sum()
+    }
+
+    /// The replicas that get frames.
+    pub fn appended(&self) -> impl Iterator<Item = ReplicaId> {
+        let appends = |write: &&ReplicaWrite| write.ops.iter().any(|op| matches!(op, WriteOp::Append(_)));
+        self.writes.iter().filter(appends).map(|write| write.replica)
+    }
+
+    /// Whether the group does nothing but add records and commands to logs.
+    pub fn only_appends(&self) -> bool {
+        let is_plain = |frame: &Frame| matches!(frame.kind, FrameKind::Records | FrameKind::Command);
+        let mut ops = self.writes.iter().flat_map(|write| &write.ops);
+        ops.all(|op| matches!(op, WriteOp::Append(frames) if frames.iter().all(is_plain)))
     }
 
     /// The replicas that the group creates.
@@ -132,8 +145,7 @@ impl<D: Disk> JournalSide<D> {
         }
         let group = DurableGroup { writes: std::mem::take(writes), position: self.journal.position(), direct };
         group.created().for_each(|replica| self.direct_write.created(replica));
-        let appends = |write: &&ReplicaWrite| write.ops.iter().any(|op| matches!(op, WriteOp::Append(_)));
-        self.appended.extend(group.writes.iter().filter(appends).map(|write| write.replica));
+        self.appended.extend(group.appended());
         for (replica, meta) in metas {
             match meta.deleted {
                 Some(until) => {

@@ -113,9 +113,10 @@ RECORDS = [
         "compaction.(survivors|tombstones)/earliest/*/LeaderEpoch: <epoch> -> -1",
     ),
     Known(
-        "Fetch opens no sessions.",
-        "The protocol lets a broker decline them, and clients then name all partitions in each request.",
-        "fetch.sessions/new/SessionId: True -> False",
+        "A fetch session ends with its connection.",
+        "Clients begin a new one after they reconnect. A node has room for 16,384 partitions in sessions for each "
+        "shard. Further clients get no session, and name all partitions in each request.",
+        "fetch.session_of_another_connection/next: allowed -> 70",
     ),
     Known(
         "Each partition's first batch may exceed the limit for a partition, within that for the response.",

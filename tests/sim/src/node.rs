@@ -330,6 +330,8 @@ pub struct Process {
     pub progress: BTreeMap<ReplicaId, ReplicaProgress>,
     /// Likewise, of logs that have had transactions.
     pub aborts: BTreeMap<ReplicaId, Arc<AbortIndex>>,
+    /// What readers get from memory.
+    pub tails: BTreeMap<ReplicaId, Arc<dlog_shard::Tail>>,
     /// Replicas with damage that is known.
     pub faulty: BTreeSet<ReplicaId>,
     /// The last index that the checkers have looked at in this life.

@@ -123,6 +123,8 @@ pub struct Counts {
     pub checkpoints: u64,
     /// Batches that readers were given.
     pub batches_read: u64,
+    /// Reads of records that were not in their segments yet.
+    pub tail_reads: u64,
     /// Reads for followers that lag.
     pub catch_up_reads: u64,
     /// Ends of logs told after a majority confirmed the leader.

@@ -31,6 +31,7 @@ mod requests;
 mod segments;
 mod starts;
 mod states;
+mod tails;
 mod transactions;
 mod transfers;
 mod turns;
@@ -195,6 +196,7 @@ pub struct World {
     /// The topics whose producers were made, or will be.
     pub(crate) served: BTreeSet<TopicId>,
     pub(crate) readers: Vec<Reader>,
+    pub(crate) early_reads: Vec<tails::EarlyRead>,
     pub(crate) cleaners: cleaners::Cleaners,
     pub(crate) tier: keepers::Tier,
     pub(crate) tables: key_clients::Tables,
@@ -264,6 +266,7 @@ impl World {
             founded: false,
             topics_made: 0,
             served: BTreeSet::new(),
+            early_reads: Vec::new(),
             readers: (0..options.readers).map(|_| Reader::default()).collect(),
             cleaners: cleaners::Cleaners::default(),
             tier: keepers::Tier::new(seeds.fork()),

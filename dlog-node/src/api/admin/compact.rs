@@ -38,7 +38,7 @@ pub async fn compact_partition(
     let (replica, progress) = context.leading_replica(partition.log)?;
     if !request.dry_run {
         // A pass is planned from the segments, and an ack doesn't wait for them.
-        replica.readable(progress.high_watermark, Instant::now() + COMMAND_TIMEOUT).await?;
+        replica.in_segments(progress.high_watermark, Instant::now() + COMMAND_TIMEOUT).await?;
         context.replicas.request_compaction(&replica);
         let what = format!("compact {}/{} to offset {}", topic.name, partition.index, progress.high_watermark);
         audit::Line::begin(caller, what).answered(true);

@@ -78,8 +78,8 @@ fn nodes_of(catalogue: &Catalogue, partition: &PartitionInfo) -> Vec<String> {
 
 /// The state of a replica. If it keeps changing while transactions are open, it ends before them.
 async fn replica(handle: &ReplicaHandle, deadline: Instant) -> LocalReplica {
-    let _ = handle.readable(handle.progress().high_watermark, deadline).await;
     let (progress, end, open_transactions) = loop {
+        let _ = handle.in_segments(handle.progress().high_watermark, deadline).await;
         let progress = handle.progress();
         let stable = progress.stable_bound();
         if stable == progress.read_bound {

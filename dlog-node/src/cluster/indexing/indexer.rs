@@ -65,9 +65,10 @@ impl Indexer {
         };
         loop {
             self.reader.replica.indexed.send_replace(Some(coverage));
-            let news =
-                progress.wait_for(|now| now.stable_bound() > coverage.indexed_to || now.log_start > coverage.log_start);
-            let bound = self.stop.run_until_cancelled(news).await?.ok()?.stable_bound();
+            self.reader.replica.note_reader(&self.reader.replica.progress());
+            let news = progress
+                .wait_for(|now| now.committed_bound() > coverage.indexed_to || now.log_start > coverage.log_start);
+            let bound = self.stop.run_until_cancelled(news).await?.ok()?.committed_bound();
             coverage = self.step(coverage, bound).await?;
         }
     }

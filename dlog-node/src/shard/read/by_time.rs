@@ -34,7 +34,7 @@ impl PartitionReader {
         end: Offset,
         deadline: Instant,
     ) -> Result<Option<Offset>, ErrorDetail> {
-        self.replica.readable(end, deadline).await?;
+        self.replica.in_segments(end, deadline).await?;
         let TimeQuery::AtOrAfter(at) = query else { return self.offset_of_greatest_time(end, deadline).await };
         let mut from = Offset::ZERO;
         while from < end {

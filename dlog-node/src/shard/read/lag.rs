@@ -6,7 +6,7 @@ use super::visible::STEP_BYTES;
 use crate::tier::Flight;
 use dlog_core::limits::MIB;
 use dlog_core::{BatchHeader, Offset, TimestampMs, batch};
-use dlog_shard::read::{Local, drop_hidden, from_segments};
+use dlog_shard::read::{Local, drop_hidden, from_replica};
 use std::collections::BTreeMap;
 use std::ops::Range;
 use std::time::Duration;
@@ -95,12 +95,14 @@ impl PartitionReader {
 
     /// Also returns the bytes of the hidden batches that it has read.
     fn pass_hidden(&self, range: Range<Offset>) -> (Offset, Option<TimestampMs>, usize) {
+        let range = range.start..range.end.min(self.replica.progress().durable_bound);
         let (aborts, mut next) = (self.aborts(), range.start);
         let (mut bytes_max, mut passed) = (1, 0);
         while next < range.end
             && passed < LAG_BYTES_MAX
             && let Some(reader) = self.replica.reader()
-            && let Ok(Local::Batches(mut read)) = from_segments(reader, next..range.end, bytes_max, aborts.as_deref())
+            && let Ok(Local::Batches(mut read)) =
+                from_replica((reader, &self.replica.tail), next..range.end, bytes_max, aborts.as_deref())
             && read.next > next
         {
             let bytes = read.bytes();

@@ -1,6 +1,6 @@
 //! Where a replica's log and its terms end, and how far it is readable.
 
-use super::ReplicaHandle;
+use super::{ReplicaHandle, ReplicaProgress};
 use crate::base::errors::shutting_down;
 use crate::shard::inbox::{ReplyResult, ShardMessage};
 use dlog_consensus::Reply;
@@ -114,13 +114,24 @@ impl ReplicaHandle {
     /// # Errors
     /// `not_yet_available` at the deadline, or if the replica is deleted.
     pub async fn readable(&self, end: Offset, deadline: Instant) -> Result<(), ErrorDetail> {
-        let _awaiting = self.await_news();
+        self.reach(|progress| progress.durable_bound, end, deadline).await
+    }
+
+    /// Has the records below `end` written to their segments at once, and waits for that.
+    ///
+    /// # Errors
+    /// As [`ReplicaHandle::readable`].
+    pub async fn in_segments(&self, end: Offset, deadline: Instant) -> Result<(), ErrorDetail> {
+        let _awaiting = (self.progress().read_bound < end).then(|| self.inbox.await_segments());
+        self.reach(|progress| progress.read_bound, end, deadline).await
+    }
+
+    async fn reach(&self, bound: fn(&ReplicaProgress) -> Offset, end: Offset, by: Instant) -> Result<(), ErrorDetail> {
         let mut watch = self.watch();
-        let readable = watch.wait_for(|progress| progress.read_bound >= end);
-        if matches!(tokio::time::timeout_at(deadline, readable).await, Ok(Ok(_))) {
+        if matches!(tokio::time::timeout_at(by, watch.wait_for(|now| bound(now) >= end)).await, Ok(Ok(_))) {
             return Ok(());
         }
-        let has = self.progress().read_bound;
+        let has = bound(&self.progress());
         let text = format!(
             "the partition ends at {end}, but this replica has only reached {has}; try again in a moment, or ask the \
              partition's leader"
@@ -128,10 +139,10 @@ impl ReplicaHandle {
         Err(ErrorDetail::rejected(ErrorCode::NotYetAvailable, Stage::Storage, text))
     }
 
-    /// Waits until all records that were acked before the call are readable here, and returns their end.
+    /// Waits until the segments have all records that were acked before the call, and returns their end.
     pub(crate) async fn catch_up(&self, deadline: Instant) -> Result<Offset, ErrorDetail> {
         let end = self.read_index(deadline).await?;
-        self.readable(end, deadline).await.map(|()| end)
+        self.in_segments(end, deadline).await.map(|()| end)
     }
 
     /// Whether no recent check has found this replica behind its leader. A follower hears only of commits
@@ -142,7 +153,9 @@ impl ReplicaHandle {
             check.begun_at = Some(now);
             let replica = Arc::clone(self);
             tokio::spawn(async move {
-                let has_failed = replica.catch_up(now + LAG_MAX).await.is_err();
+                let deadline = now + LAG_MAX;
+                let has_failed =
+                    async { replica.readable(replica.read_index(deadline).await?, deadline).await }.await.is_err();
                 replica.lag_check.lock().expect("no holder panics").failed_at = has_failed.then(Instant::now);
             });
         }
@@ -170,7 +183,7 @@ impl ReplicaHandle {
     /// Those of [`ReplicaHandle::readable`].
     pub async fn term_of(&self, offset: Offset, deadline: Instant) -> Result<Option<Term>, ErrorDetail> {
         // Only the segments know the terms, and a record is acked before they have it.
-        self.readable(self.progress().high_watermark.min(Offset(offset.0 + 1)), deadline).await?;
+        self.in_segments(self.progress().high_watermark.min(Offset(offset.0 + 1)), deadline).await?;
         Ok(self.reader().and_then(|reader| reader.term_of(offset)))
     }
 

@@ -11,18 +11,24 @@ use crate::shard::read_thread::{FetchRequest, ReadRequest};
 use crate::shard::replicas::{ReplicaProgress, Replicas};
 use dlog_consensus::{Output, Refusal, Role, Span};
 use dlog_core::transaction::AbortIndex;
-use dlog_core::{LogId, ReplicaId, limits};
-use dlog_shard::{CommitterMessage, ReplicatorOutput, SegmentCommand};
+use dlog_core::{LogId, Offset, ReplicaId, limits};
+use dlog_shard::{CommitterMessage, ReplicatorOutput, SegmentCommand, Tail};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use tokio::sync::watch;
+
+/// What a replica's readers see of it.
+pub(super) struct Published {
+    pub progress: watch::Sender<ReplicaProgress>,
+    pub tail: Arc<Tail>,
+}
 
 /// Passes a replicator's outputs to their receivers.
 pub(super) struct Port {
     pub channels: ReplicatorChannels,
     pub inbox: Inbox,
     pub replicas: Arc<Replicas>,
-    pub progress: BTreeMap<ReplicaId, watch::Sender<ReplicaProgress>>,
+    pub published: BTreeMap<ReplicaId, Published>,
     pub logs: BTreeMap<ReplicaId, LogId>,
     /// The messages of this turn. All messages to one node are sent together.
     messages: TurnMessages,
@@ -34,7 +40,7 @@ impl Port {
             channels,
             inbox,
             replicas,
-            progress: BTreeMap::new(),
+            published: BTreeMap::new(),
             logs: BTreeMap::new(),
             messages: TurnMessages::default(),
         }
@@ -53,7 +59,8 @@ impl Port {
     /// Removes a deleted replica.
     pub fn remove(&mut self, replica: ReplicaId) {
         self.logs.remove(&replica);
-        self.progress.remove(&replica);
+        // A reader may keep the handle for long.
+        self.published.remove(&replica).inspect(|gone| gone.tail.drop_below(Offset(u64::MAX)));
         self.replicas.remove(replica);
     }
 
@@ -94,6 +101,7 @@ impl Port {
                 }
             }
             Output::Measure { span } => self.measure(replica, span),
+            Output::Unwritten(frames) => _ = self.published.get(&replica).map(|to| to.tail.add(frames)),
             Output::Progress(now) => self.publish(replica, now),
             Output::Role(now) => {
                 tracing::debug!(partition = self.name(replica), term = %now.term, role = ?now.role, leader = ?now.leader, "role");
@@ -170,7 +178,7 @@ impl Port {
     }
 
     fn count_role(&self, replica: ReplicaId, now: ReplicaProgress) {
-        let Some(before) = self.progress.get(&replica).map(|sender| *sender.borrow()) else { return };
+        let Some(before) = self.published.get(&replica).map(|it| *it.progress.borrow()) else { return };
         let metrics = &self.channels.metrics;
         metrics.elections_started.add(u64::from(now.role == Role::Candidate && before.role != Role::Candidate));
         metrics.elections_won.add(u64::from(now.role == Role::Leader && before.role != Role::Leader));
@@ -183,12 +191,16 @@ impl Port {
     }
 
     pub fn publish(&self, replica: ReplicaId, now: ReplicaProgress) {
-        if let Some(sender) = self.progress.get(&replica) {
-            sender.send_if_modified(|known| {
-                self.channels.metrics.appended_records.add(now.log_end.0.saturating_sub(known.log_end.0));
-                std::mem::replace(known, now) != now
-            });
-        }
+        let Some(Published { progress, tail }) = self.published.get(&replica) else { return };
+        progress.send_if_modified(|known| {
+            let before = std::mem::replace(known, now);
+            self.channels.metrics.appended_records.add(now.log_end.0.saturating_sub(before.log_end.0));
+            if now.read_bound > before.read_bound {
+                tail.drop_below(now.read_bound);
+            }
+            // Nobody waits for records that aren't committed, so they wake nobody.
+            ReplicaProgress { log_end: now.log_end, ..before } != now
+        });
     }
 }
 

@@ -45,7 +45,7 @@ impl Consumer {
         let mut end: Option<Offset> = None;
         loop {
             let progress = *watch.borrow_and_update();
-            if self.input.from <= progress.read_bound {
+            if self.input.from <= progress.durable_bound {
                 return Ok(());
             }
             if let Some(end) = confirmed.filter(|end| self.input.from > (*end).max(progress.high_watermark)) {
@@ -66,7 +66,7 @@ impl Consumer {
             match tokio::time::timeout_at(deadline, watch.changed()).await {
                 Ok(Ok(())) => {}
                 Ok(Err(_)) => return Err(self.gone()),
-                Err(_) => return Err(self.not_yet(self.input.from, progress.read_bound)),
+                Err(_) => return Err(self.not_yet(self.input.from, progress.durable_bound)),
             }
         }
     }

@@ -55,6 +55,6 @@ async fn a_follower_serves_only_its_rack_and_resets_no_offset() {
 #[tokio::test]
 async fn a_follower_that_falls_behind_sends_a_waiting_consumer_back() {
     let (node, mut client) = follower().await;
-    node.change(|progress| (progress.high_watermark, progress.read_bound) = (Offset(1), Offset(1)));
+    node.change(|progress| (progress.high_watermark, progress.durable_bound) = (Offset(1), Offset(1)));
     assert_eq!(fetched(&mut client, "east", 2).await, TO_THE_LEADER);
 }

@@ -143,6 +143,11 @@ impl CommitterPort for Port {
         }
     }
 
+    /// One writer has no neighbours, for whom groups would be timed.
+    fn now(&self) -> MonotonicTime {
+        MonotonicTime(0)
+    }
+
     fn is_awaited(&self) -> bool {
         false
     }

@@ -4,7 +4,8 @@ from uuid import UUID
 
 from ..batches import ZSTD, batch
 from ..build import WAIT_MS, delete_records, delete_topics, fetch, produce
-from ..session import scenario
+from ..session import errors, scenario
+from ..wire import request
 
 
 def filled(s, partitions=1):
@@ -78,10 +79,76 @@ def epochs(s):
     s.check("log of a future leader", fetch(t, 4, LastFetchedEpoch=t.epoch + 1))
 
 
+def has_session(answer):
+    return answer | {"SessionId": answer["SessionId"] != 0}
+
+
+class Incremental:
+    """Sends the requests of one session, with rising epochs."""
+
+    def __init__(self, s, first):
+        self.s, self.epoch = s, 0
+        self.id = s.check("first", first.but(SessionEpoch=0), has_session)["SessionId"]
+
+    def check(self, case, asked=None, **fields):
+        self.epoch += 1
+        asked = (asked or request("Fetch", Topics=[])).but(SessionId=self.id, SessionEpoch=self.epoch, **fields)
+        return self.s.check(case, asked, has_session)
+
+
+def forgotten(topic, *partitions):
+    return [{"Topic": topic.name, "TopicId": topic.id, "Partitions": list(partitions)}]
+
+
+@scenario("Fetch", since=7)
+def incremental(s):
+    t = s.topic(partitions=3)
+    session = Incremental(s, fetch(t, partitions=(0, 1)))
+    session.check("nothing new")
+    s.must(produce(t, batch(b"a"), partition=1))
+    session.check("a record")
+    session.check("the same offset again")
+    session.check("past the record", fetch(t, 1, partitions=(1,)))
+    s.must(delete_records(t, 1, partition=1))
+    session.check("a new log start")
+    session.check("an added partition", fetch(t, partitions=(2,)))
+    s.must(produce(t, batch(b"b"), partition=2))
+    session.check("a forgotten partition", ForgottenTopicsData=forgotten(t, 2, 7))
+    session.check("beyond the end", fetch(t, 5))
+    session.check("still beyond the end")
+    session.check("all are forgotten", ForgottenTopicsData=forgotten(t, 0, 1))
+    session.check("after its end")
+
+
+@scenario("Fetch", since=7)
+def session_epochs(s):
+    t = filled(s)
+    session = Incremental(s, fetch(t))
+    for case, epoch in {"early": 2, "right": 1, "repeated": 1, "next": 2, "closing": -1, "closed": 3}.items():
+        s.check(case, fetch(t).but(SessionId=session.id, SessionEpoch=epoch), has_session)
+
+
+@scenario("Fetch", since=7)
+def session_turns(s):
+    t = s.topic(partitions=3)
+    session = Incremental(s, fetch(t, partitions=(0, 1, 2)))
+    for partition in 0, 1, 2:
+        s.must(produce(t, batch(b"a"), partition=partition))
+    for turn in range(4):
+        session.check(f"turn {turn}", MaxBytes=1)
+
+
+@scenario("Fetch", since=7)
+def session_of_another_connection(s):
+    t = filled(s)
+    session = Incremental(s, fetch(t))
+    s.start(fetch(t).but(SessionId=session.id, SessionEpoch=1))("next", errors)
+
+
 @scenario("Fetch", since=7)
 def sessions(s):
     t = filled(s)
-    s.check("new", fetch(t).but(SessionEpoch=0), lambda answer: answer | {"SessionId": answer["SessionId"] != 0})
+    s.check("new", fetch(t).but(SessionEpoch=0), has_session)
     s.check("unknown", fetch(t).but(SessionId=12345, SessionEpoch=1))
     s.check("closing an unknown one", fetch(t).but(SessionId=12345, SessionEpoch=-1))
 

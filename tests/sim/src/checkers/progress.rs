@@ -10,9 +10,10 @@ pub fn moved(before: &ReplicaProgress, now: &ReplicaProgress) -> Result<(), Stri
     let back = now.high_watermark < before.high_watermark
         || now.commit < before.commit
         || now.read_bound < before.read_bound
+        || now.durable_bound < before.durable_bound
+        || !(now.read_bound..=now.high_watermark).contains(&now.durable_bound)
         || now.log_start < before.log_start
         || now.last_stable() < before.last_stable()
-        || now.read_bound > now.high_watermark
         || now.high_watermark > now.log_end;
     if back { Err(format!("progress went from {before:?} to {now:?}")) } else { Ok(()) }
 }
@@ -28,6 +29,7 @@ mod tests {
             high_watermark: offset(high_watermark),
             commit: LogIndex(commit),
             read_bound: offset(read_bound),
+            durable_bound: offset(read_bound),
             log_end: offset(log_end),
             ..ReplicaProgress::default()
         }

@@ -38,6 +38,8 @@ fn bound_of_mutant(mutant: Mutant) -> (Place, u64) {
         Mutant::SnapshotOfPlace => (mixed, 120),
         Mutant::StateOfApplied => (mixed, 150),
         Mutant::ReadPastWritten | Mutant::ReadUncommitted => (mixed, 40),
+        Mutant::SegmentsPastTail => (Place::Cluster(Shape::Behind), 200),
+        Mutant::OvertakesOwnLog => (mixed, 10),
         Mutant::ReadContextReused => (asked, 20),
         Mutant::EndWithoutReadIndex | Mutant::LeaseRead => (asked, 250),
         Mutant::CommandOfAnyTerm => (Place::Scenario("led_again"), 1),

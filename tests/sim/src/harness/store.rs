@@ -13,6 +13,11 @@ use std::time::Duration;
 /// Small and soon, as the files are small and runs short.
 const COMMITTER: CommitterOptions = CommitterOptions {
     group_bytes: 64 << 10,
+    short_group_time: Duration::from_millis(5),
+    short_group_bytes: 4 << 10,
+    held_log_bytes: 16 << 10,
+    held_bytes_max: BEHIND_BYTES_MAX / 2,
+    held_for: Duration::from_millis(50),
     slice_bytes: 64 << 10,
     removal_every: Duration::ZERO,
     ballast_after: Duration::ZERO,
@@ -69,7 +74,7 @@ impl Store {
 
     /// The committer's turn. `is_awaited` and `owed` are what its [`CommitterPort`] answers.
     pub fn commit(&mut self, now: MonotonicTime, is_awaited: bool, owed: usize) -> Turn<CommitterOutput> {
-        let mut port = JournalPort { queue: &mut self.to_committer, outputs: Vec::new(), is_awaited, owed };
+        let mut port = JournalPort { queue: &mut self.to_committer, outputs: Vec::new(), now, is_awaited, owed };
         let next = self.committer.turn(now, &mut port);
         (port.outputs, next)
     }
@@ -87,6 +92,7 @@ impl Store {
 struct JournalPort<'a> {
     queue: &'a mut VecDeque<CommitterMessage>,
     outputs: Vec<CommitterOutput>,
+    now: MonotonicTime,
     is_awaited: bool,
     owed: usize,
 }
@@ -98,6 +104,10 @@ impl CommitterPort for JournalPort<'_> {
 
     fn send(&mut self, output: CommitterOutput) {
         self.outputs.push(output);
+    }
+
+    fn now(&self) -> MonotonicTime {
+        self.now
     }
 
     fn is_awaited(&self) -> bool {

@@ -32,7 +32,7 @@ impl World {
     fn stable_range(&self, node: usize, log: LogId) -> Option<(Offset, Offset)> {
         let process = self.nodes[node].process.as_ref().filter(|_| !self.is_lost(node))?;
         let progress = process.progress.get(process.by_log.get(&log)?)?;
-        Some((progress.log_start, progress.stable_bound()))
+        Some((progress.log_start, progress.committed_bound()))
     }
 
     /// One read. Returns where the next begins; `from` if the replica has nothing yet.
@@ -46,8 +46,9 @@ impl World {
         };
         let text = |what: String| Failure::correctness(format!("a reader of replica {replica}: {what}")).about(log);
         let (aborts, status) = (process.aborts.get(&replica).cloned().unwrap_or_default(), machine.status());
+        let written = status.progress.read_bound;
         let (bytes, clean_to) = (self.client_random.usize(1..READ_BYTES_MAX), segments.compaction().to());
-        let read = match self.read_replica(&segments, from..bound, bytes, Some(&aborts)) {
+        let read = match self.read_replica((node, &segments), from..bound, bytes, Some(&aborts)) {
             Ok(read) if read.batches.is_empty() => return Ok(from),
             Ok(read) => read,
             Err(error) if self.is_not_yet_available(&error) => return Ok(from),
@@ -61,8 +62,10 @@ impl World {
             Err(error) => return Err(text(format!("at {from}: {error}"))),
         };
         self.observe(node, replica)?;
-        if read.next > self.checkers.of(log).log.end() && (self.is_disk_bad(node) || !self.is_sound(node)) {
-            // The checkers' own look failed.
+        if read.next > self.checkers.of(log).log.end()
+            && (read.next > written || self.is_disk_bad(node) || !self.is_sound(node))
+        {
+            // The checkers see only what is written, or their own look failed.
             return Ok(from);
         }
         self.check_read(log, from, &read, clean_to).map_err(text)?;

@@ -133,7 +133,7 @@ impl World {
     fn commit(&mut self, node: usize, process: &mut Process) -> Result<(), StorageError> {
         self.interrupt_cut(node, process)?;
         let (now, ballast) = (self.nodes[node].clock(self.schedule.now()), self.has_ballast(node));
-        let (outputs, turned) = process.shard.store.commit(now, self.random.bool(), process.disk.owed);
+        let (outputs, turned) = process.shard.store.commit(now, self.random.u8(0..4) == 0, process.disk.owed);
         let next = match turned {
             Ok(next) => next,
             Err(error) => {

@@ -50,7 +50,7 @@ impl World {
         let (mut reads, clean_to) = (Vec::new(), segments.compaction().to());
         while at < known {
             let bytes = self.client_random.usize(1..READ_BYTES_MAX);
-            match self.read_replica(&segments, at..bound, bytes, None) {
+            match self.read_replica((node, &segments), at..bound, bytes, None) {
                 Ok(read) if read.next <= at && bound < clean_to => return Ok(()),
                 Err(error) if self.is_not_yet_available(&error) => return Ok(()),
                 Ok(read) if read.next <= at => {

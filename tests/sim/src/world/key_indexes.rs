@@ -5,7 +5,7 @@ use crate::schedule::MILLISECOND;
 use bytes::Bytes;
 use dlog_core::table::{Coverage, LogMarks, Seen, changes};
 use dlog_core::{LogId, Offset};
-use dlog_shard::read::{Local, from_segments};
+use dlog_shard::read::{Local, from_replica};
 use std::collections::BTreeMap;
 
 #[derive(Default)]
@@ -22,7 +22,8 @@ impl World {
         let (process, now) = (self.nodes[node].process.as_ref()?, self.schedule.now());
         let replica = process.by_log.get(&log)?;
         let (segments, bound) =
-            (process.shard.store.readers.get(replica)?, process.progress.get(replica)?.stable_bound());
+            (process.shard.store.readers.get(replica)?, process.progress.get(replica)?.committed_bound());
+        let tail = &**process.tails.get(replica)?;
         let index = self.tables.indexes.entry(*replica).or_default();
         match self.client_random.u32(0..1_000) {
             _ if now < index.stalled_until => return None,
@@ -39,7 +40,7 @@ impl World {
         let (coverage, bytes) =
             (*index.coverage.get_or_insert(Coverage::begin(marks)), self.client_random.usize(1..1_500));
         // Other readers check the errors of reads.
-        let Ok(Local::Batches(read)) = from_segments(segments, coverage.indexed_to..bound, bytes, None) else {
+        let Ok(Local::Batches(read)) = from_replica((segments, tail), coverage.indexed_to..bound, bytes, None) else {
             return None;
         };
         let records = read.batches.iter().flat_map(|batch| changes(batch, coverage.indexed_to));

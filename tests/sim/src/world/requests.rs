@@ -261,7 +261,7 @@ impl World {
         self.on_not_acked(producer, number, attempt, &Answer::Broken)
     }
 
-    /// A reader polls any replica, up to its read bound.
+    /// A reader polls any replica, up to what is committed and durable there.
     pub(crate) fn on_poll(&mut self, reader: usize) -> Result<(), Failure> {
         if self.phase == Phase::Over {
             return Ok(());
@@ -282,12 +282,12 @@ impl World {
         };
         let Some(&replica) = process.by_log.get(&log) else { return Ok(()) };
         let Some(segments) = process.shard.store.readers.get(&replica).cloned() else { return Ok(()) };
-        let mut bound = process.progress.get(&replica).map_or(Offset::ZERO, |progress| progress.read_bound);
+        let progress = process.progress.get(&replica).copied().unwrap_or_default();
+        let (mut bound, log_start, is_flagged) =
+            (progress.durable_bound, progress.log_start, progress.has_transactions);
         if self.options.broken == Broken::UncommittedRead {
             bound = segments.log_end();
         }
-        let log_start = process.progress.get(&replica).map_or(Offset::ZERO, |progress| progress.log_start);
-        let is_flagged = process.progress.get(&replica).is_some_and(|progress| progress.has_transactions);
         let at = self.readers[reader].position(log);
         if at < log_start {
             // What it wanted is no longer kept: it goes on with what is.
@@ -303,7 +303,7 @@ impl World {
         }
         let bytes = self.client_random.usize(1..READ_BYTES_MAX);
         let clean_to = segments.compaction().to();
-        let read = match self.read_replica(&segments, from..bound, bytes, None) {
+        let read = match self.read_replica((node, &segments), from..bound, bytes, None) {
             // After a snapshot, the next record may be above what is known to be committed.
             Ok(read) if read.batches.is_empty() && bound < clean_to => return Ok(()),
             Ok(read) => read,
@@ -330,6 +330,9 @@ impl World {
             // The checkers' own look failed.
             return Ok(());
         }
+        if from >= clean_to && self.is_read_early(log, &progress, from, &read)? {
+            return Ok(());
+        }
         self.check_read(log, from, &read, clean_to).map_err(text)?;
         self.counts.batches_read += read.batches.len() as u64;
         self.note_of(replica, format_args!("reader {reader} read replica {replica} from {from} to {}", read.next));
@@ -340,6 +343,7 @@ impl World {
     /// Every reader reads on from each replica until its end.
     pub(crate) fn read_to_the_end(&mut self) -> Result<(), Failure> {
         for log in self.directory.logs() {
+            self.check_early_reads(log)?;
             let (end, last) = (self.checkers.of(log).log.end(), self.checkers.of(log).log.last());
             for reader in 0..self.readers.len() {
                 let said = self.readers[reader].end_said(log);

@@ -105,7 +105,7 @@ impl World {
             return None;
         }
         let shortens = |message: &FlusherMessage| match message {
-            FlusherMessage::Follow(group) => group.shortened().next().is_some(),
+            FlusherMessage::Follow(groups) => groups.iter().any(|it| it.shortened().next().is_some()),
             _ => false,
         };
         let before = process.shard.store.to_flusher.iter().position(shortens).filter(|before| *before > 0);

@@ -132,6 +132,7 @@ impl World {
             local,
             progress: BTreeMap::new(),
             aborts: BTreeMap::new(),
+            tails: BTreeMap::new(),
             faulty: BTreeSet::new(),
             observed: BTreeMap::new(),
             inbox: VecDeque::new(),

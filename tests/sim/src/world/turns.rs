@@ -238,7 +238,9 @@ impl World {
                 let (life, delay) = (self.nodes[node].life, self.random.u64(50..3_000) * MICROSECOND);
                 self.schedule.after(delay, Event::Read { node, life, fetch });
             }
+            Output::Unwritten(frames) => self.tail(node, replica).add(frames),
             Output::Progress(now) => {
+                self.tail(node, replica).drop_below(now.read_bound);
                 let process = self.nodes[node].process.as_mut().expect("it speaks");
                 let before = process.progress.insert(replica, now).unwrap_or_default();
                 let text = |what| Failure::correctness(format!("replica {replica}: {what}"));

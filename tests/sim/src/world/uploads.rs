@@ -8,7 +8,7 @@ use bytes::Bytes;
 use dlog_consensus::Status;
 use dlog_core::transaction::AbortIndex;
 use dlog_core::{Frame, FrameKind, LogId, LogIndex, Offset, ReplicaId};
-use dlog_shard::read::{Local, from_object, from_segments};
+use dlog_shard::read::{Local, from_object, from_replica};
 use dlog_storage::{BatchRead, LogReader, SimDisk, StorageError};
 use dlog_tier::{Chain, Object, Round, Summary, read_whole};
 use std::ops::Range;
@@ -107,12 +107,13 @@ impl World {
     /// Reads as a node does. If the store lacks the batch too, the error is that of the segments.
     pub(super) fn read_replica(
         &mut self,
-        segments: &LogReader<SimDisk>,
+        (node, segments): (usize, &LogReader<SimDisk>),
         range: Range<Offset>,
         bytes_max: usize,
         aborts: Option<&AbortIndex>,
     ) -> Result<BatchRead, StorageError> {
-        match from_segments(segments, range.clone(), bytes_max, aborts)? {
+        let tail = self.tail(node, segments.identity().replica);
+        match from_replica((segments, &tail), range.clone(), bytes_max, aborts)? {
             Local::Batches(read) => Ok(read),
             Local::BeforeStart(log_start) => Err(StorageError::OutOfRange { log_start, end: segments.log_end() }),
             Local::InStore(error) => {

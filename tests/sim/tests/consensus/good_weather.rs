@@ -4,7 +4,7 @@ use crate::clients::{batch, sized_batch};
 use crate::cluster::{large, others, start, three};
 use dlog_consensus::{Acks, Input, MessageKind, ReplicaOptions, Reply};
 use dlog_core::{LogId, LogIndex};
-use dlog_sim::harness::cluster::{proposal, replica};
+use dlog_sim::harness::cluster::{Cluster, proposal, replica};
 
 #[test]
 fn a_leader_with_a_stuck_disk_acks_what_the_others_have() {
@@ -113,4 +113,24 @@ fn the_high_watermark_is_known_after_a_restart() {
     let after = cluster.node(leader).progress;
     assert_eq!((after.high_watermark, after.commit), (before.high_watermark, before.commit));
     assert_eq!(after.read_bound, after.high_watermark);
+}
+
+#[test]
+fn only_a_steady_stream_without_readers_at_followers_delays_its_commit_index() {
+    let (mut cluster, leader) = three(9, ReplicaOptions::of_node());
+    let mut number = 0;
+    // The delay of the notice after a batch in each of so many ticks.
+    let mut delay_after = |cluster: &mut Cluster, ticks| {
+        for _ in 0..ticks {
+            number += 1;
+            cluster.tick_all();
+            cluster.propose(leader, batch(None, number, 1), Acks::Quorum);
+            cluster.settle();
+        }
+        let due = cluster.node(leader).shard.as_ref().expect("it runs").replicator.host().commit_notice_due();
+        due.expect("a notice is owed").since(cluster.now).as_millis()
+    };
+    assert_eq!([3, 20].map(|ticks| delay_after(&mut cluster, ticks)), [1, 50]);
+    cluster.step(others(leader)[0], Input::HasReaders);
+    assert_eq!(delay_after(&mut cluster, 2), 1);
 }

@@ -42,7 +42,7 @@ fn assert_happened(shape: &str, reports: &[Report], happened: &[(&str, u64)]) {
 #[test]
 fn anything_may_break_and_nothing_acked_is_lost() {
     let reports = run_all(Shape::Mixed, 400, 10_000);
-    let happened: [(&str, u64); 34] = [
+    let happened: [(&str, u64); 35] = [
         ("acks", sum(&reports, |c| c.acked)),
         ("retries that were found", sum(&reports, |c| c.duplicates)),
         ("deaths", sum(&reports, |c| c.deaths)),
@@ -64,6 +64,7 @@ fn anything_may_break_and_nothing_acked_is_lost() {
         ("cuts", sum(&reports, |c| c.cuts)),
         ("catch-up reads", sum(&reports, |c| c.catch_up_reads)),
         ("ends told", sum(&reports, |c| c.ends_told)),
+        ("reads from memory", sum(&reports, |c| c.tail_reads)),
         ("batches read", sum(&reports, |c| c.batches_read)),
         ("log starts moved", sum(&reports, |c| c.log_start_moves)),
         ("logs shortened", sum(&reports, |c| c.drops)),

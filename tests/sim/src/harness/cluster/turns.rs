@@ -93,6 +93,7 @@ impl Cluster {
                 self.node_mut(id).progress = progress;
                 self.check_progress(id);
             }
+            Output::Unwritten(_) => {}
             Output::Measure { span } => self.node_mut(id).measures.push_back(span),
             Output::Aborts(aborts) => self.node_mut(id).aborts = aborts,
             Output::CheckTransaction { check, ask } => self.transaction_checks.push((check, ask)),

@@ -1,0 +1,91 @@
+//! [`FairQueue`]: a queue in which a log with little to send passes those with much.
+//!
+//! This is self-clocked fair queueing. An item gets a virtual time: that of its log's last item, or
+//! else the present one, plus its bytes. Items leave in the order of these times. So each log keeps
+//! its order, and logs that always have something queued get equal shares of bytes.
+
+use dlog_core::LogId;
+use dlog_core::mutants::{self, Mutant};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+
+/// Invariant: no log's queue is empty, and `heads` has the time of the first item of each.
+#[derive(Debug)]
+pub struct FairQueue<T> {
+    logs: BTreeMap<LogId, VecDeque<(u64, T)>>,
+    heads: BTreeSet<(u64, LogId)>,
+    /// The time of the last item that left in its turn.
+    now: u64,
+}
+
+impl<T> Default for FairQueue<T> {
+    fn default() -> FairQueue<T> {
+        FairQueue { logs: BTreeMap::new(), heads: BTreeSet::new(), now: 0 }
+    }
+}
+
+impl<T> FairQueue<T> {
+    pub fn push(&mut self, log: LogId, bytes: usize, item: T) {
+        let items = self.logs.entry(log).or_default();
+        let time = items.back().map_or(self.now, |(last, _)| *last) + bytes as u64;
+        if items.is_empty() {
+            self.heads.insert((time, log));
+        }
+        let is_ahead = mutants::is(Mutant::OvertakesOwnLog) && items.len() > 1;
+        items.insert(items.len() - usize::from(is_ahead), (time, item));
+    }
+
+    pub fn pop(&mut self) -> Option<T> {
+        let (time, log) = *self.heads.first()?;
+        self.now = time;
+        self.pop_of(log)
+    }
+
+    /// Takes a log's next item before its turn. Its later items don't move up.
+    pub fn pop_of(&mut self, log: LogId) -> Option<T> {
+        let items = self.logs.get_mut(&log)?;
+        let (time, item) = items.pop_front()?;
+        self.heads.remove(&(time, log));
+        match items.front() {
+            Some((next, _)) => _ = self.heads.insert((*next, log)),
+            None => _ = self.logs.remove(&log),
+        }
+        Some(item)
+    }
+
+    pub fn is_empty(&self) -> bool {
+        self.logs.is_empty()
+    }
+
+    /// All items, by log.
+    pub fn iter(&self) -> impl Iterator<Item = &T> {
+        self.logs.values().flatten().map(|(_, item)| item)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_small_item_passes_other_logs_and_never_its_own() {
+        let mut queue = FairQueue::default();
+        for (log, bytes, name) in [(1, 900, "a1"), (1, 900, "a2"), (1, 0, "a3"), (2, 1000, "b1"), (3, 10, "c1")] {
+            queue.push(LogId(log), bytes, name);
+        }
+        assert_eq!([queue.pop(), queue.pop()], [Some("c1"), Some("a1")]);
+        queue.push(LogId(3), 10, "c2");
+        assert_eq!(Vec::from_iter(std::iter::from_fn(|| queue.pop())), ["c2", "b1", "a2", "a3"]);
+        assert!(queue.is_empty() && queue.heads.is_empty());
+    }
+
+    #[test]
+    fn a_stream_of_small_items_does_not_starve_a_large_one() {
+        let mut queue = FairQueue::default();
+        queue.push(LogId(1), 1000, true);
+        let passed = (0..1000).position(|_| {
+            queue.push(LogId(2), 10, false);
+            queue.pop() == Some(true)
+        });
+        assert_eq!(passed, Some(99));
+    }
+}
