@@ -34,7 +34,6 @@ pub use deleted_tiered::DeletedObjects;
 pub use ids::PRODUCER_IDS_MAX;
 pub use nodes::{CLIENT_LISTENERS_MAX, DIRECTORY_ID_BYTES, NodeInfo};
 pub use requests::REQUESTS_MAX;
-pub use sessions::SetGroupSession;
 pub use storing::LoadError;
 pub use topics::{NAMESPACE_DEFAULT, PartitionInfo, REPLICAS_DEFAULT, TopicInfo};
 pub use voters::MetadataVoters;

@@ -31,11 +31,12 @@
 //! because other nodes would reject it.
 
 mod copies;
+mod groups;
 mod tiering;
 
-pub use crate::catalogue::SetGroupSession;
 pub use crate::node_state::SetNodeState;
 pub use copies::{CopyLoss, CopyNote, NoteCopies};
+pub use groups::SetGroupSession;
 pub use tiering::SetTierStore;
 
 use crate::access::ChangeAccess;

@@ -4,6 +4,7 @@
 use super::Catalogue;
 use super::state::Key;
 use crate::changes::Changes;
+use crate::command::SetGroupSession;
 use crate::outcome::{CommandOutcome, Rejection, RejectionCode};
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -11,16 +12,6 @@ use std::time::Duration;
 
 /// The most groups with a timeout of their own. Every node keeps all of them in memory.
 const SESSIONS_MAX: usize = 10_000;
-
-/// Sets how long the members of a shared group may be silent. Level 6.
-#[derive(Clone, PartialEq, Eq, prost::Message)]
-pub struct SetGroupSession {
-    #[prost(string, tag = "1")]
-    pub group: String,
-    /// 0 restores the nodes' default.
-    #[prost(uint32, tag = "2")]
-    pub session_ms: u32,
-}
 
 /// Milliseconds by the group's name. Shared, because a node copies the catalogue for each batch of commands.
 pub(super) type Sessions = Arc<BTreeMap<String, u32>>;

@@ -1,0 +1,11 @@
+//! The commands about consumer groups.
+
+/// Sets how long the members of a shared group may be silent. Level 6.
+#[derive(Clone, PartialEq, Eq, prost::Message)]
+pub struct SetGroupSession {
+    #[prost(string, tag = "1")]
+    pub group: String,
+    /// 0 restores the nodes' default.
+    #[prost(uint32, tag = "2")]
+    pub session_ms: u32,
+}
