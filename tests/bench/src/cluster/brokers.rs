@@ -124,7 +124,8 @@ impl Brokers {
     fn delete(&self, names: Vec<TopicName>) {
         let request = DeleteTopicsRequest::default().with_topic_names(names).with_timeout_ms(60_000);
         let answer = self.brokers[0].connect().ask(4, &request);
-        assert!(answer.responses.iter().all(|topic| topic.error_code == 0), "{answer:?}");
+        // A busy Kafka has answered "unknown topic" for one that it had just listed.
+        assert!(answer.responses.iter().all(|topic| matches!(topic.error_code, 0 | 3)), "{answer:?}");
     }
 
     /// Waits until the files of deleted topics are gone: freeing them would slow the next load down.

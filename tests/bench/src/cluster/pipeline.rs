@@ -186,6 +186,8 @@ impl Pipeline<'_> {
     fn measure(&self, brokers: &Brokers, load: &Load) -> Result<Value> {
         let (scale, flags) = (self.bench.scale, format!("-partitions {} {}", load.partitions, load.flags));
         brokers.create_topic("measured", load.partitions, &[]);
+        // Kafka calls replicas in sync long before it has created a thousand logs.
+        self.run(brokers, "measured", &format!("-partitions {0} -readers 0 -records {0}0", load.partitions));
         if matches!(load.neighbour, Neighbour::BulkLoad | Neighbour::Deletion) {
             brokers.create_topic("neighbour", 6, &[]);
         }

@@ -1,5 +1,5 @@
-// The load of the benchmarks' part `pipeline`: one producer writes records of 1 KiB to random partitions of an
-// empty topic, while consumers read them. It prints its figures as JSON.
+// The load of the benchmarks' part `pipeline`: one producer writes records of 1 KiB to random partitions of a
+// topic, while consumers read them. It prints its figures as JSON.
 package main
 
 import (
@@ -121,7 +121,7 @@ func (l *load) write(acks *tally) {
 
 func (l *load) read(reads *tally) {
 	client := l.client(kgo.ConsumeTopics(l.topic), kgo.FetchMinBytes(int32(l.minBytes)),
-		kgo.FetchMaxWait(500*time.Millisecond))
+		kgo.FetchMaxWait(500*time.Millisecond), kgo.ConsumeStartOffset(kgo.NewOffset().AfterMilli(l.began.UnixMilli())))
 	for {
 		client.PollFetches(context.Background()).EachRecord(func(record *kgo.Record) { reads.note(l, record.Value) })
 	}
@@ -130,9 +130,9 @@ func (l *load) read(reads *tally) {
 func main() {
 	var l load
 	flag.StringVar(&l.servers, "servers", "", "HOST:PORT of the brokers, with commas between")
-	flag.StringVar(&l.topic, "topic", "", "an empty topic")
+	flag.StringVar(&l.topic, "topic", "", "a topic that nobody else writes to")
 	flag.IntVar(&l.partitions, "partitions", 1, "the partitions that get records")
-	flag.IntVar(&l.readers, "readers", 1, "consumers, which each read the whole topic")
+	flag.IntVar(&l.readers, "readers", 1, "consumers, which each read all new records")
 	flag.IntVar(&l.minBytes, "min-bytes", 1, "their fetch.min.bytes")
 	flag.IntVar(&l.rate, "rate", 0, "records a second; 0 keeps 8,192 in flight")
 	flag.IntVar(&l.records, "records", 0, "end after this many records, and not by time")
