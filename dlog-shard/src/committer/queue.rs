@@ -130,7 +130,7 @@ mod tests {
     fn commit(queue: &mut WriteQueue) -> Vec<u64> {
         let count = queue.choose(100 << 10, &[LogId(9)].into()).count();
         let tickets = queue.take(count).0;
-        tickets.iter().for_each(|ticket| drop(queue.finish(*ticket)));
+        tickets.iter().for_each(|ticket| _ = queue.finish(*ticket));
         tickets.iter().map(|ticket| ticket.id.0).collect()
     }
 
