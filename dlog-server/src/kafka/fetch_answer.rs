@@ -11,7 +11,7 @@ use uuid::Uuid;
 /// From this version on, lengths are compact and there are tagged fields.
 const FLEXIBLE_SINCE: i16 = 12;
 /// From this version on, topics have UUIDs instead of names.
-const IDS_SINCE: i16 = 13;
+pub const IDS_SINCE: i16 = 13;
 
 /// The answer for one partition.
 #[derive(Debug, Default)]

@@ -3,8 +3,8 @@
 use crate::kafka::fetch_answer::PartitionAnswer;
 use crate::kafka::{Broker, errors, topic_ids};
 use dlog_consensus::Role;
-use dlog_core::error::ErrorCode;
-use dlog_core::{LogId, NodeId, Offset, PartitionIndex, Term};
+use dlog_core::error::{ErrorCode, ErrorDetail};
+use dlog_core::{LogId, NodeId, Offset, PartitionIndex, Term, TopicId};
 use dlog_node::api::read::{PartitionReader, Wait};
 use dlog_node::api::{ReplicaHandle, ReplicaProgress, lookup, racks};
 use dlog_node::auth::Operation;
@@ -44,9 +44,9 @@ impl Topic {
         Arc::new(Topic { name: StrBytes::from_string(name.to_owned()), id })
     }
 
-    /// The log of a partition that the caller may read, or Kafka's error.
-    fn log(&self, broker: &Broker, index: i32) -> Result<LogId, i16> {
-        let (context, catalogue) = (broker.context(), broker.context().catalogue());
+    /// The topic if the caller may read it, or Kafka's error.
+    pub fn find(&self, broker: &Broker) -> Result<TopicId, i16> {
+        let context = broker.context();
         let named = match self.id {
             Some(id) => {
                 topic_ids::topic_of(context.cluster_id(), id).map(TopicRef::Id).ok_or(ResponseError::UnknownTopicId)
@@ -54,14 +54,21 @@ impl Topic {
             None => self.name.parse().map(TopicRef::Name).map_err(|_| ResponseError::UnknownTopicOrPartition),
         };
         let named = named.map_err(|error| error.code())?;
-        let info =
-            lookup::topic_for(&broker.caller, Operation::Read, &catalogue, &named).map_err(|error| match named {
-                TopicRef::Id(_) if error.code != ErrorCode::PermissionDenied => ResponseError::UnknownTopicId.code(),
-                _ => errors::number(&error),
-            })?;
-        let index = PartitionIndex(u32::try_from(index).unwrap_or(u32::MAX));
-        lookup::partition(&catalogue, info, index).map(|found| found.log).map_err(|error| errors::number(&error))
+        let to_kafka = |error: ErrorDetail| match named {
+            TopicRef::Id(_) if error.code != ErrorCode::PermissionDenied => ResponseError::UnknownTopicId.code(),
+            _ => errors::number(&error),
+        };
+        lookup::topic_for(&broker.caller, Operation::Read, &context.catalogue(), &named)
+            .map(|info| info.topic)
+            .map_err(to_kafka)
     }
+}
+
+fn log_of(broker: &Broker, topic: TopicId, index: i32) -> Result<LogId, i16> {
+    let (catalogue, index) = (broker.context().catalogue(), PartitionIndex(u32::try_from(index).unwrap_or(u32::MAX)));
+    let found =
+        lookup::topic(&catalogue, &TopicRef::Id(topic)).and_then(|info| lookup::partition(&catalogue, info, index));
+    found.map(|partition| partition.log).map_err(|error| errors::number(&error))
 }
 
 /// A partition in a request or a session.
@@ -106,9 +113,9 @@ impl Part {
         self.counted = None;
     }
 
-    /// Begins a request: finds the replica, if the caller may read it.
-    pub fn look_up(&mut self, broker: &Broker, isolation: Isolation) {
-        let log = self.topic.log(broker, self.asked.partition);
+    /// Begins a request: finds the replica. `topic` is the result of [`Topic::find`].
+    pub fn look_up(&mut self, broker: &Broker, topic: Result<TopicId, i16>, isolation: Isolation) {
+        let log = topic.and_then(|topic| log_of(broker, topic, self.asked.partition));
         self.answer = PartitionAnswer { index: self.asked.partition, ..PartitionAnswer::default() };
         (self.reader, self.follows, self.end_checked, self.leader, self.wait) = (None, true, false, None, None);
         match log.map(|log| (log, broker.context().find_replica(log))) {

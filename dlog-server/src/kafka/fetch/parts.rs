@@ -1,9 +1,10 @@
 //! [`Parts`]: the partitions of a Fetch, with one waiter and the set of those that have changed.
 
-use super::part::Part;
+use super::part::{Part, Topic};
 use crate::kafka::Broker;
+use dlog_core::TopicId;
 use dlog_protocol::Isolation;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::pin::Pin;
 use std::sync::{Arc, Mutex};
 use std::task::{Context, Wake, Waker};
@@ -55,6 +56,8 @@ pub struct Parts {
     unwatched: BTreeSet<u64>,
     /// The parts that the present request has looked at.
     visited: BTreeSet<u64>,
+    /// The topics of those parts. A request checks each one's permission once.
+    topics: HashMap<Arc<Topic>, Result<TopicId, i16>>,
     next_check: Option<Instant>,
 }
 
@@ -114,7 +117,8 @@ impl Parts {
     pub fn visit(&mut self, broker: &Broker, key: u64, isolation: Isolation) -> Option<&mut Part> {
         let part = &mut self.slots.get_mut(&key)?.part;
         if self.visited.insert(key) {
-            part.look_up(broker, isolation);
+            let topic = self.topics.entry(Arc::clone(&part.topic)).or_insert_with(|| part.topic.find(broker));
+            part.look_up(broker, *topic, isolation);
         }
         self.unwatched.insert(key);
         Some(part)
@@ -147,6 +151,7 @@ impl Parts {
     /// Ends a request: `answer` gets each part that it has looked at, in turn. With `is_kept`, the
     /// parts are made ready for the next request.
     pub fn finish(&mut self, is_kept: bool, mut answer: impl FnMut(&mut Part)) {
+        self.topics = HashMap::new();
         let visited = std::mem::take(&mut self.visited);
         for key in self.in_turn(&visited) {
             let Slot { part, turn, .. } = self.slots.get_mut(&key).expect("it was visited");

@@ -7,6 +7,7 @@
 use super::part::{Part, Topic};
 use super::parts::Parts;
 use crate::kafka::Broker;
+use crate::kafka::fetch_answer::IDS_SINCE;
 use dlog_core::LogIndex;
 use dlog_core::limits::TOPIC_NAME_BYTES_MAX;
 use kafka_protocol::ResponseError;
@@ -20,8 +21,6 @@ use tokio::sync::OwnedSemaphorePermit;
 /// The epoch of a request that begins a session, and of one that wants none.
 const BEGINS: i32 = 0;
 const WITHOUT: i32 = -1;
-/// From this version on, topics have UUIDs instead of names.
-const IDS_SINCE: i16 = 13;
 
 /// The partitions of a request, and of those that follow it in its session.
 #[derive(Default)]
