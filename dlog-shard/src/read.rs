@@ -1,5 +1,6 @@
 //! The decisions of a read: whether memory, the disk or the object store has it, and what a reader
-//! gets of its batches. Markers are always *hidden*, and so are aborted batches unless the reader wants them.
+//! gets of its batches. Markers are always *hidden*. So are aborted batches, unless the reader
+//! wants them.
 
 use crate::tail::{Found, Tail};
 use bytes::Bytes;
