@@ -11,6 +11,7 @@ mod rescue;
 mod seeking;
 
 pub use folder::Folder;
+pub use reading::wait_small_disks;
 
 use dlog_cluster_tests::s3::{self, S3};
 use dlog_cluster_tests::{Cluster, Input, NodeOptions, Turn, wait};

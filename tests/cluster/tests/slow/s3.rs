@@ -35,6 +35,7 @@ pub fn round_trip(turn: &Turn, cloud: &Cloud) {
         tier::wait_status(&cluster, TOPIC, "the uploads catch up", |status| status.behind_bytes == 0);
     }
     tier::wait_tiered(&cluster, TOPIC);
+    tier::wait_small_disks(&cluster);
     for (node, fault) in cluster.nodes.iter().zip([Fault::Refuse, Fault::LoseAnswer, Fault::ChangeDownload]) {
         cloud.proxy.inject(fault, OBJECTS, 1);
         input.assert_exact(node.name(), &cluster.consume(TOPIC, Some(node.name())));
@@ -91,6 +92,7 @@ fn a_wrong_secret_or_bucket_is_reported_later_and_loses_nothing() {
     tier::create_topic(&cluster, TOPIC, 3, &[]);
     tier::produce(&cluster, TOPIC, &old);
     tier::wait_tiered(&cluster, TOPIC);
+    tier::wait_small_disks(&cluster);
 
     let [n2, n3] = [1, 2].map(|node| cluster.nodes[node].options().clone());
     restart_as(&mut cluster, with_wrong_secret(&n2));

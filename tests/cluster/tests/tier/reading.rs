@@ -49,7 +49,7 @@ fn old_records_leave_the_disks_and_every_reader_gets_them() {
 }
 
 /// Followers drop their segments later than the leader, and serve reads that the leader fails until then.
-pub(super) fn wait_small_disks(cluster: &Cluster) {
+pub fn wait_small_disks(cluster: &Cluster) {
     let bound = LOCAL_BYTES + 2 * (SEGMENT_BYTES + BATCH_BYTES);
     wait::until_ok(&format!("no replica has more than {bound} bytes"), wait::LONG, || {
         let sizes = Vec::from_iter(cluster.log_dirs().into_values().flatten().map(|dir| segment_bytes(&dir)));
