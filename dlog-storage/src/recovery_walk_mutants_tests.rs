@@ -97,6 +97,11 @@ fn a_checkpoint_before_its_segments() {
 }
 
 #[test]
+fn a_checkpoint_before_gathered_writes() {
+    is_found(Mutant::CheckpointBeforeSegments, By::Power, ("gathered", scripts::gathered), 2500);
+}
+
+#[test]
 fn votes_without_a_sync() {
     is_found(Mutant::MustSyncIgnored, By::Power, ("appends", scripts::appends), 1500);
 }

@@ -287,6 +287,25 @@ pub(super) fn rolls() -> Vec<Step> {
     s.steps
 }
 
+/// Many groups wait for one write-out, which then fills several segments of each log. Commit indexes
+/// come only with later frames, and a checkpoint and a death meet groups that still wait.
+pub(super) fn gathered() -> Vec<Step> {
+    let mut s = Script::default();
+    s.made(&[1, 2]).then([Step::WriteOut]);
+    for round in 0..16 {
+        let writes = vec![(1, round, vec![s.append(1, 1, 280)]), (2, round / 2, vec![s.append(2, 1, 90)])];
+        s.commit(writes);
+        match round {
+            5 => s.then([Step::WriteOut]),
+            9 => s.then([checkpoint(&[(1, 5)])]),
+            13 => s.then([Step::Die]),
+            _ => continue,
+        };
+    }
+    s.then([Step::WriteOut, checkpoint(&[]), Step::Seal]);
+    s.steps
+}
+
 /// Conflicting ends are cut off: within a segment, over several, below a checkpoint, with and
 /// without frames behind them.
 pub(super) fn cuts() -> Vec<Step> {

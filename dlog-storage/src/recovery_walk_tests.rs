@@ -352,6 +352,11 @@ fn rolls() {
 }
 
 #[test]
+fn gathered() {
+    walk("gathered", &scripts::gathered());
+}
+
+#[test]
 fn cuts() {
     walk("cuts", &scripts::cuts());
 }
