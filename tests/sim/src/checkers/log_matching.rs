@@ -121,6 +121,12 @@ impl CommittedLog {
         LogIndex(self.frames.len() as u64)
     }
 
+    /// Whether retention has dropped some of these offsets before anyone looked at them.
+    pub fn has_passed_over(&self, offsets: Range<Offset>) -> bool {
+        let mut unseen = self.unseen.iter().map(|index| self.frames[index.0 as usize - 1]);
+        unseen.any(|frame| frame.base_offset < offsets.end && offsets.start < frame.next_offset)
+    }
+
     /// A reader that asked for `from` was given `batches`, up to `next`.
     ///
     /// # Errors

@@ -29,7 +29,10 @@ impl World {
         let end = known.end();
         for (_, from, read) in self.early_reads.extract_if(.., |(of, _, read)| *of == log && read.next <= end) {
             let text = |what| Failure::correctness(format!("a reader got from memory: {what}")).about(log);
-            known.read(from, &read.batches, read.next).map_err(text)?;
+            // Records can expire between a read from memory and their first write to a segment.
+            if !known.has_passed_over(from..read.next) {
+                known.read(from, &read.batches, read.next).map_err(text)?;
+            }
         }
         self.counts.tail_reads += u64::from(is_from_memory);
         let is_early = is_from_memory && read.next > end;
