@@ -64,8 +64,12 @@ impl<'a> Side<'a> {
 
     /// The previous topic is kept, because deleting it would stall the next load.
     fn use_new_topic(&mut self, name: &'static str) {
+        self.use_wide_topic(name, 1);
+    }
+
+    fn use_wide_topic(&mut self, name: &'static str, partitions: u32) {
         self.topic = name;
-        self.cluster.dlog(["topic", "create", name, "--partitions", "1", "--config", "max.batch.bytes=8MiB"]).ok();
+        self.cluster.create_topic(name, partitions, &["--config", "max.batch.bytes=8MiB"]);
         self.cluster.dlog(["cluster", "health", "--wait"]).ok();
     }
 
@@ -160,7 +164,7 @@ pub fn overlap(scratch: &Scratch, scale: Scale, samples: &mut Samples) -> Result
 pub fn tls(scratch: &Scratch, scale: Scale, samples: &mut Samples) -> Result<()> {
     let plain = Side::plain(&binary::dlog(), "plain", scratch, scale);
     let tls = Side::new(Cluster::start_closed(&scratch.path("tls"), NODES.len(), &[]), scratch, scale);
-    compare([("plain", plain), ("tls", tls)], 1, samples)
+    compare([("plain", plain), ("tls", tls)], 1, &[], samples)
 }
 
 /// Both clusters get their load from this version's client. A few percent matter here, so each
@@ -168,10 +172,17 @@ pub fn tls(scratch: &Scratch, scale: Scale, samples: &mut Samples) -> Result<()>
 pub fn versions(scratch: &Scratch, scale: Scale, other: &Path, samples: &mut Samples) -> Result<()> {
     let side = |name, binary| (name, Side::plain(binary, name, scratch, scale));
     let this = binary::dlog();
-    compare([side("other", other), side("this", &this)], scale.pick(3, 1), samples)
+    let wide = [("some", scale.pick(64, 4)), ("thousand", scale.pick(1000, 8))];
+    compare([side("other", other), side("this", &this)], scale.pick(3, 1), &wide, samples)
 }
 
-fn compare(mut sides: [(&str, Side); 2], repeats: usize, samples: &mut Samples) -> Result<()> {
+/// `wide` has further loads, each with its number of partitions.
+fn compare(
+    mut sides: [(&str, Side); 2],
+    repeats: usize,
+    wide: &[(&'static str, u32)],
+    samples: &mut Samples,
+) -> Result<()> {
     let mut turns = Samples::default();
     for (load, flags) in [("one", "--window 1"), ("closed", "--window 256"), ("bulk", BULK)] {
         sides.iter_mut().for_each(|(_, side)| side.use_new_topic(load));
@@ -183,6 +194,17 @@ fn compare(mut sides: [(&str, Side); 2], repeats: usize, samples: &mut Samples) 
     for turn in TURNS.repeat(repeats) {
         let (name, side) = &mut sides[turn];
         side.measure(&format!("{name}.read"), side.bench("consume"), &mut turns)?;
+    }
+    for (load, partitions) in wide {
+        for (_, side) in &mut sides {
+            side.use_wide_topic(load, *partitions);
+            // This creates each log's first segment.
+            side.produce(FULL).ok();
+        }
+        for turn in TURNS.repeat(repeats) {
+            let (name, side) = &mut sides[turn];
+            side.measure(&format!("{name}.{load}"), side.produce(FULL), &mut turns)?;
+        }
     }
     sides.into_iter().for_each(|(_, side)| side.cluster.finish());
     samples.add_medians(turns);

@@ -203,6 +203,8 @@ fn pair(side: &str, other: &str, other_label: &str) -> Vec<Row> {
         ("CPU time of all nodes, 256 records in flight", "s/GB", "closed.cpu_s_per_gb"),
         ("Bulk writes", "MB/s", "bulk.mb_per_s"),
         ("CPU time of all nodes, bulk writes", "s/GB", "bulk.cpu_s_per_gb"),
+        ("Writes to 64 partitions", "MB/s", "some.mb_per_s"),
+        ("Writes to 1,000 partitions", "MB/s", "thousand.mb_per_s"),
         ("Reading", "MB/s", "read.mb_per_s"),
         ("CPU time of all nodes, reading", "s/GB", "read.cpu_s_per_gb"),
     ];
