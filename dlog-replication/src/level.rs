@@ -95,6 +95,8 @@ pub const LEVEL_OF_FREE_NAMES: u32 = 6;
 pub const LEVEL_OF_FNV: u32 = 6;
 /// The level from which a group may have a session timeout of its own.
 pub const LEVEL_OF_GROUP_SESSIONS: u32 = 6;
+/// The level from which filters read JSON behind the framing of a schema registry.
+pub const LEVEL_OF_FRAMED_JSON: u32 = 6;
 
 impl CommandBody {
     /// The level that the catalogue must have before such a command may be proposed.

@@ -13,6 +13,18 @@ pub enum Place<'a> {
     Index(usize),
 }
 
+/// The id and the content of a value in the framing of a schema registry: a zero byte, four bytes of
+/// a schema's id, and the content.
+pub fn framed(value: &[u8]) -> Option<(u32, &[u8])> {
+    let (id, content) = value.strip_prefix(&[0])?.split_first_chunk()?;
+    Some((u32::from_be_bytes(*id), content))
+}
+
+/// What follows a schema registry's five bytes if that begins as a JSON object, or else all of `value`.
+pub fn unframed(value: &[u8]) -> &[u8] {
+    framed(value).map(|(_, content)| content).filter(|content| content.starts_with(b"{")).unwrap_or(value)
+}
+
 /// The JSON of a record's value, which may begin with a byte-order mark.
 pub fn of_value(value: &str) -> &str {
     value.strip_prefix('\u{feff}').unwrap_or(value)

@@ -111,3 +111,14 @@ fn an_omitted_value_leaves_its_length() {
         assert_eq!(selection.value_bytes(&read), value.as_ref().map(Bytes::len));
     }
 }
+
+#[test]
+fn an_object_behind_the_five_bytes_of_a_registry_is_json() {
+    let filter = Filter::parse(["/item=tea"]).expect("valid");
+    let record = |value: &'static [u8]| Record::new(crate::TimestampMs::NONE, value);
+    let framed = record(b"\0\0\0\0\xc8{\"item\":\"tea\"}");
+    assert!(filter.matches(&framed));
+    assert!(!filter.matches(&record(b"\x01\0\0\0\xc8{\"item\":\"tea\"}")));
+    assert!(!filter.matches(&record(b"\0\0\0\xc8{\"item\":\"tea\"}")));
+    assert!(!filter.ignoring_framed().matches(&framed));
+}

@@ -123,7 +123,7 @@ fn open(
     let handle = context.replica(partition.log)?;
     // Every released `dlog-client` sends this header. Other clients follow `next_offset`, and their
     // Kafka libraries would fail on a filler.
-    let filtering = Filtering::of(&input);
+    let filtering = Filtering::of(&input, catalogue.level());
     let needs_fillers = !input.accepts_gaps && filtering.is_none() && headers.contains_key(CLUSTER_ID_HEADER);
     let (context, topic) = (Arc::clone(context), topic.name.clone());
     let options = RecordOptions { bytes_max: input.max_bytes, needs_fillers, filtering };

@@ -12,6 +12,7 @@ use dlog_core::filter::scan::{Scan, Scanned, Unscannable};
 use dlog_core::limits::{CONSUME_ANSWER_BYTES_MAX, DECOMPRESSED_BYTES_MAX, DECOMPRESSION_FREE_BYTES};
 use dlog_core::{BatchHeader, Offset, TimestampMs};
 use dlog_protocol::ConsumeInput;
+use dlog_replication::level::LEVEL_OF_FRAMED_JSON;
 use std::sync::{Arc, LazyLock};
 use tokio::sync::Semaphore;
 use tokio::task::JoinSet;
@@ -36,9 +37,13 @@ pub struct Filtering {
 
 impl Filtering {
     /// `None` if the request asks for all records, whole.
-    pub fn of(input: &ConsumeInput) -> Option<Filtering> {
-        (!input.selection.is_everything())
-            .then(|| Filtering { selection: Arc::new(input.selection.clone()), stop_at: input.stop_at })
+    pub fn of(input: &ConsumeInput, level: u32) -> Option<Filtering> {
+        let mut selection = Some(&input.selection).filter(|selection| !selection.is_everything())?.clone();
+        // A reader must get the same records from every replica.
+        if level < LEVEL_OF_FRAMED_JSON {
+            selection.filter = selection.filter.ignoring_framed();
+        }
+        Some(Filtering { selection: Arc::new(selection), stop_at: input.stop_at })
     }
 
     /// The selected records of a chunk that was read from `from`. The result may end before the chunk
