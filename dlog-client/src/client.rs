@@ -18,7 +18,7 @@ use crate::security::Security;
 use crate::table::Sequences;
 use crate::tokens::{self, Tokens};
 use dlog_core::{ErrorCode, ErrorDetail, NodeId, Offset, Outcome, PartitionIndex, Stage, TopicId, TopicName};
-use dlog_protocol::bearer::Bearer;
+use dlog_protocol::bearer::{Bearer, Password};
 use dlog_protocol::token::Token;
 use dlog_protocol::{ClusterId, Isolation, TopicRef, services, status, v1};
 use std::collections::{BTreeMap, BTreeSet};
@@ -120,6 +120,15 @@ impl Client {
     /// As [`Client::as_caller`], and `invalid_argument` if the text is neither.
     pub fn as_bearer(&self, token: &str) -> Result<Client, Error> {
         self.with_token(Tokens::fixed(tokens::parse(token)?))
+    }
+
+    /// As [`Client::as_caller`], with a user's password. Its calls fail once that is changed or deleted.
+    /// The nodes need version 0.5.
+    ///
+    /// # Errors
+    /// As [`Client::as_caller`].
+    pub fn as_user(&self, user: &str, password: &str) -> Result<Client, Error> {
+        self.with_token(Tokens::fixed(Bearer::Password(Password::new(user, password))))
     }
 
     pub(crate) fn with_token(&self, token: Arc<Tokens>) -> Result<Client, Error> {

@@ -7,6 +7,7 @@
 //! from the next request on, and streams watch for it with [`Auth::until`].
 
 mod caller;
+mod checked;
 mod guesses;
 mod login;
 mod passwords;
@@ -74,6 +75,7 @@ pub struct Auth {
     quotas: Mutex<Quotas>,
     refusals: Mutex<Refusals>,
     guesses: Mutex<Guesses>,
+    checked: Mutex<checked::Passwords>,
     provider: Option<Provider>,
     user_rules: UserRules,
     /// The last login with each token that exists, by id.
@@ -104,6 +106,7 @@ impl Auth {
             quotas: Mutex::default(),
             refusals: Mutex::default(),
             guesses: Mutex::new(Guesses::new(Instant::now())),
+            checked: Mutex::default(),
             provider: oidc.map(Provider::new),
             user_rules,
             token_uses: Mutex::default(),

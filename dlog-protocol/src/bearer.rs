@@ -7,11 +7,42 @@ use std::str::FromStr;
 use std::sync::Arc;
 use tonic::metadata::{MetadataMap, MetadataValue};
 
-/// A token of dlog, or one of an identity provider.
+/// The beginning of a [`Password`] in a header.
+const PASSWORD_PREFIX: &str = "password:";
+
+/// A token of dlog, one of an identity provider, or a password.
 #[derive(Clone, Debug)]
 pub enum Bearer {
     Token(Token),
     Jwt(Jwt),
+    Password(Password),
+}
+
+/// A user's name and password, each in hexadecimal, since a header can't have every byte. `Debug` shows neither.
+#[derive(Clone)]
+pub struct Password(Arc<str>);
+
+impl Password {
+    pub fn new(user: &str, password: &str) -> Password {
+        let hex = |text: &str| String::from_iter(text.bytes().map(|byte| format!("{byte:02x}")));
+        Password(format!("{PASSWORD_PREFIX}{}:{}", hex(user), hex(password)).into())
+    }
+
+    /// The user and the password. `None` if either is no text.
+    pub fn reveal(&self) -> Option<(String, String)> {
+        let text = |hex: &str| {
+            let bytes = (0..hex.len()).step_by(2).map(|at| u8::from_str_radix(hex.get(at..at + 2)?, 16).ok());
+            String::from_utf8(bytes.collect::<Option<_>>()?).ok()
+        };
+        let (user, password) = self.0.strip_prefix(PASSWORD_PREFIX)?.split_once(':')?;
+        text(user).zip(text(password))
+    }
+}
+
+impl fmt::Debug for Password {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("password")
+    }
 }
 
 /// Three parts in URL-safe base64, with dots between them. Nothing else is checked, and `Debug` shows none.
@@ -39,10 +70,22 @@ impl Bearer {
         after_scheme(value)?.parse()
     }
 
+    /// As [`Bearer::from_header`], for a gRPC call, which may also have a password.
+    ///
+    /// # Errors
+    /// If it is none of the three.
+    pub fn from_call(value: &[u8]) -> Result<Bearer, NotAToken> {
+        match after_scheme(value)? {
+            text if text.starts_with(PASSWORD_PREFIX) => Ok(Bearer::Password(Password(text.into()))),
+            text => text.parse(),
+        }
+    }
+
     pub fn reveal(&self) -> &str {
         match self {
             Bearer::Token(token) => token.reveal(),
             Bearer::Jwt(jwt) => jwt.reveal(),
+            Bearer::Password(password) => &password.0,
         }
     }
 

@@ -89,6 +89,7 @@ impl Auth {
         let caller = Caller::stranger(self, transport, address);
         let login = match (token, transport, &self.provider) {
             (Some(Ok(Bearer::Token(token))), ..) => Login::Token(caller.find(&token, may_be_stale)?),
+            (Some(Ok(Bearer::Password(password))), ..) => caller.recall(password)?,
             (Some(Ok(Bearer::Jwt(jwt))), _, Some(provider)) => {
                 Login::Jwt(caller.verify(provider, &jwt, may_be_stale)?)
             }

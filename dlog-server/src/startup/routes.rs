@@ -135,7 +135,7 @@ fn admit(
     connection: &ConnectionInfo,
     request: &Request<Body>,
 ) -> Result<(Caller, Option<Entry>), ErrorDetail> {
-    let token = request.headers().get(header::AUTHORIZATION).map(|value| Bearer::from_header(value.as_bytes()));
+    let token = request.headers().get(header::AUTHORIZATION).map(|value| Bearer::from_call(value.as_bytes()));
     let entry = methods::entry(request.uri().path());
     let log_in = if entry == Some(Entry::KnownLogin) { Auth::log_in_for_ids } else { Auth::log_in };
     let caller = log_in(auth, &connection.transport, connection.address(), token)?;
