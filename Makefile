@@ -46,7 +46,7 @@ WITH_OPTIMISED = DLOG_BIN=$$(realpath "$(TARGET)/$(PROFILE)/dlog")
 .PHONY: demo test test-all build check lint lint-sources dist notices package bench docs interop kafka console compose helm crates
 .PHONY: sql sql-dist sql-test bench-sql
 .PHONY: optimised release-check simulator state-store install-test fresh-machine slow full chaos soak lifecycle tiering sim sim-many mutants fuzz fuzz-corpus
-.PHONY: bench-storage bench-compaction bench-transactions bench-groups bench-mirror bench-kv histories bench-features console-load setup map help help-all
+.PHONY: sql-judge bench-storage bench-compaction bench-transactions bench-groups bench-mirror bench-kv histories bench-features console-load setup map help help-all
 
 ##@ Main commands
 
@@ -114,6 +114,9 @@ bench: optimised ## benchmark three nodes and update docs/developers/benchmarks.
 docs: build sql ## run the commands in the README and the manual
 	@scripts/setup.sh --clients
 	@scripts/docs.sh
+
+sql-judge: build sql ## compare SQL's answers with a real PostgreSQL's (needs it, Java, Maven and npm)
+	@scripts/interop.sh --judge
 
 interop: build ## test with Python clients, over Kafka's protocol and gRPC
 	@scripts/setup.sh --clients

@@ -5,6 +5,7 @@
 #   scripts/interop.sh [PATTERN [-k WORD]]  all test files, or those of this name; DLOG_BIN names another binary than target/debug/dlog
 #   scripts/interop.sh --console [ARG…] the console in a browser and openapi.json instead; -k WORD chooses tests
 #   scripts/interop.sh --sql [PATTERN [-k WORD]]   the tests of SQL instead
+#   scripts/interop.sh --judge [-k WORD]   compares SQL with a real PostgreSQL instead; needs that, Java, Maven and npm
 #   scripts/interop.sh --measure WHAT [ARG…]   measures compaction, groups, mirror, tables or transactions instead of testing
 #   scripts/interop.sh --make-golden    writes tests/interop/golden anew
 #
@@ -25,6 +26,9 @@ if [ "${1:-}" = --console ]; then
 elif [ "${1:-}" = --sql ]; then
     venv=$build_dir/python-sql
     wanted=tests/interop/requirements-sql.txt
+elif [ "${1:-}" = --judge ]; then
+    venv=$build_dir/python-judge
+    wanted=tests/interop/requirements-judge.txt
 fi
 # Nothing is written beside the sources.
 export PYTHONDONTWRITEBYTECODE=1
@@ -45,6 +49,17 @@ DLOG_BIN=$(realpath -m "${DLOG_BIN:-$build_dir/debug/dlog}")
 if [ "${1:-}" = --sql ]; then
     export DLOG_BIN
     exec "$venv/bin/python" tests/interop/run.py --jobs 2 "${2:-sql_*.py}" "${@:3}"
+fi
+
+if [ "${1:-}" = --judge ]; then
+    compgen -G '/usr/lib/postgresql/*/bin/initdb' >/dev/null || {
+        say "there is no PostgreSQL: apt-get install postgresql"
+        exit 1
+    }
+    scripts/jars.sh "$build_dir/pgjdbc" org.postgresql:postgresql:42.7.15
+    [ -d "$venv/node_modules/pg" ] || npm install --silent --no-audit --no-fund --ignore-scripts --prefix "$venv" pg@8.23.1
+    export DLOG_BIN DLOG_PGJDBC="$build_dir/pgjdbc/*" NODE_PATH=$venv/node_modules
+    exec "$venv/bin/python" tests/interop/run.py judge_sql.py "${@:2}"
 fi
 
 if [ "${1:-}" = --measure ]; then

@@ -3,17 +3,24 @@
 //! Each statement has threads of its own, so the operating system shares the processors fairly,
 //! and one that computes without a pause delays neither the others nor any connection.
 
+mod advice;
 mod bounds;
 mod catalog;
-mod json_get;
+pub mod dialect;
+mod latest;
 mod memory;
+mod parsing;
 mod planning;
 pub mod rows;
 pub mod script;
+pub mod settings;
+mod slot;
 mod stopping;
+pub mod system;
 mod table;
+pub mod text;
 
-pub use catalog::{CATALOG, PUBLIC, RAW};
+pub use catalog::{CATALOG, PUBLIC, SCHEMAS};
 
 use crate::error::{Error, Kind, Result};
 use crate::records::sample::Sample;
@@ -29,13 +36,17 @@ use memory::Resources;
 use planning::Planner;
 use rows::Rows;
 use serde::{Deserialize, Serialize};
+use settings::Settings;
+use slot::Slot;
 use std::collections::BTreeMap;
-use std::sync::{Arc, Weak};
+use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::{Semaphore, mpsc, oneshot};
 
 /// Plans and expressions are walked recursively. Only the part that is used takes memory.
 const STACK_BYTES: usize = 128 << 20;
+/// How many statements may wait for their clients, for each one that may run. Each has its threads.
+const OPEN_FOR_EACH: u32 = 16;
 /// How long the end of the program waits for cancelled statements.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(2);
 
@@ -44,7 +55,9 @@ pub struct Engine {
     resources: Resources,
     /// One permit for each statement that may run.
     slots: Arc<Semaphore>,
-    queries: u32,
+    /// One permit for each statement that has threads.
+    open: Arc<Semaphore>,
+    open_max: u32,
     timeout: Duration,
 }
 
@@ -52,6 +65,9 @@ pub struct Engine {
 pub struct Session {
     pub engine: Arc<Engine>,
     pub source: Source,
+    pub settings: Settings,
+    /// Whether columns without an alias are named as in PostgreSQL: `count`, and not `count(*)`.
+    pub has_postgres_names: bool,
 }
 
 /// A statement, with what must stay the same between its description and its runs.
@@ -85,31 +101,38 @@ impl Query {
 impl Engine {
     pub fn new(memory: &MemoryArgs, queries: u32, timeout: Duration) -> anyhow::Result<Arc<Engine>> {
         let slots = Arc::new(Semaphore::new(queries as usize));
-        Ok(Arc::new(Engine { resources: Resources::new(memory)?, slots, queries, timeout }))
+        let open_max = queries * OPEN_FOR_EACH;
+        let open = Arc::new(Semaphore::new(open_max as usize));
+        Ok(Arc::new(Engine { resources: Resources::new(memory)?, slots, open, open_max, timeout }))
     }
 
     /// Removes what statements have spilled. Call it after dropping them.
     pub async fn close(&self) {
-        drop(tokio::time::timeout(CLOSE_TIMEOUT, self.slots.acquire_many(self.queries)).await);
+        drop(tokio::time::timeout(CLOSE_TIMEOUT, self.open.acquire_many(self.open_max)).await);
         self.resources.remove_files();
     }
 
     /// Starts `work` once a slot is free. It stops at the timeout, or when the result is dropped.
-    /// Where it doesn't yield, it can notice that by its argument.
     fn start<T: Send + 'static>(
         &self,
-        work: impl FnOnce(Weak<()>) -> BoxFuture<'static, Result<T>>,
+        work: impl FnOnce(Arc<Slot>) -> BoxFuture<'static, Result<T>>,
     ) -> BoxFuture<'static, Result<T>> {
-        let (slots, threads, timeout) = (Arc::clone(&self.slots), self.resources.threads, self.timeout);
+        let (open, threads, timeout) = (Arc::clone(&self.open), self.resources.threads, self.timeout);
         let wanted = Arc::new(());
-        let work = work(Arc::downgrade(&wanted));
+        let slot = Slot::new(&self.slots, Arc::downgrade(&wanted));
+        let work = work(Arc::clone(&slot));
         let run = async move {
             let _until_the_end = wanted;
-            let slot = slots.acquire_owned().await;
+            slot.take().await;
+            let open = open.try_acquire_owned().map_err(|_| {
+                Kind::Memory
+                    .error("too many statements wait for their clients")
+                    .with_advice("close cursors, or raise --queries")
+            })?;
             let (done, result) = oneshot::channel();
             std::thread::Builder::new().name("statement".into()).stack_size(STACK_BYTES).spawn(move || {
                 run_on_new_threads(threads, work, done);
-                drop(slot);
+                drop((slot, open));
             })?;
             result.await.map_err(|_| Kind::Internal.error("the statement has panicked; this is a bug"))?
         };
@@ -139,30 +162,31 @@ fn run_on_new_threads<T>(threads: usize, work: BoxFuture<'_, Result<T>>, mut don
 }
 
 impl Session {
-    fn planner(&self, query: Query, warnings: &Warnings) -> Result<Planner> {
-        Planner::new(&self.engine.resources, self.source.clone(), query, warnings.clone())
+    pub fn new(engine: Arc<Engine>, source: Source) -> Session {
+        Session { engine, source, settings: Settings::default(), has_postgres_names: false }
     }
 
     /// Checks a statement, and finds the types of its result and its parameters.
     pub async fn prepare(&self, query: Query, warnings: &Warnings) -> Result<Prepared> {
         let (session, warnings) = (self.clone(), warnings.clone());
-        self.engine.start(|_| async move { session.planner(query, &warnings)?.prepare().await }.boxed()).await
+        self.engine.start(|_| async move { Planner::new(session, query, warnings)?.prepare().await }.boxed()).await
     }
 
     /// Starts a statement. Dropping the rows cancels it.
     pub async fn run(&self, query: Query, parameters: Vec<ScalarValue>, warnings: &Warnings) -> Result<Rows> {
         let (session, warnings) = (self.clone(), warnings.clone());
         let (sender, batches) = mpsc::channel(1);
-        let work = |wanted| async move {
-            let (schema, mut stream) = session.planner(query, &warnings)?.execute(parameters, wanted).await?;
+        let work = |slot: Arc<Slot>| async move {
+            let (schema, mut stream) =
+                Planner::new(session, query, warnings)?.execute(parameters, slot.wanted.clone()).await?;
             let mut next = Some(rows::header(&schema));
             while let Some(batch) = next
-                && sender.send(batch).await.is_ok()
+                && slot.send(&sender, batch).await
             {
                 next = stream.try_next().await?.map(|batch| rows::conform(&batch, &schema)).transpose()?;
             }
             Ok::<(), Error>(())
         };
-        Rows::receive(batches, self.engine.start(|wanted| work(wanted).boxed())).await
+        Rows::receive(batches, self.engine.start(|slot| work(slot).boxed())).await
     }
 }

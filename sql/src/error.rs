@@ -81,7 +81,11 @@ impl From<DataFusionError> for Error {
             }
             DataFusionError::ArrowError(cause, _) => kind_of(cause),
             DataFusionError::SchemaError(..) | DataFusionError::Plan(_) => Kind::Syntax,
-            DataFusionError::NotImplemented(_) => Kind::Unsupported,
+            // What follows a brace is a dump of DataFusion's own structures.
+            DataFusionError::NotImplemented(what) => {
+                let what = what.split_once(" {").map_or(what.as_str(), |(start, _)| start);
+                return Kind::Unsupported.error(format!("this is not supported: {what}"));
+            }
             DataFusionError::Execution(_) => Kind::Data,
             _ => Kind::Internal,
         };

@@ -10,7 +10,7 @@ mod partition;
 
 use crate::error::{Error, Kind};
 use crate::records::columns::{self, Field};
-use crate::records::convert::{Converter, OnMisfit};
+use crate::records::convert::{Converter, Doubts, Purpose};
 use crate::records::source::{Source, Topic};
 use crate::records::warnings::Warnings;
 use destination::Destination;
@@ -20,6 +20,7 @@ use dlog_tools::cli::sql::ExportArgs;
 use dlog_tools::format::exit::{Exit, ExitError};
 use dlog_tools::format::show::problem;
 use dlog_tools::format::{out, units};
+use manifest::Manifest;
 use partition::Exporter;
 use serde_json::json;
 use std::collections::BTreeMap;
@@ -41,6 +42,7 @@ struct Export {
     args: Arc<ExportArgs>,
     topic: Topic,
     destination: Destination,
+    manifest: Manifest,
     converter: Converter,
     /// The last file of each partition at the start.
     last_files: BTreeMap<u32, Listed>,
@@ -89,11 +91,12 @@ impl Export {
         let topic = source.topic(args.topic.as_str(), &Warnings::default()).await?;
         destination.create_folder()?;
         let last_files = destination.last_files("").await?;
-        let fields = manifest::settle(&destination, !last_files.is_empty(), cluster, &topic, declared).await?;
-        let converter =
-            Converter::new(&topic.name, columns::of(&fields, &columns::RAW), OnMisfit::KeepValue, &topic.warnings);
+        let doubts = Doubts { of_numbers: declared.is_none(), of_others: declared.is_none(), ..Doubts::default() };
+        let manifest = manifest::settle(&destination, !last_files.is_empty(), cluster, &topic, declared).await?;
+        let columns = columns::of(&manifest.columns, &columns::RAW);
+        let converter = Converter::new(&topic.name, columns, Purpose::Export, &topic.warnings).with_doubts(doubts);
         let (args, files) = (Arc::clone(args), Semaphore::new(FILES_AT_ONCE));
-        Ok(Export { args, topic, destination, converter, last_files, files, report: Mutex::default() })
+        Ok(Export { args, topic, destination, manifest, converter, last_files, files, report: Mutex::default() })
     }
 
     /// Each partition has its own task, so one that fails stops no other. They share `files`.

@@ -4,6 +4,7 @@ mod cells;
 mod output;
 mod prompt;
 
+use crate::engine::settings::{Change, Settings};
 use crate::engine::{Engine, Query, Session, script};
 use crate::records::source::Source;
 use crate::records::warnings::Warnings;
@@ -36,10 +37,10 @@ pub async fn run(args: QueryArgs) -> anyhow::Result<Exit> {
         () = interrupted() => return Ok(Exit::Interrupted),
     };
     let source = Source::new(client, decryption, args.client.timeout());
-    let session = Session { engine: Engine::new(&args.memory, STATEMENTS_AT_ONCE, Duration::MAX)?, source };
+    let mut session = Session::new(Engine::new(&args.memory, STATEMENTS_AT_ONCE, Duration::MAX)?, source);
     let result = match statements {
-        Some(statements) => run_all(&session, &args, &statements).await,
-        None => converse(&session, &args).await,
+        Some(statements) => run_all(&mut session, &args, &statements).await,
+        None => converse(&mut session, &args).await,
     };
     session.engine.close().await;
     result
@@ -56,7 +57,7 @@ fn check_usage(args: &QueryArgs, statements: Option<&[&str]>) -> anyhow::Result<
 }
 
 /// Errors and Ctrl-C end only the statement.
-async fn converse(session: &Session, args: &QueryArgs) -> anyhow::Result<Exit> {
+async fn converse(session: &mut Session, args: &QueryArgs) -> anyhow::Result<Exit> {
     let mut prompt = Prompt::open()?;
     while let Some(text) = prompt.read()? {
         match run_all(session, args, &script::split(&text).statements).await {
@@ -69,9 +70,14 @@ async fn converse(session: &Session, args: &QueryArgs) -> anyhow::Result<Exit> {
 }
 
 /// Runs statements until one fails.
-async fn run_all(session: &Session, args: &QueryArgs, statements: &[&str]) -> anyhow::Result<Exit> {
+async fn run_all(session: &mut Session, args: &QueryArgs, statements: &[&str]) -> anyhow::Result<Exit> {
     let (warnings, mut interrupted) = (Warnings::default(), std::pin::pin!(interrupted()));
     for statement in statements {
+        if let Some(change) = Change::parse(statement)
+            && session.settings.apply(&change, &Settings::default())?
+        {
+            continue;
+        }
         let result = tokio::select! {
             biased;
             () = &mut interrupted => return Ok(Exit::Interrupted),
@@ -84,9 +90,10 @@ async fn run_all(session: &Session, args: &QueryArgs, statements: &[&str]) -> an
 }
 
 async fn print(session: &Session, args: &QueryArgs, statement: &str, warnings: &Warnings) -> anyhow::Result<()> {
-    let mut rows = session.run(Query::new(statement), Vec::new(), warnings).await?;
+    let deadline = session.settings.deadline();
+    let mut rows = deadline.limit(session.run(Query::new(statement), Vec::new(), warnings)).await?;
     let mut output = Output::new(&rows.schema, args)?;
-    while let Some(batch) = rows.batches.try_next().await? {
+    while let Some(batch) = deadline.limit(rows.batches.try_next()).await? {
         write(output.encode(&batch)?).await?;
     }
     write(output.finish()?).await

@@ -73,11 +73,11 @@ class Server:
 class Case(unittest.TestCase):
     """Has a cluster. Commands run in its folder, and as its admin if it is closed."""
 
-    count, is_closed = 1, False
+    count, is_closed, flags = 1, False, ()
 
     @classmethod
     def setUpClass(cls):
-        cls.nodes = SecuredNodes(cls.count, with_certs=True) if cls.is_closed else Nodes(cls.count)
+        cls.nodes = SecuredNodes(cls.count, True, cls.flags) if cls.is_closed else Nodes(cls.count)
         cls.addClassCleanup(cls.nodes.stop)
         cls.folder = cls.nodes.folder
         login = str(cls.folder / "certs/admin.login") if cls.is_closed else ""

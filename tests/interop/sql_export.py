@@ -97,7 +97,7 @@ class Exports(Exporting):
         self.topic("gone", lines({"n": 0}))
         self.export("gone out")
         self.dlog("sql export gone out --columns 'n text'", code=11)
-        self.dlog("sql export gone out --columns 'n date'", code=2)
+        self.dlog("sql export gone out --columns 'n time'", code=2)
         self.dlog("sql export gone ftp://out", code=2)
         self.dlog("produce gone", stdin=lines({"n": 1}, {"n": 2}))
         self.dlog("topic trim gone --to 2 --yes")
@@ -109,6 +109,44 @@ class Exports(Exporting):
         self.assertIn("another topic", self.dlog("sql export gone out", code=11)[1])
         (self.folder / "out/_export.json").unlink()
         self.dlog("sql export gone out", code=11)
+
+    def test_a_partition_without_a_file_loses_nothing_in_silence(self):
+        self.topic("late", lines({"n": 0}), "--partitions 2", "-p 0")
+        self.export("late late")
+        self.dlog("topic alter late --partitions 3")
+        for partition in [1, 2]:
+            self.dlog(f"produce late -p {partition}", stdin=lines(*[{"n": 1}] * 100))
+            self.dlog(f"topic trim late -p {partition} --to {80 + 10 * partition} --yes")
+        said = self.dlog("sql export late late", code=1)[1]
+        self.assertTrue("offsets 0 to 89 of late/1" in said and "offsets 0 to 99 of late/2" in said, said)
+        self.assertEqual(self.export("late late --on-gap earliest")["records"], 10)
+        self.assertEqual(self.dlog("sql export late late")[1], "", "a gap is settled even if no record follows it")
+        self.assertEqual(duckdb.sql(f"select count(*) from '{self.folder}/late/*.parquet'").fetchall(), [(11,)])
+
+    def test_an_export_of_version_0_4_goes_on_with_its_columns(self):
+        self.topic("old", lines({"at": "2025-03-01 06:30:00"}), "--partitions 2", "-p 0")
+        self.export("old old --columns 'at text'")
+        manifest = json.loads((self.folder / "old/_export.json").read_text())
+        del manifest["starts"]
+        (self.folder / "old/_export.json").write_text(json.dumps(manifest))
+        self.dlog("produce old -p 1", stdin=lines({"at": "gone"}, {"at": "2025-03-02 06:30:00"}))
+        self.dlog("topic trim old -p 1 --to 1 --yes")
+        self.assertIn("perhaps before this export began", self.dlog("sql export old old")[1])
+        self.assertEqual(self.column("old", "at"), ["2025-03-01 06:30:00", "2025-03-02 06:30:00"])
+
+    def test_fields_that_drift_are_named_and_can_be_added(self):
+        self.topic("drift", lines({"n": 10}))
+        self.export("drift drift")
+        self.dlog("produce drift", stdin=lines({"n": 30.0}, {"n": 10.5}, {"n": 1, "email": "a"}))
+        said = self.dlog("sql export drift drift")[1]
+        self.assertTrue("n is 10.5 at offset 2" in said and "'n bigint, email text' adds" in said, said)
+        self.assertEqual(self.column("drift", "n"), [10, 30, None, 1])
+        self.export("drift drift --columns 'n bigint, email text'")
+        self.dlog("produce drift", stdin=lines({"n": 1, "email": "b"}, {"n": 1, "email": None}, {"n": 1}))
+        self.export("drift drift --columns 'n bigint'")
+        got = polars.read_parquet(self.files("drift")[-1], columns=["email", "_value"]).rows()
+        self.assertEqual(got, [("b", None), (None, b'{"n": 1, "email": null}'), (None, None)])
+        self.dlog("sql export drift drift --columns 'n bigint, other text'", code=11)
 
     def test_a_damaged_file_holds_up_only_its_partition(self):
         self.topic("two", lines({"n": 0}), "--partitions 2", "-p 0")

@@ -26,7 +26,7 @@ class Queries(Case):
         )
         self.assertEqual(
             self.dlog("sql -o csv --escape-formulas", query)[0],
-            'userId,x,ok,at,s,k,b\n1,1.5,true,2013-01-01T10:15:00Z,"\'=a,""b""",7,\\xff00\n-2,NaN,,,"",,\\xff00\n',
+            'userId,x,ok,at,s,k,b\n1,1.5,true,2013-01-01T10:15:00Z,"\'=a,""b""",\'7,\\xff00\n-2,NaN,,,"",,\\xff00\n',
         )
         self.assertEqual(self.rows(query)[1], (-2, None, None, None, "", None, {"base64": "/wA="}))
         file = io.BytesIO(self.dlog("sql -o parquet", query)[0].encode(errors="surrogateescape"))

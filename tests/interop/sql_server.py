@@ -1,13 +1,18 @@
 """`dlog sql serve` with psql, psycopg, pyarrow, Polars and ADBC."""
 
+import base64
 import datetime
+import json
 import shutil
 import socket
 import subprocess
+import tempfile
+import time
 import unittest
 import uuid
 from concurrent.futures import ThreadPoolExecutor
 from decimal import Decimal
+from pathlib import Path
 
 import adbc_driver_flightsql.dbapi as adbc
 import polars
@@ -27,6 +32,14 @@ def state(connection, query, *parameters):
         return connection.execute(query, parameters or None).fetchall()
     except psycopg.Error as error:
         return error.sqlstate
+
+
+def openssl(*arguments, stdin=b""):
+    return subprocess.run(["openssl", *arguments], input=stdin, capture_output=True, check=True).stdout
+
+
+def encoded(data):
+    return base64.urlsafe_b64encode(data).rstrip(b"=").decode()
 
 
 class Open(Case):
@@ -50,6 +63,10 @@ class Open(Case):
         ran = subprocess.run(command, input=script, capture_output=True, text=True, timeout=120)
         self.assertEqual(ran.stdout, "public|logs|table|dlog\n75\n2\n1\n")
         self.assertRegex(ran.stderr, "WARNING: +1 record of mixed.*\n.*dlog has no pg_catalog")
+        script = "\\d logs\n\\d+ raw.logs\n\\dn\n\\l\n\\set FETCH_COUNT 1\nselect ms from logs;\n"
+        ran = subprocess.run(command, input=script, capture_output=True, text=True, timeout=120)
+        self.assertEqual(ran.stderr, "")
+        self.assertRegex(ran.stdout, "(?s)^level.text.*ms.bigint.*_value.bytea.*latest.dlog.*dlog.dlog.UTF8.*5\n70\n$")
 
     def test_values_come_back_as_they_were_sent(self):
         values = [True, -7, 2**40, 1.5, float("-inf"), "größe'", b"\0\xff", None, TIME, TIME.date(), TIME.time()]
@@ -58,7 +75,7 @@ class Open(Case):
         for form, binary in [("%t", False), ("%b", True)]:
             query = "select " + ", ".join([form] * (len(values) + 2) + [f"'{d}'::decimal(12, 5)" for d in decimals])
             got = self.postgres.execute(query, [*values, Decimal("-0.025"), key], binary=binary).fetchone()
-            self.assertEqual(got, (*values, -0.025, str(key), *map(Decimal, decimals)))
+            self.assertEqual(got, (*values, Decimal("-0.025"), str(key), *map(Decimal, decimals)))
 
     def test_a_prepared_statement_sees_new_records(self):
         self.topic("growing", lines({"n": 9, "at": TIME.isoformat()}))
@@ -163,6 +180,13 @@ class Closed(Case):
 
     @classmethod
     def setUpClass(cls):
+        provider = Path(tempfile.mkdtemp())
+        cls.addClassCleanup(shutil.rmtree, provider)
+        cls.key = provider / "key.pem"
+        openssl("genrsa", "-out", cls.key, "2048")
+        modulus = bytes.fromhex(openssl("rsa", "-in", cls.key, "-noout", "-modulus").decode().split("=")[1])
+        (provider / "keys").write_text(json.dumps({"keys": [{"kty": "RSA", "e": "AQAB", "n": encoded(modulus)}]}))
+        cls.flags = f"--oidc-issuer https://id.example --oidc-audience dlog --oidc-jwks {provider}/keys".split()
         super().setUpClass()
         cls.dlog("cert server certs sql")
         cls.server, cls.ca = cls.serve("--certs", "certs/sql"), cls.folder / "certs/ca.crt"
@@ -184,7 +208,10 @@ class Closed(Case):
             self.assertEqual(state(bank, "show tables"), [("bank",)])
             for table in ["raw.bank", "topic('bank', '')", "inbox"]:
                 self.assertEqual(state(shop, f"select count(*) from {table}"), "42501")
-            self.assertIn("permission_denied", self.failure("describe bank", "--login shop.login"))
+            listed = "select distinct table_name from information_schema.columns"
+            self.assertEqual([state(shop, listed), state(shop, "select current_user")], [[("shop",)]] * 2)
+            said = self.failure("describe bank", "--login shop.login")
+            self.assertRegex(said, "permission_denied: shop may not read .* dlog user grant shop --read bank\n")
             self.dlog("sql export bank stolen --login shop.login", code=1)
             self.dlog("sql export shop own --login shop.login")
             with self.assertRaisesRegex(psycopg.OperationalError, "not one of this user"):
@@ -208,6 +235,33 @@ class Closed(Case):
         roots = {"adbc.flight.sql.client_option.tls_root_certs": self.ca.read_text()}
         with adbc.connect(address, {"username": "lab", "password": token, **roots}, autocommit=True) as connection:
             self.assertEqual(polars.read_database("select owner from lab", connection).item(), "lab")
+
+    def test_a_jwt_logs_in_as_its_user(self):
+        self.user("app")
+        claims = {"iss": "https://id.example", "aud": "dlog", "sub": "app", "exp": time.time() + 3600}
+        text = ".".join(encoded(json.dumps(part).encode()) for part in [{"alg": "RS256"}, claims])
+        jwt = f"{text}.{encoded(openssl('dgst', '-sha256', '-sign', self.key, stdin=text.encode()))}"
+        with self.connect("app", jwt) as app:
+            self.assertEqual(state(app, "select owner from app"), [("app",)])
+        for user, secret in [("other", jwt), ("app", f"{text}.{encoded(bytes(256))}")]:
+            self.assertRaises(psycopg.OperationalError, self.connect, user, secret)
+
+    def test_a_password_logs_in_until_it_is_changed(self):
+        self.user("desk")
+        self.dlog("user password desk", stdin="größe: 1\n".encode())
+        address = f"grpc+tls://localhost:{self.server.flight_port}"
+        with flight.FlightClient(address, tls_root_certs=self.ca.read_bytes()) as client:
+            options = flight.FlightCallOptions(headers=[client.authenticate_basic_token("desk", "größe: 1")])
+            self.assertEqual(client.do_get(flight.Ticket("select * from desk"), options).read_all().num_rows, 1)
+        with self.connect("desk", "größe: 1") as desk:
+            self.assertEqual(state(desk, "select owner from desk"), [("desk",)])
+            self.dlog("user password desk", stdin=b"other\n")
+            self.assertEqual(state(desk, "select owner from desk"), "28P01")
+        for user in ["desk", "nobody"]:
+            self.assertRaisesRegex(
+                psycopg.OperationalError, "wrong user name or password", self.connect, user, "größe: 1"
+            )
+        self.connect("desk", "other").close()
 
     def test_the_server_has_no_rights_of_its_own(self):
         self.topic("private", lines({"n": 1}))

@@ -1,101 +1,202 @@
-//! [`Planner`]: from the text of one statement to a running plan. It refuses all that would write.
+//! [`Planner`]: from the text of one statement to a running plan.
 
-use super::memory::Resources;
+use super::dialect::parameters::{self, Parameters};
+use super::dialect::syntax::Rewriter;
+use super::dialect::{self, Dialect, frames, names, sets, udf};
+use super::script::Words;
 use super::stopping::{self, Batches};
+use super::system::functions::{self, Functions};
+use super::system::{self, INFORMATION_SCHEMA, PG_CATALOG, Relation, System};
 use super::table::Snapshots;
-use super::{CATALOG, PUBLIC, Prepared, Query, catalog, json_get, rows, script};
-use crate::error::{Error, Kind, Result};
-use crate::records::columns::{self, Column, Field, Type, UTC};
-use crate::records::source::Source;
+use super::{CATALOG, PUBLIC, Prepared, Query, Session, advice, catalog, parsing, rows};
+use crate::error::Result;
+use crate::records::columns::{self, Column};
 use crate::records::warnings::Warnings;
 use datafusion::arrow::array::{AsArray, RecordBatch};
-use datafusion::arrow::datatypes::{DataType, SchemaRef};
-use datafusion::common::{DataFusionError, ScalarValue, SchemaError};
+use datafusion::arrow::datatypes::{DataType, Field, Schema, SchemaRef};
+use datafusion::common::ScalarValue;
+use datafusion::execution::{FunctionRegistry, SessionState, SessionStateBuilder};
 use datafusion::logical_expr::LogicalPlan;
+use datafusion::logical_expr::planner::ExprPlanner;
 use datafusion::prelude::{SQLOptions, SessionContext};
-use datafusion::sql::parser::{DFParser, Statement};
+use datafusion::sql::parser::Statement;
 use datafusion::sql::planner::object_name_to_table_reference;
-use datafusion::sql::sqlparser::ast::{self, VisitMut, VisitorMut};
-use datafusion::sql::sqlparser::tokenizer::Token;
+use datafusion::sql::sqlparser::ast;
 use futures::{StreamExt, TryStreamExt};
-use std::ops::ControlFlow;
-use std::sync::{Arc, Weak};
+use std::sync::{Arc, Mutex, Weak};
 
-/// The longest statement and its deepest expression. Together they bound the use of the stack.
-const STATEMENT_BYTES_MAX: usize = 256 << 10;
-const DEPTH_MAX: usize = 1_000;
+/// A statement without these words has no use for the order of a text.
+const ORDERING: [&str; 10] = ["<", ">", "<=", ">=", "between", "order", "min", "max", "greatest", "least"];
 
 pub struct Planner {
+    session: Session,
     context: SessionContext,
     snapshots: Arc<Snapshots>,
     query: Query,
+    words: Words,
+}
+
+struct Plan {
+    logical: LogicalPlan,
+    /// That of the result.
+    schema: SchemaRef,
+    parameters: Arc<Parameters>,
 }
 
 impl Planner {
-    pub fn new(resources: &Resources, source: Source, query: Query, warnings: Warnings) -> Result<Planner> {
+    pub fn new(session: Session, query: Query, warnings: Warnings) -> Result<Planner> {
+        let (resources, settings) = (&session.engine.resources, &session.settings);
         // A scan uses all threads by itself, and rows keep their order where they can.
         let config = resources.config().with_round_robin_repartition(false);
-        let mut config = config.with_default_catalog_and_schema(CATALOG, PUBLIC);
-        config.options_mut().sql_parser.enable_ident_normalization = false;
-        config.options_mut().set("datafusion.execution.time_zone", UTC)?;
+        let mut config = config.with_default_catalog_and_schema(CATALOG, settings.schema().unwrap_or(PUBLIC));
+        let options = config.options_mut();
+        options.sql_parser.enable_ident_normalization = false;
+        options.sql_parser.enable_subquery_sort_elimination = false;
+        options.sql_parser.map_string_types_to_utf8view = false;
+        options.set("datafusion.execution.time_zone", &settings.zone.name)?;
         let context = SessionContext::new_with_config_rt(config, Arc::clone(&resources.environment));
-        let snapshots = Arc::new(Snapshots::new(source, warnings));
-        context.register_udf(json_get::function());
-        catalog::install(&context, &snapshots)?;
-        Ok(Planner { context, snapshots, query })
+        let snapshots = Arc::new(Snapshots::new(session.source.clone(), settings.zone.clone(), warnings));
+        catalog::install(&context, &snapshots, [PG_CATALOG, INFORMATION_SCHEMA])?;
+        Ok(Planner { session, context, snapshots, words: Words::of(&query.sql), query })
     }
 
     pub async fn prepare(mut self) -> Result<Prepared> {
-        let plan = self.plan().await?;
-        let mut parameters = Vec::new();
-        for (name, data_type) in plan.get_parameter_types()? {
-            let place = parameter_place(&name)?;
-            parameters.resize(parameters.len().max(place + 1), None);
-            parameters[place] = data_type;
+        let null = |declared: &Option<DataType>| declared.as_ref().map(ScalarValue::try_new_null).transpose();
+        let values = self.query.declared.iter().map(null).collect::<Result<Vec<_>, _>>()?;
+        let plan = self.plan(&values).await?;
+        let mut implied = vec![None; plan.parameters.count];
+        for (name, data_type) in plan.logical.get_parameter_types()? {
+            implied[parameters::place(&name)?] = data_type.filter(|data_type| !data_type.is_null());
         }
-        Ok(Prepared { schema: self.schema(&plan), parameters, query: self.query })
+        let parameters =
+            implied.into_iter().enumerate().map(|(place, implied)| plan.parameters.type_of(place, implied));
+        Ok(Prepared { schema: plan.schema, parameters: parameters.collect(), query: self.query })
     }
 
     pub async fn execute(mut self, parameters: Vec<ScalarValue>, wanted: Weak<()>) -> Result<(SchemaRef, Batches)> {
-        let mut plan = self.plan().await?;
-        if !parameters.is_empty() {
-            plan = plan.with_param_values(parameters)?;
-        }
-        let mut batches = stopping::execute(&self.context.state(), &plan, wanted).await?;
-        if matches!(plan, LogicalPlan::Explain(_) | LogicalPlan::Analyze(_)) {
+        let plan = self.plan(&Vec::from_iter(parameters.into_iter().map(Some))).await?;
+        let mut batches = stopping::execute(&self.context.state(), &plan.logical, wanted).await?;
+        if matches!(plan.logical, LogicalPlan::Explain(_) | LogicalPlan::Analyze(_)) {
             batches = batches.map_ok(|plans| by_lines(&plans)).boxed();
         }
-        Ok((self.schema(&plan), batches))
+        Ok((plan.schema, batches))
     }
 
-    /// The schema of the result. The types of a `UNION` or a `CASE` are final only after coercion,
-    /// which may fail while parameters have no values.
+    async fn plan(&mut self, values: &[Option<ScalarValue>]) -> Result<Plan> {
+        match self.try_plan(values).await {
+            Err(error) => Err(advice::of_quotes(error, &self.query, &self.session.source).await),
+            plan => plan,
+        }
+    }
+
+    async fn try_plan(&mut self, values: &[Option<ScalarValue>]) -> Result<Plan> {
+        let mut statement = parsing::parse(&self.query.sql)?;
+        if let Some(batch) = self.metadata(&statement).await? {
+            let logical = self.context.read_batch(batch)?.into_unoptimized_plan();
+            return Ok(Plan { schema: self.schema(&logical), logical, parameters: Arc::default() });
+        }
+        let parameters = Arc::new(Parameters::insert(parsing::query(&mut statement)?, values)?);
+        let mut rewritten = statement.clone();
+        let needs = system::syntax::rewrite(parsing::query(&mut rewritten)?);
+        let system = self.system(&needs).await?;
+        self.register_tables(&rewritten, &system).await?;
+        let fields =
+            self.query.samples.values().flat_map(|sample| &sample.fields).map(|field| field.name.clone()).collect();
+        let has_postgres_names = self.session.has_postgres_names;
+        let rewriter =
+            Rewriter { words: &self.words, fields, has_postgres_names, warnings: &self.snapshots.warnings, depth: 0 };
+        rewriter.rewrite(parsing::query(&mut rewritten)?)?;
+
+        let state = self.state(&parameters, system).await?;
+        let logical = state
+            .statement_to_plan(rewritten)
+            .await
+            .map_err(|error| advice::of_column(error, &self.query, &self.words))?;
+        // A query can write too: `SELECT … INTO`.
+        let read_only = SQLOptions::new().with_allow_ddl(false).with_allow_dml(false).with_allow_statements(false);
+        read_only.verify_plan(&logical).map_err(|_| parsing::writes())?;
+        let logical = frames::compute_anew(sets::count_copies(logical)?)?;
+
+        let as_written = with_planners(self.context.state(), vec![Arc::clone(&parameters) as _], "json_get", None)?;
+        let as_written = if needs.relations { None } else { as_written.statement_to_plan(statement).await.ok() };
+        let schema = self.result(&self.schema(&logical), as_written.map(|plan| self.schema(&plan)));
+        Ok(Plan { logical, schema, parameters })
+    }
+
+    async fn system(&self, needs: &system::syntax::Needs) -> Result<Arc<System>> {
+        let topics = if needs.relations { self.session.source.readable_topics().await? } else { Vec::new() };
+        Ok(Arc::new(System {
+            relations: Relation::all(&topics),
+            settings: self.session.settings.clone(),
+            snapshots: Arc::clone(&self.snapshots),
+            joined: needs.joins_columns.then(Mutex::default),
+        }))
+    }
+
+    async fn register_tables(&mut self, statement: &Statement, system: &Arc<System>) -> Result<()> {
+        let state = self.context.state();
+        let has_star = ["select", ",", ".", "distinct"].into_iter().any(|before| self.words.has_run(&[before, "*"]));
+        for name in state.resolve_table_references(statement)? {
+            let table = match name.schema() {
+                Some(PG_CATALOG | INFORMATION_SCHEMA) => system.table(&name),
+                _ => {
+                    let table =
+                        catalog::table(&self.snapshots, &mut self.query.samples, &name, self.session.settings.schema());
+                    table.await.map(|table| Arc::new(table.with_star(has_star)) as _)
+                }
+            };
+            match table {
+                // The names of functions are among those of tables.
+                Err(_) if state.table_functions().contains_key(name.table()) => {}
+                Ok(_) if self.context.table_exist(name.clone())? => {}
+                table => _ = self.context.register_table(name, table?)?,
+            }
+        }
+        Ok(())
+    }
+
+    /// The state that plans in PostgreSQL's dialect.
+    async fn state(&self, parameters: &Arc<Parameters>, system: Arc<System>) -> Result<SessionState> {
+        let mut user = String::new();
+        if self.words.has_any(&["current_user", "session_user"]) {
+            user = Some(self.session.source.user().await?)
+                .filter(|user| !user.is_empty())
+                .unwrap_or_else(|| CATALOG.into());
+        }
+        let dialect = Arc::new(Dialect {
+            zone: self.session.settings.zone.clone(),
+            now: chrono::Utc::now().timestamp_micros(),
+            is_ordering: self.words.has_any(&ORDERING),
+            warnings: self.snapshots.warnings.clone(),
+        });
+        let planners =
+            vec![Arc::clone(parameters) as _, Arc::new(Functions { system, user }) as _, Arc::clone(&dialect) as _];
+        let mut state = with_planners(self.context.state(), planners, dialect::FUNCTIONS, Some(dialect))?;
+        for name in functions::NAMES.split(' ') {
+            state.register_udf(Arc::new(udf::stub(name)))?;
+        }
+        Ok(state)
+    }
+
+    /// The types of a `UNION` or a `CASE` are final only after coercion, which may fail while parameters have no values.
     fn schema(&self, plan: &LogicalPlan) -> SchemaRef {
         let state = self.context.state();
         let coerced = state.analyzer().execute_and_check(plan.clone(), state.config_options(), |_, _| {});
         rows::plain(coerced.as_ref().unwrap_or(plan).schema().as_arrow())
     }
 
-    async fn plan(&mut self) -> Result<LogicalPlan> {
-        let mut statement = parse(&self.query.sql)?;
-        if let Some(batch) = self.metadata(&statement).await? {
-            return Ok(self.context.read_batch(batch)?.into_unoptimized_plan());
-        }
-        check(&mut statement, &self.query.declared)?;
-        let state = self.context.state();
-        for name in state.resolve_table_references(&statement)? {
-            match catalog::table(&self.snapshots, &mut self.query.samples, &name).await {
-                // The names of functions are among those of tables.
-                Err(_) if state.table_functions().contains_key(name.table()) => {}
-                Ok(_) if self.context.table_exist(name.clone())? => {}
-                table => _ = self.context.register_table(name, Arc::new(table?))?,
-            }
-        }
-        let plan = state.statement_to_plan(statement).await.map_err(|error| self.explain(error))?;
-        // A query can write too: `SELECT … INTO`.
-        let read_only = SQLOptions::new().with_allow_ddl(false).with_allow_dml(false).with_allow_statements(false);
-        read_only.verify_plan(&plan).map_err(|_| writes())?;
-        Ok(plan)
+    /// Programs rely on the names and the integers of version 0.4, which are those of the statement as it is written.
+    fn result(&self, planned: &Schema, as_written: Option<SchemaRef>) -> SchemaRef {
+        let as_written = as_written.filter(|schema| schema.fields().len() == planned.fields().len());
+        let fields = planned.fields().iter().enumerate().map(|(place, field)| {
+            let written = as_written.as_ref().map(|schema| schema.field(place));
+            let name =
+                written.filter(|_| !self.session.has_postgres_names).map_or(names::shown(field.name()), |it| it.name());
+            let is_whole = matches!(field.data_type(), DataType::Decimal128(_, 0));
+            let integer = written.map(Field::data_type).filter(|kind| is_whole && kind.is_signed_integer());
+            Field::new(name, integer.unwrap_or(field.data_type()).clone(), true)
+        });
+        Schema::new(Vec::from_iter(fields)).into()
     }
 
     /// The answer to `SHOW TABLES` or `DESCRIBE`.
@@ -108,34 +209,31 @@ impl Planner {
             }
             ast::Statement::ExplainTable { table_name, .. } => {
                 let name = object_name_to_table_reference(table_name.clone(), false)?;
-                let table = catalog::table(&self.snapshots, &mut self.query.samples, &name).await?;
-                let row = |column: &Column| [column.name(), columns::type_name(&column.data_type())].map(str::to_owned);
+                let table =
+                    catalog::table(&self.snapshots, &mut self.query.samples, &name, self.session.settings.schema())
+                        .await?;
+                let row = |column: &Column| [column.name().to_owned(), columns::type_name(&column.data_type())];
                 Some(rows::texts(["column_name", "data_type"], table.columns.iter().map(row)))
             }
             _ => None,
         })
     }
+}
 
-    /// Says how to read a field that the sample lacks.
-    fn explain(&self, error: DataFusionError) -> Error {
-        let DataFusionError::SchemaError(cause, _) = error.find_root() else { return error.into() };
-        let SchemaError::FieldNotFound { field, valid_fields } = &**cause else { return error.into() };
-        let known = Vec::from_iter(valid_fields.iter().map(|column| column.name.clone()));
-        let hint = dlog_tools::format::spelling::closest(&field.name, &known).filter(|other| *other != field.name);
-        let hint = hint.map(|other| format!("; did you mean {}?", columns::quote(other))).unwrap_or_default();
-        let error = Kind::UnknownColumn.error(format!("there is no column {field}{hint}"));
-        let named = field.relation.as_ref().and_then(|table| self.query.samples.get_key_value(table.table()));
-        let Some((topic, sample)) = named.or(self.query.samples.first_key_value()) else { return error };
-        if columns::is_reserved(&field.name) {
-            return error.with_advice(&format!("raw.{} has all parts of the records", columns::quote(topic)));
-        }
-        let tokens = script::tokens(&self.query.sql);
-        let is_named = |name: &str| tokens.iter().any(|token| matches!(token, Token::Word(word) if word.value == name));
-        let used = sample.fields.iter().filter(|used| used.name != field.name && is_named(&used.name));
-        let fields = Vec::from_iter(used.cloned().chain([Field { name: field.name.clone(), kind: Type::Text }]));
-        let call = columns::show_call(topic, &fields);
-        error.with_advice(&format!("DESCRIBE lists the fields of the newest records; for others, select from {call}"))
+/// Puts these planners before DataFusion's own, and adds the names of their functions.
+fn with_planners(
+    state: SessionState,
+    mut planners: Vec<Arc<dyn ExprPlanner>>,
+    functions: &'static str,
+    types: Option<Arc<Dialect>>,
+) -> Result<SessionState> {
+    planners.extend_from_slice(state.expr_planners());
+    let builder = SessionStateBuilder::new_from_existing(state).with_expr_planners(planners);
+    let mut state = types.into_iter().fold(builder, |builder, types| builder.with_type_planner(types)).build();
+    for name in functions.split(' ').chain([parameters::FUNCTION]) {
+        state.register_udf(Arc::new(udf::stub(name)))?;
     }
+    Ok(state)
 }
 
 /// The result of `EXPLAIN` with a row for each line, since tables show a row on one line.
@@ -143,80 +241,4 @@ fn by_lines(plans: &RecordBatch) -> RecordBatch {
     let [kinds, texts] = [0, 1].map(|column| plans.column(column).as_string::<i32>().iter().flatten());
     let lines = kinds.zip(texts).flat_map(|(kind, text)| text.lines().map(move |line| [kind, line].map(str::to_owned)));
     rows::texts(["plan_type", "plan"], lines)
-}
-
-fn parse(sql: &str) -> Result<Statement> {
-    if sql.len() > STATEMENT_BYTES_MAX {
-        return Err(Kind::Syntax.error(format!("a statement has at most {STATEMENT_BYTES_MAX} bytes")));
-    }
-    // Most dialects have a `COPY` of their own, which would be a mere syntax error here.
-    let is_copy = sql.trim_start().get(..5).is_some_and(|start| start.eq_ignore_ascii_case("copy "));
-    let mut statements = DFParser::parse_sql(sql).map_err(|error| if is_copy { writes() } else { error.into() })?;
-    statements
-        .pop_front()
-        .filter(|_| statements.is_empty())
-        .ok_or_else(|| Kind::Syntax.error("give exactly one statement"))
-}
-
-fn writes() -> Error {
-    Kind::Write.error("the statement is refused: SQL is read-only, and runs queries, EXPLAIN, SHOW TABLES and DESCRIBE")
-}
-
-/// Refuses all but queries, and gives parameters their declared types.
-fn check(statement: &mut Statement, declared: &[Option<DataType>]) -> Result<()> {
-    match statement {
-        Statement::Explain(explain) => check(&mut explain.statement, declared),
-        Statement::Statement(inner) => {
-            inner.visit(&mut Checker { declared, depth: 0 }).break_value().map_or(Ok(()), Err)
-        }
-        _ => Err(writes()),
-    }
-}
-
-/// The index of `$1`, `$2` and so on.
-fn parameter_place(name: &str) -> Result<usize> {
-    let number = name.strip_prefix('$').and_then(|number| number.parse::<i16>().ok()).filter(|number| *number > 0);
-    number
-        .map(|number| number as usize - 1)
-        .ok_or_else(|| Kind::Syntax.error(format!("{name} is no parameter like $1")))
-}
-
-struct Checker<'a> {
-    declared: &'a [Option<DataType>],
-    depth: usize,
-}
-
-impl Checker<'_> {
-    fn cast_parameter(&self, expr: &mut ast::Expr) -> Result<()> {
-        if let ast::Expr::Value(ast::ValueWithSpan { value: ast::Value::Placeholder(name), .. }) = expr
-            && let Some(Some(data_type)) = self.declared.get(parameter_place(name)?)
-        {
-            *expr = DFParser::parse_sql_into_expr(&format!("arrow_cast({name}, '{data_type}')"))?.expr;
-        }
-        Ok(())
-    }
-}
-
-impl VisitorMut for Checker<'_> {
-    type Break = Error;
-
-    fn pre_visit_statement(&mut self, statement: &mut ast::Statement) -> ControlFlow<Error> {
-        match statement {
-            ast::Statement::Query(_) => ControlFlow::Continue(()),
-            _ => ControlFlow::Break(writes()),
-        }
-    }
-
-    fn pre_visit_expr(&mut self, _: &mut ast::Expr) -> ControlFlow<Error> {
-        self.depth += 1;
-        if self.depth > DEPTH_MAX {
-            return ControlFlow::Break(Kind::Syntax.error(format!("an expression has more than {DEPTH_MAX} levels")));
-        }
-        ControlFlow::Continue(())
-    }
-
-    fn post_visit_expr(&mut self, expr: &mut ast::Expr) -> ControlFlow<Error> {
-        self.depth -= 1;
-        self.cast_parameter(expr).map_or_else(ControlFlow::Break, ControlFlow::Continue)
-    }
 }

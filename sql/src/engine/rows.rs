@@ -57,10 +57,16 @@ pub(super) fn plain(schema: &Schema) -> SchemaRef {
 /// Gives a batch the names and types of `schema`. A value that doesn't fit is an error.
 pub fn conform(batch: &RecordBatch, schema: &SchemaRef) -> Result<RecordBatch> {
     let strict = CastOptions { safe: false, ..CastOptions::default() };
-    let columns = batch.columns().iter().zip(schema.fields());
-    let columns = columns.map(|(array, field)| cast_with_options(array, field.data_type(), &strict));
+    let columns = batch.columns().iter().zip(schema.fields()).map(|(array, field)| {
+        cast_with_options(array, field.data_type(), &strict).map_err(|error| match array.data_type() {
+            DataType::Decimal128(..) => Kind::Data
+                .error(format!("{} is out of range for bigint", field.name()))
+                .with_advice("cast it with ::decimal(38,0)"),
+            _ => error.into(),
+        })
+    });
     let options = RecordBatchOptions::new().with_row_count(Some(batch.num_rows()));
-    Ok(RecordBatch::try_new_with_options(Arc::clone(schema), columns.collect::<Result<_, _>>()?, &options)?)
+    Ok(RecordBatch::try_new_with_options(Arc::clone(schema), columns.collect::<Result<_>>()?, &options)?)
 }
 
 /// A batch with columns of text.

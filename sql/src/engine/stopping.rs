@@ -1,6 +1,7 @@
 //! Runs a plan so that it stops soon after it is cancelled. DataFusion yields where it reads,
 //! but a join can work for hours on what it has read.
 
+use super::dialect::guards;
 use crate::error::Kind;
 use datafusion::arrow::array::RecordBatch;
 use datafusion::arrow::datatypes::DataType;
@@ -22,8 +23,11 @@ pub async fn execute(state: &SessionState, plan: &LogicalPlan, wanted: Weak<()>)
     // A join whose condition rejects all pairs does nothing but evaluate it.
     let guarded = state.optimize(plan)?.transform_up_with_subqueries(|node| match node {
         LogicalPlan::Join(mut join) => {
-            join.filter = join.filter.map(|condition| guard.call(vec![condition]));
+            join.filter = join.filter.map(guards::in_turn).transpose()?.map(|condition| guard.call(vec![condition]));
             Ok(Transformed::yes(LogicalPlan::Join(join)))
+        }
+        filter @ LogicalPlan::Filter(_) => {
+            filter.map_expressions(|condition| guards::in_turn(condition).map(Transformed::yes))
         }
         other => Ok(Transformed::no(other)),
     })?;

@@ -1,15 +1,18 @@
 //! [`Table`]: scans a topic for DataFusion.
 
-use super::bounds;
+use super::latest::Latest;
+use super::{bounds, catalog};
 use crate::error::{Error, Result};
 use crate::records::columns::{self, Column};
-use crate::records::convert::{Converter, OnMisfit};
+use crate::records::convert::{Converter, Doubts, Purpose};
 use crate::records::source::{Reader, Source, Topic};
+use crate::records::times::Zone;
 use crate::records::warnings::Warnings;
 use async_trait::async_trait;
 use datafusion::arrow::datatypes::SchemaRef;
 use datafusion::catalog::{Session, TableProvider};
 use datafusion::common::runtime::SpawnedTask;
+use datafusion::execution::memory_pool::MemoryConsumer;
 use datafusion::execution::{SendableRecordBatchStream, TaskContext};
 use datafusion::logical_expr::{Expr, TableProviderFilterPushDown, TableType};
 use datafusion::physical_plan::ExecutionPlan;
@@ -17,20 +20,22 @@ use datafusion::physical_plan::stream::RecordBatchStreamAdapter;
 use datafusion::physical_plan::streaming::{PartitionStream, StreamingTableExec};
 use dlog_client::v1::PartitionOffsets;
 use dlog_client::{ConsumedRecord, OffsetsQuery, OnGap, TimestampMs};
-use futures::{Stream, StreamExt, TryStreamExt, stream};
+use futures::stream::{self, BoxStream};
+use futures::{FutureExt, Stream, StreamExt, TryStreamExt};
 use std::collections::BTreeMap;
 use std::ops::Range;
 use std::sync::Arc;
-use tokio::sync::Mutex;
+use tokio::sync::{Mutex, mpsc};
 
 /// Partitions that a scan reads at once, so that they wait together for a slow object store.
-const READERS: usize = 8;
+pub const READERS: usize = 8;
 
 /// The topics of one statement. Each is looked up once, so a self-join sees the same records twice.
 #[derive(Debug)]
 pub struct Snapshots {
     pub source: Source,
-    warnings: Warnings,
+    pub warnings: Warnings,
+    zone: Zone,
     known: Mutex<BTreeMap<String, Arc<Snapshot>>>,
 }
 
@@ -41,8 +46,8 @@ pub struct Snapshot {
 }
 
 impl Snapshots {
-    pub fn new(source: Source, warnings: Warnings) -> Snapshots {
-        Snapshots { source, warnings, known: Mutex::default() }
+    pub fn new(source: Source, zone: Zone, warnings: Warnings) -> Snapshots {
+        Snapshots { source, warnings, zone, known: Mutex::default() }
     }
 
     pub async fn get(&self, name: &str) -> Result<Arc<Snapshot>> {
@@ -89,12 +94,37 @@ pub struct Table {
     pub snapshots: Arc<Snapshots>,
     pub name: String,
     pub columns: Vec<Column>,
+    /// Whether it has only the newest record of each key.
+    pub is_latest: bool,
+    pub doubts: Doubts,
+}
+
+impl Table {
+    pub fn new(snapshots: &Arc<Snapshots>, name: &str, columns: Vec<Column>, is_latest: bool) -> Table {
+        Table { snapshots: Arc::clone(snapshots), name: name.to_owned(), columns, is_latest, doubts: Doubts::default() }
+    }
+
+    /// A statement with `*` expects all fields, so it is told of those that a sample has missed.
+    pub fn with_star(mut self, has_star: bool) -> Table {
+        self.doubts.of_others = has_star && self.doubts.of_numbers;
+        self
+    }
+
+    fn converter(&self, projection: Option<&[usize]>) -> Converter {
+        let chosen = |places: &[usize]| places.iter().map(|place| self.columns[*place].clone()).collect();
+        let columns = projection.map_or_else(|| self.columns.clone(), chosen);
+        let fields = |columns: &[Column]| columns.iter().filter_map(Column::field).count();
+        let of_others = self.doubts.of_others && fields(&columns) == fields(&self.columns);
+        let purpose = Purpose::Query(catalog::function(self.is_latest));
+        let converter = Converter::new(&self.name, columns, purpose, &self.snapshots.warnings);
+        converter.with_doubts(Doubts { of_others, ..self.doubts.clone() }).in_zone(&self.snapshots.zone)
+    }
 }
 
 #[async_trait]
 impl TableProvider for Table {
     fn schema(&self) -> SchemaRef {
-        columns::schema(&self.columns)
+        columns::schema(&self.columns, &self.snapshots.zone)
     }
 
     fn table_type(&self) -> TableType {
@@ -116,16 +146,16 @@ impl TableProvider for Table {
         limit: Option<usize>,
     ) -> datafusion::common::Result<Arc<dyn ExecutionPlan>> {
         let snapshot = self.snapshots.get(&self.name).await?;
-        let (topic, parts) = (&snapshot.topic, snapshot.parts(filters).await?);
-        let chosen = |places: &[usize]| places.iter().map(|place| self.columns[*place].clone()).collect();
-        let columns = projection.map_or_else(|| self.columns.clone(), chosen);
-        let converter = Arc::new(Converter::new(&self.name, columns, OnMisfit::Fail, &topic.warnings));
+        // A record that a condition excludes may still replace one that it allows.
+        let parts = snapshot.parts(if self.is_latest { &[] } else { filters }).await?;
+        let converter = Arc::new(self.converter(projection));
         let threads = state.config().target_partitions();
-        let count = parts.len().clamp(1, threads);
+        let count = if self.is_latest { 1 } else { parts.len().clamp(1, threads) };
         let scan = |number: usize| {
             let parts = parts.iter().skip(number).step_by(count).cloned().collect();
             let (readers, threads) = (READERS.div_ceil(count), threads.div_ceil(count));
-            Arc::new(Scan { topic: topic.clone(), converter: Arc::clone(&converter), parts, readers, threads }) as _
+            let (topic, converter) = (snapshot.topic.clone(), Arc::clone(&converter));
+            Arc::new(Scan { topic, converter, parts, is_latest: self.is_latest, readers, threads }) as _
         };
         let scans = (0..count).map(scan).collect();
         Ok(Arc::new(StreamingTableExec::try_new(converter.schema.clone(), scans, None, [], false, limit)?))
@@ -134,11 +164,11 @@ impl TableProvider for Table {
 
 /// What a scan reads of one partition.
 #[derive(Clone, Debug)]
-struct Part {
-    partition: u32,
-    offsets: Range<u64>,
+pub struct Part {
+    pub partition: u32,
+    pub offsets: Range<u64>,
     /// No offset from here on meets the conditions.
-    limit: u64,
+    pub limit: u64,
 }
 
 impl Part {
@@ -161,16 +191,36 @@ impl Part {
     }
 }
 
+/// The records of these parts, of which so many are read at once.
+pub fn read(topic: &Topic, parts: &[Part], readers: usize) -> BoxStream<'static, Result<Vec<ConsumedRecord>>> {
+    let in_turn = |parts: &[Part]| {
+        let topic = topic.clone();
+        stream::iter(parts.to_vec()).flat_map(move |part| part.chunks(topic.clone())).boxed()
+    };
+    stream::select_all(parts.chunks(parts.len().div_ceil(readers).max(1)).map(in_turn)).boxed()
+}
+
 /// One of the streams of a scan. Each partition's records stay in order.
 #[derive(Debug)]
 struct Scan {
     topic: Topic,
     converter: Arc<Converter>,
     parts: Vec<Part>,
+    is_latest: bool,
     /// How many parts are read at once.
     readers: usize,
     /// How many chunks are converted at once.
     threads: usize,
+}
+
+impl Scan {
+    fn latest(&self, context: &TaskContext) -> BoxStream<'static, Result<Vec<ConsumedRecord>>> {
+        let memory = MemoryConsumer::new("the keys of latest").with_can_spill(true).register(context.memory_pool());
+        let (sender, mut sent) = mpsc::channel(1);
+        let work = Latest::new(self.topic.clone(), memory).send(self.parts.clone(), sender);
+        let failure = work.into_stream().filter_map(async |end| end.err().map(Err));
+        stream::select(stream::poll_fn(move |context| sent.poll_recv(context)).map(Ok), failure).boxed()
+    }
 }
 
 impl PartitionStream for Scan {
@@ -178,12 +228,8 @@ impl PartitionStream for Scan {
         &self.converter.schema
     }
 
-    fn execute(&self, _: Arc<TaskContext>) -> SendableRecordBatchStream {
-        let read = |parts: &[Part]| {
-            let topic = self.topic.clone();
-            stream::iter(parts.to_vec()).flat_map(move |part| part.chunks(topic.clone())).boxed()
-        };
-        let chunks = stream::select_all(self.parts.chunks(self.parts.len().div_ceil(self.readers).max(1)).map(read));
+    fn execute(&self, context: Arc<TaskContext>) -> SendableRecordBatchStream {
+        let chunks = if self.is_latest { self.latest(&context) } else { read(&self.topic, &self.parts, self.readers) };
         let converter = Arc::clone(&self.converter);
         let convert = move |chunk: Vec<ConsumedRecord>| {
             let converter = Arc::clone(&converter);

@@ -1,41 +1,49 @@
-//! `_export.json`: ties a destination to one topic and one list of fields.
+//! `_export.json`: ties a destination to one topic, its first offsets and a list of fields.
 
 use super::destination::Destination;
 use crate::records::columns::{self, Field};
 use crate::records::sample::Sample;
 use crate::records::source::Topic;
-use dlog_store::StoreError;
+use dlog_store::{ObjectStore, StoreError};
 use dlog_tools::format::exit::{Exit, ExitError};
 use serde::{Deserialize, Serialize};
 
 const NAME: &str = "_export.json";
 const VERSION: u32 = 1;
 
-#[derive(Serialize, Deserialize)]
-struct Manifest {
+#[derive(Clone, Serialize, Deserialize)]
+pub struct Manifest {
     version: u32,
     cluster: String,
     topic: String,
     topic_id: u64,
-    columns: Vec<Field>,
+    pub columns: Vec<Field>,
+    /// The offset of each partition at which the export has begun. Version 0.4 didn't record them.
+    #[serde(default)]
+    pub starts: Option<Vec<u64>>,
+    /// Whether this run has written it.
+    #[serde(skip)]
+    pub is_new: bool,
 }
 
-/// Reads or creates the manifest, checks it, and returns its fields.
+/// Reads or creates the manifest, and checks it.
 pub async fn settle(
     Destination { store, .. }: &Destination,
     has_files: bool,
     cluster: String,
     topic: &Topic,
     declared: Option<Vec<Field>>,
-) -> anyhow::Result<Vec<Field>> {
+) -> anyhow::Result<Manifest> {
+    let mut is_new = false;
     let bytes = match store.get(NAME, None).await {
         Err(StoreError::NotFound(_)) if has_files => {
             return Err(refusal(&format!("it has files of an export, but no {NAME}")));
         }
         Err(StoreError::NotFound(_)) => {
+            let offsets = topic.stable_offsets(&[]).await?;
             let columns = match &declared {
                 Some(fields) => fields.clone(),
-                None => sampled(topic).await?,
+                None => sampled(topic, Sample::take(topic, &offsets).await?),
             };
             let own = Manifest {
                 version: VERSION,
@@ -43,39 +51,74 @@ pub async fn settle(
                 topic: topic.name.clone(),
                 topic_id: topic.id.0,
                 columns,
+                starts: Some(offsets.iter().map(|marks| marks.log_start).collect()),
+                is_new,
             };
             // Another exporter may be faster, and then its fields count.
-            store.create(NAME, serde_json::to_vec_pretty(&own)?.into()).await?;
+            is_new = store.create(NAME, serde_json::to_vec_pretty(&own)?.into()).await?;
             store.get(NAME, None).await?
         }
         read => read?,
     };
-    let found = serde_json::from_slice(&bytes).ok().filter(|found: &Manifest| found.version == VERSION);
-    let found = found.ok_or_else(|| refusal(&format!("its {NAME} is damaged, or from a later version of dlog")))?;
+    let found = Manifest { is_new, ..decode(NAME, &bytes)? };
     Err(refusal(&match () {
         () if found.cluster != cluster => format!("it holds an export of another cluster, {}", found.cluster),
         () if found.topic_id != topic.id.0 || found.topic != topic.name => {
             format!("it holds an export of another topic: {} with the id {}", found.topic, found.topic_id)
         }
-        () if declared.is_some_and(|fields| fields != found.columns) => {
-            format!("its files have other columns: '{}'", columns::show(&found.columns))
-        }
         () if store.create(NAME, bytes).await? => {
             "the store creates an object twice, so records could be repeated".to_owned()
         }
-        () => return Ok(found.columns),
+        () => return with_added_columns(store, found, declared).await,
     }))
 }
 
-async fn sampled(topic: &Topic) -> anyhow::Result<Vec<Field>> {
-    let fields = Sample::take(topic, &topic.stable_offsets(&[]).await?).await?.fields;
-    if fields.is_empty() {
+fn decode(name: &str, bytes: &[u8]) -> anyhow::Result<Manifest> {
+    let found = serde_json::from_slice(bytes).ok().filter(|found: &Manifest| found.version == VERSION);
+    found.ok_or_else(|| refusal(&format!("its {name} is damaged, or from a later version of dlog")))
+}
+
+/// Objects are never replaced, so each longer list of columns has a numbered manifest of its own.
+async fn with_added_columns(
+    store: &ObjectStore,
+    mut manifest: Manifest,
+    declared: Option<Vec<Field>>,
+) -> anyhow::Result<Manifest> {
+    // An exporter that was set up with an earlier list goes on.
+    let mut wanted = declared.filter(|fields| *fields != manifest.columns);
+    let mut number = 1;
+    loop {
+        let name = format!("_export-{number}.json");
+        match (store.get(&name, None).await, &wanted) {
+            (Err(StoreError::NotFound(_)), None) => return Ok(manifest),
+            (Err(StoreError::NotFound(_)), Some(fields)) if fields.starts_with(&manifest.columns) => {
+                let longer = Manifest { columns: fields.clone(), ..manifest.clone() };
+                store.create(&name, serde_json::to_vec_pretty(&longer)?.into()).await?;
+            }
+            (Err(StoreError::NotFound(_)), Some(_)) => {
+                let list = columns::show(&manifest.columns);
+                return Err(refusal(&format!(
+                    "its files have other columns, which new ones may only follow: '{list}'"
+                )));
+            }
+            (read, _) => {
+                manifest.columns = decode(&name, &read?)?.columns;
+                wanted.take_if(|fields| *fields == manifest.columns);
+                number += 1;
+            }
+        }
+    }
+}
+
+fn sampled(topic: &Topic, sample: Sample) -> Vec<Field> {
+    sample.warn(topic);
+    if sample.fields.is_empty() {
         topic.warnings.add(format!(
-            "{} has no JSON fields now, so all values stay in _value; --columns declares fields for a new DEST",
+            "{} has no JSON fields now, so all values stay in _value; --columns adds fields to later files",
             topic.name
         ));
     }
-    Ok(fields)
+    sample.fields
 }
 
 fn refusal(why: &str) -> anyhow::Error {

@@ -2,7 +2,7 @@
 
 use super::destination::{NEXT_OFFSET, file_name};
 use super::{Export, Retry};
-use crate::records::parquet::writer;
+use crate::records::parquet::{Writer, writer};
 use anyhow::{Context, bail, ensure};
 use dlog_client::v1::PartitionOffsets;
 use dlog_client::{OffsetsQuery, OnGap};
@@ -29,6 +29,10 @@ pub struct Exporter {
     last_file: Option<Listed>,
     /// The name of the next file. The first is named 0 wherever the log starts, so exporters agree.
     next: u64,
+    /// Where the export of this partition has begun.
+    start: u64,
+    /// Whether its first records may be gone: in the first run, or if `start` is unknown.
+    may_begin_later: bool,
     /// Where reading goes on: at `next`, or behind offsets without records.
     position: u64,
     /// The estimated bytes of the records from `position` to `counted_to`.
@@ -39,7 +43,22 @@ pub struct Exporter {
 impl Exporter {
     pub fn new(export: Arc<Export>, partition: u32) -> Exporter {
         let last_file = export.last_files.get(&partition).cloned();
-        Exporter { export, partition, last_file, next: 0, position: 0, waiting: 0, counted_to: 0 }
+        let starts = export.manifest.starts.as_deref();
+        // A partition that was added since is owed from its first record.
+        let start = starts.and_then(|starts| starts.get(partition as usize).copied());
+        let may_begin_later = starts.is_none() || (export.manifest.is_new && start.is_some());
+        let start = start.unwrap_or(0);
+        Exporter {
+            export,
+            partition,
+            last_file,
+            next: 0,
+            start,
+            may_begin_later,
+            position: start,
+            waiting: 0,
+            counted_to: 0,
+        }
     }
 
     fn name(&self) -> String {
@@ -77,6 +96,11 @@ impl Exporter {
         while self.position < end {
             self.write_file(end).await?;
         }
+        // Without a file behind the gap, the next run would find it again.
+        if marks.iter().any(|marks| self.next.max(self.start) < marks.lost_below()) {
+            self.finish_file(writer(self.export.converter.schema.clone())?, self.position, 0).await?;
+        }
+        self.may_begin_later = false;
         Ok(())
     }
 
@@ -105,7 +129,8 @@ impl Exporter {
     }
 
     fn on_gap(&self) -> OnGap {
-        if self.next == 0 || self.export.args.on_gap == AtGap::Earliest { OnGap::Earliest } else { OnGap::Fail }
+        let is_beginning = self.next == 0 && self.may_begin_later;
+        if is_beginning || self.export.args.on_gap == AtGap::Earliest { OnGap::Earliest } else { OnGap::Fail }
     }
 
     /// Checks that the log still has the next record, and returns its end.
@@ -119,7 +144,7 @@ impl Exporter {
         if self.position < lost_below {
             self.catch_up().await?;
         }
-        if self.position < lost_below && self.position.max(self.counted_to) > 0 {
+        if self.position < lost_below {
             let (name, first, last) = (self.name(), self.position, lost_below - 1);
             let text = format!("offsets {first} to {last} of {name} were deleted before they were exported");
             if self.on_gap() == OnGap::Fail {
@@ -128,7 +153,9 @@ impl Exporter {
                     message: text + "\nnext: --on-gap earliest goes on without them"
                 });
             }
-            self.export.topic.warnings.add(text);
+            let is_unknown = self.next == 0 && self.export.manifest.starts.is_none();
+            let doubt = if is_unknown { ", perhaps before this export began" } else { "" };
+            self.export.topic.warnings.add(text + doubt);
         }
         if self.position < marks.log_start {
             self.move_to(marks.log_start);
@@ -174,11 +201,16 @@ impl Exporter {
             self.move_to(next);
             return Ok(());
         }
+        self.finish_file(file, next, records).await
+    }
+
+    /// Stores a file whose successor begins at `next`.
+    async fn finish_file(&mut self, mut file: Writer, next: u64, records: u64) -> anyhow::Result<()> {
         file.append_key_value_metadata(KeyValue::new(NEXT_OFFSET.into(), next.to_string()));
         let bytes = bytes::Bytes::from(block_in_place(|| file.into_inner())?);
         if self.create(&bytes).await? {
             self.pass_file(next);
-            let mut report = export.report();
+            let mut report = self.export.report();
             report.files += 1;
             report.records += records;
             report.bytes += bytes.len() as u64;

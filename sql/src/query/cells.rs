@@ -5,8 +5,7 @@ use datafusion::arrow::datatypes::DataType;
 use datafusion::arrow::util::display::{ArrayFormatter, FormatOptions};
 use dlog_tools::format::records::envelope::Field;
 
-/// A time without a zone is in UTC too.
-const FORMAT: FormatOptions<'_> = FormatOptions::new().with_timestamp_format(Some("%Y-%m-%dT%H:%M:%S%.fZ"));
+const FORMAT: FormatOptions<'_> = FormatOptions::new();
 
 pub struct Cells<'a> {
     array: &'a ArrayRef,

@@ -106,9 +106,21 @@ fn with_unique_names(schema: &Schema) -> SchemaRef {
     Schema::new(Vec::from_iter(fields)).into()
 }
 
+/// Whether a spreadsheet might read a text as a number, a date or a truth value.
+fn looks_like_value(text: &str) -> bool {
+    const WORDS: &str =
+        "e t z am pm january february march april may june july august september october november december";
+    let text = text.trim().to_lowercase();
+    let mut words = text.split(|c: char| !c.is_alphabetic());
+    let is_of_value =
+        |word: &str| WORDS.split(' ').any(|known| known == word || (word.len() != 1 && known.starts_with(word)));
+    ["true", "false"].contains(&text.as_str())
+        || (text.contains(|c: char| c.is_ascii_digit()) && words.all(is_of_value))
+}
+
 /// An empty text is quoted, which tells it from NULL.
 fn csv_cell(mut text: String, escapes_formulas: bool) -> String {
-    if escapes_formulas && text.starts_with(['=', '+', '-', '@', '\t', '\r']) {
+    if escapes_formulas && (text.starts_with(['=', '+', '-', '@', '\t', '\r', '\'']) || looks_like_value(&text)) {
         text.insert(0, '\'');
     }
     let needs_quotes = text.is_empty() || text.contains([',', '"', '\r', '\n']);

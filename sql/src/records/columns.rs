@@ -1,5 +1,7 @@
 //! The columns of a topic's table: the fields of its JSON values, and the parts of each record.
 
+use super::numbers::DIGITS_MAX;
+use super::times::{LOCAL, UTC, Zone};
 use crate::error::{Kind, Result};
 use datafusion::arrow::datatypes::{self as arrow, DataType, Schema, SchemaRef, TimeUnit};
 use datafusion::sql::sqlparser::dialect::GenericDialect;
@@ -7,9 +9,8 @@ use datafusion::sql::sqlparser::parser::Parser;
 use datafusion::sql::sqlparser::tokenizer::Token;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
+use std::fmt;
 
-/// The time zone of all times.
-pub const UTC: &str = "UTC";
 /// The most fields of a table.
 pub const FIELDS_MAX: usize = 1_000;
 /// The columns that follow the fields in a table.
@@ -17,25 +18,45 @@ pub const COMMON: [Column; 4] = [Column::Partition, Column::Offset, Column::Time
 /// The columns that hold a whole record.
 pub const RAW: [Column; 6] =
     [Column::Partition, Column::Offset, Column::Timestamp, Column::KeyBytes, Column::ValueBytes, Column::Headers];
+/// Words that name a column only in quotes.
+const KEYWORDS: &str = "all and any array as asc between both by case cast ceil check collate column convert cross \
+    current_catalog current_date current_schema current_time current_timestamp current_user default desc distinct \
+    else end except exists extract false fetch floor for from full group having in inner intersect interval into is \
+    join lateral leading left like limit localtime localtimestamp natural not null offset on or order outer overlay \
+    position qualify right select session_user some struct substring table then to top trailing trim true union \
+    user using values when where window with";
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Type {
     Bigint,
+    /// With its precision and scale.
+    Decimal(u8, u8),
     Double,
     Boolean,
+    Date,
+    Timestamp,
     Timestamptz,
     Text,
 }
 
+impl fmt::Display for Type {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&type_name(&self.arrow()))
+    }
+}
+
 impl Type {
-    pub fn name(self) -> &'static str {
+    pub fn arrow(self) -> DataType {
         match self {
-            Type::Bigint => "bigint",
-            Type::Double => "double",
-            Type::Boolean => "boolean",
-            Type::Timestamptz => "timestamptz",
-            Type::Text => "text",
+            Type::Bigint => DataType::Int64,
+            Type::Decimal(precision, scale) => DataType::Decimal128(precision, scale as i8),
+            Type::Double => DataType::Float64,
+            Type::Boolean => DataType::Boolean,
+            Type::Date => DataType::Date32,
+            Type::Timestamp => LOCAL,
+            Type::Timestamptz => DataType::Timestamp(TimeUnit::Microsecond, Some(UTC.into())),
+            Type::Text => DataType::Utf8,
         }
     }
 
@@ -44,22 +65,28 @@ impl Type {
             "bigint" | "integer" | "int" => Type::Bigint,
             "double" | "double precision" | "float" => Type::Double,
             "boolean" | "bool" => Type::Boolean,
+            "date" => Type::Date,
+            "timestamp" | "timestamp without time zone" => Type::Timestamp,
             "timestamptz" | "timestamp with time zone" => Type::Timestamptz,
-            "text" | "varchar" => Type::Text,
-            other => {
-                let known = "bigint, double, boolean, timestamptz or text";
-                return Err(Kind::Syntax.error(format!("a field can't have the type {other}; use {known}")));
-            }
+            "text" | "varchar" | "json" | "jsonb" => Type::Text,
+            other => Type::decimal(other).ok_or_else(|| {
+                Kind::Syntax.error(format!(
+                    "a field can't have the type {other}; use bigint, decimal(p,s) with up to {DIGITS_MAX} digits, \
+                     double, boolean, date, timestamp, timestamptz or text"
+                ))
+            })?,
         })
     }
 
-    /// The narrowest type that holds the values of both.
-    pub fn widen(self, other: Type) -> Type {
-        match (self, other) {
-            _ if self == other => self,
-            (Type::Bigint | Type::Double, Type::Bigint | Type::Double) => Type::Double,
-            _ => Type::Text,
-        }
+    fn decimal(name: &str) -> Option<Type> {
+        let sizes = name.strip_prefix("decimal(").or(name.strip_prefix("numeric("))?.strip_suffix(')')?;
+        let (precision, scale) = sizes.split_once(',').unwrap_or((sizes, "0"));
+        let (precision, scale) = precision.parse().ok().zip(scale.trim().parse().ok())?;
+        ((1..=DIGITS_MAX).contains(&precision) && scale <= precision).then_some(Type::Decimal(precision, scale))
+    }
+
+    pub fn is_number(self) -> bool {
+        matches!(self, Type::Bigint | Type::Decimal(..) | Type::Double)
     }
 }
 
@@ -103,13 +130,7 @@ impl Column {
 
     pub fn data_type(&self) -> DataType {
         match self {
-            Column::Field(field) => match field.kind {
-                Type::Bigint => DataType::Int64,
-                Type::Double => DataType::Float64,
-                Type::Boolean => DataType::Boolean,
-                Type::Timestamptz => DataType::Timestamp(TimeUnit::Microsecond, Some(UTC.into())),
-                Type::Text => DataType::Utf8,
-            },
+            Column::Field(field) => field.kind.arrow(),
             Column::Partition => DataType::Int32,
             Column::Offset => DataType::Int64,
             Column::Timestamp => DataType::Timestamp(TimeUnit::Millisecond, Some(UTC.into())),
@@ -124,22 +145,31 @@ pub fn of(fields: &[Field], rest: &[Column]) -> Vec<Column> {
     fields.iter().cloned().map(Column::Field).chain(rest.iter().cloned()).collect()
 }
 
-pub fn schema(columns: &[Column]) -> SchemaRef {
-    let fields = columns.iter().map(|column| arrow::Field::new(column.name(), column.data_type(), true));
-    Schema::new(Vec::from_iter(fields)).into()
+/// Instants are shown in `zone`.
+pub fn schema(columns: &[Column], zone: &Zone) -> SchemaRef {
+    let in_zone = |column: &Column| match column.data_type() {
+        DataType::Timestamp(unit, Some(_)) => DataType::Timestamp(unit, Some(zone.name.clone())),
+        other => other,
+    };
+    Schema::new(Vec::from_iter(columns.iter().map(|column| arrow::Field::new(column.name(), in_zone(column), true))))
+        .into()
 }
 
 /// The name of a column's type in SQL.
-pub fn type_name(data_type: &DataType) -> &'static str {
+pub fn type_name(data_type: &DataType) -> String {
     match data_type {
         DataType::Int32 => "integer",
-        DataType::Int64 => Type::Bigint.name(),
-        DataType::Float64 => Type::Double.name(),
-        DataType::Boolean => Type::Boolean.name(),
-        DataType::Timestamp(..) => Type::Timestamptz.name(),
+        DataType::Int64 => "bigint",
+        DataType::Decimal128(precision, scale) => return format!("decimal({precision},{scale})"),
+        DataType::Float64 => "double",
+        DataType::Boolean => "boolean",
+        DataType::Date32 => "date",
+        DataType::Timestamp(_, None) => "timestamp",
+        DataType::Timestamp(..) => "timestamptz",
         DataType::Binary => "bytea",
-        _ => Type::Text.name(),
+        _ => "text",
     }
+    .to_owned()
 }
 
 /// Whether a part of the record has this name, so that no field can.
@@ -165,19 +195,20 @@ pub fn parse(list: &str) -> Result<Vec<Field>> {
 
 /// The list that [`parse`] reads.
 pub fn show(fields: &[Field]) -> String {
-    Vec::from_iter(fields.iter().map(|field| format!("{} {}", quote(&field.name), field.kind.name()))).join(", ")
+    Vec::from_iter(fields.iter().map(|field| format!("{} {}", quote(&field.name), field.kind))).join(", ")
 }
 
-/// The call of `topic` that reads these fields.
-pub fn show_call(topic: &str, fields: &[Field]) -> String {
-    format!("topic('{topic}', '{}')", show(fields).replace('\'', "''"))
+/// The call of `topic` or `latest` that reads these fields.
+pub fn show_call(function: &str, topic: &str, fields: &[Field]) -> String {
+    format!("{function}('{topic}', '{}')", show(fields).replace('\'', "''"))
 }
 
 /// A name, in double quotes unless it is a plain word.
 pub fn quote(name: &str) -> String {
     let is_word =
         name.starts_with(|c: char| !c.is_ascii_digit()) && name.chars().all(|c| c.is_ascii_alphanumeric() || c == '_');
-    if is_word { name.to_owned() } else { in_double_quotes(name) }
+    let is_keyword = KEYWORDS.split(' ').any(|keyword| keyword.eq_ignore_ascii_case(name));
+    if is_word && !is_keyword { name.to_owned() } else { in_double_quotes(name) }
 }
 
 /// Quotes a text as SQL's names and CSV's cells need it.
@@ -192,14 +223,23 @@ mod tests {
     #[test]
     fn any_name_survives_a_list() {
         let names = ["userId", "from", "a b", "it's", "say \"x\"", "1st", "größe", "", "order"];
-        let fields = names.map(|name| Field { name: name.into(), kind: Type::Timestamptz });
+        let fields = names.map(|name| Field { name: name.into(), kind: Type::Decimal(20, 2) });
         assert_eq!(parse(&show(&fields)).expect("valid"), fields);
         assert_eq!(parse(" ").expect("valid"), []);
     }
 
     #[test]
     fn wrong_lists_are_refused() {
-        for list in ["a", "a date", "a text b text", "a text, a double", "_offset bigint"] {
+        for list in [
+            "a",
+            "a time",
+            "a decimal",
+            "a decimal(39,0)",
+            "a decimal(2,3)",
+            "a text b text",
+            "a text, a double",
+            "_offset bigint",
+        ] {
             assert_eq!(parse(list).expect_err(list).kind, Kind::Syntax);
         }
     }

@@ -1,30 +1,45 @@
 //! [`Converter`]: makes an Arrow batch from records, with only the columns that it is given.
 
-use super::columns::{self, Column, Field, Type, UTC};
-use super::json;
+use super::builder::Builder;
+use super::columns::{self, Column, Field, Type};
+use super::times::Zone;
 use super::warnings::Warnings;
-use crate::error::{Error, Kind, Result};
+use super::{json, numbers};
+use crate::error::{Kind, Result};
 use datafusion::arrow::array::{
-    ArrayRef, BinaryArray, BooleanBuilder, Float64Builder, Int32Array, Int64Array, Int64Builder, RecordBatch,
-    RecordBatchOptions, StringArray, StringBuilder, TimestampMicrosecondBuilder, TimestampMillisecondArray,
+    ArrayRef, BinaryArray, Int32Array, Int64Array, RecordBatch, RecordBatchOptions, StringArray,
 };
-use datafusion::arrow::datatypes::SchemaRef;
+use datafusion::arrow::compute::cast;
+use datafusion::arrow::datatypes::{DataType, SchemaRef};
 use dlog_client::{ConsumedRecord, Record, TimestampMs};
+use dlog_core::filter::json_text;
 use dlog_tools::format::records::envelope::HeaderJson;
 use std::borrow::Cow;
-use std::collections::HashMap;
+use std::collections::{BTreeSet, HashMap};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 /// The most characters of a value that an error shows.
 const SHOWN_MAX: usize = 60;
 
-/// What happens to a value that doesn't fit its column.
+/// What the batches are for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum OnMisfit {
-    Fail,
-    /// The field is NULL. `_value` has the original, and is NULL where the fields hold all of it.
-    KeepValue,
+pub enum Purpose {
+    /// A value that doesn't fit its column is an error. The function of this name declares fields.
+    Query(&'static str),
+    /// Such a field is NULL. `_value` has the original, and is NULL where the fields hold all of it.
+    Export,
+}
+
+/// What the user should hear of, because a sample has chosen the fields.
+#[derive(Clone, Debug, Default)]
+pub struct Doubts {
+    /// Numbers in any column of text.
+    pub of_numbers: bool,
+    /// Anything but text in these.
+    pub of_fields: BTreeSet<String>,
+    /// Fields that are no column.
+    pub of_others: bool,
 }
 
 #[derive(Debug)]
@@ -35,44 +50,59 @@ pub struct Converter {
     fields: Vec<Field>,
     /// The index of each field, by its name.
     places: HashMap<String, usize>,
-    on_misfit: OnMisfit,
+    purpose: Purpose,
+    doubts: Doubts,
     warnings: Warnings,
     other_values: AtomicU64,
     misfits: AtomicU64,
+    garbled: AtomicU64,
 }
 
 impl Converter {
-    pub fn new(topic: &str, columns: Vec<Column>, on_misfit: OnMisfit, warnings: &Warnings) -> Converter {
+    pub fn new(topic: &str, columns: Vec<Column>, purpose: Purpose, warnings: &Warnings) -> Converter {
         let fields = Vec::from_iter(columns.iter().filter_map(Column::field).cloned());
         Converter {
-            schema: columns::schema(&columns),
+            schema: columns::schema(&columns, &Zone::default()),
             topic: topic.to_owned(),
             places: fields.iter().map(|field| field.name.clone()).zip(0..).collect(),
             columns,
             fields,
-            on_misfit,
+            purpose,
+            doubts: Doubts::default(),
             warnings: warnings.clone(),
             other_values: AtomicU64::new(0),
             misfits: AtomicU64::new(0),
+            garbled: AtomicU64::new(0),
         }
     }
 
+    pub fn with_doubts(self, doubts: Doubts) -> Converter {
+        Converter { doubts, ..self }
+    }
+
+    pub fn in_zone(self, zone: &Zone) -> Converter {
+        Converter { schema: columns::schema(&self.columns, zone), ..self }
+    }
+
     pub fn convert(&self, records: &[ConsumedRecord]) -> Result<RecordBatch> {
-        let mut needs_value = vec![true; records.len()];
-        let mut fields = self.convert_fields(records, &mut needs_value)?.into_iter();
         let each = || records.iter().map(|found| &found.record);
+        let needs_text = !self.fields.is_empty() || self.columns.contains(&Column::ValueText);
+        let values = Vec::from_iter(each().filter(|_| needs_text).map(|r| r.value.as_deref().map(json::value)));
+        let garbled = values.iter().filter(|value| matches!(value, Some(Cow::Owned(_)))).count();
+        self.count(&self.garbled, garbled as u64, "bytes that are no UTF-8, which are U+FFFD in text");
+        let mut needs_value = vec![true; records.len()];
+        let mut fields = self.convert_fields(records, &values, &mut needs_value)?.into_iter();
         let array = |column: &Column| -> ArrayRef {
             match column {
                 Column::Field(_) => fields.next().expect("each field has a builder").finish(),
                 Column::Partition => Arc::new(Int32Array::from_iter_values(records.iter().map(|r| r.partition as i32))),
                 Column::Offset => Arc::new(Int64Array::from_iter_values(records.iter().map(|r| r.offset.0 as i64))),
-                Column::Timestamp => {
-                    let times = each().map(|r| (r.timestamp != TimestampMs::NONE).then_some(r.timestamp.0));
-                    Arc::new(TimestampMillisecondArray::from_iter(times).with_timezone(UTC))
-                }
-                Column::KeyText => Arc::new(StringArray::from_iter(each().map(|r| r.key.as_deref().map(json::lossy)))),
+                Column::Timestamp => Arc::new(Int64Array::from_iter(
+                    each().map(|r| (r.timestamp != TimestampMs::NONE).then_some(r.timestamp.0)),
+                )),
+                Column::KeyText => Arc::new(StringArray::from_iter(each().map(|r| r.key.as_deref().map(json::key)))),
                 Column::KeyBytes => Arc::new(BinaryArray::from_iter(each().map(|r| r.key.as_deref()))),
-                Column::ValueText => Arc::new(StringArray::from_iter(each().map(value_text))),
+                Column::ValueText => Arc::new(StringArray::from_iter(values.iter().map(Option::as_deref))),
                 Column::ValueBytes => {
                     let values = each().zip(&needs_value).map(|(r, needed)| r.value.as_deref().filter(|_| *needed));
                     Arc::new(BinaryArray::from_iter(values))
@@ -80,35 +110,53 @@ impl Converter {
                 Column::Headers => Arc::new(StringArray::from_iter_values(each().map(headers_json))),
             }
         };
+        // This only gives times their zone.
+        let typed = |(array, field): (ArrayRef, &DataType)| cast(&array, field);
+        let types = self.schema.fields().iter().map(|field| field.data_type());
+        let arrays = self.columns.iter().map(array).zip(types).map(typed).collect::<Result<_, _>>()?;
         // A count reads no column at all.
         let options = RecordBatchOptions::new().with_row_count(Some(records.len()));
-        Ok(RecordBatch::try_new_with_options(self.schema.clone(), self.columns.iter().map(array).collect(), &options)?)
+        Ok(RecordBatch::try_new_with_options(self.schema.clone(), arrays, &options)?)
     }
 
     /// Clears `needs_value` for the records whose value the fields hold.
-    fn convert_fields(&self, records: &[ConsumedRecord], needs_value: &mut [bool]) -> Result<Vec<Builder>> {
+    fn convert_fields(
+        &self,
+        records: &[ConsumedRecord],
+        values: &[Option<Cow<'_, str>>],
+        needs_value: &mut [bool],
+    ) -> Result<Vec<Builder>> {
         let mut builders = Vec::from_iter(self.fields.iter().map(|field| Builder::new(field.kind, records.len())));
         if builders.is_empty() {
             return Ok(builders);
         }
-        let values = Vec::from_iter(records.iter().map(|found| value_text(&found.record)));
-        let mut finder = Finder { places: &self.places, expected: Vec::new(), found: vec![None; builders.len()] };
+        let found = vec![None; builders.len()];
+        let mut finder = Finder { places: &self.places, expected: Vec::new(), found, other: None };
         let (mut other_values, mut misfits) = (0, 0);
-        for ((record, value), needs_value) in records.iter().zip(&values).zip(needs_value) {
+        // One warning for each field is enough.
+        let mut is_watched = Vec::from_iter(self.fields.iter().map(|field| self.is_watched(field)));
+        let mut watches_others = self.doubts.of_others;
+        for ((record, value), needs_value) in records.iter().zip(values).zip(needs_value) {
             let members = finder.find(value.as_deref().unwrap_or("{}"));
             other_values += u64::from(members.is_none());
             let mut fits = true;
             for (place, (builder, member)) in builders.iter_mut().zip(&finder.found).enumerate() {
-                if !builder.push(member.filter(|json| *json != "null")) {
-                    if self.on_misfit == OnMisfit::Fail {
-                        return Err(self.misfit(record, place, member.unwrap_or_default()));
-                    }
+                let member = member.filter(|json| *json != "null");
+                if !builder.push(member) {
+                    self.misfit(record, place, member.unwrap_or_default())?;
                     fits = false;
+                } else if is_watched[place] && member.is_some_and(|json| self.doubt(record, place, json)) {
+                    is_watched[place] = false;
                 }
             }
             misfits += u64::from(!fits);
-            if self.on_misfit == OnMisfit::KeepValue && fits && matches!(value, Some(Cow::Borrowed(_))) {
-                *needs_value = !members.is_some_and(|members| self.holds_all(&finder.found, members));
+            if let Some((name, json)) = finder.other.filter(|_| watches_others && members.is_some()) {
+                self.left_out(record, &json::text(name), json);
+                watches_others = false;
+            }
+            if self.purpose == Purpose::Export && fits && matches!(value, Some(Cow::Borrowed(_))) {
+                let is_framed = record.record.value.as_deref().and_then(json_text::framed).is_some();
+                *needs_value = is_framed || !members.is_some_and(|members| self.holds_all(&finder.found, members));
             }
         }
         self.count(&self.other_values, other_values, "a value that is no JSON object, and so NULL in all fields");
@@ -116,13 +164,11 @@ impl Converter {
         Ok(builders)
     }
 
+    /// A null would look like a missing field, and a row without any field like a tombstone.
     fn holds_all(&self, found: &[Option<&str>], members: usize) -> bool {
-        let held = found
-            .iter()
-            .zip(&self.fields)
-            .filter(|(json, field)| json.is_some_and(|json| !json::is_rounded(json, field.kind)));
-        // A row of nothing but NULL would look like a tombstone.
-        held.count() == members && found.iter().flatten().any(|json| *json != "null")
+        let is_held = |json: &str, field: &Field| json != "null" && !json::is_rounded(json, field.kind);
+        let held = found.iter().zip(&self.fields).filter(|(json, field)| json.is_some_and(|json| is_held(json, field)));
+        members > 0 && held.count() == members
     }
 
     fn count(&self, total: &AtomicU64, more: u64, what: &str) {
@@ -137,22 +183,74 @@ impl Converter {
         }
     }
 
-    fn misfit(&self, record: &ConsumedRecord, place: usize, json: &str) -> Error {
-        let (topic, Field { name, kind }) = (&self.topic, &self.fields[place]);
-        let mut wider = self.fields.clone();
-        wider[place].kind = kind.widen(json::type_of(json).unwrap_or(Type::Text));
-        let ConsumedRecord { partition, offset, .. } = record;
-        let text = format!(
-            "the field {name} is {json:.SHOWN_MAX$} at offset {offset} in partition {partition} of {topic}, which \
-             doesn't fit its type {}",
-            kind.name()
-        );
-        Kind::Misfit.error(text).with_advice(&format!("select from {}", columns::show_call(topic, &wider)))
+    fn is_watched(&self, field: &Field) -> bool {
+        field.kind == Type::Double || (field.kind == Type::Text && self.doubts.of_numbers)
     }
-}
 
-fn value_text(record: &Record) -> Option<Cow<'_, str>> {
-    record.value.as_deref().map(json::lossy)
+    /// Warns if a value that fits its column would give wrong answers there. Returns whether it has.
+    fn doubt(&self, record: &ConsumedRecord, place: usize, json: &str) -> bool {
+        let Field { name, kind } = &self.fields[place];
+        let may_be_no_text = || !json.starts_with(['"', '{', '[', 't', 'f']) || self.doubts.of_fields.contains(name);
+        let (better, effect) = match kind {
+            Type::Double if numbers::is_rounded(json::bare(json)) => {
+                let wider = json::widen(Type::Double, json::bare(json));
+                (if wider == Type::Double { Type::Text } else { wider }, "which its type double rounds")
+            }
+            Type::Text if may_be_no_text() => match json::type_of(json) {
+                Some(Type::Text) | None => return false,
+                Some(own) => (own, "but the sample has made it text, so it is compared and ordered as text"),
+            },
+            _ => return false,
+        };
+        self.warn(record, Field { name: name.clone(), kind: better }, json, effect);
+        true
+    }
+
+    fn left_out(&self, record: &ConsumedRecord, name: &str, json: &str) {
+        if !columns::is_reserved(name) {
+            let field = Field { name: name.to_owned(), kind: json::type_of(json).unwrap_or(Type::Text) };
+            self.warn(record, field, json, "but it is no column, and so left out");
+        }
+    }
+
+    fn misfit(&self, record: &ConsumedRecord, place: usize, json: &str) -> Result<()> {
+        let Field { name, kind } = &self.fields[place];
+        let wider = Field { name: name.clone(), kind: json::widen(*kind, json) };
+        let effect = format!("which doesn't fit its type {kind}");
+        if self.purpose == Purpose::Export {
+            self.warn(record, wider, json, &effect);
+            return Ok(());
+        }
+        let error = Kind::Misfit.error(format!("{}, {effect}", self.place(record, name, json)));
+        Err(error.with_advice(&self.advice(wider)))
+    }
+
+    /// A field that is no column has any name, so all of those share one warning.
+    fn warn(&self, record: &ConsumedRecord, better: Field, json: &str, effect: &str) {
+        let subject = format!("{} {:?} {effect}", self.topic, self.places.get(&better.name));
+        let text = || format!("{}, {effect}; {}", self.place(record, &better.name, json), self.advice(better.clone()));
+        self.warnings.once(subject, text);
+    }
+
+    fn place(&self, ConsumedRecord { partition, offset, .. }: &ConsumedRecord, name: &str, json: &str) -> String {
+        format!("the field {name} is {json:.SHOWN_MAX$} at offset {offset} in partition {partition} of {}", self.topic)
+    }
+
+    /// The declaration that has this field, in the place of any with its name.
+    fn advice(&self, field: Field) -> String {
+        let mut fields = self.fields.clone();
+        let place = self.places.get(&field.name);
+        match place {
+            Some(place) => fields[*place] = field,
+            None => fields.push(field),
+        }
+        let flag = || dlog_core::text::flag("--columns", &columns::show(&fields));
+        match self.purpose {
+            Purpose::Query(function) => format!("select from {}", columns::show_call(function, &self.topic, &fields)),
+            Purpose::Export if place.is_some() => format!("for another type, export to a new DEST with {}", flag()),
+            Purpose::Export => format!("_value has it, and {} adds it to later files", flag()),
+        }
+    }
 }
 
 fn headers_json(record: &Record) -> String {
@@ -167,12 +265,15 @@ struct Finder<'a> {
     expected: Vec<(&'a str, Option<usize>)>,
     /// The JSON of each field in the last value.
     found: Vec<Option<&'a str>>,
+    /// The quoted name and the JSON of a member of it that is neither wanted nor null.
+    other: Option<(&'a str, &'a str)>,
 }
 
 impl<'a> Finder<'a> {
     /// Returns the number of all members, or `None` if the value is no object.
     fn find(&mut self, value: &'a str) -> Option<usize> {
         self.found.fill(None);
+        self.other = None;
         let mut position = 0;
         let is_object = json::members(value, |name, member| {
             if position == self.expected.len() {
@@ -182,8 +283,10 @@ impl<'a> Finder<'a> {
             if expected.0 != name {
                 *expected = (name, self.places.get(&*json::text(name)).copied());
             }
-            if let Some(place) = expected.1 {
-                self.found[place] = Some(member);
+            match expected.1 {
+                Some(place) => self.found[place] = Some(member),
+                None if self.other.is_none() && member != "null" => self.other = Some((name, member)),
+                None => {}
             }
             position += 1;
         });
@@ -191,57 +294,6 @@ impl<'a> Finder<'a> {
             self.found.fill(None);
         }
         is_object.then_some(position)
-    }
-}
-
-enum Builder {
-    Bigint(Int64Builder),
-    Double(Float64Builder),
-    Boolean(BooleanBuilder),
-    Timestamptz(TimestampMicrosecondBuilder),
-    Text(StringBuilder),
-}
-
-impl Builder {
-    fn new(kind: Type, rows: usize) -> Builder {
-        match kind {
-            Type::Bigint => Builder::Bigint(Int64Builder::with_capacity(rows)),
-            Type::Double => Builder::Double(Float64Builder::with_capacity(rows)),
-            Type::Boolean => Builder::Boolean(BooleanBuilder::with_capacity(rows)),
-            Type::Timestamptz => {
-                Builder::Timestamptz(TimestampMicrosecondBuilder::with_capacity(rows).with_timezone(UTC))
-            }
-            Type::Text => Builder::Text(StringBuilder::with_capacity(rows, rows)),
-        }
-    }
-
-    /// Appends a member, or NULL if it is missing or doesn't fit. Returns whether it fits.
-    fn push(&mut self, json: Option<&str>) -> bool {
-        fn append<T>(value: Option<T>, append: impl FnOnce(Option<T>)) -> bool {
-            let is_some = value.is_some();
-            append(value);
-            is_some
-        }
-        let has_value = match self {
-            Builder::Bigint(to) => append(json.and_then(|json| json.parse().ok()), |value| to.append_option(value)),
-            Builder::Double(to) => append(json.and_then(json::double), |value| to.append_option(value)),
-            Builder::Boolean(to) => append(json.and_then(|json| json.parse().ok()), |value| to.append_option(value)),
-            Builder::Timestamptz(to) => {
-                append(json.and_then(json::time), |time| to.append_option(time.map(|time| time.timestamp_micros())))
-            }
-            Builder::Text(to) => append(json.map(json::text), |value| to.append_option(value)),
-        };
-        has_value || json.is_none()
-    }
-
-    fn finish(self) -> ArrayRef {
-        match self {
-            Builder::Bigint(mut built) => Arc::new(built.finish()),
-            Builder::Double(mut built) => Arc::new(built.finish()),
-            Builder::Boolean(mut built) => Arc::new(built.finish()),
-            Builder::Timestamptz(mut built) => Arc::new(built.finish()),
-            Builder::Text(mut built) => Arc::new(built.finish()),
-        }
     }
 }
 
@@ -255,14 +307,16 @@ mod tests {
         let fields = columns::parse("n bigint, x double, t timestamptz, s text").expect("valid");
         let columns = columns::of(&fields, &[Column::ValueBytes]);
         let record = ConsumedRecord { partition: 0, offset: Offset(0), record: Record::new(TimestampMs(1), value) };
-        let batch = Converter::new("t", columns, OnMisfit::KeepValue, &Warnings::default()).convert(&[record]);
+        let batch = Converter::new("t", columns, Purpose::Export, &Warnings::default()).convert(&[record]);
         batch.expect("an export fails at no value").column(4).is_valid(0)
     }
 
     #[test]
     fn an_export_keeps_the_value_unless_the_fields_hold_all_of_it() {
-        assert!(!keeps(br#"{"s":{"a":[1]},"n":null,"x":0.30000000000000004,"t":"2013-01-01T00:00:00.123456Z"}"#));
-        let kept: [&[u8]; 11] = [
+        assert!(!keeps(br#"{"s":{"a":[1]},"n":30.0,"x":0.30000000000000004,"t":"2013-01-01T00:00:00.123456Z"}"#));
+        let kept: [&[u8]; 13] = [
+            br#"{"n":1,"s":null}"#,
+            b"\0\0\0\0\x07{\"n\":1}",
             b"text",
             b"{}",
             br#"{"n":null}"#,
@@ -276,7 +330,7 @@ mod tests {
             b"{\"s\":\"\xff\"}",
         ];
         for value in kept {
-            assert!(keeps(value), "{}", json::lossy(value));
+            assert!(keeps(value), "{}", json::value(value));
         }
     }
 }

@@ -2,17 +2,21 @@
 
 use super::columns::{self, COMMON, Column, FIELDS_MAX, Field, Type};
 use super::json;
-use super::source::Topic;
+use super::numbers::{self, DIGITS_MAX, Exact};
+use super::source::{self, Topic};
 use crate::error::Result;
 use dlog_client::v1::PartitionOffsets;
 use dlog_client::{ConsumedRecord, OffsetsQuery, OnGap};
 use futures::future::try_join_all;
 use serde::{Deserialize, Serialize};
-use std::collections::HashMap;
+use std::collections::{BTreeSet, HashMap};
 
 const RECORDS_MAX: u64 = 10_000;
 const BYTES_MAX: u64 = 16 << 20;
 const PARTITIONS_MAX: usize = 16;
+/// The offsets of the first read from a partition's end, and how much larger each further one may be.
+const FIRST_OFFSETS: u64 = 8;
+const GROWTH: u64 = 64;
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Sample {
@@ -20,6 +24,15 @@ pub struct Sample {
     pub fields: Vec<Field>,
     /// Whether a value was neither null nor an object.
     has_other_values: bool,
+    /// The fields that are text only because they had no value, or times among other values.
+    #[serde(default)]
+    pub doubtful: BTreeSet<String>,
+    /// What the values seem to be, if SQL can't read them.
+    #[serde(default)]
+    pub foreign_format: Option<String>,
+    /// The first field that can't be a column.
+    #[serde(default)]
+    left_out: Option<String>,
 }
 
 impl Sample {
@@ -32,14 +45,23 @@ impl Sample {
             let all = topic.offsets(&partitions, OffsetsQuery { at: None, last_records: Some(each) }).await?;
             let records = try_join_all(all.iter().map(|marks| last_records(topic, marks, BYTES_MAX / count))).await?;
             let values = records.iter().flatten().filter_map(|found| found.record.value.as_deref());
-            values.for_each(|value| inference.add(&json::lossy(value)));
-        }
-        if let Some(name) = &inference.left_out {
-            let why = if columns::is_reserved(name) { "its name is reserved" } else { "there are too many fields" };
-            let (topic, warnings) = (columns::quote(&topic.name), &topic.warnings);
-            warnings.add(format!("the field {name} is no column: {why}; json_get reads it from raw.{topic}"));
+            values.for_each(|value| inference.add(value));
         }
         Ok(inference.finish())
+    }
+
+    /// Warns of what the columns lack.
+    pub fn warn(&self, Topic { name: topic, warnings, .. }: &Topic) {
+        if let Some(name) = &self.left_out {
+            let why = if columns::is_reserved(name) { "its name is reserved" } else { "there are too many fields" };
+            warnings.add(format!(
+                "the field {name} is no column: {why}; json_get reads it from raw.{}",
+                columns::quote(topic)
+            ));
+        }
+        if let Some(format) = &self.foreign_format {
+            warnings.add(format!("values of {topic} seem to be {format}"));
+        }
     }
 
     /// The columns of the topic's table.
@@ -50,41 +72,96 @@ impl Sample {
     }
 }
 
-async fn last_records(topic: &Topic, marks: &PartitionOffsets, mut bytes: u64) -> Result<Vec<ConsumedRecord>> {
-    let offsets = marks.last_records_offset.unwrap_or(marks.log_start)..marks.high_watermark;
-    let (mut reader, mut records) = (topic.read(marks.partition, offsets, OnGap::Earliest).await?, Vec::new());
-    while let Some(chunk) = reader.next_chunk(&mut bytes).await? {
-        records.extend(chunk);
+/// Steps back from the end, so that `bytes` are spent on the newest records.
+async fn last_records(topic: &Topic, marks: &PartitionOffsets, bytes: u64) -> Result<Vec<ConsumedRecord>> {
+    let first = marks.last_records_offset.unwrap_or(marks.log_start);
+    let mut records = Vec::new();
+    let mut end = marks.high_watermark;
+    let mut width = FIRST_OFFSETS;
+    let mut used = 0;
+    while end > first && width > 0 {
+        let start = end.saturating_sub(width).max(first);
+        let mut reader = topic.read(marks.partition, start..end, OnGap::Earliest).await?;
+        let mut budget = if used == 0 { u64::MAX } else { bytes - used };
+        let mut older = Vec::new();
+        while let Some(chunk) = reader.next_chunk(&mut budget).await? {
+            older.extend(chunk);
+        }
+        used += older.iter().map(source::size).sum::<u64>();
+        records.splice(..0, older);
+        end = start;
+        let affordable = bytes.saturating_sub(used).saturating_mul(marks.high_watermark - end) / used.max(1);
+        width = affordable.min(width.saturating_mul(GROWTH));
     }
     Ok(records)
 }
 
+/// What is known of one field.
+#[derive(Default)]
+struct Seen {
+    /// `None` while all its values are null.
+    kind: Option<Type>,
+    has_times: bool,
+    /// The most digits of its numbers before and after the point.
+    whole_digits: u8,
+    scale: u8,
+    /// Whether a double would round one of its numbers.
+    needs_digits: bool,
+}
+
+impl Seen {
+    fn add(&mut self, json: &str) {
+        let Some(own) = json::type_of(json) else { return };
+        self.has_times |= matches!(own, Type::Timestamp | Type::Timestamptz);
+        self.kind = Some(self.kind.filter(|kind| *kind != own).map_or(own, |kind| json::widen(kind, json)));
+        if own.is_number() {
+            let exact = Exact::parse(json);
+            self.whole_digits =
+                self.whole_digits.max(exact.map_or(DIGITS_MAX + 1, |exact| exact.digits() - exact.scale));
+            self.scale = self.scale.max(exact.map_or(0, |exact| exact.scale));
+            self.needs_digits |= numbers::is_rounded(json);
+        }
+    }
+
+    /// The type must not depend on the order of the values.
+    fn kind(&self) -> Type {
+        match self.kind.unwrap_or(Type::Text) {
+            Type::Decimal(..) if self.whole_digits + self.scale > DIGITS_MAX => Type::Double,
+            Type::Double if !self.needs_digits || self.whole_digits + self.scale > DIGITS_MAX => Type::Double,
+            whole @ Type::Decimal(_, 0) if self.scale == 0 => whole,
+            Type::Decimal(..) | Type::Double => Type::Decimal(DIGITS_MAX, self.scale),
+            other => other,
+        }
+    }
+}
+
 #[derive(Default)]
 struct Inference {
-    /// A field has no type while all its values are null.
-    fields: Vec<(String, Option<Type>)>,
+    fields: Vec<(String, Seen)>,
     places: HashMap<String, usize>,
     has_other_values: bool,
-    /// The first field that can't be a column.
+    foreign_format: Option<String>,
     left_out: Option<String>,
 }
 
 impl Inference {
-    fn add(&mut self, value: &str) {
+    fn add(&mut self, bytes: &[u8]) {
+        let value = json::value(bytes);
         let mut members = Vec::new();
-        if !json::members(value, |name, member| members.push((name, member))) {
+        if !json::members(&value, |name, member| members.push((name, member))) {
             self.has_other_values = true;
+            self.foreign_format = self.foreign_format.take().or_else(|| json::foreign_format(bytes));
             return;
         }
         let mut found = vec![None; self.fields.len()];
         for (position, (name, member)) in members.into_iter().enumerate() {
             if let Some(place) = self.place(position, &json::text(name)) {
                 found.resize(self.fields.len(), None);
-                found[place] = json::type_of(member);
+                found[place] = Some(member);
             }
         }
-        for ((_, known), new) in self.fields.iter_mut().zip(found) {
-            *known = known.zip(new).map(|(known, new)| known.widen(new)).or(*known).or(new);
+        for ((_, seen), member) in self.fields.iter_mut().zip(found) {
+            member.into_iter().for_each(|json| seen.add(json));
         }
     }
 
@@ -101,13 +178,16 @@ impl Inference {
             return None;
         }
         self.places.insert(name.to_owned(), self.fields.len());
-        self.fields.push((name.to_owned(), None));
+        self.fields.push((name.to_owned(), Seen::default()));
         Some(self.fields.len() - 1)
     }
 
     fn finish(self) -> Sample {
-        let fields = self.fields.into_iter().map(|(name, kind)| Field { name, kind: kind.unwrap_or(Type::Text) });
-        Sample { fields: fields.collect(), has_other_values: self.has_other_values }
+        let Inference { fields, has_other_values, foreign_format, left_out, .. } = self;
+        let is_doubtful = |seen: &Seen| seen.kind.is_none_or(|kind| kind == Type::Text && seen.has_times);
+        let doubtful = fields.iter().filter(|(_, seen)| is_doubtful(seen)).map(|(name, _)| name.clone()).collect();
+        let fields = fields.into_iter().map(|(name, seen)| Field { name, kind: seen.kind() }).collect();
+        Sample { fields, has_other_values, doubtful, foreign_format, left_out }
     }
 }
 
@@ -117,7 +197,7 @@ mod tests {
 
     fn infer(values: &[&str]) -> (String, bool) {
         let mut inference = Inference::default();
-        values.iter().for_each(|value| inference.add(value));
+        values.iter().for_each(|value| inference.add(value.as_bytes()));
         let sample = inference.finish();
         (columns::show(&sample.fields), sample.columns().contains(&Column::ValueText))
     }
@@ -128,8 +208,22 @@ mod tests {
             r#"{"a":1,"b":1,"c":null,"d":"2013-01-01T05:15:00-05:00","e":"2013-01-01T05:15:00","f":1}"#,
             r#"{"g":null,"b":NaN,"a":"replaced","\u0061":2,"c":true,"f":"1","_offset":1,"h":1e999}"#,
         ];
-        let list = "a bigint, b double, c boolean, d timestamptz, e text, f text, g text, h text";
+        let list = "a bigint, b double, c boolean, d timestamptz, e timestamp, f text, g text, h text";
         assert_eq!(infer(&values), (list.into(), false));
+    }
+
+    #[test]
+    fn numbers_keep_their_digits_in_any_order() {
+        for (a, b, kind) in [
+            ("18446744073709551615", "-1", "decimal(20,0)"),
+            ("9007199254740993", "0.25", "decimal(38,2)"),
+            ("12345678901234567.8", "0.125", "decimal(38,3)"),
+            ("9007199254740993", "1e300", "double"),
+            ("0.30000000000000004", "7", "double"),
+        ] {
+            let [a, b] = [a, b].map(|number| format!("{{\"n\":{number}}}"));
+            assert_eq!([infer(&[&a, &b]).0, infer(&[&b, &a]).0], [format!("n {kind}"), format!("n {kind}")]);
+        }
     }
 
     #[test]

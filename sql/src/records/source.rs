@@ -4,11 +4,11 @@ use super::warnings::Warnings;
 use crate::error::{Kind, Result};
 use datafusion::common::runtime::SpawnedTask;
 use dlog_client::encryption::{Decryption, is_sealed};
-use dlog_client::v1::PartitionOffsets;
+use dlog_client::v1::{Operation, PartitionOffsets, Resource};
 use dlog_client::{
     Client, ConsumedRecord, Consumer, ConsumerOptions, End, HeldBack, Offset, OffsetsQuery, OnGap, Start,
 };
-use dlog_core::TopicId;
+use dlog_core::{TopicId, text};
 use dlog_tools::cli::similar;
 use std::fmt;
 use std::ops::Range;
@@ -18,6 +18,7 @@ use tokio::runtime::Handle;
 /// The most records and bytes that are converted at once.
 const CHUNK_RECORDS: usize = 4_096;
 const CHUNK_BYTES: usize = 1 << 20;
+const DESCRIBE_WAIT: Duration = Duration::from_secs(1);
 
 /// One user's access to the cluster.
 #[derive(Clone)]
@@ -76,7 +77,39 @@ impl Source {
         Ok(names)
     }
 
+    /// The topics that the user may read, sorted.
+    pub async fn readable_topics(&self) -> Result<Vec<String>> {
+        let me = self.call(async |client| client.security().who_am_i().await).await?;
+        let mut names = self.topic_names().await?;
+        let reads = [Operation::Read, Operation::All];
+        let grants = me.grants.iter().filter(|it| it.resource() == Resource::Topic && reads.contains(&it.operation()));
+        let covers = |pattern: &str, name: &str| {
+            pattern.strip_suffix('*').map_or(pattern == name, |start| name.starts_with(start))
+        };
+        names.retain(|name| !me.closed || me.role == "admin" || grants.clone().any(|it| covers(&it.pattern, name)));
+        Ok(names)
+    }
+
+    /// The user's name, which is empty without a login.
+    pub async fn user(&self) -> Result<String> {
+        Ok(self.call(async |client| client.security().who_am_i().await).await?.user)
+    }
+
     pub async fn topic(&self, name: &str, warnings: &Warnings) -> Result<Topic> {
+        match self.look_up(name, warnings).await {
+            // A node can't tell a reader from a writer here, and would suggest the grant to write.
+            Err(error) if error.kind == Kind::Permission => {
+                let user = self.user().await?;
+                let grant = text::command("dlog user grant", &[&user], &text::flag("--read", name));
+                let why =
+                    format!("permission_denied: {user} may not read topic {name}. An admin can allow it: {grant}");
+                Err(Kind::Permission.error(why))
+            }
+            result => result,
+        }
+    }
+
+    async fn look_up(&self, name: &str, warnings: &Warnings) -> Result<Topic> {
         let (name, warnings, source) = (name.to_owned(), warnings.clone(), self.clone());
         self.call(|client| async move {
             let admin = client.admin();
@@ -116,6 +149,14 @@ impl Topic {
         let (name, partition, end) = (self.name.clone(), marks.partition, marks.high_watermark);
         let read = |client: Client| async move { client.admin().read_batches(&name, partition, end..end, 0).await };
         self.source.call(read).await.map(drop)
+    }
+
+    /// It only decides on a warning, so a cluster that is slow to tell is not awaited.
+    pub async fn is_compacted(&self) -> bool {
+        let name = self.name.clone();
+        let described = self.source.call(|client| async move { client.admin().describe_topic(&name).await });
+        let config = tokio::time::timeout(DESCRIBE_WAIT, described).await.ok().and_then(Result::ok).map(|it| it.config);
+        config.is_some_and(|config| config.get("cleanup.policy").is_some_and(|policy| policy.contains("compact")))
     }
 
     /// The number of partitions now.
@@ -174,7 +215,7 @@ impl Reader {
 }
 
 /// The bytes of a record's key, value and headers; at least 1.
-fn size(ConsumedRecord { record, .. }: &ConsumedRecord) -> u64 {
+pub fn size(ConsumedRecord { record, .. }: &ConsumedRecord) -> u64 {
     let length = |bytes: &Option<bytes::Bytes>| bytes.as_ref().map_or(0, bytes::Bytes::len);
     let headers: usize = record.headers.iter().map(|header| header.key.len() + length(&header.value)).sum();
     (length(&record.key) + length(&record.value) + headers).max(1) as u64

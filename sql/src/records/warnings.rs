@@ -17,6 +17,11 @@ impl Warnings {
         self.0.lock().expect("no holder panics").insert(subject, text());
     }
 
+    /// Adds a warning unless there is one about its subject.
+    pub fn once(&self, subject: String, text: impl FnOnce() -> String) {
+        self.0.lock().expect("no holder panics").entry(subject).or_insert_with(text);
+    }
+
     pub fn take(&self) -> Vec<String> {
         std::mem::take(&mut *self.0.lock().expect("no holder panics")).into_values().collect()
     }

@@ -10,10 +10,12 @@ use crate::records::warnings::Warnings;
 use arrow_flight::encode::FlightDataEncoderBuilder;
 use arrow_flight::error::FlightError;
 use arrow_flight::flight_service_server::{FlightService, FlightServiceServer};
+use arrow_flight::utils::batches_to_flight_data;
 use arrow_flight::{
     Action, ActionType, Criteria, Empty, FlightData, FlightDescriptor, FlightInfo, HandshakeRequest, HandshakeResponse,
     PollInfo, PutResult, SchemaResult, Ticket,
 };
+use datafusion::arrow::array::RecordBatch;
 use dlog_tools::format::base64;
 use futures::stream::{self, BoxStream};
 use futures::{StreamExt, TryStreamExt};
@@ -27,6 +29,8 @@ use tonic::metadata::MetadataMap;
 use tonic::{Code, Request, Response, Status, Streaming};
 
 const AUTHORIZATION: &str = "authorization";
+/// Clients send a handshake's answer as a bearer. For a password that is this, and their own Basic credentials.
+const OF_HANDSHAKE: &str = "basic.";
 /// The most calls of one connection at a time, and the most bytes of a request.
 const CALLS_MAX: u32 = 16;
 const REQUEST_BYTES_MAX: usize = 1 << 20;
@@ -77,26 +81,38 @@ impl Service {
 /// The user, if the header names one, and the token.
 fn credentials(headers: &MetadataMap) -> Option<(Option<String>, String)> {
     let (scheme, value) = headers.get(AUTHORIZATION)?.to_str().ok()?.split_once(' ')?;
+    let (scheme, value) = value.strip_prefix(OF_HANDSHAKE).map_or((scheme, value), |pair| ("basic", pair));
     if !scheme.eq_ignore_ascii_case("basic") {
         return scheme.eq_ignore_ascii_case("bearer").then(|| (None, value.to_owned()));
     }
     // Go's client leaves the padding out.
     let padded = value.to_owned() + &"=".repeat(value.len().next_multiple_of(4) - value.len());
     let pair = String::from_utf8(base64::decode(&padded)?).ok()?;
-    pair.rsplit_once(':').map(|(user, token)| (Some(user.to_owned()), token.to_owned()))
+    // A name may have colons, and so may a password, but a token has none.
+    let of_token = pair.rsplit_once(':').filter(|(_, secret)| secret.starts_with("dlog_") || secret.starts_with("eyJ"));
+    of_token.or(pair.split_once(':')).map(|(user, secret)| (Some(user.to_owned()), secret.to_owned()))
 }
 
 fn many<T: Send + 'static>(items: impl IntoIterator<Item = T>) -> Response<Many<T>> {
     Response::new(stream::iter(Vec::from_iter(items)).map(Ok).boxed())
 }
 
-/// Flight has no place for warnings, so they go to the log when their call ends.
+/// Many clients show no metadata, so warnings also go to the log, at the latest when their call ends.
 #[derive(Default)]
 struct Logged(Warnings);
 
+impl Logged {
+    /// The warnings as `app_metadata`, if there are any.
+    fn take(&self) -> Option<String> {
+        let warnings = self.0.take();
+        warnings.iter().for_each(|text| tracing::warn!("{text}"));
+        (!warnings.is_empty()).then(|| serde_json::json!({ "warnings": warnings }).to_string())
+    }
+}
+
 impl Drop for Logged {
     fn drop(&mut self) {
-        self.0.take().iter().for_each(|text| tracing::warn!("{text}"));
+        self.take();
     }
 }
 
@@ -114,7 +130,11 @@ impl FlightService for Service {
         let (headers, ..) = request.into_parts();
         self.session(&headers).await?;
         let mut response = many([HandshakeResponse::default()]);
-        if let Some(bearer) = credentials(&headers).and_then(|(_, token)| format!("Bearer {token}").parse().ok()) {
+        let bearer = |(user, secret): (Option<String>, String)| match user.filter(|_| !secret.starts_with("dlog_")) {
+            Some(user) => format!("Bearer {OF_HANDSHAKE}{}", base64::encode(format!("{user}:{secret}").as_bytes())),
+            None => format!("Bearer {secret}"),
+        };
+        if let Some(bearer) = credentials(&headers).and_then(|shown| bearer(shown).parse().ok()) {
             response.metadata_mut().insert(AUTHORIZATION, bearer);
         }
         Ok(response)
@@ -141,11 +161,15 @@ impl FlightService for Service {
     async fn do_get(&self, request: Request<Ticket>) -> Answer<Self::DoGetStream> {
         let (session, logged) = (self.session(request.metadata()).await?, Logged::default());
         let rows = requests::run(&session, &request.get_ref().ticket, &logged.0).await?;
-        let batches = rows.batches.map_err(move |error| {
-            let _until_the_end = &logged;
-            FlightError::from(Status::from(error))
+        let empty = RecordBatch::new_empty(rows.schema.clone());
+        // Not all readers take a message without a batch.
+        let last = stream::once(async move {
+            let metadata = logged.take()?;
+            Some(Ok(batches_to_flight_data(&empty.schema(), [&empty]).ok()?.pop()?.with_app_metadata(metadata)))
         });
-        Ok(Response::new(FlightDataEncoderBuilder::new().with_schema(rows.schema).build(batches).err_into().boxed()))
+        let batches = rows.batches.map_err(|error| FlightError::from(Status::from(error)));
+        let data = FlightDataEncoderBuilder::new().with_schema(rows.schema).build(batches).err_into();
+        Ok(Response::new(data.chain(last.filter_map(std::future::ready)).boxed()))
     }
 
     async fn do_put(&self, _: Request<Streaming<FlightData>>) -> Answer<Self::DoPutStream> {

@@ -1,11 +1,11 @@
-//! [`Logins`]: makes a session from a user's token. The server has no rights of its own: each
-//! request to the cluster carries that token, and the nodes decide.
+//! [`Logins`]: makes a session from a user's token, JWT or password. The server has no rights of its own: each
+//! request to the cluster carries that secret, and the nodes decide.
 
 use crate::engine::{Engine, Session};
 use crate::error::{Kind, Result};
 use crate::records::source::Source;
 use anyhow::Context;
-use dlog_client::{Client, ClientOptions, Login, Token};
+use dlog_client::{Client, ClientOptions, Login};
 use dlog_protocol::tls::certificates::{CA, CERTIFICATE, KEY};
 use dlog_protocol::tls::{self, Chain, NODE_NAME};
 use dlog_tools::cli::sql::ServeArgs;
@@ -23,7 +23,7 @@ use tokio_rustls::rustls::pki_types::pem::PemObject;
 pub const LOGIN_TIMEOUT: Duration = Duration::from_secs(30);
 
 pub struct Logins {
-    /// With TLS, each session needs a token. Without, all are anonymous.
+    /// With TLS, each session needs a login. Without, all are anonymous.
     pub tls: Option<TlsAcceptor>,
     engine: Arc<Engine>,
     /// Has the connections, and no token.
@@ -49,10 +49,14 @@ impl Logins {
         self.tls.is_none().then(|| self.session(self.client.clone()))
     }
 
-    /// Asks the cluster whether the token is valid, and belongs to `user` if that is given.
-    pub async fn log_in(&self, user: Option<&str>, token: &str) -> Result<Session> {
-        let token: Token = token.parse().map_err(|_| Kind::Login.error("the password must be a token of the user"))?;
-        let client = self.client.as_caller(token)?;
+    /// Asks the cluster whether the secret is valid, and belongs to `user` if that is given.
+    pub async fn log_in(&self, user: Option<&str>, secret: &str) -> Result<Session> {
+        // A password may have the dots of a JWT, but not the beginning of a token or of a JWT's header.
+        let is_bearer = secret.starts_with("dlog_") || (secret.starts_with("ey") && secret.split('.').count() == 3);
+        let client = match user {
+            Some(user) if !is_bearer => self.client.as_user(user, secret)?,
+            _ => self.client.as_bearer(secret).map_err(|error| Kind::Login.error(error))?,
+        };
         let owner = client.security().who_am_i().await?.user;
         if owner.is_empty() || user.is_some_and(|user| user != owner) {
             return Err(Kind::Login.error("the token is not one of this user"));
@@ -61,7 +65,7 @@ impl Logins {
     }
 
     fn session(&self, client: Client) -> Session {
-        Session { engine: Arc::clone(&self.engine), source: Source::new(client, None, self.timeout) }
+        Session::new(Arc::clone(&self.engine), Source::new(client, None, self.timeout))
     }
 }
 

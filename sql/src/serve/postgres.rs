@@ -4,6 +4,8 @@
 //! result in memory, and can't be cancelled meanwhile.
 
 mod connection;
+mod copy;
+mod cursor;
 mod parameters;
 mod statement;
 mod values;
@@ -11,13 +13,15 @@ mod wire;
 
 use super::logins::{LOGIN_TIMEOUT, Logins};
 use crate::engine::Session;
+use crate::engine::settings::{Change, Settings, TIME_ZONE, VERSION};
 use crate::error::{Kind, Result};
 use connection::Connection;
-use pgwire::api::auth::{self, DefaultServerParameterProvider, ServerParameterProvider};
+use pgwire::api::auth::{self, DefaultServerParameterProvider};
 use pgwire::api::{ClientInfo, ConnectionManager, METADATA_USER, PgWireConnectionState};
 use pgwire::api::{PidSecretKeyGenerator, RandomPidSecretKeyGenerator};
 use pgwire::messages::startup::Authentication;
 use pgwire::messages::{PgWireBackendMessage as Backend, PgWireFrontendMessage as Frontend};
+use std::collections::HashMap;
 use std::sync::Arc;
 use tokio::net::TcpStream;
 use tokio::time::{Instant, timeout_at};
@@ -28,15 +32,11 @@ pub struct Server {
     /// Finds the connection that a cancel request names.
     connections: Arc<ConnectionManager>,
     keys: RandomPidSecretKeyGenerator,
-    settings: DefaultServerParameterProvider,
 }
 
 impl Server {
     pub fn new(logins: Arc<Logins>) -> Server {
-        let mut settings = DefaultServerParameterProvider::default();
-        (settings.server_version, settings.time_zone) = (statement::VERSION.into(), "UTC".into());
-        (settings.date_style, settings.is_superuser) = ("ISO, MDY".into(), false);
-        Server { logins, connections: Arc::default(), keys: RandomPidSecretKeyGenerator::default(), settings }
+        Server { logins, connections: Arc::default(), keys: RandomPidSecretKeyGenerator::default() }
     }
 
     pub async fn serve(self: Arc<Self>, stream: TcpStream) -> anyhow::Result<()> {
@@ -76,13 +76,37 @@ impl Server {
         self.logins.log_in(Some(&user), &message.into_password()?.password).await.map(Some)
     }
 
-    async fn converse(&self, wire: &mut Wire, session: Session) -> Result<()> {
+    async fn converse(&self, wire: &mut Wire, mut session: Session) -> Result<()> {
         let (pid, key) = self.keys.generate(&wire.socket);
         let (cancels, _registered) = self.connections.register(pid, key.clone());
         wire.cancels = cancels;
         wire.socket.set_pid_and_secret_key(pid, key);
-        auth::finish_authentication(&mut wire.socket, &self.settings).await?;
-        let settings = self.settings.server_parameters(&wire.socket).unwrap_or_default();
-        Connection::new(wire, session, settings).run().await
+        let mut idle = Vec::new();
+        for change in asked_at_login(wire.socket.metadata()) {
+            if !session.settings.apply(&change, &Settings::default())? {
+                idle.push(change.name);
+            }
+        }
+        let mut told = DefaultServerParameterProvider::default();
+        (told.server_version, told.time_zone) = (VERSION.into(), session.settings.get(TIME_ZONE)?.into());
+        (told.date_style, told.is_superuser) = ("ISO, MDY".into(), false);
+        (told.search_path, told.client_encoding) = (session.settings.get("search_path")?.into(), Some("UTF8".into()));
+        auth::finish_authentication(&mut wire.socket, &told).await?;
+        Connection::new(wire, Session { has_postgres_names: true, ..session }, &idle).run().await
     }
+}
+
+/// The settings in the first message, also those in `options`, which is like `-c name=value`.
+fn asked_at_login(sent: &HashMap<String, String>) -> Vec<Change> {
+    let options = sent.get("options").map(|options| options.replace("\\ ", "\0")).unwrap_or_default();
+    let in_options =
+        options.split(' ').filter_map(|word| word.trim_start_matches("-c").trim_start_matches("--").split_once('='));
+    let direct = sent.iter().map(|(name, value)| (name.as_str(), value.as_str()));
+    let direct = direct.filter(|(name, _)| !["user", "database", "options"].contains(name));
+    let change = |(name, value): (&str, &str)| Change {
+        name: name.to_lowercase().replace('-', "_"),
+        value: Some(value.replace('\0', " ")),
+        is_local: false,
+    };
+    in_options.chain(direct).map(change).collect()
 }

@@ -1,6 +1,6 @@
 //! Flight SQL's lists of catalogues, schemas, tables and table types, and its server information.
 
-use crate::engine::{CATALOG, PUBLIC, Query, RAW, Session};
+use crate::engine::{CATALOG, PUBLIC, Query, SCHEMAS, Session};
 use crate::error::{Error, Kind, Result};
 use crate::records::columns;
 use crate::records::warnings::Warnings;
@@ -35,7 +35,7 @@ fn constant(command: Command) -> Result<RecordBatch> {
         }
         Command::CommandGetDbSchemas(command) => {
             let mut list = command.into_builder();
-            [PUBLIC, RAW].into_iter().for_each(|schema| list.append(CATALOG, schema));
+            SCHEMAS.into_iter().for_each(|schema| list.append(CATALOG, schema));
             list.build()?
         }
         Command::CommandGetTableTypes(command) => {
@@ -59,10 +59,11 @@ fn constant(command: Command) -> Result<RecordBatch> {
 }
 
 async fn tables(session: &Session, command: CommandGetTables, warnings: &Warnings) -> Result<RecordBatch> {
-    // A client that looks a table up by its name expects one, so `raw` is listed only on request.
-    let schema = if command.db_schema_filter_pattern.as_deref() == Some(RAW) { RAW } else { PUBLIC };
+    // A client that looks a table up by its name expects one, so other schemas are listed only on request.
+    let schema =
+        SCHEMAS.into_iter().find(|known| command.db_schema_filter_pattern.as_deref() == Some(known)).unwrap_or(PUBLIC);
     let mut names = CommandGetTables { include_schema: false, ..command.clone() }.into_builder();
-    for name in session.source.topic_names().await? {
+    for name in session.source.readable_topics().await? {
         names.append(CATALOG, schema, name, TABLE_TYPE, &Schema::empty())?;
     }
     // Building applies the patterns, so that only the matching topics are sampled.

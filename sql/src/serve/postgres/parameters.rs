@@ -1,7 +1,12 @@
 //! Decodes the values of `$1`, `$2` and so on.
 
 use super::values::{self, EPOCH_DAYS, EPOCH_MICROS, NEGATIVE};
+use crate::engine::dialect::parse_interval;
+use crate::engine::system::types;
+use crate::engine::text;
 use crate::error::{Kind, Result};
+use crate::records::numbers::Exact;
+use crate::records::times::{self, DAY, Written, Zone};
 use bytes::Buf;
 use datafusion::arrow::datatypes::DataType;
 use datafusion::common::ScalarValue;
@@ -10,54 +15,99 @@ use pgwire::messages::extendedquery::Bind;
 use pgwire::types::FromSqlText;
 use pgwire::types::format::FormatOptions;
 
-/// The type that a parameter has in a statement.
-pub fn arrow_type(postgres: &Type) -> DataType {
+/// The type that a parameter has in a statement. A `numeric` later gets the digits of its value.
+pub fn arrow_type(postgres: &Type, zone: &Zone) -> DataType {
     match *postgres {
         // Drivers choose the smallest type for a number, in which arithmetic would overflow.
-        Type::INT2 | Type::INT4 => DataType::Int64,
-        Type::NUMERIC => DataType::Float64,
-        _ => values::arrow_type(postgres).unwrap_or(DataType::Utf8),
+        Type::INT2 | Type::INT4 | Type::OID => DataType::Int64,
+        Type::NUMERIC => text::NUMERIC,
+        _ if let Some(item) = values::item_type(postgres) => DataType::new_list(arrow_type(&item, zone), true),
+        _ => values::arrow_type(postgres, zone).unwrap_or(DataType::Utf8),
     }
 }
 
-pub fn decode(bind: &Bind, types: &[Type]) -> Result<Vec<ScalarValue>> {
+/// The type in which a client is asked for a parameter.
+pub fn postgres_type(implied: &DataType) -> Type {
+    match implied {
+        DataType::UInt32 => Type::OID,
+        DataType::List(item) => types::array_of(&postgres_type(item.data_type())),
+        other => types::of(other),
+    }
+}
+
+pub fn decode(bind: &Bind, types: &[Type], zone: &Zone) -> Result<Vec<ScalarValue>> {
     let (given, needed) = (bind.parameters.len(), types.len());
     if given != needed {
         return Err(Kind::Protocol.error(format!("the statement has {needed} parameters, and got {given}")));
     }
     let are_binary = values::are_binary(&bind.parameter_format_codes, needed)?;
     let one = |place: usize| {
-        let postgres = &types[place];
-        let value = match &bind.parameters[place] {
-            None => Some(ScalarValue::Null),
-            Some(bytes) if are_binary[place] => from_binary(bytes, postgres),
-            Some(bytes) => from_text(bytes, postgres),
-        };
-        let value = value.and_then(|value| value.cast_to(&arrow_type(postgres)).ok());
-        value.ok_or_else(|| Kind::Misfit.error(format!("can't read ${} as {postgres}", place + 1)))
+        let value = value(bind.parameters[place].as_deref(), &types[place], are_binary[place], zone);
+        value.ok_or_else(|| Kind::Misfit.error(format!("can't read ${} as {}", place + 1, types[place])))
     };
     (0..needed).map(one).collect()
 }
 
-fn from_text(bytes: &[u8], postgres: &Type) -> Option<ScalarValue> {
-    Some(match *postgres {
-        Type::BYTEA => ScalarValue::Binary(Some(Vec::from_sql_text(postgres, bytes, &FormatOptions::default()).ok()?)),
-        Type::UUID => {
-            let number = u128::from_str_radix(&str::from_utf8(bytes).ok()?.replace('-', ""), 16).ok()?;
-            from_binary(&number.to_be_bytes(), postgres)?
-        }
-        Type::INTERVAL => Vec::from_iter(str::from_utf8(bytes).ok()?.split(' ').map(with_units)).join(" ").into(),
-        _ => str::from_utf8(bytes).ok()?.into(),
-    })
+fn value(bytes: Option<&[u8]>, postgres: &Type, is_binary: bool, zone: &Zone) -> Option<ScalarValue> {
+    let Some(bytes) = bytes else { return ScalarValue::try_new_null(&arrow_type(postgres, zone)).ok() };
+    if let Some(item) = values::item_type(postgres) {
+        let as_bytes =
+            |items: Vec<Option<String>>| items.into_iter().map(|item| item.map(String::into_bytes)).collect();
+        let items =
+            if is_binary { binary_items(bytes)? } else { text::items(str::from_utf8(bytes).ok()?).map(as_bytes)? };
+        let items = items.iter().map(|bytes| value(bytes.as_deref(), &item, is_binary, zone));
+        return list(items.collect::<Option<_>>()?, arrow_type(&item, zone));
+    }
+    let value =
+        if is_binary { from_binary(bytes, postgres)? } else { from_text(str::from_utf8(bytes).ok()?, postgres, zone)? };
+    if *postgres != Type::NUMERIC {
+        return value.cast_to(&arrow_type(postgres, zone)).ok();
+    }
+    let exact = Exact::parse(value.try_as_str()??.trim())?;
+    Some(ScalarValue::Decimal128(Some(exact.units), exact.digits(), exact.scale as i8))
 }
 
-/// Spells out a part of an interval like `-1:30:00`, which Arrow doesn't read.
-fn with_units(word: &str) -> String {
-    let sign = if word.starts_with('-') { "-" } else { "" };
-    match Vec::from_iter(word.trim_start_matches('+').split(':'))[..] {
-        [hours, minutes, seconds] => format!("{hours} hours {sign}{minutes} minutes {sign}{seconds} seconds"),
-        _ => word.to_owned(),
-    }
+/// Decimals get the scale of the finest.
+fn list(items: Vec<ScalarValue>, usual: DataType) -> Option<ScalarValue> {
+    let scale =
+        |item: &ScalarValue| if let ScalarValue::Decimal128(Some(_), _, scale) = item { Some(*scale) } else { None };
+    let common = items.iter().filter_map(scale).max().map_or(usual, |scale| DataType::Decimal128(38, scale));
+    let items = items.iter().map(|item| item.cast_to(&common).ok()).collect::<Option<Vec<_>>>()?;
+    Some(ScalarValue::List(ScalarValue::new_list_nullable(&items, &common)))
+}
+
+/// An array has its number of dimensions, a flag, its items' type, the length and first index of each dimension, and the items.
+fn binary_items(mut bytes: &[u8]) -> Option<Vec<Option<Vec<u8>>>> {
+    let mut next = || bytes.try_get_i32().ok();
+    let count = match [next()?, next()?, next()?] {
+        [0, ..] => 0,
+        [1, ..] => [next()?, next()?][0],
+        _ => return None,
+    };
+    let item = |_| match usize::try_from(bytes.try_get_i32().ok()?) {
+        Ok(length) => Some(Some(bytes.split_off(..length)?.to_vec())),
+        Err(_) => Some(None),
+    };
+    (0..count).map(item).collect()
+}
+
+/// Drivers add their offset also to dates and local times, where PostgreSQL ignores it.
+fn from_text(text: &str, postgres: &Type, zone: &Zone) -> Option<ScalarValue> {
+    let written = Written::parse(text.trim());
+    Some(match (postgres, written) {
+        (&Type::DATE, Some(time)) => (times::micros(time.local).div_euclid(DAY) as i32).into(),
+        (&Type::TIMESTAMP, Some(time)) => times::micros(time.local).into(),
+        (&Type::TIMESTAMPTZ, Some(time)) => time.instant(zone).into(),
+        (&Type::TIME, _) => text.split(['+', '-']).next()?.into(),
+        (&Type::BYTEA, _) => {
+            ScalarValue::Binary(Some(Vec::from_sql_text(postgres, text.as_bytes(), &FormatOptions::default()).ok()?))
+        }
+        (&Type::UUID, _) => {
+            from_binary(&u128::from_str_radix(&text.replace('-', ""), 16).ok()?.to_be_bytes(), postgres)?
+        }
+        (&Type::INTERVAL, _) => ScalarValue::IntervalMonthDayNano(Some(parse_interval(text).ok()?)),
+        _ => text.into(),
+    })
 }
 
 /// Dates and times come as their numbers, which the caller casts.
@@ -66,6 +116,8 @@ fn from_binary(mut bytes: &[u8], postgres: &Type) -> Option<ScalarValue> {
         (&Type::BOOL, 1) => (bytes.get_u8() != 0).into(),
         (&Type::INT2, 2) => bytes.get_i16().into(),
         (&Type::INT4, 4) => bytes.get_i32().into(),
+        (&Type::OID, 4) => bytes.get_u32().into(),
+        (&Type::JSONB, 1..) => str::from_utf8(&bytes[1..]).ok()?.into(),
         (&Type::INT8 | &Type::TIME, 8) => bytes.get_i64().into(),
         (&Type::FLOAT4, 4) => bytes.get_f32().into(),
         (&Type::FLOAT8, 8) => bytes.get_f64().into(),

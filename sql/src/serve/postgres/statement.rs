@@ -1,29 +1,32 @@
-//! [`Statement`]: what a text means to this server. Drivers and tools send statements of their own,
-//! which are recognised by their shape, since there is no `pg_catalog`.
+//! [`Statement`]: what a text means to this server. A few statements of tools are recognised by their
+//! shape, since they need more SQL than DataFusion knows.
 
-use super::values;
+use super::copy::Copy;
 use crate::engine::rows::{Rows, texts};
-use crate::engine::{CATALOG, PUBLIC, Query, RAW, Session, script};
+use crate::engine::script::{self, Words};
+use crate::engine::settings::{Change, Settings, TIME_ZONE};
+use crate::engine::system::types;
+use crate::engine::{Query, SCHEMAS, Session};
 use crate::error::{Kind, Result};
 use crate::records::columns::quote;
 use crate::records::warnings::Warnings;
-use datafusion::arrow::array::{RecordBatch, StringArray};
-use datafusion::arrow::compute::filter_record_batch;
-use datafusion::arrow::compute::kernels::regexp::regexp_is_match_scalar;
+use datafusion::arrow::array::RecordBatch;
 use datafusion::common::ScalarValue;
 use datafusion::sql::sqlparser::tokenizer::Token;
-use std::collections::HashMap;
 
-/// The version of PostgreSQL that the server reports, as text and as a number.
-pub const VERSION: &str = "15.0";
-const VERSION_NUMBER: u32 = 150_000;
-
-pub type Settings = HashMap<String, String>;
+/// What asyncpg learns of array types with a recursive query. It reads `kind` and `elemdelim` as bytes.
+const ARRAY_TYPES: &str = "select t.oid, 'pg_catalog' as ns, t.typname as name, 'b'::bytea as kind, null as basetype, \
+    t.typelem as elemtype, ','::bytea as elemdelim, null as range_subtype, null as attrtypoids, null as attrnames, \
+    0 as depth, null as basetype_name, format_type(t.typelem, -1) as elemtype_name, null as range_subtype_name \
+    from pg_catalog.pg_type t where t.oid = any($1::oid[])";
 
 #[derive(Clone)]
 pub enum Statement {
     Command(Command),
     Select(Select),
+    Copy(Select, Copy),
+    Declare(String, Select, CursorOptions),
+    Fetch(Fetch),
 }
 
 /// A statement without rows.
@@ -31,20 +34,39 @@ pub enum Statement {
 pub enum Command {
     Empty,
     Begin,
-    /// The end of a transaction, with its tag.
-    End(&'static str),
+    Commit,
+    Rollback,
+    /// With its tag.
+    Set(Change, &'static str),
     /// Of one prepared statement, or of all.
     Deallocate(Option<String>),
+    /// Of one cursor, or of all.
+    Close(Option<String>),
+    DiscardAll,
     /// Has no effect but its tag.
     Ignored(String),
+}
+
+#[derive(Clone, Copy, Default)]
+pub struct CursorOptions {
+    pub is_binary: bool,
+    /// Whether it outlives its transaction.
+    pub is_held: bool,
+}
+
+#[derive(Clone)]
+pub struct Fetch {
+    pub cursor: String,
+    pub count: u64,
+    /// Whether the rows are only passed.
+    pub is_move: bool,
 }
 
 #[derive(Clone)]
 pub enum Select {
     Query(Query),
+    Show(String),
     Constant(RecordBatch),
-    /// psql's `\dt`, with its pattern as a regular expression.
-    Relations(String),
     /// Grafana's list of tables.
     Tables,
     /// Grafana's list of a table's columns.
@@ -52,77 +74,93 @@ pub enum Select {
 }
 
 impl Statement {
-    pub fn of(sql: &str, settings: &Settings) -> Result<Statement> {
-        let tokens = script::tokens(sql);
-        let words = Vec::from_iter(tokens.iter().map(|token| token.to_string().to_lowercase()));
-        let words = Vec::from_iter(words.iter().map(String::as_str));
-        let command = match words[..] {
+    pub fn of(sql: &str) -> Result<Statement> {
+        let all = Words::of(sql);
+        let words = Vec::from_iter(all.lower.iter().map(String::as_str));
+        let last_name = || all.name(words.len() - 1);
+        Ok(Statement::Command(match words[..] {
             ["begin", ..] | ["start", "transaction", ..] => Command::Begin,
-            ["commit" | "end", ..] => Command::End("COMMIT"),
-            ["rollback" | "abort", ..] if !words.contains(&"to") => Command::End("ROLLBACK"),
-            ["deallocate" | "discard", .., "all"] => Command::Deallocate(None),
-            ["deallocate", .., name] => Command::Deallocate(Some(name.trim_matches('"').to_owned())),
-            [tag @ ("set" | "reset" | "savepoint" | "release" | "rollback" | "close" | "unlisten"), _, ..] => {
-                Command::Ignored(tag.to_uppercase())
+            ["commit" | "end", ..] => Command::Commit,
+            ["rollback" | "abort", ..] if !words.contains(&"to") => Command::Rollback,
+            ["deallocate", .., "all"] => Command::Deallocate(None),
+            ["deallocate", _, ..] => Command::Deallocate(last_name()),
+            ["discard", "all"] => Command::DiscardAll,
+            ["close", "all"] => Command::Close(None),
+            ["close", _] => Command::Close(last_name()),
+            ["set", "transaction", ..] | ["set", "session", "characteristics", ..]
+                if !all.has_any(&["serializable", "repeatable"]) =>
+            {
+                Command::Ignored("SET".into())
             }
+            [tag @ ("savepoint" | "release" | "rollback" | "unlisten"), _, ..] => Command::Ignored(tag.to_uppercase()),
+            [verb, ..] if let Some(change) = Change::parse(sql) => {
+                Command::Set(change, if verb == "set" { "SET" } else { "RESET" })
+            }
+            ["copy", ..] => {
+                return Copy::parse(sql).map(|(query, copy)| Statement::Copy(Select::Query(Query::new(query)), copy));
+            }
+            ["declare", ..] => return declare(sql, &all),
+            ["fetch" | "move", .., _] => return fetch(&words, last_name()).map(Statement::Fetch),
             ["show", ref name @ ..] if name.first() != Some(&"tables") => {
-                return show(&name.join("_"), settings).map(Statement::Select);
+                return Ok(Statement::Select(Select::Show(name.join("_"))));
             }
             _ => {
-                return Ok(Statement::Select(
-                    recognise(&tokens, &words).unwrap_or_else(|| Select::Query(Query::new(sql))),
-                ));
+                return Ok(Statement::Select(recognise(&all, &words).unwrap_or_else(|| Select::Query(Query::new(sql)))));
             }
-        };
-        Ok(Statement::Command(command))
+        }))
     }
 }
 
-fn constant(name: &str, value: impl ToString) -> Select {
-    Select::Constant(texts([name], [[value.to_string()]]))
+fn declare(sql: &str, words: &Words) -> Result<Statement> {
+    let parts = words.name(1).zip(words.find_run(&["for"])).zip(script::after(sql, "for"));
+    let ((name, end), query) = parts.ok_or_else(|| Kind::Syntax.error("write DECLARE name CURSOR FOR query"))?;
+    let is_set = |run: &[&str]| words.find_run(run).is_some_and(|at| (2..end).contains(&at));
+    let options = CursorOptions { is_binary: is_set(&["binary"]), is_held: is_set(&["with", "hold"]) };
+    Ok(Statement::Declare(name, Select::Query(Query::new(query)), options))
 }
 
-fn show(name: &str, settings: &Settings) -> Result<Select> {
-    match (name, settings.iter().find(|(known, _)| known.eq_ignore_ascii_case(name))) {
-        (_, Some((name, value))) => Ok(constant(name, value)),
-        ("transaction_isolation" | "transaction_isolation_level", _) => Ok(constant(name, "read committed")),
-        ("transaction_read_only", _) => Ok(constant(name, "on")),
-        ("server_version_num", _) => Ok(constant(name, VERSION_NUMBER)),
-        _ => Err(Kind::Unsupported.error(format!("there is no setting {name}"))),
-    }
+fn fetch(words: &[&str], cursor: Option<String>) -> Result<Fetch> {
+    let direction = &words[1..words.len() - 1];
+    let direction = direction.strip_suffix(&["from"]).or(direction.strip_suffix(&["in"])).unwrap_or(direction);
+    let count = match direction.strip_prefix(&["forward"]).unwrap_or(direction) {
+        [] | ["next"] => Some(1),
+        ["all"] => Some(u64::MAX),
+        [count] => count.parse().ok(),
+        _ => None,
+    };
+    let (cursor, count) = cursor.zip(count).ok_or_else(|| {
+        Kind::Unsupported.error("a cursor only goes forward").with_advice("write FETCH FORWARD 100 FROM name")
+    })?;
+    Ok(Fetch { cursor, count, is_move: words[0] == "move" })
 }
 
-fn recognise(tokens: &[Token], words: &[&str]) -> Option<Select> {
-    let has = |run: &[&str]| words.windows(run.len()).any(|found| found == run);
-    let lists = |table, alias| has(&["information_schema", ".", table]) && has(&["as", alias]);
+fn show(name: &str, settings: &Settings) -> Result<RecordBatch> {
+    let name = match name {
+        "time_zone" => TIME_ZONE,
+        "transaction_isolation_level" => "transaction_isolation",
+        "all" => {
+            return Ok(texts(["name", "setting"], settings.all().map(|(name, value)| [name.into(), value.into()])));
+        }
+        name => name,
+    };
+    let heading = ["TimeZone", "DateStyle", "IntervalStyle"].into_iter().find(|it| it.eq_ignore_ascii_case(name));
+    Ok(texts([heading.unwrap_or(name)], [[settings.get(name)?.to_owned()]]))
+}
+
+fn recognise(all: &Words, words: &[&str]) -> Option<Select> {
+    let lists = |table, alias| {
+        all.has_run(&["information_schema", ".", table]) && all.has_run(&["as", alias]) && all.has_any(&["quote_ident"])
+    };
     // The first text after a run of words.
     let text_after = |run: &[&str]| {
-        let start = words.windows(run.len()).position(|found| found == run)?;
-        tokens[start..]
-            .iter()
-            .find_map(|token| if let Token::SingleQuotedString(text) = token { Some(text.clone()) } else { None })
+        let mut tokens = all.tokens[all.find_run(run)?..].iter();
+        tokens.find_map(|token| if let Token::SingleQuotedString(text) = token { Some(text.clone()) } else { None })
     };
-    if let ["select", function, "(", ")"] | ["select", "pg_catalog", ".", function, "(", ")"] = *words {
-        return match function {
-            "version" => Some(constant(function, format!("PostgreSQL {VERSION} (dlog {})", env!("CARGO_PKG_VERSION")))),
-            "current_schema" => Some(constant(function, PUBLIC)),
-            "current_database" => Some(constant(function, CATALOG)),
-            // Pools call it when they take a connection back.
-            "pg_advisory_unlock_all" => Some(constant(function, "")),
-            _ => None,
-        };
-    }
     Some(match words {
-        ["select", "current_setting", "(", "'server_version_num'", ")", rest @ ..] => {
-            Select::Query(Query::new(format!("select '{VERSION_NUMBER}' {}", rest.join(" "))))
-        }
-        ["select", "extversion", "from", "pg_extension", ..] => Select::Constant(texts(["extversion"], [])),
-        _ if has(&["pg_catalog", ".", "pg_class"]) && has(&["as", "\"owner\""]) && has(&["in", "(", "'r'"]) => {
-            Select::Relations(text_after(&["relname", "operator"]).unwrap_or_default())
-        }
-        // SQLAlchemy asks whether the type hstore is installed.
-        _ if has(&["from", "pg_type"]) && has(&["typarray"]) => Select::Constant(texts(["oid", "typarray"], [])),
-        _ if lists("schemata", "\"name\"") => Select::Constant(texts(["name"], [[PUBLIC.into()], [RAW.into()]])),
+        // Pools call it when they take a connection back.
+        ["select", name @ "pg_advisory_unlock_all", "(", ")"] => Select::Constant(texts([*name], [[String::new()]])),
+        ["with", "recursive", "typeinfo_tree", ..] => Select::Query(Query::new(ARRAY_TYPES)),
+        _ if lists("schemata", "\"name\"") => Select::Constant(texts(["name"], SCHEMAS.map(|name| [name.into()]))),
         _ if lists("tables", "\"table\"") => Select::Tables,
         _ if lists("columns", "\"column\"") => Select::Columns(text_after(&["table_name"])?),
         _ => return None,
@@ -133,20 +171,16 @@ impl Select {
     pub async fn run(self, session: &Session, parameters: Vec<ScalarValue>, warnings: &Warnings) -> Result<Rows> {
         Ok(Rows::of(match self {
             Select::Query(query) => return session.run(query, parameters, warnings).await,
+            Select::Show(name) => show(&name, &session.settings)?,
             Select::Constant(batch) => batch,
-            Select::Relations(pattern) => {
-                let names = session.source.topic_names().await?;
-                let matches = regexp_is_match_scalar(&StringArray::from(names.clone()), &pattern, None)?;
-                let rows = names.into_iter().map(|name| [PUBLIC.into(), name, "table".into(), CATALOG.into()]);
-                filter_record_batch(&texts(["Schema", "Name", "Type", "Owner"], rows), &matches)?
+            Select::Tables => {
+                texts(["table"], session.source.readable_topics().await?.iter().map(|name| [quote(name)]))
             }
-            Select::Tables => texts(["table"], session.source.topic_names().await?.iter().map(|name| [quote(name)])),
             Select::Columns(table) => {
                 let schema = session.prepare(Query::new(format!("select * from {table}")), warnings).await?.schema;
-                let fields = schema.fields().iter();
                 texts(
                     ["column", "type"],
-                    fields.map(|field| [quote(field.name()), values::long_name(field.data_type()).into()]),
+                    schema.fields().iter().map(|field| [quote(field.name()), types::long_name(field.data_type())]),
                 )
             }
         }))

@@ -1,5 +1,6 @@
 //! [`Wire`]: the messages of one connection, and the ways in which its client can stop a statement.
 
+use crate::engine::settings::Deadline;
 use crate::error::{Error, Kind, Result};
 use futures::channel::oneshot;
 use futures::future::Fuse;
@@ -23,13 +24,21 @@ type Socket = Framed<MaybeTls, PgWireMessageServerCodec<()>>;
 pub struct Wire {
     pub socket: Socket,
     pub cancels: Arc<ConnectionHandle>,
+    /// That of the running statement.
+    pub deadline: Deadline,
     cancelled: Fuse<oneshot::Receiver<()>>,
     read_ahead: VecDeque<Result<Option<Frontend>>>,
 }
 
 impl Wire {
     pub fn new(socket: Socket) -> Wire {
-        Wire { socket, cancels: Arc::default(), cancelled: Fuse::terminated(), read_ahead: VecDeque::new() }
+        Wire {
+            socket,
+            cancels: Arc::default(),
+            deadline: Deadline::default(),
+            cancelled: Fuse::terminated(),
+            read_ahead: VecDeque::new(),
+        }
     }
 
     /// Sends what is buffered, and returns the next message. `None` is the end of the connection.
@@ -63,9 +72,9 @@ impl Wire {
         Ok(self.socket.close().await?)
     }
 
-    /// Waits for `work`, unless the client cancels it or goes away.
+    /// Waits for `work`, unless the client cancels it or goes away, or the statement's time is up.
     pub async fn wait<T>(&mut self, work: impl Future<Output = Result<T>>) -> Result<T> {
-        let mut work = std::pin::pin!(work);
+        let mut work = std::pin::pin!(self.deadline.limit(work));
         self.socket.flush().await?;
         while self.read_ahead.back().is_none_or(|last| matches!(last, Ok(Some(_)))) {
             tokio::select! {

@@ -1,0 +1,97 @@
+//! From the text of one statement to its syntax tree. It refuses all that would write.
+
+use super::dialect::syntax::flow;
+use crate::error::{Error, Kind, Result};
+use datafusion::sql::parser::{DFParserBuilder, Statement};
+use datafusion::sql::sqlparser::ast::{self, Visit, Visitor};
+use datafusion::sql::sqlparser::dialect::{Dialect, GenericDialect, PostgreSqlDialect};
+use std::ops::ControlFlow;
+
+/// The longest statement, its deepest expression and its deepest subquery. They bound the use of the stack.
+const STATEMENT_BYTES_MAX: usize = 256 << 10;
+const DEPTH_MAX: usize = 1_000;
+const QUERIES_DEEP_MAX: usize = 100;
+/// The parser counts a subquery up to three times.
+const PARSER_DEPTH_MAX: usize = DEPTH_MAX + 3 * QUERIES_DEEP_MAX;
+
+pub fn parse(sql: &str) -> Result<Statement> {
+    if sql.len() > STATEMENT_BYTES_MAX {
+        return Err(Kind::Syntax.error(format!("a statement has at most {STATEMENT_BYTES_MAX} bytes")));
+    }
+    let parse = |dialect: &dyn Dialect| {
+        DFParserBuilder::new(sql)
+            .with_dialect(dialect)
+            .with_recursion_limit(PARSER_DEPTH_MAX)
+            .build()?
+            .parse_statements()
+    };
+    // Most dialects have a `COPY` of their own, which would be a mere syntax error here.
+    let is_copy = sql.trim_start().get(..5).is_some_and(|start| start.eq_ignore_ascii_case("copy "));
+    // Version 0.4 also takes the forms of other dialects, such as `FROM t SELECT x`.
+    let parsed = parse(&PostgreSqlDialect {}).or_else(|error| parse(&GenericDialect).map_err(|_| error));
+    let mut statements = parsed.map_err(|error| match Error::from(error) {
+        _ if is_copy => writes(),
+        error if error.message.contains("recursion limit") => too_deep(),
+        error => error,
+    })?;
+    statements
+        .pop_front()
+        .filter(|_| statements.is_empty())
+        .ok_or_else(|| Kind::Syntax.error("give exactly one statement"))
+}
+
+pub fn writes() -> Error {
+    Kind::Write.error("the statement is refused: SQL is read-only, and runs queries, EXPLAIN, SHOW TABLES and DESCRIBE")
+}
+
+fn too_deep() -> Error {
+    Kind::Syntax.error(format!("expressions have at most {DEPTH_MAX} levels, and subqueries {QUERIES_DEEP_MAX}"))
+}
+
+/// The query of a statement, which may be explained. Any other statement is refused.
+pub fn query(statement: &mut Statement) -> Result<&mut ast::Statement> {
+    match statement {
+        Statement::Explain(explain) => query(&mut explain.statement),
+        Statement::Statement(inner) => {
+            Visit::visit(&**inner, &mut Checker::default()).break_value().map_or(Ok(inner), Err)
+        }
+        _ => Err(writes()),
+    }
+}
+
+#[derive(Default)]
+struct Checker {
+    expressions: usize,
+    queries: usize,
+}
+
+fn deepen(depth: &mut usize, most: usize) -> ControlFlow<Error> {
+    *depth += 1;
+    flow(if *depth > most { Err(too_deep()) } else { Ok(()) })
+}
+
+impl Visitor for Checker {
+    type Break = Error;
+
+    fn pre_visit_statement(&mut self, statement: &ast::Statement) -> ControlFlow<Error> {
+        flow(if matches!(statement, ast::Statement::Query(_)) { Ok(()) } else { Err(writes()) })
+    }
+
+    fn pre_visit_query(&mut self, _: &ast::Query) -> ControlFlow<Error> {
+        deepen(&mut self.queries, QUERIES_DEEP_MAX)
+    }
+
+    fn post_visit_query(&mut self, _: &ast::Query) -> ControlFlow<Error> {
+        self.queries -= 1;
+        ControlFlow::Continue(())
+    }
+
+    fn pre_visit_expr(&mut self, _: &ast::Expr) -> ControlFlow<Error> {
+        deepen(&mut self.expressions, DEPTH_MAX)
+    }
+
+    fn post_visit_expr(&mut self, _: &ast::Expr) -> ControlFlow<Error> {
+        self.expressions -= 1;
+        ControlFlow::Continue(())
+    }
+}

@@ -1,0 +1,240 @@
+"""A real PostgreSQL with the same rows judges the answers of `dlog sql serve`. It prints the counts of the manual."""
+
+import asyncio
+import datetime
+import glob
+import json
+import math
+import os
+import shutil
+import subprocess
+import tempfile
+from collections import Counter
+from decimal import Decimal
+from pathlib import Path
+
+import asyncpg
+import pandas
+import polars
+import psycopg
+import psycopg2
+import sqlalchemy
+from nodes import free_ports, until
+from querying import Case
+
+HERE = Path(__file__).parent / "judge"
+UTC = datetime.timezone.utc
+TABLES = {
+    "t": "id bigint, user_id bigint, item text, qty bigint, price float8, paid boolean, ts timestamptz, loc timestamp, "
+    "big numeric(20,0), amount numeric(38,2), day text, tags json, meta json",
+    "u": "id bigint, name text",
+    "a": "n bigint",
+    "b": "n bigint",
+}
+PARAMETERS = [
+    ("qty = $1", 3),
+    ("id > $1", 2**40 * -1),
+    ("price = $1", 19.99),
+    ("big = $1", Decimal("18446744073709551614")),
+    ("id = $1", Decimal(7)),
+    ("amount = $1", Decimal("7.07")),
+    ("item = $1", "grün"),
+    ("item like $1", "t%"),
+    ("paid = $1", True),
+    ("qty = $1", None),
+    ("item::bytea = $1", b"tea"),
+    ("ts::date = $1", datetime.date(2025, 3, 30)),
+    ("loc > $1", datetime.datetime(2025, 4, 3, 8)),
+    ("ts > $1", datetime.datetime(2025, 4, 3, 8, tzinfo=datetime.timezone(datetime.timedelta(hours=-5)))),
+    ("loc::time < $1", datetime.time(3, 0)),
+    ("ts - timestamptz '2025-03-27' < $1", datetime.timedelta(days=1, hours=5)),
+    ("qty = any($1)", [1, 2]),
+    ("item = any($1)", ["tea", 'a,"b']),
+    ("ts::date = any($1)", [datetime.date(2025, 3, 30)]),
+]
+
+
+def order(n):
+    """One row of t as JSON. Its times span a change to summer time."""
+    time = datetime.datetime(2025, 3, 27, tzinfo=UTC) + datetime.timedelta(minutes=67 * n, seconds=n * 1.25)
+    row = {
+        "id": n,
+        "user_id": n * 7 % 10,
+        "item": ["tea", "rice", "Rice", "green tea", "grün", "", None][n * 3 % 7],
+        "qty": None if n % 11 == 5 else n * 5 % 8,
+        "price": [19.99, 2.5, 0.1, 1.005, 104.0, 7.25][n % 6],
+        "paid": [True, False, True, None, True][n % 5],
+        "ts": time.isoformat(),
+        "loc": (time - datetime.timedelta(hours=n % 30)).strftime("%Y-%m-%d %H:%M:%S"),
+        "big": 2**64 - 1 - n,
+        "amount": "AMOUNT",
+        "day": str(time.date()),
+        "tags": ["new", "sale", None][: n % 4],
+        "meta": {"city": ["Oslo", "Lima"][n % 2], "visits": n % 13, "geo": {"lat": n / 4}, "note": None},
+    }
+    return json.dumps(row).replace('"AMOUNT"', str(Decimal("7.07") * n if n else "12345678901234567.89"))
+
+
+ROWS = {
+    "t": [order(n) for n in range(200)],
+    "u": [json.dumps({"id": n, "name": f"user {n}"}) for n in range(12)],
+    "a": [json.dumps({"n": n}) for n in [1, 1, 1, 2, 3]],
+    "b": [json.dumps({"n": n}) for n in [1, 2, 3]],
+}
+
+
+def same(ours, theirs):
+    """Numbers count by their value, and must be exact unless one side has a float."""
+    if isinstance(ours, list | tuple) and isinstance(theirs, list | tuple):
+        return len(ours) == len(theirs) and all(map(same, ours, theirs))
+    kinds = {type(ours), type(theirs)}
+    if float in kinds and kinds <= {int, float, Decimal}:
+        return math.isclose(ours, theirs, rel_tol=1e-13)
+    return ours == theirs and (len(kinds) == 1 or kinds <= {int, Decimal})
+
+
+def answer(connection, statement):
+    try:
+        rows = connection.execute(statement).fetchall()
+    except psycopg.Error as error:
+        return error
+    return (
+        rows if "order by" in statement or " limit " in statement else sorted(rows, key=lambda row: list(map(str, row)))
+    )
+
+
+def verdict(ours, theirs):
+    if not isinstance(ours, psycopg.Error):
+        return "equal" if same(ours, theirs) else "differs"
+    if ours.sqlstate in [None, "XX000"] or " { " in str(ours):
+        return "failed without a cause"
+    return "equal" if isinstance(theirs, psycopg.Error) else "refused"
+
+
+class Judge(Case):
+    @classmethod
+    def setUpClass(cls):
+        super().setUpClass()
+        cls.ports = [cls.serve().pg_port, cls.start_postgres()]
+        cls.urls = [f"postgresql://postgres@127.0.0.1:{port}/postgres" for port in cls.ports]
+        with psycopg.connect(cls.urls[1]) as postgres:
+            for name, columns in TABLES.items():
+                cls.topic(name, "\n".join(ROWS[name]).encode())
+                postgres.execute(f"create table {name} ({columns})")
+                filling = f"insert into {name} select * from json_populate_recordset(null::{name}, %s)"
+                postgres.execute(filling, [f"[{','.join(ROWS[name])}]"])
+
+    @classmethod
+    def start_postgres(cls):
+        programs = Path(max(glob.glob("/usr/lib/postgresql/*/bin")))
+        folder, [port] = tempfile.mkdtemp(), free_ports(1)
+        cls.addClassCleanup(shutil.rmtree, folder)
+        # PostgreSQL refuses to run as root.
+        options = {"cwd": folder, "user": "nobody" if os.getuid() == 0 else None, "stdout": subprocess.DEVNULL}
+        if options["user"]:
+            shutil.chown(folder, options["user"])
+        subprocess.run(
+            [programs / "initdb", "-NAtrust", "-Upostgres", "--locale=C.UTF-8", "data"], check=True, **options
+        )
+        flags = f"-D data -p {port} -h 127.0.0.1 -k {folder} -c timezone=UTC"
+        server = subprocess.Popen([programs / "postgres", *flags.split()], stderr=subprocess.DEVNULL, **options)
+        cls.addClassCleanup(server.wait)
+        cls.addClassCleanup(server.terminate)
+        is_ready = [programs / "pg_isready", "-qh", "127.0.0.1", "-p", str(port)]
+        until(lambda: subprocess.run(is_ready).returncode == 0, "PostgreSQL is ready")
+        return port
+
+    def connect(self, url, zone):
+        connection = psycopg.connect(url, autocommit=True, options=f"-c TimeZone={zone}")
+        connection.adapters.register_loader("json", psycopg.types.string.TextLoader)
+        self.addCleanup(connection.close)
+        return connection
+
+    def test_statements(self):
+        lines = [line for line in (HERE / "statements.sql").read_text().splitlines() if line[:2] not in ["", "--"]]
+        counts, wrong = Counter(), {}
+        for zone in ["UTC", "Europe/Berlin"]:
+            connections = [self.connect(url, zone) for url in self.urls]
+            for line in lines:
+                wanted, statement = (
+                    line.split(": ", 1) if line.startswith(("refused:", "differs:")) else ("equal", line)
+                )
+                ours, theirs = (answer(connection, statement) for connection in connections)
+                found = verdict(ours, theirs)
+                counts[found] += zone == "UTC"
+                if found != wanted:
+                    if isinstance(ours, list) and isinstance(theirs, list):
+                        ours, theirs = next(
+                            (pair for pair in zip(ours, theirs, strict=False) if not same(*pair)), (ours, theirs)
+                        )
+                    wrong.setdefault(line, f"{found} in {zone}: {line}\n  dlog: {ours!s:.400}\n  real: {theirs!s:.400}")
+        print(f"{len(lines)} statements: {dict(counts)}")
+        self.assertFalse(wrong, "\n".join(wrong.values()))
+
+    def test_parameters_in_python(self):
+        async def by_asyncpg(url, query, value):
+            connection = await asyncpg.connect(url, server_settings={"TimeZone": "Asia/Tokyo"})
+            try:
+                return [tuple(row) for row in await connection.fetch(query, value)]
+            finally:
+                await connection.close()
+
+        def by_psycopg2(url, query, value):
+            with psycopg2.connect(url, options="-c TimeZone=Asia/Tokyo").cursor() as cursor:
+                cursor.execute(query.replace("$1", "%s"), [value])
+                return cursor.fetchall()
+
+        def by_psycopg(form):
+            def ask(url, query, value):
+                with self.connect(url, "Asia/Tokyo") as connection:
+                    return connection.execute(query.replace("$1", form), [value], binary=form == "%b").fetchall()
+
+            return ask
+
+        drivers = {"psycopg2": by_psycopg2, "psycopg": by_psycopg("%s"), "binary psycopg": by_psycopg("%b")}
+        drivers["asyncpg"] = lambda *call: asyncio.run(by_asyncpg(*call))
+        for name, ask in drivers.items():
+            for condition, value in PARAMETERS:
+                with self.subTest(f"{name}: {condition} with {value!r}"):
+                    query = f"select id, ts, amount, array[qty] from t where {condition} order by id"
+                    ours, theirs = (ask(url, query, value) for url in self.urls)
+                    self.assertEqual(ours, theirs)
+                    self.assertTrue(theirs or value is None)
+        print(f"{len(drivers) * len(PARAMETERS)} parameters in Python")
+
+    def assert_same_output(self, command, addresses, **environment):
+        ours, theirs = (
+            subprocess.run(
+                [*command, address], capture_output=True, text=True, env=os.environ | environment, timeout=300
+            )
+            for address in addresses
+        )
+        self.assertEqual((ours.stderr, ours.stdout.splitlines()), ("", theirs.stdout.splitlines()))
+        self.assertEqual(theirs.returncode, 0, theirs.stderr)
+        return ours.stdout
+
+    def test_pgjdbc(self):
+        urls = [f"jdbc:postgresql://127.0.0.1:{port}/postgres?user=postgres" for port in self.ports]
+        printed = self.assert_same_output(["java", "-cp", os.environ["DLOG_PGJDBC"], HERE / "Jdbc.java"], urls)
+        print(f"{printed.count('parameter')} parameters in Java")
+
+    def test_node_postgres(self):
+        printed = self.assert_same_output(["node", HERE / "node.js"], self.urls, TZ="Europe/Berlin")
+        print(f"{printed.count('parameter')} parameters in Node")
+
+    def test_copy_has_the_same_bytes(self):
+        query = "(select id, item, qty, price, paid, ts, amount, E'a\\tb,\"' as odd from t order by id)"
+        for options in ["", "csv header", "(format csv, delimiter ';', null 'none', force_quote *)"]:
+            self.assertTrue(self.assert_same_output(["psql", "-Xc", f"\\copy {query} to stdout {options}"], self.urls))
+
+    def test_data_frames(self):
+        columns = ["id", "item", "qty", "price", "ts", "loc", "amount"]
+        engines = [sqlalchemy.create_engine(url.replace("postgresql", "postgresql+psycopg", 1)) for url in self.urls]
+        pandas.testing.assert_frame_equal(*(pandas.read_sql_table("t", engine, columns=columns) for engine in engines))
+        self.assertEqual(sorted(sqlalchemy.inspect(engines[0]).get_table_names()), sorted(TABLES))
+        with engines[0].connect().execution_options(stream_results=True, max_row_buffer=7) as connection:
+            self.assertEqual(len(list(connection.execute(sqlalchemy.text("select id from t")))), 200)
+        for engine in engines:
+            engine.dispose()
+        ours, theirs = (polars.read_database_uri(f"select {', '.join(columns)} from t", url) for url in self.urls)
+        self.assertEqual((ours.schema, ours.rows()), (theirs.schema, theirs.rows()))
