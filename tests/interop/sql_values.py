@@ -142,6 +142,7 @@ class Values(Case):
         self.assertEqual(self.rows("select " + "(" * 900 + "1" + ")" * 900), [(1,)])
         self.assertEqual(self.rows("select n from (" * 40 + "select 1 n" + ")" * 40), [(1,)])
         self.assertIn("levels", self.failure("select " + "(" * 5000 + "1" + ")" * 5000))
+        self.assertIn("levels", self.failure("select " + "(" * 60 + "true" + " between true and true)" * 60))
 
     def test_answers_are_those_of_postgresql(self):
         self.topic("copies", lines(*({"n": n} for n in [1, 1, 1, 2, 3])))

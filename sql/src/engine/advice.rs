@@ -31,7 +31,8 @@ pub fn of_column(error: DataFusionError, query: &Query, words: &Words) -> Error 
     error.with_advice(&advice)
 }
 
-/// Replaces an error's advice if the statement has a topic or a field without the quotes that it needs.
+/// Replaces an error's advice if the statement has a topic or a field without the quotes that it
+/// needs.
 pub async fn of_quotes(error: Error, query: &Query, source: &Source) -> Error {
     if ![Kind::Syntax, Kind::UnknownTopic, Kind::UnknownColumn, Kind::Permission].contains(&error.kind) {
         return error;

@@ -38,7 +38,8 @@ pub fn function(is_latest: bool) -> &'static str {
     if is_latest { LATEST } else { "topic" }
 }
 
-/// The table of this name, which is in `default` unless it names a schema. It is sampled unless `samples` has its topic.
+/// The table of this name, which is in `default` unless it names a schema. It is sampled unless
+/// `samples` has its topic.
 pub async fn table(
     snapshots: &Arc<Snapshots>,
     samples: &mut BTreeMap<String, Sample>,

@@ -1,11 +1,12 @@
 //! Gives statements the meaning that they have in PostgreSQL, where DataFusion's differs.
 //!
-//! [`syntax`] rewrites or refuses what can be judged without types, mostly into calls of functions that
-//! exist only here. [`Dialect`] then plans those calls and all operators, once their operands' types are
-//! known. [`sets`], [`frames`] and [`guards`] mend the finished plan.
+//! [`syntax`] rewrites or refuses what can be judged without types, mostly into calls of functions
+//! that exist only here. [`Dialect`] then plans those calls and all operators, once their operands'
+//! types are known. [`sets`], [`frames`] and [`guards`] mend the finished plan.
 
 mod calendar;
 mod casts;
+mod expressions;
 mod formats;
 pub mod frames;
 mod functions;
@@ -17,6 +18,7 @@ pub mod parameters;
 mod scopes;
 pub mod sets;
 pub mod syntax;
+pub mod tree;
 pub mod udf;
 
 pub use casts::parse_interval;
@@ -72,7 +74,8 @@ impl ExprPlanner for Dialect {
         if matches!(raw.op, ast::BinaryOperator::And | ast::BinaryOperator::Or) {
             return Ok(PlannerResult::Original(raw));
         }
-        // An operand without a type is an error that DataFusion explains, or an alias that it resolves later.
+        // An operand without a type is an error that DataFusion explains, or an alias that it
+        // resolves later.
         let Some((left, right)) = Typed::of(&raw.left, schema).zip(Typed::of(&raw.right, schema)) else {
             return Ok(PlannerResult::Original(raw));
         };

@@ -1,7 +1,8 @@
 //! The newest record of each key, without deleted ones.
 //!
-//! One pass finds where those are, and a second reads them, so only a hash of each key is in memory. If
-//! even those don't fit, the keys are divided into classes by their hash, and each class has its two passes.
+//! One pass finds where those are, and a second reads them, so only a hash of each key is in
+//! memory. If even those don't fit, the keys are divided into classes by their hash, and each class
+//! has its two passes.
 
 use super::table::{self, Part};
 use crate::error::Result;
@@ -64,7 +65,8 @@ impl Latest {
             self.find(&parts, true).await?;
             loop {
                 self.read(&parts, &chunks).await?;
-                // Between the passes, compaction may have removed a record for a newer one behind the end.
+                // Between the passes, compaction may have removed a record for a newer one behind
+                // the end.
                 if self.keys.is_empty() {
                     break;
                 }
@@ -82,7 +84,8 @@ impl Latest {
         Some([0_u8, 1].map(|half| self.hasher.hash_one((half, key))))
     }
 
-    /// Notes the newest records, of all keys of the class or of the known ones. Returns whether there are any.
+    /// Notes the newest records, of all keys of the class or of the known ones. Returns whether
+    /// there are any.
     async fn find(&mut self, parts: &[Part], adds_keys: bool) -> Result<bool> {
         let mut chunks = table::read(&self.topic, parts, table::READERS);
         let mut has_found = false;
@@ -124,7 +127,8 @@ impl Latest {
 
     /// Doubles the table, or else leaves half of the class for later.
     fn make_room(&mut self) {
-        // While it grows or is divided, the table exists twice. An eighth of its places stays empty.
+        // While it grows or is divided, the table exists twice. An eighth of its places stays
+        // empty.
         let bytes = |keys: usize| keys * (size_of::<(Hash, Newest)>() + 1) * 8 / 7;
         let count = self.keys.len();
         if count < KEYS_MIN || self.memory.try_resize(bytes(3 * count)).is_ok() {

@@ -1,16 +1,19 @@
 //! From the text of one statement to its syntax tree. It refuses all that would write.
 
-use super::dialect::syntax::flow;
+use super::dialect::tree::flow;
 use crate::error::{Error, Kind, Result};
 use datafusion::sql::parser::{DFParserBuilder, Statement};
 use datafusion::sql::sqlparser::ast::{self, Visit, Visitor};
 use datafusion::sql::sqlparser::dialect::{Dialect, GenericDialect, PostgreSqlDialect};
 use std::ops::ControlFlow;
 
-/// The longest statement, its deepest expression and its deepest subquery. They bound the use of the stack.
+/// The longest statement, its deepest expression and its deepest subquery. They bound the use of
+/// the stack.
 const STATEMENT_BYTES_MAX: usize = 256 << 10;
 const DEPTH_MAX: usize = 1_000;
 const QUERIES_DEEP_MAX: usize = 100;
+/// The rewrite of a comparison may copy its operand, so each level of those can double a statement.
+const COPIES_DEEP_MAX: usize = 10;
 /// The parser counts a subquery up to three times.
 const PARSER_DEPTH_MAX: usize = DEPTH_MAX + 3 * QUERIES_DEEP_MAX;
 
@@ -63,6 +66,13 @@ pub fn query(statement: &mut Statement) -> Result<&mut ast::Statement> {
 struct Checker {
     expressions: usize,
     queries: usize,
+    copies: usize,
+}
+
+fn copies_operand(expr: &ast::Expr) -> bool {
+    use ast::Expr::{AllOp, AnyOp, Between, Function, InList, Tuple};
+    matches!(expr, Between { .. } | InList { .. } | AnyOp { .. } | AllOp { .. } | Tuple(_))
+        || matches!(expr, Function(call) if call.over.is_some())
 }
 
 fn deepen(depth: &mut usize, most: usize) -> ControlFlow<Error> {
@@ -86,11 +96,17 @@ impl Visitor for Checker {
         ControlFlow::Continue(())
     }
 
-    fn pre_visit_expr(&mut self, _: &ast::Expr) -> ControlFlow<Error> {
+    fn pre_visit_expr(&mut self, expr: &ast::Expr) -> ControlFlow<Error> {
+        self.copies += usize::from(copies_operand(expr));
+        if self.copies > COPIES_DEEP_MAX {
+            let text = format!("BETWEEN, IN, ANY, rows and windows have at most {COPIES_DEEP_MAX} levels");
+            return ControlFlow::Break(Kind::Syntax.error(text));
+        }
         deepen(&mut self.expressions, DEPTH_MAX)
     }
 
-    fn post_visit_expr(&mut self, _: &ast::Expr) -> ControlFlow<Error> {
+    fn post_visit_expr(&mut self, expr: &ast::Expr) -> ControlFlow<Error> {
+        self.copies -= usize::from(copies_operand(expr));
         self.expressions -= 1;
         ControlFlow::Continue(())
     }

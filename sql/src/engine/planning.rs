@@ -52,7 +52,6 @@ impl Planner {
         let options = config.options_mut();
         options.sql_parser.enable_ident_normalization = false;
         options.sql_parser.enable_subquery_sort_elimination = false;
-        options.sql_parser.map_string_types_to_utf8view = false;
         options.set("datafusion.execution.time_zone", &settings.zone.name)?;
         let context = SessionContext::new_with_config_rt(config, Arc::clone(&resources.environment));
         let snapshots = Arc::new(Snapshots::new(session.source.clone(), settings.zone.clone(), warnings));
@@ -172,20 +171,23 @@ impl Planner {
         let planners =
             vec![Arc::clone(parameters) as _, Arc::new(Functions { system, user }) as _, Arc::clone(&dialect) as _];
         let mut state = with_planners(self.context.state(), planners, dialect::FUNCTIONS, Some(dialect))?;
+        state.config_mut().options_mut().sql_parser.map_string_types_to_utf8view = false;
         for name in functions::NAMES.split(' ') {
             state.register_udf(Arc::new(udf::stub(name)))?;
         }
         Ok(state)
     }
 
-    /// The types of a `UNION` or a `CASE` are final only after coercion, which may fail while parameters have no values.
+    /// The types of a `UNION` or a `CASE` are final only after coercion, which may fail while
+    /// parameters have no values.
     fn schema(&self, plan: &LogicalPlan) -> SchemaRef {
         let state = self.context.state();
         let coerced = state.analyzer().execute_and_check(plan.clone(), state.config_options(), |_, _| {});
         rows::plain(coerced.as_ref().unwrap_or(plan).schema().as_arrow())
     }
 
-    /// Programs rely on the names and the integers of version 0.4, which are those of the statement as it is written.
+    /// Programs rely on the names and the integers of version 0.4, which are those of the statement
+    /// as it is written.
     fn result(&self, planned: &Schema, as_written: Option<SchemaRef>) -> SchemaRef {
         let as_written = as_written.filter(|schema| schema.fields().len() == planned.fields().len());
         let fields = planned.fields().iter().enumerate().map(|(place, field)| {
@@ -239,6 +241,8 @@ fn with_planners(
 /// The result of `EXPLAIN` with a row for each line, since tables show a row on one line.
 fn by_lines(plans: &RecordBatch) -> RecordBatch {
     let [kinds, texts] = [0, 1].map(|column| plans.column(column).as_string::<i32>().iter().flatten());
-    let lines = kinds.zip(texts).flat_map(|(kind, text)| text.lines().map(move |line| [kind, line].map(str::to_owned)));
+    let lines = kinds
+        .zip(texts)
+        .flat_map(|(kind, text)| text.lines().map(move |line| [kind.to_owned(), line.replace(names::MARK, "#")]));
     rows::texts(["plan_type", "plan"], lines)
 }

@@ -129,7 +129,8 @@ impl Settings {
             TIME_ZONE => {
                 let hours = value.parse::<f64>().ok().and_then(|hours| Zone::fixed((hours * 3_600.0) as i64));
                 self.zone = hours.map_or_else(|| Zone::parse(&value), Ok)?;
-                // Clients read this name by PostgreSQL's rules, and Arrow's offsets have the other sign.
+                // Clients read this name by PostgreSQL's rules, and Arrow's offsets have the other
+                // sign.
                 if !self.zone.name.starts_with(['+', '-']) {
                     value = self.zone.name.to_string();
                 }

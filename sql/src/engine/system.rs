@@ -1,7 +1,8 @@
 //! `information_schema`, and the part of `pg_catalog` that editors and drivers read.
 //!
-//! Its [`tables`] are real tables, and show the topics that the user may read. [`syntax`] removes the parts
-//! of a statement that ask for what dlog never has, since those often need more SQL than DataFusion knows.
+//! Its [`tables`] are real tables, and show the topics that the user may read. [`syntax`] removes
+//! the parts of a statement that ask for what dlog never has, since those often need more SQL than
+//! DataFusion knows.
 
 pub mod functions;
 mod provider;
@@ -29,7 +30,8 @@ pub struct Relation {
 }
 
 impl Relation {
-    /// Tools take an id from one statement to the next, so it depends on the name and not on other topics.
+    /// Tools take an id from one statement to the next, so it depends on the name and not on other
+    /// topics.
     pub fn all(topics: &[String]) -> Vec<Relation> {
         let mut taken = BTreeSet::new();
         let mut relation = |schema, name: &String| {

@@ -27,7 +27,8 @@ const SHOWN_MAX: usize = 60;
 pub enum Purpose {
     /// A value that doesn't fit its column is an error. The function of this name declares fields.
     Query(&'static str),
-    /// Such a field is NULL. `_value` has the original, and is NULL where the fields hold all of it.
+    /// Such a field is NULL. `_value` has the original, and is NULL where the fields hold all of
+    /// it.
     Export,
 }
 
@@ -187,7 +188,8 @@ impl Converter {
         field.kind == Type::Double || (field.kind == Type::Text && self.doubts.of_numbers)
     }
 
-    /// Warns if a value that fits its column would give wrong answers there. Returns whether it has.
+    /// Warns if a value that fits its column would give wrong answers there. Returns whether it
+    /// has.
     fn doubt(&self, record: &ConsumedRecord, place: usize, json: &str) -> bool {
         let Field { name, kind } = &self.fields[place];
         let may_be_no_text = || !json.starts_with(['"', '{', '[', 't', 'f']) || self.doubts.of_fields.contains(name);

@@ -10,7 +10,8 @@ use std::borrow::Cow;
 /// The digits of the largest integer of 64 bits.
 const ID_DIGITS: u8 = 20;
 
-/// The text of a key. Bytes that are no text are `\x` and hexadecimal, so different keys stay different.
+/// The text of a key. Bytes that are no text are `\x` and hexadecimal, so different keys stay
+/// different.
 pub fn key(bytes: &[u8]) -> Cow<'_, str> {
     match str::from_utf8(bytes) {
         Ok(text) if !text.contains('\0') && !text.starts_with("\\x") => text.into(),
@@ -25,7 +26,8 @@ pub fn foreign_format(bytes: &[u8]) -> Option<String> {
     Some(format!("Avro or Protobuf with the id {id} of a schema registry, which SQL doesn't decode"))
 }
 
-/// The text of a value, without a schema registry's five bytes before JSON. Invalid UTF-8 becomes U+FFFD.
+/// The text of a value, without a schema registry's five bytes before JSON. Invalid UTF-8 becomes
+/// U+FFFD.
 pub fn value(bytes: &[u8]) -> Cow<'_, str> {
     let bytes = json_text::unframed(bytes);
     // The strict check is several times faster.
@@ -92,7 +94,8 @@ pub fn date(json: &str) -> Option<i32> {
     time(json).filter(|date| !date.has_time).map(|date| (times::micros(date.local) / DAY) as i32)
 }
 
-/// The narrowest type of a member; `None` for null. A date alone is text, which has the right order.
+/// The narrowest type of a member; `None` for null. A date alone is text, which has the right
+/// order.
 pub fn type_of(json: &str) -> Option<Type> {
     let is_integer = || !json.contains(['.', 'e', 'E']);
     Some(match json.as_bytes().first()? {

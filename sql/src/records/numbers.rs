@@ -75,7 +75,8 @@ pub fn is_rounded(text: &str) -> bool {
     let digits = significant(text);
     match text.parse::<f64>() {
         Ok(_) if digits.is_empty() => false,
-        // Programs print doubles with up to 17 digits, and differ in the last. Ids and sums of money are larger.
+        // Programs print doubles with up to 17 digits, and differ in the last. Ids and sums of
+        // money are larger.
         Ok(number) if number.is_normal() && number.abs() < 1e9 && digits.len() <= 17 => false,
         Ok(number) => significant(&format!("{number:.*e}", digits.len() - 1)) != digits,
         Err(_) => false,

@@ -14,7 +14,8 @@ use std::collections::{BTreeSet, HashMap};
 const RECORDS_MAX: u64 = 10_000;
 const BYTES_MAX: u64 = 16 << 20;
 const PARTITIONS_MAX: usize = 16;
-/// The offsets of the first read from a partition's end, and how much larger each further one may be.
+/// The offsets of the first read from a partition's end, and how much larger each further one may
+/// be.
 const FIRST_OFFSETS: u64 = 8;
 const GROWTH: u64 = 64;
 

@@ -100,7 +100,8 @@ impl Default for Zone {
 }
 
 impl Zone {
-    /// Reads a name or an offset. As in PostgreSQL and POSIX, `+09:00` and `GMT+9` lie west of Greenwich.
+    /// Reads a name or an offset. As in PostgreSQL and POSIX, `+09:00` and `GMT+9` lie west of
+    /// Greenwich.
     pub fn parse(text: &str) -> Result<Zone> {
         let named = chrono_tz::TZ_VARIANTS.iter().map(|zone| zone.name()).find(|name| name.eq_ignore_ascii_case(text));
         let signed = text.to_uppercase().replace("GMT", "").replace("UTC", "");
@@ -133,7 +134,8 @@ impl Zone {
         instant + self.offset(instant) * SECOND
     }
 
-    /// When its clocks show `local`. An hour that is repeated or skipped counts as standard time, as in PostgreSQL.
+    /// When its clocks show `local`. An hour that is repeated or skipped counts as standard time,
+    /// as in PostgreSQL.
     pub fn instant(&self, local: i64) -> i64 {
         let offset = match civil(local).map(|time| self.rules.offset_from_local_datetime(&time)) {
             Ok(LocalResult::Single(offset) | LocalResult::Ambiguous(_, offset)) => {

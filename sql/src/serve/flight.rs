@@ -29,7 +29,8 @@ use tonic::metadata::MetadataMap;
 use tonic::{Code, Request, Response, Status, Streaming};
 
 const AUTHORIZATION: &str = "authorization";
-/// Clients send a handshake's answer as a bearer. For a password that is this, and their own Basic credentials.
+/// Clients send a handshake's answer as a bearer. For a password that is this, and their own Basic
+/// credentials.
 const OF_HANDSHAKE: &str = "basic.";
 /// The most calls of one connection at a time, and the most bytes of a request.
 const CALLS_MAX: u32 = 16;
@@ -97,7 +98,8 @@ fn many<T: Send + 'static>(items: impl IntoIterator<Item = T>) -> Response<Many<
     Response::new(stream::iter(Vec::from_iter(items)).map(Ok).boxed())
 }
 
-/// Many clients show no metadata, so warnings also go to the log, at the latest when their call ends.
+/// Many clients show no metadata, so warnings also go to the log, at the latest when their call
+/// ends.
 #[derive(Default)]
 struct Logged(Warnings);
 

@@ -1,5 +1,5 @@
-//! [`Logins`]: makes a session from a user's token, JWT or password. The server has no rights of its own: each
-//! request to the cluster carries that secret, and the nodes decide.
+//! [`Logins`]: makes a session from a user's token, JWT or password. The server has no rights of
+//! its own: each request to the cluster carries that secret, and the nodes decide.
 
 use crate::engine::{Engine, Session};
 use crate::error::{Kind, Result};
@@ -51,7 +51,8 @@ impl Logins {
 
     /// Asks the cluster whether the secret is valid, and belongs to `user` if that is given.
     pub async fn log_in(&self, user: Option<&str>, secret: &str) -> Result<Session> {
-        // A password may have the dots of a JWT, but not the beginning of a token or of a JWT's header.
+        // A password may have the dots of a JWT, but not the beginning of a token or of a JWT's
+        // header.
         let is_bearer = secret.starts_with("dlog_") || (secret.starts_with("ey") && secret.split('.').count() == 3);
         let client = match user {
             Some(user) if !is_bearer => self.client.as_user(user, secret)?,

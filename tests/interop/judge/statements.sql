@@ -234,7 +234,7 @@ select g, d from generate_series(1::int, 2::int) g, generate_series('2025-04-01'
 select count(*) from t where id > now()
 refused: with r as (select id from t order by random() limit 10) select count(*) from r x join r y using (id)
 refused: select * from a natural full join b
-refused: select ts::timestamp(0) from t
+select ts::timestamptz(0), ts::timestamp(3) from t order by id
 refused: select '[1, 2]'::jsonb = '[1,2]'::jsonb
 differs: select 1800000000000000867 * 1.0 - 1800000000000000000 + coalesce(1800000000000000867, 0.5) - 1800000000000000000
 differs: select 'a b' ~ '\bb'
@@ -264,7 +264,7 @@ select E'a\tb', 'it''s', $$a'b$$
 select case item when 'tea' then 1 when 'rice' then 2 end, count(*) from t group by 1 order by 1
 select coalesce(nullif(item, ''), 'none'), count(*) from t group by 1 order by 1
 select 'ab'::bytea, length('größe'), upper('grün')
-refused: select id from t where item similar to '(tea|rice)'
+select id, item similar to '(tea|r_ce)', item not similar to '%[A-Z.]%', item similar to 't.a' from t order by id
 refused: select format('%s!', item) from t
 select '\x41'::bytea
 differs: select upper('ß')

@@ -69,7 +69,8 @@ impl Dialect {
         Ok(Typed(self.convert(time.clone(), &to)?, to))
     }
 
-    /// Adds an interval to an instant, or subtracts it. Months and days are those of the session's zone.
+    /// Adds an interval to an instant, or subtracts it. Months and days are those of the session's
+    /// zone.
     pub(super) fn shift(&self, instant: Typed, is_back: bool, interval: Expr) -> Expr {
         let (zone, kind) = (self.zone.clone(), self.zone.data_type());
         let sign = if is_back { -1 } else { 1 };

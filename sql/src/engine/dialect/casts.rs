@@ -1,4 +1,5 @@
-//! Conversions between types, both those that a statement asks for and those that an operator needs.
+//! Conversions between types, both those that a statement asks for and those that an operator
+//! needs.
 
 use super::{Dialect, Typed, json, udf};
 use crate::engine::text;
@@ -93,7 +94,8 @@ impl Dialect {
             (Interval(_), Duration(_)) => {
                 udf::rows(&name, vec![expr], to, |values| Ok(Some(span(interval(&values[0])?))))
             }
-            // Version 0.4 takes seconds, where PostgreSQL takes no number. These would be milliseconds.
+            // Version 0.4 takes seconds, where PostgreSQL takes no number. These would be
+            // milliseconds.
             (_, Timestamp(..)) if from.is_integer() => {
                 udf::ints(&name, expr, to, |seconds| match seconds.unsigned_abs() {
                     ..100_000_000_000 => Ok(seconds * times::SECOND),
@@ -102,7 +104,8 @@ impl Dialect {
                         .with_advice(OF_NUMBERS)),
                 })
             }
-            // DataFusion's own cast has the name of its operand, and is mistaken for it in an aggregate.
+            // DataFusion's own cast has the name of its operand, and is mistaken for it in an
+            // aggregate.
             _ => udf::arrays(&name, vec![expr], to, |args| Ok(Arc::clone(&args[0]))),
         })
     }

@@ -1,5 +1,5 @@
-//! Sums and spreads of floats in a moving window. DataFusion subtracts what leaves the frame, which leaves
-//! rounding errors and NaN behind. Like PostgreSQL, these compute each frame anew.
+//! Sums and spreads of floats in a moving window. DataFusion subtracts what leaves the frame, which
+//! leaves rounding errors and NaN behind. Like PostgreSQL, these compute each frame anew.
 
 use datafusion::arrow::array::{ArrayRef, AsArray};
 use datafusion::arrow::datatypes::{DataType, Float64Type};

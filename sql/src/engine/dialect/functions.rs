@@ -15,8 +15,8 @@ use datafusion::functions_nested::expr_fn::{array_compact, array_element};
 use datafusion::functions_nested::length::array_length_udf;
 use datafusion::logical_expr::{Expr, Operator, lit};
 
-/// A decimal that holds every `bigint`. PostgreSQL's sums and parts of dates are `numeric`, so they neither
-/// overflow nor are divided as integers.
+/// A decimal that holds every `bigint`. PostgreSQL's sums and parts of dates are `numeric`, so they
+/// neither overflow nor are divided as integers.
 pub const WHOLE: DataType = Decimal128(19, 0);
 
 /// These take decimals as they are.
@@ -93,7 +93,8 @@ impl Dialect {
         }))
     }
 
-    /// The arguments of one of DataFusion's functions, in types with which it gives PostgreSQL's answer.
+    /// The arguments of one of DataFusion's functions, in types with which it gives PostgreSQL's
+    /// answer.
     pub(super) fn arguments(&self, name: &str, args: Vec<Typed>) -> Result<Vec<Expr>> {
         let has = |test: fn(&DataType) -> bool| is_among(name, OF_ONE_TYPE) && args.iter().any(|arg| test(&arg.1));
         let time = match () {

@@ -1,5 +1,6 @@
-//! Lets one condition protect another, as in `n <> 0 and total / n > 5`. DataFusion may evaluate both for all
-//! rows. This is for an optimised plan, since it hides the conditions from the optimiser.
+//! Lets one condition protect another, as in `n <> 0 and total / n > 5`. DataFusion may evaluate
+//! both for all rows. This is for an optimised plan, since it hides the conditions from the
+//! optimiser.
 
 use super::udf;
 use datafusion::common::Result;
@@ -7,7 +8,8 @@ use datafusion::common::tree_node::TreeNode;
 use datafusion::logical_expr::utils::{conjunction, split_binary_owned};
 use datafusion::logical_expr::{BinaryExpr, Expr, Operator, lit, when};
 
-/// A condition that holds for the same rows, and evaluates what can fail only where the rest allows the row.
+/// A condition that holds for the same rows, and evaluates what can fail only where the rest allows
+/// the row.
 pub fn in_turn(condition: Expr) -> Result<Expr> {
     let may_fail = |expr: &Expr| expr.exists(|part| Ok(udf::is_own(part))).unwrap_or(false);
     let op = match &condition {

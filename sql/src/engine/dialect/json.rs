@@ -44,7 +44,8 @@ fn items(json: &str) -> Option<Vec<&str>> {
     Some(items)
 }
 
-/// The member with this name, or the item at this index, which counts from the end if it is negative.
+/// The member with this name, or the item at this index, which counts from the end if it is
+/// negative.
 fn member<'a>(json: &'a str, key: &str) -> Option<&'a str> {
     if let Some((items, index)) = key.parse::<isize>().ok().and_then(|index| Some((items(json)?, index))) {
         return items.get(if index < 0 { items.len().checked_add_signed(index)? } else { index as usize }).copied();
@@ -139,7 +140,8 @@ impl Dialect {
             let is_number = |text: &&str| json::type_of(text).is_some_and(|kind| kind.is_number());
             if let Some(number) = args[0].as_string::<i32>().iter().flatten().find(is_number) {
                 warnings.once(UNCAST.into(), || {
-                    format!("json_get and -> give text, also for {number}; to compare or sort it as a number, cast it with ::numeric")
+                    let advice = "to compare or sort it as a number, cast it with ::numeric";
+                    format!("json_get and -> give text, also for {number}; {advice}")
                 });
             }
             Ok(Arc::clone(&args[0]))

@@ -1,10 +1,10 @@
-//! The names of result columns. PostgreSQL's may be equal and DataFusion's must differ, so an alias may
-//! have a number behind a mark, which the result leaves out.
+//! The names of result columns. PostgreSQL's may be equal and DataFusion's must differ, so an alias
+//! may have a number behind a mark, which the result leaves out.
 
 use datafusion::sql::sqlparser::ast::{Expr, Ident, ObjectName, Select, SelectItem, TrimWhereField};
 use std::collections::BTreeSet;
 
-const MARK: char = '\u{1}';
+pub const MARK: char = '\u{1}';
 const NAMELESS: &str = "?column?";
 
 /// A column's name as the user sees it.
@@ -65,8 +65,8 @@ pub fn of_item(item: &SelectItem) -> Option<String> {
     }
 }
 
-/// Names the items of a `select`. Those for which `is_used` holds get an alias that other clauses can refer
-/// to. In the outermost `select`, all others get a marked one.
+/// Names the items of a `select`. Those for which `is_used` holds get an alias that other clauses
+/// can refer to. In the outermost `select`, all others get a marked one.
 pub fn give(select: &mut Select, is_outermost: bool, is_used: impl Fn(&str) -> bool) {
     let has_wildcard = select.projection.iter().any(|item| of_item(item).is_none());
     let is_named = |item: &&SelectItem| !matches!(item, SelectItem::UnnamedExpr(expr) if !is_column(expr));
@@ -90,7 +90,7 @@ pub fn give(select: &mut Select, is_outermost: bool, is_used: impl Fn(&str) -> b
         };
         if is_plain || is_outermost || name == NAMELESS || named.contains(&name) {
             let alias = Ident::with_quote('"', if is_plain { name } else { marked(&name, place) });
-            *item = SelectItem::ExprWithAlias { expr: std::mem::replace(expr, super::syntax::null()), alias };
+            *item = SelectItem::ExprWithAlias { expr: std::mem::replace(expr, super::tree::null()), alias };
         }
     }
 }

@@ -1,7 +1,8 @@
 //! Comparisons and arithmetic.
 //!
-//! A literal like `0.1` is a `numeric` in PostgreSQL and a `double` here. To get the same answers, it counts
-//! as a decimal beside integers and decimals. A result that only such literals make fractional is a `double` again.
+//! A literal like `0.1` is a `numeric` in PostgreSQL and a `double` here. To get the same answers,
+//! it counts as a decimal beside integers and decimals. A result that only such literals make
+//! fractional is a `double` again.
 
 use super::casts::{self, DURATION, INTERVAL, plain};
 use super::{Dialect, Typed, json, udf};
@@ -21,7 +22,8 @@ use datafusion::sql::sqlparser::ast::BinaryOperator as Op;
 
 /// The largest integer up to which a double holds all.
 const EXACT_MAX: u64 = 1 << 53;
-/// The name of a call that makes a `double` from an exact result, with the digits that this can have.
+/// The name of a call that makes a `double` from an exact result, with the digits that this can
+/// have.
 const INEXACT: &str = "to double";
 
 impl Dialect {
@@ -273,7 +275,8 @@ fn checked(op: Operator, left: Expr, right: Expr, kind: &DataType) -> Expr {
     })
 }
 
-/// An interval times a number, or divided by it. Fractions of months become days, and those of days time.
+/// An interval times a number, or divided by it. Fractions of months become days, and those of days
+/// time.
 fn scaled(op: Operator, interval: Expr, factor: Expr) -> Expr {
     udf::rows(&format!("interval {op}"), vec![interval, factor], &INTERVAL, move |values| {
         let (interval, factor) = (casts::interval(&values[0])?, udf::float(&values[1])?);

@@ -1,6 +1,7 @@
-//! Puts the values of `$1`, `$2` and so on into a statement, so that each is planned as a literal would be.
+//! Puts the values of `$1`, `$2` and so on into a statement, so that each is planned as a literal
+//! would be.
 
-use super::syntax::{call, number};
+use super::tree::{call, number};
 use crate::error::{Kind, Result};
 use datafusion::arrow::datatypes::DataType;
 use datafusion::common::{DFSchema, ScalarValue};
@@ -18,7 +19,8 @@ pub struct Parameters {
     values: Vec<ScalarValue>,
     /// The highest number in the statement.
     pub count: usize,
-    /// The indexes of those without a type that stand in `any` or `all`. Each is planned as one item there.
+    /// The indexes of those without a type that stand in `any` or `all`. Each is planned as one
+    /// item there.
     pub arrays: BTreeSet<usize>,
 }
 

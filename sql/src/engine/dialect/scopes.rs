@@ -1,7 +1,7 @@
 //! What a name refers to, where DataFusion differs: the keys of `USING`, and aliases in `ORDER BY`.
 
 use super::names;
-use super::syntax::{call, refuse, take};
+use super::tree::{call, refuse, take};
 use crate::error::Result;
 use datafusion::sql::sqlparser::ast::{
     self, BinaryOperator as Op, Expr, Ident, JoinConstraint, JoinOperator, OrderBy, OrderByKind, Query, Select,
@@ -147,12 +147,12 @@ fn as_on(from: &mut [ast::TableWithJoins]) -> Option<(Merged, Vec<SelectItem>)> 
                 merged.push((key.clone(), column(first)));
             }
             let (_, value) = merged.iter_mut().find(|(known, _)| known.value == key.value)?;
-            equal.push(super::syntax::binary(value.clone(), Op::Eq, column(&table)));
+            equal.push(super::tree::binary(value.clone(), Op::Eq, column(&table)));
             if keeps_right {
                 *value = if keeps_left { call("coalesce", [take(value), column(&table)]) } else { column(&table) };
             }
         }
-        if let Some(all) = equal.into_iter().reduce(|all, next| super::syntax::binary(all, Op::And, next)) {
+        if let Some(all) = equal.into_iter().reduce(|all, next| super::tree::binary(all, Op::And, next)) {
             *constraint = JoinConstraint::On(all);
         }
         tables.push((table, names));
@@ -168,8 +168,8 @@ fn as_on(from: &mut [ast::TableWithJoins]) -> Option<(Merged, Vec<SelectItem>)> 
     Some((merged, tables.iter().map(rest).collect::<Option<_>>()?))
 }
 
-/// Inside an expression of `ORDER BY`, a name means a column even if an alias has it too. So such aliases are
-/// marked. `fields` are the columns of the statement's topics.
+/// Inside an expression of `ORDER BY`, a name means a column even if an alias has it too. So such
+/// aliases are marked. `fields` are the columns of the statement's topics.
 pub fn hide_aliases(query: &mut Query, is_outermost: bool, fields: &BTreeSet<String>) -> Result<()> {
     let SetExpr::Select(select) = &mut *query.body else { return Ok(()) };
     let mut keys = keys(query.order_by.as_mut());

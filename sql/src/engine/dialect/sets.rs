@@ -1,5 +1,5 @@
-//! `EXCEPT ALL` and `INTERSECT ALL`. DataFusion plans them as joins that only ask whether a row exists on
-//! the other side. With the copies of each row numbered, the same joins count them.
+//! `EXCEPT ALL` and `INTERSECT ALL`. DataFusion plans them as joins that only ask whether a row
+//! exists on the other side. With the copies of each row numbered, the same joins count them.
 
 use datafusion::common::tree_node::Transformed;
 use datafusion::common::{Column, JoinType, NullEquality, Result};

@@ -72,7 +72,8 @@ pub fn is_own(expr: &Expr) -> bool {
     matches!(expr, Expr::ScalarFunction(call) if (call.func.inner().as_ref() as &dyn std::any::Any).is::<Closure>())
 }
 
-/// A name for DataFusion to find, whose calls a planner replaces. Those that it leaves have wrong arguments.
+/// A name for DataFusion to find, whose calls a planner replaces. Those that it leaves have wrong
+/// arguments.
 pub fn stub(name: &'static str) -> ScalarUDF {
     function(name, &DataType::Utf8, Box::new(move |_| Err(wrong_arguments(name))))
 }
@@ -150,7 +151,8 @@ pub fn literal(expr: &Expr) -> Option<&str> {
     expr.as_literal()?.try_as_str()?
 }
 
-/// An argument that must be a literal text. A parameter whose value is still missing counts as `default`.
+/// An argument that must be a literal text. A parameter whose value is still missing counts as
+/// `default`.
 pub fn constant<'a>(function: &str, expr: &'a Expr, default: &'a str) -> Result<&'a str> {
     match expr {
         Expr::Placeholder(_) => Ok(default),

@@ -16,7 +16,8 @@ use std::sync::Arc;
 pub const NAMES: &str = "current_catalog current_database current_schema current_schemas current_user session_user \
     current_setting set_config format_type pg_table_is_visible pg_type_is_visible pg_get_userbyid pg_encoding_to_char \
     pg_get_expr pg_get_constraintdef pg_get_partkeydef obj_description col_description shobj_description \
-    has_table_privilege has_schema_privilege has_database_privilege pg_is_in_recovery to_regclass to_regtype to_regproc";
+    has_table_privilege has_schema_privilege has_database_privilege pg_is_in_recovery \
+    to_regclass to_regtype to_regproc";
 
 #[derive(Debug)]
 pub struct Functions {
@@ -36,9 +37,7 @@ impl ExprPlanner for Functions {
 
 impl Functions {
     fn call(&self, name: &str, args: &[Expr], schema: &DFSchema) -> Result<Option<Expr>> {
-        let System { relations, settings, .. } = &*self.system;
-        let is_visible = |relation: &&Relation| Some(relation.schema) == settings.schema();
-        let is_number = |arg: &Expr| arg.get_type(schema).is_ok_and(|kind| kind.is_numeric());
+        let settings = &self.system.settings;
         Ok(Some(match (name, args) {
             ("version", []) => lit(format!("PostgreSQL {VERSION} (dlog {})", env!("CARGO_PKG_VERSION"))),
             ("current_catalog" | "current_database", []) | ("pg_get_userbyid", [_]) => lit(CATALOG),
@@ -72,6 +71,17 @@ impl Functions {
             ("pg_encoding_to_char", [_]) => lit("UTF8"),
             ("pg_get_expr" | "pg_get_constraintdef" | "pg_get_partkeydef", _) => lit(ScalarValue::Utf8(None)),
             ("obj_description" | "col_description" | "shobj_description", _) => lit(ScalarValue::Utf8(None)),
+            ("to_regproc", [named]) => lit(udf::constant(name, named, "")?.trim_start_matches("pg_catalog.")),
+            _ => return Ok(self.look_up(name, args, schema)),
+        }))
+    }
+
+    /// The functions on ids of relations and types.
+    fn look_up(&self, name: &str, args: &[Expr], schema: &DFSchema) -> Option<Expr> {
+        let System { relations, settings, .. } = &*self.system;
+        let is_visible = |relation: &&Relation| Some(relation.schema) == settings.schema();
+        let is_number = |arg: &Expr| arg.get_type(schema).is_ok_and(|kind| kind.is_numeric());
+        Some(match (name, args) {
             ("pg_table_is_visible", [oid]) => {
                 let visible = BTreeMap::from_iter(relations.iter().map(|it| (it.oid, is_visible(&it))));
                 udf::rows(name, vec![oid.clone()], &Boolean, move |values| {
@@ -109,8 +119,7 @@ impl Functions {
                     Ok(oids.get(&udf::text(&values[0]).replace('"', "")).copied())
                 })
             }
-            ("to_regproc", [named]) => lit(udf::constant(name, named, "")?.trim_start_matches("pg_catalog.")),
-            _ => return Ok(None),
-        }))
+            _ => return None,
+        })
     }
 }

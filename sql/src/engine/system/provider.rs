@@ -1,5 +1,5 @@
-//! Scans the system's tables. A list of columns takes a sample of each topic, so it is made only for those
-//! topics that the statement's conditions allow.
+//! Scans the system's tables. A list of columns takes a sample of each topic, so it is made only
+//! for those topics that the statement's conditions allow.
 
 use super::Relation;
 use super::tables::{self, Layout, Row};
@@ -32,8 +32,8 @@ pub struct System {
     pub relations: Vec<Relation>,
     pub settings: Settings,
     pub snapshots: Arc<Snapshots>,
-    /// The places of the relations that scans of `pg_class` can return. It is set only if the statement
-    /// joins `pg_attribute` to that.
+    /// The places of the relations that scans of `pg_class` can return. It is set only if the
+    /// statement joins `pg_attribute` to that.
     pub joined: Option<Mutex<BTreeSet<usize>>>,
 }
 

@@ -2,7 +2,7 @@
 
 use super::{INFORMATION_SCHEMA, PG_CATALOG, tables};
 use crate::engine::dialect::names::{self, last_word};
-use crate::engine::dialect::syntax::{call, null, selects, take};
+use crate::engine::dialect::tree::{call, null, selects, take};
 use datafusion::sql::sqlparser::ast::{
     self, Expr, FunctionArguments, GroupByExpr, Ident, JoinOperator, ObjectName, ObjectNamePart, Query, Select,
     SelectItem, SetExpr, TableFactor, TableWithJoins, Value, VisitMut, VisitorMut, visit_expressions,
@@ -189,7 +189,10 @@ fn has_no_rows(query: &Query) -> bool {
 }
 
 fn joins_columns(select: &Select) -> bool {
-    let is = |table: &TableFactor, wanted: &str| matches!(table, TableFactor::Table { name, .. } if last_word(name) == wanted);
+    let is = |table: &TableFactor, wanted: &str| match table {
+        TableFactor::Table { name, .. } => last_word(name) == wanted,
+        _ => false,
+    };
     let mut all =
         select.from.iter().flat_map(|from| from.joins.iter().map(|join| &join.relation).chain([&from.relation]));
     let ends_with = |expr: &Expr, name: &str| {

@@ -59,7 +59,8 @@ fn constant(command: Command) -> Result<RecordBatch> {
 }
 
 async fn tables(session: &Session, command: CommandGetTables, warnings: &Warnings) -> Result<RecordBatch> {
-    // A client that looks a table up by its name expects one, so other schemas are listed only on request.
+    // A client that looks a table up by its name expects one, so other schemas are listed only on
+    // request.
     let schema =
         SCHEMAS.into_iter().find(|known| command.db_schema_filter_pattern.as_deref() == Some(known)).unwrap_or(PUBLIC);
     let mut names = CommandGetTables { include_schema: false, ..command.clone() }.into_builder();

@@ -24,7 +24,8 @@ use std::collections::HashMap;
 
 /// The most prepared statements of a connection, and the most portals.
 const NAMED_MAX: usize = 1_024;
-/// The most statements of a connection that have begun and not ended, so that it can't take those of all.
+/// The most statements of a connection that have begun and not ended, so that it can't take those
+/// of all.
 const OPEN_MAX: usize = 8;
 
 pub struct Connection<'a> {

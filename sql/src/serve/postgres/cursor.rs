@@ -22,7 +22,8 @@ impl Cursor {
         Cursor { rest: RecordBatch::new_empty(rows.schema.clone()), rows }
     }
 
-    /// Sends the messages that `message` makes of the next rows. Returns their number, which is below `most` at the end.
+    /// Sends the messages that `message` makes of the next rows. Returns their number, which is
+    /// below `most` at the end.
     pub async fn send(
         &mut self,
         wire: &mut Wire,

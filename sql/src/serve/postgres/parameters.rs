@@ -76,7 +76,8 @@ fn list(items: Vec<ScalarValue>, usual: DataType) -> Option<ScalarValue> {
     Some(ScalarValue::List(ScalarValue::new_list_nullable(&items, &common)))
 }
 
-/// An array has its number of dimensions, a flag, its items' type, the length and first index of each dimension, and the items.
+/// An array has its number of dimensions, a flag, its items' type, the length and first index of
+/// each dimension, and the items.
 fn binary_items(mut bytes: &[u8]) -> Option<Vec<Option<Vec<u8>>>> {
     let mut next = || bytes.try_get_i32().ok();
     let count = match [next()?, next()?, next()?] {

@@ -1,5 +1,5 @@
-//! [`Statement`]: what a text means to this server. A few statements of tools are recognised by their
-//! shape, since they need more SQL than DataFusion knows.
+//! [`Statement`]: what a text means to this server. A few statements of tools are recognised by
+//! their shape, since they need more SQL than DataFusion knows.
 
 use super::copy::Copy;
 use crate::engine::rows::{Rows, texts};
@@ -14,7 +14,8 @@ use datafusion::arrow::array::RecordBatch;
 use datafusion::common::ScalarValue;
 use datafusion::sql::sqlparser::tokenizer::Token;
 
-/// What asyncpg learns of array types with a recursive query. It reads `kind` and `elemdelim` as bytes.
+/// What asyncpg learns of array types with a recursive query. It reads `kind` and `elemdelim` as
+/// bytes.
 const ARRAY_TYPES: &str = "select t.oid, 'pg_catalog' as ns, t.typname as name, 'b'::bytea as kind, null as basetype, \
     t.typelem as elemtype, ','::bytea as elemdelim, null as range_subtype, null as attrtypoids, null as attrnames, \
     0 as depth, null as basetype_name, format_type(t.typelem, -1) as elemtype_name, null as range_subtype_name \
@@ -105,7 +106,9 @@ impl Statement {
                 return Ok(Statement::Select(Select::Show(name.join("_"))));
             }
             _ => {
-                return Ok(Statement::Select(recognise(&all, &words).unwrap_or_else(|| Select::Query(Query::new(sql)))));
+                return Ok(Statement::Select(
+                    recognise(&all, &words).unwrap_or_else(|| Select::Query(Query::new(sql))),
+                ));
             }
         }))
     }

@@ -56,8 +56,8 @@ pub fn are_binary(codes: &[i16], count: usize) -> Result<Vec<bool>> {
     }
 }
 
-/// A statement's result may get other types at each run, since parameters count as literals. The types
-/// that the client was told stay.
+/// A statement's result may get other types at each run, since parameters count as literals. The
+/// types that the client was told stay.
 pub struct Encoder {
     columns: Vec<Column>,
     zone: Zone,
