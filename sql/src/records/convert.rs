@@ -132,11 +132,16 @@ impl Converter {
             return Ok(builders);
         }
         let found = vec![None; builders.len()];
-        let mut finder = Finder { places: &self.places, expected: Vec::new(), found, other: None };
+        let mut finder = Finder {
+            places: &self.places,
+            expected: Vec::new(),
+            found,
+            wants_other: self.doubts.of_others,
+            other: None,
+        };
         let (mut other_values, mut misfits) = (0, 0);
         // One warning for each field is enough.
-        let mut is_watched = Vec::from_iter(self.fields.iter().map(|field| self.is_watched(field)));
-        let mut watches_others = self.doubts.of_others;
+        let mut watches = Vec::from_iter(self.fields.iter().map(|field| self.watch(field)));
         for ((record, value), needs_value) in records.iter().zip(values).zip(needs_value) {
             let members = finder.find(value.as_deref().unwrap_or("{}"));
             other_values += u64::from(members.is_none());
@@ -146,14 +151,17 @@ impl Converter {
                 if !builder.push(member) {
                     self.misfit(record, place, member.unwrap_or_default())?;
                     fits = false;
-                } else if is_watched[place] && member.is_some_and(|json| self.doubt(record, place, json)) {
-                    is_watched[place] = false;
+                } else if let Some(json) = member
+                    && watches[place].applies(json)
+                    && self.doubt(record, place, json)
+                {
+                    watches[place] = Watch::Nothing;
                 }
             }
             misfits += u64::from(!fits);
-            if let Some((name, json)) = finder.other.filter(|_| watches_others && members.is_some()) {
+            if let Some((name, json)) = finder.other.filter(|_| members.is_some()) {
                 self.left_out(record, &json::text(name), json);
-                watches_others = false;
+                finder.wants_other = false;
             }
             if self.purpose == Purpose::Export && fits && matches!(value, Some(Cow::Borrowed(_))) {
                 let is_framed = record.record.value.as_deref().and_then(json_text::framed).is_some();
@@ -184,21 +192,25 @@ impl Converter {
         }
     }
 
-    fn is_watched(&self, field: &Field) -> bool {
-        field.kind == Type::Double || (field.kind == Type::Text && self.doubts.of_numbers)
+    fn watch(&self, field: &Field) -> Watch {
+        match field.kind {
+            Type::Double => Watch::All,
+            Type::Text if self.doubts.of_fields.contains(&field.name) => Watch::All,
+            Type::Text if self.doubts.of_numbers => Watch::Numbers,
+            _ => Watch::Nothing,
+        }
     }
 
     /// Warns if a value that fits its column would give wrong answers there. Returns whether it
     /// has.
     fn doubt(&self, record: &ConsumedRecord, place: usize, json: &str) -> bool {
         let Field { name, kind } = &self.fields[place];
-        let may_be_no_text = || !json.starts_with(['"', '{', '[', 't', 'f']) || self.doubts.of_fields.contains(name);
         let (better, effect) = match kind {
             Type::Double if numbers::is_rounded(json::bare(json)) => {
                 let wider = json::widen(Type::Double, json::bare(json));
                 (if wider == Type::Double { Type::Text } else { wider }, "which its type double rounds")
             }
-            Type::Text if may_be_no_text() => match json::type_of(json) {
+            Type::Text => match json::type_of(json) {
                 Some(Type::Text) | None => return false,
                 Some(own) => (own, "but the sample has made it text, so it is compared and ordered as text"),
             },
@@ -255,6 +267,20 @@ impl Converter {
     }
 }
 
+/// The values of a field that get a closer look.
+#[derive(Clone, Copy)]
+enum Watch {
+    Nothing,
+    Numbers,
+    All,
+}
+
+impl Watch {
+    fn applies(self, json: &str) -> bool {
+        matches!((self, json.as_bytes()), (Watch::All, _) | (Watch::Numbers, [b'-' | b'0'..=b'9', ..]))
+    }
+}
+
 fn headers_json(record: &Record) -> String {
     let headers = Vec::from_iter(record.headers.iter().cloned().map(HeaderJson::from));
     serde_json::to_string(&headers).expect("headers are JSON")
@@ -267,6 +293,7 @@ struct Finder<'a> {
     expected: Vec<(&'a str, Option<usize>)>,
     /// The JSON of each field in the last value.
     found: Vec<Option<&'a str>>,
+    wants_other: bool,
     /// The quoted name and the JSON of a member of it that is neither wanted nor null.
     other: Option<(&'a str, &'a str)>,
 }
@@ -287,7 +314,9 @@ impl<'a> Finder<'a> {
             }
             match expected.1 {
                 Some(place) => self.found[place] = Some(member),
-                None if self.other.is_none() && member != "null" => self.other = Some((name, member)),
+                None if self.wants_other && self.other.is_none() && member != "null" => {
+                    self.other = Some((name, member))
+                }
                 None => {}
             }
             position += 1;

@@ -115,7 +115,9 @@ impl Seen {
         let Some(own) = json::type_of(json) else { return };
         self.has_times |= matches!(own, Type::Timestamp | Type::Timestamptz);
         self.kind = Some(self.kind.filter(|kind| *kind != own).map_or(own, |kind| json::widen(kind, json)));
-        if own.is_number() {
+        if own == Type::Bigint && json.len() <= f64::DIGITS as usize {
+            self.whole_digits = self.whole_digits.max(json.len() as u8);
+        } else if own.is_number() {
             let exact = Exact::parse(json);
             self.whole_digits =
                 self.whole_digits.max(exact.map_or(DIGITS_MAX + 1, |exact| exact.digits() - exact.scale));
