@@ -11,7 +11,7 @@ const COLUMNS: &str = r#"_partition "partition", _offset "offset", cast(_timesta
 pub fn read(life: &mut Life) {
     for topic in life.available() {
         if life.random.below(4) == 0 {
-            read_latest(life, &topic.name, &topic.rows());
+            read_latest(life, topic.name, &topic.rows());
             continue;
         }
         let (time, offset) = (life.some_time(&topic), life.between(0, topic.partitions[0].end()));
