@@ -37,7 +37,9 @@ pub async fn of_quotes(error: Error, query: &Query, source: &Source) -> Error {
     if ![Kind::Syntax, Kind::UnknownTopic, Kind::UnknownColumn, Kind::Permission].contains(&error.kind) {
         return error;
     }
-    let topics = source.topic_names().await.unwrap_or_default();
+    // Only these signs make a topic's name need quotes, so most mistakes cost no request.
+    let may_name_topic = query.sql.contains(['-', '.']);
+    let topics = if may_name_topic { source.topic_names().await.unwrap_or_default() } else { Vec::new() };
     let fields = query.samples.values().flat_map(|sample| sample.fields.iter().map(|field| field.name.clone()));
     let is_word = |name: &str| name.chars().all(|c| c.is_ascii_alphanumeric() || c == '_');
     let is_bare = |name: &String| {

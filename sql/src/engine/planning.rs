@@ -116,10 +116,15 @@ impl Planner {
         read_only.verify_plan(&logical).map_err(|_| parsing::writes())?;
         let logical = frames::compute_anew(sets::count_copies(logical)?)?;
 
-        let as_written = with_planners(self.context.state(), vec![Arc::clone(&parameters) as _], "json_get", None)?;
-        let as_written = if needs.relations { None } else { as_written.statement_to_plan(statement).await.ok() };
-        let schema = self.result(&self.schema(&logical), as_written.map(|plan| self.schema(&plan)));
+        let as_written = if needs.relations { None } else { self.as_written(statement, &parameters).await? };
+        let schema = self.result(&self.schema(&logical), as_written);
         Ok(Plan { logical, schema, parameters })
+    }
+
+    /// The result's schema without the dialect, if DataFusion can plan the statement so.
+    async fn as_written(&self, statement: Statement, parameters: &Arc<Parameters>) -> Result<Option<SchemaRef>> {
+        let state = with_planners(self.context.state(), vec![Arc::clone(parameters) as _], "json_get", None)?;
+        Ok(state.statement_to_plan(statement).await.ok().map(|plan| self.schema(&plan)))
     }
 
     async fn system(&self, needs: &system::syntax::Needs) -> Result<Arc<System>> {

@@ -23,15 +23,23 @@ impl Rows {
 
     /// Waits for the [`header`] of a running statement.
     pub(super) async fn receive(
-        mut sent: mpsc::Receiver<RecordBatch>,
+        sent: mpsc::Receiver<RecordBatch>,
         end: BoxFuture<'static, Result<()>>,
     ) -> Result<Rows> {
-        let sent = stream::poll_fn(move |context| sent.poll_recv(context)).map(Ok);
-        let failure = end.into_stream().filter_map(async |end| end.err().map(Err));
-        let mut batches = stream::select(sent, failure).boxed();
+        let mut batches = sent_by(end, sent);
         let header = batches.try_next().await?.ok_or_else(|| Kind::Internal.error("the statement has no result"))?;
         Ok(Rows { schema: header.schema(), batches })
     }
+}
+
+/// What `work` sends, and its error if it fails. Polling the stream also runs the work.
+pub(super) fn sent_by<T: Send + 'static>(
+    work: BoxFuture<'static, Result<()>>,
+    mut sent: mpsc::Receiver<T>,
+) -> BoxStream<'static, Result<T>> {
+    let sent = stream::poll_fn(move |context| sent.poll_recv(context)).map(Ok);
+    let failure = work.into_stream().filter_map(async |end| end.err().map(Err));
+    stream::select(sent, failure).boxed()
 }
 
 /// The first batch that a statement sends, which tells its schema.

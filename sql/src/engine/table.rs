@@ -1,7 +1,7 @@
 //! [`Table`]: scans a topic for DataFusion.
 
 use super::latest::Latest;
-use super::{bounds, catalog};
+use super::{bounds, catalog, rows};
 use crate::error::{Error, Result};
 use crate::records::columns::{self, Column};
 use crate::records::convert::{Converter, Doubts, Purpose};
@@ -216,10 +216,9 @@ struct Scan {
 impl Scan {
     fn latest(&self, context: &TaskContext) -> BoxStream<'static, Result<Vec<ConsumedRecord>>> {
         let memory = MemoryConsumer::new("the keys of latest").with_can_spill(true).register(context.memory_pool());
-        let (sender, mut sent) = mpsc::channel(1);
+        let (sender, sent) = mpsc::channel(1);
         let work = Latest::new(self.topic.clone(), memory).send(self.parts.clone(), sender);
-        let failure = work.into_stream().filter_map(async |end| end.err().map(Err));
-        stream::select(stream::poll_fn(move |context| sent.poll_recv(context)).map(Ok), failure).boxed()
+        rows::sent_by(work.boxed(), sent)
     }
 }
 

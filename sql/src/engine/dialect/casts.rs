@@ -172,15 +172,20 @@ fn decimal(exact: Option<Exact>, precision: u8, scale: i8) -> Option<ScalarValue
     Some(ScalarValue::Decimal128(Some(units), precision, scale))
 }
 
+/// A time in digits, or by a name such as `today`.
+fn written(text: &str, zone: &times::Zone, now: i64) -> Option<Written> {
+    Written::parse(text).or_else(|| {
+        let now = zone.local(now);
+        let today = now.div_euclid(DAY) * DAY;
+        let named = [("now", now), ("today", today), ("yesterday", today - DAY), ("tomorrow", today + DAY)];
+        let (_, local) = named.into_iter().find(|(name, _)| *name == text)?;
+        Some(Written { local: times::civil(local).ok()?, has_time: true, offset: None })
+    })
+}
+
 fn read(text: &str, to: &DataType, zone: &times::Zone, now: i64) -> Result<ScalarValue> {
-    let today = zone.local(now).div_euclid(DAY) * DAY;
-    let named = [("now", zone.local(now)), ("today", today), ("yesterday", today - DAY), ("tomorrow", today + DAY)];
-    let written = || {
-        let local = named.into_iter().find(|(name, _)| *name == text).and_then(|(_, local)| times::civil(local).ok());
-        local.map(|local| Written { local, has_time: true, offset: None }).or_else(|| Written::parse(text))
-    };
     Ok(match to {
-        Timestamp(..) | Date32 if let Some(time) = written() => match to {
+        Timestamp(..) | Date32 if let Some(time) = written(text, zone, now) => match to {
             Timestamp(_, Some(_)) => {
                 ScalarValue::TimestampMicrosecond(Some(time.instant(zone)), Some(zone.name.clone()))
             }
