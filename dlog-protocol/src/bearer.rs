@@ -18,7 +18,8 @@ pub enum Bearer {
     Password(Password),
 }
 
-/// A user's name and password, each in hexadecimal, since a header can't have every byte. `Debug` shows neither.
+/// A user's name and password. Both are in hexadecimal, because a header allows only some bytes.
+/// `Debug` shows neither.
 #[derive(Clone)]
 pub struct Password(Arc<str>);
 

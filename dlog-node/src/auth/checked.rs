@@ -54,7 +54,7 @@ impl Caller {
     }
 }
 
-/// Wrong passwords never push out right ones.
+/// Failed and running checks are dropped first. A dropped password is only checked again.
 fn make_room(checked: &mut Passwords) {
     if checked.len() >= KEPT_MAX {
         checked.retain(|_, result| matches!(result, Some(Ok(_))));
